@@ -330,6 +330,10 @@ pub struct NodeStatus {
     pub client_address: String,
     /// Whether it is to have no votes.
     pub draining: bool,
+    /// If so: in how many shards of buckets with their own it may still vote.
+    pub shards_left: u64,
+    /// Its zone; empty if it has none.
+    pub zone: String,
     /// Whether it was heard of within a support period. This node itself: always.
     pub live: bool,
     /// The wall clock's offset against this node's, in milliseconds.

@@ -511,6 +511,7 @@ fn goes_again(call: &Call) -> bool {
         Call::Kv(_)
             | Call::Once { .. }
             | Call::Walk(_)
+            | Call::Watch(_)
             | Call::Id(_)
             | Call::SessionOpen { .. }
             | Call::SessionClose { .. }

@@ -43,6 +43,10 @@ pub(crate) const PARTS_LEVEL: u32 = 7;
 pub(crate) const TRACES_LEVEL: u32 = 7;
 /// The apply level from which on all shards can be seen as of one moment.
 pub(crate) const MOMENTS_LEVEL: u32 = 8;
+/// The apply level from which on nodes may have zones.
+pub(crate) const ZONES_LEVEL: u32 = 8;
+/// The apply level from which on ranges of keys are watched and guarded on any shard.
+pub(crate) const RANGES_LEVEL: u32 = 8;
 
 /// Why a node can't be removed just now.
 const MOVING: &str = "node: it has copies that are on their way to others; try again in a moment";
@@ -210,7 +214,7 @@ impl Node {
             !bucket.name.is_empty()
                 && (bucket.members.contains_key(node) || bucket.next.contains_key(node))
         };
-        if self.map.buckets.values().any(has_copies) {
+        if self.map.buckets.values().any(has_copies) || self.spans_left(*node) > 0 {
             return Some(Refusal::Invalid(MOVING));
         }
         let votes = self.map.nodes.contains_key(node) && self.shared_shards().any(votes);

@@ -123,6 +123,8 @@ pub(crate) struct Core {
     pub says_position: bool,
     /// Whether logs may hold entries in parts.
     pub parts_entries: bool,
+    /// How many replicas share this node.
+    pub shards_here: usize,
     /// What was done since the driver last asked.
     pub work: Work,
     /// Requests whose steps are noted.

@@ -7,7 +7,8 @@ use crate::api::{Answer, Call, Consistency, FromConn, Reply, Request, tree};
 use crate::channels::{Asking, Channels};
 use crate::clients::{Clients, Place};
 use crate::control::{
-    COMPUTED_LEVEL, COPIES_LEVEL, IDS_LEVEL, MEMBERS_LEVEL, PARTS_LEVEL, SHARDS_LEVEL, TRACES_LEVEL,
+    COMPUTED_LEVEL, COPIES_LEVEL, IDS_LEVEL, MEMBERS_LEVEL, PARTS_LEVEL, RANGES_LEVEL,
+    SHARDS_LEVEL, TRACES_LEVEL, ZONES_LEVEL,
 };
 use crate::copies::{self, Copies};
 use crate::core::{Asked, Core, Origin, Wish};
@@ -35,6 +36,7 @@ use protocols::liveness::{self, Liveness};
 use protocols::raft::{self, Raft};
 use service::command::Command;
 use service::kv::scan::{Moment, Walk as Sought, WalkRequest};
+use service::kv::sharded::is_sharded;
 use service::kv::{self, COST_MAX_BEFORE, WHOLE_BYTES_MAX};
 use service::meta::ClusterMap;
 use service::{Machine, ShardKind};
@@ -172,6 +174,7 @@ impl Node {
             position: Stamp(0),
             says_position: false,
             parts_entries: false,
+            shards_here: 0,
             stopping: false,
             scratch: Writer::new(),
             rows: Vec::new(),
@@ -441,6 +444,7 @@ impl Node {
                 self.tell_map(node);
                 self.tell_events(node);
                 self.tell_leads_to(node);
+                self.tell_sizes_to(node);
             }
             Input::PeerDown(node) => self.link_down(node),
             Input::Backlog { peer, bulk, bytes } => self.core.outbox.told(peer, bulk, bytes),
@@ -791,7 +795,7 @@ impl Node {
 
     /// A client has left, or does not wait for this answer any more: whatever sleeps for it is woken no
     /// more, wherever that is.
-    fn nobody_waits(&mut self, conn: base::ConnId, seq: Option<u64>) {
+    pub(crate) fn nobody_waits(&mut self, conn: base::ConnId, seq: Option<u64>) {
         self.forget(|origin| {
             matches!(origin, Origin::Client(of, it) if of == conn && seq.is_none_or(|seq| seq == it))
         });
@@ -850,9 +854,11 @@ impl Node {
         if self.core.stopping {
             return self.core.reply(origin, Err(Failure::NotDone(NotDone::Stopping)));
         }
-        if let Call::Watch(watch) = request.call {
+        if let Call::Watch(watch) = &request.call
+            && !is_sharded(watch.bucket)
+        {
             return match self.shards.get_mut(&KV) {
-                Some(shard) => shard.watch(&mut self.core, origin, *watch),
+                Some(shard) => shard.watch(&mut self.core, origin, (**watch).clone()),
                 None => self.core.reply(origin, Err(Failure::NotDone(NotDone::NoQuorum))),
             };
         }
@@ -881,7 +887,11 @@ impl Node {
             Call::Kv(batch) | Call::Once { batch, .. } if batch.computed() => COMPUTED_LEVEL,
             Call::Members(command) if command.is_of_shards() => SHARDS_LEVEL,
             Call::Members(command) if command.is_of_buckets() => COPIES_LEVEL,
+            Call::Members(command) if matches!(**command, service::meta::Command::Zone { .. }) => {
+                ZONES_LEVEL
+            }
             Call::Members(_) => MEMBERS_LEVEL,
+            Call::Watch(_) => RANGES_LEVEL,
             _ => 0,
         };
         if self.map.apply_level < level && self.is_young() {
@@ -1149,6 +1159,13 @@ impl Node {
                 let request = Wanted::Walk(request);
                 shard.wait(Waiter::Walk(Walk { origin, request, until }), consistency);
             }
+            Call::Watch(watch) if watch.after.is_some() => {
+                shard.watch(&mut self.core, origin, *watch)
+            }
+            Call::Watch(_) => {
+                let request = Wanted::Version;
+                shard.wait(Waiter::Walk(Walk { origin, request, until }), consistency);
+            }
             Call::Once { session, number, batch } => {
                 shard.propose(origin, Command::Once { session, number, batch });
             }
@@ -1175,7 +1192,6 @@ impl Node {
             Call::Transfer { to, .. } => self.transfer(id, origin, to),
             Call::Status
             | Call::Ids { .. }
-            | Call::Watch(_)
             | Call::Channel(_)
             | Call::Copies(_)
             | Call::Copy(_)
@@ -1426,6 +1442,7 @@ impl Node {
         self.core.position = keys.map_or(Stamp(0), |shard| shard.descriptor.applied.stamp);
         // Nodes of versions before could not read it.
         self.core.says_position = self.map.apply_level >= MEMBERS_LEVEL;
+        self.core.shards_here = self.shards.len();
         self.core.parts_entries = self.map.apply_level >= PARTS_LEVEL;
         while !replies.is_empty() {
             for (origin, more, result) in replies.drain(..) {
@@ -1471,7 +1488,7 @@ impl Node {
                 if wanted && conn == ids::CONN {
                     self.ids_answered(seq, result);
                 } else if wanted && across::is_leg(conn) {
-                    self.leg_over(conn, more, result, at);
+                    self.leg_over(conn, result, at);
                 } else if wanted {
                     let answer = Answer { conn, seq, more, result };
                     self.core.answer(answer);
@@ -1592,5 +1609,5 @@ pub(crate) fn reads_only(call: &Call) -> bool {
 
 /// Whether a request may wait until somebody else writes.
 pub(crate) fn sleeps(call: &Call) -> bool {
-    matches!(call, Call::Kv(batch) if batch.blocks())
+    matches!(call, Call::Kv(batch) if batch.blocks()) || matches!(call, Call::Watch(_))
 }

@@ -7,6 +7,7 @@
 use crate::across::Piece;
 use crate::api::channel::{Ask, Heard};
 use crate::api::trace::Context;
+use crate::api::watch::{Seen, Watch};
 use crate::api::{Answer, Call, Consistency, Reply, tree};
 use crate::channels;
 use crate::descriptor::{kind_byte, kind_of};
@@ -371,7 +372,10 @@ fn encode_call(call: &Call, out: &mut Writer) {
             out.u64(shard.0);
         }
         Call::Ids { .. } => unreachable!("every node makes ids by itself"),
-        Call::Watch(_) => unreachable!("every node remembers for itself what changed"),
+        Call::Watch(watch) => {
+            out.u8(18);
+            watch.encode(out);
+        }
         Call::Channel(_) | Call::Token(_) => unreachable!("every node knows its own connections"),
         Call::Copies(_) => unreachable!("every node works for its own clients"),
     }
@@ -398,6 +402,7 @@ fn decode_call(r: &mut Reader) -> Result<Call, DecodeError> {
             Call::Leg { shard: ShardId(r.u64()?), step: Box::new(service::legs::Step::decode(r)?) }
         }
         17 => Call::Mark { shard: ShardId(r.u64()?) },
+        18 => Call::Watch(Box::new(Watch::decode(r)?)),
         seen => return Err(DecodeError::unknown("call", seen)),
     })
 }
@@ -437,14 +442,12 @@ fn encode_result(result: &Result<Reply, Failure>, out: &mut Writer) {
             out.u64(*at);
             out.option(answer.as_ref(), |out, answer| answer.encode(out));
         }
+        Ok(Reply::Watch(seen)) => {
+            out.u8(11);
+            seen.encode(out);
+        }
         // These are never forwarded: every node answers for itself.
-        Ok(
-            Reply::Status(_)
-            | Reply::Ids(_)
-            | Reply::Watch(_)
-            | Reply::Channel(_)
-            | Reply::Token(_),
-        ) => out.u8(5),
+        Ok(Reply::Status(_) | Reply::Ids(_) | Reply::Channel(_) | Reply::Token(_)) => out.u8(5),
         Err(failure) => {
             out.u8(7);
             encode_failure(failure, out);
@@ -466,6 +469,7 @@ fn decode_result(r: &mut Reader) -> Result<Result<Reply, Failure>, DecodeError> 
             Ok(Reply::Tree(Box::new(tree::Reply::Logged { at, answer })))
         }
         10 => Ok(Reply::Node(NodeId(r.u64()?))),
+        11 => Ok(Reply::Watch(Box::new(Seen::decode(r)?))),
         seen => return Err(DecodeError::unknown("answer", seen)),
     })
 }

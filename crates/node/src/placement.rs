@@ -46,6 +46,7 @@ impl View<'_> {
             .or_else(|| self.add_copy())
             .or_else(|| self.add_votes())
             .or_else(|| self.hand_on_a_vote())
+            .or_else(|| self.part_zones())
     }
 
     /// A replica whose data directory is gone for good makes way for one on its node's new directory, if
@@ -91,6 +92,24 @@ impl View<'_> {
         }
         let (promote, demote) = (to.into_iter().collect(), [*from].into());
         Some(Change { promote, demote, ..Change::default() })
+    }
+
+    /// A vote goes from the zone with the most to one that has two fewer, so that the loss of a zone costs as
+    /// few as it can.
+    fn part_zones(&self) -> Option<Change> {
+        let Membership { voters, learners, .. } = self.membership;
+        let votes_beside = |node: &NodeId| {
+            let zone = self.map.zone_of(*node);
+            voters.values().filter(|voter| self.map.zone_of(**voter) == zone).count()
+        };
+        let (from, crowded) = voters.iter().max_by_key(|(_, node)| votes_beside(node))?;
+        let to = self.ready().min_by_key(|replica| votes_beside(&learners[replica]))?;
+        let (promote, demote) = ([to].into(), [*from].into());
+        (votes_beside(&learners[&to]) + 2 <= votes_beside(crowded)).then(|| Change {
+            promote,
+            demote,
+            ..Change::default()
+        })
     }
 
     /// Whether a live node that takes votes has none yet.

@@ -17,6 +17,7 @@ mod value;
 mod views;
 
 use crate::api::Reply;
+use crate::api::watch::{Seen, Version};
 use crate::core::{Asked, Core, Origin};
 use crate::descriptor::{Descriptor, engine_key};
 use crate::effect::Fetch;
@@ -122,6 +123,10 @@ pub(crate) enum Wanted {
     Walk(WalkRequest),
     /// The values of many keys.
     Read(Batch),
+    /// A page that ends here at the latest, where another shard's keys begin.
+    Page(WalkRequest, Cursor),
+    /// No rows, only the version that a walk would see.
+    Version,
 }
 
 /// Something that a scan has to say to the node.
@@ -174,33 +179,28 @@ impl Scans {
         origin: Origin,
         wanted: Wanted,
     ) {
+        let applied = descriptor.applied.stamp;
         match wanted {
-            Wanted::Walk(request) => self.walk(core, descriptor, origin, request),
+            Wanted::Walk(request @ WalkRequest { walk: Walk::Copy { view, .. }, .. }) => {
+                self.copy(core, descriptor, origin, request, view);
+            }
+            Wanted::Walk(request) => {
+                self.walk(core, descriptor, origin, Walker::new(request, applied))
+            }
+            Wanted::Page(request, end) => {
+                self.walk(core, descriptor, origin, Walker::new(request, applied).until(end));
+            }
             Wanted::Read(batch) => self.read(core, descriptor, origin, batch),
+            Wanted::Version => {
+                let seen = Seen::nothing(Version::One(applied.0));
+                core.reply(origin, Ok(Reply::Watch(Box::new(seen))));
+            }
         }
     }
 
-    fn walk(
-        &mut self,
-        core: &mut Core,
-        descriptor: &Descriptor,
-        origin: Origin,
-        request: WalkRequest,
-    ) {
-        if let Walk::Copy { view, .. } = request.walk {
-            return self.copy(core, descriptor, origin, request, view);
-        }
-        let walker = Walker::new(request.clone(), descriptor.applied.stamp);
+    fn walk(&mut self, core: &mut Core, descriptor: &Descriptor, origin: Origin, walker: Walker) {
         let Some(data) = descriptor.spaces.get(&walker.space()) else {
-            let empty = match request.walk {
-                Walk::Count => WalkReply::Count(0),
-                Walk::Range { .. } | Walk::Rows { .. } => {
-                    WalkReply::Range { next: None, found: Vec::new() }
-                }
-                Walk::Measure => WalkReply::Measured { bytes: 0, keys: 0, middle: None },
-                _ => WalkReply::Page { next: Cursor(0), found: Vec::new() },
-            };
-            return core.reply(origin, Ok(Reply::Walk(empty)));
+            return core.reply(origin, Ok(Reply::Walk(walker.of_nothing())));
         };
         let left = vec![(walker.space(), *data, walker.range())];
         self.walks += 1;

@@ -6,6 +6,7 @@
 //! ```text
 //! step      at                       what it comes to
 //! Hold      every shard              the rows; until the transaction is over nobody else writes these keys
+//! Guard     where a range lies       the same for all keys with a prefix, and whether one has changed
 //! Check     where nothing changes    it holds them still
 //! Prepare   all others but one       a pledge: the changes, ready to be made whatever happens
 //! Commit    that one, the home       its changes, and the decision: from here on it has happened
@@ -21,7 +22,8 @@
 //! decision there will never be one, since the home lets go of what it held.
 
 use crate::computed::{self, RowChange};
-use crate::kv::sharded::is_ordered;
+use crate::kv::scan::Cursor;
+use crate::kv::sharded::{self, is_ordered, is_sharded};
 use crate::kv::{Answer, Bucket, Outcome};
 use crate::pack::{decode_range, encode_range};
 use crate::row;
@@ -57,11 +59,23 @@ pub enum Step {
         /// The rows. One with an empty key stands for its whole space.
         rows: Vec<RowKey>,
     },
+    /// Keeps others from writing, making or deleting keys with a prefix. Answers the shard's time, 1 if any
+    /// of them may have changed, and the row of the shard's [`Bounds`]. Apply level 8.
+    Guard {
+        /// The transaction.
+        name: Name,
+        /// When it began.
+        since: u64,
+        /// The keys.
+        prefix: Prefix,
+        /// Changes after this count.
+        after: Stamp,
+    },
     /// Keeps others from writing any key of a range, since it is to go to another shard. Answers 1.
     HoldRange {
         /// The transaction.
         name: Name,
-        /// The bucket, which is an ordered one.
+        /// The bucket.
         bucket: Bucket,
         /// The keys.
         range: KeyRange,
@@ -135,6 +149,7 @@ impl Step {
     pub fn name(&self) -> Name {
         match self {
             Step::Hold { name, .. }
+            | Step::Guard { name, .. }
             | Step::HoldRange { name, .. }
             | Step::Fill { name, .. }
             | Step::Check { name, .. }
@@ -162,7 +177,7 @@ impl Step {
     /// Whether something may have changed once it was sent.
     pub fn writes(&self) -> bool {
         let looks = matches!(self, Step::Hold { .. } | Step::Check { .. } | Step::Ask { .. });
-        !looks && !matches!(self, Step::HoldRange { .. })
+        !looks && !matches!(self, Step::HoldRange { .. } | Step::Guard { .. })
     }
 
     /// About how many bytes it takes.
@@ -190,6 +205,12 @@ pub(crate) fn apply(stamp: Stamp, step: &Step, rows: &dyn Rows, changes: &mut Ch
                 _ => Answer::Nil,
             };
             answers.extend(wanted.iter().map(row));
+        }
+        Step::Guard { prefix, after, .. } => {
+            let changed = rows.changed(row::space(prefix.bucket), &prefix.start, *after);
+            let bounds = rows.get(&Bounds::at()).map_or(Answer::Nil, Answer::Bytes);
+            answers =
+                vec![Answer::Integer(stamp.0 as i64), Answer::Integer(changed.into()), bounds];
         }
         Step::Prepare { name, home, reads, changes: pledged, takes } => {
             let mut out = Writer::new();
@@ -261,7 +282,7 @@ fn of_place(key: &Bytes) -> Result<(u8, Name), DecodeError> {
     Ok((tag, Name(row::big_endian(&mut reader)?, row::big_endian(&mut reader)?)))
 }
 
-/// The keys of an ordered bucket that a shard has, once some have come or gone; in order, and apart.
+/// The positions that a shard has, once some have come or gone; in order, and apart.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Bounds(Vec<KeyRange>);
 
@@ -300,14 +321,17 @@ impl Bounds {
         self.0 == [KeyRange::all()]
     }
 
-    /// What shards have together, by their rows; one without a row has all.
-    pub fn together(rows: impl Iterator<Item = Option<Bytes>>) -> Result<Bounds, DecodeError> {
-        let mut together = Bounds::default();
-        for row in rows {
-            let bounds = row.map_or_else(|| Ok(Bounds(vec![KeyRange::all()])), Bounds::decode)?;
-            bounds.0.into_iter().for_each(|range| together.take(range));
-        }
-        Ok(together)
+    /// Adds what a shard has within `span`, by its row; one without a row has all of that.
+    pub fn add(&mut self, row: Option<Bytes>, span: &KeyRange) -> Result<(), DecodeError> {
+        let bounds = row.map_or_else(|| Ok(Bounds(vec![KeyRange::all()])), Bounds::decode)?;
+        let within = bounds.0.iter().map(|range| range.and(span));
+        within.filter(|range| !range.is_empty()).for_each(|range| self.take(range));
+        Ok(())
+    }
+
+    /// Whether nothing of a range is missing.
+    pub fn cover(&self, range: &KeyRange) -> bool {
+        self.around(&range.start).is_some_and(|around| around.and(range) == *range)
     }
 
     /// The range that a key lies in.
@@ -385,7 +409,7 @@ pub struct Pledged {
 /// The pledges, decisions and bounds of a shard, as its applied rows have them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Ledger {
-    /// Which keys of an ordered bucket it has; none: all that it is asked for.
+    /// Which keys it has; none: all that it is asked for.
     bounds: Option<Arc<Bounds>>,
     /// Keys that it is about to be given.
     coming: BTreeMap<Name, KeyRange>,
@@ -418,14 +442,17 @@ impl Ledger {
 
     /// Whether a key changes if some transaction was decided, which nobody here knows.
     pub fn is_open(&self, key: &RowKey) -> bool {
+        if let Some(prefix) = Prefix::of(key) {
+            return self.keys.keys().any(|key| prefix.meets(key));
+        }
         let whole = RowKey { space: key.space, key: Bytes::new() };
         let changes = self.keys.contains_key(key) || self.keys.contains_key(&whole);
         changes || self.is_coming(key)
     }
 
     fn is_coming(&self, at: &RowKey) -> bool {
-        let ordered = |key: &Bytes| self.coming.values().any(|range| range.contains(key));
-        !self.coming.is_empty() && ordered_key(at).is_some_and(|key| ordered(&key))
+        let comes = |key: &Bytes| self.coming.values().any(|range| range.contains(key));
+        !self.coming.is_empty() && position(at).is_some_and(|key| comes(&key))
     }
 
     /// Keys that a transaction is about to bring.
@@ -433,7 +460,7 @@ impl Ledger {
         self.coming.iter().map(|(name, range)| (*name, range))
     }
 
-    /// Which keys of an ordered bucket the shard has, if some have come or gone.
+    /// Which keys the shard has, if some have come or gone.
     pub fn bounds(&self) -> Option<&Arc<Bounds>> {
         self.bounds.as_ref()
     }
@@ -499,12 +526,46 @@ pub fn is_bounds(at: &RowKey) -> bool {
     at.space == SPACE && at.key.first() == Some(&TAG_BOUNDS)
 }
 
-/// The key of a row, if it is a key's of an ordered bucket.
-pub fn ordered_key(at: &RowKey) -> Option<Key> {
-    let bucket = row::bucket_of(at.space)?;
-    (is_ordered(bucket) && row::is_key(at))
-        .then(|| row::key_of_place(&at.key).ok())?
-        .map(|(_, key)| key)
+/// Where a row lies among those of its bucket, if it is a key's of a bucket with shards of its own.
+pub fn position(at: &RowKey) -> Option<Key> {
+    let bucket = row::bucket_of(at.space).filter(|bucket| is_sharded(*bucket))?;
+    let (slot, key) = row::key_of_place(&at.key).ok()?;
+    Some(if is_ordered(bucket) { key } else { Cursor(slot).position() })
+}
+
+/// All keys of a bucket that begin with something, those to come included. Among what a transaction holds
+/// it stands as a key of [`Bucket::range`].
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Prefix {
+    /// The bucket.
+    pub bucket: Bucket,
+    /// What they begin with.
+    pub start: Bytes,
+}
+
+impl Prefix {
+    /// The one that a key stands for, if it does.
+    pub fn of(at: &RowKey) -> Option<Prefix> {
+        let bucket = row::bucket_of(at.space)?.of_range()?;
+        Some(Prefix { bucket, start: row::key_of_place(&at.key).ok()?.1 })
+    }
+
+    /// The key that stands for it.
+    pub fn place(&self) -> RowKey {
+        row::place(self.bucket.range(), &self.start)
+    }
+
+    /// Whether a key is one of them; one that is empty stands for its space.
+    pub fn meets(&self, at: &RowKey) -> bool {
+        let begins =
+            || row::key_of_place(&at.key).is_ok_and(|(_, key)| key.starts_with(&self.start));
+        at.space == row::space(self.bucket) && (at.key.is_empty() || begins())
+    }
+
+    /// The positions that they may have.
+    pub fn positions(&self) -> KeyRange {
+        sharded::of_prefix(self.bucket, &self.start)
+    }
 }
 
 /// The client's key that a change is about, if it is about one; an empty one stands for the whole space.
@@ -557,6 +618,13 @@ impl Step {
                 head(8, out);
                 out.u16(bucket.0);
                 encode_range(range, out);
+            }
+            Step::Guard { since, prefix, after, .. } => {
+                head(10, out);
+                out.u64(*since);
+                out.u16(prefix.bucket.0);
+                out.blob(&prefix.start);
+                out.u64(after.0);
             }
             Step::Fill { changes, .. } => {
                 head(9, out);
@@ -613,6 +681,12 @@ impl Step {
                 bucket: Bucket(reader.u16()?),
                 range: decode_range(reader)?,
             },
+            10 => Step::Guard {
+                name,
+                since: reader.u64()?,
+                prefix: Prefix { bucket: Bucket(reader.u16()?), start: reader.blob()? },
+                after: Stamp(reader.u64()?),
+            },
             9 => Step::Fill { name, changes: computed::decode(reader)? },
             3 => {
                 let gives = reader.option(decode_range)?;
@@ -653,7 +727,9 @@ mod tests {
                 Change::Put(_, row) => Some(row),
                 _ => None,
             });
-            assert!(Bounds::together(rows.into_iter()).unwrap().are_all());
+            let mut together = Bounds::default();
+            rows.into_iter().for_each(|row| together.add(row, &KeyRange::all()).unwrap());
+            assert!(together.are_all());
         }
         assert_eq!(gives, Bounds(vec![range("", "g")]));
         assert_eq!(takes, Bounds(vec![range("g", "")]));

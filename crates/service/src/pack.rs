@@ -775,8 +775,11 @@ impl WalkRequest {
                 out.u64(*view);
                 out.u64(cursor.0);
             }
-            Walk::Range { range, count, values, matching, goes_on } => {
-                out.u8(6);
+            Walk::Range { range, count, values, matching, goes_on, kind } => {
+                match kind {
+                    None => out.u8(6),
+                    Some(kind) => out.raw(&[10, *kind as u8]),
+                }
                 encode_range(range, out);
                 out.varint(*count);
                 out.bool(*values);
@@ -802,7 +805,7 @@ impl WalkRequest {
         let bucket = bucket(reader)?;
         let tag = reader.u8()?;
         let kind = match tag {
-            4 => Some(Kind::of(reader.u8()?).ok_or(DecodeError::Invalid("walk: type"))?),
+            4 | 10 => Some(Kind::of(reader.u8()?).ok_or(DecodeError::Invalid("walk: type"))?),
             _ => None,
         };
         let walk = match tag {
@@ -817,7 +820,8 @@ impl WalkRequest {
             2 => Walk::Count,
             3 => Walk::Any { from: reader.u64()? },
             5 => Walk::Copy { view: reader.u64()?, cursor: Cursor(reader.u64()?) },
-            6 => Walk::Range {
+            6 | 10 => Walk::Range {
+                kind,
                 range: decode_range(reader)?,
                 count: reader.varint()?,
                 values: reader.bool()?,

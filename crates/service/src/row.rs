@@ -225,6 +225,16 @@ pub fn place(bucket: Bucket, key: &[u8]) -> RowKey {
     RowKey { space: space(bucket), key: out.finish() }
 }
 
+/// Where the rows of keys lie that have these positions in a bucket with shards of its own.
+pub fn places(bucket: Bucket, positions: &KeyRange) -> KeyRange {
+    let of = |position: &Key| match sharded::is_ordered(bucket) {
+        true => place(bucket, position).key,
+        false => [&[TAG_KEY], &position[..]].concat().into(),
+    };
+    let end = positions.end.as_ref().map(of).or(KeyRange::of_prefix(&[TAG_KEY]).end);
+    KeyRange { start: of(&positions.start), end }
+}
+
 /// The bucket that a space is of.
 pub fn bucket_of(space: Space) -> Option<Bucket> {
     u16::try_from(space.0.checked_sub(1)?).ok().map(Bucket)

@@ -40,15 +40,15 @@ pub struct Create {
     #[arg(long, conflicts_with_all = ["read", "write"])]
     paxos: bool,
     /// Spread its keys over so many shards, each with a leader: all commands, and transactions over any keys
-    #[arg(long, value_name = "N", conflicts_with_all = ["read", "write", "paxos"],
+    #[arg(long, group = "spread", value_name = "N", conflicts_with_all = ["read", "write", "paxos"],
         value_parser = clap::value_parser!(u16).range(1..=4096))]
     shards: Option<u16>,
     /// Keep its keys in their order: ranges of them can be read (UNDERPIN.RANGE), and shards are split by
     /// themselves as they grow
-    #[arg(long, conflicts_with_all = ["read", "write", "paxos", "shards"])]
+    #[arg(long, group = "spread", conflicts_with_all = ["read", "write", "paxos", "shards"])]
     ordered: bool,
-    /// Split a shard of an ordered bucket from this size on, such as 64MiB
-    #[arg(long, value_name = "SIZE", requires = "ordered", value_parser = size)]
+    /// Split a shard from this size on, such as 64MiB
+    #[arg(long, value_name = "SIZE", requires = "spread", value_parser = size)]
     split_at: Option<u64>,
     #[command(flatten)]
     connect: Connect,

@@ -6,6 +6,8 @@ use crate::report::{Failed, put};
 use crate::status::size;
 use crate::table::Table;
 use client::{Client, Command, Value};
+use indicatif::{ProgressBar, ProgressStyle};
+use std::time::Duration;
 
 /// Show, split and move the shards of buckets that have their own
 ///
@@ -15,10 +17,12 @@ pub enum Verb {
     /// Show where each shard is, what it has and who leads it
     #[command(visible_alias = "ls")]
     List(List),
-    /// Split a shard of an ordered bucket: what it has from a key on goes to a new one
+    /// Split a shard: what it has from a key on, or half of its hashes, goes to a new one
     Split(Split),
     /// Have a shard's copies on these nodes
     Move(Move),
+    /// Show progress until no shard is moving, being split or planned to move
+    Wait(List),
 }
 
 #[derive(Debug, clap::Args)]
@@ -32,8 +36,8 @@ pub struct Split {
     /// The shard's number, with or without an s
     #[arg(value_parser = number)]
     shard: u64,
-    /// The first key of the new shard
-    key: String,
+    /// The first key of the new shard, in an ordered bucket
+    key: Option<String>,
     #[command(flatten)]
     connect: Connect,
 }
@@ -61,15 +65,20 @@ pub fn run(verb: &Verb) -> Done {
     match verb {
         Verb::List(args) => list(&mut args.connect.client(0)?),
         Verb::Split(args) => {
-            let words = ["UNDERPIN.SHARD", "SPLIT", &args.shard.to_string(), &args.key];
+            let key = args.key.as_deref().unwrap_or_default();
+            let words = ["UNDERPIN.SHARD", "SPLIT", &args.shard.to_string(), key];
             args.connect.client(0)?.call(&Command::repeatable(words)).map_err(Failed::call)?;
-            put(&format!("s{} gives what it has from {:?} on to a new shard", args.shard, args.key))
+            put(&match key {
+                "" => format!("s{} gives half of what it has to a new shard", args.shard),
+                key => format!("s{} gives what it has from {key:?} on to a new shard", args.shard),
+            })
         }
+        Verb::Wait(args) => wait(&mut args.connect.client(0)?),
         Verb::Move(args) => {
             let mut words = vec!["UNDERPIN.SHARD".into(), "MOVE".into(), args.shard.to_string()];
             words.extend(args.nodes.iter().map(u64::to_string));
             args.connect.client(0)?.call(&Command::repeatable(words)).map_err(Failed::call)?;
-            put(&format!("s{} moves; `underpin shard list` shows how far it is", args.shard))
+            put(&format!("s{} moves; `underpin shard wait` shows how far it is", args.shard))
         }
     }
 }
@@ -97,10 +106,35 @@ fn list(client: &mut Client) -> Done {
             leader.map_or_else(|| "none".into(), |leader| format!("n{leader}")),
             size(number("bytes").unwrap_or_default() as u64),
             number("requests").unwrap_or_default().to_string(),
-            coming.unwrap_or_default(),
+            coming.or((number("moving") == Some(1)).then(|| "moving".into())).unwrap_or_default(),
         ]);
     }
     put(table.text().trim_end())
+}
+
+fn wait(client: &mut Client) -> Done {
+    let style = ProgressStyle::with_template("{bar:30} {pos} of {len} shards in place {msg}");
+    let bar = ProgressBar::new(0).with_style(style.expect("a template of ours"));
+    loop {
+        // The node that is asked may not have heard yet of what was just ordered.
+        std::thread::sleep(Duration::from_millis(200));
+        let planned = plan(client)?;
+        let answer =
+            client.call(&Command::read(["UNDERPIN.SHARD", "LIST"])).map_err(Failed::call)?;
+        let Value::Array(shards) = &answer else { return Ok(()) };
+        let rests = |shard: &&Value| {
+            let number = |name| field(shard, name).and_then(Value::integer);
+            number("split-from").is_none() && number("moving") != Some(1)
+        };
+        let placed = shards.iter().filter(rests).count();
+        if placed == shards.len() && planned.is_empty() {
+            bar.finish_and_clear();
+            return put("all shards are in place");
+        }
+        bar.set_length(shards.len() as u64);
+        bar.set_position(placed as u64);
+        bar.set_message(planned.first().map(|next| format!("(next: {next})")).unwrap_or_default());
+    }
 }
 
 /// What the cluster would move next, line by line.

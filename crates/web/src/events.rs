@@ -42,7 +42,7 @@ impl HttpBody for Events {
     ) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
         let Poll::Ready(seen) = self.asked.as_mut().poll(context) else { return Poll::Pending };
         let Some(seen) = seen else { return Poll::Ready(None) };
-        self.watch.after = Some(seen.version);
+        self.watch.after = Some(seen.version.clone());
         self.asked = next(&self.site, &self.watch);
         let event = match seen.changes.is_empty() && !seen.read_again {
             // A comment: somebody is there.

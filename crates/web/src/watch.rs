@@ -28,6 +28,7 @@ use base::{Bytes, Failure};
 use node::api::watch::{KeyChange, Seen, Watch, Watched};
 use node::api::{Call, Consistency, Reply};
 use serde_json::{Value, json};
+use service::kv::sharded::is_sharded;
 use service::kv::{BUCKETS, Bucket};
 use service::row::{Kind, Row};
 use std::collections::BTreeMap;
@@ -68,14 +69,18 @@ fn asked(query: &BTreeMap<String, String>) -> Result<Watch, Wrong> {
         _ => return Err(wrong("say key=NAME or prefix=TEXT, and not both".into())),
     };
     let bucket = number("bucket")?.unwrap_or(0);
-    let bucket = u16::try_from(bucket).ok().filter(|bucket| *bucket < BUCKETS);
-    let bucket = bucket.ok_or_else(|| wrong(format!("bucket: it is 0 to {}", BUCKETS - 1)))?;
+    let bucket = u16::try_from(bucket)
+        .ok()
+        .filter(|bucket| *bucket < BUCKETS || is_sharded(Bucket(*bucket)));
+    let bucket = bucket
+        .ok_or_else(|| wrong("bucket: it is 0 to 15, or the number of one with shards".into()))?;
     let wait_s = number("wait")?.unwrap_or(0);
     if wait_s > WAIT_S_MAX {
         return Err(wrong(format!("wait={wait_s}: at most {WAIT_S_MAX} seconds; then ask again")));
     }
     let (bucket, wait_ms) = (Bucket(bucket), wait_s * 1_000);
-    Ok(Watch { bucket, keys, after: number("after")?, wait_ms })
+    let version = |text: &String| text.parse().map_err(|why| wrong(format!("after={text}: {why}")));
+    Ok(Watch { bucket, keys, after: query.get("after").map(version).transpose()?, wait_ms })
 }
 
 async fn watch(

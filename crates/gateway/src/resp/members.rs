@@ -12,7 +12,7 @@ use service::redis::args::{is, natural};
 
 type Plan = Result<(Call, Want), Wrong>;
 
-/// UNDERPIN.NODE JOIN incarnation address | DRAIN node | UNDRAIN node | REMOVE node
+/// UNDERPIN.NODE JOIN incarnation address | DRAIN node | UNDRAIN node | REMOVE node | ZONE node name
 ///
 /// JOIN answers the new node's number.
 pub(super) fn node(_: &mut Conn, _: &mut Resp, _: &Context, args: &[Bytes]) -> Plan {
@@ -20,6 +20,10 @@ pub(super) fn node(_: &mut Conn, _: &mut Resp, _: &Context, args: &[Bytes]) -> P
         [word, incarnation, address] if is(word, "join") => {
             let peer_address = std::str::from_utf8(address).map_err(|_| SYNTAX)?.to_owned();
             (Command::Join { incarnation: hexadecimal(incarnation)?, peer_address }, Want::Plain)
+        }
+        [word, node, zone] if is(word, "zone") => {
+            let zone = String::from_utf8_lossy(zone).into_owned();
+            (Command::Zone { node: NodeId(natural(node)?), zone }, Want::Done)
         }
         [word, node] => {
             let node = NodeId(natural(node)?);

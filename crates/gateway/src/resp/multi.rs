@@ -28,7 +28,9 @@ use super::table::{Run, Spec, WRITE};
 use super::{Resp, access, answer};
 use base::{Bytes, Failure, Key};
 use bytes::BytesMut;
+use node::api::watch::{self, Version, Watched};
 use node::api::{Call, FromConn, Reply};
+use service::kv::sharded::is_sharded;
 use service::kv::{self, Batch, Bucket, Condition, Op, Outcome};
 use service::redis::Shape;
 use std::ops::Range;
@@ -92,6 +94,23 @@ impl Watch {
         self.seen.is_empty() && self.waiting == 0 && !self.failed
     }
 
+    /// The shards that have keys with these prefixes were at this version.
+    fn guard_shards(&mut self, prefixes: &[(Bucket, Key)], version: &Version) {
+        let Version::Each(shards) = version else { return self.failed = true };
+        if self.seen.len() + prefixes.len() * shards.len() > COMMANDS_MAX {
+            return self.failed = true;
+        }
+        for (bucket, prefix) in prefixes {
+            let is_it = |seen: &Condition| {
+                seen.bucket == *bucket && seen.of_shard().is_some_and(|(_, of)| of == *prefix)
+            };
+            if !self.seen.iter().any(is_it) {
+                let on = |(shard, at): (&_, &_)| Condition::on_shard(*bucket, prefix, *shard, *at);
+                self.seen.extend(shards.iter().map(on));
+            }
+        }
+    }
+
     /// The versions that a WATCH asked for.
     pub(super) fn answered(
         &mut self,
@@ -104,6 +123,7 @@ impl Watch {
         }
         self.waiting -= 1;
         let versions = match result {
+            Ok(Reply::Watch(seen)) => return self.guard_shards(keys, &seen.version),
             Ok(Reply::Kv(Outcome::Answers(answers))) => match answers.as_slice() {
                 [kv::Answer::List(versions), ..] if versions.len() == keys.len() => versions,
                 _ => return self.failed = true,
@@ -287,10 +307,24 @@ fn remember(
     // Copies: a small key must not keep its request's bytes while it is watched.
     let keys: Vec<Key> = args[1..].iter().map(|key| Bytes::copy_from_slice(key)).collect();
     conn.watch.waiting += 1;
-    let call = Call::Kv(Batch::one(bucket, Op::Versions(keys.clone())));
+    let call = match bucket.of_range().filter(|of| is_sharded(*of)) {
+        Some(bucket) => {
+            let keys = Watched::Prefix(shared_prefix(&keys));
+            Call::Watch(Box::new(watch::Watch { bucket, keys, after: None, wait_ms: 0 }))
+        }
+        None => Call::Kv(Batch::one(bucket, Op::Versions(keys.clone()))),
+    };
     let keys = keys.into_iter().map(|key| (bucket, key)).collect();
     let want = Want::Watch { generation: conn.watch.generation, keys };
     conn.send(resp, context.now, context.spec, call, want, cost, out);
+}
+
+/// What all of these begin with.
+fn shared_prefix(prefixes: &[Key]) -> Key {
+    let shared = |one: Key, other: Key| {
+        one.slice(..one.iter().zip(&other).take_while(|(a, b)| a == b).count())
+    };
+    prefixes.iter().cloned().reduce(shared).unwrap_or_default()
 }
 
 /// UNWATCH; inside MULTI it is queued, and then has nothing left to do.

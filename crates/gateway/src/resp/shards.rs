@@ -16,7 +16,7 @@ use wire::resp::Out;
 
 type Plan = Result<(Call, Want), Wrong>;
 
-/// A shard of an ordered bucket is split from so many bytes on, unless the bucket says otherwise.
+/// A shard is split from so many bytes on, unless the bucket says otherwise.
 const SPLIT_BYTES: u64 = 64 << 20;
 
 /// Whether a bucket is to have shards of its own.
@@ -24,7 +24,7 @@ pub(super) fn are_wanted(options: &[Bytes]) -> bool {
     options.iter().any(|option| is(option, "shards") || is(option, "ordered"))
 }
 
-/// UNDERPIN.BUCKET CREATE name SHARDS n [COPIES n] | CREATE name ORDERED [SPLIT bytes] [COPIES n]
+/// UNDERPIN.BUCKET CREATE name SHARDS n|ORDERED [SPLIT bytes] [COPIES n]
 pub(super) fn create(name: String, options: &[Bytes]) -> Plan {
     let (mut copies, mut shards, mut ordered, mut split_bytes) = (3, 1, false, SPLIT_BYTES);
     let mut options = options.iter();
@@ -80,7 +80,7 @@ pub(super) fn range(_: &mut Conn, _: &mut Resp, context: &Context, args: &[Bytes
             () => return Err(SYNTAX),
         }
     }
-    let walk = Walk::Range { range, count, values, matching, goes_on: false };
+    let walk = Walk::Range { range, count, values, matching, goes_on: false, kind: None };
     Ok((Call::Walk(WalkRequest { bucket: context.db, walk }), Want::Range { values }))
 }
 
@@ -116,7 +116,7 @@ pub(super) fn write_range(reply: WalkReply, values: bool, out: &mut Out) {
     }
 }
 
-/// UNDERPIN.SHARD LIST | PLAN | SPLIT shard key | MOVE shard node [node ...]
+/// UNDERPIN.SHARD LIST | PLAN | SPLIT shard [key] | MOVE shard node [node ...]
 pub(super) fn shard(_: &mut Conn, _: &mut Resp, _: &Context, args: &[Bytes]) -> Plan {
     let done = |command| Ok((Call::Members(Box::new(command)), Want::Done));
     match &args[1..] {
@@ -126,8 +126,8 @@ pub(super) fn shard(_: &mut Conn, _: &mut Resp, _: &Context, args: &[Bytes]) -> 
         [word] if is(word, "plan") => {
             Ok((Call::Copies(Box::new(Ask::Plan)), Want::Kv(Shape::Plain)))
         }
-        [word, shard, at] if is(word, "split") => {
-            let (shard, at) = (ShardId(natural(shard)?), at.clone());
+        [word, shard, at @ ..] if is(word, "split") && at.len() < 2 => {
+            let (shard, at) = (ShardId(natural(shard)?), at.first().cloned().unwrap_or_default());
             done(Command::SplitSpan { shard, at, nodes: Vec::new() })
         }
         [word, shard, nodes @ ..] if is(word, "move") && !nodes.is_empty() => {

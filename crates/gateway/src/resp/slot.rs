@@ -256,7 +256,7 @@ fn write(want: Want, reply: Reply, spec: &Spec, resp: &Resp, out: &mut Out) {
             [Answer::Nil] | [] => out.error(otherwise.as_bytes()),
             [answer, ..] => answer::write(answer, out),
         },
-        (Want::Watch { .. }, Reply::Kv(_)) => out.simple("OK"),
+        (Want::Watch { .. }, Reply::Kv(_) | Reply::Watch(_)) => out.simple("OK"),
         (Want::Scan { keys }, Reply::Walk(reply)) => walk::write_page(reply, keys, out),
         (Want::Range { values }, Reply::Walk(reply)) => shards::write_range(reply, values, out),
         (Want::Seen, Reply::Watch(seen)) => watching::write(&seen, out),

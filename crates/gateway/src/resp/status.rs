@@ -160,6 +160,8 @@ fn tree_of_node(node: &NodeStatus) -> Tree {
         ("live", Truth(node.live)),
         ("draining", Truth(node.draining)),
         ("clock_offset_ms", node.clock_offset_ms.map_or(Nothing, Number)),
+        ("zone", Text(node.zone.clone())),
+        ("shards_left", number(node.shards_left)),
     ])
 }
 

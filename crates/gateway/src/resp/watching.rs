@@ -39,11 +39,12 @@ pub(super) fn watch(
     let (mut after, mut wait_ms) = (None, 0);
     let mut rest = args[3..].iter();
     while let Some(option) = rest.next() {
-        let number = natural(rest.next().ok_or(SYNTAX)?)?;
+        let value = rest.next().ok_or(SYNTAX)?;
         if is(option, "after") {
-            after = Some(number);
+            let version = String::from_utf8_lossy(value).parse();
+            after = Some(version.map_err(|why| format!("ERR AFTER: {why}"))?);
         } else if is(option, "wait") {
-            wait_ms = number;
+            wait_ms = natural(value)?;
         } else {
             return Err(SYNTAX);
         }

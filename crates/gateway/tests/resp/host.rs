@@ -338,6 +338,8 @@ impl Host {
             address: format!("127.0.0.1:{}", 7600 + id),
             client_address: format!("127.0.0.1:{}", 6400 + id),
             draining: false,
+            shards_left: 0,
+            zone: String::new(),
             live: id != 3,
             clock_offset_ms: (id == 2).then_some(-3),
         };

@@ -9,20 +9,24 @@
 //! | `routes` | which shards a request concerns |
 //! | `transaction` | one that reads or writes keys of several |
 //! | `settle` | how transactions end whose node is gone |
-//! | `walk` | SCAN, KEYS, DBSIZE, RANDOMKEY over a bucket with shards of its own |
+//! | `guards` | ranges of keys that a transaction rests on |
+//! | `watch` | changes of keys, wherever they lie |
+//! | `count` | DBSIZE of a bucket with shards of its own |
 //! | `whole` | requests that are too large for a frame between nodes |
 //! | `moment` | a view of all shards, as of one moment |
-//! | `range` | the same over keys that lie in their order, and UNDERPIN.RANGE |
+//! | `range` | SCAN, KEYS, RANDOMKEY and UNDERPIN.RANGE over such a bucket |
 //!
 //! **Order.** Requests of a connection to different shards may overtake each other, as they may on their way
 //! back. One that concerns several shards waits for all before it, and those behind it wait for it.
 
+mod count;
+mod guards;
 mod moment;
 mod range;
 mod routes;
 mod settle;
 mod transaction;
-mod walk;
+mod watch;
 mod whole;
 
 pub(crate) use routes::Route;
@@ -34,7 +38,6 @@ use crate::node::Node;
 use crate::spans::SplitLeg;
 use base::{ConnId, Failure, Mono, NotDone, ShardId, Stamp};
 use service::kv::scan::{Walk, WalkRequest};
-use service::kv::sharded::is_ordered;
 use service::kv::{self, Bucket};
 use service::legs::{Name, Step};
 use settle::Unsettled;
@@ -59,7 +62,8 @@ pub(crate) struct Across {
     number: u64,
     legs: BTreeMap<ConnId, (ShardId, Purpose)>,
     transactions: BTreeMap<u64, Transaction>,
-    walks: BTreeMap<u64, walk::Stroll>,
+    counts: BTreeMap<u64, count::Count>,
+    watches: BTreeMap<u64, watch::Watching>,
     /// Connections that have such a request under way, or waiting.
     streams: BTreeMap<ConnId, Stream>,
     ranges: BTreeMap<u64, range::Stretch>,
@@ -83,9 +87,11 @@ struct Stream {
 enum Purpose {
     /// A step of a transaction.
     Transaction(u64, transaction::Leg),
+    /// A shard's keys are counted.
+    Count(u64),
+    /// What changed on a shard.
+    Watch(u64),
     /// A part of a walk.
-    Walk(u64),
-    /// The same in order.
     Range(u64),
     /// A step of a moment, which has this name.
     Moment(u64, u64),
@@ -109,6 +115,10 @@ impl Across {
     fn number(&mut self) -> u64 {
         self.number += 1;
         self.number
+    }
+
+    fn new_leg(&mut self) -> ConnId {
+        ConnId(LEGS + self.number())
     }
 
     /// The shard that a leg goes to.
@@ -191,15 +201,13 @@ impl Node {
                 }
                 continue;
             }
+            let asks = (Origin::Client(conn, next.seq), next.deadline);
             match next.call {
-                Call::Walk(walk)
-                    if is_ordered(walk.bucket) && !matches!(walk.walk, Walk::Count) =>
-                {
-                    self.stretch((Origin::Client(conn, next.seq), next.deadline), walk);
+                Call::Walk(WalkRequest { bucket, walk: Walk::Count }) => {
+                    self.begin_count(asks, bucket)
                 }
-                Call::Walk(walk) => {
-                    self.stroll((Origin::Client(conn, next.seq), next.deadline), walk);
-                }
+                Call::Walk(walk) => self.stretch(asks, walk),
+                Call::Watch(watch) => self.begin_watching(asks, *watch),
                 _ => self.begin_transaction(next),
             }
         }
@@ -218,7 +226,18 @@ impl Node {
     // ---- legs --------------------------------------------------------------------------------
 
     fn send_leg_to(&mut self, shard: ShardId, until: Mono, call: Call, purpose: Purpose) {
-        let conn = ConnId(LEGS + self.across.number());
+        let conn = self.across.new_leg();
+        self.send_leg_on(conn, shard, until, call, purpose);
+    }
+
+    fn send_leg_on(
+        &mut self,
+        conn: ConnId,
+        shard: ShardId,
+        until: Mono,
+        call: Call,
+        purpose: Purpose,
+    ) {
         let consistency = Consistency::Strong;
         let request = Request { conn, seq: 1, deadline: until, consistency, call };
         if self.core.traces.any() {
@@ -227,6 +246,13 @@ impl Node {
         self.across.legs.insert(conn, (shard, purpose));
         self.clients.begin(&request);
         self.send_to(shard, request);
+    }
+
+    /// Nobody waits for a leg any more.
+    fn call_off(&mut self, leg: ConnId) {
+        self.nobody_waits(leg, None);
+        self.clients.close(leg);
+        self.across.legs.remove(&leg);
     }
 
     /// A leg of a transaction that is traced is a step of it.
@@ -292,20 +318,8 @@ impl Node {
         self.send_leg_to(shard, until, call, purpose);
     }
 
-    /// A leg is answered; `more`: in part.
-    pub(crate) fn leg_over(
-        &mut self,
-        conn: ConnId,
-        more: bool,
-        result: Result<Reply, Failure>,
-        at: Stamp,
-    ) {
-        if more {
-            if let Some((_, Purpose::Walk(id))) = self.across.legs.get(&conn) {
-                self.strolled(*id, true, result);
-            }
-            return;
-        }
+    /// A leg is answered.
+    pub(crate) fn leg_over(&mut self, conn: ConnId, result: Result<Reply, Failure>, at: Stamp) {
         if self.core.traces.any() {
             self.core.traces.answered(Origin::Client(conn, 1), result.is_err());
         }
@@ -313,7 +327,8 @@ impl Node {
         let Some((shard, purpose)) = self.across.legs.remove(&conn) else { return };
         match purpose {
             Purpose::Transaction(id, leg) => self.step_taken(id, leg, shard, result),
-            Purpose::Walk(id) => self.strolled(id, false, result),
+            Purpose::Count(id) => self.counted(id, result),
+            Purpose::Watch(id) => self.watched(id, shard, result),
             Purpose::Range(id) => self.stretched(id, result),
             Purpose::Moment(id, name) => self.moment_told((id, name), shard, result),
             Purpose::Split(shard, name, leg) => self.split_step((shard, name), leg, result),

@@ -1,18 +1,22 @@
-//! Walks over keys that lie in their order: UNDERPIN.RANGE, and SCAN, KEYS and RANDOMKEY over such a bucket.
+//! Walks over a bucket with shards of its own: SCAN, KEYS, RANDOMKEY, and UNDERPIN.RANGE if it is ordered.
 //!
 //! The shard that has the first key is asked for what it has from there on, then the one that has the next. Keys
 //! may move meanwhile; a shard says how far it has them, and nothing is passed over.
 //!
-//! A client's cursor is a number, and a position here is a key. So this node remembers the keys that it told
-//! numbers for. Whoever asks another node, or after thousands of other walks, has to begin again.
+//! A client's cursor is a number. In a hashed bucket so is a position, which means the same everywhere. In an
+//! ordered one it is a key, so this node remembers the keys that it told numbers for. Whoever asks another node,
+//! or after thousands of other walks, has to begin again.
 
 use super::{Purpose, gone, late};
 use crate::api::{Call, Reply};
+use crate::control::RANGES_LEVEL;
 use crate::core::Origin;
 use crate::node::Node;
-use base::{Bytes, Failure, Key, KeyRange, Mono, NotDone, Refusal};
+use base::{Bytes, Failure, Key, KeyRange, Mono, NotDone, Refusal, Stamp};
 use service::kv::Bucket;
+use service::kv::Walker;
 use service::kv::scan::{Cursor, Found, Walk, WalkReply, WalkRequest};
+use service::kv::sharded::{is_ordered, of_prefix};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
@@ -32,6 +36,8 @@ pub(super) struct Stretch {
     walk: Walk,
     /// What is left of it.
     left: KeyRange,
+    /// Where the shard ends that is being asked, as was known then.
+    shard_end: Option<Key>,
     /// So many keys are still wanted.
     count: u64,
     found: Vec<Found>,
@@ -43,6 +49,23 @@ pub(super) struct Stretch {
 impl Stretch {
     pub fn again_at(&self) -> Option<Mono> {
         self.again_at
+    }
+
+    /// What the next shard is asked for.
+    fn next_page(&self, apply_level: u32) -> Walk {
+        let (matching, values, kind) = match &self.walk {
+            Walk::Range { matching, values, kind, .. }
+            | Walk::Page { matching, values, kind, .. } => (matching.clone(), *values, *kind),
+            Walk::Keys { matching } => (Some(matching.clone()), false, None),
+            _ => (None, false, None),
+        };
+        let count = self.count.min(PAGE_KEYS);
+        if !is_ordered(self.bucket) {
+            let cursor = Cursor::of_position(&self.left.start);
+            return Walk::Page { cursor, matching, count, values, kind };
+        }
+        let kind = kind.filter(|_| apply_level >= RANGES_LEVEL);
+        Walk::Range { range: self.left.clone(), count, values, matching, goes_on: false, kind }
     }
 }
 
@@ -75,6 +98,12 @@ impl Node {
         match &walk {
             Walk::Range { range, count: wanted, .. } => (left, count) = (range.clone(), *wanted),
             Walk::Page { cursor: Cursor(0), count: wanted, .. } => count = *wanted,
+            Walk::Page { cursor, count: wanted, .. } if !is_ordered(bucket) => {
+                (left.start, count) = (cursor.position(), *wanted);
+            }
+            Walk::Any { from } if !is_ordered(bucket) => {
+                (left.start, count, may_wrap) = (Cursor::at(*from).position(), 1, true);
+            }
             Walk::Page { cursor, count: wanted, .. } => {
                 let Some(start) = self.across.cursors.keys.get(&cursor.0).cloned() else {
                     let why = "cursor: this node does not know it (any more); begin again with 0";
@@ -92,34 +121,48 @@ impl Node {
             }
             _ => {}
         }
+        if let Walk::Keys { matching } | Walk::Page { matching: Some(matching), .. } = &walk {
+            let plain = matching.iter().take_while(|byte| !b"*?[\\".contains(byte)).count();
+            left = left.and(&of_prefix(bucket, &matching[..plain]));
+        }
+        if left.is_empty() {
+            let nothing = Walker::new(WalkRequest { bucket, walk }, Stamp(0)).of_nothing();
+            return self.end_across(origin, Ok(Reply::Walk(nothing)));
+        }
         let id = self.across.number();
         let (found, again_at) = (Vec::new(), None);
-        let stretch =
-            Stretch { origin, until, bucket, walk, left, count, found, may_wrap, again_at };
+        let stretch = Stretch {
+            origin,
+            until,
+            bucket,
+            walk,
+            left,
+            count,
+            found,
+            may_wrap,
+            again_at,
+            shard_end: None,
+        };
         self.across.ranges.insert(id, stretch);
         self.ask_for_more(id);
     }
 
     fn ask_for_more(&mut self, id: u64) {
-        let Some(stretch) = self.across.ranges.get_mut(&id) else { return };
-        stretch.again_at = None;
-        let (matching, values) = match &stretch.walk {
-            Walk::Range { matching, values, .. } => (matching.clone(), *values),
-            Walk::Page { matching, values, .. } => (matching.clone(), *values),
-            Walk::Keys { matching } => (Some(matching.clone()), false),
-            _ => (None, false),
-        };
-        let (range, count) = (stretch.left.clone(), stretch.count.min(PAGE_KEYS));
-        let walk = Walk::Range { range, count, values, matching, goes_on: false };
+        let Some(stretch) = self.across.ranges.get(&id) else { return };
         let (bucket, until) = (stretch.bucket, stretch.until);
-        let start = stretch.left.start.clone();
-        match self.shard_of_key(bucket, &start) {
-            Ok(shard) => {
-                let call = Call::Walk(WalkRequest { bucket, walk });
-                self.send_leg_to(shard, until, call, Purpose::Range(id));
-            }
-            Err(refusal) => self.end_stretch(id, Err(Failure::Refused(refusal))),
-        }
+        let walk = stretch.next_page(self.map.apply_level);
+        let shard = match self.shard_at(bucket, &stretch.left.start) {
+            Ok(shard) => shard,
+            Err(refusal) => return self.end_stretch(id, Err(Failure::Refused(refusal))),
+        };
+        let stretch = self.across.ranges.get_mut(&id).expect("just seen");
+        (stretch.again_at, stretch.shard_end) = (None, self.map.end_of(shard));
+        self.send_leg_to(
+            shard,
+            until,
+            Call::Walk(WalkRequest { bucket, walk }),
+            Purpose::Range(id),
+        );
     }
 
     /// A shard answers.
@@ -128,10 +171,15 @@ impl Node {
         let Some(stretch) = self.across.ranges.get_mut(&id) else { return };
         let (next, mut found) = match result {
             Ok(Reply::Walk(WalkReply::Range { next, found })) => (next, found),
+            // One that began with a part of the slots does not know where it ends.
+            Ok(Reply::Walk(WalkReply::Page { next: Cursor(0), found })) => {
+                (stretch.shard_end.take(), found)
+            }
+            Ok(Reply::Walk(WalkReply::Page { next, found })) => (Some(next.position()), found),
             Err(Failure::NotDone(NotDone::Moved)) if now < stretch.until => {
                 stretch.again_at = Some(now + AGAIN);
                 let (bucket, start) = (stretch.bucket, stretch.left.start.clone());
-                return self.learn_moved([(bucket, &start)].into_iter());
+                return self.learn_moved_at(bucket, &start);
             }
             Err(Failure::NotDone(NotDone::Moved)) => return self.end_stretch(id, Err(late())),
             Err(failure) => return self.end_stretch(id, Err(failure)),
@@ -160,6 +208,9 @@ impl Node {
         let (found, next) = (std::mem::take(&mut stretch.found), stretch.left.start.clone());
         let reply = match &stretch.walk {
             Walk::Range { .. } => WalkReply::Range { next: (!over).then_some(next), found },
+            Walk::Page { .. } if !over && !is_ordered(stretch.bucket) => {
+                WalkReply::Page { next: Cursor::of_position(&next), found }
+            }
             Walk::Page { .. } if !over => {
                 let number = self.random.u64();
                 WalkReply::Page { next: self.across.cursors.remember(number, next), found }

@@ -4,7 +4,7 @@ use crate::api::Call;
 use crate::node::{KV, META, Node, TREE};
 use base::{Bytes, Refusal, ShardId};
 use service::kv::scan::{Walk, WalkRequest};
-use service::kv::sharded::{is_ordered, is_sharded};
+use service::kv::sharded::{at_position, is_ordered, is_sharded};
 use service::kv::{Batch, Bucket, Op};
 use service::meta::ClusterMap;
 use std::collections::BTreeMap;
@@ -68,6 +68,12 @@ impl Node {
                     "range: the keys of this bucket lie in no order; one made with ORDERED has",
                 ));
             }
+            Call::Walk(WalkRequest { bucket, walk: Walk::Copy { .. } }) if is_sharded(*bucket) => {
+                return Err(Refusal::Invalid(
+                    "copy: a bucket with shards of its own is copied by `underpin backup`",
+                ));
+            }
+            Call::Watch(watch) if is_sharded(watch.bucket) => return Ok(Route::Several),
             Call::Walk(walk) if is_sharded(walk.bucket) => return Ok(Route::Several),
             Call::Leg { shard, .. } | Call::Transfer { shard, .. } | Call::Mark { shard } => *shard,
             Call::NodeReplace { .. } | Call::Register(_) | Call::Members(_) => META,
@@ -86,7 +92,9 @@ impl Node {
         let mut one = None;
         let mut differs = |shard: ShardId| *one.get_or_insert(shard) != shard;
         for condition in &batch.conditions {
-            if differs(self.shard_of_key(condition.bucket, &condition.key)?) {
+            if condition.of_shard().is_some()
+                || differs(self.shard_of_key(condition.bucket, &condition.key)?)
+            {
                 return Ok(Route::Several);
             }
         }
@@ -122,20 +130,27 @@ impl Node {
         if !is_sharded(bucket) {
             return Ok(KV);
         }
-        let shard = self.map.shard_of(bucket, key).ok_or(DROPPED)?;
-        match self.map.moving.is_empty() {
-            true => Ok(shard),
-            false => Ok(self.across.moved.now_at(&self.map, shard, key).unwrap_or(shard)),
-        }
+        at_position(bucket, key, |position| self.shard_at(bucket, position))
+    }
+
+    /// The shard that has a position of a bucket with shards of its own.
+    pub(super) fn shard_at(&self, bucket: Bucket, position: &[u8]) -> Result<ShardId, Refusal> {
+        let shard = self.map.shard_at(bucket, position).ok_or(DROPPED)?;
+        Ok(self.across.moved.now_at(&self.map, shard, position).unwrap_or(shard))
     }
 
     /// A shard says that it has given these keys to another one; or that it was not given them yet, of which
     /// this knows nothing more.
     pub(super) fn learn_moved<'a>(&mut self, keys: impl Iterator<Item = (Bucket, &'a Bytes)>) {
-        for (bucket, key) in keys.filter(|(bucket, _)| is_ordered(*bucket)) {
-            if let Some(from) = self.map.shard_of(bucket, key) {
-                self.across.moved.learn(&self.map, from, key);
-            }
+        for (bucket, key) in keys.filter(|(bucket, _)| is_sharded(*bucket)) {
+            at_position(bucket, key, |position| self.learn_moved_at(bucket, position));
+        }
+    }
+
+    /// The same of a position.
+    pub(super) fn learn_moved_at(&mut self, bucket: Bucket, position: &[u8]) {
+        if let Some(from) = self.map.shard_at(bucket, position) {
+            self.across.moved.learn(&self.map, from, position);
         }
     }
 }

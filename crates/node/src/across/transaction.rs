@@ -13,16 +13,18 @@
 //! no longer holds what it did (another one leads it, an older transaction wants the same), all is let go
 //! of and the whole begins again after a moment, until the client's time is up.
 
+use super::guards::{Covered, Guards, Span, span_of};
 use super::{Purpose, gone, late};
 use crate::api::{Call, Reply, Request, channel, trace};
+use crate::control::RANGES_LEVEL;
 use crate::core::{Origin, Wish};
 use crate::node::{KV, Node};
 use base::{Bytes, Failure, Mono, NotDone, Refusal, ShardId, Stamp};
 use service::computed::{self, RowChange};
 use service::events::Events;
-use service::kv::sharded::{is_ordered, is_sharded};
+use service::kv::sharded::is_sharded;
 use service::kv::{self, Answer, BUCKETS, Batch, Bucket, Op, Outcome, ReadOutcome};
-use service::legs::{Bounds, Name, Step, changed_key, is_bounds};
+use service::legs::{Bounds, Name, Prefix, Step, changed_key, is_bounds};
 use service::row::{self, Home, Owner};
 use service::{Change, Changes, RowKey, Rows};
 use std::cell::RefCell;
@@ -83,8 +85,8 @@ pub(super) struct Transaction {
     alone: BTreeSet<RowKey>,
     /// Where large values are.
     values: BTreeMap<(Bucket, Home), ShardId>,
-    /// Which keys shards have of ordered buckets that it wants all keys of.
-    bounds: BTreeMap<ShardId, Option<Bytes>>,
+    guards: Guards,
+    covered: Covered,
     /// The earliest time that a shard told.
     stamp: Stamp,
     /// What each told last.
@@ -108,6 +110,8 @@ pub(super) struct Transaction {
 enum End {
     /// Something that it held was lost, or it gave way.
     Again,
+    /// A range that it rests on has changed.
+    Aborts,
     Fails(Failure),
 }
 
@@ -131,7 +135,8 @@ struct Ready {
 /// What a leg of a transaction is for.
 #[derive(Debug)]
 pub(super) enum Leg {
-    Hold(Vec<RowKey>),
+    Hold(Vec<RowKey>, Span),
+    Guard(Prefix, Span),
     Pledge,
     Commit,
 }
@@ -140,7 +145,7 @@ impl Leg {
     /// What it is in a trace.
     pub fn step(&self) -> trace::Step {
         match self {
-            Leg::Hold(_) => trace::Step::Hold,
+            Leg::Hold(..) | Leg::Guard(..) => trace::Step::Hold,
             Leg::Pledge => trace::Step::Pledge,
             Leg::Commit => trace::Step::Commit,
         }
@@ -163,13 +168,12 @@ type Shares = BTreeMap<ShardId, Vec<RowChange>>;
 impl Node {
     pub(super) fn begin_transaction(&mut self, request: Request) {
         let origin = Origin::Client(request.conn, request.seq);
-        let Call::Kv(batch) = request.call else {
+        let Call::Kv(mut batch) = request.call else {
             return self.end_across(origin, Err(Failure::Unknown));
         };
-        let ranges = batch.conditions.iter().any(|condition| condition.bucket.of_range().is_some());
-        if ranges {
-            let why =
-                "range: one that was watched lies on a single shard, and so must what is written";
+        let guards = Guards::take(&mut batch);
+        if !guards.is_empty() && self.map.apply_level < RANGES_LEVEL {
+            let why = "apply level: the cluster needs a newer version";
             return self.end_across(origin, Err(Failure::Refused(Refusal::Invalid(why))));
         }
         let now = self.core.now;
@@ -184,7 +188,8 @@ impl Node {
             rows: BTreeMap::new(),
             alone: BTreeSet::new(),
             values: BTreeMap::new(),
-            bounds: BTreeMap::new(),
+            guards,
+            covered: Covered::default(),
             stamp: Stamp(u64::MAX),
             times: BTreeMap::new(),
             held: BTreeMap::new(),
@@ -218,7 +223,7 @@ impl Node {
         transaction.rows.clear();
         transaction.alone.clear();
         transaction.values.clear();
-        transaction.bounds.clear();
+        transaction.covered = Covered::default();
         transaction.stamp = Stamp(u64::MAX);
         transaction.times.clear();
         transaction.stage = Stage::Holds;
@@ -231,13 +236,27 @@ impl Node {
                 _ => {}
             }
         }
+        let Some(questions) = transaction.guards.questions(&self.map) else {
+            return self.end_transaction(id, Ok(Reply::Kv(Outcome::Aborted)));
+        };
         if !self.is_wanted(origin) {
             return self.end_transaction(id, Err(late()));
         }
-        match first.is_empty() {
-            true => self.carry_out_here(id),
-            false => self.hold(id, first, false),
+        if first.is_empty() && questions.is_empty() {
+            return self.carry_out_here(id);
         }
+        self.hold(id, first, false);
+        questions.into_iter().for_each(|question| self.guard(id, question));
+    }
+
+    /// Asks a shard whether a range has changed, which nobody else writes then.
+    fn guard(&mut self, id: u64, (shard, prefix, after): (ShardId, Prefix, Stamp)) {
+        let Some(transaction) = self.across.transactions.get_mut(&id) else { return };
+        transaction.held.entry(shard).or_default().insert(prefix.place());
+        transaction.legs += 1;
+        let leg = Leg::Guard(prefix.clone(), span_of(&self.map, shard));
+        let step = Step::Guard { name: transaction.name, since: transaction.since, prefix, after };
+        self.send_step(shard, self.core.now.mono + TIME, step, Purpose::Transaction(id, leg));
     }
 
     fn is_wanted(&self, origin: Origin) -> bool {
@@ -262,7 +281,7 @@ impl Node {
             let ours = matches!(row::owner(&at), Owner::Key(bucket, _) if is_ours(bucket));
             let alone = change || writes && !ours;
             // Keys may have gone to a shard that is not known here yet.
-            let moves = at.key.is_empty() && row::bucket_of(at.space).is_some_and(is_ordered);
+            let moves = at.key.is_empty() && row::bucket_of(at.space).is_some_and(is_sharded);
             for shard in shards {
                 let share = shares.entry((shard, alone)).or_default();
                 share.push(at.clone());
@@ -278,7 +297,8 @@ impl Node {
                 transaction.alone.extend(rows.iter().filter(|_| alone).cloned());
                 transaction.legs += 1;
             }
-            self.send_step(shard, until, step, Purpose::Transaction(id, Leg::Hold(rows)));
+            let leg = Leg::Hold(rows, span_of(&self.map, shard));
+            self.send_step(shard, until, step, Purpose::Transaction(id, leg));
         }
     }
 
@@ -329,7 +349,15 @@ impl Node {
             (Ok(answers), _) if answers[..] == [Answer::Integer(0)] => {
                 transaction.ends = Some(End::Again);
             }
-            (Ok(answers), Leg::Hold(rows)) => transaction.learn(shard, rows, answers),
+            (Ok(answers), Leg::Hold(rows, span)) => {
+                transaction.learn((shard, &span), rows, answers)
+            }
+            (Ok(answers), Leg::Guard(prefix, span)) => match &answers[..] {
+                [_, Answer::Integer(0), bounds] => {
+                    transaction.covered.add(prefix, &span, row_of(bounds))
+                }
+                _ => transaction.ends = Some(End::Aborts),
+            },
             (Ok(_), Leg::Pledge | Leg::Commit) => {}
             // It may have been decided. Whoever has a pledge will find out.
             (Err(Failure::Unknown), Leg::Commit) => {
@@ -337,7 +365,7 @@ impl Node {
                 transaction.held.retain(|shard, _| !pledged.contains(shard));
                 return self.end_transaction(id, Err(Failure::Unknown));
             }
-            (Err(Failure::NotDone(NotDone::Moved)), Leg::Hold(rows)) => {
+            (Err(Failure::NotDone(NotDone::Moved)), Leg::Hold(rows, _)) => {
                 transaction.ends = Some(End::Again);
                 let keys = rows.iter().filter_map(|at| match row::owner(at) {
                     Owner::Key(bucket, key) => Some((bucket, key)),
@@ -357,6 +385,7 @@ impl Node {
         let Some(transaction) = self.across.transactions.get_mut(&id) else { return };
         match transaction.ends.take() {
             Some(End::Again) => return self.begin_anew(id),
+            Some(End::Aborts) => return self.end_transaction(id, Ok(Reply::Kv(Outcome::Aborted))),
             Some(End::Fails(failure)) => return self.end_transaction(id, Err(failure)),
             None => {}
         }
@@ -367,26 +396,9 @@ impl Node {
         }
     }
 
-    /// Whether a transaction that wants all keys of ordered buckets holds them all.
-    fn holds_all(&self, transaction: &Transaction) -> bool {
-        let mut buckets: BTreeMap<u16, Vec<Option<Bytes>>> = BTreeMap::new();
-        for (shard, row) in &transaction.bounds {
-            let Some(span) = self.map.spans.get(shard) else { return false };
-            let rows = buckets.entry(span.bucket).or_default();
-            // One that was made for keys of another has none before it has bounds.
-            if row.is_some() || span.from.is_none() {
-                rows.push(row.clone());
-            }
-        }
-        let are_all = |rows: Vec<_>| {
-            Bounds::together(rows.into_iter()).is_ok_and(|together| together.are_all())
-        };
-        buckets.into_values().all(are_all)
-    }
-
     /// Carries the request out on the rows that are here, as far as they go.
     fn carry_out_here(&mut self, id: u64) {
-        if self.across.transactions.get(&id).is_some_and(|it| !self.holds_all(it)) {
+        if self.across.transactions.get(&id).is_some_and(|it| !it.covered.is_all()) {
             return self.begin_anew(id);
         }
         let (events, wall) = (self.core.events, self.core.now.wall);
@@ -491,10 +503,6 @@ impl Node {
         let (name, mut held) = (transaction.name, transaction.held.clone());
         let at_home = home.as_ref().map(|(shard, _)| *shard);
         transaction.stage = Stage::Pledges(Box::new(Ready { outcome, home, said }));
-        // Alone, a shard is asked once and for all.
-        if held.len() == 1 {
-            held.clear();
-        }
         held.retain(|shard, _| Some(*shard) != at_home);
         if at_home.is_some() {
             transaction.pledged = held.keys().copied().collect();
@@ -641,16 +649,18 @@ impl Transaction {
     }
 
     /// A shard holds these rows for it, and tells them.
-    fn learn(&mut self, shard: ShardId, rows: Vec<RowKey>, answers: Vec<Answer>) {
+    fn learn(&mut self, (shard, span): (ShardId, &Span), rows: Vec<RowKey>, answers: Vec<Answer>) {
         let mut answers = answers.into_iter();
         if let Some(Answer::Integer(stamp)) = answers.next() {
             self.stamp = self.stamp.min(Stamp(stamp as u64));
             self.times.insert(shard, Stamp(stamp as u64));
         }
+        let whole =
+            rows.iter().find(|at| at.key.is_empty()).and_then(|at| row::bucket_of(at.space));
         for (at, answer) in rows.into_iter().zip(answers) {
-            let row = if let Answer::Bytes(row) = answer { Some(row) } else { None };
-            if is_bounds(&at) {
-                self.bounds.insert(shard, row);
+            let row = row_of(&answer);
+            if let Some(bucket) = whole.filter(|_| is_bounds(&at)) {
+                self.covered.add(Prefix { bucket, start: Bytes::new() }, span, row);
                 continue;
             }
             if let (Owner::Key(bucket, _), Some(row)) = (row::owner(&at), &row)
@@ -661,6 +671,10 @@ impl Transaction {
             self.rows.insert(at, row);
         }
     }
+}
+
+fn row_of(answer: &Answer) -> Option<Bytes> {
+    if let Answer::Bytes(row) = answer { Some(row.clone()) } else { None }
 }
 
 /// What of the keys that were held does not change.

@@ -4,9 +4,58 @@
 //! does. Any node answers from its own replica, so a new leader is no matter: versions are places in the
 //! shard's log, and the next node goes on where the last one stopped. How far back a node remembers is
 //! bounded; who comes from before that is told to read again.
+//!
+//! In a bucket with shards of its own a version names a place in each of their logs, and changes are in order
+//! for each key.
 
-use base::{Bytes, Key};
+use base::codec::{DecodeError, Reader, Writer};
+use base::{Bytes, Key, ShardId};
 use service::kv::Bucket;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::str::FromStr;
+
+/// How far a watcher has come.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Version {
+    /// On one shard. Written as its number.
+    One(u64),
+    /// On each of a bucket's own. Written `65537-120.65541-95`.
+    Each(BTreeMap<ShardId, u64>),
+}
+
+impl Version {
+    /// The number of one shard's; 0, which is before everything, of another kind.
+    pub fn number(&self) -> u64 {
+        if let Version::One(number) = self { *number } else { 0 }
+    }
+}
+
+impl fmt::Display for Version {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Version::One(number) => write!(out, "{number}"),
+            Version::Each(shards) => {
+                let each = shards.iter().map(|(shard, number)| format!("{}-{number}", shard.0));
+                out.write_str(&each.collect::<Vec<_>>().join("."))
+            }
+        }
+    }
+}
+
+impl FromStr for Version {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Version, &'static str> {
+        let one = |part: &str| {
+            let (shard, number) = part.split_once('-')?;
+            Some((ShardId(shard.parse().ok()?), number.parse().ok()?))
+        };
+        let each = || text.split('.').map(one).collect::<Option<_>>().map(Version::Each);
+        let version = text.parse().ok().map(Version::One).or_else(each);
+        version.ok_or("it is a version that a watcher was told")
+    }
+}
 
 /// What a watcher wants to know.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -16,7 +65,7 @@ pub struct Watch {
     /// Which keys.
     pub keys: Watched,
     /// Changes after this version; `None`: from now on.
-    pub after: Option<u64>,
+    pub after: Option<Version>,
     /// How long to wait for one, in milliseconds.
     pub wait_ms: u64,
 }
@@ -46,9 +95,9 @@ pub struct Seen {
     /// What changed, in order; nothing, if the time is up.
     pub changes: Vec<KeyChange>,
     /// To be given as [`Watch::after`] next time.
-    pub version: u64,
-    /// Changes are missing: the node does not remember so far back, or the bucket was emptied. Read what
-    /// there is, then go on from `version`.
+    pub version: Version,
+    /// Changes are missing: the node does not remember so far back, the bucket was emptied, or a shard
+    /// was split. Read what there is, then go on from `version`.
     pub read_again: bool,
 }
 
@@ -61,4 +110,53 @@ pub struct KeyChange {
     pub version: u64,
     /// Its row, as `service::row` reads it; `None`: it is gone.
     pub row: Option<Bytes>,
+}
+
+impl Watch {
+    /// Appends what one shard is asked to `out`.
+    pub(crate) fn encode(&self, out: &mut Writer) {
+        let (Watched::Key(name) | Watched::Prefix(name)) = &self.keys;
+        out.u16(self.bucket.0);
+        out.bool(matches!(self.keys, Watched::Prefix(_)));
+        out.blob(name);
+        out.option(self.after.as_ref().map(Version::number), Writer::u64);
+        out.u32(self.wait_ms as u32);
+    }
+
+    pub(crate) fn decode(reader: &mut Reader) -> Result<Watch, DecodeError> {
+        let bucket = Bucket(reader.u16()?);
+        let keys = if reader.bool()? { Watched::Prefix } else { Watched::Key };
+        let (keys, after) = (keys(reader.blob()?), reader.option(Reader::u64)?.map(Version::One));
+        Ok(Watch { bucket, keys, after, wait_ms: reader.u32()?.into() })
+    }
+}
+
+impl Seen {
+    /// Nothing has changed up to this version.
+    pub fn nothing(version: Version) -> Seen {
+        Seen { changes: Vec::new(), version, read_again: false }
+    }
+
+    /// Appends what one shard answers to `out`.
+    pub(crate) fn encode(&self, out: &mut Writer) {
+        out.u64(self.version.number());
+        out.bool(self.read_again);
+        out.u32(self.changes.len() as u32);
+        for change in &self.changes {
+            out.blob(&change.key);
+            out.u64(change.version);
+            out.option(change.row.as_ref(), |out, row| out.blob(row));
+        }
+    }
+
+    pub(crate) fn decode(reader: &mut Reader) -> Result<Seen, DecodeError> {
+        let (version, read_again) = (Version::One(reader.u64()?), reader.bool()?);
+        let count = reader.count(10)?;
+        let change = |_| {
+            let (key, version) = (reader.blob()?, reader.u64()?);
+            Ok(KeyChange { key, version, row: reader.option(Reader::blob)? })
+        };
+        let changes = (0..count).map(change).collect::<Result<_, DecodeError>>()?;
+        Ok(Seen { changes, version, read_again })
+    }
 }

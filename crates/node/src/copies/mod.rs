@@ -699,7 +699,7 @@ fn described_shards(record: &ShardedRecord, shards: usize) -> Answer {
         number("copies", record.copies.into()),
         number("shards", shards as u64),
     ];
-    let split = ordered.then(|| number("split", record.split_bytes));
+    let split = [number("split", record.split_bytes)];
     Answer::Map(texts.into_iter().chain(numbers).chain(split).flatten().collect())
 }
 

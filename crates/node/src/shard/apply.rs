@@ -1,6 +1,7 @@
 //! From a committed entry to rows, and to the answers of those who proposed it.
 
 use super::Shard;
+use super::history;
 use super::large::{self, Half};
 use super::rows::Loaded;
 use super::write::Pending;
@@ -217,8 +218,9 @@ impl Shard {
     ) {
         if self.descriptor.kind == ShardKind::Kv {
             self.history.note(stamp, changes);
+            self.history.trim(history::share(self.id, core.shards_here));
             self.machine.note(changes);
-            self.note_bounds(changes);
+            self.note_bounds(stamp, changes);
             if core.cached.any() {
                 core.cached.changed(changes, &mut core.effects);
             }

@@ -4,21 +4,32 @@
 //! them, with the version at which it stopped at another.
 
 use super::Shard;
-use crate::api::watch::{KeyChange, Seen, Watch, Watched};
+use crate::api::watch::{KeyChange, Seen, Version, Watch, Watched};
 use crate::api::{BYTES_IN_FLIGHT_MAX, Reply};
 use crate::core::{Core, Origin};
-use base::{Bytes, Key, Mono, Stamp};
+use base::{Bytes, Key, Mono, ShardId, Stamp};
 use service::kv::BUCKETS;
+use service::kv::sharded::is_sharded;
 use service::{Change, Changes, Space, row};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 /// Bytes of keys and rows that are remembered, with [`CHANGE_BYTES`] for each change.
 const HISTORY_BYTES_MAX: usize = 16 << 20;
+/// The same for all shards of a node together that are of buckets with their own.
+const SHARED_BYTES: usize = 64 << 20;
 /// What a change takes besides its key and its row.
 const CHANGE_BYTES: usize = 96;
 /// Bytes that one answer tells; what is left comes with the next.
 const ANSWER_BYTES_MAX: usize = BYTES_IN_FLIGHT_MAX / 16;
+
+/// Bytes that a shard may remember, on a node with so many.
+pub(super) fn share(shard: ShardId, shards: usize) -> usize {
+    match crate::spans::is_given(shard) {
+        true => (SHARED_BYTES / shards.max(1)).min(HISTORY_BYTES_MAX),
+        false => HISTORY_BYTES_MAX,
+    }
+}
 
 #[derive(Debug)]
 struct Changed {
@@ -60,9 +71,10 @@ impl History {
                 Change::Reset(space) => (*space, None),
             };
             // Only buckets can be watched, not what lies beside them; but nodes must hear of users.
-            let beside = space == Space::SHARD
-                || space.0 > u32::from(BUCKETS) && space != row::space(service::users::BUCKET);
-            if beside || key.is_none() && !matches!(change, Change::Reset(_)) {
+            let watched = row::bucket_of(space).is_some_and(|bucket| {
+                bucket.0 < BUCKETS || is_sharded(bucket) || bucket == service::users::BUCKET
+            });
+            if !watched || key.is_none() && !matches!(change, Change::Reset(_)) {
                 continue;
             }
             self.watchers.wake(space, key.as_ref().map(|(key, _)| key));
@@ -70,7 +82,18 @@ impl History {
             self.bytes += changed.bytes();
             self.changes.push_back(changed);
         }
-        while self.bytes > HISTORY_BYTES_MAX
+    }
+
+    /// Nothing is known any more of what happened up to here.
+    pub fn forget(&mut self, until: Stamp) {
+        let mut watchers = std::mem::take(&mut self.watchers);
+        watchers.woken.extend(watchers.all.keys());
+        *self = History { watchers, ..History::from(until) };
+    }
+
+    /// Forgets the oldest changes beyond so many bytes.
+    pub fn trim(&mut self, bytes: usize) {
+        while self.bytes > bytes
             && let Some(oldest) = self.changes.pop_front()
         {
             self.bytes -= oldest.bytes();
@@ -91,8 +114,10 @@ impl History {
 
     /// What a watcher of `after` has to be told, everything up to `applied` being here.
     fn tell(&self, watch: &Watch, after: Stamp, applied: Stamp) -> Seen {
-        let again =
-            |version: Stamp| Seen { changes: Vec::new(), version: version.0, read_again: true };
+        let again = |version: Stamp| Seen {
+            read_again: true,
+            ..Seen::nothing(Version::One(version.max(after).0))
+        };
         if after < self.forgotten {
             return again(applied);
         }
@@ -100,8 +125,8 @@ impl History {
         let from = self.changes.partition_point(|changed| changed.at <= after);
         let (mut changes, mut bytes, mut version) = (Vec::new(), 0, applied);
         for changed in self.changes.range(from..).filter(|changed| changed.space == space) {
-            // All that one command did is told together.
-            if bytes > ANSWER_BYTES_MAX && changed.at.0 > version.0 {
+            // All that one command did is told together, so nothing of one that is half applied.
+            if changed.at.0 > version.0 {
                 break;
             }
             let Some((key, row)) = &changed.key else { return again(changed.at) };
@@ -117,7 +142,7 @@ impl History {
                 version = changed.at;
             }
         }
-        Seen { changes, version: version.0, read_again: false }
+        Seen { changes, version: Version::One(version.max(after).0), read_again: false }
     }
 }
 
@@ -146,6 +171,8 @@ struct Watchers {
     lengths: BTreeMap<usize, usize>,
     by_time: BTreeSet<(Mono, u64)>,
     woken: BTreeSet<u64>,
+    /// Whoever was woken by changes up to here has been told.
+    told: Stamp,
 }
 
 impl Watchers {
@@ -214,15 +241,18 @@ impl Shard {
     pub fn watch(&mut self, core: &mut Core, origin: Origin, watch: Watch) {
         let applied = self.descriptor.applied.stamp;
         // A version that this replica has not reached comes from one that is ahead of it.
-        let after = watch.after.map_or(applied, Stamp);
+        let after = watch.after.as_ref().map_or(applied, |after| Stamp(after.number()));
         let seen = self.history.tell(&watch, after, applied);
         if !seen.changes.is_empty() || seen.read_again || watch.wait_ms == 0 {
-            let version = seen.version.max(after.0);
-            return core.reply(origin, Ok(Reply::Watch(Box::new(Seen { version, ..seen }))));
+            return core.reply(origin, Ok(Reply::Watch(Box::new(seen))));
         }
         let until = core.now.mono + Duration::from_millis(watch.wait_ms);
         let after = after.max(applied);
         self.history.watchers.add(Watcher { origin, watch, after, until });
+        if self.is_half_way() {
+            // What concerns it may be among the changes that it was not told.
+            self.history.watchers.woken.insert(self.history.watchers.next);
+        }
     }
 
     /// Tells watchers what was applied since they came, and those whose time is up that it is.
@@ -231,12 +261,17 @@ impl Shard {
             return;
         }
         let (now, watchers) = (core.now.mono, &mut self.history.watchers);
+        let applied = self.descriptor.applied.stamp;
+        let told = std::mem::replace(&mut watchers.told, applied);
         let due = watchers.by_time.iter().take_while(|(at, _)| *at <= now).map(|(_, id)| *id);
-        let due: Vec<u64> = due.chain(std::mem::take(&mut watchers.woken)).collect();
+        let woken = std::mem::take(&mut watchers.woken);
+        let due: Vec<u64> = due.chain(woken.iter().copied()).collect();
         for id in due {
             let Some(watcher) = self.history.watchers.take(id) else { continue };
             let Watcher { origin, mut watch, after, until } = watcher;
-            watch.after = Some(after.0);
+            // Nothing concerned it before it was woken, however much of that is forgotten by now.
+            let after = after.max(if woken.contains(&id) { told } else { applied });
+            watch.after = Some(Version::One(after.0));
             watch.wait_ms = until.since(now) / base::time::MILLISECOND;
             self.watch(core, origin, watch);
         }
@@ -244,10 +279,7 @@ impl Shard {
 
     /// Rows changed that nobody saw change: a snapshot took their place.
     pub fn forget_history(&mut self) {
-        let mut watchers = std::mem::take(&mut self.history.watchers);
-        watchers.woken.extend(watchers.all.keys());
-        let applied = self.descriptor.applied.stamp;
-        self.history = History { watchers, ..History::from(applied) };
+        self.history.forget(self.descriptor.applied.stamp);
     }
 
     /// When the next watcher's time is up.
@@ -296,7 +328,7 @@ mod tests {
         history.note(Stamp(13), &vec![put("a2", 1)]);
         let seen = history.tell(&prefix("a"), Stamp(11), Stamp(20));
         assert_eq!(told(&seen), [(&b"a1"[..], 12), (b"a2", 13)]);
-        assert_eq!((seen.version, seen.read_again), (20, false));
+        assert_eq!((seen.version.number(), seen.read_again), (20, false));
         assert!(history.tell(&prefix("a"), Stamp(9), Stamp(20)).read_again);
         let one = watch(Watched::Key(Bytes::from_static(b"b")));
         assert_eq!(told(&history.tell(&one, Stamp(10), Stamp(20))), [(&b"b"[..], 11)]);
@@ -327,9 +359,9 @@ mod tests {
         let (mut after, mut all) = (Stamp(0), Vec::new());
         while after < Stamp(8) {
             let seen = history.tell(&prefix(""), after, Stamp(8));
-            assert!(seen.version > after.0 && !seen.read_again);
+            assert!(seen.version.number() > after.0 && !seen.read_again);
             all.extend(seen.changes.iter().map(|change| (change.version, change.key.clone())));
-            after = Stamp(seen.version);
+            after = Stamp(seen.version.number());
         }
         assert_eq!(all.len(), 16);
         assert!(all.is_sorted());
@@ -341,10 +373,11 @@ mod tests {
         for at in 1..=40 {
             history.note(Stamp(at), &vec![put("a", 1 << 20)]);
         }
+        history.trim(HISTORY_BYTES_MAX);
         assert!(history.bytes <= HISTORY_BYTES_MAX);
         assert!(history.tell(&prefix("a"), Stamp(1), Stamp(40)).read_again);
         history.note(Stamp(41), &vec![Change::Reset(row::space(Bucket(0))), put("a", 1)]);
         let seen = history.tell(&prefix("a"), Stamp(40), Stamp(41));
-        assert!(seen.read_again && seen.version == 41);
+        assert!(seen.read_again && seen.version.number() == 41);
     }
 }

@@ -11,8 +11,8 @@
 use super::write::Proposal;
 use crate::core::Origin;
 use base::{Bytes, ConnId, KeyRange, Mono, NodeId, Stamp};
-use service::kv::sharded::is_ordered;
-use service::legs::{Ledger, Name, ordered_key};
+use service::kv::Bucket;
+use service::legs::{Ledger, Name, Prefix, position};
 use service::{RowKey, row};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -37,7 +37,7 @@ struct Hold {
 pub(super) struct Holds {
     by_name: BTreeMap<Name, Hold>,
     by_key: BTreeMap<RowKey, BTreeSet<Name>>,
-    /// Keys of the ordered bucket that are on their way to another shard, or from one. They are held until the
+    /// Keys that are on their way to another shard, or from one. They are held until the
     /// shard's bounds have changed.
     ranges: BTreeMap<Name, KeyRange>,
     /// Moments for which nobody may write here (`across/moment.rs`), each until then at most.
@@ -93,25 +93,33 @@ impl Holds {
         self.moments.values().min().copied()
     }
 
-    /// Who holds a key, or something that it is a part of.
+    /// Who holds a key, a part of it, or something that it is a part of.
     fn holders(&self, key: &RowKey) -> impl Iterator<Item = (Name, bool)> {
-        let whole = RowKey { space: key.space, key: Bytes::new() };
-        // Whoever wants a whole space is in the way of all that is held there.
-        let inside = key.key.is_empty().then(|| self.by_key.range(whole.clone()..));
-        let inside = inside.into_iter().flatten().take_while(|(at, _)| at.space == key.space);
-        let above = (!key.key.is_empty()).then(|| self.by_key.get_key_value(&whole)).flatten();
-        let itself = (!key.key.is_empty()).then(|| self.by_key.get_key_value(key)).flatten();
-        let all = inside.chain(above).chain(itself);
-        let keys = all.flat_map(|(at, names)| {
-            names.iter().map(|name| (*name, self.by_name[name].keys[at])).collect::<Vec<_>>()
-        });
-        let ordered = if self.ranges.is_empty() { None } else { ordered_key(key) };
-        // Whoever empties a bucket wants what is on its way as well.
-        let wants_all = key.key.is_empty() && row::bucket_of(key.space).is_some_and(is_ordered);
-        let ranges = self.ranges.iter().filter(move |(_, range)| {
-            wants_all || ordered.as_ref().is_some_and(|key| range.contains(key))
-        });
-        keys.chain(ranges.map(|(name, _)| (*name, true)))
+        let bucket = row::bucket_of(key.space);
+        // Whoever wants many keys is in the way of all that is held among them.
+        let all = bucket.filter(|_| key.key.is_empty());
+        let many = Prefix::of(key).or(all.map(|bucket| Prefix { bucket, start: Bytes::new() }));
+        let mut met: Vec<_> = match &many {
+            Some(many) => self.within(many.bucket).filter(|(at, _)| many.meets(at)).collect(),
+            None => {
+                let whole = RowKey { space: key.space, key: Bytes::new() };
+                [&whole, key].iter().filter_map(|at| self.by_key.get_key_value(at)).collect()
+            }
+        };
+        let guards = bucket.into_iter().flat_map(|bucket| self.within(bucket.range()));
+        met.extend(guards.filter(|(at, _)| Prefix::of(at).is_some_and(|it| it.meets(key))));
+        let keys = met
+            .into_iter()
+            .flat_map(|(at, names)| names.iter().map(|name| (*name, self.by_name[name].keys[at])));
+        let moving = self.ranges.iter().filter(move |(_, range)| lies_in(key, range));
+        keys.chain(moving.map(|(name, _)| (*name, true)))
+    }
+
+    /// What is held of a bucket.
+    fn within(&self, bucket: Bucket) -> impl Iterator<Item = (&RowKey, &BTreeSet<Name>)> {
+        let space = row::space(bucket);
+        let first = RowKey { space, key: Bytes::new() };
+        self.by_key.range(first..).take_while(move |(at, _)| at.space == space)
     }
 
     /// Whether a command that no transaction is behind may not write this key.
@@ -130,10 +138,10 @@ impl Holds {
 
     /// Whether a range of keys may be held: nothing in it is.
     pub fn admit_range(&self, name: Name, range: &KeyRange) -> Admission {
-        let inside = |key: &RowKey| ordered_key(key).is_some_and(|key| range.contains(&key));
-        let held = self.by_key.iter().any(|(key, names)| {
-            names.iter().any(|other| *other != name) && (key.key.is_empty() || inside(key))
-        });
+        let held = self
+            .by_key
+            .iter()
+            .any(|(key, names)| names.iter().any(|other| *other != name) && lies_in(key, range));
         let other =
             |(other, taken): (&Name, &KeyRange)| *other != name && !taken.and(range).is_empty();
         // It does not wait: whoever asks may have given up by the time that they are free.
@@ -315,11 +323,18 @@ impl Holds {
     }
 }
 
+/// Whether a key, or one of those that it stands for, may have one of these positions.
+fn lies_in(key: &RowKey, range: &KeyRange) -> bool {
+    match Prefix::of(key) {
+        Some(prefix) => !prefix.positions().and(range).is_empty(),
+        None => key.key.is_empty() || position(key).is_some_and(|at| range.contains(&at)),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use service::Command;
-    use service::kv::Bucket;
 
     const NOW: Mono = Mono(1);
 
@@ -368,6 +383,29 @@ mod tests {
         hold(&mut holds, 1, true, &[whole()]);
         assert!(holds.keep_alone(&key("anything")));
         assert!(holds.has_alone(Name(0, 1), [key("b")].into_iter()));
+    }
+
+    #[test]
+    fn a_prefix_is_all_keys_that_begin_with_it() {
+        let mut holds = Holds::default();
+        let prefix =
+            |start: &'static str| Prefix { bucket: Bucket(0), start: start.into() }.place();
+        hold(&mut holds, 1, false, &[prefix("job:")]);
+        assert!(holds.keep(&key("job:7")) && holds.keep(&whole()) && !holds.keep(&key("jo")));
+        assert_eq!(holds.admit(Name(0, 2), 2, false, &[prefix("j")]), Admission::Free);
+        assert_eq!(holds.admit(Name(0, 2), 2, true, &[key("job:7")]), Admission::GiveWay);
+        hold(&mut holds, 1, true, &[key("job:7")]);
+        assert_eq!(holds.admit(Name(0, 2), 2, false, &[prefix("j")]), Admission::GiveWay);
+        assert_eq!(holds.admit(Name(0, 2), 2, false, &[prefix("job:8")]), Admission::Free);
+    }
+
+    #[test]
+    fn a_pledge_is_held_until_it_is_settled() {
+        let mut holds = Holds::default();
+        hold(&mut holds, 1, true, &[key("a")]);
+        holds.pledge(Name(0, 1), NOW);
+        holds.let_go(Name(0, 1));
+        assert!(holds.keep_alone(&key("a")));
     }
 
     #[test]

@@ -9,9 +9,9 @@ use crate::api::Reply;
 use crate::core::Origin;
 use base::{Bytes, Index, Mono, NodeId, Stamp};
 use service::computed::RowChange;
-use service::kv::sharded::is_ordered;
+use service::kv::sharded::is_sharded;
 use service::kv::{self, Answer, BUCKETS, Batch, Bucket, Op, Outcome};
-use service::legs::{self, Bounds, Ledger, Name, Step, changed_key, ordered_key};
+use service::legs::{self, Bounds, Ledger, Name, Step, changed_key, position};
 use service::{Change, Changes, Command, RowKey, row};
 use std::sync::Arc;
 
@@ -44,7 +44,7 @@ impl Shard {
         self.writes.holds_of = None;
     }
 
-    /// Which keys of an ordered bucket the shard has, unless it has all that it can be asked for.
+    /// Which keys the shard has, unless it has all that it can be asked for.
     pub(super) fn bounds(&self) -> Option<Arc<Bounds>> {
         let bounds = self.machine.ledger().and_then(|ledger| ledger.bounds().cloned());
         bounds.or_else(|| self.begins_empty.then(Arc::default))
@@ -53,10 +53,10 @@ impl Shard {
     /// Whether a batch is about a key that the shard has given to another one, or not been given yet; or about
     /// all keys, of which it has some.
     pub(super) fn is_foreign(&self, batch: &Batch) -> bool {
-        let empties = |(bucket, op): &(Bucket, Op)| is_ordered(*bucket) && matches!(op, Op::Flush);
+        let empties = |(bucket, op): &(Bucket, Op)| is_sharded(*bucket) && matches!(op, Op::Flush);
         self.bounds().is_some_and(|bounds| {
             kv::rows(batch)
-                .filter_map(|row| ordered_key(&row))
+                .filter_map(|row| position(&row))
                 .any(|key| bounds.around(&key).is_none())
                 || !bounds.are_all() && batch.ops.iter().any(empties)
         })
@@ -67,16 +67,18 @@ impl Shard {
         let (Some(bounds), Step::Hold { rows, .. }) = (self.bounds(), step) else {
             return false;
         };
-        rows.iter().filter_map(ordered_key).any(|key| bounds.around(&key).is_none())
+        rows.iter().filter_map(position).any(|key| bounds.around(&key).is_none())
     }
 
     /// The shard's bounds have changed.
-    pub(super) fn note_bounds(&mut self, changes: &Changes) {
+    pub(super) fn note_bounds(&mut self, stamp: Stamp, changes: &Changes) {
         let bounds = |change: &Change| matches!(change, Change::Put(at, _) if legs::is_bounds(at));
         if changes.iter().any(bounds)
             && let Some(ledger) = self.machine.ledger()
         {
             self.writes.holds.bounds_changed(ledger);
+            // What became of the keys that came or went is in another shard's history.
+            self.history.forget(stamp);
         }
     }
 
@@ -116,7 +118,7 @@ impl Shard {
         let holds = &mut self.writes.holds;
         if holds.are_in_moment() {
             match step {
-                Step::Hold { .. } => return Admission::Wait,
+                Step::Hold { .. } | Step::Guard { .. } => return Admission::Wait,
                 // Others may have pledged something for it, and a moment waits for that to be settled.
                 Step::HoldRange { .. } | Step::Prepare { .. } | Step::Commit { .. } => {
                     return Admission::GiveWay;
@@ -136,6 +138,9 @@ impl Shard {
             Step::Commit { name, gives: Some(range), .. } => holds.has_range(*name, range),
             Step::Hold { name, since, alone, rows } => {
                 return holds.admit(*name, *since, *alone, &keys(rows));
+            }
+            Step::Guard { name, since, prefix, .. } => {
+                return holds.admit(*name, *since, false, &[prefix.place()]);
             }
             Step::Check { name, reads } => holds.has(*name, stamp, reads),
             Step::Prepare { name, reads, changes, .. }
@@ -172,6 +177,10 @@ impl Shard {
                 });
                 let ends_ms = ends.min().unwrap_or(u64::MAX);
                 holds.take((*name, *since, *alone), origin, now, keys(rows).into_iter(), ends_ms);
+            }
+            Step::Guard { name, since, prefix, .. } => {
+                let keys = std::iter::once(prefix.place());
+                holds.take((*name, *since, false), origin, now, keys, u64::MAX);
             }
             Step::HoldRange { name, range, .. } => {
                 let keys = std::iter::empty();

@@ -14,7 +14,7 @@ use crate::status::ReadCounts;
 use base::{ConnId, Failure, Index, Mono, NodeId, NotDone, Term};
 use protocols::raft::ReadId;
 use service::command::Command;
-use service::kv::scan::WalkRequest;
+use service::kv::scan::Cursor;
 use service::kv::{self, Batch, ReadOutcome};
 use service::legs::Name;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -129,17 +129,26 @@ impl Shard {
         if may { self.reads.walks.pop_front().map(|(walk, _)| walk) } else { None }
     }
 
-    /// Lets a walk over ordered keys end where this shard's do. An error if the first is another one's.
+    /// Lets a walk end where this shard's keys do. An error if it begins with another one's.
     pub fn bound_walk(&self, walk: &mut Walk) -> Result<(), NotDone> {
-        let (Some(bounds), Wanted::Walk(WalkRequest { walk, .. })) =
-            (self.bounds(), &mut walk.request)
-        else {
-            return Ok(());
+        let Some(bounds) = self.bounds() else { return Ok(()) };
+        let request = match &mut walk.request {
+            Wanted::Walk(request) => request,
+            Wanted::Read(batch) if self.is_foreign(batch) => return Err(NotDone::Moved),
+            Wanted::Read(_) | Wanted::Page(..) | Wanted::Version => return Ok(()),
         };
-        if let kv::scan::Walk::Range { range, goes_on, .. } = walk {
-            let here = bounds.around(&range.start).ok_or(NotDone::Moved)?.and(range);
-            *goes_on |= here.end != range.end;
-            *range = here;
+        match &mut request.walk {
+            kv::scan::Walk::Range { range, goes_on, .. } => {
+                let here = bounds.around(&range.start).ok_or(NotDone::Moved)?.and(range);
+                *goes_on |= here.end != range.end;
+                *range = here;
+            }
+            kv::scan::Walk::Page { cursor, .. } => {
+                if let Some(end) = &bounds.around(&cursor.position()).ok_or(NotDone::Moved)?.end {
+                    walk.request = Wanted::Page(request.clone(), Cursor::of_position(end));
+                }
+            }
+            _ => {}
         }
         Ok(())
     }

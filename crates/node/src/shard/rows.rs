@@ -16,7 +16,7 @@ use crate::effect::Fetch;
 use base::{Bytes, Stamp};
 use service::events::Events;
 use service::kv::{self, Batch};
-use service::legs::{Bounds, ordered_key};
+use service::legs::{Bounds, position};
 use service::{Change, Changes, RowKey, Rows, Space};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -277,7 +277,7 @@ impl Rows for View<'_> {
             self.met_held.set(true);
         }
         if let Some(bounds) = self.lead.as_ref().and_then(|lead| lead.bounds.as_ref())
-            && ordered_key(key).is_some_and(|key| bounds.around(&key).is_none())
+            && position(key).is_some_and(|key| bounds.around(&key).is_none())
         {
             self.met_foreign.set(true);
         }
@@ -316,6 +316,12 @@ impl Rows for View<'_> {
     }
 
     fn changed(&self, space: Space, prefix: &[u8], since: Stamp) -> bool {
+        if let Some(holds) = self.lead.as_ref().and_then(|lead| lead.holds)
+            && let Some(bucket) = service::row::bucket_of(space)
+            && holds.keep_alone(&service::row::place(bucket.range(), prefix))
+        {
+            self.met_held.set(true);
+        }
         let will = |lead: &Lead| lead.ahead.changes(space, prefix);
         self.history.changed(space, prefix, since) || self.lead.as_ref().is_some_and(will)
     }

@@ -9,7 +9,7 @@
 //! | --- | --- |
 //! | `leads` | which node leads a shard, for those that have no replica of it |
 //! | `place` | where new shards go, and where to when nodes come and go |
-//! | `split` | a shard of an ordered bucket that gives a part of its keys to a new one |
+//! | `split` | a shard that gives a part of its keys to a new one |
 //!
 //! **No replica comes twice.** One that was dropped has forgotten how it voted. A node that starts may know an
 //! old map, by which it should still have that replica, or not have one yet that it has. So it begins and drops
@@ -182,6 +182,30 @@ impl Node {
             && membership.voters.keys().eq(span.copies.keys())
     }
 
+    /// In how many such shards a node that is drained may still vote, as their leaders say. Where a vote lies
+    /// that is on its way out, the map does not tell any more: it counts.
+    pub(crate) fn spans_left(&self, node: NodeId) -> usize {
+        if !self.map.draining.contains(&node) || !self.is_reachable(node) {
+            return 0;
+        }
+        let may_vote = |span: &&SpanRecord| {
+            let is_there = |replica| span.copies.get(replica).is_none_or(|(home, _)| *home == node);
+            match &self.lead_of(span.shard) {
+                Some(lead) => lead.voters.iter().any(is_there),
+                None => span.replica_on(node).is_some(),
+            }
+        };
+        self.map.spans.values().filter(may_vote).count()
+    }
+
+    /// Whether a shard's leader says that it has other members than it is to have.
+    fn is_moving(&self, span: &SpanRecord) -> bool {
+        self.lead_of(span.shard).is_none_or(|lead| {
+            lead.members.len() != span.copies.len()
+                || lead.members.iter().any(|replica| !span.copies.contains_key(replica))
+        })
+    }
+
     /// What the leader of such a shard is to change next, so that its members are those that the map says.
     pub(crate) fn wanted_of_span(&self, id: ShardId) -> Option<Change> {
         let (shard, now) = (&self.shards[&id], self.core.now.mono);
@@ -263,6 +287,8 @@ impl Node {
             Answer::Integer(size.bytes as i64),
             text("requests"),
             Answer::Integer(size.load as i64),
+            text("moving"),
+            Answer::Integer(self.is_moving(span).into()),
         ]))
     }
 

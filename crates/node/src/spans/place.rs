@@ -94,7 +94,7 @@ impl Node {
             Machine {
                 node,
                 capacity: CAPACITY,
-                zone: String::new(),
+                zone: self.map.zone_of(node).to_owned(),
                 takes: known && silent.is_none() && !draining,
                 leaving: draining || silent.is_some_and(|since| *since + patience <= now),
             }
@@ -139,7 +139,7 @@ impl Node {
             let mut random = base::Random::new(u64::from(copies));
             Planner::default().plan(&self.shown(copies).view(), &mut random)
         });
-        plans.collect()
+        plans.filter(|planned| self.can_be(&planned.step)).collect()
     }
 
     /// Plans, and orders what is planned, if this node is the controller.
@@ -219,6 +219,14 @@ impl Node {
         }
         let spans = &self.map.spans;
         self.spans.place.sizes.retain(|shard, _| spans.contains_key(shard));
+    }
+
+    /// Tells a node whose link has come up: it may have started again, and know nothing.
+    pub(crate) fn tell_sizes_to(&mut self, node: NodeId) {
+        let sizes = self.spans.splits.sizes(&self.shards);
+        if !sizes.is_empty() {
+            self.core.send(node, &Message::Sizes(sizes));
+        }
     }
 
     /// Somebody does.

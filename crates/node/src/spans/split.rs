@@ -1,4 +1,4 @@
-//! Splitting a shard of an ordered bucket: it gives the upper part of its keys to a new shard, bit by bit.
+//! Splitting a shard: it gives the upper part of its keys to a new shard, bit by bit.
 //!
 //! The node that leads the old shard sees to it. Each bit is a transaction over the two shards, so at any
 //! moment a key has one owner, whoever dies:
@@ -19,6 +19,7 @@
 //!
 //! A shard is split when it has more than its bucket says, in the middle of its bytes; or when one key after
 //! the other is asked for so often that it should be on two nodes, in the middle of these.
+//! In a hashed bucket slots stand in the place of keys, and only bytes count.
 
 use super::{Size, is_given};
 use crate::api::{Call, Reply};
@@ -27,8 +28,8 @@ use crate::shard::Shard;
 use crate::shards::Shards;
 use base::{Bytes, Failure, Key, KeyRange, Mono, ShardId};
 use service::computed::RowChange;
-use service::kv::scan::{Found, Walk, WalkReply, WalkRequest};
-use service::kv::sharded::is_ordered;
+use service::kv::scan::{Cursor, Found, Walk, WalkReply, WalkRequest};
+use service::kv::sharded::{boundary, is_ordered};
 use service::kv::{Answer, Bucket, Outcome};
 use service::legs::{Name, Step};
 use service::row::{self, Home};
@@ -44,10 +45,12 @@ const FILL_BYTES: u64 = 1 << 20;
 const REST: Duration = Duration::from_millis(100);
 /// Requests a second from which on a shard is split for its load.
 const BUSY: u64 = 5_000;
-/// Shards with less need not be measured again and again.
-const MEASURED: u64 = 4 << 20;
 /// Over so long.
 const BUSY_FOR: Duration = Duration::from_secs(5);
+/// Shards with less need not be measured again and again.
+const MEASURED: u64 = 4 << 20;
+/// Shards that a node reads through at a time, to measure them.
+const MEASURED_AT_ONCE: usize = 4;
 
 /// Splits under way and what leads to them.
 #[derive(Debug, Default)]
@@ -69,11 +72,10 @@ impl Splits {
     pub fn sizes(&self, shards: &Shards) -> Vec<Size> {
         let led = self.asked.iter().filter(|(id, _)| shards.get(id).is_some_and(Shard::leads));
         let size = |(id, (.., load)): (&ShardId, &(Mono, u64, u64))| {
-            let bytes = self.bytes.get(id).copied().unwrap_or_default();
             // Small changes are not worth telling.
-            Size { shard: *id, bytes, load: load / 10 * 10 }
+            Some(Size { shard: *id, bytes: *self.bytes.get(id)?, load: load / 10 * 10 })
         };
-        led.map(size).collect()
+        led.filter_map(size).collect()
     }
 }
 
@@ -144,12 +146,13 @@ impl Node {
         let bit = Move { from, bucket, name, range: range.clone(), rows, gone, values, rest_until };
         self.spans.splits.moves.insert(to, bit);
         if next.is_none() {
+            self.spans.splits.measured.remove(&from); // It has less now, and may still have too much.
             let command = Box::new(meta::Command::EndSplit { shard: to });
             return self.send_split_step(to, META, Call::Members(command), SplitLeg::End);
         }
         let tight = self.spans.splits.tight.get(&to).copied().unwrap_or_default();
         let bytes = BIT_BYTES >> tight.min(8);
-        self.send_rows_of(to, from, bucket, keys_of(bucket, &range), bytes, SplitLeg::Look);
+        self.send_rows_of(to, from, bucket, row::places(bucket, &range), bytes, SplitLeg::Look);
     }
 
     fn send_rows_of(
@@ -197,13 +200,13 @@ impl Node {
         match leg {
             SplitLeg::Look => {
                 if let Some(next) = next.and_then(|place| row::key_of_place(&place).ok()) {
-                    bit.range.end = Some(next.1);
+                    bit.end_before(&next.1);
                 }
                 let range = bit.range.clone();
                 self.send_leg_of(to, from, Step::HoldRange { name, bucket, range }, SplitLeg::Hold);
             }
             SplitLeg::Hold => {
-                let range = keys_of(bucket, &bit.range);
+                let range = row::places(bucket, &bit.range);
                 self.send_rows_of(to, from, bucket, range, u64::MAX, SplitLeg::Read);
             }
             SplitLeg::Read => {
@@ -277,6 +280,7 @@ impl Node {
             let splits = &mut self.spans.splits;
             if !shard.leads() || self.map.moving.contains(id) {
                 splits.asked.remove(id);
+                splits.measured.remove(id);
                 continue;
             }
             let count = shard.asked.count();
@@ -289,12 +293,19 @@ impl Node {
                 busy.extend(middle.map(|key| (*id, key)));
             }
             let split_bytes = self.map.sharded.get(&span.bucket).map_or(0, |it| it.split_bytes);
-            let more = match is_ordered {
-                true => split_bytes / 4,
-                false => splits.bytes.get(id).copied().unwrap_or_default().max(MEASURED) / 4,
+            let has = splits.bytes.get(id).copied().unwrap_or_default();
+            let more = has.max(MEASURED).min(split_bytes) / 4;
+            let is_due = match splits.measured.get(id) {
+                Some(measured) => shard.written > measured + more,
+                // What it had when this node began to lead it, nobody here has counted.
+                None => shard.descriptor.spaces.contains_key(&row::space(Bucket(span.bucket))),
             };
-            let measured = splits.measured.get(id).copied().unwrap_or_default();
-            if shard.written >= measured + more && splits.measuring.insert(*id) {
+            let gives = self.map.moving.iter().any(|to| self.map.spans[to].from == Some(*id));
+            if is_due
+                && !gives
+                && splits.measuring.len() < MEASURED_AT_ONCE
+                && splits.measuring.insert(*id)
+            {
                 splits.measured.insert(*id, shard.written);
                 grown.push((*id, Bucket(span.bucket)));
             }
@@ -310,18 +321,15 @@ impl Node {
     /// A shard was measured.
     pub(crate) fn measured(&mut self, shard: ShardId, result: Result<Reply, Failure>) {
         self.spans.splits.measuring.remove(&shard);
-        let Ok(Reply::Walk(WalkReply::Measured { bytes, middle, .. })) = result else { return };
-        self.spans.splits.bytes.insert(shard, bytes);
-        let ordered = |span: &&meta::SpanRecord| is_ordered(Bucket(span.bucket));
-        let Some(at) = middle.filter(|_| self.map.spans.get(&shard).filter(ordered).is_some())
-        else {
+        let Ok(Reply::Walk(WalkReply::Measured { bytes, middle, .. })) = result else {
+            self.spans.splits.measured.remove(&shard);
             return;
         };
+        self.spans.splits.bytes.insert(shard, bytes);
+        let Some(at) = middle else { return };
         let bucket = self.map.spans.get(&shard).and_then(|span| self.map.sharded.get(&span.bucket));
         if bucket.is_some_and(|bucket| bytes > bucket.split_bytes) {
             self.split(shard, at);
-            // It is to be looked at again soon, whatever comes of it.
-            self.spans.splits.measured.remove(&shard);
         }
     }
 
@@ -332,6 +340,14 @@ impl Node {
 }
 
 impl Move {
+    /// The bit ends before this key, as far as it can: keys of one step of a hashed bucket stay together.
+    fn end_before(&mut self, key: &Key) {
+        let end = boundary(self.bucket, key);
+        let is_empty = !is_ordered(self.bucket) && end == self.range.start;
+        self.range.end =
+            Some(if is_empty { Cursor::of_position(&end).next().position() } else { end });
+    }
+
     fn take_rows(&mut self, found: Vec<Found>) {
         let space = row::space(self.bucket);
         for Found { key, value, .. } in found {
@@ -359,13 +375,6 @@ impl Move {
         };
         found.into_iter().map(put).collect()
     }
-}
-
-/// The places of keys.
-fn keys_of(bucket: Bucket, range: &KeyRange) -> KeyRange {
-    let place = |key: &Key| row::place(bucket, key).key;
-    let all = KeyRange::of_prefix(&row::place(bucket, b"").key);
-    KeyRange { start: place(&range.start), end: range.end.as_ref().map(place).or(all.end) }
 }
 
 /// Keys that a shard was asked for lately.

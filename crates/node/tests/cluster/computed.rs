@@ -404,7 +404,12 @@ fn the_line_outlives_the_leader() {
 
 fn watch(prefix: &str, after: Option<u64>, wait_ms: u64) -> Call {
     let keys = Watched::Prefix(text(prefix));
-    Call::Watch(Box::new(Watch { bucket: Bucket(0), keys, after, wait_ms }))
+    Call::Watch(Box::new(Watch {
+        bucket: Bucket(0),
+        keys,
+        after: after.map(underpin_node::api::watch::Version::One),
+        wait_ms,
+    }))
 }
 
 impl Cluster {
@@ -425,7 +430,7 @@ fn a_watcher_goes_from_node_to_node_and_misses_nothing() {
     let mut cluster = Cluster::new(3, &Options::default());
     cluster.set(1, "job:0", "before");
     cluster.run_until(cluster.now + 100 * MILLISECOND);
-    let mut version = cluster.seen(1, watch("job:", None, 0)).version;
+    let mut version = cluster.seen(1, watch("job:", None, 0)).version.number();
     let mut all = Vec::new();
     for n in 1..=30 {
         cluster.set(n % 3 + 1, &format!("job:{n}"), "x");
@@ -437,8 +442,8 @@ fn a_watcher_goes_from_node_to_node_and_misses_nothing() {
             cluster.run_until(cluster.now + 500 * MILLISECOND);
         }
         let seen = cluster.seen((n + 1) % 3 + 1, watch("job:", Some(version), 20));
-        assert!(!seen.read_again && seen.version >= version);
-        version = seen.version;
+        assert!(!seen.read_again && seen.version.number() >= version);
+        version = seen.version.number();
         all.extend(keys(&seen));
     }
     let expected: Vec<Bytes> = (1..=30).map(|n| text(&format!("job:{n}"))).collect();

@@ -8,6 +8,7 @@ mod levels;
 mod members;
 mod moments;
 mod parts;
+mod ranges;
 mod recover;
 mod sharded;
 mod traces;

@@ -10,7 +10,7 @@ const TIME: u64 = 3_000 * MILLISECOND;
 /// Makes a bucket of so many shards.
 pub fn make(cluster: &mut Cluster, name: &str, shards: usize, copies: u8) -> Bucket {
     cluster.run_until(cluster.now + TIME); // All nodes know each other's versions by then.
-    create(cluster, name, false, copies, 0, shards)
+    create(cluster, name, false, copies, 64 << 20, shards)
 }
 
 /// Makes an ordered one, whose shards are split from so many bytes on.
@@ -19,7 +19,7 @@ pub fn make_ordered(cluster: &mut Cluster, name: &str, split_bytes: u64) -> Buck
     create(cluster, name, true, 3, split_bytes, 1)
 }
 
-fn create(
+pub fn create(
     cluster: &mut Cluster,
     name: &str,
     ordered: bool,
@@ -36,7 +36,7 @@ fn create(
     Bucket(number as u16)
 }
 
-fn batch(cluster: &mut Cluster, node: u64, batch: Batch) -> Outcome {
+pub fn batch(cluster: &mut Cluster, node: u64, batch: Batch) -> Outcome {
     match cluster.call(node, Call::Kv(batch)) {
         Ok(Reply::Kv(outcome)) => outcome,
         other => panic!("{other:?}"),
@@ -50,11 +50,11 @@ pub fn one(cluster: &mut Cluster, node: u64, bucket: Bucket, op: Op) -> Answer {
     }
 }
 
-fn command(words: &[&str]) -> Op {
+pub fn command(words: &[&str]) -> Op {
     Op::Command(words.iter().map(|word| text(word)).collect())
 }
 
-fn keys(count: usize) -> Vec<Bytes> {
+pub fn keys(count: usize) -> Vec<Bytes> {
     (0..count).map(|n| text(&format!("key{n}"))).collect()
 }
 
@@ -169,13 +169,13 @@ fn commands_and_scripts_reach_over_shards() {
 }
 
 /// Shards of a node's sharded buckets, with who votes and who leads.
-fn spans(cluster: &Cluster, node: u64) -> Vec<api::ShardStatus> {
+pub fn spans(cluster: &Cluster, node: u64) -> Vec<api::ShardStatus> {
     let shards = cluster.status(NodeId(node)).shards.into_iter();
     shards.filter(|shard| shard.shard.0 > 1 << 16 && shard.shard.0 < 1 << 32).collect()
 }
 
 /// How many replicas each node has.
-fn spread(cluster: &Cluster) -> Vec<usize> {
+pub fn spread(cluster: &Cluster) -> Vec<usize> {
     cluster.hosts.keys().map(|node| spans(cluster, node.0).len()).collect()
 }
 
@@ -270,13 +270,25 @@ fn a_transaction_whose_node_dies_happens_everywhere_or_nowhere() {
 }
 
 /// Keys of a range, and how many shards there are for them.
-fn range(cluster: &mut Cluster, node: u64, bucket: Bucket, start: &str, end: &str) -> Vec<Bytes> {
+pub fn range(
+    cluster: &mut Cluster,
+    node: u64,
+    bucket: Bucket,
+    start: &str,
+    end: &str,
+) -> Vec<Bytes> {
     let (mut range, mut keys) = (base::KeyRange { start: text(start), end: None }, Vec::new());
     range.end = (!end.is_empty()).then(|| text(end));
     loop {
         let (matching, goes_on) = (None, false);
-        let walk =
-            Walk::Range { range: range.clone(), count: 70, values: false, matching, goes_on };
+        let walk = Walk::Range {
+            range: range.clone(),
+            count: 70,
+            values: false,
+            matching,
+            goes_on,
+            kind: None,
+        };
         let page = cluster.call(node, Call::Walk(WalkRequest { bucket, walk }));
         let Ok(Reply::Walk(WalkReply::Range { next, found })) = page else { panic!("{page:?}") };
         keys.extend(found.into_iter().map(|found| found.key));
@@ -382,4 +394,104 @@ fn a_bucket_that_is_being_split_is_emptied_whole() {
         let count = Call::Walk(WalkRequest { bucket, walk: Walk::Count });
         assert_eq!(cluster.call(1, count), Ok(Reply::Walk(WalkReply::Count(0))), "after {wait}");
     }
+}
+
+/// Splits a bucket's newest shard, and waits for that.
+pub fn split(cluster: &mut Cluster, at: &str) {
+    let shard = spans(cluster, 1).last().expect("one was made").shard;
+    let split = Command::SplitSpan { shard, at: text(at), nodes: Vec::new() };
+    cluster.call(1, Call::Members(Box::new(split))).unwrap();
+    cluster.run_until(cluster.now + TIME);
+}
+
+/// What a whole SCAN finds, in order.
+fn scan(cluster: &mut Cluster, bucket: Bucket, kind: Option<service::row::Kind>) -> Vec<Bytes> {
+    let (mut cursor, mut seen) = (Cursor(0), Vec::new());
+    loop {
+        let walk = Walk::Page { cursor, matching: None, count: 40, values: false, kind };
+        let page = cluster.call(2, Call::Walk(WalkRequest { bucket, walk }));
+        let Ok(Reply::Walk(WalkReply::Page { next, found })) = page else { panic!("{page:?}") };
+        seen.extend(found.into_iter().map(|found| found.key));
+        cursor = Cursor::of_number(next.number());
+        if cursor == Cursor(0) {
+            seen.sort();
+            return seen;
+        }
+    }
+}
+
+#[test]
+fn walks_and_large_reads_miss_nothing_while_shards_are_split() {
+    for (ordered, shards) in [(true, 1), (false, 1), (false, 3)] {
+        let mut cluster = Cluster::new(3, &Options::default());
+        cluster.run_until(cluster.now + TIME);
+        let bucket = create(&mut cluster, "grows", ordered, 3, 500_000, shards);
+        let (mut all, value) = (keys(1_200), text(&"x".repeat(2_000)));
+        all.sort();
+        let pairs = all.iter().map(|key| (key.clone(), value.clone())).collect();
+        one(&mut cluster, 1, bucket, Op::SetMany { pairs, absent: false });
+        let end = cluster.now + 8_000 * MILLISECOND;
+        while cluster.now < end {
+            assert!(scan(&mut cluster, bucket, None) == all, "at {}", cluster.now);
+            assert_eq!(
+                one(&mut cluster, 3, bucket, Op::Exists(all.clone())),
+                Answer::Integer(1_200)
+            );
+            cluster.run_until(cluster.now + 130 * MILLISECOND);
+        }
+        assert!(spans(&cluster, 1).len() > shards + 1, "{ordered} {shards}");
+        assert_eq!(create(&mut cluster, "grows", ordered, 3, 500_000, shards), bucket);
+        assert_eq!(one(&mut cluster, 2, bucket, Op::Flush), Answer::Done);
+        assert!(scan(&mut cluster, bucket, None).is_empty());
+    }
+}
+
+#[test]
+fn a_walk_goes_on_behind_a_shard_that_never_had_a_key() {
+    let mut cluster = Cluster::new(3, &Options::default());
+    let bucket = make_ordered(&mut cluster, "events", 1 << 30);
+    split(&mut cluster, "m");
+    one(&mut cluster, 1, bucket, command(&["RPUSH", "queue", "x"]));
+    one(&mut cluster, 1, bucket, Op::Add(text("sum"), 1));
+    assert_eq!(range(&mut cluster, 2, bucket, "", ""), ["queue", "sum"]);
+    assert_eq!(scan(&mut cluster, bucket, Some(service::row::Kind::List)), ["queue"]);
+}
+
+#[test]
+fn everything_outlives_the_loss_of_a_zone() {
+    let options = Options::default();
+    let mut cluster = Cluster::new(3, &options);
+    let bucket = make(&mut cluster, "zoned", 6, 3);
+    let pairs = keys(60).into_iter().map(|key| (key.clone(), key)).collect();
+    one(&mut cluster, 1, bucket, Op::SetMany { pairs, absent: false });
+    for _ in 4..=7 {
+        members::join(&mut cluster, 1, &options);
+    }
+    for (node, zone) in (1..).zip(["a", "a", "a", "b", "b", "c", "c"]) {
+        let zone = Command::Zone { node: NodeId(node), zone: zone.into() };
+        cluster.call(1, Call::Members(Box::new(zone))).unwrap();
+    }
+    cluster.run_until(cluster.now + 40_000 * MILLISECOND);
+    (1..=3).for_each(|node| cluster.lose(NodeId(node)));
+    cluster.run_until(cluster.now + TIME);
+    assert_eq!(one(&mut cluster, 4, bucket, Op::Delete(keys(60))), Answer::Integer(60));
+    cluster.set(6, "key", "value");
+}
+
+#[test]
+fn a_node_is_not_removed_while_it_has_the_only_copy_of_a_shard() {
+    let mut cluster = Cluster::new(5, &Options::default());
+    let bucket = make(&mut cluster, "single", 40, 1);
+    let pairs = keys(400).into_iter().map(|key| (key.clone(), key)).collect();
+    one(&mut cluster, 1, bucket, Op::SetMany { pairs, absent: false });
+    let node = NodeId(5);
+    cluster.call(1, Call::Members(Box::new(Command::Drain { node, draining: true }))).unwrap();
+    let end = cluster.now + 60_000 * MILLISECOND;
+    while cluster.call(1, Call::Members(Box::new(Command::Remove { node }))).is_err() {
+        assert!(cluster.now < end, "it is never removed");
+        cluster.run_until(cluster.now + 50 * MILLISECOND);
+    }
+    cluster.lose(node);
+    cluster.run_until(cluster.now + TIME);
+    assert_eq!(one(&mut cluster, 1, bucket, Op::Exists(keys(400))), Answer::Integer(400));
 }

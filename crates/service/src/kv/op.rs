@@ -3,7 +3,7 @@
 //! A [`Batch`] is the unit that a client sends: one operation, or several that take effect together
 //! or, when a condition fails, not at all. A batch of reads never enters the log.
 
-use base::{Bytes, Key, Refusal};
+use base::{Bytes, Key, Refusal, ShardId};
 
 /// One of the buckets that a `kv` shard holds. The sixteen default buckets are 0 to 15.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -28,7 +28,7 @@ impl Bucket {
     /// The bucket whose ranges this stands for, if it does.
     pub fn of_range(self) -> Option<Bucket> {
         let of = self.0.checked_sub(RANGES)?;
-        (of < BUCKETS).then_some(Bucket(of))
+        (of < BUCKETS || super::sharded::is_sharded(Bucket(of))).then_some(Bucket(of))
     }
 }
 
@@ -52,6 +52,20 @@ pub struct Condition {
     /// The version it must have: the stamp of its last write; 0 if it must not exist. Of a lock: the
     /// fence under which it must be held.
     pub version: u64,
+}
+
+impl Condition {
+    /// No key with this prefix changed on one of a bucket's own shards after it had this version.
+    pub fn on_shard(bucket: Bucket, prefix: &[u8], shard: ShardId, version: u64) -> Condition {
+        let key = [&shard.0.to_be_bytes(), prefix].concat().into();
+        Condition { bucket: bucket.range(), key, version }
+    }
+
+    /// The shard and the prefix of such a one.
+    pub fn of_shard(&self) -> Option<(ShardId, Key)> {
+        self.bucket.of_range().filter(|bucket| super::sharded::is_sharded(*bucket))?;
+        Some((ShardId(u64::from_be_bytes(*self.key.first_chunk()?)), self.key.slice(8..)))
+    }
 }
 
 /// When a key ends. An operation that stores or answers a value (Set, CompareAndSet, GetExpire)

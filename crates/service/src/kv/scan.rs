@@ -22,6 +22,27 @@ pub struct Cursor(pub u64);
 const STEP_BITS: u32 = 11;
 
 impl Cursor {
+    /// Behind all slots.
+    pub const END: Cursor = Cursor(1 << 63);
+
+    /// Where the next step begins.
+    pub fn next(self) -> Cursor {
+        Cursor(self.0 + (1 << STEP_BITS))
+    }
+
+    /// As the bounds of shards have it; the first is empty.
+    pub fn position(self) -> Bytes {
+        match self.0 {
+            0 => Bytes::new(),
+            slot => Bytes::copy_from_slice(&slot.to_be_bytes()),
+        }
+    }
+
+    /// The inverse of [`Cursor::position`].
+    pub fn of_position(position: &[u8]) -> Cursor {
+        Cursor(position.try_into().map(u64::from_be_bytes).unwrap_or_default())
+    }
+
     /// The beginning of the step that a slot lies in.
     pub fn at(slot: u64) -> Cursor {
         Cursor(slot >> STEP_BITS << STEP_BITS)
@@ -90,6 +111,8 @@ pub enum Walk {
         matching: Option<Bytes>,
         /// What is wanted goes on behind the range, with another shard.
         goes_on: bool,
+        /// Only keys that hold this type. Only said to nodes that know it: apply level 8.
+        kind: Option<Kind>,
     },
     /// Rows as they are, by their places in the bucket's space. Answers [`WalkReply::Range`] with places in
     /// place of keys.

@@ -4,7 +4,8 @@
 //! spreads any keys evenly, or by the keys themselves, so that neighbours stay together.
 
 use super::Bucket;
-use super::scan::slot;
+use super::scan::{Cursor, slot};
+use base::{Bytes, KeyRange};
 
 /// The first bucket that is spread by a hash of its keys.
 pub const HASHED: u16 = 5_000;
@@ -31,14 +32,31 @@ pub fn at_position<T>(bucket: Bucket, key: &[u8], with: impl FnOnce(&[u8]) -> T)
     }
 }
 
+/// The last position up to a key's at which a span may begin.
+pub fn boundary(bucket: Bucket, key: &Bytes) -> Bytes {
+    match is_ordered(bucket) {
+        true => key.clone(),
+        false => Cursor::at(slot(key)).position(),
+    }
+}
+
+/// The positions that keys with this beginning may have.
+pub fn of_prefix(bucket: Bucket, prefix: &[u8]) -> KeyRange {
+    match is_ordered(bucket) {
+        true => KeyRange::of_prefix(prefix),
+        false => KeyRange::all(),
+    }
+}
+
 /// Where the spans of a new bucket begin that is spread over so many shards by a hash. Each begins with a
 /// step of a walk (see [`scan`](super::scan)), so that no page has keys of two shards.
 pub fn even_starts(shards: u16) -> Vec<Vec<u8>> {
-    let width = (1u64 << 63) / u64::from(shards.max(1));
-    let start = |shard: u64| super::scan::Cursor::at(shard * width).0;
-    (0..u64::from(shards.max(1)))
-        .map(|shard| if shard == 0 { Vec::new() } else { start(shard).to_be_bytes().to_vec() })
-        .collect()
+    (0..shards.max(1)).map(|shard| even_start(shard, shards).position().to_vec()).collect()
+}
+
+/// Where one of them does.
+pub(crate) fn even_start(shard: u16, shards: u16) -> Cursor {
+    Cursor::at(u64::from(shard) * (Cursor::END.0 / u64::from(shards.max(1))))
 }
 
 #[cfg(test)]

@@ -59,6 +59,8 @@ pub struct Walker {
     looked: u64,
     /// The step of the last key that was looked at.
     step: Cursor,
+    /// Where the next page begins once the range is exhausted.
+    behind: Cursor,
     /// The walk began in the middle and goes on from the beginning now.
     wrapped: bool,
     /// Keys on the way through all that is measured, each with the bytes before it; evenly spaced.
@@ -95,7 +97,23 @@ impl Walker {
             bytes: 0,
             looked: 0,
             step: Cursor(0),
+            behind: Cursor(0),
             wrapped: from == 0,
+        }
+    }
+
+    /// The same for a page that ends where another shard's keys begin.
+    pub fn until(mut self, end: Cursor) -> Walker {
+        self.left.end = Some(place_of_slot(end.0));
+        Walker { behind: end, ..self }
+    }
+
+    /// What it answers where there are no rows at all.
+    pub fn of_nothing(mut self) -> WalkReply {
+        loop {
+            if let Finished(reply) = self.at_the_end() {
+                return reply;
+            }
         }
     }
 
@@ -160,13 +178,17 @@ impl Walker {
                 self.looked += 1;
                 self.bytes += place.len() + row.value.len();
             }
-            Walk::Range { values, matching, count, .. } => {
+            Walk::Range { values, matching, count, kind, .. } => {
                 if self.looked >= (*count).clamp(1, PAGE_KEYS_MAX) || self.bytes >= PAGE_BYTES_MAX {
                     return Some(Finished(self.stretch(Some(key))));
                 }
                 let values = *values;
                 self.looked += 1;
-                if live && matching.as_ref().is_none_or(|glob| glob::matches(glob, &key)) {
+                let is_of_kind = kind.is_none_or(|kind| kind == row.kind);
+                if live
+                    && is_of_kind
+                    && matching.as_ref().is_none_or(|glob| glob::matches(glob, &key))
+                {
                     self.keep(key, values.then_some(row));
                 }
             }
@@ -250,7 +272,7 @@ impl Walker {
                 self.left = KeyRange { start: place_of_slot(0), end: Some(place_of_slot(from)) };
                 More
             }
-            _ => Finished(self.page(Cursor(0))),
+            _ => Finished(self.page(self.behind)),
         }
     }
 

@@ -1,7 +1,7 @@
 //! Nodes that come and go.
 
 use super::pack::encoded;
-use super::{Answer, ClusterMap, NodeRecord, TAG_DRAINING, TAG_NODE, check_node, place};
+use super::{Answer, ClusterMap, NodeRecord, TAG_DRAINING, TAG_NODE, TAG_ZONE, check_node, place};
 use crate::{Change, Changes};
 use base::{Incarnation, NodeId};
 
@@ -89,6 +89,34 @@ impl ClusterMap {
         Ok(())
     }
 
+    /// A node's zone; those without one share the empty name.
+    pub fn zone_of(&self, node: NodeId) -> &str {
+        self.zones.get(&node).map_or("", String::as_str)
+    }
+
+    pub(super) fn set_zone(
+        &mut self,
+        node: NodeId,
+        zone: &str,
+        changes: &mut Changes,
+    ) -> Result<(), Answer> {
+        if !self.nodes.contains_key(&node) {
+            return Err(Answer::UnknownNode(node));
+        }
+        let plain = |letter: char| letter.is_ascii_alphanumeric() || "-_.".contains(letter);
+        if zone.len() > 63 || !zone.chars().all(plain) {
+            return Err(Answer::Invalid("zone: its name has up to 63 letters, digits and -_."));
+        }
+        let place = place(TAG_ZONE, &[node.0]);
+        if !zone.is_empty() {
+            self.zones.insert(node, zone.to_owned());
+            changes.push(Change::Put(place, encoded(|out| out.blob(zone.as_bytes()))));
+        } else if self.zones.remove(&node).is_some() {
+            changes.push(Change::Delete(place));
+        }
+        Ok(())
+    }
+
     pub(super) fn remove(&mut self, node: NodeId, changes: &mut Changes) -> Result<(), Answer> {
         let Some(known) = self.nodes.get(&node) else {
             return if self.is_removed(node) { Ok(()) } else { Err(Answer::UnknownNode(node)) };
@@ -97,6 +125,7 @@ impl ClusterMap {
             return Err(Answer::NotDrained(node));
         }
         self.bury(node, known.incarnation, changes);
+        self.set_zone(node, "", changes)?;
         self.nodes.remove(&node);
         self.draining.remove(&node);
         changes.push(Change::Delete(place(TAG_NODE, &[node.0])));

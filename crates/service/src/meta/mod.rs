@@ -43,6 +43,7 @@ const TAG_BUCKET: u8 = 6;
 const TAG_SHARDED: u8 = 7;
 const TAG_SPAN: u8 = 8;
 const TAG_GIVEN: u8 = 9;
+const TAG_ZONE: u8 = 10;
 
 /// Longest address or name.
 const TEXT_BYTES_MAX: usize = 1 << 10;
@@ -136,6 +137,13 @@ pub enum Command {
         /// Whether it is to be drained.
         draining: bool,
     },
+    /// A node fails together with the others of a zone.
+    Zone {
+        /// The node.
+        node: NodeId,
+        /// The zone's name; empty: none.
+        zone: String,
+    },
     /// A drained node leaves for good.
     Remove {
         /// The node.
@@ -160,12 +168,12 @@ pub enum Command {
         ordered: bool,
         /// On how many nodes each shard is to be.
         copies: u8,
-        /// A shard of an ordered one is split when it has more than so many bytes.
+        /// A shard is split when it has more than so many bytes.
         split_bytes: u64,
         /// For each of its shards, where it is. An ordered bucket begins with one.
         nodes: Vec<Vec<NodeId>>,
     },
-    /// A shard of an ordered bucket gives what it has from a key on to a new one.
+    /// A shard gives what it has from a key on to a new one.
     SplitSpan {
         /// The shard.
         shard: ShardId,
@@ -277,6 +285,8 @@ pub struct ClusterMap {
     pub dead: BTreeSet<(NodeId, Incarnation)>,
     /// Nodes that are to have no vote.
     pub draining: BTreeSet<NodeId>,
+    /// The zones of nodes that have one.
+    pub zones: BTreeMap<NodeId, String>,
     /// Buckets that were made, dropped ones too.
     pub buckets: BTreeMap<u16, BucketRecord>,
     /// Buckets with shards of their own, dropped ones too.
@@ -327,6 +337,9 @@ impl ClusterMap {
             TAG_DRAINING => {
                 self.draining.insert(NodeId(crate::row::big_endian(&mut key)?));
             }
+            TAG_ZONE => {
+                self.zones.insert(NodeId(crate::row::big_endian(&mut key)?), pack::text(&mut row)?);
+            }
             TAG_BUCKET => {
                 let bucket = BucketRecord::decode(&mut row)?;
                 self.buckets.insert(bucket.number, bucket);
@@ -375,6 +388,7 @@ impl ClusterMap {
                 return joined.map_or_else(|refused| refused, Answer::Joined);
             }
             Command::Drain { node, draining } => self.drain(*node, *draining, changes),
+            Command::Zone { node, zone } => self.set_zone(*node, zone, changes),
             Command::Remove { node } => self.remove(*node, changes),
             Command::CreateBucket(wanted) => {
                 let made = self.create_bucket(wanted, changes);

@@ -22,7 +22,12 @@ impl ClusterMap {
             out.u64(incarnation.0);
         }
         // Versions before expect nothing behind that; they know no cluster that has some.
-        let more = [!self.draining.is_empty(), !self.buckets.is_empty(), self.given > 0];
+        let more = [
+            !self.draining.is_empty(),
+            !self.buckets.is_empty(),
+            self.given > 0,
+            !self.zones.is_empty(),
+        ];
         if more.contains(&true) {
             out.u32(self.draining.len() as u32);
             self.draining.iter().for_each(|node| out.u64(node.0));
@@ -31,12 +36,19 @@ impl ClusterMap {
             out.u32(self.buckets.len() as u32);
             self.buckets.values().for_each(|bucket| bucket.encode(out));
         }
-        if self.given > 0 {
+        if more[2..].contains(&true) {
             out.u64(self.given);
             out.u32(self.sharded.len() as u32);
             self.sharded.values().for_each(|bucket| bucket.encode(out));
             out.u32(self.spans.len() as u32);
             self.spans.values().for_each(|span| span.encode(out));
+        }
+        if !self.zones.is_empty() {
+            out.u32(self.zones.len() as u32);
+            for (node, zone) in &self.zones {
+                out.u64(node.0);
+                out.blob(zone.as_bytes());
+            }
         }
     }
 
@@ -78,6 +90,11 @@ impl ClusterMap {
                 map.learn_span(SpanRecord::decode(r)?);
             }
         }
+        if r.left() > 0 {
+            for _ in 0..r.count(9)? {
+                map.zones.insert(NodeId(r.u64()?), text(r)?);
+            }
+        }
         Ok(map)
     }
 }
@@ -90,7 +107,7 @@ pub(super) fn encoded(write: impl FnOnce(&mut Writer)) -> Bytes {
     out.finish()
 }
 
-fn text(reader: &mut Reader) -> Result<String, DecodeError> {
+pub(super) fn text(reader: &mut Reader) -> Result<String, DecodeError> {
     String::from_utf8(reader.blob()?.to_vec()).map_err(|_| DecodeError::Invalid("text"))
 }
 
@@ -276,6 +293,11 @@ impl Command {
                 out.u64(node.0);
                 out.bool(*draining);
             }
+            Command::Zone { node, zone } => {
+                out.u8(13);
+                out.u64(node.0);
+                out.blob(zone.as_bytes());
+            }
             Command::Remove { node } => {
                 out.u8(5);
                 out.u64(node.0);
@@ -363,6 +385,7 @@ impl Command {
                 let (shard, at) = (ShardId(reader.u64()?), reader.blob()?);
                 Command::SplitSpan { shard, at, nodes: decode_nodes(reader)? }
             }
+            13 => Command::Zone { node: NodeId(reader.u64()?), zone: text(reader)? },
             12 => Command::EndSplit { shard: ShardId(reader.u64()?) },
             10 => {
                 let shard = ShardId(reader.u64()?);

@@ -7,10 +7,13 @@
 use super::pack::encoded;
 use super::{Answer, ClusterMap, TAG_GIVEN, TAG_SHARDED, TAG_SPAN, place};
 use crate::kv::Bucket;
-use crate::kv::sharded::{END, HASHED, ORDERED, at_position, even_starts, is_ordered};
+use crate::kv::scan::Cursor;
+use crate::kv::sharded::{
+    END, HASHED, ORDERED, at_position, boundary, even_start, even_starts, is_ordered,
+};
 use crate::{Change, Changes};
 use base::checksum::hash64;
-use base::{Bytes, Incarnation, NodeId, ReplicaId, ShardId};
+use base::{Bytes, Incarnation, KeyRange, NodeId, ReplicaId, ShardId};
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
@@ -18,6 +21,8 @@ use std::ops::Bound;
 pub const SHARDS_MAX: usize = 4_096;
 /// Numbers up to here are those of the shards and replicas that a cluster begins with.
 pub const GIVEN_FIRST: u64 = 1 << 16;
+/// The apply level from which on shards of hashed buckets are split.
+const SLOTS_LEVEL: u32 = 8;
 
 /// What the cluster knows of a sharded bucket.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -28,7 +33,7 @@ pub struct ShardedRecord {
     pub name: String,
     /// On how many nodes each of its shards is to be.
     pub copies: u8,
-    /// An ordered bucket's shard is split when it has more than so many bytes.
+    /// A shard is split when it has more than so many bytes.
     pub split_bytes: u64,
 }
 
@@ -84,6 +89,24 @@ impl ClusterMap {
         self.spans_of(bucket).chain(moving.filter(move |span| span.bucket == bucket))
     }
 
+    /// Those of them that have some of these positions, or are being given some.
+    pub fn spans_in(&self, bucket: Bucket, range: &KeyRange) -> impl Iterator<Item = &SpanRecord> {
+        self.all_spans_of(bucket.0).filter(|span| !self.positions_of(span).and(range).is_empty())
+    }
+
+    /// What a shard has, is being given, or has not finished giving away.
+    pub fn positions_of(&self, span: &SpanRecord) -> KeyRange {
+        KeyRange { start: span.start.clone(), end: self.end_of(span.shard) }
+    }
+
+    /// How many shards a hashed bucket had before any was split: its second began where no split cuts.
+    fn made_with(&self, bucket: u16) -> usize {
+        let most = self.spans_of(bucket).count().min(SHARDS_MAX) as u16;
+        let began =
+            |shards: &u16| self.starts.contains_key(&(bucket, even_start(1, *shards).position()));
+        (2..=most).rfind(began).map_or(1, usize::from)
+    }
+
     /// The shard that has a key.
     pub fn shard_of(&self, bucket: Bucket, key: &[u8]) -> Option<ShardId> {
         at_position(bucket, key, |position| self.shard_at(bucket, position))
@@ -128,7 +151,7 @@ impl ClusterMap {
         if let Some(known) = self.sharded_bucket(name.as_bytes()) {
             let same = known.copies == copies
                 && range.contains(&known.number)
-                && self.spans_of(known.number).count() == nodes.len();
+                && (ordered || self.made_with(known.number) == nodes.len());
             return if same { Ok(known.number) } else { Err(Answer::BucketTaken) };
         }
         if self.bucket(name.as_bytes()).is_some() {
@@ -155,7 +178,7 @@ impl ClusterMap {
         Ok(number)
     }
 
-    /// A new shard is to have what another one has from this key on.
+    /// A new shard is to have what another one has from this key on; without a key, half of its slots.
     pub(super) fn split_span(
         &mut self,
         from: ShardId,
@@ -166,9 +189,14 @@ impl ClusterMap {
         let Some(known) = self.spans.get(&from).cloned() else {
             return Err(Answer::Invalid("shard: there is none of that number"));
         };
-        if !is_ordered(Bucket(known.bucket)) {
-            return Err(Answer::Invalid("shard: only those of ordered buckets are split"));
+        let bucket = Bucket(known.bucket);
+        if !is_ordered(bucket) && self.apply_level < SLOTS_LEVEL {
+            return Err(Answer::Invalid("apply level: the cluster needs a newer version"));
         }
+        let at = &match is_ordered(bucket) || !at.is_empty() {
+            true => boundary(bucket, at),
+            false => middle(&self.positions_of(&known)),
+        };
         if known.from.is_some()
             || self.moving.iter().any(|shard| self.spans[shard].from == Some(from))
         {
@@ -295,6 +323,12 @@ impl ClusterMap {
         }
         self.spans.insert(record.shard, record);
     }
+}
+
+/// A step beyond the middle of these slots, so that it is not taken for where a new bucket's shard begins.
+fn middle(slots: &KeyRange) -> Bytes {
+    let end = slots.end.as_deref().map_or(Cursor::END, Cursor::of_position);
+    Cursor::at(Cursor::of_position(&slots.start).0.midpoint(end.0)).next().position()
 }
 
 /// Those who vote first: an even number of voters survives no more than one less does.

@@ -12,6 +12,7 @@ pub mod counter;
 pub mod expiry;
 pub mod filler;
 pub mod ids;
+pub mod mover;
 pub mod pipeline;
 pub mod probe;
 pub mod register;

@@ -50,8 +50,6 @@ pub struct Serial {
     era_ns: u64,
     /// The first era's number.
     first: u64,
-    /// Whether some transactions rest on ranges of keys.
-    ranges: bool,
     made: u64,
     /// What is left of the transaction under way, last first; on this connection only.
     left: Vec<Request>,
@@ -72,7 +70,6 @@ impl Serial {
             clients,
             era_ns,
             first: 0,
-            ranges: true,
             made: 0,
             left: Vec::new(),
             under_way: None,
@@ -84,10 +81,10 @@ impl Serial {
         }
     }
 
-    /// One that has nothing to do with ranges, whose eras begin with this number.
-    pub fn without_ranges(number: u64, clients: u64, first: u64) -> Serial {
+    /// One whose eras begin with this number.
+    pub fn from_era(number: u64, clients: u64, first: u64) -> Serial {
         let era_ns = 4 * base::time::SECOND;
-        Serial { ranges: false, first, ..Serial::new(number, clients, era_ns) }
+        Serial { first, ..Serial::new(number, clients, era_ns) }
     }
 
     fn begin(&mut self, now: u64, appends: &[String]) -> String {
@@ -112,7 +109,6 @@ impl Serial {
         let appends = keys[from..from + writes].to_vec();
         let reads = keys[..reads].to_vec();
         let steps = match random.below(4) {
-            2 if !self.ranges => return self.plan(now, random),
             0 => {
                 let id = self.begin(now, &appends);
                 let looks = reads.iter().map(|key| look(key));

@@ -2,6 +2,7 @@
 //! shards.
 
 use super::bank::Bank;
+use super::mover::Mover;
 use super::register::Register;
 use super::serial::Serial;
 use super::{Histories, Outcome, Work, command};
@@ -33,12 +34,13 @@ enum Stage {
 
 impl Spread {
     /// One of so many, over so many shards, or over ordered keys if that is an even number: a banker, one
-    /// whose transactions must fit into one order, or one with registers.
+    /// whose transactions must fit into one order, one with registers, or one who moves shards.
     pub fn new(number: u64, clients: u64, shards: u64) -> Spread {
         let work: Box<dyn Work + Send> = match number % 4 {
+            _ if number == 4 => Box::new(Mover::default()),
             0 => Box::new(Bank::default()),
             1 => Box::new(Register::among(FIRST + number, FIRST, 2)),
-            _ => Box::new(Serial::without_ranges(number, clients, ERAS)),
+            _ => Box::new(Serial::from_era(number, clients, ERAS)),
         };
         Spread { shards, work, stage: Stage::Creates, answered: 0 }
     }
@@ -61,7 +63,15 @@ impl Work for Spread {
             }
             Stage::Creates => {
                 let shards = self.shards.to_string();
-                Some(command(&["UNDERPIN.BUCKET", "CREATE", "spread", "SHARDS", &shards]))
+                Some(command(&[
+                    "UNDERPIN.BUCKET",
+                    "CREATE",
+                    "spread",
+                    "SHARDS",
+                    &shards,
+                    "SPLIT",
+                    "600",
+                ]))
             }
             Stage::Selects => Some(command(&["SELECT", "spread"])),
             Stage::Works => self.work.next(now, peace, random),

@@ -38,16 +38,21 @@ pub enum Verb {
 /// What all verbs take.
 #[derive(Debug, clap::Args)]
 struct Common {
-    /// The bucket, what Redis calls the database
-    #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u8).range(0..=15))]
-    bucket: u8,
+    /// The bucket, by name or number; 0 to 15 are Redis' databases
+    #[arg(long, default_value = "0")]
+    bucket: String,
     #[command(flatten)]
     connect: Connect,
 }
 
 impl Common {
     fn client(&self) -> Result<Client, Failed> {
-        self.connect.client(self.bucket)
+        self.options().map(Client::new)
+    }
+
+    fn options(&self) -> Result<client::Options, Failed> {
+        let made = Some(self.bucket.clone()).filter(|bucket| bucket != "0");
+        Ok(client::Options { made, ..self.connect.options(0)? })
     }
 
     /// A client whose writes are carried out once, if that is wanted.

@@ -9,6 +9,7 @@ use std::time::Duration;
 /// Print changes of keys as they happen, one a line: version, key, value
 ///
 /// A key that is gone has no value. Ends with Ctrl-C; `--from` goes on behind a version that was printed.
+/// In a bucket with shards of its own it takes the version that UNDERPIN.WATCH answers first.
 #[derive(Debug, clap::Args)]
 pub struct Watch {
     /// The key; with a * at its end all keys that begin so
@@ -27,7 +28,7 @@ pub struct Watch {
 const WAIT: Duration = Duration::from_secs(20);
 
 pub fn run(args: &Watch) -> Done {
-    let mut options = args.common.connect.options(args.common.bucket)?;
+    let mut options = args.common.options()?;
     options.timeout += WAIT;
     let mut client = Client::new(options);
     let (kind, name) = match args.key.strip_suffix('*') {

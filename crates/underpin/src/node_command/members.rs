@@ -1,4 +1,4 @@
-//! `underpin node list`, `drain`, `undrain` and `remove`.
+//! `underpin node list`, `drain`, `undrain`, `zone` and `remove`.
 
 use crate::cli::Done;
 use crate::connect::Connect;
@@ -24,6 +24,17 @@ pub struct OneArgs {
     connect: Connect,
 }
 
+#[derive(Debug, clap::Args)]
+pub struct ZoneArgs {
+    /// What fails together, such as a rack or a data centre; '' for none
+    zone: String,
+    /// The nodes: 4 or n4
+    #[arg(required = true, value_parser = number)]
+    nodes: Vec<u64>,
+    #[command(flatten)]
+    connect: Connect,
+}
+
 /// How long nothing may change until somebody is told why that may be.
 const PATIENCE: Duration = Duration::from_secs(15);
 /// How long a node that is removed may take to hand its copies to others.
@@ -40,7 +51,7 @@ fn number(text: &str) -> Result<u64, String> {
 /// Shows the nodes.
 pub fn list(args: &ListArgs) -> Done {
     let status = ask(&mut args.connect.client(0)?)?;
-    let mut table = Table::new(["NODE", "STATE", "VOTES IN", "CLIENTS", "PEERS"]);
+    let mut table = Table::new(["NODE", "STATE", "VOTES IN", "CLIENTS", "PEERS", "ZONE"]);
     for node in items(&status["nodes"]) {
         let number = node["node"].as_u64().unwrap_or_default();
         let votes = votes(&status, number);
@@ -50,6 +61,7 @@ pub fn list(args: &ListArgs) -> Done {
             if votes.is_empty() { "-".to_owned() } else { votes.join(" ") },
             word(&node["client_address"]),
             word(&node["address"]),
+            node["zone"].as_str().unwrap_or_default().to_owned(),
         ]);
     }
     put(table.text().trim_end())
@@ -68,7 +80,32 @@ pub fn state(node: &Value) -> &'static str {
 /// The kinds of shards in which a node votes.
 fn votes(status: &Value, node: u64) -> Vec<String> {
     let votes = |shard: &&Value| items(&shard["voters"]).iter().any(|it| it.as_u64() == Some(node));
-    items(&status["shards"]).iter().filter(votes).map(|shard| word(&shard["kind"])).collect()
+    let shards = items(&status["shards"]).iter().filter(votes);
+    let mut kinds: Vec<String> = Vec::new();
+    for kind in shards.map(|shard| word(&shard["kind"])) {
+        if !kinds.contains(&kind) {
+            kinds.push(kind);
+        }
+    }
+    // The node that was asked has only some of the buckets' shards.
+    let own = items(&status["nodes"]).iter().find(|it| it["node"].as_u64() == Some(node));
+    let left = own.and_then(|own| own["shards_left"].as_u64()).filter(|left| *left > 0);
+    kinds.extend(left.map(|left| format!("({left} shards of buckets)")));
+    kinds
+}
+
+/// Puts nodes into a zone.
+pub fn zone(args: &ZoneArgs) -> Done {
+    let mut client = args.connect.client(0)?;
+    for node in &args.nodes {
+        let words = ["UNDERPIN.NODE", "ZONE", &node.to_string(), &args.zone];
+        client.call(&Command::repeatable(words)).map_err(Failed::call)?;
+        put(&match &args.zone[..] {
+            "" => format!("n{node} is in no zone"),
+            zone => format!("n{node} is in zone {zone}"),
+        })?;
+    }
+    Ok(())
 }
 
 /// Drains one and waits until it has no votes.

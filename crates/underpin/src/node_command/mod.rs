@@ -24,6 +24,8 @@ pub enum Verb {
     Drain(members::OneArgs),
     /// Let a drained node have votes again
     Undrain(members::OneArgs),
+    /// Say in which zone nodes are: copies and votes are kept in different ones
+    Zone(members::ZoneArgs),
     /// Drain a node, and take it out of the cluster for good
     #[command(visible_alias = "rm")]
     Remove(members::OneArgs),
@@ -44,6 +46,7 @@ pub fn run(verb: &Verb) -> Done {
         Verb::Join(args) => join::run(args),
         Verb::Drain(args) => members::drain(args),
         Verb::Undrain(args) => members::undrain(args),
+        Verb::Zone(args) => members::zone(args),
         Verb::Remove(args) => members::remove(args),
         Verb::Rebuild(args) => replace::rebuild(args),
         Verb::Replace(args) => replace::replace(args),
