@@ -42,7 +42,7 @@ class Client:
                 if self.connection is None:
                     self.connect()
             except redis.RedisError:
-                self.at += 1
+                self.connection, self.at = None, self.at + 1
                 time.sleep(0.01)
                 continue
             try:
@@ -123,6 +123,7 @@ def main():
         while clients[0].ask(lambda connection: connection.set(f"account:{account}", EACH)) is None:
             pass
     over = threading.Event()
+    threading.excepthook = lambda raised: clients[0].wrong.append(repr(raised.exc_value))
     threads = [threading.Thread(target=client.work, args=(over,)) for client in clients]
     for thread in threads:
         thread.start()

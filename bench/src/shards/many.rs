@@ -14,6 +14,8 @@ const CONNECTIONS: usize = 22;
 const PIPELINE: usize = 16;
 /// The number that clients select the bucket by: the first that has several shards.
 const BUCKET: u32 = 5000;
+/// Bytes that no shard comes to: their number is to stay.
+const NEVER: &str = "1000000000000";
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Requests a second of each kind, on three fresh nodes that are asked alike.
@@ -30,10 +32,11 @@ pub fn measure(shards: usize, requests: usize) -> io::Result<[f64; 2]> {
 }
 
 /// Makes the bucket, and waits until every shard has a leader.
-fn create(at: SocketAddr, shards: usize) -> io::Result<()> {
+pub fn create(at: SocketAddr, shards: usize) -> io::Result<()> {
     let mut conn = Conn::open(at, PATIENCE)?;
     let count = shards.to_string();
-    let made = conn.call(&["UNDERPIN.BUCKET", "CREATE", "many", "SHARDS", &count])?;
+    let made =
+        conn.call(&["UNDERPIN.BUCKET", "CREATE", "many", "SHARDS", &count, "SPLIT", NEVER])?;
     if let Reply::Error(text) = made {
         return Err(io::Error::other(text));
     }

@@ -1,8 +1,9 @@
 //! What it costs that data lies on several shards: transfers between two of them, beside PostgreSQL's
-//! prepared transactions on two servers; and a load over many shards beside one.
+//! prepared transactions on two servers; a load over many shards beside one; and shards at rest.
 //!
 //! All take turns, A B C, C B A, …, each with fresh servers.
 
+mod idle;
 mod many;
 mod page;
 mod transfers;
@@ -20,6 +21,7 @@ struct Found {
     transfers: Vec<(Bank, Vec<Speed>)>,
     /// Requests a second by how many shards there were.
     many: Vec<(usize, Vec<[f64; 2]>)>,
+    idle: [idle::Cost; 2],
 }
 
 /// Measures everything in turn, and writes the tables.
@@ -30,6 +32,7 @@ pub fn run(options: &Options) -> io::Result<()> {
     let mut found = Found {
         transfers: Bank::ALL.map(|bank| (bank, vec![])).into(),
         many: counts.map(|shards| (shards, vec![])).into(),
+        idle: idle::measure(3 * options.each)?,
     };
     for _ in 0..options.rounds {
         // Each turn in the other direction.

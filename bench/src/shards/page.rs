@@ -1,7 +1,7 @@
 //! The tables.
 
 use super::transfers::{Bank, Speed, TELLERS};
-use super::{Found, many};
+use super::{Found, idle, many};
 use crate::spread::Spread;
 use serde_json::json;
 use std::fmt::Write;
@@ -34,6 +34,13 @@ pub fn write(name: &str, facts: &[(&'static str, String)], found: &Found) -> Str
             spread(|speed| speed.server_us),
         ));
     }
+    line("\n## Three idle nodes together\n".into());
+    line("| shards | % of a core | memory, MiB |\n| --- | --- | --- |".into());
+    for (shards, cost) in [0, idle::SHARDS].into_iter().zip(found.idle) {
+        line(format!("| {shards} | {:.1} | {} |", cost.percent_of_core, cost.memory_bytes >> 20));
+    }
+    let more = found.idle[1].memory_bytes.saturating_sub(found.idle[0].memory_bytes);
+    line(format!("\nA copy of a shard takes {} KiB.", (more / (3 * idle::SHARDS as u64)) >> 10));
     line("\n## Single keys of a bucket, three nodes\n".into());
     line("| | 1 shard, a second | many | ratio |\n| --- | --- | --- | --- |".into());
     let [(_, one), (shards, many)] = &found.many[..] else { return page };

@@ -8,11 +8,11 @@ use std::fs;
 use std::net::SocketAddr;
 use std::process::{Command, Stdio};
 use std::thread;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 use underpin_e2e::cluster::{self, Cluster, Servers};
 use underpin_e2e::place::{self, Folder, number};
 use underpin_e2e::process::Process;
-use underpin_e2e::resp::{self, Reply};
+use underpin_e2e::resp::{self, Conn, Reply};
 use underpin_e2e::wait;
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/growth/clients.py");
@@ -34,6 +34,25 @@ pub(crate) fn spread(cluster: &Servers, at: usize, copies: usize, without: &[i64
         };
         (!listed.items().is_empty() && listed.items().iter().all(settled)).then_some(())
     });
+}
+
+/// For so long one shard after the other is told to have a copy on another of five nodes.
+pub(crate) fn move_shards(cluster: &Servers, time: Duration) {
+    let (until, mut moved) = (Instant::now() + time, 0);
+    while Instant::now() < until {
+        let listed = resp::ask(cluster.address(1), &["UNDERPIN.SHARD", "LIST"]).expect("a list");
+        let shard = &listed.items()[moved % listed.items().len()];
+        let nodes = shard.field("nodes").expect("its nodes").items();
+        let nodes: Vec<i64> = nodes.iter().filter_map(Reply::number).collect();
+        let new = (1..=5).find(|node| !nodes.contains(node));
+        let numbers = shard.field("shard").and_then(Reply::number).into_iter();
+        let numbers = numbers.chain(nodes.into_iter().skip(1)).chain(new);
+        let mut words = vec!["UNDERPIN.SHARD".to_owned(), "MOVE".to_owned()];
+        words.extend(numbers.map(|number| number.to_string()));
+        Conn::open(cluster.address(1), wait::READY).expect("a node").accepted(&words);
+        moved += 1;
+        thread::sleep(Duration::from_secs(1));
+    }
 }
 
 /// Latencies of the requests that were due in a phase: the middle one, and one in a hundred is slower than the other.
@@ -94,14 +113,14 @@ impl Pace {
 
 #[test]
 fn whoever_works_while_nodes_come_and_go_notices_little() {
-    let quiet = Duration::from_secs(number("UNDERPIN_GROWTH_SECONDS", 2));
+    let quiet = Duration::from_secs(number("UNDERPIN_GROWTH_SECONDS", 1));
     let mut cluster = Servers::start_of(1, 5);
     let all: Vec<_> = (0..5).map(|node| cluster.address(node)).collect();
     let words = ["UNDERPIN.BUCKET", "CREATE", "growth", "SHARDS", SHARDS];
     let made = resp::ask(cluster.address(0), &words).expect("an answer");
     let bucket = made.number().unwrap_or_else(|| panic!("{made:?}")).to_string();
     let mut pace = Pace::start(&bucket, &all);
-    let sdk = serial::Clients::start(all, 4, Duration::from_millis(50));
+    let sdk = serial::Clients::start(&bucket, &all, 4, Duration::from_millis(50));
 
     pace.mark("one node");
     thread::sleep(quiet);
@@ -118,6 +137,8 @@ fn whoever_works_while_nodes_come_and_go_notices_little() {
     cluster::caught_up(&cluster);
     pace.mark("five nodes");
     thread::sleep(quiet);
+    pace.mark("five nodes, a shard moves each second");
+    move_shards(&cluster, quiet);
     pace.mark("one is killed, and comes back");
     cluster.kill(2);
     thread::sleep(Duration::from_secs(1));

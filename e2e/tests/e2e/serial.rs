@@ -110,33 +110,34 @@ impl Work {
 
 /// Clients under way, and what they are judged by.
 pub(crate) struct Clients {
-    addresses: Vec<SocketAddr>,
+    options: Options,
     started: Instant,
     over: Arc<AtomicBool>,
     threads: Vec<JoinHandle<Vec<serial::Transaction>>>,
 }
 
 impl Clients {
-    /// So many begin, at any of these nodes.
-    pub fn start(addresses: Vec<SocketAddr>, clients: u64, pause: Duration) -> Clients {
+    /// So many begin in a bucket, at any of these nodes.
+    pub fn start(bucket: &str, addresses: &[SocketAddr], clients: u64, pause: Duration) -> Clients {
+        let options = Options { made: Some(bucket.to_owned()), ..options(addresses) };
         let (started, over) = (Instant::now(), Arc::new(AtomicBool::new(false)));
         let start = |client| {
-            let (options, over) = (options(&addresses), Arc::clone(&over));
+            let (options, over) = (options.clone(), Arc::clone(&over));
             let work = Work { client, clients, pause, started, over };
             thread::spawn(move || work.until_over(options))
         };
         let threads = (0..clients).map(start).collect();
-        Clients { addresses, started, over, threads }
+        Clients { options, started, over, threads }
     }
 
     /// They end, and it is told whether all that they saw fits one order. How many transactions there were.
     pub fn judge(self) -> u64 {
-        let Clients { addresses, started, over, threads } = self;
+        let Clients { options, started, over, threads } = self;
         over.store(true, Ordering::Relaxed);
         let clients = threads.into_iter();
         let mut all: Vec<serial::Transaction> =
             clients.flat_map(|client| client.join().expect("a client")).collect();
-        let mut last = Client::new(options(&addresses));
+        let mut last = Client::new(options);
         // Whoever looks in the end sees everything that was answered.
         for era in 0..=started.elapsed().as_nanos() as u64 / ERA.as_nanos() as u64 {
             let began = started.elapsed().as_nanos() as u64;
@@ -174,7 +175,7 @@ fn options(addresses: &[SocketAddr]) -> Options {
 #[test]
 fn transactions_of_fifty_clients_are_serializable_while_nodes_are_killed() {
     let mut cluster = Servers::start(3);
-    let clients = Clients::start(cluster.addresses(), CLIENTS, Duration::ZERO);
+    let clients = Clients::start("0", &cluster.addresses(), CLIENTS, Duration::ZERO);
     let until = Instant::now() + Duration::from_secs(number("UNDERPIN_SERIAL_SECONDS", 8));
     while Instant::now() + KILL_EVERY < until {
         thread::sleep(KILL_EVERY / 2);
