@@ -13,6 +13,7 @@ use base::log::LogStart;
 use base::{Bytes, ReplicaId, ShardId};
 use service::{RowKey, ShardKind, Space};
 use std::collections::{BTreeMap, BTreeSet};
+use storage::engine::{Engine, Lookup};
 
 /// One replica's descriptor.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -75,6 +76,19 @@ impl Descriptor {
     /// The engine's key of a row, if its space has rows at all.
     pub fn engine_key(&self, key: &RowKey) -> Option<Bytes> {
         self.spaces.get(&key.space).map(|data| engine_key(*data, &key.key))
+    }
+
+    /// What is in memory of a row.
+    pub fn look_up(&self, engine: &mut Engine, key: &RowKey) -> Lookup {
+        let Some(data) = self.spaces.get(&key.space) else { return Lookup::Absent };
+        // Most keys are short, and need no memory of their own for this.
+        let mut short = [0; 96];
+        let Some(full) = short.get_mut(..8 + key.key.len()) else {
+            return engine.get(&engine_key(*data, &key.key));
+        };
+        full[..8].copy_from_slice(&data.to_be_bytes());
+        full[8..].copy_from_slice(&key.key);
+        engine.get(full)
     }
 }
 

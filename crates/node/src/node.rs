@@ -989,7 +989,8 @@ impl Node {
     }
 
     fn route(&mut self, id: ShardId, mut request: Request) {
-        let local = reads_only(&request.call) && self.answers_here(id, &request);
+        let reads = reads_only(&request.call);
+        let local = reads && self.answers_here(id, &request);
         // What is not answered by the copy here is answered by the leader, who has everything.
         request.consistency = if local { Consistency::Eventual } else { Consistency::Strong };
         if !local && self.clients.follows(&request, id) {
@@ -1027,7 +1028,7 @@ impl Node {
                 self.core.reply(origin, Err(Failure::NotDone(NotDone::LeaderChanged)));
             }
             Some(to) if to == self.core.me => {
-                let place = match local || reads_only(&request.call) {
+                let place = match reads {
                     true => Place::Here,
                     false => Place::Logged(Some(id)),
                 };

@@ -61,9 +61,9 @@ impl Edit {
             return None;
         }
         let (old, new) = (&before[HEAD..], &after[HEAD..]);
-        let same = old.iter().zip(new).take_while(|(a, b)| a == b).count();
+        let same = same_at_start(old, new);
         let (old, new) = (&old[same..], &new[same..]);
-        let tail = old.iter().rev().zip(new.iter().rev()).take_while(|(a, b)| a == b).count();
+        let tail = same_at_end(old, new);
         let changed = HEAD + same..after.len() - tail;
         (same + tail >= WORTH).then(|| Edit {
             before: before.len(),
@@ -84,6 +84,24 @@ impl Edit {
         let parts = [&self.head, &before[HEAD..kept_to], &self.new, &before[kept_from..]];
         Some(parts.concat().into())
     }
+}
+
+/// Bytes that are compared at once.
+const WORD: usize = 16;
+
+/// How many bytes both begin with.
+fn same_at_start(a: &[u8], b: &[u8]) -> usize {
+    let words = a.as_chunks::<WORD>().0.iter().zip(b.as_chunks::<WORD>().0);
+    let same = WORD * words.take_while(|(a, b)| a == b).count();
+    same + a[same..].iter().zip(&b[same..]).take_while(|(a, b)| a == b).count()
+}
+
+/// How many both end with.
+fn same_at_end(a: &[u8], b: &[u8]) -> usize {
+    let words = a.as_rchunks::<WORD>().1.iter().rev().zip(b.as_rchunks::<WORD>().1.iter().rev());
+    let same = WORD * words.take_while(|(a, b)| a == b).count();
+    let rest = a[..a.len() - same].iter().rev().zip(b[..b.len() - same].iter().rev());
+    same + rest.take_while(|(a, b)| a == b).count()
 }
 
 /// What the log gets of `changes`. `before` tells a row as it was, if that is at hand: no row is

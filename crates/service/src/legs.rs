@@ -557,8 +557,7 @@ impl Prefix {
 
     /// Whether a key is one of them; one that is empty stands for its space.
     pub fn meets(&self, at: &RowKey) -> bool {
-        let begins =
-            || row::key_of_place(&at.key).is_ok_and(|(_, key)| key.starts_with(&self.start));
+        let begins = || row::key_in(&at.key).is_some_and(|key| key.starts_with(&self.start));
         at.space == row::space(self.bucket) && (at.key.is_empty() || begins())
     }
 

@@ -217,12 +217,17 @@ pub fn space(bucket: Bucket) -> Space {
 
 /// Where the row of `key` lies.
 pub fn place(bucket: Bucket, key: &[u8]) -> RowKey {
-    let mut out = Writer::with_capacity(9 + key.len());
-    out.u8(TAG_KEY);
+    let mut out = Vec::with_capacity(9 + key.len());
+    write_place(bucket, key, &mut out);
+    RowKey { space: space(bucket), key: out.into() }
+}
+
+/// Appends where it lies within its bucket's space.
+pub fn write_place(bucket: Bucket, key: &[u8], out: &mut Vec<u8>) {
     let slot = if sharded::is_ordered(bucket) { 0 } else { slot(key) };
-    out.raw(&slot.to_be_bytes());
-    out.raw(key);
-    RowKey { space: space(bucket), key: out.finish() }
+    out.push(TAG_KEY);
+    out.extend_from_slice(&slot.to_be_bytes());
+    out.extend_from_slice(key);
 }
 
 /// Where the rows of keys lie that have these positions in a bucket with shards of its own.
@@ -301,6 +306,11 @@ pub fn pages(bucket: Bucket, home: Home) -> (KeyRange, [RowKey; 2]) {
 pub fn home_of_key(at: &RowKey, row: &Bytes) -> Option<Home> {
     let row = if is_key(at) { Row::decode(row.clone()).ok()? } else { return None };
     Large::of(&row).map(|large| large.home)
+}
+
+/// The key whose row lies at a place of its bucket's space, if that is where keys lie.
+pub fn key_in(place: &[u8]) -> Option<&[u8]> {
+    place.strip_prefix(&[TAG_KEY])?.get(8..)
 }
 
 /// The slot and the key of a row's place in its bucket's space.

@@ -164,7 +164,7 @@ impl Shard {
             Command::Kv(batch) | Command::Once { batch, .. } => Some(batch),
             _ => None,
         });
-        core.engine.warm(&self.keys_of(batches), true);
+        self.warm(&core.engine, batches, true);
         let mut loaded = match self.all_in_memory(core, commands) {
             Ok(loaded) => loaded,
             Err(missing) => {

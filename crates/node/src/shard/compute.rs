@@ -81,7 +81,7 @@ impl Shard {
         let ran = match ran {
             Ok(ran) => ran,
             Err(missing) => {
-                self.ask(core, missing);
+                self.ask_for_queue(core, missing);
                 return self.halt(next, Halt::Rows);
             }
         };

@@ -148,7 +148,7 @@ impl History {
 
 /// The key whose row lies there, if that is where keys lie.
 fn key_of(place: &Bytes, row: Option<Bytes>) -> Option<(Key, Option<Bytes>)> {
-    row::key_of_place(place).ok().map(|(_, key)| (key, row))
+    row::key_in(place).map(|key| (Bytes::copy_from_slice(key), row))
 }
 
 #[derive(Debug)]

@@ -187,7 +187,7 @@ impl Shard {
             Waiter::Read(read) => Some(&read.batch),
             Waiter::Walk(_) | Waiter::Sync(_) | Waiter::Told(_) => None,
         });
-        core.engine.warm(&self.keys_of(reads), false);
+        self.warm(&core.engine, reads, false);
         let lease = self.raft.lease_read(core.context());
         let mut unconfirmed = Vec::new();
         for (waiter, consistency) in waiters {

@@ -17,7 +17,7 @@ use base::{Bytes, Stamp};
 use service::events::Events;
 use service::kv::{self, Batch};
 use service::legs::{Bounds, position};
-use service::{Change, Changes, RowKey, Rows, Space};
+use service::{Change, Changes, Command, RowKey, Rows, Space, row};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -26,6 +26,8 @@ use storage::engine::{Engine, FetchId as RowFetch, Lookup};
 /// Keys whose rows the processor is asked to bring at a time: more would drive out the first ones
 /// again.
 const WARM_KEYS: usize = 1_024;
+/// Keys of waiting commands that are looked for when the queue halts.
+const KEYS_BEHIND: usize = 128;
 /// Answered fetches whose rows are held at most; the rows of older ones are in the row cache, or
 /// are asked for again.
 const FETCHES_HELD: usize = 32;
@@ -54,23 +56,51 @@ impl Shard {
         let mut loaded = Vec::with_capacity(keys.len());
         let mut missing = Vec::new();
         for key in keys {
-            let Some(full) = self.descriptor.engine_key(&key) else {
-                loaded.push((key, None));
-                continue;
-            };
-            match core.engine.get(&full) {
+            match self.descriptor.look_up(&mut core.engine, &key) {
                 Lookup::Found(row) => loaded.push((key, Some(row))),
                 Lookup::Absent => loaded.push((key, None)),
-                Lookup::Unknown => missing.push(full),
+                Lookup::Unknown => missing.extend(self.descriptor.engine_key(&key)),
             }
         }
         if missing.is_empty() { Ok(Loaded::new(loaded)) } else { Err(missing) }
     }
 
-    /// The engine's keys of what is read or written next, to be brought from memory together.
-    pub(super) fn keys_of<'a>(&self, batches: impl Iterator<Item = &'a Batch>) -> Vec<Bytes> {
-        let rows = batches.flat_map(kv::rows).take(WARM_KEYS);
-        rows.filter_map(|row| self.descriptor.engine_key(&row)).collect()
+    /// Has the rows that are read or written next brought from memory together.
+    pub(super) fn warm<'a>(
+        &self,
+        engine: &Engine,
+        batches: impl Iterator<Item = &'a Batch>,
+        to_write: bool,
+    ) {
+        let (mut full, mut hashes) = (Vec::with_capacity(64), Vec::with_capacity(64));
+        for (bucket, op) in batches.flat_map(|batch| &batch.ops).take(WARM_KEYS) {
+            let Some(data) = self.descriptor.spaces.get(&row::space(*bucket)) else { continue };
+            op.keys().take(WARM_KEYS - hashes.len()).for_each(|key| {
+                full.clear();
+                full.extend_from_slice(&data.to_be_bytes());
+                row::write_place(*bucket, key, &mut full);
+                hashes.push(engine.hash(&full));
+            });
+        }
+        if hashes.len() > 1 {
+            engine.warm(&hashes, to_write);
+        }
+    }
+
+    /// The queue halts for these rows. The keys that commands behind it name come with them: each would halt it
+    /// again.
+    pub(super) fn ask_for_queue(&mut self, core: &mut Core, mut missing: Vec<Bytes>) {
+        let batches =
+            self.writes.queue.iter().take(KEYS_BEHIND).filter_map(|next| match &next.command {
+                Command::Kv(batch) if batch.computed() => Some(batch),
+                _ => None,
+            });
+        for at in batches.flat_map(kv::rows).take(KEYS_BEHIND) {
+            if self.descriptor.look_up(&mut core.engine, &at) == Lookup::Unknown {
+                missing.extend(self.descriptor.engine_key(&at));
+            }
+        }
+        self.ask(core, missing);
     }
 
     pub(super) fn ask(&mut self, core: &mut Core, mut keys: Vec<Bytes>) {
@@ -242,7 +272,7 @@ impl<'a> View<'a> {
     }
 
     fn look(&self, key: &RowKey, row: &Bytes) {
-        if self.now > Stamp(0) && service::row::has_ended(key, row, self.now) {
+        if self.now > Stamp(0) && row::has_ended(key, row, self.now) {
             self.met_ended.set(true);
         }
     }
@@ -252,7 +282,7 @@ impl<'a> View<'a> {
         if let Some(known) = self.lead.as_ref().and_then(|lead| lead.ahead.get(key)) {
             return known;
         }
-        match self.engine.borrow_mut().get(&self.descriptor.engine_key(key)?) {
+        match self.descriptor.look_up(&mut self.engine.borrow_mut(), key) {
             Lookup::Found(row) => Some(row),
             Lookup::Absent | Lookup::Unknown => None,
         }
@@ -285,15 +315,14 @@ impl Rows for View<'_> {
             known.iter().for_each(|row| self.look(key, row));
             return known;
         }
-        let full = self.descriptor.engine_key(key)?;
-        match self.engine.borrow_mut().get(&full) {
+        match self.descriptor.look_up(&mut self.engine.borrow_mut(), key) {
             Lookup::Found(row) => {
                 self.look(key, &row);
                 Some(row)
             }
             Lookup::Absent => None,
             Lookup::Unknown => {
-                self.missing.borrow_mut().push(full);
+                self.missing.borrow_mut().extend(self.descriptor.engine_key(key));
                 None
             }
         }
@@ -317,8 +346,8 @@ impl Rows for View<'_> {
 
     fn changed(&self, space: Space, prefix: &[u8], since: Stamp) -> bool {
         if let Some(holds) = self.lead.as_ref().and_then(|lead| lead.holds)
-            && let Some(bucket) = service::row::bucket_of(space)
-            && holds.keep_alone(&service::row::place(bucket.range(), prefix))
+            && let Some(bucket) = row::bucket_of(space)
+            && holds.keep_alone(&row::place(bucket.range(), prefix))
         {
             self.met_held.set(true);
         }

@@ -227,6 +227,7 @@ impl Op {
     fn key_bytes(&self) -> usize {
         match self.only_key() {
             Some(key) => 4 + key.len(),
+            None if matches!(self, Op::Command(_)) => 0, // They are among its arguments.
             None => self.keys().map(|key| 4 + key.len()).sum(),
         }
     }

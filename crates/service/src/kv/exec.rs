@@ -184,13 +184,14 @@ impl<'a> Turn<'a> {
             [(_, Op::Delete(keys))] => keys.len() < 2,
             ops => ops.len() < 2,
         };
+        let computed = batch.computed();
         Turn {
             stamp,
             now,
             rows,
-            overlay: (batch.computed() || !alone && batch.writes()).then(Overlay::default),
+            overlay: (computed || !alone && batch.writes()).then(Overlay::default),
             changes,
-            computed: batch.computed(),
+            computed,
             patient: batch.patient(),
             late: batch.hurried(),
             broken: false,

@@ -31,6 +31,10 @@ struct Places<'a> {
 
 impl Places<'_> {
     fn varint(&mut self) -> Result<u64, DecodeError> {
+        if let Some(short) = self.bytes.get(self.at).filter(|byte| **byte < 128) {
+            self.at += 1;
+            return Ok(u64::from(*short));
+        }
         let (mut value, mut shift) = (0, 0);
         loop {
             let byte = *self.bytes.get(self.at).ok_or(DecodeError::Short { wanted: 1, left: 0 })?;
@@ -56,6 +60,11 @@ impl Places<'_> {
         self.at += length;
         Ok((start as u32, self.at as u32))
     }
+}
+
+/// A list that seldom has to grow while a page's entries are read into it.
+fn room_for<T>(page: &[u8]) -> Vec<T> {
+    Vec::with_capacity((4 + page.len() / 16).min(128))
 }
 
 /// An entry of a leaf: where it lies in the page's bytes, or what it is.
@@ -88,7 +97,7 @@ impl Leaf {
     }
 
     pub(super) fn read(form: Form, raw: Bytes, from: usize) -> Result<Leaf, DecodeError> {
-        let (mut places, mut pieces) = (Places { bytes: &raw, at: from }, Vec::new());
+        let (mut places, mut pieces) = (Places { bytes: &raw, at: from }, room_for(&raw));
         while places.at < raw.len() {
             let start = places.at as u32;
             let name = if form == Form::Values { (start, start) } else { places.blob()? };
@@ -236,7 +245,7 @@ impl Inner {
     }
 
     fn read(height: u8, raw: Bytes) -> Result<Inner, DecodeError> {
-        let (mut places, mut children) = (Places { bytes: &raw, at: 1 }, Vec::new());
+        let (mut places, mut children) = (Places { bytes: &raw, at: 1 }, room_for(&raw));
         while places.at < raw.len() {
             let page = places.varint()?;
             let page = u32::try_from(page).map_err(|_| DecodeError::Invalid("number of a page"))?;

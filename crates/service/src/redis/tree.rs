@@ -23,7 +23,7 @@ use super::Wrong;
 use super::page::{Child, Entry, Form, Inner, Leaf, Node};
 use base::Bytes;
 use base::codec::{DecodeError, Writer};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, btree_map};
 
 /// Bytes and entries from which on a leaf is split.
 const LEAF_MAX: (usize, usize) = (1280, 128);
@@ -114,7 +114,8 @@ impl Tree {
 
     /// A tree whose pages are kept elsewhere.
     pub(super) fn kept(form: Form, root: u32, count: u64) -> Tree {
-        Tree { count, whole: false, pages: BTreeMap::new(), ..Tree::new(form, root) }
+        let (pages, gone, buried) = Default::default();
+        Tree { form, root, count, whole: false, pages, gone, buried }
     }
 
     /// The inverse of [`Tree::write_whole`].
@@ -181,16 +182,15 @@ impl Tree {
     }
 
     fn load(&mut self, pages: &mut dyn Pages, number: u32) -> Result<&mut Page, Wrong> {
-        if !self.pages.contains_key(&number) {
-            let bytes = pages.page(number).ok_or(MISSING)?;
-            let node = match Node::read(bytes, self.form) {
-                Ok(node) => node,
-                Err(error) => panic!("page {number} of a value: {error}"),
-            };
-            let page = Page { bytes: node.size(), node, changed: false };
-            self.pages.insert(number, page);
-        }
-        self.pages.get_mut(&number).ok_or(MISSING)
+        let place = match self.pages.entry(number) {
+            btree_map::Entry::Occupied(page) => return Ok(page.into_mut()),
+            btree_map::Entry::Vacant(place) => place,
+        };
+        let node = match Node::read(pages.page(number).ok_or(MISSING)?, self.form) {
+            Ok(node) => node,
+            Err(error) => panic!("page {number} of a value: {error}"),
+        };
+        Ok(place.insert(Page { bytes: node.size(), node, changed: false }))
     }
 
     /// The entry at this place, which must be there.

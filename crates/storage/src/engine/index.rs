@@ -17,15 +17,15 @@ const FREE: Mark = Mark { hash: 0, row: u32::MAX };
 
 /// A key's hash.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Hash(u64);
+pub struct Hash(u64);
 
 impl Hash {
-    pub fn of(key: &[u8], seed: u64) -> Hash {
+    pub(super) fn of(key: &[u8], seed: u64) -> Hash {
         Hash(hash64(key, seed))
     }
 
     /// The part of all keys that this one belongs to.
-    pub fn part(self) -> usize {
+    pub(super) fn part(self) -> usize {
         (self.0 >> (64 - PART_BITS)) as usize
     }
 }

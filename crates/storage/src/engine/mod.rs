@@ -44,7 +44,7 @@ mod tests;
 use base::{Key, KeyRange};
 use bytes::Bytes;
 use cache::Cache;
-use index::Hash;
+pub use index::Hash;
 use memtable::Memtable;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -291,25 +291,22 @@ impl Engine {
         self.seq
     }
 
-    fn hash(&self, key: &[u8]) -> Hash {
+    /// What a key is found by.
+    pub fn hash(&self, key: &[u8]) -> Hash {
         Hash::of(key, self.options.cache_seed)
     }
 
     /// Prepares for reading or writing the latest versions of many rows: the processor then has what
     /// is known of them at hand.
-    pub fn warm(&self, keys: &[Key], to_write: bool) {
-        if keys.len() < 2 {
-            return;
-        }
-        let hashes: Vec<Hash> = keys.iter().map(|key| self.hash(key)).collect();
-        self.cache.warm(&hashes);
+    pub fn warm(&self, hashes: &[Hash], to_write: bool) {
+        self.cache.warm(hashes);
         if to_write {
-            self.active.warm(&hashes);
+            self.active.warm(hashes);
         }
     }
 
     /// The latest version of a row.
-    pub fn get(&mut self, key: &Key) -> Lookup {
+    pub fn get(&mut self, key: &[u8]) -> Lookup {
         let hash = self.hash(key);
         if let Some(value) = self.cache.get(hash, key) {
             self.cache_hits += 1;
@@ -323,7 +320,7 @@ impl Engine {
         match known {
             Some(value) => {
                 let lookup = Lookup::known(&value);
-                self.cache.insert(hash, key, owned(value));
+                self.cache.insert(hash, &Bytes::copy_from_slice(key), owned(value));
                 lookup
             }
             None if self.generation == 0 => Lookup::Absent,
