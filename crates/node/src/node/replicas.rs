@@ -1,0 +1,204 @@
+//! Replicas that begin here: as a data directory left them, or new.
+
+use super::{FOUNDING, META, Node};
+use crate::descriptor::{self, Descriptor};
+use crate::effect::Effect;
+use crate::shard::Shard;
+use crate::spans::is_given;
+use base::codec::DecodeError;
+use base::log::LogStart;
+use base::{Bytes, Index, Membership};
+use base::{Random, ReplicaId, ShardId};
+use protocols::raft::{self, Raft};
+use service::{Machine, ShardKind};
+use std::collections::BTreeMap;
+use storage::wal::Record;
+
+impl Node {
+    pub(super) fn restore(
+        &mut self,
+        mut descriptors: BTreeMap<ShardId, Descriptor>,
+        recovered: storage::wal::Recovered,
+        random: &mut Random,
+    ) -> Result<(), String> {
+        let mut logs = recovered.shards;
+        if self.identity.founder && logs.is_empty() && descriptors.is_empty() {
+            for (shard, kind) in FOUNDING {
+                descriptors.insert(shard, self.founding(shard, kind));
+            }
+        }
+        // A log without a descriptor: the shard was never flushed, so it starts at the log's start.
+        for (shard, log) in &logs {
+            let Some((replica, about)) = &log.replica else { continue };
+            let kind = match about[..] {
+                [kind] => descriptor::kind_of(kind),
+                _ => Err(DecodeError::Invalid("kind of a shard")),
+            };
+            let kind = kind.map_err(|error| format!("log of {shard}: {error}"))?;
+            descriptors.entry(*shard).or_insert_with(|| Descriptor {
+                shard: *shard,
+                kind,
+                replica: *replica,
+                applied: log.log_start.clone(),
+                spaces: BTreeMap::new(),
+            });
+        }
+        for (id, descriptor) in descriptors {
+            let log = logs.remove(&id);
+            if log.is_none() && crate::spans::is_given(id) {
+                // It was dropped, and only the tables have yet to learn it.
+                self.forget_span(descriptor);
+                continue;
+            }
+            self.restore_shard(descriptor, log, random.u64())?;
+        }
+        Ok(())
+    }
+
+    /// A replica of a shard as the founding members hold it: nothing applied, all of them voters.
+    fn founding(&self, shard: ShardId, kind: ShardKind) -> Descriptor {
+        let voters = self.identity.members.keys().map(|node| (ReplicaId(node.0), *node));
+        let membership = Membership::of_voters(voters);
+        Descriptor {
+            shard,
+            kind,
+            replica: ReplicaId(self.identity.node.0),
+            applied: LogStart { membership, ..LogStart::default() },
+            spaces: BTreeMap::new(),
+        }
+    }
+
+    fn restore_shard(
+        &mut self,
+        descriptor: Descriptor,
+        log: Option<storage::wal::RecoveredShard>,
+        seed: u64,
+    ) -> Result<(), String> {
+        let applied = descriptor.applied.clone();
+        let (known, hard_state, log_start, entries) = match log {
+            Some(log) => (true, log.hard_state, log.log_start, log.entries),
+            None => (false, base::HardState::default(), applied.clone(), Vec::new()),
+        };
+        // The rows may be ahead of the log: a snapshot was installed and flushed, but the log's own
+        // reset was not written before a crash. Then the log begins where the rows are.
+        let reaches = applied.index <= log_start.index
+            || entries.iter().any(|e| e.index == applied.index && e.term == applied.term);
+        if applied.index < log_start.index {
+            return Err(format!(
+                "{}: rows reach entry {}, the log begins after {}: entries between are missing; run \
+                 \"underpin node rebuild\"",
+                descriptor.shard, applied.index, log_start.index
+            ));
+        }
+        let (log_start, entries) =
+            if reaches { (log_start, entries) } else { (applied.clone(), Vec::new()) };
+        if !known || !reaches {
+            self.note_replica(&descriptor, log_start.clone());
+        }
+        let last = entries.last().map_or(log_start.index, |entry| entry.index);
+        let committed = hard_state.commit.max(applied.index).min(last);
+        let restored = raft::Restored { hard_state, log_start, entries, applied: applied.index };
+        self.add_shard(descriptor, restored, committed, seed);
+        Ok(())
+    }
+
+    /// Notes in the log which replica lives here, and where its log starts.
+    pub(crate) fn note_replica(&mut self, descriptor: &Descriptor, start: LogStart) {
+        let (shard, replica) = (descriptor.shard, descriptor.replica);
+        let about = Bytes::copy_from_slice(&[descriptor::kind_byte(descriptor.kind)]);
+        self.core.records.push(Record::Replica { shard, replica, about });
+        self.core.records.push(Record::Reset { shard, start });
+    }
+
+    /// Hosts a replica from now on.
+    pub(crate) fn add_shard(
+        &mut self,
+        descriptor: Descriptor,
+        restored: raft::Restored,
+        committed: Index,
+        seed: u64,
+    ) {
+        let mut options = self.core.options.raft.clone();
+        if descriptor.kind == ShardKind::Tree {
+            // Its clients are answered where they are connected, once that replica has applied what
+            // they asked for: they wait for the commit index, not only for the commit. A lock goes from
+            // client to client in 0.65 ms instead of 7.7.
+            options.commit_ns = 0;
+        }
+        let raft = Raft::new(
+            options,
+            descriptor.shard,
+            descriptor.replica,
+            self.core.me,
+            seed,
+            restored,
+            self.core.now,
+        );
+        let id = descriptor.shard;
+        let machine = Machine::new(descriptor.kind);
+        let mut shard = Shard::new(raft, machine, descriptor, committed);
+        if is_given(id) {
+            // Thousands may begin at once: one of each asks for votes first.
+            let voters = &shard.raft.membership().voters;
+            let before = voters.keys().take_while(|replica| **replica != shard.descriptor.replica);
+            let before = before.count() as u32;
+            shard.raft.stand_back(before);
+        }
+        // What the machine keeps in memory is in the rows; a shard without rows has nothing to load.
+        let spans = shard.machine.memory_spans();
+        if spans.iter().any(|(space, _)| shard.descriptor.spaces.contains_key(space)) {
+            let scan = self.scans.load(&mut self.core, &shard.descriptor, &shard.machine);
+            shard.loading = Some(scan);
+        }
+        self.shards.insert(id, shard);
+    }
+
+    /// A new replica, which is empty. Without members it learns everything from the leader that speaks to
+    /// it; the first ones of a shard know each other.
+    pub(crate) fn found_replica(
+        &mut self,
+        id: ShardId,
+        kind: ShardKind,
+        replica: ReplicaId,
+        membership: Membership,
+    ) {
+        let log_start = LogStart { membership, ..LogStart::default() };
+        let applied = log_start.clone();
+        let descriptor = Descriptor { shard: id, kind, replica, applied, spaces: BTreeMap::new() };
+        self.note_replica(&descriptor, log_start.clone());
+        let restored = raft::Restored {
+            hard_state: base::HardState::default(),
+            log_start,
+            entries: Vec::new(),
+            applied: Index(0),
+        };
+        let seed = self.random.u64();
+        self.spans.dropped.remove(&id);
+        self.add_shard(descriptor, restored, Index(0), seed);
+    }
+
+    pub(super) fn load_machine(
+        &mut self,
+        id: ShardId,
+        scan: u64,
+        machine: Result<Machine, DecodeError>,
+    ) {
+        // A snapshot may have taken the place of what was being read.
+        let shard = self.shards.get_mut(&id).filter(|shard| shard.loading == Some(scan));
+        let Some(shard) = shard else { return };
+        match machine {
+            Ok(machine) => shard.machine = machine,
+            Err(error) => {
+                let text = format!("rows of {id}: {error}; run \"underpin node rebuild\"");
+                return self.core.effects.push(Effect::Fatal(text));
+            }
+        }
+        shard.loading = None;
+        let stamp = shard.descriptor.applied.stamp;
+        shard.with_host(&mut self.core, |host, _, out| host.replaced(stamp, out));
+        shard.tree_led(&mut self.core);
+        if id == META {
+            self.map_changed();
+        }
+    }
+}
