@@ -205,6 +205,10 @@ impl Node {
     /// What stands against a change of members, as far as it can be seen here: a node leaves once it has no
     /// vote any more.
     pub(crate) fn objection(&self, command: &meta::Command) -> Option<Refusal> {
+        if let meta::Command::PlaceSpan { shard, .. } = command {
+            let why = "shard: no leader of it was heard of; move it once it has one";
+            return self.is_being_founded(*shard).then_some(Refusal::Invalid(why));
+        }
         let meta::Command::Remove { node } = command else { return None };
         let votes = |shard: &Shard| {
             let membership = shard.raft.membership();

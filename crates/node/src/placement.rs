@@ -84,7 +84,11 @@ impl View<'_> {
         // Of a node that this map does not know yet, nothing is concluded.
         let drained = |node: &NodeId| self.map.draining.contains(node);
         let leaves = |node: &NodeId| drained(node) || (self.lost)(*node);
-        let (from, node) = self.membership.voters.iter().find(|(_, node)| leaves(node))?;
+        // Those that are of no use go first: who stays must be a majority that answers.
+        let answers =
+            |replica: ReplicaId, node: NodeId| (self.live)(node) && (self.caught_up)(replica);
+        let leaving = self.membership.voters.iter().filter(|(_, node)| leaves(node));
+        let (from, node) = leaving.min_by_key(|(replica, node)| answers(**replica, **node))?;
         let to = self.ready().next();
         // Whoever is lost may come back. Whoever is drained is to go, if only nobody is about to be ready.
         if to.is_none() && (!drained(node) || self.has_hope()) {

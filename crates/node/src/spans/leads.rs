@@ -29,10 +29,11 @@ pub(super) struct Leads {
 }
 
 impl Leads {
-    /// Whether a shard's leader does not count this replica among its members.
-    pub fn let_go(&self, shard: ShardId, replica: ReplicaId) -> bool {
+    /// Whether a shard's leader does not count this replica among its members. One of an earlier term than the
+    /// replica's may not have known it yet.
+    pub fn let_go(&self, shard: ShardId, term: Term, replica: ReplicaId) -> bool {
         let lead = self.heard.get(&shard);
-        lead.is_some_and(|(_, lead)| !lead.members.contains(&replica))
+        lead.is_some_and(|(_, lead)| lead.term >= term && !lead.members.contains(&replica))
     }
 }
 

@@ -143,7 +143,8 @@ impl Node {
         let leaves = |(id, replica): &(ShardId, ReplicaId)| match self.map.spans.get(id) {
             None => true,
             Some(span) => {
-                !span.copies.contains_key(replica) && self.spans.leads.let_go(*id, *replica)
+                let term = self.shards[id].raft.term();
+                !span.copies.contains_key(replica) && self.spans.leads.let_go(*id, term, *replica)
             }
         };
         here.filter(leaves).map(|(id, _)| id).collect()
@@ -198,6 +199,17 @@ impl Node {
         self.map.spans.values().filter(may_vote).count()
     }
 
+    /// Whether a shard may be waiting for its first election. Until then it stays where it is: a founder that
+    /// is to have no replica any more never begins with one.
+    pub(crate) fn is_being_founded(&self, id: ShardId) -> bool {
+        let Some(span) = self.map.spans.get(&id) else { return false };
+        let mut founders = span.founders.keys().filter_map(|replica| span.copies.get(replica));
+        self.lead_of(id).is_none()
+            && self.shards.get(&id).is_none_or(|shard| shard.applied() == Index(0))
+            && founders
+                .any(|(node, life)| self.map.is_pinned(*node, *life) && self.is_reachable(*node))
+    }
+
     /// Whether a shard's leader says that it has other members than it is to have.
     fn is_moving(&self, span: &SpanRecord) -> bool {
         self.lead_of(span.shard).is_none_or(|lead| {
@@ -221,11 +233,16 @@ impl Node {
             lost: &|node| self.silent.get(&node).is_some_and(|since| *since + patience <= now),
             caught_up: &|replica| shard.raft.is_caught_up(replica),
         };
-        view.next_change()
+        // A vote stays until the copy that is to have it is ready, also while that one's node is down.
+        let votes = |node| membership.voters.values().any(|voter| *voter == node);
+        let awaits = map.active().any(|record| !votes(record.node));
+        let takes_a_vote = |change: &Change| change.demote.len() > change.promote.len();
+        view.next_change().filter(|change| !(awaits && takes_a_vote(change)))
     }
 
     /// A map of the nodes that are to have a replica of this shard, as if there were no others. Those that have
-    /// one and are to have none are drained first, and gone once they have no vote.
+    /// one and are to have none are drained first, and gone once they have no vote; only then does a node get
+    /// the next one that it is to have.
     fn map_of_span(&self, span: &SpanRecord, membership: &Membership) -> ClusterMap {
         let mut map = ClusterMap::default();
         let record = |node, replica: ReplicaId| NodeRecord {
@@ -247,7 +264,7 @@ impl Node {
             }
             let life = span.founders.get(&replica).map(|_| ());
             let lives = life.is_some() || self.map.nodes.contains_key(&node);
-            if membership.votes(replica) && lives && !map.nodes.contains_key(&node) {
+            if membership.votes(replica) && lives {
                 map.nodes.insert(node, record(node, replica));
                 map.draining.insert(node);
             } else {

@@ -175,7 +175,9 @@ impl Node {
 
     /// Whoever is to lead must vote. A copy that is new has no vote yet, and the second of two never gets one.
     fn can_be(&self, step: &Move) -> bool {
-        let Move::Lead { shard, to, .. } = step else { return true };
+        let Move::Lead { shard, to, .. } = step else {
+            return !self.is_being_founded(step.shard());
+        };
         let replica = self.map.spans.get(shard).and_then(|span| span.replica_on(*to));
         let lead = self.lead_of(*shard);
         replica.zip(lead).is_some_and(|((replica, _), lead)| lead.voters.contains(&replica))
