@@ -46,6 +46,8 @@ pub enum Consistency {
     Session,
     /// What the connection has read before.
     Monotonic,
+    /// With any write that it sees, those that its writer made before.
+    Ordered,
     /// Whatever this node has.
     Eventual,
 }

@@ -141,6 +141,9 @@ pub(crate) struct Clients {
 impl Clients {
     /// A request arrived.
     pub fn enqueue(&mut self, request: Request) {
+        if crate::levels::is_beyond_stamps(&request.call) {
+            self.blind.insert(request.conn, request.seq);
+        }
         let client = self.clients.entry(request.conn).or_default();
         if client.queue.is_empty() {
             self.ready.push_back(request.conn);
@@ -369,9 +372,14 @@ impl Clients {
         true
     }
 
+    /// Whether a connection may have seen anything.
+    pub fn is_blind(&self, conn: ConnId) -> bool {
+        self.blind.contains_key(&conn)
+    }
+
     /// What a connection has seen.
     pub fn seen(&self, conn: ConnId) -> Seen {
-        match self.blind.contains_key(&conn) {
+        match self.is_blind(conn) {
             true => Seen { read: ANYTHING, wrote: ANYTHING },
             false => self.clients.get(&conn).map(|client| client.seen).unwrap_or_default(),
         }
@@ -395,7 +403,8 @@ impl Clients {
     fn go_blind(&mut self, conn: ConnId) {
         if let Some(client) = self.clients.get(&conn) {
             let last = client.in_flight.back().map_or(0, |flight| flight.seq);
-            self.blind.insert(conn, last);
+            let known = self.blind.entry(conn).or_default();
+            *known = last.max(*known);
         }
     }
 

@@ -16,11 +16,17 @@
 //! the copy here is at most.
 //!
 //! A *token* is such a stamp for others to take: whoever is given it sees what its giver had seen.
+//!
+//! Stamps are those of the sixteen databases' shard. In a bucket with shards of its own only eventual reads are
+//! answered by a copy: the leaders have all that any token stands for, however shards are split. What is seen
+//! there may follow from any write to the databases, so the connection's next read of these goes to their leader
+//! too, and so does that of whoever is given its token.
 
-use crate::api::{Consistency, Reply, Request};
+use crate::api::{Call, Consistency, Reply, Request};
 use crate::core::Origin;
 use crate::node::{KV, Node};
 use base::{Bytes, ClusterId, ConnId, Failure, Mono, Refusal, ShardId, Stamp};
+use service::kv::sharded::is_sharded;
 use std::time::Duration;
 
 /// What a connection has seen of the keys: by its reads, and by its writes.
@@ -37,6 +43,16 @@ pub(crate) struct Fresh {
     pub at: Stamp,
 }
 
+/// Whether a request sees keys of which no stamp tells.
+pub(crate) fn is_beyond_stamps(call: &Call) -> bool {
+    match call {
+        Call::Kv(batch) => batch.ops.iter().any(|(bucket, _)| is_sharded(*bucket)),
+        Call::Walk(walk) => is_sharded(walk.bucket),
+        Call::Watch(watch) => is_sharded(watch.bucket),
+        _ => false,
+    }
+}
+
 impl Node {
     /// Whether a read may be answered from the copy here.
     pub(crate) fn answers_here(&self, id: ShardId, request: &Request) -> bool {
@@ -45,6 +61,8 @@ impl Node {
         let needed = match request.consistency {
             Consistency::Strong => return false,
             Consistency::Eventual => return true,
+            // One log has writes in their order, several do not.
+            Consistency::Ordered => return id == KV && !self.clients.is_blind(request.conn),
             Consistency::Monotonic => self.clients.seen(request.conn).read,
             Consistency::Session => {
                 let Seen { read, wrote } = self.clients.seen(request.conn);

@@ -20,8 +20,7 @@ const LEVELS: [(&str, Consistency); 8] = [
     ("causal", Consistency::Session),
     ("session", Consistency::Session),
     ("monotonic-reads", Consistency::Monotonic),
-    // All writes are in the log in the order in which a connection sent them.
-    ("monotonic-writes", Consistency::Eventual),
+    ("monotonic-writes", Consistency::Ordered),
     ("eventual", Consistency::Eventual),
     ("bounded", Consistency::Within { ms: 0 }),
 ];

@@ -1,6 +1,9 @@
 //! What reads see that need not see everything, and who answers them.
 
 use super::*;
+use base::ShardId;
+use service::meta::Command;
+use underpin_node::KV;
 
 const WRITER: ConnId = ConnId(1);
 
@@ -101,4 +104,106 @@ fn each_level_sees_what_it_promises_and_no_weaker_one_does() {
         assert_eq!(get(&mut cluster, here, conn, level).unwrap(), "new", "{level:?}");
     }
     assert_eq!(get(&mut cluster, here, reader, Consistency::Session).unwrap(), "new");
+}
+
+fn trade(cluster: &mut Cluster, node: NodeId, conn: ConnId, given: Option<Bytes>) -> Bytes {
+    match ask(cluster, node, conn, Consistency::Strong, Call::Token(given)) {
+        Ok(Reply::Token(token)) => token,
+        other => panic!("{other:?}"),
+    }
+}
+
+fn newest_shard(cluster: &Cluster) -> ShardId {
+    cluster.status(NodeId(1)).shards.last().expect("there are some").shard
+}
+
+fn lead(cluster: &mut Cluster, shard: ShardId, node: NodeId) {
+    cluster.call(node.0, Call::Transfer { shard, to: Some(node) }).unwrap();
+    cluster.run_until(cluster.now + 200 * MILLISECOND);
+}
+
+fn store(cluster: &mut Cluster, node: NodeId, bucket: Bucket, value: &str) {
+    let op = Op::SetMany { pairs: vec![(text("order"), text(value))], absent: false };
+    ask(cluster, node, WRITER, Consistency::Strong, Call::Kv(Batch::one(bucket, op))).unwrap();
+}
+
+/// What [`store`] has stored, if anybody answers.
+fn stored(
+    cluster: &mut Cluster,
+    (node, conn): (NodeId, ConnId),
+    bucket: Bucket,
+    level: Consistency,
+) -> Option<Bytes> {
+    let call = Call::Kv(Batch::one(bucket, Op::Get(text("order"))));
+    match ask(cluster, node, conn, level, call).ok()? {
+        Reply::Kv(Outcome::Answers(answers)) => match &answers[0] {
+            kv::Answer::Bytes(value) => Some(value.clone()),
+            other => panic!("{other:?}"),
+        },
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn a_token_stays_good_when_its_key_goes_to_another_shard() {
+    let mut cluster = Cluster::new(3, &Options::default());
+    let bucket = sharded::make_ordered(&mut cluster, "orders", 1 << 30);
+    let (shard, leader, behind) = (newest_shard(&cluster), NodeId(1), NodeId(3));
+    let reader = (behind, ConnId(7));
+    store(&mut cluster, leader, bucket, "old");
+    cluster.run_until(cluster.now + 200 * MILLISECOND);
+    cluster.cut.insert(behind);
+    cluster.run_until(cluster.now + 2_000 * MILLISECOND);
+    store(&mut cluster, leader, bucket, "new");
+    let token = trade(&mut cluster, leader, WRITER, None);
+    let split = Command::SplitSpan { shard, at: text("m"), nodes: Vec::new() };
+    cluster.call(leader.0, Call::Members(Box::new(split))).unwrap();
+    cluster.run_until(cluster.now + 5_000 * MILLISECOND);
+    assert!(newest_shard(&cluster) > shard, "it is not split");
+
+    // A node that knows neither of the write nor of the split.
+    trade(&mut cluster, behind, reader.1, Some(token.clone()));
+    assert_eq!(stored(&mut cluster, reader, bucket, Consistency::Eventual), Some(text("old")));
+    for level in [Consistency::Session, Consistency::Monotonic, Consistency::Ordered] {
+        assert_eq!(stored(&mut cluster, reader, bucket, level), None, "{level:?}");
+    }
+    cluster.mend(behind);
+    for node in [1, 2, 3].map(NodeId) {
+        trade(&mut cluster, node, ConnId(8), Some(token.clone()));
+        let seen = stored(&mut cluster, (node, ConnId(8)), bucket, Consistency::Session);
+        assert_eq!(seen, Some(text("new")), "{node}");
+    }
+}
+
+/// The bucket's leader is behind in the databases.
+#[test]
+fn who_saw_a_write_in_a_sharded_bucket_sees_what_came_before_it_in_the_databases() {
+    for level in [Consistency::Session, Consistency::Ordered] {
+        let mut cluster = Cluster::new(3, &Options::default());
+        let bucket = sharded::make(&mut cluster, "orders", 1, 3);
+        let ([leader, writes, behind], shard) = ([1, 2, 3].map(NodeId), newest_shard(&cluster));
+        set(&mut cluster, writes, WRITER, "old");
+        lead(&mut cluster, KV, leader);
+        lead(&mut cluster, shard, behind);
+        cluster.deaf = Some((leader, behind));
+        set(&mut cluster, writes, WRITER, "new");
+        store(&mut cluster, writes, bucket, "paid");
+
+        let [reader, heir, stranger] = [7, 8, 9].map(ConnId);
+        assert_eq!(stored(&mut cluster, (behind, reader), bucket, level), Some(text("paid")));
+        let token = trade(&mut cluster, behind, reader, None);
+        trade(&mut cluster, behind, heir, Some(token));
+        let old = Ok("old".to_owned());
+        assert_eq!(get(&mut cluster, behind, stranger, level), old, "{level:?}");
+        assert_ne!(get(&mut cluster, behind, reader, level), old, "{level:?}");
+        assert_ne!(get(&mut cluster, behind, heir, level), old, "{level:?}");
+
+        // After one trip to the leader the copy here answers again.
+        cluster.deaf = None;
+        cluster.mend(behind);
+        cluster.run_until(cluster.now + 3_000 * MILLISECOND);
+        assert_eq!(get(&mut cluster, behind, reader, level).unwrap(), "new");
+        cluster.cut.insert(behind);
+        assert_eq!(get(&mut cluster, behind, reader, level).unwrap(), "new");
+    }
 }
