@@ -55,8 +55,6 @@ const IDLE: &[(&str, &str, Form)] = &[
     ("hash-max-ziplist-value", "64", Memory),
     ("hll-sparse-max-bytes", "3000", Memory),
     ("hz", "10", Number),
-    ("latency-monitor-threshold", "0", Number),
-    ("latency-tracking", "no", YesNo),
     ("lazyfree-lazy-eviction", "yes", YesNo),
     ("lazyfree-lazy-expire", "yes", YesNo),
     ("lazyfree-lazy-server-del", "yes", YesNo),
@@ -76,8 +74,6 @@ const IDLE: &[(&str, &str, Form)] = &[
     ("rdbcompression", "yes", YesNo),
     ("save", "", Text),
     ("set-max-intset-entries", "512", Number),
-    ("slowlog-log-slower-than", "10000", Number),
-    ("slowlog-max-len", "128", Number),
     ("stop-writes-on-bgsave-error", "yes", YesNo),
     ("stream-node-max-bytes", "4096", Memory),
     ("stream-node-max-entries", "100", Number),
@@ -86,6 +82,16 @@ const IDLE: &[(&str, &str, Form)] = &[
     ("zset-max-listpack-value", "64", Memory),
     ("zset-max-ziplist-entries", "128", Number),
     ("zset-max-ziplist-value", "64", Memory),
+];
+
+/// Gives a setting its new value.
+type Setter = fn(&mut Resp, i64);
+
+/// Numbers that say what is slow, each with the least that it may be.
+const TIMING: [(&str, i64, Setter); 3] = [
+    ("latency-monitor-threshold", 0, |resp, ms| resp.latency.threshold_ms = ms as u64),
+    ("slowlog-log-slower-than", -1, |resp, us| resp.slowlog.slower_than_us = us),
+    ("slowlog-max-len", 0, |resp, count| resp.slowlog.entries_max = count as usize),
 ];
 
 fn settings(resp: &Resp) -> Vec<(String, String)> {
@@ -100,11 +106,15 @@ fn settings(resp: &Resp) -> Vec<(String, String)> {
         ("appendonly", "yes".to_owned()),
         ("client-output-buffer-limit", limits),
         ("databases", BUCKETS.to_string()),
+        ("latency-monitor-threshold", resp.latency.threshold_ms.to_string()),
+        ("latency-tracking", if resp.latency.tracking { "yes" } else { "no" }.to_owned()),
         ("maxclients", options.connections_max.to_string()),
         ("maxmemory", "0".to_owned()),
         ("maxmemory-policy", "noeviction".to_owned()),
         ("port", options.port.to_string()),
         ("proto-max-bulk-len", options.value_bytes_max.to_string()),
+        ("slowlog-log-slower-than", resp.slowlog.slower_than_us.to_string()),
+        ("slowlog-max-len", resp.slowlog.entries_max.to_string()),
         ("tcp-keepalive", options.keepalive.as_secs().to_string()),
         ("timeout", options.timeout.as_secs().to_string()),
     ]
@@ -177,6 +187,8 @@ pub(super) fn set(
 enum Change {
     Idle(&'static str, String),
     Timeout(u64),
+    Timing(Setter, i64),
+    Tracking(bool),
     Nothing,
 }
 
@@ -185,6 +197,8 @@ impl Change {
         match self {
             Change::Idle(name, value) => drop(resp.settings.insert(name, value)),
             Change::Timeout(seconds) => resp.options.timeout = Duration::from_secs(seconds),
+            Change::Timing(set, number) => set(resp, number),
+            Change::Tracking(on) => resp.latency.tracking = on,
             Change::Nothing => {}
         }
     }
@@ -211,6 +225,15 @@ fn changes(resp: &Resp, pairs: &[Bytes]) -> Result<Vec<Change>, Wrong> {
 fn change(resp: &Resp, name: &Bytes, value: &Bytes) -> Result<Result<Change, String>, Wrong> {
     if let Some((name, _, form)) = IDLE.iter().find(|(known, ..)| is(name, known)) {
         return Ok(read(value, *form).map(|value| Change::Idle(name, value)));
+    }
+    if let Some((_, least, set)) = TIMING.iter().find(|(known, ..)| is(name, known)) {
+        return Ok(read(value, Number).and_then(|number| match number.parse::<i64>() {
+            Ok(number) if number >= *least => Ok(Change::Timing(*set, number)),
+            _ => Err(format!("argument must be between {least} and {} inclusive", i64::MAX)),
+        }));
+    }
+    if is(name, "latency-tracking") {
+        return Ok(read(value, YesNo).map(|word| Change::Tracking(word == "yes")));
     }
     if is(name, "timeout") {
         return Ok(read(value, Number).and_then(|seconds| match seconds.parse() {
@@ -285,6 +308,7 @@ pub(super) fn resetstat(
     buffer: &mut BytesMut,
 ) {
     resp.stats = Default::default();
+    resp.latency.forget_calls();
     answer(conn, buffer, Ok("OK"));
 }
 

@@ -92,6 +92,8 @@ pub(super) struct Conn {
     pub(super) traced: Option<Wish>,
 
     parser: Parser,
+    /// The command of the request at hand, once it is let through.
+    accepted: Option<&'static Spec>,
     out: Output,
     /// What is left to be written of the last reply in `out`.
     rest: Option<Rest>,
@@ -185,6 +187,7 @@ impl Conn {
             tracking: None,
             traced: None,
             parser: Parser::default(),
+            accepted: None,
             out: Output::default(),
             rest: None,
             slots: VecDeque::new(),
@@ -235,7 +238,7 @@ impl Conn {
                     if resp.options.audit {
                         super::audit::tell(self, resp, now, &args);
                     }
-                    self.request(resp, now, &args, cost, out);
+                    self.timed_request(resp, now, &mut args, cost, out);
                     args.clear();
                     *self.parser.args() = args;
                 }
@@ -292,6 +295,39 @@ impl Conn {
         before - self.parser.held()
     }
 
+    /// Handles a whole request and begins to time it, for which its words may be taken.
+    fn timed_request(
+        &mut self,
+        resp: &mut Resp,
+        now: Time,
+        args: &mut Vec<Bytes>,
+        cost: usize,
+        out: &mut Vec<FromConn>,
+    ) {
+        let seq = self.seq_next;
+        self.request(resp, now, args, cost, out);
+        resp.stats.count_errors(&mut self.out);
+        // One that is kept comes here again.
+        let Some(spec) = self.accepted.take().filter(|_| self.stalled.is_none()) else { return };
+        let words = resp.slowlog.keep(args);
+        let blocked = self.is_blocked();
+        let works =
+            |slot: &Slot| matches!(&slot.body, Body::Waiting(want) if !matches!(want, Want::Seen));
+        match self.slots.back_mut() {
+            Some(slot) if slot.seq >= seq && works(slot) && !blocked => {
+                slot.timed = Some((now.mono, words))
+            }
+            _ => self.took(resp, now, spec, (now.mono, words)),
+        }
+    }
+
+    /// A request that was timed is over.
+    fn took(&self, resp: &mut Resp, now: Time, spec: &Spec, (since, words): (Mono, Vec<Bytes>)) {
+        let took_us = now.mono.since(since) / 1000;
+        resp.latency.note(now, spec, took_us);
+        resp.slowlog.note(self, now, spec, words, took_us);
+    }
+
     /// Handles a whole request, or keeps it until it can be handled.
     fn request(
         &mut self,
@@ -342,6 +378,7 @@ impl Conn {
             }
             Err(wrong) => return self.refuse(resp, wrong),
         };
+        self.accepted = Some(spec);
         match &mut self.multi {
             Some(_) if !matches!(spec.run, Run::Flow(_)) => {
                 match super::multi::queue(self, resp, spec, args, cost) {
@@ -529,7 +566,7 @@ impl Conn {
         let seq = self.seq_next;
         self.seq_next += 1;
         let three = self.state.three;
-        let slot = Slot { seq, spec, three, silent, cost, order, body };
+        let slot = Slot { seq, spec, three, silent, cost, order, body, timed: None };
         self.answered_bytes += slot.weight();
         self.slots.push_back(slot);
     }
@@ -569,6 +606,7 @@ impl Conn {
                 buffer.truncate(before);
                 Out::new(&mut buffer, false).error(errors::NO_ROOM_FOR_ANSWERS.as_bytes());
             }
+            self.out.note_error(&buffer[before..]);
             self.out.close(buffer);
             return;
         }
@@ -592,11 +630,11 @@ impl Conn {
 
     /// An error of a request that was not even queued: a transaction will not take place.
     pub(super) fn refuse(&mut self, resp: &mut Resp, wrong: Wrong) {
-        resp.stats.errors += 1;
         if let Some(multi) = &mut self.multi {
             multi.spoil();
         }
         self.error(wrong);
+        resp.stats.count_errors(&mut self.out);
     }
 
     /// An error in its place among the replies.
@@ -688,7 +726,10 @@ impl Conn {
         };
         self.answered_bytes = self.answered_bytes + slot.weight() - before;
         if whole {
-            let (cost, order) = (slot.cost, slot.order);
+            let (spec, cost, order) = (slot.spec, slot.cost, slot.order);
+            if let Some(timed) = slot.timed.take() {
+                self.took(resp, now, spec, timed);
+            }
             if users {
                 resp.users_changed();
             }
@@ -751,9 +792,9 @@ impl Conn {
     fn go_on(&mut self, resp: &mut Resp, now: Time, out: &mut Vec<FromConn>) {
         self.write_answered(resp);
         if self.barrier.is_none()
-            && let Some((args, cost)) = self.stalled.take()
+            && let Some((mut args, cost)) = self.stalled.take()
         {
-            self.request(resp, now, &args, cost, out);
+            self.timed_request(resp, now, &mut args, cost, out);
         }
     }
 
@@ -780,6 +821,7 @@ impl Conn {
             written += 1;
             let before = self.out.len();
             self.rest = slot.write(resp, &mut self.out);
+            resp.stats.count_errors(&mut self.out);
             let bytes = self.out.len() - before + self.rest.as_ref().map_or(0, Rest::bytes);
             self.answer_bytes = (self.answer_bytes / 8 * 7).max(bytes);
         }

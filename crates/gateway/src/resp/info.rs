@@ -7,11 +7,10 @@ use super::Resp;
 use super::local::REDIS_VERSION;
 use base::Bytes;
 use node::api::Status;
-use std::fmt::Write;
 
-type Section = (&'static str, fn(&Status, &Resp, &mut String));
+type Section = (&'static str, fn(&Status, &Resp, &mut Vec<u8>));
 
-const SECTIONS: [Section; 10] = [
+const SECTIONS: [Section; 12] = [
     ("Server", server),
     ("Clients", clients),
     ("Memory", memory),
@@ -19,30 +18,28 @@ const SECTIONS: [Section; 10] = [
     ("Stats", stats),
     ("Replication", replication),
     ("Modules", nothing),
+    ("Commandstats", commandstats),
+    ("Errorstats", errorstats),
     ("Cluster", cluster),
     // Counting keys is a walk: DBSIZE.
     ("Keyspace", nothing),
     ("Underpin", underpin),
 ];
 
-/// The sections that the arguments of INFO name; all of them if there are none.
+/// The sections that the arguments of INFO name; all but the long one if there are none.
 pub(super) fn sections(args: &[Bytes]) -> Vec<&'static str> {
-    let all = ["all", "default", "everything"];
-    let every = args.is_empty()
-        || args.iter().any(|arg| all.iter().any(|word| service::redis::args::is(arg, word)));
-    SECTIONS
-        .iter()
-        .map(|(name, _)| *name)
-        .filter(|name| every || args.iter().any(|arg| arg.eq_ignore_ascii_case(name.as_bytes())))
-        .collect()
+    let says = |word: &str| args.iter().any(|arg| arg.eq_ignore_ascii_case(word.as_bytes()));
+    let (every, usual) = (says("all") || says("everything"), args.is_empty() || says("default"));
+    let names = SECTIONS.iter().map(|(name, _)| *name);
+    names.filter(|name| every || says(name) || usual && *name != "Commandstats").collect()
 }
 
 /// The text of those sections.
-pub(super) fn text(wanted: &[&str], status: &Status, resp: &Resp) -> String {
-    let mut text = String::new();
+pub(super) fn text(wanted: &[&str], status: &Status, resp: &Resp) -> Vec<u8> {
+    let mut text = Vec::new();
     for (name, write) in SECTIONS.iter().filter(|(name, _)| wanted.contains(name)) {
         if !text.is_empty() {
-            text.push_str("\r\n");
+            text.extend(b"\r\n");
         }
         line(&mut text, format_args!("# {name}"));
         write(status, resp, &mut text);
@@ -50,13 +47,12 @@ pub(super) fn text(wanted: &[&str], status: &Status, resp: &Resp) -> String {
     text
 }
 
-fn line(text: &mut String, content: std::fmt::Arguments) {
-    let written = text.write_fmt(content);
-    assert!(written.is_ok());
-    text.push_str("\r\n");
+fn line(text: &mut Vec<u8>, content: std::fmt::Arguments) {
+    text.extend(content.to_string().into_bytes());
+    text.extend(b"\r\n");
 }
 
-fn server(status: &Status, resp: &Resp, text: &mut String) {
+fn server(status: &Status, resp: &Resp, text: &mut Vec<u8>) {
     let seconds = status.uptime_ms / 1000;
     line(text, format_args!("redis_version:{REDIS_VERSION}"));
     line(text, format_args!("redis_git_sha1:00000000"));
@@ -72,7 +68,7 @@ fn server(status: &Status, resp: &Resp, text: &mut String) {
     line(text, format_args!("configured_hz:10"));
 }
 
-fn clients(_: &Status, resp: &Resp, text: &mut String) {
+fn clients(_: &Status, resp: &Resp, text: &mut Vec<u8>) {
     let conns = || resp.conns.values().filter_map(|conn| conn.as_deref());
     let blocked = conns().filter(|conn| conn.is_blocked()).count();
     let subscribed = conns().filter(|conn| conn.ears.are_open()).count();
@@ -96,7 +92,7 @@ fn human(bytes: u64) -> String {
 }
 
 /// What is in memory of the rows. It is bounded, so it is its own peak, nearly.
-fn memory(status: &Status, _: &Resp, text: &mut String) {
+fn memory(status: &Status, _: &Resp, text: &mut Vec<u8>) {
     let used = status.memory_bytes;
     for name in ["used_memory", "used_memory_rss", "used_memory_peak"] {
         line(text, format_args!("{name}:{used}"));
@@ -109,7 +105,7 @@ fn memory(status: &Status, _: &Resp, text: &mut String) {
 }
 
 /// What was answered is on the disks, so nothing is ever left to be saved.
-fn persistence(status: &Status, _: &Resp, text: &mut String) {
+fn persistence(status: &Status, _: &Resp, text: &mut Vec<u8>) {
     let last = if status.disk_full { "err" } else { "ok" };
     line(text, format_args!("loading:0"));
     line(text, format_args!("async_loading:0"));
@@ -123,7 +119,7 @@ fn persistence(status: &Status, _: &Resp, text: &mut String) {
     line(text, format_args!("aof_last_write_status:{last}"));
 }
 
-fn stats(_: &Status, resp: &Resp, text: &mut String) {
+fn stats(_: &Status, resp: &Resp, text: &mut Vec<u8>) {
     let stats = &resp.stats;
     line(text, format_args!("total_connections_received:{}", stats.connections));
     line(text, format_args!("total_commands_processed:{}", stats.commands));
@@ -136,9 +132,28 @@ fn stats(_: &Status, resp: &Resp, text: &mut String) {
     line(text, format_args!("latest_fork_usec:0"));
 }
 
+fn commandstats(_: &Status, resp: &Resp, text: &mut Vec<u8>) {
+    for (name, calls) in resp.latency.called() {
+        let (calls, usec) = (calls.count, calls.took_us);
+        let each = usec as f64 / calls as f64;
+        line(
+            text,
+            format_args!("cmdstat_{name}:calls={calls},usec={usec},usec_per_call={each:.2}"),
+        );
+    }
+}
+
+fn errorstats(_: &Status, resp: &Resp, text: &mut Vec<u8>) {
+    for (code, count) in &resp.stats.error_codes {
+        text.extend(b"errorstat_");
+        text.extend(code.iter().map(|byte| if b"#:\n".contains(byte) { b'_' } else { *byte }));
+        line(text, format_args!(":count={count}"));
+    }
+}
+
 /// Every node takes writes, so every node calls itself a master. The others are no replicas that a
 /// client of Redis could find by an address of theirs, so none is listed.
-fn replication(status: &Status, _: &Resp, text: &mut String) {
+fn replication(status: &Status, _: &Resp, text: &mut Vec<u8>) {
     let others = status.nodes.iter().filter(|node| node.node != status.node && node.live).count();
     let cluster = status.cluster.to_string();
     line(text, format_args!("role:master"));
@@ -149,13 +164,13 @@ fn replication(status: &Status, _: &Resp, text: &mut String) {
 }
 
 /// None, and what is asked for of them is nothing.
-fn nothing(_: &Status, _: &Resp, _: &mut String) {}
+fn nothing(_: &Status, _: &Resp, _: &mut Vec<u8>) {}
 
-fn cluster(_: &Status, _: &Resp, text: &mut String) {
+fn cluster(_: &Status, _: &Resp, text: &mut Vec<u8>) {
     line(text, format_args!("cluster_enabled:0"));
 }
 
-fn underpin(status: &Status, _: &Resp, text: &mut String) {
+fn underpin(status: &Status, _: &Resp, text: &mut Vec<u8>) {
     line(text, format_args!("cluster:{}", status.cluster));
     line(text, format_args!("node:{}", status.node.0));
     line(text, format_args!("incarnation:{}", status.incarnation));

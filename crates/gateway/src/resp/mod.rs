@@ -36,6 +36,30 @@
 //! `docs/compat/redis.md`, and a randomized comparison with the real one shows that the list is
 //! whole.
 //!
+//! # Commands about the cluster and the connection
+//!
+//! - `UNDERPIN.STATUS [JSON|HASH]`: how the node, its cluster and its shards are; HASH has every replica
+//!   hash its rows at one place in the log, for the next status.
+//! - `UNDERPIN.TRANSFER shard [node]`: hands a shard's leadership over.
+//! - `UNDERPIN.NODE JOIN incarnation address|DRAIN node|UNDRAIN node|REMOVE node`,
+//!   `UNDERPIN.REPLACE node incarnation`: what `underpin node` does.
+//! - `UNDERPIN.RECOVER LIST|TAKE node[,node …] copy [copy …]`: shards that lost most copies, and what
+//!   they go on with.
+//! - `UNDERPIN.BUCKET CREATE name [COPIES n] [READ n] [WRITE n] [PAXOS]|DROP name|LIST|HELD`: buckets
+//!   without a leader; HELD: how many keys of the selected one this node has.
+//! - `UNDERPIN.QUORUM`, `UNDERPIN.VERSIONS`, `UNDERPIN.PUT`, `UNDERPIN.REMOVE key context`: what is done
+//!   in one.
+//! - `UNDERPIN.BUCKET CREATE name SHARDS n|ORDERED [SPLIT bytes] [COPIES n]`: buckets on many nodes.
+//! - `UNDERPIN.RANGE start end [COUNT n] [MATCH pattern] [VALUES]`: keys of an ordered one; start and end
+//!   as in ZRANGEBYLEX.
+//! - `UNDERPIN.SHARD LIST|PLAN|SPLIT shard key|MOVE shard node [node …]`: its shards.
+//! - `UNDERPIN.GUARD prefix [prefix …]`: `EXEC` depends on all keys that begin so.
+//! - `UNDERPIN.MOMENT`, `UNDERPIN.COPY`, `UNDERPIN.RENEW`: all keys as of one moment, for backups.
+//! - `UNDERPIN.TRACE NEXT|ON [traceparent]`, `OFF`, `GET trace`: the steps of its next request, or of
+//!   all, as a list.
+//! - `UNDERPIN.CONSISTENCY level`, `UNDERPIN.TOKEN [token]`: the level of this connection's reads; what
+//!   it has seen, or is to see.
+//!
 //! [`REQUESTS_IN_FLIGHT_MAX`]: node::api::REQUESTS_IN_FLIGHT_MAX
 //! [`BYTES_IN_FLIGHT_MAX`]: node::api::BYTES_IN_FLIGHT_MAX
 
@@ -54,6 +78,7 @@ mod errors;
 mod fenced;
 mod ids;
 mod info;
+mod latency;
 mod levels;
 mod local;
 mod members;
@@ -69,6 +94,7 @@ mod rows;
 mod server;
 mod shards;
 mod slot;
+mod slowlog;
 mod status;
 mod table;
 mod traces;
@@ -182,6 +208,8 @@ pub struct Resp {
     relieved_at: usize,
     started: Option<Mono>,
     stats: Stats,
+    slowlog: slowlog::Slowlog,
+    latency: latency::Latency,
     /// Settings without a meaning here that somebody set.
     settings: BTreeMap<&'static str, String>,
     pause: Pause,
@@ -198,10 +226,27 @@ struct Stats {
     commands: u64,
     connections: u64,
     errors: u64,
+    /// The same by their first words.
+    error_codes: BTreeMap<Vec<u8>, u64>,
     evicted: u64,
     /// Reads that found something, and those that did not.
     hits: u64,
     misses: u64,
+}
+
+/// First words of errors that are counted by themselves: scripts can make up any.
+const ERROR_CODES_MAX: usize = 128;
+
+impl Stats {
+    /// Counts the errors that were written there since the last time.
+    fn count_errors(&mut self, output: &mut output::Output) {
+        while let Some(code) = output.take_error() {
+            self.errors += 1;
+            if self.error_codes.len() < ERROR_CODES_MAX || self.error_codes.contains_key(&code) {
+                *self.error_codes.entry(code).or_default() += 1;
+            }
+        }
+    }
 }
 
 impl Resp {
@@ -218,6 +263,8 @@ impl Resp {
             relieved_at: 0,
             started: None,
             stats: Stats::default(),
+            slowlog: slowlog::Slowlog::default(),
+            latency: latency::Latency::default(),
             settings: BTreeMap::new(),
             pause: Pause::default(),
             monitors: BTreeSet::new(),

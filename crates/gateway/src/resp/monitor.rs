@@ -8,7 +8,7 @@ use base::time::{MILLISECOND, SECOND};
 use base::{Bytes, ConnId, Time};
 use bytes::BytesMut;
 use node::api::FromConn;
-use service::redis::table::{ADMIN, SKIP_MONITOR};
+use service::redis::table::ADMIN;
 
 /// MONITOR
 pub(super) fn monitor(
@@ -26,8 +26,7 @@ pub(super) fn monitor(
 /// Tells those who monitor of a request.
 pub(super) fn tell(conn: &mut Conn, resp: &mut Resp, now: Time, args: &[Bytes]) {
     let Ok(spec) = table::find(args) else { return };
-    if !conn.state.known || spec.has(ADMIN | SKIP_MONITOR) || matches!(spec.name, "auth" | "hello")
-    {
+    if !conn.state.known || spec.has(ADMIN) || matches!(spec.name, "auth" | "hello") {
         return; // Nobody should read a password here.
     }
     let line = line(conn, now, args);

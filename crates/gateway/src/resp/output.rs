@@ -22,6 +22,8 @@ pub(super) struct Output {
     behind_bytes: usize,
     /// The most that was in the first piece since its memory was last given back.
     most: usize,
+    /// First words of errors that nobody has counted yet.
+    errors: Vec<Vec<u8>>,
 }
 
 impl Output {
@@ -79,8 +81,24 @@ impl Output {
     /// Has something written behind all that waits.
     pub(super) fn write(&mut self, write: impl FnOnce(&mut BytesMut)) {
         let mut piece = self.open();
+        let before = piece.len();
         write(&mut piece);
+        self.note_error(&piece[before..]);
         self.close(piece);
+    }
+
+    /// Remembers a reply's first word if it is an error. As in Redis, one without a short first word is `ERR`.
+    pub(super) fn note_error(&mut self, reply: &[u8]) {
+        if let [b'-', text @ ..] = reply {
+            let mut line = text.iter().take(32).take_while(|byte| **byte != b'\r');
+            let code = line.position(|byte| *byte == b' ').map_or(&b"ERR"[..], |end| &text[..end]);
+            self.errors.push(code.to_vec());
+        }
+    }
+
+    /// One of these words.
+    pub(super) fn take_error(&mut self) -> Option<Vec<u8>> {
+        self.errors.pop()
     }
 
     /// Adds pieces that are written already.

@@ -2,11 +2,12 @@
 
 use super::table::{Run, Spec};
 use super::{acl, channels, config, local, monitor, multi, pause, server, status, traces};
-use super::{tracking, walk};
+use super::{latency, slowlog, tracking, walk};
 use Group::{Connection, Generic, PubSub, Server, Underpin};
 use Run::{Call, Flow, Local};
 use service::redis::table::{
-    ADMIN, CONNECTION, DANGEROUS, FAST, Group, LOADING, NO_SCRIPT, PUBSUB, READ, STALE,
+    ADMIN, CONNECTION, DANGEROUS, FAST, Group, KEYSPACE, LOADING, NO_SCRIPT, PUBSUB, READ, STALE,
+    WRITE,
 };
 
 const NO_KEYS: (i8, i8, i8) = (0, 0, 0);
@@ -83,13 +84,13 @@ pub(super) const MORE: &[Spec] = &[
     row(Server, "failover", -1, OPERATES | STALE, NO_KEYS, "6.2.0", Local(server::failover), "Refused: there is no single master."),
     row(Server, "lastsave", 1, LOADING | STALE | FAST | DANGEROUS, NO_KEYS, "1.0.0", Local(server::lastsave), "Now: what was answered is saved."),
     row(Server, "latency", -2, 0, NO_KEYS, "2.8.13", Local(local::help), "About slow events."),
-    row(Server, "latency|doctor", 2, OPERATES | ANYTIME, NO_KEYS, "2.8.13", Local(server::doctor), "Where to look instead."),
-    row(Server, "latency|graph", 3, OPERATES | ANYTIME, NO_KEYS, "2.8.13", Local(server::graph), "Refused: no events are kept."),
+    row(Server, "latency|doctor", 2, OPERATES | ANYTIME, NO_KEYS, "2.8.13", Local(latency::doctor), "The events in words."),
+    row(Server, "latency|graph", 3, OPERATES | ANYTIME, NO_KEYS, "2.8.13", Local(latency::graph), "An event's samples as bars."),
     row(Server, "latency|help", 2, ANYTIME, NO_KEYS, "2.8.13", Local(local::help), "Shows this."),
-    row(Server, "latency|histogram", -2, OPERATES | ANYTIME, NO_KEYS, "7.0.0", Local(server::no_map), "Empty: no events are kept."),
-    row(Server, "latency|history", 3, OPERATES | ANYTIME, NO_KEYS, "2.8.13", Local(server::none), "Empty: no events are kept."),
-    row(Server, "latency|latest", 2, OPERATES | ANYTIME, NO_KEYS, "2.8.13", Local(server::none), "Empty: no events are kept."),
-    row(Server, "latency|reset", -2, OPERATES | ANYTIME, NO_KEYS, "2.8.13", Local(server::zero), "0: no events are kept."),
+    row(Server, "latency|histogram", -2, OPERATES | ANYTIME, NO_KEYS, "7.0.0", Local(latency::histogram), "How long commands took."),
+    row(Server, "latency|history", 3, OPERATES | ANYTIME, NO_KEYS, "2.8.13", Local(latency::history), "An event's samples."),
+    row(Server, "latency|latest", 2, OPERATES | ANYTIME, NO_KEYS, "2.8.13", Local(latency::latest), "The last sample of each event."),
+    row(Server, "latency|reset", -2, OPERATES | ANYTIME, NO_KEYS, "2.8.13", Local(latency::reset), "Forgets events."),
     row(Server, "lolwut", -1, FAST, NO_KEYS, "5.0.0", Local(server::lolwut), "The version."),
     row(Server, "memory|doctor", 2, 0, NO_KEYS, "4.0.0", Local(server::doctor), "Where to look instead."),
     row(Server, "memory|malloc-stats", 2, 0, NO_KEYS, "4.0.0", Local(server::doctor), "Where to look instead."),
@@ -106,10 +107,11 @@ pub(super) const MORE: &[Spec] = &[
     row(Server, "shutdown", -1, OPERATES | ANYTIME, NO_KEYS, "1.0.0", Local(server::shutdown), "Refused: whoever runs a node stops it."),
     row(Server, "slaveof", 3, OPERATES | STALE, NO_KEYS, "1.0.0", Local(server::replicaof), "Accepted if it is NO ONE."),
     row(Server, "slowlog", -2, 0, NO_KEYS, "2.2.12", Local(local::help), "About slow requests."),
-    row(Server, "slowlog|get", -2, ADMIN | ANYTIME, NO_KEYS, "2.2.12", Local(server::slowlog_get), "Empty: no requests are kept."),
+    row(Server, "slowlog|get", -2, ADMIN | ANYTIME, NO_KEYS, "2.2.12", Local(slowlog::get), "The latest slow requests of this node's clients."),
     row(Server, "slowlog|help", 2, ANYTIME, NO_KEYS, "6.2.0", Local(local::help), "Shows this."),
-    row(Server, "slowlog|len", 2, ADMIN | ANYTIME, NO_KEYS, "2.2.12", Local(server::zero), "0: no requests are kept."),
-    row(Server, "slowlog|reset", 2, ADMIN | ANYTIME, NO_KEYS, "2.2.12", Local(server::done), "Accepted; no requests are kept."),
+    row(Server, "slowlog|len", 2, ADMIN | ANYTIME, NO_KEYS, "2.2.12", Local(slowlog::len), "How many are kept."),
+    row(Server, "slowlog|reset", 2, ADMIN | ANYTIME, NO_KEYS, "2.2.12", Local(slowlog::reset), "Forgets them."),
+    row(Server, "swapdb", 3, WRITE | FAST | KEYSPACE | DANGEROUS, NO_KEYS, "4.0.0", Call(server::swapdb), "Refused: keys are stored under their database's number."),
     // Locks
     row(Underpin, "lock.scan", -2, READ, NO_KEYS, "0.2.0", Call(walk::locks), "Walks over the names of locks."),
     // Transactions

@@ -1,18 +1,20 @@
-//! What programs ask of a server: SLOWLOG, LATENCY, SAVE, ROLE, DEBUG and so on.
+//! What programs ask of a server: SAVE, ROLE, DEBUG and so on.
 //!
 //! Where Redis has something that does not exist here, the answer is what a Redis says where it has
-//! nothing to tell: an empty slow log, a save that is done. What would be a lie is refused, with the
+//! nothing to tell: no modules, a save that is done. What would be a lie is refused, with the
 //! reason.
 
 use super::Resp;
-use super::channels::miscounted;
 use super::conn::Conn;
 use super::errors::{SYNTAX, Wrong};
 use super::local::{REDIS_VERSION, answer};
+use super::slot::Want;
+use super::table::Context;
 use base::time::SECOND;
 use base::{Bytes, Time};
 use bytes::BytesMut;
-use service::redis::args::{integer, is};
+use node::api::Call;
+use service::redis::args::is;
 use wire::resp::Out;
 
 /// Whatever was asked for is so already.
@@ -37,38 +39,6 @@ pub(super) fn none(conn: &mut Conn, _: &mut Resp, _: Time, _: &[Bytes], buffer: 
     Out::new(buffer, conn.state.three).array(0);
 }
 
-/// There are none of them.
-pub(super) fn zero(conn: &mut Conn, _: &mut Resp, _: Time, _: &[Bytes], buffer: &mut BytesMut) {
-    Out::new(buffer, conn.state.three).integer(0);
-}
-
-/// No names, and so nothing about them.
-pub(super) fn no_map(conn: &mut Conn, _: &mut Resp, _: Time, _: &[Bytes], buffer: &mut BytesMut) {
-    Out::new(buffer, conn.state.three).map(0);
-}
-
-/// SLOWLOG GET [count]: no requests are kept.
-pub(super) fn slowlog_get(
-    conn: &mut Conn,
-    resp: &mut Resp,
-    now: Time,
-    args: &[Bytes],
-    buffer: &mut BytesMut,
-) {
-    let result = match &args[2..] {
-        [] => Ok(-1),
-        [count] => integer(count),
-        _ => Err(miscounted(&args[1], "SLOWLOG")),
-    };
-    match result {
-        Ok(-1..) => none(conn, resp, now, args, buffer),
-        Ok(_) => {
-            answer(conn, buffer, Err("ERR count should be greater than or equal to -1".into()));
-        }
-        Err(wrong) => answer(conn, buffer, Err(wrong)),
-    }
-}
-
 /// DEBUG ERROR text: answers this error, to see what a client makes of it.
 pub(super) fn debug_error(
     conn: &mut Conn,
@@ -80,17 +50,11 @@ pub(super) fn debug_error(
     Out::new(buffer, conn.state.three).error(&args[2]);
 }
 
-/// LATENCY DOCTOR, MEMORY DOCTOR, MEMORY MALLOC-STATS
+/// MEMORY DOCTOR, MEMORY MALLOC-STATS
 pub(super) fn doctor(conn: &mut Conn, _: &mut Resp, _: Time, _: &[Bytes], buffer: &mut BytesMut) {
     let text = "Nothing of this is kept here. What this node does with its time and its memory is among \
                 its metrics.\n";
     Out::new(buffer, conn.state.three).verbatim(text.as_bytes());
-}
-
-/// LATENCY GRAPH event
-pub(super) fn graph(conn: &mut Conn, _: &mut Resp, _: Time, args: &[Bytes], buffer: &mut BytesMut) {
-    let wrong = Wrong::quoting("ERR No samples available for event '", &args[2], "'");
-    answer(conn, buffer, Err(wrong));
 }
 
 /// LASTSAVE: what was answered is on the disks, so that is now.
@@ -181,6 +145,18 @@ pub(super) fn failover(conn: &mut Conn, _: &mut Resp, _: Time, _: &[Bytes], buff
     let why = "ERR there is no single master to be replaced; UNDERPIN.TRANSFER hands a shard's \
                leadership over";
     answer(conn, buffer, Err(why.into()));
+}
+
+/// SWAPDB. As a call it spoils a transaction, which would else go on with the wrong database.
+pub(super) fn swapdb(
+    _: &mut Conn,
+    _: &mut Resp,
+    _: &Context,
+    _: &[Bytes],
+) -> Result<(Call, Want), Wrong> {
+    Err("ERR SWAPDB is not served: keys and their ends are stored under their database's number; \
+         MOVE or RENAME them in a transaction, or let clients SELECT the other database"
+        .into())
 }
 
 /// SHUTDOWN

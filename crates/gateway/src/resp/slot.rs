@@ -7,7 +7,7 @@ use super::output::Output;
 use super::status;
 use super::table::Spec;
 use super::{Resp, answer, buckets, channels, copy, ids, memory, shards, walk, watching};
-use base::{Bytes, Failure, Key};
+use base::{Bytes, Failure, Key, Mono};
 use bytes::BytesMut;
 use node::api::{Call, Reply};
 use service::kv::{Answer, Bucket, Outcome};
@@ -31,6 +31,8 @@ pub(super) struct Slot {
     pub(super) order: Order,
     /// What is known of the reply.
     pub(super) body: Body,
+    /// When it went to the node, and its words, while it is being timed.
+    pub(super) timed: Option<(Mono, Vec<Bytes>)>,
 }
 
 /// What a request means for the order in which a connection's requests take effect.

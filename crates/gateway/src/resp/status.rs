@@ -32,7 +32,7 @@ impl Shown {
     pub(super) fn write(&self, status: &Status, resp: &Resp, out: &mut Out) {
         match self {
             Shown::Info(sections) => {
-                out.verbatim(info::text(sections, status, resp).as_bytes());
+                out.verbatim(&info::text(sections, status, resp));
             }
             Shown::Map => tree(status).write(out),
             Shown::Json => out.bulk(tree(status).json().as_bytes()),

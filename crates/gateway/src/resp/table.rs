@@ -71,6 +71,11 @@ pub(super) fn command(name: &[u8]) -> Option<&'static Spec> {
     None
 }
 
+/// Where a command stands in [`COMMANDS`]; beyond their end if it is none of them.
+pub(super) fn number(spec: &Spec) -> usize {
+    std::ptr::from_ref(spec).addr().wrapping_sub(COMMANDS.as_ptr().addr()) / size_of::<Spec>()
+}
+
 /// The commands by the hashes of their names: each one's number and one, at its [`place`] or the next
 /// free one.
 static PLACES: [u16; 1024] = {
