@@ -17,6 +17,7 @@
 //! right.
 
 mod agree;
+mod dropped;
 mod own;
 mod registers;
 mod walk;
@@ -40,7 +41,7 @@ use service::kv::scan::{Moment, Walk, WalkReply, WalkRequest};
 use service::kv::sharded::is_ordered;
 use service::kv::{Answer, Batch, Bucket, Op, Outcome};
 use service::meta::{BucketRecord, ShardedRecord};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The connection of a node's own legs; no client has it.
@@ -67,8 +68,7 @@ pub(crate) struct Copies {
     agree: Agree,
     walks: BTreeMap<u64, walk::Stroll>,
     registers: Registers,
-    /// Buckets that are gone, whose copies here were deleted since this node began.
-    emptied: BTreeSet<u16>,
+    dropped: dropped::Dropped,
 }
 
 /// A client's request, which may be about several keys.
@@ -132,6 +132,8 @@ struct Leg {
 
 #[derive(Debug)]
 enum Purpose {
+    /// A page of sums or graves, of which some may be a dropped bucket's.
+    Leftovers,
     /// A client's request, and how far it was.
     Work(u64, u32),
     Agree(agree::Purpose),
@@ -437,6 +439,7 @@ impl Node {
             Purpose::Agree(purpose) => self.agree_answered(to, purpose, result),
             Purpose::Try(id, ballot, it) => self.try_answered((id, ballot, it), to, result),
             Purpose::Page(id, round) => self.page_answered((id, round), to, result),
+            Purpose::Leftovers => self.leftovers_told(result),
             Purpose::Keys(number) => self.keys_told(number, result),
             Purpose::Held(origin) => {
                 let answer = result.map(|heard| Answer::Integer(agree::count(heard) as i64));

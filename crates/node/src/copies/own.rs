@@ -9,9 +9,8 @@ use crate::shard::{Read, Waiter, Walk};
 use base::log::LogStart;
 use base::{Failure, Index, Membership, Mono, NodeId, NotDone, ReplicaId, ShardId};
 use protocols::raft;
-use service::copies::sums;
+use service::kv::Bucket;
 use service::kv::scan::{self, WalkRequest};
-use service::kv::{Batch, Bucket, Op};
 use service::{Command, ShardKind};
 use std::collections::BTreeMap;
 
@@ -56,23 +55,6 @@ impl Node {
         self.add_shard(descriptor, restored, Index(0), seed);
     }
 
-    /// Deletes this node's copies of buckets that were dropped.
-    pub(super) fn empty_dropped(&mut self) {
-        let Node { copies, core, map, shards, .. } = self;
-        let own = shards.get_mut(&shard_of(core.me));
-        let Some(own) = own.filter(|shard| shard.raft.takes_proposals()) else { return };
-        let dropped = map.buckets.values().filter(|record| record.name.is_empty());
-        for number in dropped.map(|record| record.number) {
-            if copies.emptied.insert(number) {
-                let bucket = Bucket(number);
-                let counts = (0..sums::PARTS).map(|part| sums::part_name(bucket, part)).collect();
-                let mut batch = Batch::one(bucket, Op::Flush);
-                batch.ops.push((sums::BUCKET, Op::Delete(counts)));
-                own.propose(Origin::Own, Command::Kv(batch));
-            }
-        }
-    }
-
     /// Carries out a leg here.
     pub(crate) fn execute_own(&mut self, origin: Origin, until: Mono, epoch: u64, mut call: Call) {
         if let Call::Walk(request @ WalkRequest { walk: scan::Walk::Moment { .. }, .. }) = call {
@@ -89,6 +71,7 @@ impl Node {
         let foreign_places = service::copies::agrees(bucket) && !self.may_accept(bucket, epoch);
         let refusal = match &mut call {
             _ if !ready || foreign_places => Some(NotDone::LeaderChanged),
+            Call::Copy(_) if self.copies.dropped.has(bucket) => Some(NotDone::NoQuorum),
             Call::Copy(step) if step.grows() && !self.has_room(id) => Some(NotDone::DiskFull),
             Call::Copy(_) if self.core.memtables_full() => {
                 Some(NotDone::Busy { retry_after_ms: 100 })

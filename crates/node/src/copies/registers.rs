@@ -428,9 +428,18 @@ impl Node {
         let lives = |(node, life): &(&NodeId, &Incarnation)| {
             self.map.nodes.get(node).is_some_and(|known| known.incarnation == **life)
         };
-        let left: Vec<(NodeId, Cursor)> =
+        let mut left: Vec<(NodeId, Cursor)> =
             record.members.iter().filter(lives).map(|(node, _)| (*node, Cursor(0))).collect();
         let lost = record.members.len() - left.len();
+        // A node that is drained and down may never come back. What was agreed on is known to a majority of
+        // its places, so fewer than half of them need not be asked.
+        let is_gone = |(node, _): &(NodeId, Cursor)| {
+            self.map.draining.contains(node) && !self.is_reachable(*node)
+        };
+        let unasked = lost + left.iter().filter(|member| is_gone(member)).count();
+        if 2 * unasked < usize::from(record.copies).min(record.members.len()) {
+            left.retain(|member| !is_gone(member));
+        }
         self.copies.registers.moving = Some(Moving {
             number: self.copies.next + 1,
             bucket: Bucket(record.number),

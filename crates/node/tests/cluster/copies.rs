@@ -2,6 +2,7 @@
 
 use super::*;
 use base::Random;
+use service::copies::{graves, sums};
 use service::kv::scan::{Cursor, Found, Walk, WalkReply, WalkRequest};
 use service::meta::{BucketRecord, Command, Members};
 use underpin_node::api::copies::{Ask, Quorum};
@@ -15,9 +16,14 @@ fn cluster(nodes: u64) -> (Cluster, Bucket) {
 fn cluster_with(nodes: u64, agrees: bool) -> (Cluster, Bucket) {
     let mut cluster = Cluster::new(nodes, &Options::default());
     cluster.set(1, "ready", "yes");
+    let bucket = create(&mut cluster, "carts", agrees);
+    (cluster, bucket)
+}
+
+fn create(cluster: &mut Cluster, name: &str, agrees: bool) -> Bucket {
     let record = BucketRecord {
         number: 0,
-        name: "carts".into(),
+        name: name.into(),
         copies: 3,
         read: 2,
         write: 2,
@@ -39,7 +45,7 @@ fn cluster_with(nodes: u64, agrees: bool) -> (Cluster, Bucket) {
     };
     // The own shards elect themselves.
     cluster.run_until(cluster.now + 10 * SECOND);
-    (cluster, Bucket(number as u16))
+    Bucket(number as u16)
 }
 
 fn ask(cluster: &mut Cluster, node: u64, bucket: Bucket, op: Op) -> Result<kv::Answer, Failure> {
@@ -442,4 +448,50 @@ fn a_bucket_that_is_dropped_leaves_no_copies() {
     cluster.call(2, Call::Members(Box::new(drop))).unwrap();
     cluster.run_until(cluster.now + 5 * SECOND);
     assert_eq!([1, 2, 3].map(|node| held(&mut cluster, node, bucket)), [0; 3]);
+}
+
+#[test]
+fn a_bucket_that_is_dropped_takes_its_sums_and_graves_along_and_no_others() {
+    let (mut cluster, kept) = cluster(3);
+    let dropped = create(&mut cluster, "old", false);
+    let fill = |cluster: &mut Cluster, bucket, keys| {
+        for key in 0..keys {
+            ask(cluster, 1, bucket, put("milk", &format!("cart{key}"))).unwrap();
+        }
+        ask(cluster, 1, bucket, Op::Delete(vec![text("cart0")])).unwrap();
+    };
+    let rows = |cluster: &mut Cluster| {
+        cluster.run_until(cluster.now + 3 * SECOND);
+        [sums::BUCKET, graves::BUCKET].map(|bucket| {
+            let ask = Ask::Of(NodeId(2), WalkRequest { bucket, walk: Walk::Count });
+            cluster.call(2, Call::Copies(Box::new(ask))).unwrap()
+        })
+    };
+    fill(&mut cluster, kept, 10);
+    let before = rows(&mut cluster);
+    fill(&mut cluster, dropped, 400);
+    let with = rows(&mut cluster);
+    assert!(with[0] != before[0] && with[1] != before[1], "{with:?}");
+    cluster.call(2, Call::Members(Box::new(Command::DropBucket { name: "old".into() }))).unwrap();
+    assert_eq!(rows(&mut cluster), before);
+}
+
+#[test]
+fn a_node_that_is_gone_can_be_removed_though_it_had_copies_that_agree() {
+    let (mut cluster, bucket) = cluster_with(5, true);
+    let keys: Vec<String> = (0..30).map(|key| format!("seat{key}")).collect();
+    for key in &keys {
+        assert_eq!(ask(&mut cluster, 1, bucket, put(key, key)), Ok(kv::Answer::Done));
+    }
+    for node in [NodeId(5), NodeId(4)] {
+        cluster.lose(node);
+        cluster.run_until(cluster.now + 3 * SECOND);
+        cluster.call(1, Call::Members(Box::new(Command::Drain { node, draining: true }))).unwrap();
+        cluster.run_until(cluster.now + 10 * SECOND);
+        cluster.call(1, Call::Members(Box::new(Command::Remove { node }))).unwrap();
+    }
+    cluster.lose(NodeId(3));
+    for key in &keys {
+        assert_eq!(ask(&mut cluster, 2, bucket, Op::Get(text(key))), bytes(key));
+    }
 }

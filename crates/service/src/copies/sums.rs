@@ -58,6 +58,12 @@ pub fn leaf_name(bucket: Bucket, leaf: u16) -> Key {
     name(bucket, b'l', leaf)
 }
 
+/// The bucket that the sum of this name is of.
+pub fn bucket_of(name: &Key) -> Option<Bucket> {
+    let mut name = Reader::new(name.clone());
+    name.u8().and_then(|_level| name.u16()).ok().map(Bucket)
+}
+
 fn name(bucket: Bucket, level: u8, number: u16) -> Key {
     let mut out = Writer::with_capacity(5);
     out.u8(level);

@@ -29,8 +29,9 @@ const PATIENCE: Duration = Duration::from_secs(15);
 /// How long a node that is removed may take to hand its copies to others.
 const MOVES_MAX: Duration = Duration::from_secs(600);
 
-/// What a node is refused by that still has copies which others don't.
-const MOVES: &str = "copies that are on their way";
+/// What a node is refused by that still has copies which others don't, or votes in a change of members that is
+/// not over.
+const MOVES: [&str; 2] = ["copies that are on their way", "it has votes"];
 
 fn number(text: &str) -> Result<u64, String> {
     let digits = text.strip_prefix(['n', 'N']).unwrap_or(text);
@@ -121,7 +122,8 @@ pub fn remove(args: &OneArgs) -> Done {
     empty(&mut client, node)?;
     let since = Instant::now();
     while let Err(error) = send(&mut client, "REMOVE", node) {
-        let moves = matches!(&error, Error::Refused { message, .. } if message.contains(MOVES));
+        let moves = matches!(&error, Error::Refused { message, .. } 
+            if MOVES.iter().any(|why| message.contains(why)));
         if !moves || since.elapsed() > MOVES_MAX {
             return Err(Failed::call(error));
         }
