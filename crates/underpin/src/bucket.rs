@@ -26,8 +26,12 @@ pub enum Verb {
 pub struct Create {
     /// Its name
     name: String,
+    /// Any node may write it; so it is without --shards and --ordered
+    #[arg(long, conflicts_with_all = ["shards", "ordered"])]
+    leaderless: bool,
     /// How many copies each key has
-    #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=9))]
+    #[arg(long, visible_alias = "replicas", value_name = "N", default_value_t = 3,
+        value_parser = clap::value_parser!(u8).range(1..=9))]
     copies: u8,
     /// How many of them must answer a read [default: more than half]
     #[arg(long, value_name = "R", value_parser = clap::value_parser!(u8).range(1..=9))]

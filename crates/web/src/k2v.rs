@@ -9,6 +9,8 @@
 //! POST   /v1/k2v/BUCKET                              many at once: `batch`
 //! ```
 //!
+//! Each takes `r=` and `w=` in its query: how many copies must answer a read, and have a write.
+//!
 //! An item is the key `PARTITION`, a zero byte, `SORT`, as Redis' clients see it. Lists of items (ReadIndex,
 //! PollRange, ranges in batches) are not there: keys lie in the order of their hashes. Signatures are not looked
 //! at; where the cluster has a password requests carry it as `Authorization: Bearer PASSWORD`. A foreign web page
@@ -48,12 +50,37 @@ pub(crate) fn routes() -> Router<Arc<Site>> {
 
 type Asked = (Path<(String, String)>, Query<BTreeMap<String, String>>);
 
+/// A bucket, and how many of its copies a request wants to hear.
+struct Bucket {
+    name: String,
+    /// R and W; 0: what the bucket says.
+    quorum: [u8; 2],
+}
+
+impl Bucket {
+    fn of(name: &str, query: &BTreeMap<String, String>) -> Result<Bucket, Unanswered> {
+        let copies = |which: &str| {
+            let Some(text) = query.get(which) else { return Ok(0) };
+            let number = text.parse().ok().filter(|number| (1..=9).contains(number));
+            number.ok_or_else(|| wrong(&format!("{which}={text}: expected 1 to 9 copies")))
+        };
+        Ok(Bucket { name: name.to_owned(), quorum: [copies("r")?, copies("w")?] })
+    }
+
+    /// The commands that come before a request's own.
+    fn opening(&self) -> Vec<Vec<Bytes>> {
+        let [read, write] = self.quorum.map(|copies| copies.to_string());
+        let quorum = (self.quorum != [0; 2]).then(|| words(["UNDERPIN.QUORUM", &read, &write]));
+        [words(["SELECT", &self.name])].into_iter().chain(quorum).collect()
+    }
+}
+
 /// An item's bucket and key.
-fn place((Path((bucket, partition)), Query(query)): &Asked) -> Result<(String, Bytes), Unanswered> {
+fn place((Path((bucket, partition)), Query(query)): &Asked) -> Result<(Bucket, Bytes), Unanswered> {
     let Some(sort) = query.get("sort_key") else {
         return Err(wrong("sort_key is missing: ?sort_key=..."));
     };
-    Ok((bucket.clone(), key(partition, sort)))
+    Ok((Bucket::of(bucket, query)?, key(partition, sort)))
 }
 
 fn key(partition: &str, sort: &str) -> Bytes {
@@ -70,13 +97,15 @@ type Asker<'a> = (&'a Site, Client, &'a Login);
 /// Carries out commands in a bucket; one answer for each.
 async fn talk(
     (site, client, login): Asker<'_>,
-    bucket: &str,
+    bucket: &Bucket,
     commands: Vec<Vec<Bytes>>,
 ) -> Result<Vec<Said>, Response> {
-    let all: Vec<Vec<Bytes>> = [words(["SELECT", bucket])].into_iter().chain(commands).collect();
+    let (opening, bucket) = (bucket.opening(), &bucket.name);
+    let first = opening.len();
+    let all: Vec<Vec<Bytes>> = opening.into_iter().chain(commands).collect();
     let answers = ask(site, &site.nodes[0], client, login, &all).await;
     let mut answers = answers.map_err(IntoResponse::into_response)?;
-    if let Said::Error(_) = answers.remove(0) {
+    if let Said::Error(_) = answers[0] {
         let text =
             format!("{bucket}: there is no such bucket; `underpin bucket create` makes one\n");
         return Err((StatusCode::NOT_FOUND, text).into_response());
@@ -85,7 +114,7 @@ async fn talk(
         .iter()
         .find_map(|answer| if let Said::Error(text) = answer { Some(text) } else { None })
     {
-        None => Ok(answers),
+        None => Ok(answers.split_off(first)),
         Some(text) if text.starts_with("UNKNOWN") => {
             let text = "it may be stored or not: read it again".to_owned();
             Err(Unanswered(StatusCode::GATEWAY_TIMEOUT, text).into_response())
@@ -106,7 +135,7 @@ struct Item {
     values: Vec<Bytes>,
 }
 
-async fn look(asker: Asker<'_>, bucket: &str, key: &Bytes) -> Result<Option<Item>, Response> {
+async fn look(asker: Asker<'_>, bucket: &Bucket, key: &Bytes) -> Result<Option<Item>, Response> {
     let answers = talk(asker, bucket, vec![versions(key)]).await?;
     Ok(answers.into_iter().next().and_then(Item::of))
 }

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use std::net::SocketAddr;
 use std::thread;
 use std::time::Duration;
-use underpin_e2e::cluster::Servers;
+use underpin_e2e::cluster::{Cluster, Servers};
 use underpin_e2e::{http, wait};
 
 const SIGNED: &str = "Authorization: AWS4-HMAC-SHA256 Credential=GK1/20260101/garage/k2v/aws4_request, \
@@ -51,8 +51,8 @@ const INBOX: &str = "mail/mailboxes?sort_key=INBOX";
 
 #[test]
 fn items_are_written_read_waited_for_and_deleted_as_k2v_documents() {
-    let servers = Servers::start(3);
-    servers.tell(0, &["bucket", "create", "mail"]);
+    let mut servers = Servers::start(3);
+    servers.tell(0, &["bucket", "create", "mail", "--leaderless", "--replicas", "3"]);
     let nodes = [0, 1, 2].map(|node| servers.http(node));
     for node in nodes {
         wait::until("the bucket everywhere", wait::READY, || {
@@ -104,6 +104,23 @@ fn items_are_written_read_waited_for_and_deleted_as_k2v_documents() {
     let ranges = ask(nodes[0], "POST", "mail?search", "", r#"[{"partitionKey": "keys"}]"#);
     assert!(ranges.code == 400 && ranges.body.contains("singleItem"), "{ranges:?}");
     assert_eq!(ask(nodes[0], "GET", "nobody/x?sort_key=y", "", "").code, 404);
+
+    // A node that is left alone serves those for whom one copy is enough.
+    let item = |method, quorum: &str, body| {
+        ask(nodes[0], method, &format!("mail/alone?sort_key=a&{quorum}"), "", body)
+    };
+    let wrong = item("GET", "r=many", "");
+    assert!(wrong.code == 400 && wrong.body.contains("r=many"), "{wrong:?}");
+    assert_eq!(item("PUT", "w=3", "everywhere").code, 200);
+    servers.kill(1);
+    servers.kill(2);
+    wait::until("two copies to be too many", wait::READY, || {
+        (item("GET", "", "").code == 503).then_some(())
+    });
+    assert_eq!(item("GET", "r=1", "").body, "everywhere");
+    assert_eq!(item("PUT", "r=1&w=1", "here").code, 200);
+    assert_eq!(ask(nodes[0], "POST", "mail?search&r=1", "", &searches).code, 200);
+    assert!(matches!(item("PUT", "r=1&w=2", "twice").code, 503 | 504));
 }
 
 /// Tokens may have letters that mean something in a query.

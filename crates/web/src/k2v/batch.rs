@@ -6,7 +6,7 @@
 //! POST /v1/k2v/BUCKET?delete    the same                                                DeleteBatch
 //! ```
 
-use super::{Asker, Item, key, put, talk, versions, wrong};
+use super::{Asker, Bucket, Item, key, put, talk, versions, wrong};
 use crate::redis::{BODY_BYTES_MAX, Unanswered, json_response};
 use crate::{Client, Site, password};
 use axum::body::{Body, to_bytes};
@@ -46,6 +46,7 @@ pub(super) async fn carry_out(
         let text = format!("{} items in one request; up to {ITEMS_MAX} may be", asked.len());
         return Err(wrong(&text).into_response());
     }
+    let bucket = Bucket::of(&bucket, &query).map_err(IntoResponse::into_response)?;
     let asker = (&*site, client, &login);
     if query.contains_key("search") {
         read(asker, &bucket, &asked).await
@@ -56,7 +57,7 @@ pub(super) async fn carry_out(
     }
 }
 
-async fn insert(asker: Asker<'_>, bucket: &str, items: &[Value]) -> Result<Response, Response> {
+async fn insert(asker: Asker<'_>, bucket: &Bucket, items: &[Value]) -> Result<Response, Response> {
     let commands = items.iter().map(written).collect::<Result<Vec<_>, Unanswered>>();
     talk(asker, bucket, commands.map_err(IntoResponse::into_response)?).await?;
     Ok(StatusCode::OK.into_response())
@@ -82,7 +83,7 @@ fn written(item: &Value) -> Result<Vec<Bytes>, Unanswered> {
 /// The items that searches name, each with what is known of it.
 async fn found(
     asker: Asker<'_>,
-    bucket: &str,
+    bucket: &Bucket,
     searches: &[Value],
 ) -> Result<Vec<(Bytes, Option<Item>)>, Response> {
     let keys = searches.iter().map(|search| match (search["partitionKey"].as_str(), search["start"].as_str()) {
@@ -98,7 +99,7 @@ async fn found(
     Ok(keys.into_iter().zip(answers.into_iter().map(Item::of)).collect())
 }
 
-async fn read(asker: Asker<'_>, bucket: &str, searches: &[Value]) -> Result<Response, Response> {
+async fn read(asker: Asker<'_>, bucket: &Bucket, searches: &[Value]) -> Result<Response, Response> {
     let found = found(asker, bucket, searches).await?;
     let told = searches.iter().zip(found).map(|(search, (_, item))| {
         let asked = |name: &str| search[name] == true;
@@ -120,7 +121,11 @@ async fn read(asker: Asker<'_>, bucket: &str, searches: &[Value]) -> Result<Resp
     Ok(json_response(&told.collect()))
 }
 
-async fn delete(asker: Asker<'_>, bucket: &str, searches: &[Value]) -> Result<Response, Response> {
+async fn delete(
+    asker: Asker<'_>,
+    bucket: &Bucket,
+    searches: &[Value],
+) -> Result<Response, Response> {
     let found = found(asker, bucket, searches).await?;
     let there = |item: &Option<Item>| item.as_ref().is_some_and(|item| !item.values.is_empty());
     let told = searches.iter().zip(&found).map(|(search, (_, item))| {
