@@ -1,8 +1,11 @@
 //! A few worlds that must hold, twice the same, and broken ones that must be found out.
 
+use base::Random;
+use underpin_sim::check::levels::{LEVELS, WEAKER};
 use underpin_sim::marks::Mark;
 use underpin_sim::mutant::Mutant;
 use underpin_sim::script::Script;
+use underpin_sim::workload::levels;
 use underpin_sim::{Report, Run, replay, run};
 
 fn worlds(seeds: std::ops::Range<u64>, seconds: u64, mutant: Option<Mutant>) -> Vec<Report> {
@@ -62,6 +65,56 @@ fn a_few_worlds_hold_and_do_what_they_are_for() {
     for mark in usual {
         assert!(sum.marks.count(mark) > 0, "never seen: {}; {:?}", mark.about(), sum.marks);
     }
+}
+
+/// A world with clients of all levels, whose copies fall behind in one way after the other.
+fn of_levels(seed: u64) -> Script {
+    let faults = [
+        "isolate",
+        "halves",
+        "one-way",
+        "slow-disk",
+        "pause",
+        "power-loss",
+        "leader-alone",
+        "transfer",
+    ];
+    let (nodes, mut random) = (3 + seed % 2 * 2, Random::new(seed));
+    let mut text = format!("world nodes\nseed {seed}\nnodes {nodes}\nuntil 10.000000s\n");
+    for client in 0..levels::CLIENTS {
+        text += &format!("client {client} {} from 1.000000s\n", levels::NAME);
+    }
+    for second in 3..10 {
+        let (fault, node) = (random.pick(&faults).unwrap(), random.between(1, nodes));
+        text += &format!("at {second}.000000s {fault} n{node} with {:016x}\n", random.u64());
+    }
+    text.parse().unwrap()
+}
+
+/// Each world judges that no level is violated.
+fn levels_hold_and_differ(worlds: u64) {
+    let mut sum = underpin_sim::Totals::default();
+    for seed in 1..=worlds {
+        let report = replay(&of_levels(seed), true, None);
+        assert_eq!(report.violation, None, "{}", report.script);
+        sum.add(&report.totals);
+    }
+    for (level, weaker) in WEAKER.into_iter().enumerate() {
+        let (name, reads) = (LEVELS[level].0[0], sum.excluded[weaker][level]);
+        println!("{name} excludes none of its own reads, and {reads} at the next weaker level");
+        assert!(reads > 0, "{name}: {:?}", sum.excluded);
+    }
+}
+
+#[test]
+fn each_level_excludes_what_it_says_and_the_next_one_does_not() {
+    levels_hold_and_differ(6);
+}
+
+#[test]
+#[ignore = "takes minutes"]
+fn levels_hold_in_many_worlds() {
+    levels_hold_and_differ(300);
 }
 
 /// The first seed that finds a mutant.

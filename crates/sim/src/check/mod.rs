@@ -5,6 +5,7 @@ pub mod counter;
 pub mod expiry;
 pub mod ids;
 pub mod invented;
+pub mod levels;
 pub mod linear;
 pub mod sequential;
 pub mod serial;

@@ -12,6 +12,7 @@ pub mod counter;
 pub mod expiry;
 pub mod filler;
 pub mod ids;
+pub mod levels;
 pub mod pipeline;
 pub mod probe;
 pub mod register;
@@ -27,6 +28,7 @@ use crate::check::bank::Look;
 use crate::check::counter::Increment;
 use crate::check::expiry::Spell;
 use crate::check::ids::Taken;
+use crate::check::levels::{NO_LEADER, Story};
 use crate::check::linear::Op;
 use crate::check::serial::Transaction;
 use crate::check::session::Session;
@@ -91,6 +93,11 @@ pub trait Work {
         panic!("nobody asked for {frame:?}");
     }
 
+    /// Whether it goes to another node now that it has its answer.
+    fn moves(&self, _: &mut Random) -> bool {
+        false
+    }
+
     /// A pause before the next request.
     fn pause(&self, random: &mut Random, longest: u64) -> u64 {
         random.below(longest) + 1
@@ -132,6 +139,8 @@ pub struct Histories {
     pub spells: Vec<Vec<Spell>>,
     /// Of clients that remember versions.
     pub sessions: Vec<Session>,
+    /// Of clients at each level, and of those without a leader.
+    pub levels: [Vec<Story>; NO_LEADER + 1],
     /// At the accounts of the bank.
     pub looks: Vec<Look>,
     /// Of lists that are read and appended to.

@@ -256,6 +256,7 @@ impl World<'_> {
         }
         self.judge_ends(&mut histories);
         self.judge_sessions(&histories);
+        self.judge_levels(&histories);
         match bank::check(&histories.looks) {
             Ok(looks) => self.totals.looks += looks,
             Err(wrong) => self.violated(wrong),
@@ -282,6 +283,22 @@ impl World<'_> {
             match verdict {
                 Ok(pairs) => self.totals.session_pairs[number] += pairs,
                 Err(wrong) => self.violated(format!("{name}: {wrong}")),
+            }
+        }
+    }
+
+    /// No level's clients have read what it excludes, and strong ones nothing that any does.
+    fn judge_levels(&mut self, histories: &Histories) {
+        let drift_ppm = self.profile.drift_ppm;
+        let excluded =
+            histories.levels.each_ref().map(|stories| check::levels::excluded(stories, drift_ppm));
+        self.totals.excluded = excluded;
+        for (level, strong) in excluded[0].into_iter().enumerate() {
+            let (name, own) = (check::levels::LEVELS[level].0[0], excluded[level][level]);
+            if own + strong > 0 {
+                self.violated(format!(
+                    "{name} excludes {own} reads at that level and {strong} strong ones"
+                ));
             }
         }
     }

@@ -25,6 +25,7 @@ mod watch;
 mod wires;
 
 use crate::check::expiry::Judged;
+use crate::check::levels::{NO_LEADER, WEAKER};
 use crate::clock::HostClock;
 use crate::judge::Judge;
 use crate::marks::{Mark, Marks};
@@ -32,7 +33,7 @@ use crate::mutant::Mutant;
 use crate::profile::Profile;
 use crate::script::{Kind, Script};
 use crate::trace::{Line, Trace};
-use crate::workload::{Client, Histories};
+use crate::workload::{Client, Histories, levels};
 use atlas::Atlas;
 use base::time::SECOND;
 use base::{Bytes, ClusterId, ConnId, Index, NodeId, Random};
@@ -207,6 +208,8 @@ pub struct Totals {
     /// Pairs of events that each guarantee of sessions had something to say about: read your writes,
     /// monotonic reads, monotonic writes, writes follow reads, sequential.
     pub session_pairs: [u64; 5],
+    /// Of the reads at each level, and of those without a leader: how many each level excludes.
+    pub excluded: [[usize; WEAKER.len()]; NO_LEADER + 1],
     /// Looks at accounts between which money was moved.
     pub looks: u64,
     /// Transactions that fit into one order.
@@ -245,6 +248,9 @@ impl Totals {
         }
         for (pairs, more) in self.session_pairs.iter_mut().zip(other.session_pairs) {
             *pairs += more;
+        }
+        for (reads, more) in self.excluded.iter_mut().flatten().zip(other.excluded.as_flattened()) {
+            *reads += more;
         }
         self.looks += other.looks;
         self.transactions += other.transactions;
@@ -395,6 +401,9 @@ impl<'a> World<'a> {
         let spread = if draw.chance(1, 3) { draw.between(4, 8) } else { 0 };
         let shards = draw.between(2, 7);
         clients.extend(Client::draw_spread(spread, shards, &mut draw));
+        if plan.script.clients.iter().any(|part| part.work == levels::NAME) {
+            clients = levels::draw(&mut random.clients);
+        }
         let mut atlas = Atlas::new(setup.nodes as usize, setup.beyond);
         if spread + agreed > 0 {
             atlas.has_small_shards();

@@ -282,7 +282,7 @@ impl World<'_> {
         }
         if waiting == 0 {
             client.step += 1;
-            if std::mem::take(&mut client.leaves) {
+            if std::mem::take(&mut client.leaves) || client.work.moves(&mut client.random) {
                 self.leave(number);
             }
             self.think(number);

@@ -1,6 +1,6 @@
 //! Clients that go from node to node, each at one level, and remember which versions they saw.
 
-use super::judge::{Event, Story, What};
+use sim::check::levels::{Event, Story, Takes, What};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -10,18 +10,6 @@ use underpin_e2e::resp::{self, Conn, Outcome, Reply};
 
 /// Longer than a node is away.
 const PATIENCE: Duration = Duration::from_secs(4);
-
-/// What a client takes along when it goes to another node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Takes {
-    Nothing,
-    /// A token of what it has read.
-    Reads,
-    /// A token of all that it has read and written.
-    All,
-    /// The same, and the tokens of others who tell it of a write.
-    Tokens,
-}
 
 /// Writes that clients of one level tell each other of.
 pub type Letters = Mutex<Vec<(u64, u64, Option<String>)>>;

@@ -1,7 +1,7 @@
 //! Clients of a bucket without a leader in which one copy is enough: nothing is promised but that copies
 //! become the same.
 
-use super::judge::{Event, Story, What};
+use sim::check::levels::{Event, Story, What};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;

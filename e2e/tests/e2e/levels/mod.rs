@@ -3,11 +3,10 @@
 //! the next weaker one it does, or this would prove nothing. `UNDERPIN_LEVELS_SECONDS` makes it last longer.
 
 mod client;
-mod judge;
 mod leaderless;
 
-use client::{Circle, Client, Letters, Takes};
-use judge::{Promise, Story, broken};
+use client::{Circle, Client, Letters};
+use sim::check::levels::{LEVELS, Level, Story, WEAKER, What, excluded};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, ScopedJoinHandle};
@@ -19,27 +18,6 @@ use underpin_e2e::wait;
 
 /// Clients of each level.
 const CLIENTS: u64 = 4;
-const BOUND_NS: u64 = 100_000_000;
-
-/// A level, what its clients take from node to node, and what it promises.
-type Level = (&'static [&'static str], Takes, Option<Promise>);
-
-const LEVELS: [Level; 8] = [
-    (&["strong"], Takes::Nothing, Some(Promise::Fresh(0))),
-    (&["bounded", "100"], Takes::Nothing, Some(Promise::Fresh(BOUND_NS))),
-    (&["sequential"], Takes::All, Some(Promise::Sequential)),
-    (&["causal"], Takes::Tokens, Some(Promise::Causal)),
-    (&["session"], Takes::All, Some(Promise::Session)),
-    (&["monotonic-reads"], Takes::Reads, Some(Promise::MonotonicReads)),
-    (&["monotonic-writes"], Takes::Nothing, Some(Promise::MonotonicWrites)),
-    (&["eventual"], Takes::Nothing, None),
-];
-const NO_LEADER: usize = LEVELS.len();
-
-/// For each promise the strongest level that may break it. One log has all writes in one order, so
-/// `causal` and `session` are sequential too, and `eventual` keeps the order of writes: that is broken only
-/// where there is no leader.
-const WEAKER: [usize; 7] = [1, 2, 5, 4, 5, 6, NO_LEADER];
 
 /// How often clients work until each weaker level has shown what it allows.
 const ROUNDS: usize = 6;
@@ -54,9 +32,9 @@ fn each_level_excludes_what_it_says_and_the_next_one_does_not() {
     let mut reads = vec![0; counts.len()];
     for round in 0..ROUNDS {
         for (level, stories) in work(&mut cluster, lasts, round as u64).iter().enumerate() {
-            let seen = stories.iter().flatten().filter(|event| event.what == judge::What::Read);
+            let seen = stories.iter().flatten().filter(|event| event.what == What::Read);
             reads[level] += seen.count();
-            counts[level].iter_mut().zip(count(stories)).for_each(|(all, more)| *all += more);
+            counts[level].iter_mut().zip(excluded(stories, 0)).for_each(|(all, more)| *all += more);
         }
         if WEAKER.iter().enumerate().all(|(at, weaker)| counts[*weaker][at] > 0) {
             break;
@@ -139,11 +117,6 @@ fn show(reads: &[usize], counts: &[Vec<usize>]) {
         counts.iter().zip(&names).for_each(|(count, name)| print!("  {count:>0$}", name.len()));
         println!();
     }
-}
-
-/// How many reads each level excludes.
-fn count(stories: &[Story]) -> Vec<usize> {
-    LEVELS.iter().filter_map(|(.., promise)| Some(broken(stories, (*promise)?))).collect()
 }
 
 /// In peace all copies become the same, and each node shows it by itself.

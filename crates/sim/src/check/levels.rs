@@ -14,17 +14,24 @@ use std::collections::{BTreeMap, BTreeSet};
 /// What a client did with a key, and which version it saw or made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Event {
+    /// What it did.
     pub what: What,
+    /// The key.
     pub key: u64,
+    /// The version; 0 if there is no such key.
     pub version: u64,
     /// In ns since the start of everything.
     pub began: u64,
+    /// When it had its answer.
     pub ended: u64,
 }
 
+/// What an event is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum What {
+    /// It saw this version.
     Read,
+    /// It made this version.
     Wrote,
     /// Another client told it of this write, outside of the database.
     Told,
@@ -52,8 +59,55 @@ pub enum Promise {
     MonotonicWrites,
 }
 
+/// What a client takes along when it goes to another node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Takes {
+    /// No token.
+    Nothing,
+    /// A token of what it has read.
+    Reads,
+    /// A token of all that it has read and written.
+    All,
+    /// The same, and the tokens of others who tell it of a write.
+    Tokens,
+}
+
+const BOUND_NS: u64 = 100_000_000;
+
+/// A level, what its clients take from node to node, and what it promises.
+pub type Level = (&'static [&'static str], Takes, Option<Promise>);
+
+/// All levels, the strongest first.
+pub const LEVELS: [Level; 8] = [
+    (&["strong"], Takes::Nothing, Some(Promise::Fresh(0))),
+    (&["bounded", "100"], Takes::Nothing, Some(Promise::Fresh(BOUND_NS))),
+    (&["sequential"], Takes::All, Some(Promise::Sequential)),
+    (&["causal"], Takes::Tokens, Some(Promise::Causal)),
+    (&["session"], Takes::All, Some(Promise::Session)),
+    (&["monotonic-reads"], Takes::Reads, Some(Promise::MonotonicReads)),
+    (&["monotonic-writes"], Takes::Nothing, Some(Promise::MonotonicWrites)),
+    (&["eventual"], Takes::Nothing, None),
+];
+/// In the place of a level: a bucket without a leader in which one copy is enough.
+pub const NO_LEADER: usize = LEVELS.len();
+
+/// For each promise the strongest level that may break it. One log has all writes in one order, so
+/// `causal` and `session` are sequential too, and `eventual` keeps the order of writes: that is broken only
+/// where there is no leader.
+pub const WEAKER: [usize; 7] = [1, 2, 5, 4, 5, 6, NO_LEADER];
+
+/// How many reads each level excludes, where nodes' clocks may be slow by so many millionths.
+pub fn excluded(stories: &[Story], drift_ppm: u64) -> [usize; WEAKER.len()] {
+    std::array::from_fn(|level| match LEVELS[level].2 {
+        Some(Promise::Fresh(late)) => {
+            broken(stories, Promise::Fresh(late * 1_000_000 / (1_000_000 - drift_ppm)))
+        }
+        promise => promise.map_or(0, |promise| broken(stories, promise)),
+    })
+}
+
 /// How many reads a promise excludes.
-pub fn broken(stories: &[Story], promise: Promise) -> usize {
+fn broken(stories: &[Story], promise: Promise) -> usize {
     match promise {
         Promise::Fresh(late) => too_old(stories, late),
         Promise::Sequential => out_of_order(stories),
@@ -182,57 +236,62 @@ fn out_of_order(stories: &[Story]) -> usize {
     broken
 }
 
-const X: u64 = 1;
-const Y: u64 = 2;
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-fn event(what: What, key: u64, version: u64, began: u64) -> Event {
-    Event { what, key, version, began, ended: began + 1 }
-}
+    const X: u64 = 1;
+    const Y: u64 = 2;
 
-/// Counts of all promises but the first, which is about time.
-fn counts(stories: &[Story]) -> [usize; 5] {
-    [
-        Promise::Sequential,
-        Promise::Causal,
-        Promise::Session,
-        Promise::MonotonicReads,
-        Promise::MonotonicWrites,
-    ]
-    .map(|promise| broken(stories, promise))
-}
+    fn event(what: What, key: u64, version: u64, began: u64) -> Event {
+        Event { what, key, version, began, ended: began + 1 }
+    }
 
-#[test]
-fn each_promise_is_broken_by_what_it_excludes() {
-    let wrote = |key, version| event(What::Wrote, key, version, version);
-    let read = |key, version| event(What::Read, key, version, 50);
-    let writer = vec![wrote(X, 8), wrote(X, 10), wrote(Y, 11)];
-    let and = |reads: Vec<Event>| counts(&[writer.clone(), reads]);
-    assert_eq!(and(vec![read(X, 8), read(X, 10), read(Y, 11)]), [0; 5]);
-    assert_eq!(and(vec![read(X, 10), read(X, 8)]), [1, 1, 1, 1, 0]);
-    assert_eq!(and(vec![read(Y, 11), read(X, 8)]), [1, 1, 0, 0, 1]);
-    let elsewhere = event(What::Moved, 0, 0, 50);
-    assert_eq!(and(vec![read(Y, 11), elsewhere, read(X, 8)]), [1, 1, 0, 0, 0]);
-    // What it was told of counts only where messages do.
-    assert_eq!(and(vec![event(What::Told, Y, 11, 50), read(X, 8)]), [0, 1, 0, 0, 0]);
-    assert_eq!(counts(&[vec![wrote(X, 8), wrote(X, 10), read(X, 8)]]), [1, 1, 1, 0, 0]);
-}
+    /// Counts of all promises but the first, which is about time.
+    fn counts(stories: &[Story]) -> [usize; 5] {
+        [
+            Promise::Sequential,
+            Promise::Causal,
+            Promise::Session,
+            Promise::MonotonicReads,
+            Promise::MonotonicWrites,
+        ]
+        .map(|promise| broken(stories, promise))
+    }
 
-#[test]
-fn what_led_to_a_write_counts_over_several_clients() {
-    let question = vec![event(What::Wrote, X, 10, 1)];
-    let answer = vec![event(What::Read, X, 10, 3), event(What::Wrote, Y, 11, 5)];
-    let reader = vec![event(What::Read, Y, 11, 7), event(What::Read, X, 0, 9)];
-    let stories = [question, answer, reader];
-    assert_eq!(counts(&stories), [1, 1, 0, 0, 0]);
-}
+    #[test]
+    fn each_promise_is_broken_by_what_it_excludes() {
+        let wrote = |key, version| event(What::Wrote, key, version, version);
+        let read = |key, version| event(What::Read, key, version, 50);
+        let writer = vec![wrote(X, 8), wrote(X, 10), wrote(Y, 11)];
+        let and = |reads: Vec<Event>| counts(&[writer.clone(), reads]);
+        assert_eq!(and(vec![read(X, 8), read(X, 10), read(Y, 11)]), [0; 5]);
+        assert_eq!(and(vec![read(X, 10), read(X, 8)]), [1, 1, 1, 1, 0]);
+        assert_eq!(and(vec![read(Y, 11), read(X, 8)]), [1, 1, 0, 0, 1]);
+        let elsewhere = event(What::Moved, 0, 0, 50);
+        assert_eq!(and(vec![read(Y, 11), elsewhere, read(X, 8)]), [1, 1, 0, 0, 0]);
+        // What it was told of counts only where messages do.
+        assert_eq!(and(vec![event(What::Told, Y, 11, 50), read(X, 8)]), [0, 1, 0, 0, 0]);
+        assert_eq!(counts(&[vec![wrote(X, 8), wrote(X, 10), read(X, 8)]]), [1, 1, 1, 0, 0]);
+    }
 
-#[test]
-fn a_read_is_old_from_the_moment_when_somebody_knew() {
-    let stories = |began| {
-        let writer = vec![event(What::Wrote, X, 8, 10), event(What::Wrote, X, 9, 100)];
-        [writer, vec![event(What::Read, X, 8, began)]]
-    };
-    let old = |began, late| broken(&stories(began), Promise::Fresh(late));
-    assert_eq!([old(100, 0), old(101, 0), old(102, 0)], [0, 0, 1]);
-    assert_eq!([old(151, 50), old(152, 50)], [0, 1]);
+    #[test]
+    fn what_led_to_a_write_counts_over_several_clients() {
+        let question = vec![event(What::Wrote, X, 10, 1)];
+        let answer = vec![event(What::Read, X, 10, 3), event(What::Wrote, Y, 11, 5)];
+        let reader = vec![event(What::Read, Y, 11, 7), event(What::Read, X, 0, 9)];
+        let stories = [question, answer, reader];
+        assert_eq!(counts(&stories), [1, 1, 0, 0, 0]);
+    }
+
+    #[test]
+    fn a_read_is_old_from_the_moment_when_somebody_knew() {
+        let stories = |began| {
+            let writer = vec![event(What::Wrote, X, 8, 10), event(What::Wrote, X, 9, 100)];
+            [writer, vec![event(What::Read, X, 8, began)]]
+        };
+        let old = |began, late| broken(&stories(began), Promise::Fresh(late));
+        assert_eq!([old(100, 0), old(101, 0), old(102, 0)], [0, 0, 1]);
+        assert_eq!([old(151, 50), old(152, 50)], [0, 1]);
+    }
 }
