@@ -117,6 +117,11 @@ impl Shard {
         !self.reads.missing.is_empty()
     }
 
+    /// Whose read has waited for rows for longest.
+    pub(super) fn first_to_miss_rows(&self) -> Option<Origin> {
+        self.reads.missing.first().map(|read| read.origin)
+    }
+
     /// Whether reads wait for nothing but a turn.
     pub(super) fn has_late_reads(&self) -> bool {
         !self.reads.late.is_empty() || self.reads.fresh

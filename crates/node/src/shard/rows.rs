@@ -10,7 +10,7 @@ use super::history::History;
 use super::holds::Holds;
 use super::sleep::Sleepers;
 use super::write::Halt;
-use crate::core::{Asked, Core};
+use crate::core::{Asked, Core, Origin};
 use crate::descriptor::Descriptor;
 use crate::effect::Fetch;
 use base::{Bytes, Stamp};
@@ -26,8 +26,8 @@ use storage::engine::{Engine, FetchId as RowFetch, Lookup};
 /// Keys whose rows the processor is asked to bring at a time: more would drive out the first ones
 /// again.
 const WARM_KEYS: usize = 1_024;
-/// Answered fetches whose rows are held at most; the rows of older ones are in the row cache, or
-/// are asked for again.
+/// Answered fetches whose rows are held while anybody waits; the rows of older ones are in the row
+/// cache, or are asked for again.
 const FETCHES_HELD: usize = 32;
 
 /// What a shard has asked of the tables.
@@ -37,6 +37,9 @@ pub(super) struct Fetches {
     asked: BTreeSet<Bytes>,
     /// Answered fetches whose rows are still needed.
     held: Vec<RowFetch>,
+    /// The first write and the first read that wait, and how many fetches came since each is the first. These
+    /// are all held: a command that finds its rows one by one, more than the cache takes, would never end.
+    first: [(Option<Origin>, usize); 2],
     /// The next entry to apply waits for rows.
     pub blocked: bool,
 }
@@ -95,7 +98,15 @@ impl Shard {
             self.fetches.asked.remove(key);
         }
         self.fetches.held.push(fetch);
-        if self.fetches.held.len() > FETCHES_HELD {
+        let waiting =
+            [self.writes.queue.front().map(|next| next.origin), self.first_to_miss_rows()];
+        let mut needed = FETCHES_HELD;
+        for ((first, since), origin) in self.fetches.first.iter_mut().zip(waiting) {
+            *since = if origin.is_some() && *first == origin { *since + 1 } else { 1 };
+            *first = origin;
+            needed = needed.max(*since);
+        }
+        while self.fetches.held.len() > needed {
             core.engine.fetch_ended(self.fetches.held.remove(0));
         }
         self.fetches.blocked = false;

@@ -27,7 +27,7 @@ fn popped(key: &str, value: &str) -> Answer {
 
 impl Cluster {
     /// Carries out a command, at a cluster that may still be gathering its versions.
-    fn does(&mut self, node: u64, line: &str) -> Answer {
+    pub fn does(&mut self, node: u64, line: &str) -> Answer {
         for _ in 0..100 {
             match self.call(node, Call::Kv(Batch::one(Bucket(0), words(line)))) {
                 Ok(Reply::Kv(Outcome::Answers(mut answers))) => return answers.remove(0),

@@ -2,6 +2,7 @@
 //! happens when things break is the simulator's subject; here is what happens when nothing does.
 
 mod channels;
+mod collections;
 mod computed;
 mod copies;
 mod levels;

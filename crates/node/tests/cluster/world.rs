@@ -1,10 +1,12 @@
 //! The nodes, their clients and what lies between them.
 
 use base::time::MILLISECOND;
-use base::{Bytes, ClusterId, ConnId, Incarnation, Mono, NodeId, Time, Wall};
+use base::{Bytes, ClusterId, ConnId, Incarnation, Mono, NodeId, Random, Time, Wall};
 use service::kv::{self, Batch, Bucket, Expiry, Op, Outcome, When};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use storage::disk::SimDisk;
 use storage::tables::{ModelTables, RangeLimit, Tables};
+use storage::wal::{Wal, WalOptions};
 use underpin_node::api::{Answer, Call, Consistency, FromConn, Push, Reply, Request};
 use underpin_node::{Boot, Effect, Fetch, FetchId, Fetched, Identity, Input, Node, Options};
 
@@ -15,6 +17,10 @@ pub struct Host {
     pub node: Node,
     pub incarnation: Incarnation,
     pub tables: ModelTables,
+    /// What it was started with.
+    identity: Identity,
+    /// Its log, if that is kept.
+    log: Option<(SimDisk, Wal)>,
 }
 
 pub struct Cluster {
@@ -113,12 +119,60 @@ impl Cluster {
             client_address: String::new(),
             version: "test".into(),
         };
+        let identity = boot.identity.clone();
         let node = Node::new(options.clone(), boot, time(self.now)).unwrap();
-        self.hosts.insert(id, Host { node, incarnation, tables: ModelTables::new() });
+        self.hosts.insert(
+            id,
+            Host { node, incarnation, tables: ModelTables::new(), identity, log: None },
+        );
         self.send(self.now, id, Input::Tick);
         for peer in peers {
             self.send(self.now, id, Input::PeerUp(peer));
         }
+    }
+
+    /// Logs are really written; to be said before anything happens.
+    pub fn keep_logs(&mut self) {
+        for host in self.hosts.values_mut() {
+            let mut disk = SimDisk::new();
+            Wal::create(&mut disk, &small_log()).unwrap();
+            let (wal, _) = Wal::open(Box::new(disk.clone()), small_log()).unwrap();
+            host.log = Some((disk, wal));
+        }
+    }
+
+    /// The power of all fails, and they start again from their logs and tables.
+    pub fn lose_power(&mut self, options: &Options, random: &mut Random) {
+        self.events.clear();
+        for host in self.hosts.values_mut() {
+            let (disk, _) = host.log.take().expect("logs are kept");
+            disk.crash(random);
+            let (wal, recovered) = Wal::open(Box::new(disk.clone()), small_log()).unwrap();
+            host.log = Some((disk, wal));
+            let generation = host.tables.generation();
+            let all = RangeLimit { rows: usize::MAX, bytes: usize::MAX };
+            let boot = Boot {
+                boot: host.incarnation.0 + self.numbered,
+                seed: random.u64(),
+                identity: host.identity.clone(),
+                recovered,
+                system_rows: host
+                    .tables
+                    .range(&Boot::system_range(), generation, all)
+                    .unwrap()
+                    .rows,
+                generation,
+                fresh: false,
+                client_address: String::new(),
+                version: "test".into(),
+            };
+            host.node = Node::new(options.clone(), boot, time(self.now)).unwrap();
+        }
+        let all: Vec<NodeId> = self.hosts.keys().copied().collect();
+        all.iter().for_each(|id| self.send(self.now, *id, Input::Tick));
+        // Nobody is let in before the cluster's map is read.
+        self.run_until(self.now + 50 * MILLISECOND);
+        all.into_iter().for_each(|id| self.mend(id));
     }
 
     pub fn send(&mut self, at: u64, to: NodeId, input: Input) {
@@ -135,6 +189,12 @@ impl Cluster {
             self.now = at;
             let host = self.hosts.get_mut(&id).unwrap();
             let mut effects = Vec::new();
+            if let (Input::Logged { .. }, Some((_, wal))) = (&input, &mut host.log) {
+                wal.sync().unwrap();
+                while wal.maintain().unwrap() {
+                    wal.sync().unwrap();
+                }
+            }
             host.node.step(time(at), input, &mut effects);
             host.node.turn(time(at), &mut effects);
             if host.node.ends_traces() {
@@ -158,7 +218,12 @@ impl Cluster {
     pub fn carry_out(&mut self, id: NodeId, effect: Effect) {
         let soon = self.now + DELAY;
         match effect {
-            Effect::Log { ticket, .. } => self.send(soon, id, Input::Logged { ticket }),
+            Effect::Log { ticket, records } => {
+                if let Some((_, wal)) = self.hosts.get_mut(&id).and_then(|host| host.log.as_mut()) {
+                    wal.append(&records).unwrap();
+                }
+                self.send(soon, id, Input::Logged { ticket });
+            }
             Effect::Peer { to, .. } if !self.linked(id, to) || self.deaf == Some((id, to)) => {}
             Effect::Peer { bulk: true, .. } if self.now < self.bulk_from => {}
             Effect::Peer { to, body, .. } => {
@@ -315,6 +380,10 @@ impl Cluster {
         });
         *leaders.next_back().expect("somebody leads").0
     }
+}
+
+fn small_log() -> WalOptions {
+    WalOptions { segment_bytes: 1 << 20, ..WalOptions::default() }
 }
 
 pub fn ingest(tables: &ModelTables, job: &storage::engine::FlushJob) -> u64 {
