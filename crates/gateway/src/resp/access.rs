@@ -31,7 +31,7 @@ pub(super) struct Access {
     /// Empty as long as nobody has changed anything: everybody is `default` then and may do everything.
     users: BTreeMap<Bytes, Arc<User>>,
     /// What was written from here must be read before anybody looks.
-    ticket: u64,
+    pub(super) ticket: u64,
 }
 
 /// Whether a request can be looked at now.

@@ -161,6 +161,7 @@ pub(super) fn list(
             let mut text = String::new();
             let me: &Conn = conn;
             let mut all: Vec<&Conn> = resp.conns.values().filter_map(|c| c.as_deref()).collect();
+            all.retain(|other| !other.closing());
             all.push(me);
             all.sort_by_key(|conn| conn.id);
             all.iter().filter(|conn| wanted(conn)).for_each(|conn| describe(conn, now, &mut text));

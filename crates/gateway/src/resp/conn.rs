@@ -356,6 +356,10 @@ impl Conn {
                     .refuse(resp, errors::too_large("value", longest as u64, allowed as u64));
             }
         }
+        if now.mono < resp.users_due && !super::pause::has_users(resp) {
+            let context = Context { now, db: self.state.db, spec };
+            return super::pause::wait_ms(self, resp, &context, args, cost, 1, out);
+        }
         if let Err(wrong) = self.admit(resp, now, spec, args) {
             if spec.name == "exec" {
                 self.multi = None;
@@ -732,6 +736,7 @@ impl Conn {
             }
             if users {
                 resp.users_changed();
+                resp.users_due = now.mono + super::pause::FOR_USERS;
             }
             self.settle(answer.seq, cost, order);
             if let Some(wrong) = lost {

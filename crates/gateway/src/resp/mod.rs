@@ -213,6 +213,8 @@ pub struct Resp {
     /// Settings without a meaning here that somebody set.
     settings: BTreeMap<&'static str, String>,
     pause: Pause,
+    /// Until then at most, requests wait for users that were changed from here.
+    users_due: Mono,
     /// Who is told of every request.
     monitors: BTreeSet<ConnId>,
     access: access::Access,
@@ -267,6 +269,7 @@ impl Resp {
             latency: latency::Latency::default(),
             settings: BTreeMap::new(),
             pause: Pause::default(),
+            users_due: Mono(0),
             monitors: BTreeSet::new(),
             access: access::Access::default(),
             refusals: refusals::Refusals::default(),

@@ -23,6 +23,10 @@ const LOOK_MS: u64 = 50;
 /// A day, in milliseconds.
 const SLEEP_MS_MAX: u64 = 86_400_000;
 
+/// Rules hold from the answer to ACL SETUSER on, so requests wait until this node has read them; but no longer
+/// than this, since it may have been cut off just then.
+pub(super) const FOR_USERS: Duration = Duration::from_secs(1);
+
 /// A pause of this node's clients.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Pause {
@@ -38,6 +42,16 @@ impl Pause {
             && !spec.has(CONNECTION)
             && (!self.writes || spec.has(WRITE | PUBSUB) || spec.name == "exec")
     }
+}
+
+/// Whether the users are known as they were last changed from here.
+pub(super) fn has_users(resp: &mut Resp) -> bool {
+    let read = resp.options.book.as_ref().is_none_or(|book| book.has_read(resp.access.ticket));
+    if read {
+        resp.look_up();
+        resp.users_due = Mono(0);
+    }
+    read
 }
 
 /// A call that is answered after so many milliseconds.
