@@ -8,6 +8,7 @@ The suite knows more servers than the one that it is given. Whatever is neither 
 the test's own is refused here, and no other host is looked up.
 """
 
+import errno
 import json
 import os
 import socket
@@ -27,13 +28,15 @@ def connect_here(sock, address):
         if address[0] not in HERE or address[1] != server and address[1] not in listeners:
             raise ConnectionRefusedError(f"no test speaks with {address}")
         spoke = spoke or address[1] == server
+    elif os.fspath(address) not in listeners:
+        raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT))
     return connect(sock, address)
 
 
 def listen_and_tell(sock, *backlog):
     listen(sock, *backlog)
-    if sock.family != socket.AF_UNIX:
-        listeners.add(sock.getsockname()[1])
+    name = sock.getsockname()
+    listeners.add(name if sock.family == socket.AF_UNIX else name[1])
 
 
 def look_up_here(host, *rest, **named):

@@ -7,27 +7,26 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The files whose tests speak with a single server; most are there twice, the second for asyncio.
-const FILES: [&str; 19] = [
-    "command_parser",
-    "commands",
-    "connection",
-    "connection_pool",
-    "credentials",
-    "cwe_404",
-    "encoding",
-    "function",
-    "hello_fallback",
-    "lock",
-    "monitor",
-    "multiprocessing",
-    "pipeline",
-    "pubsub",
-    "retry",
-    "scripting",
-    "sentinel_managed_connection",
-    "usage_counter",
-    "utils",
+/// Modules and folders that are left out, also those for asyncio: they are about other servers than a plain
+/// Redis. All others run.
+const ELSEWHERE: [&str; 14] = [
+    // Redis' modules
+    "test_bloom.py",
+    "test_json.py",
+    "test_search*",
+    "test_timeseries.py",
+    "test_vsets.py",
+    // Its cluster, sentinels, several servers, certificates
+    "test_cluster*",
+    "test_sentinel.py",
+    "test_multidb",
+    "test_ssl.py",
+    // Redis Enterprise, providers of identities, collectors of metrics
+    "maint_notifications",
+    "test_scenario",
+    "test_http*",
+    "test_auth",
+    "test_observability",
 ];
 
 /// What needs servers that are not there: of a cluster, with modules, with certificates, replicas.
@@ -48,12 +47,11 @@ pub fn run(sources: &Path, server: SocketAddr) -> Outcomes {
     let (outcomes, log) = (folder.join("outcomes"), folder.join("log"));
     let url = format!("redis://{server}/0");
     let log = std::fs::File::create(log).expect("a log file");
-    let files = FILES.iter().flat_map(|file| ["tests", "tests/test_asyncio"].map(|of| (of, file)));
-    let files = files.map(|(of, file)| format!("{of}/test_{file}.py"));
     let status = Command::new(place::python())
         .args(["-m", "pytest", "-q", "-p", "outcomes", "-p", "no:cacheprovider", "-m", MARKS])
         .args(["--redis-url", &url, "--redis-mod-url", &url])
-        .args(files.filter(|file| sources.join(file).exists()))
+        .args(ELSEWHERE.map(|name| format!("--ignore-glob=*/{name}")))
+        .arg("tests")
         .current_dir(sources)
         .env("PYTHONPATH", concat!(env!("CARGO_MANIFEST_DIR"), "/redis_py"))
         .env("PYTHONDONTWRITEBYTECODE", "1")
@@ -97,6 +95,11 @@ impl Beside {
             }
         }
         Beside { files, failed }
+    }
+
+    /// The names of those that do not pass here.
+    pub fn failed(&self) -> impl Iterator<Item = &str> {
+        self.failed.iter().map(|(name, _)| name.as_str())
     }
 
     /// How many pass on Redis, and how many of these here.

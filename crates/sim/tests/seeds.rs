@@ -101,7 +101,6 @@ fn levels_hold_and_differ(worlds: u64) {
     }
     for (level, weaker) in WEAKER.into_iter().enumerate() {
         let (name, reads) = (LEVELS[level].0[0], sum.excluded[weaker][level]);
-        println!("{name} excludes none of its own reads, and {reads} at the next weaker level");
         assert!(reads > 0, "{name}: {:?}", sum.excluded);
     }
 }

@@ -13,6 +13,9 @@ use underpin_e2e::redis::Redis;
 /// How long a killed server is away.
 const AWAY: Duration = Duration::from_secs(2);
 
+/// Whether a kill meets a job on its way is chance, so a run here is compared with the worst of so many there.
+const REDIS_RUNS_MAX: usize = 6;
+
 /// Servers killed in one run.
 fn kills(program: Program) -> u64 {
     if program.locks() { 6 } else { 2 }
@@ -45,10 +48,16 @@ fn loses_no_more(program: Program) {
         return println!("skipped: `cargo xtask jobs` brings {program:?} and runs this");
     }
     let jobs = number("UNDERPIN_JOBS", 500);
-    let (redis, ours) = (in_redis(program, jobs), here(program, jobs));
-    println!("{program:?}, {jobs} jobs\n  Redis:    {redis}\n  Underpin: {ours}");
+    let ours = here(program, jobs);
+    println!("{program:?}, {jobs} jobs\n  Underpin: {ours}");
+    let as_many = (0..REDIS_RUNS_MAX).any(|_| {
+        let redis = in_redis(program, jobs);
+        println!("  Redis:    {redis}");
+        redis.lost.len() >= ours.lost.len()
+    });
+    assert!(as_many, "{program:?} lost fewer in each of {REDIS_RUNS_MAX} runs with Redis");
     let most = program.in_the_air() * kills(program) as usize;
-    assert!(ours.lost.len() <= most, "{program:?}: {ours}");
+    assert!(ours.lost.len() <= most, "{program:?} lost jobs that it had not asked for: {ours}");
     assert!(ours.repeated == 0 || !program.locks(), "{program:?} let two in: {ours}");
 }
 

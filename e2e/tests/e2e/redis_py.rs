@@ -1,5 +1,6 @@
 //! An unmodified redis-py exercises every command, and its own tests pass here as they do on Redis.
 
+use std::collections::BTreeSet;
 use std::process::Command;
 use std::thread;
 use underpin_e2e::cluster::{Cluster, Dev, Servers};
@@ -28,8 +29,10 @@ fn redis_py_exercises_every_command() {
     }
 }
 
-/// Of the tests that pass on Redis, so many in a hundred must pass here; `docs/compat/redis.md` names the rest.
+/// Of the tests that pass on Redis, so many in a hundred must pass here.
 const SHARE_MIN: usize = 97;
+/// The rest, each under its reason.
+const FAILURES: &str = include_str!("../../redis_py/failures.txt");
 
 #[test]
 fn tests_of_redis_py_pass_here() {
@@ -49,4 +52,9 @@ fn tests_of_redis_py_pass_here() {
     let [there, here] = beside.total();
     assert!(there > 1_500, "only {there} tests pass on Redis");
     assert!(here * 100 >= there * SHARE_MIN, "only {here} of {there} tests pass here");
+    let named: BTreeSet<&str> =
+        FAILURES.lines().filter(|line| line.starts_with("tests/")).collect();
+    let failed: BTreeSet<&str> = beside.failed().collect();
+    let (more, fewer) = (&failed - &named, &named - &failed);
+    assert!(failed == named, "failures.txt lacks {more:#?} and has too many: {fewer:#?}");
 }
