@@ -107,7 +107,7 @@ class Browser:
         path = f'({within}//label[starts-with(normalize-space(text()), "{label}")]//*[self::input or self::textarea or self::select])[1]'
         return self.find(path, "xpath")
 
-    def until(self, what, look, seconds=10):
+    def until(self, what, look, seconds=30):
         """Waits until `look` finds something."""
         started, why = time.monotonic(), "nothing"
         while time.monotonic() - started < seconds:
@@ -123,6 +123,15 @@ class Browser:
     def sees(self, text, within="body"):
         """Waits until the page says this."""
         self.until(f"text {text!r}", lambda: text in self.js("return document.querySelector(arguments[0])?.innerText ?? ''", within))
+
+    def press(self, keys):
+        """Presses keys, for whatever has the focus."""
+        actions = [{"type": kind, "value": key} for key in keys for kind in ["keyDown", "keyUp"]]
+        self.ask("POST", "/actions", {"actions": [{"type": "key", "id": "keyboard", "actions": actions}]})
+
+    def emulate(self, what, **how):
+        """One of the commands of Chromium's domain Emulation."""
+        self.ask("POST", "/goog/cdp/execute", {"cmd": f"Emulation.{what}", "params": how})
 
     def screenshot(self, path):
         with open(path, "wb") as file:

@@ -2,47 +2,18 @@
 
     exercise.py http://127.0.0.1:7480        every part, on a cluster of three without data
     exercise.py http://127.0.0.1:7480 n3     the same page once the node n3 was killed
+
+A balancer is started by UNDERPIN_BIN, with the cluster at UNDERPIN_ENDPOINT and its API at UNDERPIN_BALANCE.
 """
 
 import http.server
-import json
 import sys
 import threading
-import urllib.parse
-import urllib.request
 
+from administration import buckets, services, users
 from browser import KEYS, Browser
-
-BASE = sys.argv[1]
-HOSTILE = [
-    "<img src=x onerror=document.title='owned'>",
-    "\"><script>document.title='owned'</script>",
-    "'); document.title='owned'; ('",
-    "two\nlines\u202eturned",
-    "../../?#&%00",
-]
-
-
-def redis(*words):
-    body = json.dumps(words).encode()
-    request = urllib.request.Request(f"{BASE}/v1/redis", body, {"Content-Type": "application/json"})
-    with urllib.request.urlopen(request) as answer:
-        told = json.load(answer)
-    assert "error" not in told, (words, told)
-    return told["answer"]
-
-
-def key_at(key, **more):
-    return f"{BASE}/#/keys?" + urllib.parse.urlencode({"key": json.dumps(key), **more})
-
-
-def clean(browser):
-    """Nothing was complained of, nothing asked elsewhere, nothing taken for more than text."""
-    assert (said := browser.complaints()) == [], said
-    foreign = [url for url in browser.requests() if not url.startswith(BASE + "/") and not url.startswith("data:")]
-    assert foreign == [], foreign
-    assert browser.js("return document.title") == "Underpin"
-    assert browser.js("return document.querySelectorAll('main img, main script').length") == 0
+from comfort import keyboard, looks, many_keys
+from page import BASE, HOSTILE, clean, key_at, redis
 
 
 def empty(browser):
@@ -54,7 +25,8 @@ def empty(browser):
         browser.sees(text, "main")
     for part, text in [
         ("keys", "0 keys, that is all"), ("tree", "of 1 children"), ("locks", "Nobody has a lock."), ("ids", "default"),
-        ("console", "Command"),
+        ("buckets", "only the sixteen databases"), ("services", "No balancer"), ("slow", "Slow from"),
+        ("users", "Nothing was refused."), ("console", "Command"),
     ]:
         browser.find(f"nav a[href='#/{part}']").click()
         browser.sees(text, "main")
@@ -211,7 +183,7 @@ with Browser() as browser:
         browser.sees("works, 1 to look at", "#health")
         clean(browser)
     else:
-        for part in [empty, values, names, others]:
+        for part in [empty, values, names, others, buckets, services, users, keyboard, looks, many_keys]:
             part(browser)
             clean(browser)
             print(part.__name__, "done")

@@ -28,9 +28,15 @@ export function redis(words, db = 0) {
   const [host, port] = [where.redis.replace(/:\d+$/, ""), /\d+$/.exec(where.redis)?.[0] ?? "6379"];
   const at = [
     host === "127.0.0.1" ? "" : ` -h ${host}`, port === "6379" ? "" : ` -p ${port}`,
-    api.hasPassword() ? " --askpass" : "", Number(db) === 0 ? "" : ` -n ${db}`,
+    (api.user() ?? "default") === "default" ? "" : ` --user ${quoted(api.user())}`,
+    api.user() === null ? "" : " --askpass", `${db}` === "0" ? "" : ` -n ${quoted(db)}`,
   ];
-  return { cli: `redis-cli${at.join("")} ${words.map(quoted).join(" ")}`, run: () => api.redis(words, db) };
+  const run = async () => {
+    // A bucket may be gone since it was shown; what follows a SELECT that fails is done in database 0.
+    if (`${db}` !== "0") await api.redis(["SELECT", db]);
+    return api.redis(words, db);
+  };
+  return { cli: `redis-cli${at.join("")} ${words.map(quoted).join(" ")}`, run };
 }
 
 /** A change of the coordination tree as a plan. */
@@ -70,6 +76,14 @@ async function carryOut(plan, { confirm, then }) {
   }
 }
 
+/** Carries a button's plan out, unless it is under way. A button that is `disabled` would lose the focus. */
+async function press(node, plan, options) {
+  if (node.hasAttribute("aria-disabled")) return;
+  node.setAttribute("aria-disabled", "true");
+  await carryOut(plan, options);
+  node.removeAttribute("aria-disabled");
+}
+
 /** Asks before something is gone. */
 function agreed(question, cli) {
   const dialog = h("dialog", {},
@@ -92,11 +106,7 @@ export function button(name, plan, options = {}) {
     type: "button", class: options.confirm ? "danger" : "", "aria-label": options.label,
     onfocus: preview(plan), onpointerenter: preview(plan),
   }, name);
-  node.addEventListener("click", async () => {
-    node.disabled = true;
-    await carryOut(plan, options);
-    node.disabled = false;
-  });
+  node.addEventListener("click", () => press(node, plan, options));
   return node;
 }
 
@@ -105,11 +115,9 @@ export function form(name, fields, plan, options = {}) {
   const submit = h("button", { class: "main" }, name);
   const node = h("form", { oninput: preview(plan) }, fields, submit);
   submit.addEventListener("focus", preview(plan));
-  node.addEventListener("submit", async (event) => {
+  node.addEventListener("submit", (event) => {
     event.preventDefault();
-    submit.disabled = true;
-    await carryOut(plan, options);
-    submit.disabled = false;
+    press(submit, plan, options);
   });
   return node;
 }

@@ -1,6 +1,8 @@
 // The server's public API: /v1/status, /v1/redis, /v1/tree.
 
-const KEPT = "underpin-password";
+const KEPT = "underpin-login";
+/** Commands that the server takes in one request. */
+const AT_A_TIME = 1000;
 
 /** Why a request was not answered. */
 export class Refused extends Error {
@@ -10,13 +12,15 @@ export class Refused extends Error {
   }
 }
 
-export const login = (password) => sessionStorage.setItem(KEPT, password);
-export const hasPassword = () => sessionStorage.getItem(KEPT) !== null;
+const kept = () => JSON.parse(sessionStorage.getItem(KEPT));
+export const login = (user, password) => sessionStorage.setItem(KEPT, JSON.stringify([user, password]));
+export const logout = () => sessionStorage.removeItem(KEPT);
+/** Who is logged in, or null. */
+export const user = () => kept()?.[0] ?? null;
 
 async function ask(path, body) {
   const headers = {};
-  const password = sessionStorage.getItem(KEPT);
-  if (password !== null) headers.Authorization = `Bearer ${password}`;
+  if (kept()) headers.Authorization = `Basic ${btoa(String.fromCharCode(...new TextEncoder().encode(kept().join(":"))))}`;
   if (body !== undefined) headers["Content-Type"] = "application/json";
   let answer;
   try {
@@ -30,17 +34,39 @@ async function ask(path, body) {
 
 export const status = (after) => ask(`/v1/status?after=${after}`);
 
+/** Not every user may SELECT, and database 0 needs none. */
+const door = (db) => (`${db}` === "0" ? "/v1/redis" : `/v1/redis?${new URLSearchParams({ db })}`);
+
 /** One of Redis' commands; throws what is an error. */
 export async function redis(words, db = 0) {
-  const told = await ask(`/v1/redis?db=${db}`, words);
+  const told = await ask(door(db), words);
   if (told.error !== undefined) throw new Error(told.error);
   return told.answer;
 }
 
 /** Several, in order; errors stand in their places. */
 export async function each(commands, db = 0) {
-  if (commands.length === 0) return [];
-  return (await ask(`/v1/redis?db=${db}`, commands)).map((told) => told.error === undefined ? told.answer : told);
+  const all = [];
+  for (let from = 0; from < commands.length; from += AT_A_TIME) all.push(...(await ask(door(db), commands.slice(from, from + AT_A_TIME))));
+  return all.map((told) => told.error === undefined ? told.answer : told);
+}
+
+/** An answer that has names and values by turns, as pairs or as an object. */
+export const pairs = (flat) => Array.from({ length: flat.length / 2 }, (_, at) => [flat[2 * at], flat[2 * at + 1]]);
+export const named = (flat) => Object.fromEntries(pairs(flat));
+
+export const buckets = async () => (await redis(["UNDERPIN.BUCKET", "LIST"])).map(named);
+
+let mayList = true;
+
+/** The buckets, or none if they can't be had. Refusals are logged, so one is enough. */
+export async function knownBuckets() {
+  try {
+    return mayList ? await buckets() : [];
+  } catch (error) {
+    mayList = !error.message.startsWith("NOPERM");
+    return [];
+  }
 }
 
 export async function tree(what) {

@@ -1,6 +1,7 @@
 // Any of Redis' commands, written as in redis-cli.
 
 import { quoted, redis as plan, show } from "./action.js";
+import { chooser } from "./buckets.js";
 import { h, label, line, wordOf } from "./dom.js";
 
 /** What was typed, newest last. */
@@ -9,9 +10,9 @@ const typed = [];
 export default function console_() {
   const answers = h("div", { id: "answers", role: "log", tabindex: "0", hidden: true });
   const input = h("input", { type: "search", class: "mono", spellcheck: "false", autocapitalize: "off", placeholder: "HGETALL user:7", required: true });
-  const db = h("select", {}, Array.from({ length: 16 }, (_, it) => h("option", {}, `${it}`)));
+  const db = chooser("0");
   let place = typed.length;
-  const form = h("form", {}, label("Command", input, "wide"), label("Database", db), h("button", { class: "main" }, "Run"));
+  const form = h("form", {}, label("Command", input, "wide"), label("Bucket", db), h("button", { class: "main" }, "Run"));
   input.addEventListener("keydown", (event) => {
     const step = { ArrowUp: -1, ArrowDown: 1 }[event.key];
     if (!step) return;

@@ -14,13 +14,32 @@ export function h(tag, given = {}, ...children) {
 
 /** A table of cells; a cell is a text, an element, or { data } for what is stored. */
 export function table(heads, rows) {
-  const cell = (content) =>
-    content?.data !== undefined ? h("td", { class: "data" }, shown(content.data))
-      : typeof content === "number" ? h("td", { class: "number" }, content.toLocaleString("en"))
-        : h("td", {}, content ?? "–");
-  return h("div", { class: "table" }, h("table", {},
-    h("thead", {}, h("tr", {}, heads.map((head) => h("th", { scope: "col" }, head)))),
+  const cell = (content, at) => {
+    const [kind, inside] = content?.data !== undefined ? ["data", shown(content.data)]
+      : typeof content === "number" ? ["number", content.toLocaleString("en")] : [null, content ?? "–"];
+    return h("td", { class: kind, "data-head": heads[at] }, inside);
+  };
+  return h("div", { class: heads.length > 3 ? "table broad" : "table" }, h("table", {},
+    h("thead", {}, h("tr", {}, heads.map((head, at) => h("th", { scope: "col", class: typeof rows[0]?.[at] === "number" && "number" }, head)))),
     h("tbody", {}, rows.map((row) => h("tr", {}, row.map(cell))))));
+}
+
+/** Rows of a long table that are shown at a time. */
+const ROWS = 100;
+
+/** A table that may be long, a page at a time. */
+export function paged(heads, rows) {
+  if (rows.length <= ROWS) return table(heads, rows);
+  const [body, said] = [h("div"), h("span", { class: "faint", role: "status" })];
+  let from = 0;
+  const turn = (by) => {
+    if (from + by >= 0 && from + by < rows.length) from += by;
+    body.replaceChildren(table(heads, rows.slice(from, from + ROWS)));
+    said.textContent = `${from + 1} to ${Math.min(from + ROWS, rows.length)} of ${rows.length}`;
+  };
+  turn(0);
+  const button = (name, by) => h("button", { type: "button", onclick: () => turn(by) }, name);
+  return h("div", {}, h("div", { class: "row" }, button("Previous page", -ROWS), button("Next page", ROWS), said), body);
 }
 
 /** A field with its name. What belongs to the field besides stands below it. */

@@ -1,13 +1,15 @@
-// Databases: finding keys, a page at a time, and one of them whole.
+// Databases and buckets: finding keys, a page at a time, and one of them whole.
 
 import { form, redis as plan } from "./action.js";
 import * as api from "./api.js";
+import { chooser } from "./buckets.js";
 import { field, h, label, line } from "./dom.js";
-import { KINDS, value } from "./value.js";
+import { kindsOf, value } from "./value.js";
 
 /** Keys that are shown before somebody asks for more. */
 const PAGE = 100;
-const DATABASES = 16;
+/** Keys that one SCAN looks at, at most. */
+const STEP = 10_000;
 
 const link = (at, changed) => {
   const words = new URLSearchParams(at);
@@ -30,28 +32,27 @@ export default function keys(at) {
 
 /** What was found last: choosing a key does not look for them again. */
 let last = { name: null };
+/** Which field of the search had the focus when the page was made anew. */
+let focused = -1;
 
 function finder(at, db, chosen, here) {
   const [match, kind] = [at.get("match") ?? "", at.get("type") ?? ""];
   const name = JSON.stringify([db, match, kind]);
-  if (last.name !== name || at.has("again")) last = { name, found: [], cursor: "0", looked: 0, over: false };
+  if (last.name !== name || at.has("again")) last = { name, found: [], waiting: [], cursor: null, looked: 0, over: false };
   const search = last;
 
-  const choice = (name, options, now) => {
-    const node = h("select", { name }, options.map(([value, text]) => h("option", { value, selected: value === now }, text)));
-    node.addEventListener("change", () => go());
-    return node;
-  };
-  const databases = choice("db", Array.from({ length: DATABASES }, (_, it) => [`${it}`, `${it}`]), db);
-  const kinds = choice("type", [["", "any"], ...Object.keys(KINDS).map((it) => [it, it])], kind);
+  const databases = chooser(db);
+  const kinds = h("select", {}, ["", ...Object.keys(kindsOf(db))].map((value) => h("option", { value, selected: value === kind }, value || "any")));
+  for (const choice of [databases, kinds]) choice.addEventListener("change", () => go());
   const pattern = h("input", { type: "search", placeholder: "user:* or a whole name", value: match });
   const go = () => {
+    focused = [...head.elements].indexOf(document.activeElement);
     const next = here({ db: databases.value, match: pattern.value, type: kinds.value, key: null, new: null });
     if (next === location.hash) dispatchEvent(new HashChangeEvent("hashchange"));
     else location.hash = next;
   };
   const head = h("form", { onsubmit: (event) => { event.preventDefault(); last = { name: null }; go(); } },
-    label("Database", databases), label("Type", kinds), label("Pattern  ( / )", pattern, "wide"),
+    label("Bucket", databases), label("Type", kinds), label("Pattern  ( / )", pattern, "wide"),
     h("button", { class: "main" }, "Find"));
 
   const list = h("ul", { class: "list" });
@@ -98,6 +99,8 @@ function finder(at, db, chosen, here) {
   draw();
   // The page was made anew since: the list is where it was.
   queueMicrotask(() => {
+    head.elements[focused]?.focus();
+    focused = -1;
     list.scrollTop = search.scroll ?? 0;
     const chosen = search.chosen && list.querySelector("[aria-current]");
     chosen && chosen.focus();
@@ -120,38 +123,40 @@ async function walk(search, db, match, kind, draw, wanted) {
     return draw();
   }
   const goal = search.found.length + PAGE;
-  // Who looks for something looks at many at a time.
-  const count = match || kind ? 10_000 : PAGE;
   while (!search.over && search.found.length < goal && wanted()) {
-    const words = ["SCAN", search.cursor, "COUNT", count];
-    if (match) words.push("MATCH", match);
-    if (kind) words.push("TYPE", kind);
-    const [next, names] = await api.redis(words, db);
-    for (let from = 0; from < names.length; from += 1000) {
-      const some = names.slice(from, from + 1000);
-      const types = kind ? some.map(() => kind) : await api.each(some.map((key) => ["TYPE", key]), db);
-      search.found.push(...some.map((key, it) => ({ key, type: types[it] })));
-    }
-    search.cursor = String(next);
-    search.over = search.cursor === "0";
-    search.looked += search.over && !match && !kind ? names.length : count;
+    if (search.waiting.length === 0) await scan(search, db, match, kind);
+    const some = search.waiting.slice(0, goal - search.found.length);
+    const types = kind ? some.map(() => kind) : await api.each(some.map((key) => ["TYPE", key]), db);
+    search.found.push(...some.map((key, it) => ({ key, type: types[it].error ? "" : types[it] })));
+    search.waiting.splice(0, some.length);
+    search.over = search.cursor === "0" && search.waiting.length === 0;
     draw();
   }
+}
+
+/** One step of SCAN. The rarer what is looked for, the longer the steps. */
+async function scan(search, db, match, kind) {
+  const count = Math.min(STEP, PAGE * Math.ceil((search.looked + 1) / (search.found.length + 1)));
+  const words = ["SCAN", search.cursor ?? "0", "COUNT", count];
+  if (match) words.push("MATCH", match);
+  if (kind) words.push("TYPE", kind);
+  const [next, names] = await api.redis(words, db);
+  Object.assign(search, { cursor: String(next), waiting: names, looked: search.looked + count });
 }
 
 /** Makes a key of any type. */
 function maker(db, here) {
   const name = field("", { required: true });
-  const kind = h("select", {}, Object.keys(KINDS).map((it) => h("option", {}, it)));
+  const kind = h("select", {}, Object.keys(kindsOf(db)).map((it) => h("option", {}, it)));
   const parts = h("div", { class: "row" });
   let fields = [];
   const choose = () => {
-    fields = KINDS[kind.value].adds.map((it) => field("", { required: it !== "value" }));
-    parts.replaceChildren(...KINDS[kind.value].adds.map((it, at) => label(it, fields[at].nodes, "wide")));
+    fields = kindsOf(db)[kind.value].adds.map((it) => field("", { required: it !== "value" }));
+    parts.replaceChildren(...kindsOf(db)[kind.value].adds.map((it, at) => label(it, fields[at].nodes, "wide")));
   };
   kind.addEventListener("change", choose);
   choose();
-  const make = () => plan(KINDS[kind.value].make(name.word, fields.map((it) => it.word)), db);
+  const make = () => plan(kindsOf(db)[kind.value].make(name.word, fields.map((it) => it.word)), db);
   return h("div", {}, h("h2", {}, "New key"),
     form("Make it", [label("Name", name.nodes, "wide"), label("Type", kind), parts], make, {
       then: (answer) => {

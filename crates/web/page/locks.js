@@ -7,8 +7,6 @@ import { h, line, table } from "./dom.js";
 /** Locks that are looked at in one go. */
 const PAGE = 200;
 
-const named = (flat) => Object.fromEntries(Array.from({ length: flat.length / 2 }, (_, at) => [flat[2 * at], flat[2 * at + 1]]));
-
 export default function locks() {
   const list = h("div");
   const said = h("span", { class: "faint", role: "status" });
@@ -19,7 +17,7 @@ export default function locks() {
       const [next, names] = await api.redis(["LOCK.SCAN", cursor, "COUNT", PAGE]);
       const shown = await api.each(names.map((name) => ["LOCK.SHOW", name]));
       cursor = String(next);
-      rows.push(...names.flatMap((name, at) => (Array.isArray(shown[at]) ? [row(name, named(shown[at]), again)] : [])));
+      rows.push(...names.flatMap((name, at) => (Array.isArray(shown[at]) ? [row(name, api.named(shown[at]), again)] : [])));
       list.replaceChildren(rows.length ? table(["lock", "held by", "until", "fence", "waiting", ""], rows) : "");
       more.hidden = cursor === "0";
       said.textContent = rows.length ? `${rows.length} locks` : "Nobody has a lock.";
@@ -38,7 +36,7 @@ export default function locks() {
 }
 
 function row(name, lock, again) {
-  const holders = lock.holders.map(named);
+  const holders = lock.holders.map(api.named);
   const each = (of) => holders.map((holder) => h("div", {}, of(holder)));
   const waiting = lock.waiting.slice(0, 5).map(line).join(", ");
   const more = lock.waiting.length - 5;

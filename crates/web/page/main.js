@@ -3,20 +3,25 @@
 // The address says what is shown: #/keys?db=0&match=user:* is the part "keys" with two words, so what
 // somebody sees can be sent to somebody else. A part is a function in a file of its own; it is given the
 // words and returns an element, whose `onstatus` is called with each status. A new part is a file, a line
-// in PARTS, and a link in index.html. `dom.js` makes elements, `api.js` asks the server, `action.js` does
-// things and says how a shell would.
+// in PARTS and in `page.rs`, and a link in index.html. `dom.js` makes elements, `api.js` asks the server,
+// `view.js` shows what it answers, `action.js` does things and says how a shell would.
 
 import { where } from "./action.js";
 import * as api from "./api.js";
+import buckets from "./buckets.js";
 import console_ from "./console.js";
-import { h, label } from "./dom.js";
 import ids from "./ids.js";
-import keys from "./keys.js";
+import keys, { forget } from "./keys.js";
 import locks from "./locks.js";
+import login, { who } from "./login.js";
 import overview from "./overview.js";
+import services from "./services.js";
+import slow from "./slow.js";
 import tree from "./tree.js";
+import users from "./users.js";
+import { trouble } from "./view.js";
 
-const PARTS = { "": overview, keys, tree, locks, ids, console: console_ };
+const PARTS = { "": overview, buckets, keys, tree, locks, ids, services, slow, users, console: console_ };
 const EVERY_MS = 2000;
 
 const page = document.getElementById("page");
@@ -24,6 +29,9 @@ const scroller = document.getElementById("scroll");
 const health = document.getElementById("health");
 /** The newest status, with all the history that came. */
 let known = null;
+/** Why this user is told no status. The other parts may be theirs all the same. */
+let forbidden = null;
+let admitted = false;
 let shownAt = null;
 
 function show() {
@@ -35,7 +43,9 @@ function show() {
   }
   const moved = shownAt !== name;
   shownAt = name;
-  page.replaceChildren(part(new URLSearchParams(words ?? "")));
+  if (moved) forget();
+  if (moved) document.getElementById("command").hidden = true;
+  page.replaceChildren(part === overview && forbidden ? trouble(forbidden) : part(new URLSearchParams(words ?? "")));
   // Keys scroll what has the focus.
   if (moved) scroller.focus({ preventScroll: true });
   if (moved) scroller.scrollTop = 0;
@@ -51,19 +61,19 @@ function sayHealth(word, kind) {
   if (health.textContent !== word) health.textContent = word;
 }
 
-/** Asks for the password; everything else waits for it. */
+/** Asks who this is; everything else waits for it. */
 function ask(why) {
-  const field = h("input", { type: "password", autocomplete: "current-password", required: true });
-  // Password managers want to know whose it is.
-  const user = h("input", { hidden: true, autocomplete: "username", value: "default" });
-  const form = h("form", { id: "login" }, user, label("The cluster's password", field), h("button", { class: "main" }, "Enter"));
-  form.addEventListener("submit", (event) => {
-    event.preventDefault();
-    api.login(field.value);
-    start();
-  });
-  page.replaceChildren(h("div", {}, h("h1", {}, "Underpin"), h("p", {}, why), form));
-  field.focus();
+  admitted = false;
+  sayHealth("", "");
+  page.replaceChildren(login(why));
+  document.getElementById("who").replaceChildren();
+  api.logout();
+}
+
+function admit() {
+  admitted = true;
+  document.getElementById("who").replaceChildren(who(() => page.replaceChildren(login("You are the user default now."))));
+  show();
 }
 
 async function look() {
@@ -80,29 +90,26 @@ async function look() {
   else sayHealth("● all is well", "good");
 }
 
-async function start() {
+/** Looks at the cluster, again and again, for as long as it lets us. */
+async function follow() {
   try {
-    await look();
-    show();
-    setTimeout(again, EVERY_MS);
+    if (!admitted || !document.hidden) await look();
+    admitted ? tell() : admit();
   } catch (error) {
-    if (error.status === 401) return ask(api.hasPassword() ? "That was not it." : "This cluster has a password.");
-    page.replaceChildren(h("div", { class: "problem is-bad" }, h("p", {}, error.message)));
-    setTimeout(start, EVERY_MS);
-  }
-}
-
-async function again() {
-  if (!document.hidden) {
-    try {
-      await look();
-      tell();
-    } catch (error) {
-      if (error.status === 401) return ask("The password has changed.");
-      sayHealth("✖ no answer", "bad");
+    if (error.message.startsWith("NOPERM")) {
+      forbidden = error;
+      sayHealth("", "");
+      return admit();
     }
+    if (error.status === 403) return ask(error.message);
+    if (error.status === 401) {
+      return ask(api.user() === null ? "This cluster wants to know who you are."
+        : admitted ? "Your login holds no more." : "That user and password were not accepted.");
+    }
+    sayHealth("✖ no answer", "bad");
+    if (!admitted) page.replaceChildren(trouble(error));
   }
-  setTimeout(again, EVERY_MS);
+  setTimeout(follow, EVERY_MS);
 }
 
 /** Where ZooKeeper's clients connect, for command lines. */
@@ -111,7 +118,7 @@ async function findTree() {
   if (told.client_port && told.client_port !== 2181) where.tree = `${location.hostname}:${told.client_port}`;
 }
 
-addEventListener("hashchange", () => known && show());
+addEventListener("hashchange", () => admitted && show());
 addEventListener("keydown", (event) => {
   if (event.key !== "/" || event.target.closest("input, textarea, select, dialog")) return;
   const search = page.querySelector("input[type=search]");
@@ -121,4 +128,4 @@ addEventListener("keydown", (event) => {
   }
 });
 findTree();
-start();
+follow();

@@ -20,7 +20,8 @@ export default function overview() {
   const page = h("div", {},
     h("h1", {}, "Cluster"), problems, facts,
     h("div", { class: "charts" }, charts),
-    h("h2", {}, "Nodes"), nodes, h("h2", {}, "Shards"), shards);
+    h("h2", {}, "Nodes"), nodes, h("h2", {}, "Shards"), shards,
+    h("p", { class: "faint" }, h("a", { href: "#/buckets" }, "Buckets"), " have shards of their own."));
   page.onstatus = (status) => {
     problems.replaceChildren(...status.problems.map((problem) =>
       h("div", { class: problem.bad ? "problem is-bad" : "problem" },
@@ -38,8 +39,15 @@ export default function overview() {
   return page;
 }
 
+/** There may be thousands of these; they have a page of their own. */
+const ofBucket = (shard) => shard.shard >= 65_536;
+
 function nodesOf(status) {
-  const leads = (node) => status.shards.filter((shard) => shard.leader === node.node).map((shard) => shard.kind);
+  const leads = (node) => {
+    const led = status.shards.filter((shard) => shard.leader === node.node);
+    const more = led.filter(ofBucket).length;
+    return [...led.filter((shard) => !ofBucket(shard)).map((shard) => shard.kind), ...(more ? [`${more} of buckets`] : [])];
+  };
   return table(["node", "state", "leads", "clients connect to", "clock"], status.nodes.map((node) => [
     `n${node.node}`,
     node.live ? h("span", { class: "good" }, "● up") : h("span", { class: "bad" }, "✖ down"),
@@ -52,7 +60,7 @@ function nodesOf(status) {
 /** Each shard as its leader sees it, if that is here: only the leader knows how far the others are. */
 function shardsOf(seen) {
   const best = new Map();
-  for (const shard of seen.flatMap((status) => status.shards)) {
+  for (const shard of seen.flatMap((status) => status.shards).filter((shard) => !ofBucket(shard))) {
     if (!best.has(shard.shard) || shard.role === "leader") best.set(shard.shard, shard);
   }
   return table(["shard", "what", "leader", "term", "entries", "replicas"], [...best.values()].map((shard) => [

@@ -4,13 +4,15 @@ import { button, form, redis as plan } from "./action.js";
 import * as api from "./api.js";
 import { field, h, label, line, shown, table } from "./dom.js";
 import { forget } from "./keys.js";
+import { view } from "./view.js";
 
 /** Items in a page. */
 const PAGE = 100;
 /** A longer text is shown in part, and not edited here. */
 const TEXT_BYTES = 256 * 1024;
 
-const pairs = (flat) => Array.from({ length: flat.length / 2 }, (_, at) => [flat[2 * at], flat[2 * at + 1]]);
+const { pairs } = api;
+
 /** A page by a cursor of SCAN's kind. */
 const scanned = (name, rows) => async (key, from, db) => {
   const [next, items] = await api.redis([name, key, from ?? "0", "COUNT", PAGE], db);
@@ -27,7 +29,7 @@ const ranged = (words, rows) => async (key, from, db) => {
  * What a type needs: how many there are, a page of them, the fields of a new one, the command that adds or
  * makes it, and those that change (column `edits`) and remove a row.
  */
-export const KINDS = {
+const KINDS = {
   string: { adds: ["value"], make: (key, [text]) => ["SET", key, text, "NX"] },
   hash: {
     heads: ["field", "value"], count: "HLEN", page: scanned("HSCAN", pairs),
@@ -63,27 +65,34 @@ export const KINDS = {
   },
 };
 
+/** A page of a value that can only be read whole. */
+const sliced = (name, rows) => async (key, from, db) => {
+  const [all, start] = [rows(await api.redis([name, key], db)), from ?? 0];
+  return { rows: all.slice(start, start + PAGE), next: start + PAGE < all.length ? start + PAGE : null };
+};
+
+/** The types of a bucket without a leader, which has neither conditions nor cursors in values. */
+const LEADERLESS = {
+  // Having seen nothing, it replaces nothing.
+  string: { ...KINDS.string, make: (key, [text]) => ["UNDERPIN.PUT", key, text, ""] },
+  hash: { ...KINDS.hash, page: sliced("HGETALL", pairs) },
+  set: { ...KINDS.set, page: sliced("SMEMBERS", (items) => items.map((it) => [it])) },
+};
+
+/** The types that a database or bucket has. `service/copies/mod.rs` gives those without a leader these numbers. */
+export const kindsOf = (db) => (db >= 1000 && db < 2000 ? LEADERLESS : KINDS);
+
 /** All about a key. */
 export function value(db, key, here) {
-  const node = h("div", {}, h("h2", { class: "mono" }, line(key)));
-  const load = async () => {
-    try {
-      const [type, ttl, bytes] = await api.each([["TYPE", key], ["PTTL", key], ["MEMORY", "USAGE", key]], db);
-      if (type === "none") {
-        node.replaceChildren(h("h2", { class: "mono" }, line(key)), h("p", {}, "There is no such key, or not any more."));
-        return;
-      }
-      const body = type === "string" ? await text(db, key, load) : await items(db, key, KINDS[type], load);
-      node.replaceChildren(
-        h("h2", { class: "mono" }, line(key)),
-        h("p", { class: "faint" }, `${type}, about ${bytes.toLocaleString("en")} bytes, ${ttl < 0 ? "never ends" : `ends in ${lasting(ttl)}`}`),
-        body, about(db, key, ttl, here, load));
-    } catch (error) {
-      node.replaceChildren(h("h2", { class: "mono" }, line(key)), h("p", { class: "bad" }, error.message));
-    }
-  };
-  load();
-  return node;
+  return h("div", {}, h("h2", { class: "mono" }, line(key)), view(async (load) => {
+    const [type, ttl, bytes] = await api.each([["TYPE", key], ["PTTL", key], ["MEMORY", "USAGE", key]], db);
+    if (type.error) throw new Error(type.error);
+    if (type === "none") return h("p", {}, "There is no such key, or not any more.");
+    const kinds = kindsOf(db);
+    const body = type !== "string" ? items(db, key, kinds[type], load) : (kinds === LEADERLESS ? versions : text)(db, key, load);
+    const facts = [type, bytes > 0 && `about ${bytes.toLocaleString("en")} bytes`, ttl < 0 && "never ends", ttl >= 0 && `ends in ${lasting(ttl)}`];
+    return [h("p", { class: "faint" }, facts.filter((it) => it).join(", ")), await body, about(db, key, ttl, here, load)];
+  }));
 }
 
 function lasting(ms) {
@@ -104,6 +113,16 @@ async function text(db, key, load) {
   const edited = field(now, { large: true });
   return form("Save", label("Value", edited.nodes, "wide"),
     () => plan(["UNDERPIN.CAS", key, version, "SET", edited.word, "KEEPTTL"], db), { then: load });
+}
+
+/** A string without a leader: all values of which none came later. One is stored in place of just those. */
+async function versions(db, key, load) {
+  const [context, values] = (await api.redis(["UNDERPIN.VERSIONS", key], db)) ?? ["", []];
+  const edited = field(values[0], { large: true });
+  return [
+    values.length > 1 && table(["written side by side; saving replaces them all"], values.map((data) => [{ data }])),
+    form("Save", label("Value", edited.nodes, "wide"), () => plan(["UNDERPIN.PUT", key, edited.word, context], db), { then: load }),
+  ];
 }
 
 /** Everything else: rows, in pages. */

@@ -17,7 +17,7 @@ use std::sync::{Arc, LazyLock};
 const INDEX: &str = include_str!("../page/index.html");
 
 /// The files that the page loads, by name.
-const FILES: [(&str, &str); 13] = [
+const FILES: [(&str, &str); 19] = [
     ("style.css", include_str!("../page/style.css")),
     ("main.js", include_str!("../page/main.js")),
     ("api.js", include_str!("../page/api.js")),
@@ -31,6 +31,12 @@ const FILES: [(&str, &str); 13] = [
     ("locks.js", include_str!("../page/locks.js")),
     ("ids.js", include_str!("../page/ids.js")),
     ("console.js", include_str!("../page/console.js")),
+    ("view.js", include_str!("../page/view.js")),
+    ("login.js", include_str!("../page/login.js")),
+    ("buckets.js", include_str!("../page/buckets.js")),
+    ("services.js", include_str!("../page/services.js")),
+    ("slow.js", include_str!("../page/slow.js")),
+    ("users.js", include_str!("../page/users.js")),
 ];
 
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \

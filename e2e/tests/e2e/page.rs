@@ -2,22 +2,35 @@
 
 use std::process::Command;
 use underpin_e2e::cluster::{Cluster, Servers};
-use underpin_e2e::place;
+use underpin_e2e::{http, place, wait};
 
 #[test]
 fn the_page_shows_and_changes_what_the_cluster_has() {
     let mut servers = Servers::start(3);
-    let address = format!("http://{}", servers.http(0));
-    use_page(&[&address]);
+    use_page(&servers, "exercise.py", &[]);
     servers.kill(2);
-    use_page(&[&address, "n3"]);
+    use_page(&servers, "exercise.py", &["n3"]);
 }
 
-fn use_page(words: &[&str]) {
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/browser/exercise.py");
+#[test]
+fn users_log_in_by_name_and_see_what_is_theirs() {
+    let password = "sésame: ouvre-toi";
+    let mut servers = Servers::formatted(1).set(&format!("auth.password={password}"));
+    servers.start(0);
+    wait::until("the node", wait::READY, || {
+        http::get(servers.http(0), "/readyz").ok().filter(|it| it.starts_with("HTTP/1.1 200"))
+    });
+    use_page(&servers, "login.py", &[password]);
+}
+
+fn use_page(servers: &Servers, script: &str, words: &[&str]) {
     let output = Command::new(place::python())
         .env("PYTHONDONTWRITEBYTECODE", "1")
-        .arg(script)
+        .env("UNDERPIN_BIN", place::underpin())
+        .env("UNDERPIN_ENDPOINT", servers.address(0).to_string())
+        .env("UNDERPIN_BALANCE", format!("127.0.0.1:{}", place::ports(1)))
+        .arg(format!("{}/browser/{script}", env!("CARGO_MANIFEST_DIR")))
+        .arg(format!("http://{}", servers.http(0)))
         .args(words)
         .output()
         .expect("it runs");
