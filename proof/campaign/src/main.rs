@@ -4,6 +4,11 @@
 //! many threads as are wanted, and keeps the books: what failed, shrunk to a script that a person can
 //! read ([`sim::shrink`]), and what was seen of all that should be seen (`record`). `twice` compares
 //! two processes, since a seed that is not the same run everywhere proves nothing.
+//!
+//! # What is left out
+//!
+//! The simulator has no bytes between nodes, none of the runtime's threads and queues, and no nodes
+//! that are removed for good.
 
 #![allow(clippy::print_stdout, clippy::print_stderr)]
 

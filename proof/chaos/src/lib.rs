@@ -36,6 +36,10 @@
 //! asynchronous replication and no log loses writes and reads old values
 //! (`cargo xtask chaos --server redis`), and Underpin whose clocks run wrong by far more than leases
 //! allow (`--fault wrong-clocks`) reads stale values.
+//!
+//! # What is left out
+//!
+//! No run has a loss of power, cut links to clients, or slow or lying disks.
 
 #![allow(clippy::print_stdout, clippy::print_stderr)]
 

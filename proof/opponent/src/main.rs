@@ -12,7 +12,7 @@
 //!   handovers. What clients see when things have settled must be the same.
 //!
 //! A difference either has an explanation, which is counted, or ends the run. What has no place in
-//! both is left out: snapshots, leases, shard time, stopping a replica.
+//! both is left out: snapshots, reads, leases, shard time, stopping a replica.
 //!
 //! `cargo xtask opponent` runs it; exit code 1 says that something differs.
 

@@ -15,6 +15,10 @@
 //! How many images is said by `UNDERPIN_CRASH_IMAGES`; `cargo xtask crash` asks for the full number. A
 //! checker that finds nothing is worth nothing, so [`broken`] plays known defects and expects each
 //! to be found.
+//!
+//! # What is left out
+//!
+//! No history has more than three operations, several threads, or renames across directories.
 
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, clippy::print_stdout)]
 #![allow(missing_docs)]

@@ -13,6 +13,12 @@
 //!
 //! A body says whether the input got past the first parse, so that a campaign can tell what share of
 //! its inputs went deeper.
+//!
+//! # What is left out
+//!
+//! HTTP, configuration and the files of `lsm-tree` have no body. Neither have well-formed hostile
+//! messages, since a peer that knows the secret is trusted. Replies may take 27 times their size of our
+//! client's memory, answers from peers 79 times, in frames of up to 8 MiB.
 
 pub mod allocation;
 pub mod bytes;
