@@ -58,6 +58,9 @@ cargo xtask COMMAND
                    and ZooKeeper
   package [BINARY] a Debian package, target/underpin_VERSION_ARCHITECTURE.deb, of the release build or
                    of a binary that is there
+  package --try [BINARY [EARLIER]]
+                   as root: boots a fresh Debian, installs the package (of EARLIER, if given), forms three
+                   nodes by the guide's commands and upgrades them under load
   help             this
 
 ci and e2e install what they test with by apt-get when it is missing and they may (redis-server,
@@ -112,15 +115,13 @@ pub fn run(words: &[String]) -> ExitCode {
         ["million", ref rest @ ..] => bench::run(&[&["million"], rest].concat()),
         ["unique-ids", ref rest @ ..] => bench::run(&[&["unique-ids"], rest].concat()),
         ["bench", ref rest @ ..] => bench::run(rest),
-        ["package", ref binary @ ..] if binary.len() < 2 => {
-            match package::run(binary.first().copied()) {
-                Ok(()) => ExitCode::SUCCESS,
-                Err(reason) => {
-                    eprintln!("{reason}");
-                    ExitCode::FAILURE
-                }
+        ["package", ref rest @ ..] => match package::run(rest) {
+            Ok(()) => ExitCode::SUCCESS,
+            Err(reason) => {
+                eprintln!("{reason}");
+                ExitCode::FAILURE
             }
-        }
+        },
         _ => {
             eprint!("cargo xtask {}: there is no such command\n\n{HELP}", words.join(" "));
             ExitCode::from(2)

@@ -1,6 +1,8 @@
 //! Makes a Debian package of the release build: the binary, its manual and completions, the unit that runs
 //! nodes, alerts and a dashboard. `dpkg-deb` does the rest.
 
+mod trial;
+
 use crate::{cargo, root, target};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -23,40 +25,57 @@ const COMPLETIONS: [(&str, &str); 3] = [
     ("fish", "usr/share/fish/vendor_completions.d/underpin.fish"),
 ];
 
-/// Builds it, around a binary that is there or a new one; says where it is.
-pub fn run(binary: Option<&str>) -> Result<(), String> {
-    let binary = match binary {
-        Some(binary) => PathBuf::from(binary),
-        None => release()?,
+/// Builds it, around a binary that is there or a new one, and says where it is; or tries it.
+pub fn run(words: &[&str]) -> Result<(), String> {
+    let (tries, binaries) = match words {
+        ["--try", binaries @ ..] => (true, binaries),
+        binaries => (false, binaries),
     };
+    if binaries.len() > 1 + usize::from(tries) || binaries.iter().any(|it| it.starts_with('-')) {
+        let seen = words.join(" ");
+        return Err(format!("package {seen}: expected [BINARY] or --try [BINARY [EARLIER]]"));
+    }
+    let found = |name: &&str| fs::canonicalize(name).map_err(|error| format!("{name}: {error}"));
+    let binary = binaries.first().map_or_else(release, found)?;
+    if tries {
+        let earlier = binaries.get(1).map(found).transpose()?;
+        return trial::run(&binary, earlier.as_ref().unwrap_or(&binary));
+    }
+    eprintln!("{}", build(&binary, "", "xz", &target())?.display());
+    Ok(())
+}
+
+/// Makes the package in the folder `into`; its version is the binary's with `suffix` behind it.
+fn build(binary: &Path, suffix: &str, compressor: &str, into: &Path) -> Result<PathBuf, String> {
     let folder = target().join("package");
     let _ = fs::remove_dir_all(&folder);
-    install(&binary, &folder.join("usr/bin/underpin"), 0o755)?;
+    install(binary, &folder.join("usr/bin/underpin"), 0o755)?;
     for (from, to) in FILES {
         install(&root().join(from), &folder.join(to), 0o644)?;
     }
     for (shell, to) in COMPLETIONS {
-        let script = output(Command::new(&binary).args(["completions", shell]))?;
+        let script = output(Command::new(binary).args(["completions", shell]))?;
         write(&folder.join(to), &script, 0o644)?;
     }
     let manual = folder.join("usr/share/man/man1");
     fs::create_dir_all(&manual).map_err(|error| format!("{}: {error}", manual.display()))?;
-    output(Command::new(&binary).arg("manual").arg(&manual))?;
+    output(Command::new(binary).arg("manual").arg(&manual))?;
     output(Command::new("gzip").args(["-9nr"]).arg(&manual))?;
     for script in ["postinst", "prerm", "postrm"] {
         let from = root().join("packaging/deb").join(script);
         install(&from, &folder.join("DEBIAN").join(script), 0o755)?;
     }
     let architecture = word(&output(Command::new("dpkg").arg("--print-architecture"))?);
-    let version = word(&output(Command::new(&binary).arg("--version"))?);
+    let version = word(&output(Command::new(binary).arg("--version"))?) + suffix;
     let size = word(&output(Command::new("du").arg("-sk").arg(&folder))?);
-    let control = control(&architecture, &version, &size, &libraries(&binary)?);
+    let control = control(&architecture, &version, &size, &libraries(binary)?);
     write(&folder.join("DEBIAN/control"), control.as_bytes(), 0o644)?;
-    let package = target().join(format!("underpin_{version}_{architecture}.deb"));
+    fs::create_dir_all(into).map_err(|error| format!("{}: {error}", into.display()))?;
+    let package = into.join(format!("underpin_{version}_{architecture}.deb"));
     let mut build = Command::new("dpkg-deb");
+    build.arg(format!("-Z{compressor}"));
     output(build.args(["--root-owner-group", "--build"]).arg(&folder).arg(&package))?;
-    eprintln!("{}", package.display());
-    Ok(())
+    Ok(package)
 }
 
 fn release() -> Result<PathBuf, String> {
