@@ -172,15 +172,21 @@ pub fn tests(filter: &str, excluded: &[&str]) -> Command {
 /// that other builds have left.
 pub const END_TO_END: [&str; 6] = ["--workspace", "--locked", "--test", "e2e", "--bin", "underpin"];
 
-/// The command that runs the end-to-end tests whose names begin so, and shows what they say.
+/// The command that runs the ignored end-to-end tests whose names begin so, and shows what they say.
 pub fn end_to_end(names: &str) -> Command {
     if has_nextest() {
-        let mut command = cargo(&["nextest", "run", "--no-capture"]);
+        let mut command = cargo(&["nextest", "run", "--no-capture", "--run-ignored=only"]);
         command.args(&END_TO_END[..4]).args(["-E", &format!("test(/^{names}/)")]);
         return command;
     }
     let mut command = cargo(&["test"]);
-    command.args(&END_TO_END[..4]).args(["--", "--nocapture", "--test-threads=1", names]);
+    command.args(&END_TO_END[..4]).args([
+        "--",
+        "--ignored",
+        "--nocapture",
+        "--test-threads=1",
+        names,
+    ]);
     command
 }
 

@@ -40,10 +40,7 @@ fn in_redis(program: Program, jobs: u64) -> Done {
 }
 
 fn loses_no_more(program: Program) {
-    // It takes minutes, also where somebody has the program.
-    if std::env::var_os("UNDERPIN_JOBS").is_none() || !program.is_here() {
-        return println!("skipped: `cargo xtask jobs` brings {program:?} and runs this");
-    }
+    assert!(program.is_here(), "{program:?} is missing: `cargo xtask jobs` brings it");
     let jobs = number("UNDERPIN_JOBS", 500);
     let (redis, ours) = (in_redis(program, jobs), here(program, jobs));
     println!("{program:?}, {jobs} jobs\n  Redis:    {redis}\n  Underpin: {ours}");
@@ -53,31 +50,37 @@ fn loses_no_more(program: Program) {
 }
 
 #[test]
+#[ignore = "takes minutes: cargo xtask jobs"]
 fn celery_loses_no_more_jobs_than_with_redis() {
     loses_no_more(Program::Celery);
 }
 
 #[test]
+#[ignore = "takes minutes: cargo xtask jobs"]
 fn rq_loses_no_more_jobs_than_with_redis() {
     loses_no_more(Program::Rq);
 }
 
 #[test]
+#[ignore = "takes minutes: cargo xtask jobs"]
 fn bullmq_loses_no_more_jobs_than_with_redis() {
     loses_no_more(Program::BullMq);
 }
 
 #[test]
+#[ignore = "takes minutes: cargo xtask jobs"]
 fn sidekiq_loses_no_more_jobs_than_with_redis() {
     loses_no_more(Program::Sidekiq);
 }
 
 #[test]
+#[ignore = "takes minutes: cargo xtask jobs"]
 fn redis_pys_lock_has_one_owner_while_nodes_are_killed() {
     loses_no_more(Program::RedisPy);
 }
 
 #[test]
+#[ignore = "takes minutes: cargo xtask jobs"]
 fn redlock_pys_lock_has_one_owner_while_nodes_are_killed() {
     loses_no_more(Program::RedlockPy);
 }

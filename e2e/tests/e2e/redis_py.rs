@@ -32,10 +32,9 @@ fn redis_py_exercises_every_command() {
 const SHARE_MIN: usize = 97;
 
 #[test]
+#[ignore = "takes minutes: cargo xtask redis-py"]
 fn tests_of_redis_py_pass_here() {
-    let Some(sources) = suite::sources() else {
-        return println!("skipped: `cargo xtask redis-py` brings redis-py's own tests");
-    };
+    let sources = suite::sources().expect("UNDERPIN_REDIS_PY, which `cargo xtask redis-py` brings");
     let redis = Redis::start(&["--enable-debug-command", "yes"]);
     let servers = Servers::start(1);
     // Most of the time they wait.

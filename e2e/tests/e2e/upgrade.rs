@@ -20,10 +20,10 @@ const KEYS: usize = 2_000;
 const OUTAGE_MAX: Duration = Duration::from_secs(1);
 
 #[test]
+#[ignore = "needs an earlier build: cargo xtask upgrade"]
 fn a_cluster_is_upgraded_node_by_node_under_load() {
-    let Some(old) = env::var_os("UNDERPIN_OLD_BIN").map(PathBuf::from) else {
-        return println!("nothing to upgrade from: `cargo xtask upgrade` builds it");
-    };
+    let old = env::var_os("UNDERPIN_OLD_BIN").map(PathBuf::from);
+    let old = old.expect("UNDERPIN_OLD_BIN, which `cargo xtask upgrade` builds");
     let mut cluster = Servers::start_with(3, &Setup { binary: Some(&old), ..Setup::default() });
     let mut stored = Stored::new(&cluster);
     let load = Writers::start(&cluster.addresses(), WRITERS);
