@@ -37,6 +37,9 @@ pub struct Next {
     /// The namespace
     #[arg(default_value = "default")]
     namespace: String,
+    /// Print each id as a string of JSON, which jq and JavaScript do not round
+    #[arg(long)]
+    json: bool,
     #[command(flatten)]
     connect: Connect,
 }
@@ -49,6 +52,9 @@ pub struct Batch {
     /// The namespace
     #[arg(default_value = "default")]
     namespace: String,
+    /// Print each id as a string of JSON, which jq and JavaScript do not round
+    #[arg(long)]
+    json: bool,
     #[command(flatten)]
     connect: Connect,
 }
@@ -102,8 +108,10 @@ pub struct Ulids {
 /// Carries it out.
 pub fn run(verb: &Verb) -> Done {
     match verb {
-        Verb::Next(args) => next(&mut args.connect.client(0)?, &args.namespace, 1),
-        Verb::Batch(args) => next(&mut args.connect.client(0)?, &args.namespace, args.count),
+        Verb::Next(args) => next(&mut args.connect.client(0)?, &args.namespace, 1, args.json),
+        Verb::Batch(args) => {
+            next(&mut args.connect.client(0)?, &args.namespace, args.count, args.json)
+        }
         Verb::Explain(args) => explain(args),
         Verb::Namespaces(args) => {
             let names = Command::read(["ID.NAMES"]);
@@ -135,14 +143,16 @@ fn print(lines: impl Iterator<Item = impl Display>) -> Done {
     out.flush().map_err(|error| Failed::stdout(&error))
 }
 
-fn next(client: &mut Client, namespace: &str, count: u64) -> Done {
+fn next(client: &mut Client, namespace: &str, count: u64, json: bool) -> Done {
+    let quote = if json { "\"" } else { "" };
     let mut left = count;
     while left > 0 {
         let some = left.min(IDS_MAX);
         let words = ["ID.NEXT", namespace, "COUNT", &some.to_string()].map(str::to_owned);
         // Asked again, ids are left out at worst.
         let ids = client.call(&Command::repeatable(words)).map_err(Failed::call)?;
-        print(ids.items().unwrap_or_default().iter().filter_map(Value::integer))?;
+        let ids = ids.items().unwrap_or_default().iter().filter_map(Value::integer);
+        print(ids.map(|id| format!("{quote}{id}{quote}")))?;
         left -= some;
     }
     Ok(())

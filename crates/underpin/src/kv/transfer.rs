@@ -152,9 +152,11 @@ pub fn export(args: &Export) -> Done {
     out.flush().map_err(|error| Failed::stdout(&error))?;
     progress.finish();
     if others > 0 {
-        say(&format!(
-            "left out {others} keys that are no strings; `underpin backup` has everything"
-        ));
+        say(&format!("left out {others} keys that are no strings"));
+    }
+    if others > 0 || args.pattern == "*" {
+        let bucket = args.common.bucket;
+        say(&format!("these are the strings of bucket {bucket}; `underpin backup` has everything"));
     }
     Ok(())
 }

@@ -47,7 +47,7 @@ impl Table {
             }
             title.push(line.to_owned());
         }
-        let Some(separator) = found else { return Err(nameless(text.line(), title.first())) };
+        let Some(separator) = found else { return Err(nameless(text.line(), &title)) };
         let mut table = Table {
             separator,
             spaced: false,
@@ -229,8 +229,13 @@ fn are_names(names: &[String]) -> bool {
     (has("key") || has("key_base64")) && (has("value") || has("value_base64"))
 }
 
-fn nameless(line: u64, first: Option<&String>) -> Wrong {
-    let first: String = first.map(|first| first.chars().take(40).collect()).unwrap_or_default();
+fn nameless(line: u64, lines: &[String]) -> Wrong {
+    let first: String = lines.first().map(|it| it.chars().take(40).collect()).unwrap_or_default();
+    if lines.iter().position(|it| it.trim_start().starts_with(['{', '['])).is_some_and(|at| at > 0)
+    {
+        return Wrong::new(line, format!("`{first}` stands above what looks like JSON"))
+            .help("JSON has no titles or comments: take such lines out");
+    }
     let why = format!("`{first}` is no JSON, and no line names columns `key` and `value`");
     Wrong::new(line, why).help(
         "put a line `key,value` above the first pair; or say how the file is written: --format",

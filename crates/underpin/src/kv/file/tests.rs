@@ -143,6 +143,7 @@ fn what_can_t_be_read_is_named_with_its_line() {
     assert!(
         wrong("{\"key\":\"a\",\"value\":\"1\"}\nb,2").starts_with("2: the line has `b,2` where")
     );
+    assert_eq!(wrong("// mine\n[{}]"), "1: the line `// mine` stands above what looks like JSON");
     assert!(wrong("a,1\nb,2\n").contains("no line names columns `key` and `value`"));
     assert!(wrong("key,value\na,1,2\n").starts_with("2: the line has 3 cells where 2 columns"));
     assert!(wrong("key,value\na\n").starts_with("2: the line has 1 cells where 2 columns"));
