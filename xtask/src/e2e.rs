@@ -14,13 +14,24 @@ pub const FULL_COUNTS: &[(&str, &str)] =
     &[("UNDERPIN_KILLS", "20"), ("UNDERPIN_STOPS", "10"), ("UNDERPIN_POWER_CUTS", "10")];
 
 /// The client libraries, pinned: a newer one is a change to look at, not a surprise.
-const CLIENTS: [&str; 6] = [
+const CLIENTS: [&str; 8] = [
     "redis==5.2.1",
     "redlock-py==1.0.8",
     "kazoo==2.11.0",
     "pure-sasl==0.6.2",
     "grpcio==1.86.1",
     "websockets==17.4",
+    "Flask==3.1.3",
+    "Flask-Session==0.8.0",
+];
+
+/// Those for Node.js. node-redis 4 is the one that reads cursors as numbers.
+const NODE_CLIENTS: [&str; 5] = [
+    "redis@4.7.1",
+    "ioredis@5.11.1",
+    "connect-redis@8.1.0",
+    "express@5.3.0",
+    "express-session@1.19.0",
 ];
 
 /// Where the tests find what they need.
@@ -32,6 +43,8 @@ pub struct Strangers {
     redis_server: PathBuf,
     /// A Python that has the client libraries.
     python: PathBuf,
+    /// Where Node.js finds them.
+    node_modules: PathBuf,
     /// A class path with Curator and what exercises it.
     curator: String,
 }
@@ -43,6 +56,7 @@ impl Strangers {
             .env("UNDERPIN_BIN", &self.underpin)
             .env("UNDERPIN_REDIS_SERVER", &self.redis_server)
             .env("UNDERPIN_PYTHON", &self.python)
+            .env("NODE_PATH", &self.node_modules)
             .env("UNDERPIN_CURATOR", &self.curator);
     }
 }
@@ -60,6 +74,7 @@ pub fn prepare() -> Result<Strangers, String> {
         underpin: target().join("debug/underpin"),
         redis_server: "redis-server".into(),
         python: python()?,
+        node_modules: node_modules()?,
         curator: curator()?,
     })
 }
@@ -125,6 +140,18 @@ pub fn python() -> Result<PathBuf, String> {
             folder.display()
         ))
     }
+}
+
+/// The client libraries for Node.js, installed on first use.
+fn node_modules() -> Result<PathBuf, String> {
+    need("npm", &["--version"], "npm")?;
+    let folder = target().join("e2e-node");
+    let place = folder.to_string_lossy();
+    let words = ["install", "--prefer-offline", "--no-audit", "--save-exact", "--prefix", &place];
+    if shown("npm", &[&words[..], &NODE_CLIENTS].concat()) {
+        return Ok(folder.join("node_modules"));
+    }
+    Err(format!("cannot install {} into {place}; is npm reachable?", NODE_CLIENTS.join(" ")))
 }
 
 /// Installs the package of a program that is not there.

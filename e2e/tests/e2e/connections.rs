@@ -91,3 +91,26 @@ fn status_tells_the_address_that_clients_should_use() {
         (status["nodes"][0]["client_address"] == "db1.example:7000").then_some(())
     });
 }
+
+/// In how many seconds the kernel will ask a quiet client whether it is still there.
+fn keepalive_s(server: SocketAddr, client: SocketAddr) -> Option<u64> {
+    let ends = [server, client].map(|end| format!("0100007F:{:04X}", end.port())).join(" ");
+    let sockets = std::fs::read_to_string("/proc/net/tcp").expect("the kernel's sockets");
+    let timer = sockets.lines().find(|line| line.contains(&ends))?.split_whitespace().nth(5)?;
+    // proc_net_tcp: timer 2 is that of keepalive, in hundredths of a second.
+    Some(u64::from_str_radix(timer.strip_prefix("02:")?, 16).ok()? / 100)
+}
+
+#[test]
+fn quiet_clients_are_probed_as_by_redis_or_as_the_setting_says() {
+    let later = Servers::formatted(1).set("limits.keepalive_s=900").started();
+    for (servers, expected) in [(Servers::start(1), 300), (later, 900)] {
+        for door in [servers.address(0), servers.zookeeper(0)] {
+            let client = TcpStream::connect(door).unwrap();
+            let from = client.local_addr().unwrap();
+            wait::until(&format!("a probe of {door} in {expected} s"), wait::READY, || {
+                keepalive_s(door, from).filter(|left| (expected - 60..=expected).contains(left))
+            });
+        }
+    }
+}

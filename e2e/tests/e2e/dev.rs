@@ -1,7 +1,8 @@
 //! The first minute: `underpin dev`.
 
+use std::process::Command;
 use underpin_e2e::cluster::Dev;
-use underpin_e2e::resp;
+use underpin_e2e::{place, resp};
 
 #[test]
 fn what_is_written_through_one_node_is_read_through_each() {
@@ -22,4 +23,18 @@ fn data_in_a_folder_is_there_again() {
     assert_eq!(resp::ask(dev.addresses()[0], &["INCR", "visits"]).unwrap().number(), Some(1));
     let dev = dev.restart();
     assert_eq!(resp::ask(dev.addresses()[1], &["INCR", "visits"]).unwrap().number(), Some(2));
+}
+
+/// It asks with `envi`, which a server answers off loopback only if it is told to.
+#[test]
+fn kazoo_learns_the_servers_version() {
+    let dev = Dev::start();
+    let script = "import sys, kazoo.client\n\
+                  client = kazoo.client.KazooClient(sys.argv[1])\n\
+                  client.start(timeout=30)\n\
+                  print(client.server_version()[:2])";
+    let output = Command::new(place::python()).args(["-c", script, &dev.zookeeper()[0]]).output();
+    let output = output.expect("python runs");
+    let wrong = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(String::from_utf8_lossy(&output.stdout), "(3, 8)\n", "{wrong}");
 }

@@ -1,0 +1,23 @@
+//! Redis' clients in Node.js, whose numbers are doubles.
+
+use std::process::Command;
+use underpin_e2e::cluster::Servers;
+
+fn rounds_nothing(library: &str) {
+    let servers = Servers::start(1);
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/node/numbers.js");
+    let address = servers.address(0).to_string();
+    let output = Command::new("node").args([script, library, &address]).output().expect("Node.js");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    assert_eq!(String::from_utf8_lossy(&output.stdout), "ids\ncursors\nversions\nsessions\n");
+}
+
+#[test]
+fn node_redis_rounds_no_id_cursor_or_version() {
+    rounds_nothing("node-redis");
+}
+
+#[test]
+fn ioredis_rounds_no_id_cursor_or_version() {
+    rounds_nothing("ioredis");
+}
