@@ -32,7 +32,7 @@ export function redis(words, db = 0) {
     api.user() === null ? "" : " --askpass", `${db}` === "0" ? "" : ` -n ${quoted(db)}`,
   ];
   const run = async () => {
-    // A bucket may be gone since it was shown; what follows a SELECT that fails is done in database 0.
+    // A bucket may be gone since it was shown, or forbidden: then SELECT says which, and nothing is sent.
     if (`${db}` !== "0") await api.redis(["SELECT", db]);
     return api.redis(words, db);
   };
