@@ -1,4 +1,4 @@
-"""The parts of the page for those who run a cluster: buckets, services, users."""
+"""The parts of the page for those who run a cluster: buckets, services, slow commands, users."""
 
 import os
 import subprocess
@@ -75,6 +75,21 @@ def services(browser):
                 browser.until("its return", lambda: "drained" not in service("list").stdout)
             finally:
                 balancer.kill()
+
+
+def slow(browser):
+    """With a threshold of a microsecond every write is slow."""
+    visit(browser, "slow")
+    browser.field("Slow from").write("0.001")
+    browser.button("Set").click()
+    browser.sees("done", "#command-result")
+    redis("SET", "tardy", "<img src=x>")
+    browser.button("Look again").click()
+    browser.sees("SET tardy '<img src=x>'", "main table")
+    redis("CONFIG", "SET", "slowlog-log-slower-than", -1)
+    browser.button("Forget them").click()
+    browser.button("Yes", "//dialog").click()
+    browser.sees("No command was slow.", "main")
 
 
 def users(browser):

@@ -10,7 +10,7 @@ import http.server
 import sys
 import threading
 
-from administration import buckets, services, users
+from administration import buckets, services, slow, users
 from browser import KEYS, Browser
 from comfort import keyboard, looks, many_keys
 from page import BASE, HOSTILE, clean, key_at, redis
@@ -183,7 +183,7 @@ with Browser() as browser:
         browser.sees("works, 1 to look at", "#health")
         clean(browser)
     else:
-        for part in [empty, values, names, others, buckets, services, users, keyboard, looks, many_keys]:
+        for part in [empty, values, names, others, buckets, services, slow, users, keyboard, looks, many_keys]:
             part(browser)
             clean(browser)
             print(part.__name__, "done")
