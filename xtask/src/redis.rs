@@ -1,6 +1,6 @@
 //! Programs made for Redis: redis-py's own tests, and those that keep jobs in it.
 //!
-//! Both take minutes, so CI does not bring them and the end-to-end tests that need them are `#[ignore]`d.
+//! Both take minutes, so CI does not bring them and the end-to-end tests that need them are ignored there.
 
 use crate::e2e::need;
 use crate::steps::{END_TO_END, Steps, end_to_end};

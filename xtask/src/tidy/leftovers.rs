@@ -21,7 +21,9 @@ pub fn check(sources: &[Source]) -> Vec<Problem> {
         for (index, line) in source.text.lines().enumerate() {
             for (head, tail) in LEFTOVERS {
                 let leftover = format!("{head}{tail}");
-                if line.contains(&leftover) {
+                // A test that names the command which runs it is not switched off.
+                let run_elsewhere = *tail == "ignore" && line.contains(": cargo xtask ");
+                if line.contains(&leftover) && !run_elsewhere {
                     let message = format!("{leftover} stayed behind; finish it or take it out");
                     problems.push(Problem::in_line(&source.path, index + 1, message));
                 }
@@ -42,6 +44,14 @@ mod tests {
             let found = check(&[Source::new("crates/x/src/lib.rs", &text)]);
             assert_eq!(found.len(), 1, "{head}{tail}");
             assert_eq!(found[0].place, "crates/x/src/lib.rs:2");
+        }
+    }
+
+    #[test]
+    fn an_ignored_test_must_name_its_command() {
+        for (why, problems) in [("takes minutes: cargo xtask jobs", 0), ("takes minutes", 1)] {
+            let text = format!("#[{} = \"{why}\"]", "ignore");
+            assert_eq!(check(&[Source::new("e2e/x.rs", &text)]).len(), problems, "{why}");
         }
     }
 
