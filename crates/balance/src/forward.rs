@@ -5,7 +5,7 @@
 //! those of the local link, where clouds keep their secrets) are refused unless they are listed.
 
 use crate::config::{self, Network};
-use crate::http::{Body, Flow, strip_hop_by_hop, text};
+use crate::http::{Body, Flow, settle, strip_hop_by_hop, text};
 use crate::net::io::{Io, Stream};
 use crate::net::listen::{About, Open, Serve, Served};
 use crate::net::relay::relay;
@@ -129,6 +129,8 @@ impl Gateway {
         tokio::spawn(async move { drop(connection.await) });
         let sent = sender.send_request(Request::from_parts(parts, body)).await;
         let (mut parts, body) = sent.map_err(failed)?.into_parts();
+        let settled = settle(&mut parts.headers);
+        settled.map_err(|why| (StatusCode::BAD_GATEWAY, format!("{authority}: {why}\n")))?;
         strip_hop_by_hop(&mut parts.headers);
         Ok(Response::from_parts(parts, Body::Upload(Flow::new(body, u64::MAX, IDLE))))
     }
@@ -160,6 +162,7 @@ impl Serve for Gateway {
             }
             let _ = stream.set_nodelay(true);
             let mut io = Io::new(Stream::Plain(stream));
+            io.limit_sending(IDLE);
             io.guard(Arc::default());
             let open = Arc::new(about.open);
             let service =

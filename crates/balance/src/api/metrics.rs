@@ -9,8 +9,14 @@ use std::sync::atomic::Ordering::Relaxed;
 type Family = (&'static str, &'static str, &'static str, String);
 
 pub(super) fn page(api: &Api) -> String {
-    let mut families: [Family; 8] = [
+    let mut families: [Family; 9] = [
         ("underpin_balance_answers_total", "counter", "Answers by class of status.", String::new()),
+        (
+            "underpin_balance_relayed_total",
+            "counter",
+            "Requests that took the fast path for plain HTTP/1.1.",
+            String::new(),
+        ),
         ("underpin_balance_retries_total", "counter", "Second tries.", String::new()),
         (
             "underpin_balance_without_server_total",
@@ -48,8 +54,9 @@ pub(super) fn page(api: &Api) -> String {
     page
 }
 
-fn of_service(service: &Service, families: &mut [Family; 8]) {
-    let [answers, retries, without, seconds, requests, failures, in_flight, open] = families;
+fn of_service(service: &Service, families: &mut [Family; 9]) {
+    let [answers, relayed, retries, without, seconds, requests, failures, in_flight, open] =
+        families;
     let counts = &service.counts;
     let name = escaped(&service.name);
     // Writing to a String can't fail.
@@ -58,7 +65,9 @@ fn of_service(service: &Service, families: &mut [Family; 8]) {
         let _ =
             writeln!(answers.3, "{}{{service=\"{name}\",class=\"{class}xx\"}} {count}", answers.0);
     }
-    for (family, count) in [(retries, &counts.retries), (without, &counts.without_server)] {
+    for (family, count) in
+        [(relayed, &counts.relayed), (retries, &counts.retries), (without, &counts.without_server)]
+    {
         let _ = writeln!(family.3, "{}{{service=\"{name}\"}} {}", family.0, count.load(Relaxed));
     }
     let mut below = 0;

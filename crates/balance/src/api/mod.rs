@@ -277,13 +277,14 @@ impl Serve for Api {
         Box::pin(async move {
             let _ = stream.set_nodelay(true);
             let mut io = Io::new(Stream::Plain(stream));
+            io.limit_sending(REQUEST_TIMEOUT);
             io.guard(Arc::default());
             let service = service_fn(move |request| Arc::clone(&self).answer(request));
             let connection = http1::Builder::new()
                 .timer(TokioTimer::new())
                 .header_read_timeout(REQUEST_TIMEOUT)
                 .serve_connection(TokioIo::new(io), service);
-            let mut stop = about.stop;
+            let (mut stop, _open) = (about.stop, about.open);
             tokio::select! {
                 // A client that breaks off needs no answer.
                 ended = connection => drop(ended),

@@ -277,6 +277,9 @@ pub struct Http {
     /// Time for a request's head, and between requests: 30 s.
     #[serde(default = "values::half_a_minute")]
     pub head_timeout: Span,
+    /// How long a client may take nothing of an answer: 60 s.
+    #[serde(default = "values::a_minute")]
+    pub send_timeout: Span,
     /// Bytes of a request's head: 16,384.
     #[serde(default = "values::head_max")]
     pub head_max: usize,

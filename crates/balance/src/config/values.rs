@@ -174,6 +174,10 @@ pub(super) fn half_a_minute() -> Span {
     Span::seconds(30)
 }
 
+pub(super) fn a_minute() -> Span {
+    Span::seconds(60)
+}
+
 pub(super) fn five_seconds() -> Span {
     Span::seconds(5)
 }

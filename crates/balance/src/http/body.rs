@@ -3,6 +3,7 @@
 
 use super::access::Entry;
 use super::pool::Link;
+use super::streams::{self, Turn};
 use crate::registry::Ticket;
 use bytes::{Buf, Bytes};
 use hyper::body::{Body as HttpBody, Frame, Incoming, SizeHint};
@@ -109,6 +110,7 @@ impl HttpBody for Body {
             Body::Upload(flow) => flow.poll(cx),
             Body::Download(download) => {
                 let polled = download.flow.poll(cx);
+                streams::wait_for(if polled.is_ready() { Turn::Client } else { Turn::Server });
                 match &polled {
                     Poll::Ready(Some(Ok(frame))) => {
                         let bytes = frame.data_ref().map_or(0, Buf::remaining);

@@ -2,6 +2,7 @@
 
 mod access;
 mod body;
+mod declared;
 mod headers;
 mod limit;
 mod pac;
@@ -9,15 +10,18 @@ mod plain;
 mod pool;
 mod proxy;
 mod redirect;
+mod streams;
 mod upgrade;
 
 pub use access::{AccessLog, Entry};
 pub use body::{Body, Flow};
+pub(crate) use declared::settle;
 pub(crate) use headers::strip_hop_by_hop;
 pub use limit::Limiter;
 pub use pool::Pool;
 
 use crate::config::{self, Answer};
+use crate::net::alarm::after;
 use crate::net::io::{Io, Stream};
 use crate::net::listen::{About, Open, Serve, Served};
 use crate::net::{proxy_protocol, tls};
@@ -29,13 +33,14 @@ use hyper::header::{CONNECTION, CONTENT_TYPE, HOST, HeaderValue, RETRY_AFTER};
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode, Version};
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::rt::{TokioIo, TokioTimer};
 use std::convert::Infallible;
 use std::io::{Error, ErrorKind, Result};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
+use streams::Streams;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 
@@ -110,7 +115,8 @@ impl Site {
     }
 
     async fn connection(self: Arc<Self>, mut stream: TcpStream, about: About) -> Result<()> {
-        let head_timeout = self.about.head_timeout.0;
+        let (head_timeout, send_timeout) = (self.about.head_timeout.0, self.about.send_timeout.0);
+        let head_until = after(head_timeout);
         let greeted = async {
             let mut address = about.client;
             // Small answers should not wait for more to come. A socket that can't do it still works.
@@ -127,8 +133,9 @@ impl Site {
             let http2 = stream.get_ref().1.alpn_protocol() == Some(b"h2");
             Ok((Io::new(Stream::Tls(Box::new(stream.into()))), http2, address))
         };
-        let greeted = tokio::time::timeout(head_timeout, greeted).await;
+        let greeted = tokio::time::timeout_at(head_until, greeted).await;
         let (mut io, http2, address) = greeted.map_err(|_| Error::from(ErrorKind::TimedOut))??;
+        io.limit_sending(send_timeout);
         let gate = (!http2).then(Arc::<AtomicBool>::default);
         let mut stop = about.stop;
         let forwarded = HeaderValue::try_from(address.ip().to_canonical().to_string());
@@ -136,7 +143,7 @@ impl Site {
         let (site, _open) = (Arc::clone(&self), about.open);
         let client = Arc::new(Client { site, address, forwarded, gate, _open });
         if let Some(gate) = &client.gate {
-            if plain::serve(&client, &mut io, &mut stop).await? == plain::Next::Ended {
+            if plain::serve(&client, &mut io, &stop, head_until).await? == plain::Next::Ended {
                 return Ok(());
             }
             io.guard(Arc::clone(gate));
@@ -149,7 +156,7 @@ impl Site {
         };
         // Errors of a connection are its client's business: it went away, or sent what was refused.
         if http2 {
-            let connection = http2::Builder::new(TokioExecutor::new())
+            let connection = http2::Builder::new(Streams { send_timeout })
                 .timer(TokioTimer::new())
                 .max_header_list_size(head_max as u32)
                 .max_concurrent_streams(STREAMS_MAX)
@@ -172,6 +179,8 @@ impl Site {
                 .with_upgrades();
             let mut connection = std::pin::pin!(connection);
             tokio::select! {
+                // The request that was handed over is read before the connection may count as idle.
+                biased;
                 _ = connection.as_mut() => return Ok(()),
                 () = stopping => connection.as_mut().graceful_shutdown(),
             }
@@ -233,6 +242,10 @@ fn judge<'a>(
     let (first, second) = (hosts.next(), hosts.next());
     if second.is_some() || (first.is_none() && request.version() == Version::HTTP_11) {
         return Err(Box::new(text(StatusCode::BAD_REQUEST, "a request must name one host\n")));
+    }
+    if first.is_some_and(|host| !host.as_bytes().is_ascii()) {
+        let what = "the host is not in ASCII; write an international name as xn--...\n";
+        return Err(Box::new(text(StatusCode::BAD_REQUEST, what)));
     }
     if request.method() == Method::CONNECT && request.extensions().get::<Protocol>().is_none() {
         let what = "this is no forward proxy; it can't CONNECT elsewhere\n";

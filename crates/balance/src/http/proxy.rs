@@ -1,12 +1,13 @@
 //! A request's way to a server and its answer's way back.
 //!
 //! What never reached a server is sent to another one. What may have reached it is sent again only if
-//! it has no body and a method that can be repeated, and only within the service's budget.
+//! it has no body and a method that can be repeated, and only within the service's budget. A server
+//! that says it is busy (502 to 504) has the last word unless another one answers.
 
 use super::body::{Download, Flow};
 use super::pool::{Link, Unsent, timed_out};
 use super::upgrade::Change;
-use super::{Body, Client, Entry, Route, headers, host, text};
+use super::{Body, Client, Entry, Route, headers, host, settle, text};
 use crate::config::{self, HashBy, Protocol};
 use crate::net::relay::relay;
 use crate::registry::{Service, Ticket, Wish};
@@ -23,18 +24,20 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 /// What we say where no server did.
-pub(super) const NO_SERVER: &str = "no server of this service is available\n";
-pub(super) const NONE_REACHED: &str = "no server of this service could be reached\n";
+const NO_SERVER: &str = "no server of this service is available\n";
+const NONE_REACHED: &str = "no server of this service could be reached\n";
 pub(super) const UNREACHED: &str = "the server could not be reached\n";
 pub(super) const LOST: &str = "the server closed the connection without an answer\n";
+pub(super) const UNREADABLE: &str =
+    "the server's answer is not valid HTTP, or has a transfer coding other than chunked\n";
 pub(super) const SILENT: &str = "the server did not answer in time\n";
 
 /// Why an attempt brought no answer.
 enum Failed {
     /// The server was not reached; the request is unharmed.
     Unreached(Box<Request<Body>>, String),
-    /// It may have been reached.
-    Lost(String),
+    /// It may have been reached: what the client is told, and the log.
+    Lost(&'static str, String),
     /// The client's body broke off, or was too large.
     Broken,
     /// It did not answer in time.
@@ -71,93 +74,89 @@ pub async fn forward(
         )
         && change.is_none();
     let mut tried: Vec<u64> = Vec::new();
-    loop {
+    let mut busy = None;
+    let outcome = loop {
         let Some(mut ticket) = service.pick(Wish { client: hash, server: wished, tried: &tried })
         else {
-            service.counts.without_server.fetch_add(1, Relaxed);
-            let what = match tried.is_empty() {
-                true => NO_SERVER,
-                false => NONE_REACHED,
-            };
-            let response = text(StatusCode::SERVICE_UNAVAILABLE, what);
-            entry.answered(response.status(), what.len() as u64);
-            return response;
+            break Err(without_server(service, &tried));
         };
         tried.push(ticket.server.key);
         entry.server = Some(Arc::clone(&ticket.server));
         entry.tries += 1;
         let again = can_repeat.then(|| copy(&request));
-        let may_go_on = (tried.len() as u32) < rules.retry.attempts;
-        let attempted = attempt(
-            &ticket,
-            rules.protocol,
-            rules.timeout.connect.0,
-            rules.timeout.answer.0,
-            sent.clone(),
-            request,
-        );
-        let (status, what) = match attempted.await {
+        let attempted = attempt(&ticket, &rules, sent.clone(), request, again.as_ref()).await;
+        request = match attempted {
             Ok((response, link)) => {
-                let failed = response.status().is_server_error();
-                if failed {
-                    ticket.failed()
-                } else {
-                    ticket.answered()
-                }
-                let busy = matches!(response.status().as_u16(), 502..=504);
-                if let Some(again) = again
-                    && busy
-                    && may_go_on
-                    && may_retry(service)
-                {
-                    request = again;
-                    continue;
-                }
-                let sticky = rules.sticky.as_deref().filter(|_| wished != Some(ticket.server.key));
-                let cookie = sticky.map(|name| set_cookie(name, ticket.server.key, secure));
-                return pass_on(client, response, link, ticket, entry, cookie, change, {
-                    rules.timeout.idle.0
-                });
+                let is_busy = note(&mut ticket, response.status().as_u16());
+                let again = again.filter(|_| is_busy && may_repeat(service, &rules, &tried));
+                let Some(again) = again else { break Ok((response, link, ticket)) };
+                busy = Some((response, link, ticket));
+                again
             }
             Err(Failed::Unreached(unsent, why)) => {
                 ticket.failed();
                 tracing::debug!(server = %ticket.server.about.id, %why, "not reached");
-                if may_go_on && may_retry(service) {
-                    request = *unsent;
-                    continue;
+                if !may_retry(service, &rules, &tried) {
+                    break Err((StatusCode::BAD_GATEWAY, UNREACHED));
                 }
-                (StatusCode::BAD_GATEWAY, UNREACHED)
+                *unsent
             }
-            Err(Failed::Lost(why)) => {
+            Err(Failed::Lost(what, why)) => {
                 ticket.failed();
                 tracing::debug!(server = %ticket.server.about.id, %why, "no answer");
-                if let Some(again) = again
-                    && may_go_on
-                    && may_retry(service)
-                {
-                    request = again;
-                    continue;
-                }
-                (StatusCode::BAD_GATEWAY, LOST)
+                let again = again.filter(|_| may_repeat(service, &rules, &tried));
+                let Some(again) = again else { break Err((StatusCode::BAD_GATEWAY, what)) };
+                again
             }
             Err(Failed::Broken) => {
-                (StatusCode::BAD_REQUEST, "the body broke off, or is larger than allowed here\n")
+                let what = "the body broke off, or is larger than allowed here\n";
+                break Err((StatusCode::BAD_REQUEST, what));
             }
             Err(Failed::Silent) => {
                 ticket.failed();
-                (StatusCode::GATEWAY_TIMEOUT, SILENT)
+                break Err((StatusCode::GATEWAY_TIMEOUT, SILENT));
             }
         };
-        let response = text(status, what);
-        entry.answered(status, what.len() as u64);
-        return response;
+    };
+    match outcome.or_else(|failure| busy.ok_or(failure)) {
+        Ok((response, link, ticket)) => {
+            entry.server = Some(Arc::clone(&ticket.server));
+            let sticky = rules.sticky.as_deref().filter(|_| wished != Some(ticket.server.key));
+            let cookie = sticky.map(|name| set_cookie(name, ticket.server.key, secure));
+            pass_on(client, response, link, ticket, entry, cookie, change, rules.timeout.idle.0)
+        }
+        Err((status, what)) => {
+            entry.answered(status, what.len() as u64);
+            text(status, what)
+        }
     }
 }
 
-pub(super) fn may_retry(service: &Service) -> bool {
-    let may = service.may_retry();
+/// Notes how a server answered. Whether it is busy, so that another might do better.
+pub(super) fn note(ticket: &mut Ticket, status: u16) -> bool {
+    match status {
+        500..=599 => ticket.failed(),
+        _ => ticket.answered(),
+    }
+    matches!(status, 502..=504)
+}
+
+/// Counts a request that no server is left for; what its client is told.
+pub(super) fn without_server(service: &Service, tried: &[u64]) -> (StatusCode, &'static str) {
+    service.counts.without_server.fetch_add(1, Relaxed);
+    (StatusCode::SERVICE_UNAVAILABLE, if tried.is_empty() { NO_SERVER } else { NONE_REACHED })
+}
+
+/// Whether rules and budget allow another try; if so it is paid for.
+pub(super) fn may_retry(service: &Service, rules: &config::Service, tried: &[u64]) -> bool {
+    let may = (tried.len() as u32) < rules.retry.attempts && service.may_retry();
     service.counts.retries.fetch_add(u64::from(may), Relaxed);
     may
+}
+
+/// The same for a request that has reached a server: what came of that stands if no other is left.
+pub(super) fn may_repeat(service: &Service, rules: &config::Service, tried: &[u64]) -> bool {
+    service.has_untried(tried) && may_retry(service, rules, tried)
 }
 
 /// The request as a server gets it, whether it asks to change the protocol, and what closes when its
@@ -222,22 +221,25 @@ fn copy(request: &Request<Body>) -> Request<Body> {
 }
 
 /// Sends the request to one server: over a connection that was kept, and over a new one if that
-/// turns out to be closed.
+/// turns out to be closed. `again` is the same request, if it may be sent twice.
 async fn attempt(
     ticket: &Ticket,
-    protocol: Protocol,
-    connect: Duration,
-    answer: Duration,
+    rules: &config::Service,
     sent: Option<watch::Receiver<()>>,
     mut request: Request<Body>,
+    again: Option<&Request<Body>>,
 ) -> Result<(Response<Incoming>, Link), Failed> {
-    let server = &ticket.server;
+    let (server, protocol) = (&ticket.server, rules.protocol);
+    let (connect, answer) = (rules.timeout.connect.0, rules.timeout.answer.0);
     let answered = async {
         if let Some(mut kept) = server.pool.take(protocol).await {
             match kept.send(request).await {
                 Ok(response) => return Ok((response, kept)),
                 Err(Unsent::Back(unsent)) => request = *unsent,
-                Err(Unsent::Lost(error)) => return Err(lost(&error)),
+                Err(Unsent::Lost(error)) => match again {
+                    Some(again) if !error.is_parse() => request = copy(again),
+                    _ => return Err(lost(&error)),
+                },
             }
         }
         let opened = tokio::time::timeout(connect, Link::open(server, protocol)).await;
@@ -258,16 +260,21 @@ async fn attempt(
         }
         tokio::time::sleep(answer).await;
     };
-    tokio::select! {
+    let (mut response, link) = tokio::select! {
         biased;
-        answered = answered => answered,
-        () = silence => Err(Failed::Silent),
-    }
+        answered = answered => answered?,
+        () = silence => return Err(Failed::Silent),
+    };
+    settle(response.headers_mut()).map_err(|why| Failed::Lost(UNREADABLE, why.to_owned()))?;
+    Ok((response, link))
 }
 
 fn lost(error: &hyper::Error) -> Failed {
     // What hyper calls the user's errors are those of the body that we gave it.
-    if error.is_user() { Failed::Broken } else { Failed::Lost(error.to_string()) }
+    if error.is_user() {
+        return Failed::Broken;
+    }
+    Failed::Lost(if error.is_parse() { UNREADABLE } else { LOST }, error.to_string())
 }
 
 /// The answer as the client gets it.

@@ -21,6 +21,8 @@ pub struct Framing {
     /// The beginning of a line whose end has not come.
     line: Vec<u8>,
     head: Head,
+    /// Bytes of the last piece that lie before the request being read.
+    clear: usize,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -50,7 +52,12 @@ struct Head {
 impl Framing {
     /// Takes in the next bytes.
     pub fn feed(&mut self, mut bytes: &[u8]) -> Result<(), Unclear> {
+        let all = bytes.len();
+        self.clear = 0;
         while !bytes.is_empty() {
+            if self.state == State::Start {
+                self.clear = all - bytes.len();
+            }
             match self.state {
                 State::Opaque => return Ok(()),
                 State::Body(left) | State::Chunk(left) => {
@@ -82,6 +89,11 @@ impl Framing {
             }
         }
         Ok(())
+    }
+
+    /// How many of the bytes that were refused belong to earlier requests, which are in order.
+    pub fn clear_bytes(&self) -> usize {
+        self.clear
     }
 
     /// A whole line, its end included.

@@ -1,17 +1,23 @@
 //! A connection: plain or TLS, and a client's with bytes that were read ahead, behind the gate of
 //! [`Framing`](super::framing::Framing) while it speaks HTTP/1.
 
+use super::alarm::{Alarm, after};
 use super::framing::Framing;
 use bytes::{Buf, Bytes};
-use std::io::IoSlice;
+use std::future::poll_fn;
+use std::io::{ErrorKind, IoSlice};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, Interest, ReadBuf};
 use tokio::net::TcpStream;
+use tokio::time::Instant;
 use tokio_rustls::TlsStream;
 
+/// Bytes of a request that are read at once.
+pub const REQUEST_BYTES: usize = 4 << 10;
 /// What HTTP/2 begins with.
 const PREFACE: &[u8] = b"PRI * HTTP/2.0";
 /// What hyper gets in place of a request that is refused: an error wherever it stands, so that it
@@ -24,6 +30,11 @@ pub struct Io {
     stream: Stream,
     ahead: Bytes,
     gate: Option<Gate>,
+    /// How long the client may take nothing of what is written.
+    send_timeout: Option<Duration>,
+    /// When that time is over, while a write waits.
+    send_until: Option<Instant>,
+    alarm: Alarm,
 }
 
 /// What is below HTTP.
@@ -46,13 +57,25 @@ struct Gate {
 impl Io {
     /// This stream, nothing read yet.
     pub fn new(stream: Stream) -> Io {
-        Io { stream, ahead: Bytes::new(), gate: None }
+        Io {
+            stream,
+            ahead: Bytes::new(),
+            gate: None,
+            send_timeout: None,
+            send_until: None,
+            alarm: Alarm::default(),
+        }
+    }
+
+    /// Writes fail when the client takes nothing for so long, until the gate is opened.
+    pub fn limit_sending(&mut self, timeout: Duration) {
+        self.send_timeout = Some(timeout);
     }
 
     /// Reads until it is clear whether the client speaks HTTP/2 without having agreed on it, and
     /// keeps what was read.
     pub async fn speaks_http2(&mut self) -> std::io::Result<bool> {
-        let mut seen = Vec::with_capacity(64);
+        let mut seen = Vec::with_capacity(REQUEST_BYTES);
         while seen.len() < PREFACE.len() && PREFACE.starts_with(&seen) {
             if self.stream.read_buf(&mut seen).await? == 0 {
                 break;
@@ -85,10 +108,29 @@ impl Io {
             Stream::Plain(stream) => stream,
             Stream::Tls(stream) => stream.get_ref().0,
         };
+        // The cheaper way to wait, but it does not tell what happened.
+        let _ = poll_fn(|cx| tcp.poll_read_ready(cx)).await;
         let ready = tcp.ready(Interest::READABLE).await;
         if ready.is_ok_and(|ready| !ready.is_read_closed()) {
             std::future::pending::<()>().await;
         }
+    }
+
+    /// Writes in some way. Only a write that has to wait looks at the clock.
+    fn send<T>(
+        &mut self,
+        cx: &mut Context<'_>,
+        write: impl FnOnce(Pin<&mut Stream>, &mut Context<'_>) -> Poll<std::io::Result<T>>,
+    ) -> Poll<std::io::Result<T>> {
+        let written = write(Pin::new(&mut self.stream), cx);
+        if written.is_ready() {
+            self.send_until = None;
+            return written;
+        }
+        let is_tunnel = self.gate.as_ref().is_some_and(|gate| gate.opened.load(Relaxed));
+        let Some(timeout) = self.send_timeout.filter(|_| !is_tunnel) else { return written };
+        let until = *self.send_until.get_or_insert_with(|| after(timeout));
+        self.alarm.poll(cx, until).map(|()| Err(ErrorKind::TimedOut.into()))
     }
 }
 
@@ -123,7 +165,7 @@ impl AsyncRead for Io {
         if let Some(gate) = &mut this.gate
             && !gate.passes(&buf.filled()[before..])
         {
-            buf.set_filled(before);
+            buf.set_filled(before + gate.framing.clear_bytes());
             this.ahead = Bytes::from_static(REFUSED);
             put(&mut this.ahead, buf);
         }
@@ -144,7 +186,7 @@ impl AsyncWrite for Io {
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<std::io::Result<usize>> {
-        Pin::new(&mut self.get_mut().stream).poll_write(cx, bytes)
+        self.get_mut().send(cx, |stream, cx| stream.poll_write(cx, bytes))
     }
 
     fn poll_write_vectored(
@@ -152,7 +194,7 @@ impl AsyncWrite for Io {
         cx: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<std::io::Result<usize>> {
-        Pin::new(&mut self.get_mut().stream).poll_write_vectored(cx, slices)
+        self.get_mut().send(cx, |stream, cx| stream.poll_write_vectored(cx, slices))
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -160,11 +202,15 @@ impl AsyncWrite for Io {
     }
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<std::io::Result<()>> {
-        Pin::new(&mut self.get_mut().stream).poll_flush(cx)
+        match self.stream {
+            // Nothing is held back, so this says nothing about whether the client reads.
+            Stream::Plain(_) => Poll::Ready(Ok(())),
+            Stream::Tls(_) => self.get_mut().send(cx, Stream::poll_flush),
+        }
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<std::io::Result<()>> {
-        Pin::new(&mut self.get_mut().stream).poll_shutdown(cx)
+        self.get_mut().send(cx, Stream::poll_shutdown)
     }
 }
 

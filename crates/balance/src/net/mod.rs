@@ -1,5 +1,6 @@
 //! Connections, whatever is spoken on them.
 
+pub mod alarm;
 pub mod dial;
 pub mod framing;
 pub mod io;

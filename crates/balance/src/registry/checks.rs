@@ -2,7 +2,13 @@
 
 use super::{Member, Registry, Server, Service, micros};
 use crate::config::{Check, Protocol};
+use crate::http::Body;
 use crate::net::dial::dial;
+use bytes::Bytes;
+use hyper::Request;
+use hyper::client::conn::http2::handshake;
+use hyper::header::USER_AGENT;
+use hyper_util::rt::{TokioExecutor, TokioIo};
 use protocols::balance::hash;
 use std::process::Stdio;
 use std::sync::Arc;
@@ -66,6 +72,9 @@ async fn ask(service: Arc<Service>, server: Arc<Server>, check: Check) {
     let address = &server.about.address;
     let asked = async {
         match (&check.http, check.command.split_first()) {
+            (Some(path), _) if service.rules().protocol == Protocol::Http2 => {
+                http2(&server, path).await
+            }
             (Some(path), _) => http(&server, path).await,
             (None, Some((program, arguments))) => command(address, program, arguments).await,
             (None, None) => dial(address, server.dialer.as_deref(), None, &[])
@@ -104,6 +113,27 @@ async fn http(server: &Server, path: &str) -> Result<String, String> {
         Some(_) => Err(format!("{path}: {line}")),
         None => Err(format!("{path}: no HTTP answer")),
     }
+}
+
+/// The same in HTTP/2, on a connection of its own: a server that takes no new ones is not well.
+async fn http2(server: &Server, path: &str) -> Result<String, String> {
+    let (address, dialer) = (&server.about.address, server.dialer.as_deref());
+    let scheme = if dialer.is_some() { "https" } else { "http" };
+    let asked = async {
+        let request = Request::get(format!("{scheme}://{address}{path}"))
+            .header(USER_AGENT, "underpin-check")
+            .body(Body::Full(Bytes::new()))?;
+        let stream = dial(address, dialer, Some(Protocol::Http2), &[]).await?;
+        let (mut sender, connection) =
+            handshake(TokioExecutor::new(), TokioIo::new(stream)).await?;
+        // It ends with its sender, who is told of errors.
+        tokio::spawn(async move { drop(connection.await) });
+        let status = sender.send_request(request).await?.status();
+        Ok::<_, Box<dyn std::error::Error + Send + Sync>>(status)
+    };
+    let status = asked.await.map_err(|error| format!("{path}: {error}"))?;
+    let said = format!("{path}: HTTP/2 {status}");
+    if status.is_success() || status.is_redirection() { Ok(said) } else { Err(said) }
 }
 
 async fn command(address: &str, program: &str, arguments: &[String]) -> Result<String, String> {

@@ -11,6 +11,8 @@ pub const LATENCY_BOUNDS_MS: [u64; 12] = [1, 2, 5, 10, 20, 50, 100, 200, 500, 1_
 pub struct Counts {
     /// Answers by the first digit of their status, from 1.
     pub answers: [AtomicU64; 5],
+    /// Requests that were passed on without hyper.
+    pub relayed: AtomicU64,
     /// Second tries.
     pub retries: AtomicU64,
     /// Requests that no server was left for.

@@ -4,6 +4,7 @@
 //! with. So tries are paid for: each request brings a part of one, and a few come by themselves, or a
 //! quiet service would have none.
 
+use super::Service;
 use protocols::balance::Micros;
 
 /// What a second try costs.
@@ -44,6 +45,14 @@ impl Budget {
             self.saved -= TRY;
         }
         enough
+    }
+}
+
+impl Service {
+    /// Whether a server is open whose key is not among `tried`.
+    pub fn has_untried(&self, tried: &[u64]) -> bool {
+        let state = self.lock();
+        state.known.iter().any(|it| it.open > 0 && it.weight > 0 && !tried.contains(&it.key))
     }
 }
 

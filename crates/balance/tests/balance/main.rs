@@ -3,7 +3,9 @@
 #![allow(clippy::print_stdout)]
 
 mod bad_input;
+mod both_ways;
 mod changes;
+mod compared;
 mod forward;
 mod http;
 mod registry;

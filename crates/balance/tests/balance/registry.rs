@@ -1,6 +1,6 @@
 //! Servers that come, go and fall ill, over HTTP and by checks; DNS that follows.
 
-use crate::support::{Server, body, free, get, raw, start};
+use crate::support::{Server, body, free, get, raw, start, until};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 use tokio::net::UdpSocket;
@@ -111,4 +111,20 @@ async fn dns_answers_follow_the_registry() {
     assert_eq!(ask().await.0, 2, "two addresses");
     balance.registry().service("web").expect("there").drain("192.0.2.1:80", true);
     assert_eq!(ask().await, (1, vec![192, 0, 2, 2]));
+}
+
+#[tokio::test]
+async fn a_server_of_http2_is_checked_in_http2() {
+    let server = Server::start_http2("a").await;
+    for (path, status, well) in [("/", "HTTP/2 200", true), ("/busy", "HTTP/2 503", false)] {
+        let balance = start(&format!(
+            "[service.web]\nservers = [\"{}\"]\nprotocol = \"http2\"\n\
+             check = {{ http = \"{path}\", timeout = \"20s\" }}",
+            server.address
+        ))
+        .await;
+        let web = balance.registry().service("web").expect("configured");
+        until(status, || web.view()[0].remark.contains(status)).await;
+        assert_eq!(web.view()[0].well, well);
+    }
 }

@@ -14,11 +14,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::task::{Context, Poll};
 use std::time::Duration;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use underpin_balance::Balance;
 use underpin_balance::config::Config;
+
+/// A port with a rate limit leaves all requests to hyper; this one is never reached.
+pub const BY_HYPER: &str = "limit = { per-second = 1000000 }";
 
 /// An address on loopback that was free a moment ago.
 pub fn free() -> SocketAddr {
@@ -72,6 +75,25 @@ impl Server {
 
     pub async fn start_http2(name: &'static str) -> Server {
         Server::start_at("127.0.0.1:0".parse().expect("an address"), name, true).await
+    }
+
+    /// One that tells all of a request in the header `x-got`, and counts only whole ones.
+    pub async fn start_mirror(name: &'static str) -> Server {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let address = listener.local_addr().expect("it is bound");
+        let (seen, mut serving) = (Arc::new(AtomicUsize::new(0)), JoinSet::new());
+        let count = Arc::clone(&seen);
+        serving.spawn(async move {
+            let mut connections = JoinSet::new();
+            while let Ok((stream, _)) = listener.accept().await {
+                let count = Arc::clone(&count);
+                let service = service_fn(move |request| mirror(name, request, Arc::clone(&count)));
+                connections
+                    .spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));
+                while connections.try_join_next().is_some() {}
+            }
+        });
+        Server { address, seen, _serving: serving }
     }
 
     pub async fn start_at(address: SocketAddr, name: &'static str, http2: bool) -> Server {
@@ -137,6 +159,43 @@ async fn answer(name: &str, mut request: Request<Incoming>) -> Result<Response<W
     };
     *response.body_mut() = Whole(text.into());
     Ok(response)
+}
+
+async fn mirror(
+    name: &str,
+    request: Request<Incoming>,
+    seen: Arc<AtomicUsize>,
+) -> hyper::Result<Response<Whole>> {
+    let (head, mut body) = request.into_parts();
+    let mut headers: Vec<_> = head.headers.iter().collect();
+    headers.sort_by_key(|(name, _)| name.as_str());
+    let mut got = format!("{name}: {} {} {headers:?} ", head.method, head.uri).into_bytes();
+    while let Some(frame) = poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await {
+        got.extend(frame?.into_data().unwrap_or_default());
+    }
+    seen.fetch_add(1, Relaxed);
+    let response = Response::builder().header("x-got", format!("<{}>", got.escape_ascii()));
+    Ok(response.body(Whole(Bytes::new())).expect("it is ASCII"))
+}
+
+/// The head of a message, and not a byte more.
+pub async fn read_head(stream: &mut (impl AsyncRead + Unpin)) -> Option<String> {
+    let mut head = Vec::new();
+    while !head.ends_with(b"\r\n\r\n") {
+        head.push(stream.read_u8().await.ok()?);
+    }
+    Some(String::from_utf8_lossy(&head).into_owned())
+}
+
+/// Waits for something that must come.
+pub async fn until(what: &str, has_come: impl Fn() -> bool) {
+    for _ in 0..2_000 {
+        if has_come() {
+            return;
+        }
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    panic!("waited in vain for {what}");
 }
 
 /// All of a body.

@@ -1,7 +1,9 @@
 //! Answers of servers, as they are passed on: the head rewritten, the body as it comes, and where it ends.
 
 use super::request::put;
-use httparse::{EMPTY_HEADER, Response, Status};
+use crate::http::declared::{Coding, Declared, number};
+use httparse::{EMPTY_HEADER, ParserConfig, Response, Status};
+use std::mem::MaybeUninit;
 use std::time::SystemTime;
 
 /// Headers of an answer at most, as many as hyper takes.
@@ -27,7 +29,7 @@ pub enum Length {
     /// So many bytes.
     Known(u64),
     Chunked,
-    /// As long as the server's connection.
+    /// As long as the server's connection. The client gets it in chunks, and keeps its own.
     UntilClosed,
 }
 
@@ -40,6 +42,8 @@ pub struct Head {
     pub body: Length,
     /// The server's connection can be used again.
     pub stays: bool,
+    /// The client is told that its own ends.
+    pub closes: bool,
 }
 
 /// What an answer is for.
@@ -47,84 +51,110 @@ pub struct Head {
 pub struct Asked {
     /// Only the head.
     pub head_only: bool,
-    /// The client wants no other answer.
+    /// No other answer follows: the client wants none, or we are stopping.
     pub closes: bool,
 }
 
 /// Reads a head, and appends it to `out` as the client gets it; `None`: it is not whole yet.
 pub fn read(bytes: &[u8], asked: Asked, out: &mut Vec<u8>) -> Result<Option<Head>, &'static str> {
-    let mut headers = [EMPTY_HEADER; HEADERS_MAX];
-    let mut response = Response::new(&mut headers);
-    let head = match response.parse(bytes) {
+    let mut headers = [MaybeUninit::uninit(); HEADERS_MAX];
+    let mut response = Response::new(&mut []);
+    let parser = ParserConfig::default();
+    let head = match parser.parse_response_with_uninit_headers(&mut response, bytes, &mut headers) {
         Ok(Status::Complete(head)) => head,
         Ok(Status::Partial) => return Ok(None),
         Err(_) => return Err("it does not answer in HTTP/1"),
     };
     let status = response.code.unwrap_or_default();
-    if status == 101 {
-        return Err("it changed the protocol unasked");
+    let empty =
+        Head { status, bytes: head, body: Length::Known(0), stays: true, closes: asked.closes };
+    match status {
+        ..100 => return Err("its answer has a status below 100"),
+        101 => return Err("it changed the protocol unasked"),
+        100 | 102..200 => return Ok(Some(empty)),
+        _ => {}
     }
-    if status < 200 {
-        return Ok(Some(Head { status, bytes: head, body: Length::Known(0), stays: true }));
-    }
-    let (mut length, mut coded, mut chunked) = (None, false, false);
-    let (mut closes, mut dated, mut named) = (response.version != Some(1), false, Vec::new());
+    let is_old = response.version != Some(1);
+    let (mut declared, mut closes, mut named) = (Declared::default(), is_old, Vec::new());
     for header in response.headers.iter() {
-        let value = header.value.trim_ascii();
         if header.name.eq_ignore_ascii_case("connection") {
-            for name in value.split(|byte| *byte == b',').map(<[u8]>::trim_ascii) {
-                closes |= name.eq_ignore_ascii_case(b"close");
-                named.push(name);
+            for name in header.value.split(|byte| *byte == b',').map(<[u8]>::trim_ascii) {
+                if name.eq_ignore_ascii_case(b"close") {
+                    closes = true;
+                } else if !name.eq_ignore_ascii_case(b"keep-alive") {
+                    named.push(name);
+                }
             }
         } else if header.name.eq_ignore_ascii_case("transfer-encoding") {
-            chunked = !coded && value.eq_ignore_ascii_case(b"chunked");
-            coded = true;
+            declared.add_coding(header.value)?;
         } else if header.name.eq_ignore_ascii_case("content-length") {
-            let digits = !value.is_empty() && value.iter().all(u8::is_ascii_digit);
-            let value = std::str::from_utf8(value).ok().filter(|_| digits);
-            let value: Option<u64> = value.and_then(|value| value.parse().ok());
-            let value = value.ok_or("its answer has a length that is no number")?;
-            if length.replace(value).is_some_and(|before| before != value) {
-                return Err("its answer has two lengths");
-            }
+            declared.add_length(header.value)?;
         }
-        dated |= header.name.eq_ignore_ascii_case("date");
     }
-    let no_body = asked.head_only || status == 204 || status == 304;
-    let body = match (no_body, coded, length) {
-        (true, ..) => Length::Known(0),
-        (_, true, _) if chunked => Length::Chunked,
-        (_, false, Some(length)) => Length::Known(length),
-        _ => Length::UntilClosed,
+    let body = match (declared.coding, declared.length()) {
+        _ if asked.head_only || status == 204 || status == 304 => Length::Known(0),
+        (Some(_), _) if is_old => return Err("its answer has a transfer coding in HTTP/1.0"),
+        (Some(Coding::Chunked), _) => Length::Chunked,
+        (_, Some(length)) => Length::Known(length),
+        (_, None) => Length::UntilClosed,
     };
+    let head = Head { body, stays: !closes && body != Length::UntilClosed, ..empty };
+    write(&response, head, declared.length(), &named, out);
+    Ok(Some(head))
+}
+
+/// Appends a head without what belongs to the server's connection, which has `named` some more.
+fn write(
+    response: &Response<'_, '_>,
+    head: Head,
+    length: Option<u64>,
+    named: &[&[u8]],
+    out: &mut Vec<u8>,
+) {
     out.extend_from_slice(b"HTTP/1.1 ");
-    out.extend_from_slice(status.to_string().as_bytes());
+    put_number::<10>(out, head.status.into());
     out.push(b' ');
     out.extend_from_slice(response.reason.unwrap_or_default().as_bytes());
     out.extend_from_slice(b"\r\n");
+    let mut dated = false;
     for header in response.headers.iter() {
         let is_it = |known: &&str| known.eq_ignore_ascii_case(header.name);
-        let is_length = header.name.eq_ignore_ascii_case("content-length");
         let is_named = named.iter().any(|name| name.eq_ignore_ascii_case(header.name.as_bytes()));
-        if !(OF_CONNECTION.iter().any(is_it) || is_length || is_named) {
-            put(out, header.name, header.value.trim_ascii());
+        if !(OF_CONNECTION.iter().any(is_it) || is_it(&"content-length") || is_named) {
+            put(out, header.name, header.value);
+            dated |= is_it(&"date");
         }
     }
-    if let Some(length) = length.filter(|_| !coded && status != 204) {
-        put(out, "content-length", length.to_string().as_bytes());
+    if let Some(length) = length.filter(|_| head.status != 204) {
+        out.extend_from_slice(b"content-length: ");
+        put_number::<10>(out, length);
+        out.extend_from_slice(b"\r\n");
     }
-    if body == Length::Chunked {
+    if matches!(head.body, Length::Chunked | Length::UntilClosed) {
         put(out, "transfer-encoding", b"chunked");
     }
     if !dated {
         put(out, "date", httpdate::fmt_http_date(SystemTime::now()).as_bytes());
     }
-    if asked.closes || body == Length::UntilClosed {
+    if head.closes {
         put(out, "connection", b"close");
     }
     out.extend_from_slice(b"\r\n");
-    let stays = !closes && body != Length::UntilClosed;
-    Ok(Some(Head { status, bytes: head, body, stays }))
+}
+
+fn put_number<const RADIX: u64>(out: &mut Vec<u8>, number: u64) {
+    if number >= RADIX {
+        put_number::<RADIX>(out, number / RADIX);
+    }
+    out.push(b"0123456789abcdef"[(number % RADIX) as usize]);
+}
+
+/// Appends a chunk; an empty one ends the body.
+pub fn put_chunk(out: &mut Vec<u8>, bytes: &[u8]) {
+    put_number::<16>(out, bytes.len() as u64);
+    for part in [b"\r\n", bytes, b"\r\n"] {
+        out.extend_from_slice(part);
+    }
 }
 
 /// A body in chunks on its way. Its trailers stay here.
@@ -182,8 +212,10 @@ impl Chunks {
                 return Err("its answer has an endless line between chunks");
             }
             if end.is_some() {
-                let line = std::mem::take(&mut self.line);
+                let mut line = std::mem::take(&mut self.line);
                 self.read(line.strip_suffix(b"\r\n").ok_or("its chunks are broken")?, out)?;
+                line.clear();
+                self.line = line;
             }
         }
         Ok(at)
@@ -191,15 +223,13 @@ impl Chunks {
 
     fn read(&mut self, line: &[u8], out: &mut Vec<u8>) -> Result<(), &'static str> {
         self.at = match self.at {
-            At::Size => {
+            At::Size if !line.contains(&b'\r') => {
                 let digits = line.split(|byte| *byte == b';').next().unwrap_or_default();
-                let digits = digits.trim_ascii_end();
-                let clear =
-                    (1..=15).contains(&digits.len()) && digits.iter().all(u8::is_ascii_hexdigit);
-                let size = std::str::from_utf8(digits).ok().filter(|_| clear);
-                let size = size.and_then(|digits| u64::from_str_radix(digits, 16).ok());
+                let blanks = digits.iter().rev().take_while(|byte| b" \t".contains(byte)).count();
+                let size = number(&digits[..digits.len() - blanks], 16);
                 let size = size.ok_or("its chunks are broken")?;
-                out.extend_from_slice(format!("{size:x}\r\n").as_bytes());
+                put_number::<16>(out, size);
+                out.extend_from_slice(b"\r\n");
                 if size == 0 { At::Trailers } else { At::Data(size) }
             }
             At::Behind if line.is_empty() => {
@@ -210,11 +240,15 @@ impl Chunks {
                 out.extend_from_slice(b"\r\n");
                 At::End
             }
-            At::Trailers => At::Trailers,
+            At::Trailers if is_header(line) => At::Trailers,
             _ => return Err("its chunks are broken"),
         };
         Ok(())
     }
+}
+
+fn is_header(line: &[u8]) -> bool {
+    httparse::parse_headers(&[line, b"\r\n\r\n"].concat(), &mut [EMPTY_HEADER]).is_ok()
 }
 
 #[cfg(test)]
@@ -249,7 +283,7 @@ mod tests {
             of("Transfer-Encoding: chunked\r\nContent-Length: 3\r\n"),
             Ok(Some(Length::Chunked))
         );
-        assert_eq!(of("Transfer-Encoding: gzip\r\n"), Ok(Some(Length::UntilClosed)));
+        assert!(of("Transfer-Encoding: gzip\r\n").is_err());
         assert_eq!(of(""), Ok(Some(Length::UntilClosed)));
         assert_eq!(of("Content-Length: 3\r\nContent-Length: 3\r\n"), Ok(Some(Length::Known(3))));
         assert!(of("Content-Length: 3\r\nContent-Length: 4\r\n").is_err());

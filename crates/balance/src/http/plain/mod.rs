@@ -9,17 +9,21 @@
 //! here                    | here    | hyper, from here on
 //! ```
 //!
-//! Both ways do the same to what both can read; a test sends them the same requests.
+//! Both ways do the same to what both can read; `tests/balance/compared` sends them the same mutated
+//! requests and answers.
 
 mod answer;
+mod buffer;
 mod request;
 
-use super::proxy::{self, may_retry};
+use super::proxy::{self, may_repeat, may_retry};
 use super::{Client, Entry};
 use crate::config::{self, Answer, HashBy, Protocol};
-use crate::net::io::Io;
-use crate::registry::{Server, Service, Ticket, Wish};
+use crate::net::alarm::{Alarm, after};
+use crate::net::io::{Io, REQUEST_BYTES};
+use crate::registry::{Server, Service, Wish};
 use answer::{Asked, Chunks, Head, Length};
+use buffer::{Buffer, ROOM};
 use bytes::{Buf, BytesMut};
 use hyper::{Method, StatusCode};
 use protocols::balance::hash;
@@ -27,15 +31,13 @@ use request::{Asker, Seen};
 use std::io::{Error, ErrorKind, Result};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
-/// Bytes that are read at once: of a request, and of an answer.
-const REQUEST_BYTES: usize = 4 << 10;
-const ANSWER_BYTES: usize = 16 << 10;
+/// Bytes of an answer's head.
+const ANSWER_HEAD_MAX: usize = 64 << 10;
 
 /// How this ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,6 +46,14 @@ pub enum Next {
     Ended,
     /// With a request for hyper.
     Other,
+}
+
+/// A client's connection while its requests are plain.
+struct Relay<'a> {
+    client: &'a Client,
+    io: &'a mut Io,
+    stop: &'a watch::Receiver<bool>,
+    alarm: Alarm,
 }
 
 /// A request on its way.
@@ -55,15 +65,15 @@ struct Going {
     can_repeat: bool,
     asked: Asked,
     /// As servers get it.
-    bytes: Vec<u8>,
+    bytes: Buffer,
 }
 
 /// Why a server gave no answer.
 enum Failed {
     /// It was not reached.
     Unreached(String),
-    /// It may have been.
-    Lost(String),
+    /// It may have been: what the client is told, and the log.
+    Lost(&'static str, String),
     Silent,
     /// The client has gone.
     Gone,
@@ -74,58 +84,62 @@ struct Answered {
     server: TcpStream,
     head: Head,
     /// The head as the client gets it.
-    out: Vec<u8>,
+    out: Buffer,
     /// What came behind the head.
-    behind: BytesMut,
+    behind: Buffer,
 }
 
-/// Serves plain requests of a connection until another kind comes.
+/// Serves plain requests of a connection until another kind comes. The first head is due at `head_until`.
 pub async fn serve(
-    client: &Arc<Client>,
+    client: &Client,
     io: &mut Io,
-    stop: &mut watch::Receiver<bool>,
+    stop: &watch::Receiver<bool>,
+    mut head_until: Instant,
 ) -> Result<Next> {
-    let site = &client.site;
-    let patience = site.about.head_timeout.0;
+    let about = &client.site.about;
     let mut read = BytesMut::from(io.take_ahead());
+    let mut relay = Relay { client, io, stop, alarm: Alarm::default() };
+    let mut stopping = stop.clone();
+    // The sender lives as long as the whole balancer.
+    let mut stopping = std::pin::pin!(async { drop(stopping.wait_for(|stop| *stop).await) });
     loop {
-        let (going, length) = match look(client, &read) {
-            Look::Part if read.len() <= site.about.head_max => {
+        match look(client, &read) {
+            Look::Part if read.len() <= about.head_max => {
+                let is_idle = read.is_empty();
                 read.reserve(REQUEST_BYTES);
                 let came = tokio::select! {
                     biased;
-                    came = timeout(patience, io.read_buf(&mut read)) => came,
-                    // The sender lives as long as the whole balancer.
-                    _ = stop.wait_for(|stop| *stop), if read.is_empty() => return Ok(Next::Ended),
+                    came = relay.alarm.until(head_until, relay.io.read_buf(&mut read)) => came,
+                    () = &mut stopping, if is_idle => return Ok(Next::Ended),
                 };
-                match came {
-                    Ok(Ok(0)) | Err(_) if read.is_empty() => return Ok(Next::Ended),
-                    // What hyper answers to a part of a request is its own business.
-                    Ok(Ok(0)) | Err(_) => break,
-                    Ok(came) => came?,
-                };
-                continue;
+                // Like hyper, we say nothing to a head that is late or breaks off.
+                if came.unwrap_or(Ok(0))? == 0 {
+                    return Ok(Next::Ended);
+                }
             }
             Look::Part | Look::Other => break,
-            Look::Going(going, length) => (*going, length),
-        };
-        read.advance(length);
-        let closes = going.asked.closes || *stop.borrow();
-        if !forward(client, io, going).await? || closes {
-            io.shutdown().await?;
-            return Ok(Next::Ended);
+            Look::Going(mut going, length) => {
+                read.advance(length);
+                if !relay.forward(&mut going).await? {
+                    drop(going);
+                    relay.io.shutdown().await?;
+                    return Ok(Next::Ended);
+                }
+                head_until = after(about.head_timeout.0);
+            }
         }
     }
-    io.unread(read.freeze());
+    relay.io.unread(read.freeze());
     Ok(Next::Other)
 }
 
 /// What is to be done with the first bytes.
+#[expect(clippy::large_enum_variant, reason = "a box would be a request's only allocation")]
 enum Look {
     Part,
     Other,
     /// A request, and how many bytes it has.
-    Going(Box<Going>, usize),
+    Going(Going, usize),
 }
 
 fn look(client: &Client, read: &[u8]) -> Look {
@@ -134,7 +148,7 @@ fn look(client: &Client, read: &[u8]) -> Look {
     }
     let site = &client.site;
     let asker = Asker { address: client.forwarded.as_bytes(), secure: site.tls.is_some() };
-    let mut bytes = Vec::with_capacity(read.len() + 128);
+    let mut bytes = Buffer::empty();
     let plain = match request::read(read, asker, &mut bytes) {
         Seen::Part => return Look::Part,
         Seen::Plain(plain) if plain.head <= site.about.head_max => plain,
@@ -156,204 +170,219 @@ fn look(client: &Client, read: &[u8]) -> Look {
     let asked = Asked { head_only: plain.method == Method::HEAD, closes: plain.closes };
     let mut entry = Entry::of(&site.log, client.address, plain.method, plain.host, plain.target);
     entry.service = Some(Arc::clone(&service));
-    Look::Going(Box::new(Going { service, rules, entry, can_repeat, asked, bytes }), length)
+    Look::Going(Going { service, rules, entry, can_repeat, asked, bytes }, length)
 }
 
-/// Sends a request to a server of its service, and the answer to the client. Whether the connection can
-/// take another one.
-async fn forward(client: &Client, io: &mut Io, mut going: Going) -> Result<bool> {
-    let (service, rules) = (Arc::clone(&going.service), Arc::clone(&going.rules));
-    service.deposit();
-    let hash = match rules.algorithm.keeps_clients() {
-        true => hash::of(client.ip().to_string().as_bytes()),
-        false => 0,
-    };
-    let mut tried: Vec<u64> = Vec::new();
-    let (status, what) = loop {
-        let Some(mut ticket) = service.pick(Wish { client: hash, server: None, tried: &tried })
-        else {
-            service.counts.without_server.fetch_add(1, Relaxed);
-            break (
-                StatusCode::SERVICE_UNAVAILABLE,
-                match tried.is_empty() {
-                    true => proxy::NO_SERVER,
-                    false => proxy::NONE_REACHED,
-                },
-            );
+impl Relay<'_> {
+    /// Sends a request to a server of its service, and the answer to the client. Whether the connection
+    /// can take another one.
+    async fn forward(&mut self, going: &mut Going) -> Result<bool> {
+        let (service, rules) = (&going.service, &going.rules);
+        service.deposit();
+        service.counts.relayed.fetch_add(1, Relaxed);
+        let hash = match rules.algorithm.keeps_clients() {
+            true => hash::of(self.client.forwarded.as_bytes()),
+            false => 0,
         };
-        tried.push(ticket.server.key);
-        going.entry.server = Some(Arc::clone(&ticket.server));
-        going.entry.tries += 1;
-        let again = going.can_repeat && (tried.len() as u32) < rules.retry.attempts;
-        match attempt(io, &ticket.server, &going).await {
-            Ok(answered) => {
-                match answered.head.status >= 500 {
-                    true => ticket.failed(),
-                    false => ticket.answered(),
+        let (mut tried, mut busy) = (Vec::new(), None);
+        let outcome = loop {
+            let Some(mut ticket) = service.pick(Wish { client: hash, server: None, tried: &tried })
+            else {
+                break Err(proxy::without_server(service, &tried));
+            };
+            going.entry.server = Some(Arc::clone(&ticket.server));
+            going.entry.tries += 1;
+            match self.attempt(&ticket.server, going).await {
+                Ok(answered) => {
+                    if !proxy::note(&mut ticket, answered.head.status) {
+                        break Ok((ticket, answered));
+                    }
+                    tried.push(ticket.server.key);
+                    if !(going.can_repeat && may_repeat(service, rules, &tried)) {
+                        break Ok((ticket, answered));
+                    }
+                    busy = Some((ticket, answered));
                 }
-                let busy = (502..=504).contains(&answered.head.status);
-                if busy && again && may_retry(&service) {
-                    continue;
+                Err(Failed::Gone) => return Ok(false),
+                Err(Failed::Unreached(why)) => {
+                    ticket.failed();
+                    tracing::debug!(server = %ticket.server.about.id, %why, "not reached");
+                    tried.push(ticket.server.key);
+                    if !may_retry(service, rules, &tried) {
+                        break Err((StatusCode::BAD_GATEWAY, proxy::UNREACHED));
+                    }
                 }
-                return pass_on(io, going, ticket, answered).await;
-            }
-            Err(Failed::Gone) => return Ok(false),
-            Err(Failed::Unreached(why)) => {
-                ticket.failed();
-                tracing::debug!(server = %ticket.server.about.id, %why, "not reached");
-                if (tried.len() as u32) < rules.retry.attempts && may_retry(&service) {
-                    continue;
+                Err(Failed::Lost(what, why)) => {
+                    ticket.failed();
+                    tracing::debug!(server = %ticket.server.about.id, %why, "no answer");
+                    tried.push(ticket.server.key);
+                    if !(going.can_repeat && may_repeat(service, rules, &tried)) {
+                        break Err((StatusCode::BAD_GATEWAY, what));
+                    }
                 }
-                break (StatusCode::BAD_GATEWAY, proxy::UNREACHED);
-            }
-            Err(Failed::Lost(why)) => {
-                ticket.failed();
-                tracing::debug!(server = %ticket.server.about.id, %why, "no answer");
-                if again && may_retry(&service) {
-                    continue;
+                Err(Failed::Silent) => {
+                    ticket.failed();
+                    break Err((StatusCode::GATEWAY_TIMEOUT, proxy::SILENT));
                 }
-                break (StatusCode::BAD_GATEWAY, proxy::LOST);
             }
-            Err(Failed::Silent) => {
-                ticket.failed();
-                break (StatusCode::GATEWAY_TIMEOUT, proxy::SILENT);
+        };
+        match outcome.or_else(|failure| busy.ok_or(failure)) {
+            Ok((ticket, answered)) => {
+                going.entry.server = Some(Arc::clone(&ticket.server));
+                let passed = self.pass_on(going, &ticket.server, answered).await;
+                going.entry.broken = passed.is_err();
+                passed
             }
-        }
-    };
-    going.entry.answered(status, what.len() as u64);
-    let head = format!(
-        "HTTP/1.1 {status}\r\ncontent-type: text/plain; charset=utf-8\r\ncontent-length: {}\r\n\
-         date: {}\r\n",
-        what.len(),
-        httpdate::fmt_http_date(std::time::SystemTime::now()),
-    );
-    let closes = if going.asked.closes { "connection: close\r\n" } else { "" };
-    let body = if going.asked.head_only { "" } else { what };
-    write(io, format!("{head}{closes}\r\n{body}").as_bytes()).await?;
-    Ok(true)
-}
-
-/// Sends the request to one server: over a connection that was kept, and over a new one if that turns out
-/// to be closed.
-async fn attempt(io: &Io, server: &Server, going: &Going) -> std::result::Result<Answered, Failed> {
-    let rules = &going.rules;
-    if let Some(kept) = server.pool.take_plain() {
-        match exchange(io, kept, going, true).await {
-            // Closed before it came, or on the way: who can't tell must not send it again.
-            Err(Failed::Unreached(_)) if going.can_repeat => {}
-            Err(Failed::Unreached(why)) => return Err(Failed::Lost(why)),
-            answered => return answered,
+            Err((status, what)) => self.say(going, status, what).await,
         }
     }
-    let connected = timeout(rules.timeout.connect.0, TcpStream::connect(&server.about.address));
-    let connected = connected.await.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into()));
-    let opened = connected.map_err(|error| Failed::Unreached(error.to_string()))?;
-    let _ = opened.set_nodelay(true);
-    exchange(io, opened, going, false).await
-}
 
-/// Sends the request and reads the head of the answer. A connection that was kept and says nothing at all
-/// counts as not reached.
-async fn exchange(
-    io: &Io,
-    mut server: TcpStream,
-    going: &Going,
-    kept: bool,
-) -> std::result::Result<Answered, Failed> {
-    let lost = |error: Error| match kept {
-        true => Failed::Unreached(error.to_string()),
-        false => Failed::Lost(error.to_string()),
-    };
-    server.write_all(&going.bytes).await.map_err(lost)?;
-    let mut behind = BytesMut::with_capacity(ANSWER_BYTES);
-    let mut out = Vec::with_capacity(ANSWER_BYTES);
-    let answer = async {
-        loop {
-            let came = server.read_buf(&mut behind).await;
-            if came.as_ref().map_or(true, |came| *came == 0) {
-                let error = came.err().unwrap_or_else(|| ErrorKind::UnexpectedEof.into());
-                let untouched = behind.is_empty();
-                return Err(if untouched { lost(error) } else { Failed::Lost(error.to_string()) });
+    /// Sends the request to one server: over a connection that was kept, and over a new one if that turns
+    /// out to be closed.
+    async fn attempt(
+        &mut self,
+        server: &Server,
+        going: &Going,
+    ) -> std::result::Result<Answered, Failed> {
+        if let Some(kept) = server.pool.take_plain() {
+            match self.exchange(kept, going, true).await {
+                // Closed before it came, or on the way: who can't tell must not send it again.
+                Err(Failed::Unreached(_)) if going.can_repeat => {}
+                Err(Failed::Unreached(why)) => return Err(Failed::Lost(proxy::LOST, why)),
+                answered => return answered,
             }
-            while let Some(head) = answer::read(&behind, going.asked, &mut out)
-                .map_err(|why| Failed::Lost(why.to_owned()))?
-            {
-                behind.advance(head.bytes);
-                if head.status >= 200 {
-                    return Ok(head);
+        }
+        let connected =
+            timeout(going.rules.timeout.connect.0, TcpStream::connect(&server.about.address));
+        let connected = connected.await.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into()));
+        let opened = connected.map_err(|error| Failed::Unreached(error.to_string()))?;
+        let _ = opened.set_nodelay(true);
+        self.exchange(opened, going, false).await
+    }
+
+    /// Sends the request and reads the head of the answer. A connection that was kept and says nothing at
+    /// all counts as not reached.
+    async fn exchange(
+        &mut self,
+        mut server: TcpStream,
+        going: &Going,
+        kept: bool,
+    ) -> std::result::Result<Answered, Failed> {
+        let lost = |error: Error, silent: bool| match kept && silent {
+            true => Failed::Unreached(error.to_string()),
+            false => Failed::Lost(proxy::LOST, error.to_string()),
+        };
+        let unreadable = |why: &str| Failed::Lost(proxy::UNREADABLE, why.to_owned());
+        let (mut behind, mut out) = (Buffer::empty(), Buffer::empty());
+        let answer = async {
+            server.write_all(&going.bytes).await.map_err(|error| lost(error, true))?;
+            while behind.len() <= ANSWER_HEAD_MAX {
+                behind.reserve(ROOM / 2);
+                let came = server.read_buf(&mut *behind).await;
+                if came.map_err(|error| lost(error, behind.is_empty()))? == 0 {
+                    return Err(lost(ErrorKind::UnexpectedEof.into(), behind.is_empty()));
+                }
+                let asked = going.asked_now(self.stop);
+                while let Some(head) = answer::read(&behind, asked, &mut out).map_err(unreadable)? {
+                    behind.drain(..head.bytes);
+                    if head.status >= 200 {
+                        return Ok(head);
+                    }
                 }
             }
-            if behind.len() > ANSWER_BYTES * 4 {
-                return Err(Failed::Lost("its answer's head has no end".to_owned()));
-            }
-            behind.reserve(ANSWER_BYTES);
-        }
-    };
-    let answer = timeout(going.rules.timeout.answer.0, answer);
-    let head = tokio::select! {
-        biased;
-        answer = answer => answer.unwrap_or(Err(Failed::Silent))?,
-        () = io.hung_up() => return Err(Failed::Gone),
-    };
-    Ok(Answered { server, head, out, behind })
-}
+            Err(unreadable("its answer's head has no end"))
+        };
+        let until = after(going.rules.timeout.answer.0);
+        let head = tokio::select! {
+            biased;
+            answer = self.alarm.until(until, answer) => answer.unwrap_or(Err(Failed::Silent))?,
+            () = self.io.hung_up() => return Err(Failed::Gone),
+        };
+        Ok(Answered { server, head, out, behind })
+    }
 
-/// Sends an answer to the client as it comes. Whether the connection can take another request.
-async fn pass_on(io: &mut Io, going: Going, ticket: Ticket, answered: Answered) -> Result<bool> {
-    let Answered { mut server, head, mut out, mut behind } = answered;
-    let (mut entry, idle) = (going.entry, going.rules.timeout.idle.0);
-    entry.status = StatusCode::from_u16(head.status).unwrap_or_default();
-    let (mut left, mut chunks) = (head.body, Chunks::default());
-    let passed = loop {
-        let some = match &mut left {
-            Length::Known(left) => {
-                let some = (behind.len() as u64).min(*left) as usize;
-                out.extend_from_slice(&behind[..some]);
-                *left -= some as u64;
-                entry.bytes += some as u64;
-                some
-            }
-            Length::Chunked => match chunks.pass(&behind, &mut out) {
-                Ok(some) => {
+    /// Sends an answer to the client as it comes. Whether the connection can take another request.
+    async fn pass_on(
+        &mut self,
+        going: &mut Going,
+        from: &Server,
+        answered: Answered,
+    ) -> Result<bool> {
+        let Answered { mut server, head, mut out, mut behind } = answered;
+        let (entry, idle) = (&mut going.entry, going.rules.timeout.idle.0);
+        entry.status = StatusCode::from_u16(head.status).unwrap_or_default();
+        let (mut left, mut chunks) = (head.body, Chunks::default());
+        loop {
+            let some = match &mut left {
+                Length::Known(left) => {
+                    let some = (behind.len() as u64).min(*left) as usize;
+                    out.extend_from_slice(&behind[..some]);
+                    *left -= some as u64;
+                    entry.bytes += some as u64;
+                    some
+                }
+                Length::Chunked => {
+                    let some = chunks.pass(&behind, &mut out).map_err(Error::other)?;
                     entry.bytes = chunks.bytes();
                     some
                 }
-                Err(why) => break Err(Error::new(ErrorKind::InvalidData, why)),
-            },
-            Length::UntilClosed => {
-                out.extend_from_slice(&behind);
-                entry.bytes += behind.len() as u64;
-                behind.len()
+                Length::UntilClosed if behind.is_empty() => 0,
+                Length::UntilClosed => {
+                    answer::put_chunk(&mut out, &behind);
+                    entry.bytes += behind.len() as u64;
+                    behind.len()
+                }
+            };
+            behind.drain(..some);
+            self.write(&out).await?;
+            out.clear();
+            if left == Length::Known(0) || chunks.have_ended() {
+                break;
             }
-        };
-        behind.advance(some);
-        if let Err(error) = write(io, &out).await {
-            break Err(error);
+            let came = tokio::select! {
+                biased;
+                came = self.alarm.until(after(idle), server.read_buf(&mut *behind)) => came??,
+                () = self.io.hung_up() => return Err(ErrorKind::ConnectionAborted.into()),
+            };
+            if came == 0 {
+                if left != Length::UntilClosed {
+                    return Err(ErrorKind::UnexpectedEof.into());
+                }
+                answer::put_chunk(&mut out, &[]);
+                left = Length::Known(0);
+            }
         }
-        out.clear();
-        if left == Length::Known(0) || chunks.have_ended() {
-            break Ok(());
+        if head.stays && behind.is_empty() {
+            from.pool.put_plain(server);
         }
-        behind.reserve(ANSWER_BYTES);
-        match read(&mut server, &mut behind, idle).await {
-            Ok(0) if left == Length::UntilClosed => break Ok(()),
-            Ok(0) => break Err(ErrorKind::UnexpectedEof.into()),
-            Ok(_) => {}
-            Err(error) => break Err(error),
-        }
-    };
-    entry.broken = passed.is_err();
-    if passed.is_ok() && head.stays && behind.is_empty() {
-        ticket.server.pool.put_plain(server);
+        Ok(!head.closes)
     }
-    passed.map(|()| head.body != Length::UntilClosed)
+
+    /// Answers where no server did. Whether the connection can take another request.
+    async fn say(&mut self, going: &mut Going, status: StatusCode, what: &str) -> Result<bool> {
+        going.entry.answered(status, what.len() as u64);
+        let head = format!(
+            "HTTP/1.1 {status}\r\ncontent-type: text/plain; charset=utf-8\r\ncontent-length: {}\r\n\
+             date: {}\r\n",
+            what.len(),
+            httpdate::fmt_http_date(std::time::SystemTime::now()),
+        );
+        let asked = going.asked_now(self.stop);
+        let closes = if asked.closes { "connection: close\r\n" } else { "" };
+        let body = if asked.head_only { "" } else { what };
+        self.write(format!("{head}{closes}\r\n{body}").as_bytes()).await?;
+        Ok(!asked.closes)
+    }
+
+    async fn write(&mut self, bytes: &[u8]) -> Result<()> {
+        self.io.write_all(bytes).await?;
+        self.io.flush().await
+    }
 }
 
-async fn read(server: &mut TcpStream, into: &mut BytesMut, idle: Duration) -> Result<usize> {
-    timeout(idle, server.read_buf(into)).await.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into()))
-}
-
-async fn write(io: &mut Io, bytes: &[u8]) -> Result<()> {
-    io.write_all(bytes).await?;
-    io.flush().await
+impl Going {
+    /// A balancer that is stopping says so in its answer, or the client's next request would be lost.
+    fn asked_now(&self, stop: &watch::Receiver<bool>) -> Asked {
+        Asked { closes: self.asked.closes || *stop.borrow(), ..self.asked }
+    }
 }

@@ -1,12 +1,15 @@
 //! Requests that can be read in one way only, and ask for nothing but an answer.
 
-use httparse::{EMPTY_HEADER, Request, Status};
+use httparse::{Request, Status};
 use hyper::Method;
+use std::mem::MaybeUninit;
 
-/// Headers of a request at most.
-const HEADERS_MAX: usize = 64;
+/// Headers of a request at most, as many as hyper takes.
+const HEADERS_MAX: usize = 100;
 /// Bytes of a body that may stand behind its head.
 const BODY_MAX: usize = 64 << 10;
+/// Bytes of a target that hyper takes.
+const TARGET_MAX: usize = 65_534;
 const METHODS: [Method; 7] = [
     Method::GET,
     Method::HEAD,
@@ -84,7 +87,10 @@ fn meaning(name: &str) -> Meaning {
 /// Whether a target means the same to everybody.
 fn is_clear(target: &str) -> bool {
     let clear = |byte: u8| byte.is_ascii_alphanumeric() || b"/?&=%+-_.~!$'()*,;:@".contains(&byte);
-    target.starts_with('/') && !target.starts_with("//") && target.bytes().all(clear)
+    target.len() <= TARGET_MAX
+        && target.starts_with('/')
+        && !target.starts_with("//")
+        && target.bytes().all(clear)
 }
 
 /// Whether all lines of a head end as they should, and are as many as were read.
@@ -96,9 +102,9 @@ fn has_clear_lines(head: &[u8], headers: usize) -> bool {
 
 /// Reads a request, and appends its head to `out` as a server gets it.
 pub fn read<'a>(bytes: &'a [u8], asker: Asker<'_>, out: &mut Vec<u8>) -> Seen<'a> {
-    let mut headers = [EMPTY_HEADER; HEADERS_MAX];
-    let mut request = Request::new(&mut headers);
-    let head = match request.parse(bytes) {
+    let mut headers = [MaybeUninit::uninit(); HEADERS_MAX];
+    let mut request = Request::new(&mut []);
+    let head = match request.parse_with_uninit_headers(bytes, &mut headers) {
         Ok(Status::Complete(head)) => head,
         Ok(Status::Partial) => return Seen::Part,
         Err(_) => return Seen::Other,
@@ -133,7 +139,7 @@ fn plain<'a>(
             Meaning::Passes => {}
             Meaning::Host => {
                 let value = std::str::from_utf8(value).ok().filter(|host| !host.is_empty())?;
-                if host.replace(value).is_some() {
+                if !value.is_ascii() || host.replace(value).is_some() {
                     return None;
                 }
             }
@@ -163,8 +169,9 @@ fn plain<'a>(
         put(out, header.name, value);
     }
     let host = host?;
-    way.extend_from_slice(asker.address);
-    put(out, "x-forwarded-for", &way);
+    for part in [b"x-forwarded-for: ", &way[..], asker.address, b"\r\n"] {
+        out.extend_from_slice(part);
+    }
     put(out, "x-forwarded-proto", if asker.secure { b"https" } else { b"http" });
     put(out, "x-forwarded-host", host.as_bytes());
     out.extend_from_slice(b"\r\n");
