@@ -5,6 +5,9 @@
 //! addresses can be told. It is a coarse kind of balancing, since resolvers and programs keep answers
 //! for as long as they like; the TTL says how long they should.
 
+mod datagrams;
+mod plain;
+
 use crate::config;
 use crate::net::listen::{About, Serve, Served};
 use crate::registry::{Registry, Server, Service, Wish};
@@ -15,7 +18,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpStream, UdpSocket};
+use tokio::net::TcpStream;
 
 /// The largest answer over UDP, which passes everywhere in one piece (DNS flag day 2020).
 const UDP_MAX: u16 = 1_232;
@@ -59,16 +62,16 @@ impl Responder {
         Ok(Responder { about: about.clone(), domains, registry: Arc::clone(registry) })
     }
 
-    /// Answers datagrams as long as it is polled.
-    pub async fn answer_udp(&self, socket: &UdpSocket) {
-        let mut buffer = [0; 4_096];
-        loop {
-            // Errors here are about datagrams that could not be delivered earlier.
-            let Ok((length, client)) = socket.recv_from(&mut buffer).await else { continue };
-            if let Some(answer) = self.answer(&buffer[..length], true) {
-                let _ = socket.send_to(&answer, client).await;
-            }
-        }
+    /// The service of a name, whose case does not count in DNS.
+    fn service(&self, name: &str) -> Option<Arc<Service>> {
+        self.registry.service(&name.to_ascii_lowercase()).or_else(|| {
+            self.registry.services().into_iter().find(|it| it.name.eq_ignore_ascii_case(name))
+        })
+    }
+
+    /// Seconds that an answer may be kept.
+    fn ttl(&self) -> u32 {
+        u32::try_from(self.about.ttl.0.as_secs()).unwrap_or(u32::MAX)
     }
 
     /// The answer to a message, if it deserves one.
@@ -117,16 +120,15 @@ impl Responder {
             return ResponseCode::Refused;
         }
         answer.metadata.authoritative = true;
-        let ttl = self.about.ttl.0.as_secs().min(u64::from(u32::MAX)) as u32;
+        let ttl = self.ttl();
         let wanted = query.query_type();
         let any = wanted == RecordType::ANY;
         let exists = match asked(query.name(), domain) {
             Asked::Service { name, tag } => {
-                let services = self.registry.services();
-                let service = services.iter().find(|it| it.name.eq_ignore_ascii_case(&name));
+                let service = self.service(&name);
                 let fits =
                     |address| wanted == RecordType::SRV || record(address, wanted, any).is_some();
-                let found = service.map(|it| choose(it, tag.as_deref(), fits, self.about.answers));
+                let found = service.map(|it| choose(&it, tag.as_deref(), fits, self.about.answers));
                 for (server, address) in found.iter().flatten() {
                     if wanted == RecordType::SRV {
                         self.add_srv(answer, server, *address, query.name(), domain, ttl);
@@ -149,12 +151,11 @@ impl Responder {
             Asked::Branch => true,
             Asked::Unknown => false,
         };
-        let soa = soa(domain, ttl);
         if wanted == RecordType::SOA && query.name() == domain {
-            answer.add_answer(soa);
+            answer.add_answer(soa(domain, ttl));
         } else if answer.answers.is_empty() {
             // How long "there is none" may be kept (RFC 2308).
-            answer.add_authority(soa);
+            answer.add_authority(soa(domain, ttl));
         }
         if exists { ResponseCode::NoError } else { ResponseCode::NXDomain }
     }
@@ -192,8 +193,9 @@ impl Serve for Responder {
     }
 
     /// Over TCP, each message comes with its length.
-    fn serve(self: Arc<Self>, mut stream: TcpStream, _: About) -> Served {
+    fn serve(self: Arc<Self>, mut stream: TcpStream, about: About) -> Served {
         Box::pin(async move {
+            let _open = about.open;
             let exchange = async |stream: &mut TcpStream| {
                 let mut request = vec![0; usize::from(stream.read_u16().await?)];
                 stream.read_exact(&mut request).await?;

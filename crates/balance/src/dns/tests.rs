@@ -116,3 +116,26 @@ fn malformed_messages_get_an_error_or_nothing() {
     let told = Message::from_vec(&answer(&no_question).expect("an error")).expect("a message");
     assert_eq!(told.metadata.response_code, ResponseCode::FormErr);
 }
+
+#[test]
+fn the_usual_question_is_answered_as_hickory_would_whatever_byte_is_changed() {
+    let services = WEB.replace("a.example", "192.0.2.2");
+    let (ours, theirs) = (responder(&services), responder(&services));
+    let bare = b"ab\x01\0\0\x01\0\0\0\0\0\0\x03wEb\x07service\x06consul\0\0\x01\0\x01".to_vec();
+    let mut with_edns = [&bare[..], b"\0\0\x29\x10\0\0\0\0\0\0\0"].concat();
+    with_edns[11] = 1;
+    let mut plain = 0;
+    for question in [bare, with_edns] {
+        for at in 0..question.len() {
+            assert_eq!(ours.answer_plain(&question[..at]), None, "cut at {at}");
+            for byte in 0..=u8::MAX {
+                let mut changed = question.clone();
+                changed[at] = byte;
+                let Some(answer) = ours.answer_plain(&changed) else { continue };
+                assert_eq!(Some(answer), theirs.answer(&changed, true), "{changed:?}");
+                plain += 1;
+            }
+        }
+    }
+    assert!(plain > 2_000, "only {plain} questions were usual ones");
+}
