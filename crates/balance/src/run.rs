@@ -25,7 +25,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::{Duration, SystemTime};
 use tokio::net::{TcpListener, UdpSocket};
-use tokio::sync::watch;
+use tokio::sync::{Mutex, watch};
 use tokio::task::JoinHandle;
 
 /// How often the configuration's source is looked at.
@@ -40,8 +40,8 @@ pub struct Balance {
     log: AccessLog,
     /// The socket for DNS over UDP, and the task that answers there.
     datagrams: Option<(SocketAddr, Arc<UdpSocket>, Task)>,
-    /// Keeping the kernel's rules.
-    kernel: Option<Task>,
+    /// The kernel's rules, and the task that keeps them true.
+    kernel: Option<(Arc<Mutex<Kernel>>, Task)>,
     cluster: Option<Arc<dyn Cluster>>,
     /// Telling balancers beside us, and listening to them.
     sharing: Option<Task>,
@@ -172,12 +172,15 @@ impl Balance {
                 port.serve(serves);
             }
         }
-        if self.config.packets != config.packets {
-            // The old rules go first: only one process can own the tables.
-            self.kernel = None;
-            if !config.packets.is_empty() {
+        match &self.kernel {
+            _ if self.config.packets == config.packets => {}
+            _ if config.packets.is_empty() => self.kernel = None,
+            Some((kernel, _)) => kernel.lock().await.set(&config.packets).await?,
+            None => {
                 let kernel = Kernel::start(&config.packets, &self.registry).await?;
-                self.kernel = Some(Task(tokio::spawn(kernel.follow())));
+                let kernel = Arc::new(Mutex::new(kernel));
+                let following = Task(tokio::spawn(Kernel::follow(Arc::clone(&kernel))));
+                self.kernel = Some((kernel, following));
             }
         }
         self.stand_beside(&config)?;

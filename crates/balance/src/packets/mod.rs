@@ -5,22 +5,22 @@
 //! Changes of the registry replace the rules in one step; connections stay where they are.
 
 mod accept;
+mod nft;
 mod plan;
 
 pub use accept::Accepting;
 
 use crate::config::Packets;
 use crate::registry::Registry;
+use nft::Nft;
 use plan::Planner;
-use std::io::Write;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
-use std::path::{Path, PathBuf};
-use std::process::Stdio;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
-use tokio::process::{Child, ChildStdin, Command};
+use tokio::sync::Mutex;
 
+/// How soon refused rules are offered again, and a process that has ended is replaced.
+const AGAIN: Duration = Duration::from_secs(1);
 /// Changes often come in groups.
 const GATHERING: Duration = Duration::from_millis(50);
 
@@ -35,7 +35,7 @@ pub struct Kernel {
     packets: Vec<Packets>,
     registry: Arc<Registry>,
     planner: Planner,
-    /// The rules as they are.
+    /// The rules that the kernel has taken.
     now: String,
     process: Nft,
 }
@@ -43,29 +43,53 @@ pub struct Kernel {
 impl Kernel {
     /// Sets the rules up, or says why they can't be.
     pub async fn start(packets: &[Packets], registry: &Arc<Registry>) -> Result<Kernel, String> {
-        let mut planner = Planner::default();
-        let now = planner.rules(packets, registry, &network_card)?;
-        let mut process = Nft::start()?;
-        process.check(&now).await?;
-        process.apply(&now).await?;
-        let (packets, registry) = (packets.to_vec(), Arc::clone(registry));
-        Ok(Kernel { packets, registry, planner, now, process })
+        let mut kernel = Kernel {
+            packets: Vec::new(),
+            registry: Arc::clone(registry),
+            planner: Planner::default(),
+            now: String::new(),
+            process: Nft::start()?,
+        };
+        kernel.set(packets).await?;
+        Ok(kernel)
+    }
+
+    /// Makes the rules those of `packets` and the registry, or leaves them as they are and says why.
+    pub async fn set(&mut self, packets: &[Packets]) -> Result<(), String> {
+        if self.process.has_ended() {
+            self.process = Nft::start()?;
+            self.now.clear();
+        }
+        // Nothing is remembered of rules that are refused.
+        let mut planner = self.planner.clone();
+        let rules = planner.rules(packets, &self.registry, &network_card)?;
+        if rules != self.now {
+            self.process.apply(&(plan::undo(&self.now) + &rules)).await?;
+        }
+        (self.packets, self.planner, self.now) = (packets.to_vec(), planner, rules);
+        Ok(())
     }
 
     /// Follows the registry.
-    pub async fn follow(mut self) {
-        let mut version = self.registry.version();
-        while version.changed().await.is_ok() {
-            tokio::time::sleep(GATHERING).await;
-            version.mark_unchanged();
-            let rules = self.planner.rules(&self.packets, &self.registry, &network_card);
-            let applied = match rules {
-                Ok(rules) if rules == self.now => continue,
-                Ok(rules) => self.process.apply(&rules).await.map(|()| self.now = rules),
-                Err(problem) => Err(problem),
-            };
-            if let Err(problem) = applied {
-                tracing::warn!(%problem, "packets go where they went before");
+    pub async fn follow(kernel: Arc<Mutex<Kernel>>) {
+        let mut version = kernel.lock().await.registry.version();
+        // The first checks may have come in while the first rules were on their way.
+        version.mark_changed();
+        let mut told = None;
+        loop {
+            let changed = tokio::time::timeout(AGAIN, version.changed()).await.is_ok();
+            if changed {
+                tokio::time::sleep(GATHERING).await;
+                version.mark_unchanged();
+            }
+            let mut kernel = kernel.lock().await;
+            if changed || told.is_some() || kernel.process.has_ended() {
+                let packets = kernel.packets.clone();
+                let problem = kernel.set(&packets).await.err();
+                if let Some(problem) = problem.as_ref().filter(|_| problem != told) {
+                    tracing::warn!(%problem, "the rules for packets are out of date");
+                }
+                told = problem;
             }
         }
     }
@@ -75,80 +99,4 @@ impl Kernel {
 fn network_card(interface: &str) -> Option<String> {
     let path = Path::new("/sys/class/net").join(interface).join("address");
     std::fs::read_to_string(path).ok().map(|address| address.trim().to_owned())
-}
-
-/// A running `nft -i`.
-#[derive(Debug)]
-struct Nft {
-    /// Ends when this is dropped, and its tables with it.
-    _child: Child,
-    input: ChildStdin,
-    /// A folder that nobody else can write to, for rules longer than the program's line.
-    folder: PathBuf,
-}
-
-impl Nft {
-    fn start() -> Result<Nft, String> {
-        let failed = |error: std::io::Error| {
-            format!("cannot start nft: {error}; packets need the program nft (Debian: nftables)")
-        };
-        let mut command = Command::new("nft");
-        command.arg("-i").stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
-        let mut child = command.kill_on_drop(true).spawn().map_err(failed)?;
-        let (input, errors) =
-            child.stdin.take().zip(child.stderr.take()).ok_or("nft has no pipes")?;
-        tokio::spawn(async move {
-            let mut lines = BufReader::new(errors).lines();
-            while let Ok(Some(line)) = lines.next_line().await {
-                tracing::warn!("nft: {line}");
-            }
-        });
-        let folder = std::env::temp_dir().join(format!("underpin-nft-{}", std::process::id()));
-        // One that was left behind is of no use; one that somebody else made can't be removed or used.
-        let _ = std::fs::remove_dir_all(&folder);
-        std::fs::DirBuilder::new().mode(0o700).create(&folder).map_err(failed)?;
-        Ok(Nft { _child: child, input, folder })
-    }
-
-    /// Whether the kernel would take these rules from us.
-    async fn check(&self, rules: &str) -> Result<(), String> {
-        let path = self.write(rules)?;
-        let checked = Command::new("nft").arg("-c").arg("-f").arg(path).output().await;
-        let checked = checked.map_err(|error| format!("cannot run nft: {error}"))?;
-        if checked.status.success() {
-            return Ok(());
-        }
-        let said = String::from_utf8_lossy(&checked.stderr);
-        let said = said.lines().next().unwrap_or_default();
-        let help = match said.contains("not permitted") {
-            true => {
-                "\nrewriting packets needs root (CAP_NET_ADMIN); --dry-run shows the rules without"
-            }
-            false => "",
-        };
-        Err(format!("the kernel refuses our rules for packets: {said}{help}"))
-    }
-
-    async fn apply(&mut self, rules: &str) -> Result<(), String> {
-        let path = self.write(rules)?;
-        let line = format!("include \"{}\"\n", path.display());
-        let written = self.input.write_all(line.as_bytes()).await;
-        written.map_err(|error| format!("nft has ended: {error}"))
-    }
-
-    fn write(&self, rules: &str) -> Result<PathBuf, String> {
-        let path = self.folder.join("rules");
-        let mut options = std::fs::OpenOptions::new();
-        options.create(true).write(true).truncate(true).mode(0o600);
-        let written = options.open(&path).and_then(|mut file| file.write_all(rules.as_bytes()));
-        written.map_err(|error| format!("cannot write {}: {error}", path.display()))?;
-        Ok(path)
-    }
-}
-
-impl Drop for Nft {
-    fn drop(&mut self) {
-        // What can't be removed is an empty folder's worth of nothing.
-        let _ = std::fs::remove_dir_all(&self.folder);
-    }
 }

@@ -20,10 +20,10 @@ const SLOTS_MAX: u64 = 4_096;
 const SLOTS_HASHED: u64 = 1_021;
 
 /// Remembers what earlier rules called things.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Planner {
-    /// For direct routing: a number for each address and server, with the server's card.
-    numbers: BTreeMap<(SocketAddr, String), (u32, String)>,
+    /// For direct routing: a number for each address, protocol and server, with the server's card.
+    numbers: BTreeMap<(SocketAddr, &'static str, String), (u32, String)>,
 }
 
 impl Planner {
@@ -59,13 +59,6 @@ impl Planner {
     ) -> Result<(), String> {
         let table = "netdev underpin";
         line(rules, format_args!("add table {table} {{ flags owner; }}"));
-        line(
-            rules,
-            format_args!(
-                "add map {table} flows {{ type ipv4_addr . inet_service . ipv4_addr . inet_service : mark; \
-             size 65536; flags dynamic,timeout; timeout 60s; }}"
-            ),
-        );
         let mut arriving = BTreeMap::new();
         for (at, packets) in all.iter().enumerate() {
             let Packets { listen, interface, .. } = packets;
@@ -78,6 +71,15 @@ impl Planner {
             let own =
                 own.ok_or_else(|| format!("there is no network interface \"{interface}\""))?;
             let protocol = name(packets.protocol);
+            // A map for each protocol: nft 1.0.6 dies of a key that has it as a fifth part.
+            line(
+                rules,
+                format_args!(
+                    "add map {table} flows_{protocol} {{ \
+                     type ipv4_addr . inet_service . ipv4_addr . inet_service : mark; \
+                     size 65536; flags dynamic,timeout; timeout 60s; }}"
+                ),
+            );
             let views = views(packets, registry)?;
             for view in &views {
                 let about = &view.server.about;
@@ -88,14 +90,14 @@ impl Planner {
                     )
                 })?;
                 let next = self.numbers.len() as u32 + 1;
-                let known = self.numbers.entry((*listen, about.id.clone()));
+                let known = self.numbers.entry((*listen, protocol, about.id.clone()));
                 known.or_insert((next, String::new())).1 = mac;
             }
             let numbers: Vec<(&String, &(u32, String))> = self
                 .numbers
                 .iter()
-                .filter(|((known, _), _)| known == listen)
-                .map(|((_, id), number)| (id, number))
+                .filter(|((known, over, _), _)| known == listen && *over == protocol)
+                .map(|((.., id), number)| (id, number))
                 .collect();
             let chains = [format!("vip{at}"), format!("spread{at}")];
             let servers = numbers.iter().map(|(_, (number, _))| format!("server{number}"));
@@ -105,18 +107,23 @@ impl Planner {
             }
             let flow = format!("ip saddr . {protocol} sport . ip daddr . {protocol} dport");
             for (id, (number, mac)) in &numbers {
-                let ill = views.iter().any(|view| view.server.about.id == **id && !view.well);
+                // In panic mode an ill server is chosen, and handing on would be a loop.
+                let is_out = |view: &View| !view.well && view.open == 0;
+                let ill = views.iter().any(|view| view.server.about.id == **id && is_out(view));
                 let rule = match ill {
-                    true => format!("goto spread{at}"),
+                    // An update leaves the number that is there, so it has to go first.
+                    true => {
+                        format!("delete @flows_{protocol} {{ {flow} : {number} }} goto spread{at}")
+                    }
                     false => format!(
-                        "update @flows {{ {flow} timeout 60s : {number} }} counter \
+                        "update @flows_{protocol} {{ {flow} timeout 60s : {number} }} counter \
                          ether daddr set {mac} fwd to \"{interface}\""
                     ),
                 };
                 line(rules, format_args!("add rule {table} server{number} {rule}"));
             }
             let number = |view: &View| {
-                let known = self.numbers.get(&(*listen, view.server.about.id.clone()));
+                let known = self.numbers.get(&(*listen, protocol, view.server.about.id.clone()));
                 known.map_or(0, |(number, _)| *number)
             };
             let slots = slots(packets, registry, &views)?;
@@ -133,7 +140,7 @@ impl Planner {
                 line(
                     rules,
                     format_args!(
-                        "add rule {table} vip{at} meta mark set {flow} map @flows meta mark vmap {{ {} }}",
+                        "add rule {table} vip{at} meta mark set {flow} map @flows_{protocol} meta mark vmap {{ {} }}",
                         known.join(", ")
                     ),
                 );
@@ -143,21 +150,29 @@ impl Planner {
             let arrives = format!("ip daddr {address} {protocol} dport {port} goto vip{at}");
             arriving.entry(interface).or_insert_with(Vec::new).push(arrives);
         }
-        for (at, (interface, arrives)) in arriving.iter().enumerate() {
+        for (interface, arrives) in &arriving {
             line(
                 rules,
                 format_args!(
-                    "add chain {table} arrive{at} {{ type filter hook ingress device \"{interface}\" \
+                    "add chain {table} arrive_{interface} {{ type filter hook ingress device \"{interface}\" \
                  priority -300; }}"
                 ),
             );
-            line(rules, format_args!("flush chain {table} arrive{at}"));
+            line(rules, format_args!("flush chain {table} arrive_{interface}"));
             for rule in arrives {
-                line(rules, format_args!("add rule {table} arrive{at} {rule}"));
+                line(rules, format_args!("add rule {table} arrive_{interface} {rule}"));
             }
         }
         Ok(())
     }
+}
+
+/// What takes `rules` out again. Their tables stay, and so does what is known of connections.
+pub fn undo(rules: &str) -> String {
+    let tables = rules.lines().filter_map(|line| line.strip_prefix("add table ")?.split_once(" {"));
+    let mut undo = String::new();
+    tables.for_each(|(table, _)| line(&mut undo, format_args!("flush table {table}")));
+    undo
 }
 
 fn nat(
@@ -354,7 +369,7 @@ mod tests {
             "{drained}"
         );
         let ill = plan(&text, change(false)).expect("rules");
-        assert!(ill.contains("server2 goto spread0"), "{ill}");
+        assert!(ill.contains(": 2 } goto spread0"), "{ill}");
     }
 
     #[test]
