@@ -3,6 +3,7 @@
 mod cluster;
 pub mod service;
 mod spread;
+mod stored;
 
 use crate::cli::Done;
 use crate::connect::Connect;
@@ -10,10 +11,11 @@ use crate::descriptors;
 use crate::logs::Tape;
 use crate::report::{Exit, Failed, put};
 use crate::signals::{self, Hangups};
+use crate::tree;
 use balance::cluster::Cluster;
 use balance::config::Config;
 use balance::registry::Registry;
-use balance::source::{File, Key, Source};
+use balance::source::{File, Source};
 use balance::{Accepting, Balance};
 use cluster::Shared;
 use std::net::Ipv4Addr;
@@ -21,6 +23,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::mpsc::channel;
 use std::time::Duration;
+use stored::Stored;
 use tracing::Level;
 
 /// Connections that are open when we are asked to stop have so long to end.
@@ -61,6 +64,15 @@ struct Run {
     /// A key of a cluster that holds the configuration, in place of a file
     #[arg(long, value_name = "KEY", conflicts_with = "config")]
     key: Option<String>,
+    /// A node of the coordination tree that holds the configuration, in place of a file
+    #[arg(long, value_name = "PATH", conflicts_with_all = ["config", "key"])]
+    path: Option<String>,
+    /// For --path: nodes' addresses for ZooKeeper's clients [default: UNDERPIN_ZOOKEEPER, or 127.0.0.1:2181]
+    #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', requires = "path")]
+    zookeeper: Vec<String>,
+    /// For --path: prove to be somebody, digest:USER:PASSWORD
+    #[arg(long, value_name = "PROOF", requires = "path")]
+    auth: Vec<String>,
     /// Only say whether the configuration is right
     #[arg(long)]
     check: bool,
@@ -77,16 +89,16 @@ struct Run {
 /// Runs it.
 pub fn run(args: &Args) -> Done {
     let run = &args.run;
-    match (&args.verb, &run.config, &run.key) {
+    match (&args.verb, &run.config, &run.key, &run.path) {
         (Some(Verb::Spread(spread)), ..) => spread::run(spread),
         (Some(Verb::Accept(accept)), ..) => accept.run(),
-        (None, Some(path), _) => run.source(&File(path.clone())),
-        (None, None, Some(key)) => {
-            let options = run.connect.options(0)?;
-            let (endpoints, password) = (run.connect.endpoints()?, options.password);
-            run.source(&Key { endpoints, password, key: key.clone() })
+        (None, Some(path), ..) => run.source(&File(path.clone())),
+        (None, None, Some(key), _) => run.source(&Stored::key(run.connect.client(0)?, key)),
+        (None, None, None, Some(path)) => {
+            let timeout = run.connect.options(0)?.timeout;
+            run.source(&Stored::path(tree::Connect::new(&run.zookeeper, &run.auth, timeout), path))
         }
-        (None, None, None) => Err(Failed::new(Exit::Usage, "there is nothing to run")
+        (None, None, None, None) => Err(Failed::new(Exit::Usage, "there is nothing to run")
             .help("name a configuration: underpin balance --config FILE")),
     }
 }

@@ -58,6 +58,11 @@ pub struct Connect {
 }
 
 impl Connect {
+    /// For a command that has these flags among its own.
+    pub fn new(zookeeper: &[String], auth: &[String], timeout: Duration) -> Connect {
+        Connect { zookeeper: zookeeper.to_vec(), auth: auth.to_vec(), timeout }
+    }
+
     fn endpoints(&self) -> Vec<String> {
         let mut endpoints = self.zookeeper.clone();
         if endpoints.is_empty() {
@@ -72,7 +77,7 @@ impl Connect {
     }
 
     /// A client that has proven to be all of these.
-    fn client(&self) -> Result<TreeClient, Failed> {
+    pub fn client(&self) -> Result<TreeClient, Failed> {
         let proofs = proofs(&self.auth)?;
         let client = TreeClient::open(&self.endpoints(), self.timeout);
         let mut client = client.map_err(|error| failed("/", error))?;
@@ -352,7 +357,7 @@ fn given(data: &str) -> Result<Vec<u8>, Failed> {
 }
 
 /// What a client's request about `path` came to.
-fn failed(path: &str, error: TreeError) -> Failed {
+pub fn failed(path: &str, error: TreeError) -> Failed {
     match error {
         TreeError::Unreachable(tried) => {
             let failed = Failed::new(Exit::Unavailable, "cannot reach the tree");
