@@ -41,6 +41,7 @@ pub mod ids;
 pub mod jobs;
 pub mod metrics;
 pub mod million;
+pub mod network;
 pub mod oracle;
 pub mod others;
 pub mod outage;

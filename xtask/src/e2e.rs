@@ -54,6 +54,10 @@ pub fn prepare() -> Result<Strangers, String> {
     need("chromedriver", &["--version"], "chromium-driver")?;
     need("prometheus", &["--version"], "prometheus")?;
     need("ip", &["-V"], "iproute2")?;
+    need("nft", &["--version"], "nftables")?;
+    need("dig", &["-v"], "bind9-dnsutils")?;
+    need("h2load", &["--version"], "nghttp2-client")?;
+    need("sh", &["-c", "command -v wrk"], "wrk")?;
     need("test", &["-e", "/usr/share/zookeeper/bin/zkCli.sh"], "zookeeper")?;
     need("test", &["-e", "/usr/lib/zookeeper/bin/cli_mt"], "zookeeper-bin")?;
     Ok(Strangers {

@@ -6,77 +6,27 @@
 //!                                       10.77.0.100 is a's or b's
 //! ```
 
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::{Duration, Instant};
+use underpin_e2e::network::Net;
 use underpin_e2e::place::{self, Folder};
 use underpin_e2e::process::Process;
 use underpin_e2e::wait;
 
 const SHARED: &str = "10.77.0.100";
 
-/// Namespaces that vanish with their test.
-struct Net {
-    prefix: String,
+/// Whether a machine has the shared address.
+fn has(net: &Net, machine: &str) -> bool {
+    net.run(machine, "ip address show dev eth0").contains(SHARED)
 }
 
-impl Net {
-    fn new() -> Net {
-        let net = Net { prefix: format!("ub{}", std::process::id()) };
-        let [c, a, b] = ["c", "a", "b"].map(|name| net.name(name));
-        for name in [&c, &a, &b] {
-            run(&format!("ip netns add {name}"));
-            run(&format!("ip -n {name} link set lo up"));
-        }
-        run(&format!("ip -n {c} link add br0 type bridge"));
-        run(&format!("ip -n {c} address add 10.77.0.1/24 dev br0"));
-        run(&format!("ip -n {c} link set br0 up"));
-        for (name, address) in [(&a, "10.77.0.11/24"), (&b, "10.77.0.12/24")] {
-            run(&format!("ip -n {c} link add {name} type veth peer name eth0 netns {name}"));
-            run(&format!("ip -n {c} link set {name} master br0 up"));
-            run(&format!("ip -n {name} address add {address} dev eth0"));
-            run(&format!("ip -n {name} link set eth0 up"));
-        }
-        net
-    }
-
-    fn name(&self, short: &str) -> String {
-        format!("{}{short}", self.prefix)
-    }
-
-    /// A program in one of them.
-    fn program(&self, short: &str, program: &str) -> Command {
-        let mut command = Command::new("ip");
-        command.args(["netns", "exec", &self.name(short), program]);
-        command
-    }
-
-    /// Whether a namespace has the shared address.
-    fn has(&self, short: &str) -> bool {
-        let shown = self.program(short, "ip").args(["address", "show", "dev", "eth0"]).output();
-        String::from_utf8_lossy(&shown.expect("ip runs").stdout).contains(SHARED)
-    }
-
-    /// Which balancer the client reaches at the shared address: each redirects to its own name.
-    fn reached(&self) -> Option<String> {
-        let mut curl = self.program("c", "curl");
-        curl.args(["-s", "--max-time", "1", "-w", "%{redirect_url}"]);
-        let output = curl.arg(format!("http://{SHARED}:8080/")).output().expect("curl runs");
-        let url = String::from_utf8_lossy(&output.stdout).into_owned();
-        Some(url.strip_prefix("http://")?.split(':').next()?.to_owned())
-    }
-}
-
-impl Drop for Net {
-    fn drop(&mut self) {
-        for name in ["a", "b", "c"] {
-            let _ = Command::new("ip").args(["netns", "del", &self.name(name)]).status();
-        }
-    }
-}
-
-fn run(line: &str) {
-    let status = Command::new("sh").args(["-c", line]).status().expect("a shell");
-    assert!(status.success(), "{line} failed; this test needs root and Debian's iproute2");
+/// Which balancer the client reaches at the shared address: each redirects to its own name.
+fn reached(net: &Net) -> Option<String> {
+    let mut curl = net.program("c", "curl");
+    curl.args(["-s", "--max-time", "1", "-w", "%{redirect_url}"]);
+    let output = curl.arg(format!("http://{SHARED}:8080/")).output().expect("curl runs");
+    let url = String::from_utf8_lossy(&output.stdout).into_owned();
+    Some(url.strip_prefix("http://")?.split(':').next()?.to_owned())
 }
 
 /// A balancer in the namespace `name`, which stands ready for the shared address.
@@ -89,7 +39,7 @@ fn balancer(net: &Net, folder: &Folder, name: &str) -> Process {
          [[http.route]]\nservice = \"me\"\nanswer = \"redirect\""
     );
     std::fs::write(&config, text).expect("a file");
-    let mut command = net.program(name, &place::underpin().to_string_lossy());
+    let mut command = net.program(name, place::underpin());
     command.args(["balance", "--endpoint", "10.77.0.1:6379", "--config"]).arg(config);
     let process = Process::start(&mut command, &folder.join(&format!("{name}.log")));
     wait::until(name, wait::READY, || process.log().contains("is up").then_some(()));
@@ -100,31 +50,31 @@ fn balancer(net: &Net, folder: &Folder, name: &str) -> Process {
 fn moves_to(net: &Net, name: &str, other: &str, within: Duration) -> Duration {
     let began = Instant::now();
     wait::until(&format!("the address to be at {name}"), within, || {
-        assert!(!(net.has(name) && net.has(other)), "both have the address");
-        (net.reached()? == name).then_some(())
+        assert!(!(has(net, name) && has(net, other)), "both have the address");
+        (reached(net)? == name).then_some(())
     });
     began.elapsed()
 }
 
 #[test]
 fn an_address_moves_when_its_balancer_stalls_or_stops() {
-    if !rustix::process::geteuid().is_root() {
+    let Some(net) = Net::new(&["a", "b"]) else {
         println!("not tried: it needs root, to make networks of its own");
         return;
-    }
-    let (folder, net) = (Folder::new("address"), Net::new());
-    let underpin = place::underpin().to_string_lossy();
-    let mut dev = net.program("c", &underpin);
+    };
+    let folder = Folder::new("address");
+    let underpin = place::underpin();
+    let mut dev = net.program("c", underpin);
     let _dev = Process::start(dev.args(["dev", "--nodes", "1"]), &folder.join("dev.log"));
     // The cluster listens on loopback only; a balancer leads there.
     let lead = folder.join("lead.toml");
     let text = "[[tcp]]\nlisten = \"10.77.0.1:6379\"\nservers = [\"127.0.0.1:6379\"]";
     std::fs::write(&lead, text).expect("a file");
-    let mut command = net.program("c", &underpin);
+    let mut command = net.program("c", underpin);
     command.args(["balance", "--config"]).arg(lead);
     let _lead = Process::start(&mut command, &folder.join("lead.log"));
     wait::until("the cluster", wait::READY, || {
-        let mut ask = net.program("c", &underpin);
+        let mut ask = net.program("c", underpin);
         ask.args(["kv", "put", "a", "b", "--endpoint", "10.77.0.1:6379"]);
         let asked = ask.stdout(Stdio::null()).stderr(Stdio::null()).status();
         asked.expect("it runs").success().then_some(())
@@ -132,13 +82,13 @@ fn an_address_moves_when_its_balancer_stalls_or_stops() {
     let a = balancer(&net, &folder, "a");
     moves_to(&net, "a", "b", wait::READY);
     let b = balancer(&net, &folder, "b");
-    assert_eq!(net.reached().as_deref(), Some("a"), "who has it keeps it");
+    assert_eq!(reached(&net).as_deref(), Some("a"), "who has it keeps it");
     // One that is frozen can't give anything away; the kernel does.
     a.signal("STOP");
     let stalled = moves_to(&net, "b", "a", Duration::from_secs(15));
     a.signal("CONT");
     std::thread::sleep(Duration::from_secs(1));
-    assert_eq!(net.reached().as_deref(), Some("b"), "who comes back stands in line");
+    assert_eq!(reached(&net).as_deref(), Some("b"), "who comes back stands in line");
     b.signal("TERM");
     let stopped = moves_to(&net, "a", "b", Duration::from_secs(15));
     println!(

@@ -1,8 +1,12 @@
 //! `underpin balance` before servers and clients that nobody adapted to it.
 
+mod clients;
+mod packets;
+
 use std::path::Path;
 use std::process::{Command, Stdio};
 use underpin_e2e::cluster::Dev;
+use underpin_e2e::network::said;
 use underpin_e2e::place::{self, Folder};
 use underpin_e2e::process::Process;
 use underpin_e2e::wait;
@@ -21,6 +25,20 @@ fn balance_beside(folder: &Folder, name: &str, config: &str, cluster: &str) -> P
     let process = Process::start(&mut command, &folder.join(&format!("{name}.log")));
     wait::until("the balancer", wait::READY, || process.log().contains("is up").then_some(()));
     process
+}
+
+/// Makes a certificate; the line by which a port uses it.
+fn certificate(folder: &Folder) -> String {
+    let words = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 30 \
+                 -subj /CN=localhost -keyout key.pem -out cert.pem";
+    let made = Command::new("openssl")
+        .args(words.split_whitespace())
+        .current_dir(folder.path())
+        .stderr(Stdio::null())
+        .status();
+    assert!(made.expect("openssl is installed").success());
+    let place = folder.path().display();
+    format!("tls = [{{ certificate = \"{place}/cert.pem\", key = \"{place}/key.pem\" }}]")
 }
 
 /// Runs a Python script of ours, which asserts.
@@ -57,21 +75,14 @@ fn a_browsers_websocket_passes_over_http2() {
     let folder = Folder::new("websocket");
     let port = place::ports(2);
     let (server, at) = (port.to_string(), (port + 1).to_string());
-    let words = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 30 \
-                 -subj /CN=localhost -keyout key.pem -out cert.pem";
-    let made = Command::new("openssl")
-        .args(words.split_whitespace())
-        .current_dir(folder.path())
-        .stderr(Stdio::null())
-        .status();
-    assert!(made.expect("openssl is installed").success());
+    let tls = certificate(&folder);
     let place = folder.path().display();
     let _balance = balance(
         &folder,
         &format!(
             "access-log = \"{place}/access.log\"\n\
              [[http]]\nlisten = \"127.0.0.1:{at}\"\nservers = [\"127.0.0.1:{server}\"]\n\
-             tls = [{{ certificate = \"{place}/cert.pem\", key = \"{place}/key.pem\" }}]"
+             {tls}"
         ),
     );
     script("browser/balancing.py", &["websocket", &server, &at]);
@@ -133,4 +144,37 @@ fn balancers_know_what_each_ones_api_was_told() {
     }
     service(&apis[1], &["remove", "web", "192.0.2.2:80"]);
     sees(&apis[0], "that it left", &|list| !list.contains("192.0.2.2"));
+}
+
+#[test]
+fn balancers_follow_a_path_of_the_tree_or_a_key() {
+    let (dev, folder) = (Dev::start(), Folder::new("stored"));
+    let underpin = |words: &[&str]| {
+        let mut command = Command::new(place::underpin());
+        command.env("UNDERPIN_ZOOKEEPER", dev.zookeeper().join(","));
+        command.env("UNDERPIN_ENDPOINT", dev.addresses()[0].to_string()).args(words);
+        command
+    };
+    for (flag, store, first, later) in
+        [("--path", "tree", "create", "set"), ("--key", "kv", "put", "put")]
+    {
+        let missing = underpin(&["balance", flag, "/lb"]).output().expect("it runs");
+        let complaint = String::from_utf8_lossy(&missing.stderr);
+        assert!(!missing.status.success() && complaint.contains("cannot read"), "{complaint}");
+        let api = format!("127.0.0.1:{}", place::ports(1));
+        let write = |verb: &str, server: &str| {
+            let text = format!("api = \"{api}\"\n[service.web]\nservers = [\"{server}\"]");
+            said(&mut underpin(&[store, verb, "/lb", &text]));
+        };
+        write(first, "192.0.2.1:80");
+        let balancer =
+            Process::start(&mut underpin(&["balance", flag, "/lb"]), &folder.join("log"));
+        let list = |after: &str| {
+            wait::until(after, wait::READY, || balancer.said().contains(after).then_some(()));
+            said(&mut underpin(&["service", "list", "--api", &api]))
+        };
+        assert!(list("is up").contains("192.0.2.1"));
+        write(later, "192.0.2.2:80");
+        assert!(list("has changed").contains("192.0.2.2"));
+    }
 }

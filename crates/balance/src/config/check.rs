@@ -179,20 +179,15 @@ mod tests {
         }
     }
 
-    /// A block may name services whose tables the page leaves out.
+    /// Those that stand in its commands are run, end to end.
     #[test]
     fn every_configuration_in_the_guide_is_right() {
         let page = include_str!("../../../../docs/guide/balancing.md");
         let blocks: Vec<&str> = page.split("```toml\n").skip(1).collect();
-        assert!(blocks.len() >= 7, "only {} blocks", blocks.len());
-        for block in blocks {
-            let mut text = block.split("```").next().unwrap_or_default().to_owned();
-            while let Err(problem) = Config::parse(&text) {
-                let table =
-                    problem.split_once("add [").and_then(|(_, rest)| rest.split(']').next());
-                let table = table.unwrap_or_else(|| panic!("{problem}\nin\n{text}"));
-                text.push_str(&format!("\n[{table}]\n"));
-            }
+        assert!(blocks.len() >= 2, "only {} blocks", blocks.len());
+        let blocks = blocks.iter().filter_map(|block| block.split("```").next());
+        for text in blocks.chain([include_str!("../../examples/settings.toml")]) {
+            Config::parse(text).unwrap_or_else(|problem| panic!("{problem}\nin\n{text}"));
         }
     }
 
