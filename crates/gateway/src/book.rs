@@ -15,7 +15,7 @@ use base::{Bytes, ConnId};
 use service::users::Users;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 
 /// Passwords that are remembered as right, at most.
@@ -57,6 +57,7 @@ pub enum Done {
 pub struct Book {
     secret: [u8; 32],
     generation: AtomicU64,
+    blank: Arc<AtomicBool>,
     state: Mutex<State>,
     changed: Condvar,
 }
@@ -84,7 +85,7 @@ impl Book {
     pub fn new(secret: [u8; 32]) -> Book {
         let state = State { wanted: 1, ..State::default() };
         let (generation, changed) = (AtomicU64::new(0), Condvar::new());
-        Book { secret, generation, state: Mutex::new(state), changed }
+        Book { secret, generation, blank: Arc::default(), state: Mutex::new(state), changed }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -96,6 +97,11 @@ impl Book {
     /// Goes up whenever the users are others; 0 as long as they are not known.
     pub fn generation(&self) -> u64 {
         self.generation.load(Ordering::Acquire)
+    }
+
+    /// Says from now on whether it is known that there are no users.
+    pub fn blank(&self) -> Arc<AtomicBool> {
+        Arc::clone(&self.blank)
     }
 
     /// The users.
@@ -198,6 +204,7 @@ impl Book {
     pub fn publish(&self, ticket: u64, users: Users) {
         let mut state = self.state();
         if *state.users != users || self.generation() == 0 {
+            self.blank.store(users.is_empty(), Ordering::Release);
             state.users = Arc::new(users);
             self.generation.fetch_add(1, Ordering::Release);
         }

@@ -4,7 +4,9 @@
 //! bytes through whole simulated clusters. It knows what a protocol's commands mean; what they
 //! change is the service's business, and who agrees on it the node's.
 
+mod audit;
 pub mod book;
+pub mod guard;
 pub mod resp;
 mod sampler;
 pub mod zookeeper;

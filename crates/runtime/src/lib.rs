@@ -31,6 +31,7 @@ mod options;
 mod peer_tls;
 mod queue;
 mod server;
+mod socket;
 
 pub use clock::ClockTest;
 pub use cluster::{Cluster, LinkStatus};
@@ -39,4 +40,5 @@ pub use open::{DiskOptions, Opened, format};
 pub use options::{Bind, Limits, ServerOptions};
 pub use peer_tls::{PeerKeys, PeerTls};
 pub use server::{Exit, GatewaySetup, Server, StartError, start, start_opened};
+pub use socket::prepare_socket;
 pub use wire::peer::{LinkKind, Secret};

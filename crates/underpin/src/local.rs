@@ -6,6 +6,7 @@ use crate::report::{Exit, Failed};
 use crate::users::{self, keeper, keeper::Keeper};
 use base::time::MILLISECOND;
 use bytes::Bytes;
+use gateway::guard::Policy;
 use gateway::resp::{self, Resp};
 use gateway::zookeeper::{self, ZooKeeper};
 use node::api::trace::Span;
@@ -19,6 +20,7 @@ use std::sync::Arc;
 use std::sync::mpsc::SyncSender;
 use std::time::Duration;
 use web::Web;
+use wire::visitor::Pass;
 
 /// What a node is started with.
 #[derive(Debug)]
@@ -43,6 +45,8 @@ pub struct Setup {
     pub peer_tls: Option<PeerTls>,
     /// What clients must say.
     pub password: Option<String>,
+    /// Whether every client needs a password or a certificate.
+    pub login_required: bool,
     /// Where it is written who does what.
     pub audit: Option<PathBuf>,
     /// Who takes the steps of traced requests.
@@ -77,6 +81,8 @@ pub struct Tuning {
 pub struct Local {
     /// The node.
     pub server: Arc<Server>,
+    /// What its doors want to see of whoever introduces a client.
+    pub pass: Pass,
     /// Health and metrics; ends when this is dropped.
     web: Web,
     _keeper: Keeper,
@@ -118,9 +124,17 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
         version: env!("CARGO_PKG_VERSION").to_owned(),
     };
     let password = setup.password.map(Bytes::from);
+    let (book, pass) = (users::book(), users::pass());
+    let policy = Policy {
+        book: Some(Arc::clone(&book)),
+        audit: setup.audit.is_some(),
+        required: setup.login_required,
+        pass: Some(pass),
+    };
     let web_options = web::Options {
         password: password.clone(),
-        users: true,
+        pass: Some(pass),
+        ids_open: if policy.audit || policy.required { Arc::default() } else { book.blank() },
         behind: setup.https,
         ..web::Options::default()
     };
@@ -128,15 +142,12 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
         let opened = OpenOptions::new().create(true).append(true).mode(0o600).open(path);
         opened.map_err(|error| Failed::file("write", path, &error))
     });
-    let (audit, audits) = (audit.transpose()?, setup.audit.is_some());
-    let book = users::book();
-    let to_gateway = Arc::clone(&book);
+    let audit = audit.transpose()?;
     let gateways = move |facts: runtime::GatewaySetup| -> Vec<Box<dyn node::api::Gateway>> {
         let port = |place: usize| facts.clients[place].port();
         let redis = Resp::new(resp::Options {
-            password,
-            book: Some(to_gateway),
-            audit: audits,
+            password: password.clone(),
+            policy: policy.clone(),
             value_bytes_max,
             held_bytes_max: client_bytes_max,
             partial_bytes_max: client_bytes_max / 2,
@@ -150,6 +161,8 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
             ..resp::Options::default()
         });
         let zookeeper = ZooKeeper::new(zookeeper::Options {
+            password,
+            policy,
             port: port(1),
             traced_one_in,
             seed: facts.seed ^ 1,
@@ -164,7 +177,7 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
         .map_err(|error| Failed::new(Exit::No, format!("starting a thread: {error}")))?;
     let web = web::start(http, vec![server.cluster()], web_options);
     let web = web.map_err(|error| Failed::new(Exit::No, format!("serving HTTP: {error}")))?;
-    Ok(Local { server, web, _keeper: keeper })
+    Ok(Local { server, pass, web, _keeper: keeper })
 }
 
 impl Tuning {

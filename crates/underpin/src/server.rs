@@ -61,7 +61,7 @@ pub fn run(args: &Args) -> Done {
     let server = Arc::clone(&local.server);
     let _front = match &config.tls {
         None => None,
-        Some(tls) => Some(front(tls, &local, config.number("limits.connections_max"))?),
+        Some(tls) => Some(front(tls, &local, &config)?),
     };
     tracing::info!(
         node = %config.node,
@@ -90,7 +90,7 @@ pub fn run(args: &Args) -> Done {
 }
 
 /// Opens the doors with TLS.
-fn front(config: &Tls, local: &Local, connections_max: u64) -> Result<Front, Failed> {
+fn front(tls: &Tls, local: &Local, config: &Config) -> Result<Front, Failed> {
     let clients = local.server.client_addresses();
     let plain = [
         (Speaks::Redis, clients[0]),
@@ -98,15 +98,20 @@ fn front(config: &Tls, local: &Local, connections_max: u64) -> Result<Front, Fai
         (Speaks::Http, local.http()),
     ];
     let mut doors = Vec::new();
-    for ((speaks, mut to), listen) in plain.into_iter().zip(&config.doors) {
+    for ((speaks, mut to), listen) in plain.into_iter().zip(&tls.doors) {
         let Some(listen) = listen else { continue };
         if to.ip().is_unspecified() {
             to.set_ip(std::net::Ipv4Addr::LOCALHOST.into());
         }
         doors.push(Door { speaks, listen: resolve(listen)?, to });
     }
-    let room = usize::try_from(connections_max).unwrap_or(usize::MAX).min(1 << 20);
-    tls::start(config.files.clone(), &doors, room).map_err(no_tls)
+    let options = tls::Options {
+        connections_max: config.number("limits.connections_max").min(1 << 20) as usize,
+        keepalive_s: config.number("limits.keepalive_s"),
+        names_users: tls.names_users,
+        pass: local.pass,
+    };
+    tls::start(tls.files.clone(), &doors, options).map_err(no_tls)
 }
 
 fn no_tls(why: String) -> Failed {
@@ -130,6 +135,7 @@ fn setup(config: &Config, clock: ClockTest) -> Result<Setup, Failed> {
         secret: config.secret.clone(),
         peer_tls: peer_tls.transpose().map_err(no_tls)?,
         password: config.password.clone(),
+        login_required: config.login_required,
         audit: config.audit.clone(),
         traces,
         https: config

@@ -1,6 +1,8 @@
 //! A body that never ends by itself: what watchers are told, as server-sent events.
 
 use crate::Site;
+use crate::redis::Words;
+use crate::talk::Talk;
 use crate::watch::{ask, json_of};
 use axum::body::HttpBody;
 use base::Bytes;
@@ -12,23 +14,33 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 type Asked = Pin<Box<dyn Future<Output = Option<Seen>> + Send>>;
+/// Who watches, and the command that it must still be allowed whenever there is something to tell.
+type Watcher = (Talk, Words);
 
 /// Asks again and again; ends when no node answers, and the client comes again.
 pub(crate) struct Events {
     site: Arc<Site>,
     watch: Watch,
+    watcher: Watcher,
     asked: Asked,
 }
 
-fn next(site: &Arc<Site>, watch: &Watch) -> Asked {
+fn next(site: &Arc<Site>, watch: &Watch, watcher: &Watcher) -> Asked {
     let (site, watch) = (Arc::clone(site), watch.clone());
-    Box::pin(async move { ask(&site, watch).await.ok() })
+    let (talk, command) = watcher.clone();
+    Box::pin(async move {
+        let seen = ask(&site, watch).await.ok()?;
+        if !seen.changes.is_empty() {
+            talk.rehearse(&site, command).await.ok()?;
+        }
+        Some(seen)
+    })
 }
 
 impl Events {
-    pub(crate) fn new(site: Arc<Site>, watch: Watch) -> Events {
-        let asked = next(&site, &watch);
-        Events { site, watch, asked }
+    pub(crate) fn new(site: Arc<Site>, watch: Watch, watcher: Watcher) -> Events {
+        let asked = next(&site, &watch, &watcher);
+        Events { site, watch, watcher, asked }
     }
 }
 
@@ -43,7 +55,7 @@ impl HttpBody for Events {
         let Poll::Ready(seen) = self.asked.as_mut().poll(context) else { return Poll::Pending };
         let Some(seen) = seen else { return Poll::Ready(None) };
         self.watch.after = Some(seen.version);
-        self.asked = next(&self.site, &self.watch);
+        self.asked = next(&self.site, &self.watch, &self.watcher);
         let event = match seen.changes.is_empty() && !seen.read_again {
             // A comment: somebody is there.
             true => format!("id: {}\n:\n\n", seen.version),

@@ -10,10 +10,16 @@
 //! Who accepts `application/json` gets an array of strings, since numbers in JSON lose what lies beyond
 //! 53 bits in many languages. Every request gets ids of its own, so GET does as well as POST, and nobody
 //! may keep an answer. One that failed may be sent again: at worst numbers are left out.
+//!
+//! A namespace is for those who may run `ID.NEXT` on it. Without a login that is `default`, of whom the password
+//! in the configuration is not asked here: Leaf's clients have none.
 
-use crate::Site;
+use crate::password::{self, Login};
+use crate::redis::{Unanswered, words};
+use crate::talk::Talk;
+use crate::{Client, Site};
 use axum::Router;
-use axum::extract::{Path, State};
+use axum::extract::{Extension, Path, State};
 use axum::http::{HeaderMap, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::any;
@@ -23,6 +29,7 @@ use node::snowflake::ulid;
 use service::id::Answer;
 use std::fmt::Write;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use uuid::Uuid;
 
@@ -53,7 +60,7 @@ impl Refused {
 
 impl IntoResponse for Refused {
     fn into_response(self) -> Response {
-        let mut response = (self.0, format!("{}\n", self.1)).into_response();
+        let mut response = Unanswered(self.0, self.1).into_response();
         if self.0 == StatusCode::SERVICE_UNAVAILABLE {
             response.headers_mut().insert(header::RETRY_AFTER, "1".parse().expect("a number"));
         }
@@ -63,11 +70,12 @@ impl IntoResponse for Refused {
 
 async fn ids(
     State(site): State<Arc<Site>>,
+    Extension(client): Extension<Client>,
     Path(namespace): Path<String>,
     uri: Uri,
     headers: HeaderMap,
 ) -> Result<Response, Refused> {
-    let ids = new(&site, &namespace, count(&uri)?).await?;
+    let ids = new((&site, client, &headers), &namespace, count(&uri)?).await?;
     Ok(show(ids.into_iter().map(|id| id.to_string()), &headers))
 }
 
@@ -88,18 +96,24 @@ async fn ulids(uri: Uri, headers: HeaderMap) -> Result<Response, Refused> {
 
 async fn leaf_segment(
     State(site): State<Arc<Site>>,
+    Extension(client): Extension<Client>,
     Path(key): Path<String>,
+    headers: HeaderMap,
 ) -> Result<String, Refused> {
-    Ok(new(&site, &key, 1).await?[0].to_string())
+    Ok(new((&site, client, &headers), &key, 1).await?[0].to_string())
 }
 
 /// Leaf has one row of Snowflake ids for all keys. Here a key may have a namespace of its own.
 async fn leaf_snowflake(
     State(site): State<Arc<Site>>,
+    Extension(client): Extension<Client>,
     Path(key): Path<String>,
+    headers: HeaderMap,
 ) -> Result<String, Refused> {
-    let ids = match new(&site, &key, 1).await {
-        Err(Refused(StatusCode::NOT_FOUND, _)) => new(&site, "default", 1).await,
+    let ids = match new((&site, client, &headers), &key, 1).await {
+        Err(Refused(StatusCode::NOT_FOUND, _)) => {
+            new((&site, client, &headers), "default", 1).await
+        }
         ids => ids,
     };
     Ok(ids?[0].to_string())
@@ -118,7 +132,16 @@ fn count(uri: &Uri) -> Result<u64, Refused> {
 }
 
 /// New ids from the first node of this process that is not about to leave.
-async fn new(site: &Site, namespace: &str, count: u64) -> Result<Vec<u64>, Refused> {
+async fn new(
+    (site, client, headers): (&Site, Client, &HeaderMap),
+    namespace: &str,
+    count: u64,
+) -> Result<Vec<u64>, Refused> {
+    if !site.ids_open.load(Ordering::Acquire) {
+        let login = password::admit(site, headers).unwrap_or(Login::Guest);
+        let allowed = Talk::new(site, client, &login).rehearse(site, words(["ID.NEXT", namespace]));
+        allowed.await.map_err(|Unanswered(code, why)| Refused(code, why))?;
+    }
     let name = Bytes::copy_from_slice(namespace.as_bytes());
     let mut result = Err(Failure::NotDone(NotDone::Stopping));
     for node in &site.nodes {

@@ -19,12 +19,13 @@
 //! | `/v1/watch` | changes of keys; see [`watch`] |
 //! | `/commands/…` | what ZooKeeper's exporters ask for; see [`commands`] |
 //!
-//! What clients have stored is shown and changed by `/v1/status`, `/v1/redis`, `/v1/tree` and `/v1/watch`
-//! alone, for whoever knows the cluster's password; [`password`] decides. Nothing else needs one: who must
+//! What clients have stored is shown and changed only below `/v1`, as the user's rules allow; [`password`]
+//! finds out who asks. Health, metrics and the page's own files need no login: who must
 //! not see the numbers, or use them up, must not reach the port. On a loopback port the Host header is
 //! checked, too. A web page that has its own name resolve to 127.0.0.1 (DNS rebinding) would otherwise read
 //! what only local programs should; its requests carry that name, and are refused.
 
+mod arrival;
 mod buckets;
 mod commands;
 mod events;
@@ -40,6 +41,7 @@ mod problems;
 mod process;
 mod redis;
 mod status;
+mod talk;
 mod traced;
 mod tree;
 mod watch;
@@ -62,6 +64,7 @@ use std::sync::atomic::AtomicBool;
 use std::thread::JoinHandle;
 use std::time::Duration;
 use tokio::sync::{Semaphore, oneshot};
+use wire::visitor::{Pass, Visitor};
 
 /// How long a client may take to send its request's head.
 const HEAD_MAX: Duration = Duration::from_secs(5);
@@ -71,14 +74,17 @@ const CONNECTION_MAX: Duration = Duration::from_secs(300);
 const HEAD_BYTES_MAX: usize = 16 << 10;
 
 /// How HTTP is served.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct Options {
     /// Names besides localhost under which a loopback port may be asked. Default none.
     pub hosts: Vec<String>,
     /// What clients must say before they see what is stored. Default: none, everybody may.
     pub password: Option<Bytes>,
-    /// Whether the nodes' first gateway knows users. Default: no.
-    pub users: bool,
+    /// What this server, the doors with TLS and the nodes' gateways know each other by. Default: none, for
+    /// gateways that know no users.
+    pub pass: Option<Pass>,
+    /// While this is true ids are for everybody, and no gateway is asked about them. Default: false.
+    pub ids_open: Arc<AtomicBool>,
     /// Whether others reach a loopback port all the same, through a proxy. Default: no.
     pub behind: bool,
     /// Connections at a time. Default 256; further ones wait to be accepted.
@@ -90,7 +96,8 @@ impl Default for Options {
         Options {
             hosts: Vec::new(),
             password: None,
-            users: false,
+            pass: None,
+            ids_open: Arc::default(),
             behind: false,
             connections_max: 256,
         }
@@ -104,12 +111,20 @@ pub(crate) struct Site {
     guarded: bool,
     hosts: Vec<String>,
     password: Option<Bytes>,
-    users: bool,
+    pass: Option<Pass>,
+    ids_open: Arc<AtomicBool>,
     /// Every node was ready once.
     started: AtomicBool,
     history: history::History,
     /// When this process began to serve, in milliseconds since the Unix epoch.
     since_ms: u64,
+}
+
+impl Site {
+    /// What a conversation with a gateway begins with.
+    fn introduction(&self, visitor: &Visitor) -> Vec<u8> {
+        self.pass.as_ref().map(|pass| visitor.write(pass)).unwrap_or_default()
+    }
 }
 
 /// Where a request comes from.
@@ -137,7 +152,8 @@ pub fn start(listener: TcpListener, nodes: Vec<Cluster>, options: Options) -> io
         guarded: address.ip().is_loopback() && !options.behind,
         hosts: options.hosts,
         password: options.password,
-        users: options.users,
+        pass: options.pass,
+        ids_open: options.ids_open,
         started: AtomicBool::new(false),
         history: history::History::default(),
         since_ms: status::now_ms(),
@@ -148,7 +164,7 @@ pub fn start(listener: TcpListener, nodes: Vec<Cluster>, options: Options) -> io
     let thread = std::thread::Builder::new().name("web".into()).spawn(move || {
         let served = runtime.block_on(async {
             tokio::select! {
-                served = serve(listener, router, options.connections_max) => served,
+                served = serve(listener, router, options.pass, options.connections_max) => served,
                 () = history::keep(site) => Ok(()),
                 _ = stopped => Ok(()),
             }
@@ -198,7 +214,8 @@ fn router(site: Arc<Site>) -> Router {
 }
 
 /// Refuses requests under names that a loopback port does not have.
-async fn guard(State(site): State<Arc<Site>>, request: Request, next: Next) -> Response {
+async fn guard(State(site): State<Arc<Site>>, mut request: Request, next: Next) -> Response {
+    arrival::mark(&mut request);
     let host = request.headers().get(header::HOST).and_then(|host| host.to_str().ok());
     let host = host.or(request.uri().host()).unwrap_or_default();
     if site.guarded && !host::is_local(host, &site.hosts) {
@@ -209,12 +226,17 @@ async fn guard(State(site): State<Arc<Site>>, request: Request, next: Next) -> R
     next.run(request).await
 }
 
-async fn serve(listener: TcpListener, router: Router, connections_max: usize) -> io::Result<()> {
+async fn serve(
+    listener: TcpListener,
+    router: Router,
+    pass: Option<Pass>,
+    connections_max: usize,
+) -> io::Result<()> {
     let listener = tokio::net::TcpListener::from_std(listener)?;
     let room = Arc::new(Semaphore::new(connections_max));
     loop {
         let Ok(place) = Arc::clone(&room).acquire_owned().await else { return Ok(()) };
-        let (stream, address) = match listener.accept().await {
+        let (mut stream, address) = match listener.accept().await {
             Ok(accepted) => accepted,
             Err(error) => {
                 tracing::warn!(%error, "an HTTP client could not be accepted");
@@ -222,9 +244,13 @@ async fn serve(listener: TcpListener, router: Router, connections_max: usize) ->
                 continue;
             }
         };
-        let client = Client { from: address, trace: None };
-        let service = TowerToHyperService::new(router.clone().layer(Extension(client)));
+        let router = router.clone();
         tokio::spawn(async move {
+            let visitor = arrival::visitor(&mut stream, address, pass);
+            let Ok(Some(visitor)) = tokio::time::timeout(HEAD_MAX, visitor).await else { return };
+            let client = Client { from: visitor.address, trace: None };
+            let service =
+                TowerToHyperService::new(router.layer((Extension(client), Extension(visitor))));
             let connection = hyper::server::conn::http1::Builder::new()
                 .timer(TokioTimer::new())
                 .header_read_timeout(HEAD_MAX)

@@ -1,20 +1,30 @@
 //! Who may do what over HTTP, decided in one place.
 //!
-//! A request says a user and its password, or the cluster's password alone, which is `default`'s. The words
-//! go to the gateway of Redis' clients, so one place decides for both. Without a password everybody may who reaches a
-//! loopback port; a port that others reach shows them numbers and states, never data, as the setting
-//! `http_open_to` says.
+//! A request says a user and its password (Basic, or `Bearer USER:PASSWORD`), or the password of `default`
+//! alone, or it comes with a certificate. The gateway of Redis' clients judges that, so one place decides for
+//! both. Users without a password are for a loopback port alone: one that others reach shows them numbers and
+//! states, never data, as the setting `http_open_to` says.
 //!
 //! A browser also sends what a *foreign* page has it send, with the password that it remembers. So what
 //! can change anything takes only requests that such a page can't make ([`own_page`]): their content is
 //! declared to be JSON, for which a browser asks first whether it may, and no answer ever says so; and if
 //! they name the page that they come from, it is one of this server.
 
-use crate::{Client, Site, redis};
+use crate::talk::Talk;
+use crate::{Client, Site, arrival};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use base::Bytes;
-use wire::resp::Value;
+use service::users::DEFAULT;
+use std::sync::atomic::Ordering;
+use wire::visitor::{Strangers, Visitor};
+
+/// What is told to whoever has not said who it is.
+pub(crate) const HOW: &str = "this needs a login: `Authorization: Bearer PASSWORD` with the cluster's \
+                              password, `Bearer USER:PASSWORD`, or Basic";
+/// Not Basic: a browser would ask by itself, and remember the answer for foreign pages too.
+pub(crate) const CHALLENGE: [(header::HeaderName, &str); 1] =
+    [(header::WWW_AUTHENTICATE, "Bearer realm=\"underpin\"")];
 
 /// The password is missing or wrong.
 pub(crate) struct Denied;
@@ -22,39 +32,71 @@ pub(crate) struct Denied;
 impl IntoResponse for Denied {
     fn into_response(self) -> Response {
         let how = [(header::WWW_AUTHENTICATE, "Basic realm=\"underpin\"")];
-        let text = "this needs the cluster's password: `Authorization: Bearer PASSWORD`, or Basic with \
-                    a user and its password\n";
-        (StatusCode::UNAUTHORIZED, how, text).into_response()
+        (StatusCode::UNAUTHORIZED, how, format!("{HOW}\n")).into_response()
     }
 }
 
-/// Who asks: a user and its password, or nobody who said so. What the gateway makes of it counts.
+/// Who asks. What the gateway makes of it counts.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Login(Option<(Bytes, Bytes)>);
+pub(crate) enum Login {
+    /// It has not said so.
+    Nobody,
+    /// The same, where the password in the configuration is not asked for.
+    Guest,
+    /// A user and its password; `certified` if it has a certificate besides.
+    Password { user: Bytes, password: Bytes, certified: bool },
+    /// Whom its certificate names.
+    Certificate(Bytes),
+}
 
 impl Login {
     /// What is said first to a gateway of Redis' clients.
     pub(crate) fn words(&self) -> Option<Vec<Bytes>> {
-        let (user, password) = self.0.clone()?;
-        Some(vec![Bytes::from_static(b"AUTH"), user, password])
+        let Login::Password { user, password, .. } = self else { return None };
+        Some(vec![Bytes::from_static(b"AUTH"), user.clone(), password.clone()])
+    }
+
+    /// Who it says that it is.
+    pub(crate) fn user(&self) -> Bytes {
+        match self {
+            Login::Nobody | Login::Guest => Bytes::from_static(DEFAULT),
+            Login::Password { user, .. } | Login::Certificate(user) => user.clone(),
+        }
+    }
+
+    /// How it is introduced to a gateway.
+    pub(crate) fn visitor(&self, site: &Site, client: Client) -> Visitor {
+        let strangers = match self {
+            Login::Guest => Strangers::Welcome,
+            Login::Nobody | Login::Password { certified: false, .. } if site.guarded => {
+                Strangers::Usual
+            }
+            Login::Nobody | Login::Password { .. } | Login::Certificate(_) => Strangers::Barred,
+        };
+        let user = matches!(self, Login::Certificate(_)).then(|| self.user());
+        Visitor { user, strangers, http: true, ..Visitor::at(client.from) }
     }
 }
 
 /// Lets a request pass that says the password, if there is one; or a user's, if there are users: whether
 /// that is right the gateway will say.
-fn check(password: Option<&Bytes>, users: bool, headers: &HeaderMap) -> Result<Login, Denied> {
-    let default = Bytes::from_static(b"default");
-    let Some(said) = said(headers) else {
-        return if password.is_none() { Ok(Login(None)) } else { Err(Denied) };
+fn check(own: Option<&Bytes>, users: bool, headers: &HeaderMap) -> Result<Login, Denied> {
+    let (default, name) = (Bytes::from_static(DEFAULT), arrival::certified(headers));
+    let nobody = own.is_none().then_some(Login::Nobody);
+    let (user, password) = match said(headers) {
+        None => return name.map(Login::Certificate).or(nobody).ok_or(Denied),
+        Some((_, said)) if own.is_some_and(|own| same(&said, own)) => (default, said),
+        Some(_) if !users => return nobody.ok_or(Denied),
+        Some((Some(user), said)) => (if user.is_empty() { default } else { user }, said),
+        Some((None, token)) => parted(&token).unwrap_or((default, token)),
     };
-    match said {
-        (_, said) if password.is_some_and(|password| same(&said, password)) => {
-            Ok(Login(Some((default, said))))
-        }
-        (Some(user), said) if users && !user.is_empty() => Ok(Login(Some((user, said)))),
-        _ if password.is_none() => Ok(Login(None)),
-        _ => Err(Denied),
-    }
+    Ok(Login::Password { user, password, certified: name.is_some() })
+}
+
+/// What stands before the first colon, and behind it.
+fn parted(pair: &Bytes) -> Option<(Bytes, Bytes)> {
+    let colon = pair.iter().position(|byte| *byte == b':')?;
+    Some((pair.slice(..colon), pair.slice(colon + 1..)))
 }
 
 /// The user, if one is named, and the password that a request says.
@@ -65,9 +107,8 @@ fn said(headers: &HeaderMap) -> Option<(Option<Bytes>, Bytes)> {
             Some((None, Bytes::copy_from_slice(token.as_bytes())))
         }
         (kind, pair) if kind.eq_ignore_ascii_case("basic") => {
-            let pair = Bytes::from(base::base64::decode(pair)?);
-            let colon = pair.iter().position(|byte| *byte == b':')?;
-            Some((Some(pair.slice(..colon)), pair.slice(colon + 1..)))
+            let (user, password) = parted(&base::base64::decode(pair)?.into())?;
+            Some((Some(user), password))
         }
         _ => None,
     }
@@ -84,30 +125,24 @@ pub(crate) enum Barred {
     Kind(String),
     /// It is made by this page.
     Foreign(String),
-    /// The user may not do that, says the gateway.
-    Forbidden(String),
 }
 
 impl IntoResponse for Barred {
     fn into_response(self) -> Response {
         let (code, text) = match self {
             Barred::Unknown => {
-                // Not Basic: a browser would ask by itself, and remember the answer for foreign pages too.
-                let how = [(header::WWW_AUTHENTICATE, "Bearer realm=\"underpin\"")];
-                let text = "this needs the cluster's password: `Authorization: Bearer PASSWORD`\n";
-                return (StatusCode::UNAUTHORIZED, how, text).into_response();
+                return (StatusCode::UNAUTHORIZED, CHALLENGE, format!("{HOW}\n")).into_response();
             }
             Barred::Open => (
                 StatusCode::FORBIDDEN,
-                "this port can be reached from elsewhere, so it shows data only to those who know the \
-                 cluster's password: set [auth] password"
+                "this port can be reached from elsewhere, so it shows data only to those who log in: \
+                 set [auth] password, or make a user with `underpin user set`"
                     .to_owned(),
             ),
             Barred::Kind(kind) => (
                 StatusCode::UNSUPPORTED_MEDIA_TYPE,
                 format!("content of type `{kind}`: say `Content-Type: application/json`"),
             ),
-            Barred::Forbidden(why) => (StatusCode::FORBIDDEN, why),
             Barred::Foreign(origin) => {
                 (StatusCode::FORBIDDEN, format!("a page of `{origin}` may not ask this server"))
             }
@@ -116,12 +151,13 @@ impl IntoResponse for Barred {
     }
 }
 
-/// Lets a request pass that may see and change what is stored.
+/// Who a request for stored data says that it is. That is yet to be judged, by [`permit`] or in a [`Talk`].
 pub(crate) fn admit(site: &Site, headers: &HeaderMap) -> Result<Login, Barred> {
-    let login =
-        check(site.password.as_ref(), site.users, headers).map_err(|Denied| Barred::Unknown)?;
-    if login == Login(None) && !site.guarded {
-        return Err(Barred::Open);
+    let login = check(site.password.as_ref(), site.pass.is_some(), headers)
+        .map_err(|Denied| Barred::Unknown)?;
+    if login == Login::Nobody && !site.guarded {
+        let no_users = site.pass.is_none() || site.ids_open.load(Ordering::Acquire);
+        return Err(if no_users { Barred::Open } else { Barred::Unknown });
     }
     Ok(login)
 }
@@ -134,17 +170,10 @@ pub(crate) async fn permit(
     login: &Login,
     command: Vec<Bytes>,
 ) -> Result<(), Response> {
-    if !site.users {
-        return Ok(());
-    }
-    let answers = redis::ask(site, &site.nodes[0], client, login, &[command]).await;
-    match answers.map_err(IntoResponse::into_response)?.first() {
-        Some(Value::Error(text)) if text.starts_with("NOAUTH") => {
-            Err(Barred::Unknown.into_response())
-        }
-        Some(Value::Error(text)) => Err(Barred::Forbidden(text.clone()).into_response()),
-        _ => Ok(()),
-    }
+    Talk::new(site, client, login)
+        .rehearse(site, command)
+        .await
+        .map_err(IntoResponse::into_response)
 }
 
 /// Lets a request pass that no foreign page can have a browser make.
@@ -202,8 +231,8 @@ mod tests {
         let password = Bytes::from_static(b"a:secret");
         let basic = |pair: &str| said(&format!("Basic {}", base::base64::encode(pair.as_bytes())));
         let login = |headers: &HeaderMap, users| {
-            let login = check(Some(&password), users, headers).ok()?.0?;
-            Some([&login.0[..], b"/", &login.1].concat())
+            let login = check(Some(&password), users, headers).ok()?.words()?;
+            Some([&login[1][..], b"/", &login[2]].concat())
         };
         let default = Some(b"default/a:secret".to_vec());
         for right in [said("Bearer a:secret"), basic("any:a:secret")] {
@@ -215,6 +244,6 @@ mod tests {
         }
         assert_eq!(login(&basic("a:secret"), true), Some(b"a/secret".to_vec()), "a user's own");
         assert_eq!(login(&HeaderMap::new(), true), None);
-        assert!(check(None, true, &HeaderMap::new()).is_ok_and(|login| login == Login(None)));
+        assert!(check(None, true, &HeaderMap::new()).is_ok_and(|login| login == Login::Nobody));
     }
 }

@@ -9,7 +9,11 @@
 //! {"answer":["name","Ada","visits","12"]}
 //! ```
 //!
-//! - `?db=3` is another database than 0.
+//! - `?db=3` is another database than 0, `?db=orders` a bucket.
+//! - The header `Underpin-Consistency` takes a level of `UNDERPIN.CONSISTENCY` (`session`, `bounded 500`), and
+//!   `Underpin-Token` a token from any door. The answer has the new one in its own `Underpin-Token`, where the
+//!   bucket has tokens.
+//! - If the login, the database or one of these headers is refused, no command is run.
 //! - Answers have the forms of RESP2: texts, numbers, lists, null. What is no UTF-8 is
 //!   `{"base64": "…"}`, in words too; numbers from 2^53 on are texts, since JSON's readers round them. An
 //!   error within a list is `{"error": …}`.
@@ -22,12 +26,13 @@
 //! `MONITOR`) has no use here.
 
 use crate::password::Login;
+use crate::talk::Talk;
 use crate::watch::text_or_base64;
 use crate::{Client, Site, password};
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::extract::{Extension, Query, State};
-use axum::http::{HeaderMap, StatusCode, header};
+use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use base::{Bytes, Failure, Refusal};
@@ -35,17 +40,16 @@ use runtime::Cluster;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
-use wire::resp::{Replies, Value as Said, write_request};
+use wire::resp::Value as Said;
 
 /// Bytes of a request's body: a value as large as any may be, in base64, and some more.
 pub(crate) const BODY_BYTES_MAX: usize = 8 << 20;
 /// Commands in one request.
 const COMMANDS_MAX: usize = 1_000;
-/// How long all of them may take, those that wait for others' writes too.
-const WITHIN: Duration = Duration::from_secs(30);
-/// The number of the gateway of Redis' clients among a node's.
-const GATEWAY: usize = 0;
+/// The header for what reads must see.
+const CONSISTENCY: &str = "underpin-consistency";
+/// The header for what has been seen.
+const TOKEN: &str = "underpin-token";
 
 pub(crate) fn routes() -> Router<Arc<Site>> {
     Router::new().route("/v1/redis", post(redis))
@@ -63,18 +67,23 @@ async fn redis(
 ) -> Result<Response, Response> {
     let (login, asked) = read(&site, &headers, body).await?;
     let wrong = |text: String| (StatusCode::BAD_REQUEST, text + "\n").into_response();
-    let (commands, list) = commands(&asked).map_err(wrong)?;
-    let mut all = Vec::with_capacity(commands.len() + 1);
-    if let Some(db) = query.get("db") {
-        all.push(words(["SELECT", db]));
+    let (mut commands, list) = commands(&asked).map_err(wrong)?;
+    let mut talk = Talk::new(&site, client, &login);
+    for (name, command) in [(CONSISTENCY, "UNDERPIN.CONSISTENCY"), (TOKEN, "UNDERPIN.TOKEN")] {
+        if let Some(value) = headers.get(name) {
+            let said =
+                value.as_bytes().split(u8::is_ascii_whitespace).filter(|word| !word.is_empty());
+            let all = [command.as_bytes()].into_iter().chain(said);
+            talk.first(format!("the header {name}"), all.map(Bytes::copy_from_slice).collect());
+        }
     }
-    all.extend(commands);
-    let mut answers = ask(&site, &site.nodes[0], client, &login, &all)
-        .await
-        .map_err(IntoResponse::into_response)?;
-    if query.contains_key("db") && matches!(answers.remove(0), Said::Error(_)) {
-        return Err(wrong(format!("db={}: there is no such database", query["db"])));
+    if let Some(db) = query.get("db").filter(|db| *db != "0") {
+        talk.first(format!("db={db} can't be selected"), words(["SELECT", db]));
     }
+    commands.push(words(["UNDERPIN.TOKEN"]));
+    let answers = talk.ask(&site, &site.nodes[0], &commands).await;
+    let mut answers = answers.map_err(IntoResponse::into_response)?;
+    let token = answers.pop();
     let answer = |said: &Said| match said {
         Said::Error(_) => json_of(said),
         said => json!({ "answer": json_of(said) }),
@@ -83,7 +92,13 @@ async fn redis(
         (false, [one]) => answer(one),
         _ => answers.iter().map(answer).collect(),
     };
-    Ok(json_response(&told))
+    let mut response = json_response(&told);
+    if let Some(Said::Bulk(token)) = token
+        && let Ok(token) = HeaderValue::from_bytes(&token)
+    {
+        response.headers_mut().insert(TOKEN, token);
+    }
+    Ok(response)
 }
 
 /// What a request that may change something says, and who says it.
@@ -162,7 +177,8 @@ pub(crate) struct Unanswered(pub StatusCode, pub String);
 
 impl IntoResponse for Unanswered {
     fn into_response(self) -> Response {
-        (self.0, format!("{}\n", self.1)).into_response()
+        let how = (self.0 == StatusCode::UNAUTHORIZED).then_some(password::CHALLENGE);
+        (self.0, how, format!("{}\n", self.1)).into_response()
     }
 }
 
@@ -199,37 +215,7 @@ pub(crate) async fn ask(
     login: &Login,
     commands: &[Words],
 ) -> Result<Vec<Said>, Unanswered> {
-    let mut said = Vec::new();
-    let login = login.words().filter(|_| site.password.is_some() || site.users);
-    if let Some(login) = &login {
-        write_request(login.iter(), &mut said);
-    }
-    commands.iter().for_each(|command| write_request(command.iter(), &mut said));
-    write_request(["QUIT"].iter(), &mut said);
-    let heard = node
-        .traced(client.trace)
-        .talk(GATEWAY, client.from.to_string(), said.into(), WITHIN)
-        .await?;
-    let odd = |why: String| Unanswered(StatusCode::BAD_GATEWAY, why);
-    let (mut replies, mut answers) = (Replies::default(), Vec::new());
-    heard.iter().for_each(|piece| replies.push(piece));
-    while let Some(reply) = replies.next_reply().map_err(|why| odd(why.to_string()))? {
-        answers.push(reply);
-    }
-    if login.is_some()
-        && !answers.is_empty()
-        && let Said::Error(why) = answers.remove(0)
-    {
-        return Err(Unanswered(StatusCode::UNAUTHORIZED, why));
-    }
-    if answers.pop().is_none() || answers.len() != commands.len() {
-        let (seen, expected) = (answers.len(), commands.len());
-        return Err(odd(format!(
-            "{seen} answers to {expected} commands: what answers more than once, or not at all, needs a \
-             Redis client"
-        )));
-    }
-    Ok(answers)
+    Talk::new(site, client, login).ask(site, node, commands).await
 }
 
 /// An answer as JSON.

@@ -12,7 +12,7 @@
 //! `after`, `count`, `data` and `version` may be left out. What is no UTF-8 is `{"base64": "…"}`. What the
 //! tree refuses is `{"error": …}`. Who may ask is what [`redis`](crate::redis) says.
 //!
-//! It speaks to the gateway of ZooKeeper's clients, each time as a new one that has proven nothing: access
+//! It speaks to the gateway of ZooKeeper's clients, each time as a new one without a digest: access
 //! lists hold here as well, and nodes that are not for everybody are for a client of the tree.
 
 use crate::password::permit;
@@ -29,6 +29,7 @@ use base::Bytes;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;
+use wire::visitor::Visitor;
 use wire::zookeeper::jute::{Malformed, Reader, Writer};
 use wire::zookeeper::{Connect, op};
 
@@ -60,10 +61,17 @@ async fn tree(
     let (login, asked) = read(&site, &headers, body).await?;
     let ask = Ask::of(&asked)
         .map_err(|why| (StatusCode::BAD_REQUEST, format!("{why}\n")).into_response())?;
-    permit(&site, client, &login, words(["UNDERPIN.TREE", ask.path()])).await?;
+    let mut like_it = words(["UNDERPIN.TREE", ask.path()]);
+    if !matches!(ask, Ask::Get { .. }) {
+        like_it.extend(words(["WRITE"]));
+    }
+    permit(&site, client, &login, like_it).await?;
+    // The login was right, so the tree's gateway may take our word for it.
+    let visitor = Visitor { user: Some(login.user()), ..login.visitor(&site, client) };
+    let said = [site.introduction(&visitor), ask.said()].concat();
     let heard = site.nodes[0]
         .traced(client.trace)
-        .talk(GATEWAY, client.from.to_string(), ask.said().into(), WITHIN)
+        .talk(GATEWAY, client.from.to_string(), said.into(), WITHIN)
         .await;
     let heard = heard.map_err(|failure| Unanswered::from(failure).into_response())?;
     let told = ask.told(heard.concat().into()).map_err(|Malformed| {

@@ -15,8 +15,9 @@
 //! where it was. `key=NAME` watches one key, `bucket=N` another bucket than 0. Versions are strings, since
 //! numbers in JSON lose what lies beyond 53 bits; what is not UTF-8 comes as `{"base64": "…"}`.
 
-use crate::password::{Barred, Denied, admit, permit};
+use crate::password::{Barred, Denied, admit};
 use crate::redis::words;
+use crate::talk::Talk;
 use crate::{Client, Site};
 use axum::Router;
 use axum::body::Body;
@@ -96,7 +97,14 @@ async fn watch(
     };
     let mut like_it = words(["UNDERPIN.WATCH", kind]);
     like_it.push(name.clone());
-    permit(&site, client, &login, like_it).await?;
+    let mut talk = Talk::new(&site, client, &login);
+    if let Bucket(number @ 1..) = watch.bucket {
+        talk.first(format!("bucket={number}"), words(["SELECT", &number.to_string()]));
+    }
+    talk.clone().rehearse(&site, like_it.clone()).await.map_err(|refused| match refused.0 {
+        StatusCode::UNAUTHORIZED => Denied.into_response(),
+        _ => refused.into_response(),
+    })?;
     let said = |name: header::HeaderName| headers.get(name).and_then(|value| value.to_str().ok());
     if !said(header::ACCEPT).is_some_and(|kinds| kinds.contains("text/event-stream")) {
         let seen = ask(&site, watch).await.map_err(IntoResponse::into_response)?;
@@ -108,7 +116,7 @@ async fn watch(
     }
     watch.wait_ms = SILENCE_S * 1_000;
     let kinds = [(header::CONTENT_TYPE, "text/event-stream"), (header::CACHE_CONTROL, "no-store")];
-    Ok((kinds, Body::new(crate::events::Events::new(site, watch))).into_response())
+    Ok((kinds, Body::new(crate::events::Events::new(site, watch, (talk, like_it)))).into_response())
 }
 
 /// Asks the first node of this process that answers.

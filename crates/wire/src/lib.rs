@@ -2,4 +2,5 @@
 
 pub mod peer;
 pub mod resp;
+pub mod visitor;
 pub mod zookeeper;

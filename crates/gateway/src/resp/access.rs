@@ -12,27 +12,12 @@ use super::conn::{Conn, State};
 use super::errors::Wrong;
 use super::table::{self, Spec};
 use crate::book::{Done, Task};
-use base::{Bytes, ConnId};
+use base::Bytes;
 use service::redis::args::is;
-use service::redis::table::{ADMIN, Group, LOADING, MOVABLE, NO_SCRIPT};
+use service::redis::table::{ADMIN, Group, LOADING, MOVABLE, NO_SCRIPT, PUBSUB};
 use service::redis::users::unfit;
 use service::users::{CATEGORIES, DEFAULT, Denied, Unfit, User, words};
-use std::collections::BTreeMap;
 use std::sync::Arc;
-
-/// How long a client waits before it is looked again.
-pub(super) const LOOK_MS: u64 = 5;
-
-/// The users as this gateway knows them.
-#[derive(Debug, Default)]
-pub(super) struct Access {
-    /// Of the book; 0: they are not known yet.
-    generation: u64,
-    /// Empty as long as nobody has changed anything: everybody is `default` then and may do everything.
-    users: BTreeMap<Bytes, Arc<User>>,
-    /// What was written from here must be read before anybody looks.
-    ticket: u64,
-}
 
 /// Whether a request can be looked at now.
 pub(super) enum Ready {
@@ -46,103 +31,60 @@ pub(super) enum Ready {
 impl Resp {
     /// Takes over what has changed about the users.
     pub(super) fn look_up(&mut self) {
-        let Some(book) = &self.options.book else { return };
-        let generation = book.generation();
-        if generation == self.access.generation {
+        let first = !self.guard.knows();
+        if !self.guard.look_up() {
             return;
         }
-        let first = std::mem::replace(&mut self.access.generation, generation) == 0;
-        let mut users: BTreeMap<Bytes, Arc<User>> = book
-            .users()
-            .iter()
-            .map(|(name, user)| (name.clone(), Arc::new(user.clone())))
-            .collect();
-        if !users.is_empty() && !users.contains_key(DEFAULT) {
-            users.insert(Bytes::from_static(DEFAULT), Arc::new(User::anybody()));
-        }
-        self.access.users = users;
-        let open = self.lets_all_in();
         let mut gone = Vec::new();
         for conn in self.conns.values_mut().filter_map(|conn| conn.as_deref_mut()) {
-            if first && !conn.state.proven {
-                conn.state.known = open; // It came before anybody knew.
+            if first {
+                // It came before anybody knew.
+                conn.state.known = match conn.state.proven {
+                    true => self.guard.is_on(&conn.state.user),
+                    false => self.guard.is_open(DEFAULT, conn.arrival.strangers),
+                };
             }
-            if conn.state.user != DEFAULT && !self.access.users.contains_key(&conn.state.user) {
+            if self.guard.user(&conn.state.user).is_none() {
                 gone.push(conn.id);
             }
         }
         gone.into_iter().for_each(|conn| self.kill(conn));
     }
 
-    /// Whether clients need say nothing.
-    pub(super) fn lets_all_in(&self) -> bool {
-        let default = self.access.users.get(DEFAULT);
-        self.options.password.is_none() && default.is_none_or(|user| user.on && user.open)
-    }
-
     /// A connection's user, unless everybody may do everything.
     pub(super) fn user(&self, state: &State) -> Option<&Arc<User>> {
-        self.access.users.get(&state.user)
+        if self.guard.is_ruled() { self.guard.user(&state.user) } else { None }
     }
 
     /// All users; at least `default`.
     pub(super) fn all_users(&self) -> Vec<Arc<User>> {
-        match self.access.users.is_empty() {
-            true => vec![Arc::new(User::anybody())],
-            false => self.access.users.values().cloned().collect(),
-        }
+        self.guard.users().cloned().collect()
     }
 
     /// A user by its name.
     pub(super) fn user_named(&self, name: &[u8]) -> Option<Arc<User>> {
-        self.all_users().into_iter().find(|user| user.name == name)
+        self.guard.user(name).cloned()
     }
 
     /// Somebody changed the users from here: who asks for them next must see that.
     pub(super) fn users_changed(&mut self) {
-        if let Some(book) = &self.options.book {
-            self.access.ticket = book.read_again();
-        }
-    }
-
-    /// Whether this is the user's password, if that can be told at once.
-    pub(super) fn prove(&self, name: &[u8], password: &[u8]) -> Option<bool> {
-        let own = self.options.password.as_ref().filter(|_| name == DEFAULT);
-        if self.access.users.is_empty() {
-            return Some(name == DEFAULT && own.is_none_or(|own| same(own, password)));
-        }
-        let user = self.access.users.get(name).filter(|user| user.on)?;
-        let right = match own {
-            Some(own) => same(own, password),
-            None => user.open,
-        };
-        let book = self.options.book.as_ref()?;
-        let seen = || user.seals.iter().any(|seal| book.is_proven(seal, password));
-        (right || seen()).then_some(true)
-    }
-
-    /// The same, with the time that it takes; `None`: not yet.
-    fn prove_slowly(&self, conn: ConnId, name: &[u8], password: &Bytes) -> Option<bool> {
-        let at_once = self.prove(name, password);
-        if at_once.is_some() {
-            return at_once;
-        }
-        let book = self.options.book.as_ref()?;
-        // Who is not there, or may not come in, takes as long as a wrong password.
-        let user = self.access.users.get(name).filter(|user| user.on);
-        let seals = || user.map(|user| user.seals.clone()).unwrap_or_default();
-        match book.ask(conn, Task::Prove { password: password.clone(), seals: seals() })? {
-            Done::Proven(seal) => Some(seal.is_some_and(|seal| seals().contains(&seal))),
-            Done::Sealed(_) => Some(false),
+        if let Some(book) = &self.options.policy.book {
+            self.users_ticket = book.read_again();
         }
     }
 }
 
 /// Whether a connection may do this. Everything that clients ask for comes by here.
-pub(super) fn may(state: &State, resp: &Resp, spec: &Spec, args: &[Bytes]) -> Result<(), Denied> {
-    match resp.user(state) {
-        Some(user) => user.may(spec, args),
-        None if resp.access.users.is_empty() => Ok(()),
+pub(super) fn may(conn: &Conn, resp: &Resp, spec: &Spec, args: &[Bytes]) -> Result<(), Denied> {
+    if !resp.guard.is_ruled() {
+        return Ok(());
+    }
+    // Over HTTP these are headers, which every user has.
+    let header =
+        conn.arrival.http && matches!(spec.name, "underpin.consistency" | "underpin.token");
+    match resp.user(&conn.state) {
+        Some(_) if header => Ok(()),
+        Some(user) => user.may(spec, args, conn.state.bucket()),
         None => Err(Denied::Command(spec.name)), // Deleted a moment ago.
     }
 }
@@ -151,7 +93,7 @@ pub(super) fn may(state: &State, resp: &Resp, spec: &Spec, args: &[Bytes]) -> Re
 pub(super) fn command(state: &State, resp: &Resp, spec: &Spec, args: &[Bytes]) -> Vec<Bytes> {
     match resp.user(state) {
         Some(user) if spec.group == Group::Scripting && spec.has(MOVABLE) && !user.is_free() => {
-            service::redis::under(user, args)
+            service::redis::under(user, state.bucket(), args)
         }
         _ => args.to_vec(),
     }
@@ -176,34 +118,41 @@ pub(super) fn refusal(denied: &Denied) -> Wrong {
     }
 }
 
-/// Whether a request can be looked at now. What it had to wait for is left in `conn.proof`.
+/// Whether a request can be looked at now.
 pub(super) fn ready(
     conn: &mut Conn,
     resp: &mut Resp,
     spec: &'static Spec,
     args: &[Bytes],
 ) -> Result<Ready, Wrong> {
-    let Some(book) = resp.options.book.clone() else { return Ok(Ready::Now) };
-    if resp.access.generation == 0 && (!spec.has(LOADING) || spec.has(ADMIN) && spec.has(NO_SCRIPT))
-    {
+    let Some(book) = &resp.options.policy.book else { return Ok(Ready::Now) };
+    let needs_rules = || {
+        let tells = spec.has(PUBSUB)
+            || matches!(
+                spec.name,
+                "client|tracking" | "select" | "slowlog|get" | "watch" | "underpin.guard"
+            );
+        tells || !spec.has(LOADING) || spec.has(ADMIN) && spec.has(NO_SCRIPT)
+    };
+    if !resp.guard.knows() && needs_rules() {
         return Ok(Ready::Later); // Nobody knows yet who may do what.
     }
     let about_users = spec.name.starts_with("acl|");
     if !about_users && !matches!(spec.name, "auth" | "hello") {
         return Ok(Ready::Now);
     }
-    if resp.access.ticket > 0 && !book.has_read(resp.access.ticket) {
+    if resp.users_ticket > 0 && !book.has_read(resp.users_ticket) {
         return Ok(Ready::Later);
     }
     resp.look_up();
     if spec.name == "acl|setuser" {
         return seal(conn, resp, args);
     }
-    if !about_users && let Some((user, password)) = said(args) {
-        match resp.prove_slowly(conn.id, &user, &password) {
-            None => return Ok(Ready::Later),
-            proof => conn.proof = proof,
-        }
+    if !about_users
+        && let Some((user, password)) = said(args)
+        && !resp.guard.is_judged(conn.id, (&user, &password), conn.arrival.strangers)
+    {
+        return Ok(Ready::Later);
     }
     Ok(Ready::Now)
 }
@@ -217,8 +166,18 @@ pub(super) fn said(args: &[Bytes]) -> Option<(Bytes, Bytes)> {
             _ => None,
         };
     }
-    let found = args.windows(3).skip(1).find(|three| is(&three[0], "auth"));
-    found.map(|three| (three[1].clone(), three[2].clone()))
+    // As HELLO reads its options: the last one counts.
+    let (mut found, mut rest) = (None, args.get(2..)?);
+    loop {
+        rest = match rest {
+            [word, user, password, after @ ..] if is(word, "auth") => {
+                found = Some((user.clone(), password.clone()));
+                after
+            }
+            [_setname, _, after @ ..] => after,
+            _ => return found,
+        };
+    }
 }
 
 /// ACL SETUSER name [rule ...], with its passwords sealed.
@@ -242,7 +201,7 @@ fn seal(conn: &mut Conn, resp: &Resp, args: &[Bytes]) -> Result<Ready, Wrong> {
                 }
             }
             let seals = user.map(|user| user.seals.clone()).unwrap_or_default();
-            let Some(book) = &resp.options.book else { return Ok(Ready::Now) };
+            let Some(book) = &resp.options.policy.book else { return Ok(Ready::Now) };
             match book.ask(conn.id, Task::Seal { words: rules, seals }) {
                 Some(Done::Sealed(words)) => words,
                 Some(Done::Proven(_)) | None => return Ok(Ready::Later),
@@ -306,14 +265,4 @@ fn check(word: &[u8]) -> Result<(), Unfit> {
 pub(super) fn enter(state: &mut State, name: &[u8]) {
     state.user = Bytes::copy_from_slice(name);
     (state.known, state.proven) = (true, true);
-}
-
-/// Whether two secrets are the same, in a time that depends on the length of `given` alone.
-fn same(expected: &[u8], given: &[u8]) -> bool {
-    let mut different = usize::from(expected.len() != given.len());
-    for (at, byte) in given.iter().enumerate() {
-        let other = expected.get(at % expected.len().max(1)).copied().unwrap_or(0);
-        different |= usize::from(byte ^ other);
-    }
-    std::hint::black_box(different) == 0
 }

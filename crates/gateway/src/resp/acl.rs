@@ -62,7 +62,7 @@ pub(super) fn genpass(
     buffer: &mut BytesMut,
 ) {
     let bits = args.get(2).map_or(Ok(256), |bits| integer(bits));
-    let drawn = match (bits, &resp.options.book) {
+    let drawn = match (bits, &resp.options.policy.book) {
         (Ok(bits @ 1..=4096), Some(book)) => Ok(book.draw((bits as usize).div_ceil(4))),
         (Ok(_), Some(_)) => {
             Err("ERR ACL GENPASS argument must be the number of bits for the output \
@@ -116,7 +116,13 @@ fn write_rules(rules: &Rules, out: &mut Out) {
     out.bulk(&rules.channel_text());
 }
 
-/// ACL DRYRUN name command [argument ...]
+/// UNDERPIN.TREE path [WRITE]: whoever gets here may.
+pub(super) fn tree(conn: &mut Conn, _: &mut Resp, _: Time, args: &[Bytes], buffer: &mut BytesMut) {
+    let fits = args.len() == 2 || args.len() == 3 && is(&args[2], "write");
+    answer(conn, buffer, if fits { Ok("OK") } else { Err(SYNTAX) });
+}
+
+/// ACL DRYRUN name command [argument ...], in the bucket that is selected.
 pub(super) fn dryrun(
     conn: &mut Conn,
     resp: &mut Resp,
@@ -137,7 +143,7 @@ pub(super) fn dryrun(
         [format!("This user has no permissions to {before} '").as_bytes(), name, after.as_bytes()]
             .concat()
     };
-    let text = match user.may(spec, &args[3..]) {
+    let text = match user.may(spec, &args[3..], conn.state.bucket()) {
         Ok(()) => return answer(conn, buffer, Ok("OK")),
         Err(Denied::Command(name)) => quoted("run the", name.as_bytes(), "' command"),
         Err(Denied::Key(key)) => quoted("access the", &key, "' key"),

@@ -35,11 +35,12 @@ pub(super) fn find(name: &Bytes) -> (Call, Want) {
     (Call::Copies(Box::new(Ask::Find(name.clone()))), Want::Select { otherwise })
 }
 
-/// The bucket that SELECT found.
-pub(super) fn found(reply: &Reply) -> Option<Bucket> {
+/// The bucket that SELECT found, and its name.
+pub(super) fn found(reply: &Reply) -> Option<(Bucket, Bytes)> {
     let Reply::Kv(Outcome::Answers(answers)) = reply else { return None };
-    let Some(Answer::Integer(number)) = answers.first() else { return None };
-    u16::try_from(*number).ok().map(Bucket)
+    let Some(Answer::List(found)) = answers.first() else { return None };
+    let [Answer::Integer(number), Answer::Bytes(name)] = &found[..] else { return None };
+    Some((Bucket(u16::try_from(*number).ok()?), name.clone()))
 }
 
 /// What a command comes to in the bucket that is selected, if that has no leader and the command is about
@@ -61,7 +62,9 @@ pub(super) fn plan(
             Err(wrong) => return Some(Err(wrong)),
         },
         Run::Data if spec.has(PUBSUB) || locks => return None,
-        Run::Data => (Op::Command(args.to_vec()), Shape::Plain),
+        Run::Data => {
+            (Op::Command(super::access::command(&conn.state, resp, spec, args)), Shape::Plain)
+        }
         Run::Call(plan) if WALKS.contains(&spec.name) => {
             let walk = |(call, want)| match call {
                 Call::Walk(request) => (Call::Copies(Box::new(Ask::Walk(request))), want),

@@ -2,6 +2,7 @@
 
 use super::Resp;
 use super::access::{self, Ready};
+use super::arrival::{self, Arrival};
 use super::buckets;
 use super::channels::{self, Ears};
 use super::errors::{self, NO_AUTH, Wrong};
@@ -13,6 +14,7 @@ use super::table::Context;
 use super::table::{self, Run, Spec};
 use super::traces::Wish;
 use super::tracking::Tracking;
+use super::veiled::{self, Gathered};
 use base::key::KEY_BYTES_MAX;
 use base::time::MILLISECOND;
 use base::{Bytes, ConnId, Mono, Time};
@@ -20,11 +22,12 @@ use bytes::BytesMut;
 use node::api::copies::Quorum;
 use node::api::{Answer, BYTES_IN_FLIGHT_MAX, Call, Consistency, FromConn};
 use node::api::{REQUESTS_IN_FLIGHT_MAX, Reply, Request, channel};
+use service::kv::scan::WalkReply;
 use service::kv::{self, Batch, Bucket, Op, Outcome, PIECE_COST};
 use service::redis::Shape;
 use service::redis::args::is;
 use service::redis::table::ADMIN;
-use service::users::DEFAULT;
+use service::users::{DEFAULT, database_name};
 use std::collections::VecDeque;
 use std::time::Duration;
 use wire::resp::{Out, Parser, Step};
@@ -81,8 +84,9 @@ pub(super) struct Conn {
     pub(super) last: &'static str,
     /// What a transaction may change, and change back.
     pub(super) state: State,
-    /// Whether the password is right that the request at hand says, if that took a while.
-    pub(super) proof: Option<bool>,
+    pub(super) arrival: Arrival,
+    /// What the SCAN that is stalled has found so far.
+    pub(super) gathered: Option<Box<Gathered>>,
     pub(super) multi: Option<Multi>,
     pub(super) watch: Watch,
     pub(super) replies: Replies,
@@ -126,6 +130,8 @@ pub(super) struct State {
     /// It speaks version 3.
     pub(super) three: bool,
     pub(super) db: Bucket,
+    /// What that is called, unless it is one of the databases.
+    db_name: Bytes,
     pub(super) name: Bytes,
     pub(super) lib_name: Bytes,
     pub(super) lib_version: Bytes,
@@ -150,14 +156,20 @@ pub(super) enum Replies {
 }
 
 impl State {
-    pub(super) fn new(known: bool) -> State {
+    /// The selected bucket, as rules name it.
+    pub(super) fn bucket(&self) -> &[u8] {
+        database_name(self.db).unwrap_or(&self.db_name)
+    }
+
+    pub(super) fn new() -> State {
         State {
             three: false,
             db: Bucket(0),
+            db_name: Bytes::new(),
             name: Bytes::new(),
             lib_name: Bytes::new(),
             lib_version: Bytes::new(),
-            known,
+            known: false,
             proven: false,
             user: Bytes::from_static(DEFAULT),
             consistency: Consistency::Strong,
@@ -168,7 +180,7 @@ impl State {
 }
 
 impl Conn {
-    pub(super) fn new(now: Time, id: ConnId, address: String, known: bool) -> Conn {
+    pub(super) fn new(now: Time, id: ConnId, address: String) -> Conn {
         Conn {
             id,
             address,
@@ -176,8 +188,9 @@ impl Conn {
             opened: now.mono,
             used: now.mono,
             last: "NULL",
-            state: State::new(known),
-            proof: None,
+            state: State::new(),
+            arrival: Arrival::default(),
+            gathered: None,
             multi: None,
             watch: Watch::default(),
             replies: Replies::All,
@@ -220,10 +233,17 @@ impl Conn {
         self.used = now.mono;
         self.write_answered(resp);
         let mut rest = bytes;
+        if !self.arrival.begun {
+            let Some(length) = arrival::begin(self, resp, now, bytes) else { return 0 };
+            rest = &bytes[length..];
+        }
         while self.may_consume(resp) && !rest.is_empty() {
             let before = self.parser.held();
             let step = self.parser.next(&mut rest, self.state.known, &resp.options.limits);
             resp.partial_bytes = resp.partial_bytes + self.parser.held() - before;
+            if !matches!(step, Step::More) {
+                self.arrival.asked();
+            }
             match step {
                 Step::More => self.give_up_if_crowded(resp, now),
                 Step::Request(cost) => {
@@ -232,7 +252,7 @@ impl Conn {
                     if !resp.monitors.is_empty() {
                         super::monitor::tell(self, resp, now, &args);
                     }
-                    if resp.options.audit {
+                    if resp.options.policy.audit {
                         super::audit::tell(self, resp, now, &args);
                     }
                     self.request(resp, now, &args, cost, out);
@@ -256,6 +276,7 @@ impl Conn {
     /// let it go on; never for the client to read, which may do so only once all is written.
     fn may_consume(&self, resp: &Resp) -> bool {
         !self.closing
+            && !self.arrival.awaited
             && self.stalled.is_none()
             && self.barrier.is_none()
             && self.waiting < REQUESTS_IN_FLIGHT_MAX
@@ -337,12 +358,15 @@ impl Conn {
             }
             Ok(Ready::Later) => {
                 let context = Context { now, db: self.state.db, spec };
-                let ms = access::LOOK_MS;
+                let ms = crate::guard::LOOK_MS;
                 return super::pause::wait_ms(self, resp, &context, args, cost, ms, out);
             }
             Err(wrong) => return self.refuse(resp, wrong),
         };
         match &mut self.multi {
+            _ if self.arrival.rehearses() && spec.name != "quit" => {
+                self.reply(resp, spec, |_, _, buffer| Out::new(buffer, false).simple("OK"));
+            }
             Some(_) if !matches!(spec.run, Run::Flow(_)) => {
                 match super::multi::queue(self, resp, spec, args, cost) {
                     Ok(()) => self.reply(resp, spec, |_, _, buffer| {
@@ -372,7 +396,7 @@ impl Conn {
         if self.is_only_subscriber() && !channels::is_for_subscribers(spec) {
             return Err(channels::only_for_others(spec));
         }
-        if let Err(denied) = access::may(&self.state, resp, spec, args) {
+        if let Err(denied) = access::may(self, resp, spec, args) {
             resp.denied(self, now, &denied);
             return Err(access::refusal(&denied));
         }
@@ -397,6 +421,9 @@ impl Conn {
         }
         if spec.name == "select" && buckets::is_made(&args[1]) {
             return buckets::send(self, resp, &context, args, buckets::find(&args[1]), cost, out);
+        }
+        if resp.guard.is_ruled() && veiled::is_needed(self, resp, &context, args) {
+            return veiled::scan(self, resp, &context, args, cost, out);
         }
         match buckets::plan(self, resp, &context, args) {
             Some(Ok(plan)) => {
@@ -664,7 +691,14 @@ impl Conn {
                         if let Ok(reply) = &answer.result
                             && let Some(bucket) = buckets::found(reply)
                         {
-                            self.state.db = bucket;
+                            (self.state.db, self.state.db_name) = bucket;
+                        }
+                    }
+                    Want::Done => {
+                        if let Some(gathered) = &mut self.gathered
+                            && let Ok(Reply::Walk(WalkReply::Page { next, found })) = &answer.result
+                        {
+                            gathered.add(*next, found);
                         }
                     }
                     Want::Exec(exec) => {
@@ -694,7 +728,7 @@ impl Conn {
             }
             self.settle(answer.seq, cost, order);
             if let Some(wrong) = lost {
-                self.stalled = None;
+                (self.stalled, self.gathered) = (None, None);
                 self.refuse(resp, wrong);
             }
             self.go_on(resp, now, out);
@@ -754,6 +788,9 @@ impl Conn {
             && let Some((args, cost)) = self.stalled.take()
         {
             self.request(resp, now, &args, cost, out);
+            if self.stalled.is_none() {
+                self.gathered = None;
+            }
         }
     }
 
@@ -832,7 +869,9 @@ impl Conn {
     // ---- what the caller asks
 
     pub(super) fn output(&mut self) -> &mut BytesMut {
-        self.out.first()
+        let output = self.out.first();
+        self.closing |= self.arrival.fails_with(output);
+        output
     }
 
     /// What the caller may want to know has changed when this has.

@@ -5,7 +5,7 @@ use super::conn::{Conn, State};
 use super::errors::{self, NO_PASSWORD, SYNTAX, WRONG_PASS, Wrong};
 use super::refusals::Reason;
 use super::table::Context;
-use super::{access, audit};
+use super::{access, arrival, audit};
 use base::time::{MILLISECOND, SECOND};
 use base::{Bytes, Time};
 use bytes::BytesMut;
@@ -13,6 +13,7 @@ use node::api::FromConn;
 use service::redis::args::{database, integer, is};
 use service::users::DEFAULT;
 use wire::resp::Out;
+use wire::visitor::Strangers;
 
 /// The Redis version whose behaviour this is.
 pub(super) const REDIS_VERSION: &str = "7.0.15";
@@ -67,11 +68,11 @@ pub(super) fn auth(
     args: &[Bytes],
     buffer: &mut BytesMut,
 ) {
-    let proof = conn.proof.take();
+    let strangers = conn.arrival.strangers;
     let result = match &args[1..] {
-        [_] if resp.lets_all_in() => Err(NO_PASSWORD),
-        [password] => prove(proof, resp, DEFAULT, password).map(|()| DEFAULT),
-        [user, password] => prove(proof, resp, user, password).map(|()| &user[..]),
+        [_] if resp.guard.is_open(DEFAULT, strangers) => Err(NO_PASSWORD),
+        [password] => prove(strangers, resp, DEFAULT, password).map(|()| DEFAULT),
+        [user, password] => prove(strangers, resp, user, password).map(|()| &user[..]),
         _ => Err(SYNTAX),
     };
     let name = if args.len() == 3 { &args[1][..] } else { DEFAULT };
@@ -85,12 +86,9 @@ pub(super) fn auth(
     answer(conn, buffer, result);
 }
 
-/// Whether a client knows what it must know: as was found out while it waited, or can be told at once.
-fn prove(proof: Option<bool>, resp: &Resp, user: &[u8], password: &[u8]) -> Result<(), Wrong> {
-    match proof.or_else(|| resp.prove(user, password)) {
-        Some(true) => Ok(()),
-        Some(false) | None => Err(WRONG_PASS),
-    }
+/// Whether a client knows what it must know. A password that was new has been hashed while it waited.
+fn prove(strangers: Strangers, resp: &Resp, user: &[u8], password: &[u8]) -> Result<(), Wrong> {
+    if resp.guard.is_right(user, password, strangers) { Ok(()) } else { Err(WRONG_PASS) }
 }
 
 /// Notes how a login went.
@@ -109,8 +107,7 @@ pub(super) fn hello(
     args: &[Bytes],
     buffer: &mut BytesMut,
 ) {
-    let proof = conn.proof.take();
-    let greeted = greet(&mut conn.state, proof, resp, args);
+    let greeted = greet(&mut conn.state, conn.arrival.strangers, resp, args);
     if let Some((name, _)) = access::said(args)
         && (greeted.is_ok() || greeted == Err(WRONG_PASS))
     {
@@ -124,7 +121,12 @@ pub(super) fn hello(
 
 /// Changes the connection's state as HELLO asks. If that fails, the version stays as it was; a name
 /// that was given is kept, as in Redis.
-fn greet(state: &mut State, knows: Option<bool>, resp: &Resp, args: &[Bytes]) -> Result<(), Wrong> {
+fn greet(
+    state: &mut State,
+    strangers: Strangers,
+    resp: &Resp,
+    args: &[Bytes],
+) -> Result<(), Wrong> {
     let mut three = state.three;
     if let Some(version) = args.get(1) {
         let version = wire::resp::integer(version)
@@ -153,7 +155,7 @@ fn greet(state: &mut State, knows: Option<bool>, resp: &Resp, args: &[Bytes]) ->
         };
     }
     if let Some((user, password)) = proof {
-        prove(knows, resp, user, password)?;
+        prove(strangers, resp, user, password)?;
         access::enter(state, user);
     }
     if !state.known {
@@ -229,7 +231,8 @@ pub(super) fn renew(conn: &mut Conn, resp: &mut Resp) {
     conn.watch.clear();
     conn.replies = super::conn::Replies::All;
     let lib = (conn.state.lib_name.clone(), conn.state.lib_version.clone());
-    conn.state = State::new(resp.lets_all_in());
+    conn.state = State::new();
+    arrival::let_in(conn, resp);
     (conn.state.lib_name, conn.state.lib_version) = lib;
 }
 

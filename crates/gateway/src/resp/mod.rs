@@ -42,6 +42,7 @@
 mod access;
 mod acl;
 mod answer;
+mod arrival;
 mod audit;
 mod buckets;
 mod channels;
@@ -73,10 +74,11 @@ mod status;
 mod table;
 mod traces;
 mod tracking;
+mod veiled;
 mod walk;
 mod watching;
 
-use crate::book::Book;
+use crate::guard::{Guard, Policy};
 use crate::sampler::Sampler;
 use base::{Bytes, ConnId, Mono, Random, Time};
 use bytes::BytesMut;
@@ -85,7 +87,6 @@ use node::api::trace::Context;
 use node::api::{Answer, FromConn, Gateway, Push, Told};
 use pause::Pause;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::Duration;
 use wire::resp::Limits;
 
@@ -94,10 +95,8 @@ use wire::resp::Limits;
 pub struct Options {
     /// What clients must know to be let in (AUTH, HELLO). Default: none, everyone is let in.
     pub password: Option<Bytes>,
-    /// The users. Default: none but `default`, who may do everything.
-    pub book: Option<Arc<Book>>,
-    /// Whether the book is told who does what. Default: no.
-    pub audit: bool,
+    /// Users and the audit log. Default: neither.
+    pub policy: Policy,
     /// How large requests may be. Default: 64 MiB.
     pub limits: Limits,
     /// Bytes of one word of a request, unless it is a whole key, for RESTORE. Default: 4 MiB.
@@ -142,8 +141,7 @@ impl Default for Options {
     fn default() -> Options {
         Options {
             password: None,
-            book: None,
-            audit: false,
+            policy: Policy::default(),
             limits: Limits {
                 arg_bytes_max: Limits::default().request_bytes_max,
                 ..Limits::default()
@@ -187,7 +185,9 @@ pub struct Resp {
     pause: Pause,
     /// Who is told of every request.
     monitors: BTreeSet<ConnId>,
-    access: access::Access,
+    guard: Guard,
+    /// What was written of the users from here must be read before anybody looks at them.
+    users_ticket: u64,
     refusals: refusals::Refusals,
     sampler: Sampler,
 }
@@ -210,6 +210,7 @@ impl Resp {
         Resp {
             random: Random::new(options.seed),
             sampler: Sampler::new(options.traced_one_in, !options.seed),
+            guard: Guard::new(options.policy.clone(), options.password.clone()),
             options,
             conns: BTreeMap::new(),
             touched: Vec::new(),
@@ -221,7 +222,7 @@ impl Resp {
             settings: BTreeMap::new(),
             pause: Pause::default(),
             monitors: BTreeSet::new(),
-            access: access::Access::default(),
+            users_ticket: 0,
             refusals: refusals::Refusals::default(),
         }
     }
@@ -263,8 +264,10 @@ impl Gateway for Resp {
     fn open(&mut self, now: Time, conn: ConnId, address: String) {
         self.started.get_or_insert(now.mono);
         self.stats.connections += 1;
-        let known = self.lets_all_in();
-        self.conns.insert(conn, Some(Box::new(Conn::new(now, conn, address, known))));
+        self.look_up();
+        let mut new = Box::new(Conn::new(now, conn, address));
+        arrival::let_in(&mut new, self);
+        self.conns.insert(conn, Some(new));
     }
 
     fn trace(&mut self, conn: ConnId, context: Context) {
@@ -337,7 +340,7 @@ impl Gateway for Resp {
             self.partial_bytes -= gone.partial_bytes();
             self.held -= gone.counted;
             self.monitors.remove(&conn);
-            if let Some(book) = &self.options.book {
+            if let Some(book) = &self.options.policy.book {
                 book.forget(conn);
             }
             out.push(FromConn::Close(conn));

@@ -385,9 +385,10 @@ fn prepare(
     for (spec, args) in &multi.queue {
         let start = exec.written.len();
         let three = conn.state.three;
-        let allowed = access::may(&conn.state, resp, spec, args);
+        let allowed = access::may(conn, resp, spec, args);
         if let Err(denied) = &allowed {
             resp.denied(conn, context.now, denied);
+            super::audit::command(conn, resp, context.now, spec, args);
         }
         let mut wrong = |text: Wrong| Out::new(&mut exec.written, three).error(text.as_bytes());
         match spec.run {

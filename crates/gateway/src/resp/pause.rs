@@ -9,10 +9,10 @@ use super::errors::{SYNTAX, Wrong};
 use super::local::answer;
 use super::slot::Want;
 use super::table::{Context, Spec, WRITE};
+use crate::guard::sleep;
 use base::{Bytes, ConnId, Mono, Time};
 use bytes::BytesMut;
-use node::api::watch::{Watch, Watched};
-use node::api::{Call, FromConn};
+use node::api::FromConn;
 use service::redis::args::{integer, is};
 use service::redis::table::{CONNECTION, PUBSUB};
 use std::time::Duration;
@@ -38,12 +38,6 @@ impl Pause {
             && !spec.has(CONNECTION)
             && (!self.writes || spec.has(WRITE | PUBSUB) || spec.name == "exec")
     }
-}
-
-/// A call that is answered after so many milliseconds.
-fn sleep(ms: u64) -> Call {
-    let (bucket, keys) = (service::channel::BUCKET, Watched::Key(Bytes::new()));
-    Call::Watch(Box::new(Watch { bucket, keys, after: None, wait_ms: ms }))
 }
 
 /// Keeps a request until the pause may be over.

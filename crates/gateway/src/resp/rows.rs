@@ -122,7 +122,7 @@ pub(super) const MORE: &[Spec] = &[
     row(Underpin, "underpin.trace|off", 2, QUIET | CONNECTION, NO_KEYS, "0.3.0", Local(traces::off), "Traces no more."),
     row(Underpin, "underpin.trace|on", -2, QUIET | CONNECTION, NO_KEYS, "0.3.0", Local(traces::wish), "Traces all requests of this connection."),
     // The coordination tree
-    row(Underpin, "underpin.tree", 2, READ | FAST | LOADING | STALE, NO_KEYS, "0.2.0", Local(server::done), "Whether this user may use the tree at a path: OK if so."),
+    row(Underpin, "underpin.tree", -2, READ | FAST | STALE, NO_KEYS, "0.2.0", Local(acl::tree), "Whether this user may read the tree at a path, or WRITE there: OK if so."),
     // Redis' own cluster
     row(Generic, "asking", 1, FAST | CONNECTION, NO_KEYS, "3.0.0", Local(server::no_cluster), "Refused: any node takes any key."),
     row(Generic, "cluster", -2, STALE, NO_KEYS, "3.0.0", Local(server::no_cluster), "Refused: any node takes any key."),

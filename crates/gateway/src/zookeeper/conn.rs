@@ -1,9 +1,11 @@
 //! One client's connection.
 
+use super::access::Who;
 use super::reply;
 use super::request::{self, Unread};
 use super::words::WORDS;
 use super::{IDS_BYTES_MAX, OUTPUT_BYTES_MAX, SLOTS_MAX, Shared, digest, sasl};
+use crate::guard::{LOOK_MS, sleep};
 use base::time::MILLISECOND;
 use base::{Bytes, ConnId, Failure, Mono};
 use bytes::BytesMut;
@@ -16,6 +18,7 @@ use service::tree::query::{Notice, Query};
 use service::tree::{Answer, By, Command, Done, Error, Op};
 use std::collections::VecDeque;
 use std::time::Duration;
+use wire::visitor::Beginning;
 use wire::zookeeper::jute::{Malformed, Reader};
 use wire::zookeeper::{Connect, op};
 
@@ -26,7 +29,7 @@ const JOIN_MS: u32 = 10_000;
 /// A connection with what it waits for.
 pub(super) struct Conn {
     id: ConnId,
-    address: String,
+    pub(super) who: Who,
     opened: Mono,
     by: By,
     stage: Stage,
@@ -55,6 +58,8 @@ enum Stage {
     Joining,
     /// It has one.
     Open,
+    /// Its next request waits for the users to be read, or for a password to be hashed.
+    Waiting,
     /// Nothing more is read; it ends when all is written.
     Ending,
 }
@@ -98,7 +103,7 @@ impl Conn {
         let ids = [Id::new("ip", &ip)].into();
         Conn {
             id,
-            address,
+            who: Who::at(address),
             opened,
             by: By { ids, ..By::default() },
             stage: Stage::New,
@@ -117,7 +122,7 @@ impl Conn {
     pub(super) fn client(&self) -> Client {
         Client {
             conn: self.id,
-            address: self.address.clone(),
+            address: self.who.address.clone(),
             session: self.by.session,
             timeout_ms: self.timeout_ms,
             waiting: self.slots.len(),
@@ -163,6 +168,17 @@ impl Conn {
         out: &mut Vec<FromConn>,
     ) -> usize {
         let mut left = bytes;
+        if self.stage == Stage::New {
+            match shared.guard.beginning(bytes) {
+                Beginning::Plain => {}
+                Beginning::Needs(_) => return 0,
+                Beginning::Forged => self.end(),
+                Beginning::Of(visitor, length) => {
+                    self.by.ids = [Id::new("ip", &visitor.address.ip().to_string())].into();
+                    (self.who, left) = (Who::of(visitor), &bytes[length..]);
+                }
+            }
+        }
         while matches!(self.stage, Stage::New | Stage::Open)
             && !self.is_full()
             && let Some((head, rest)) = left.split_first_chunk::<4>()
@@ -179,14 +195,17 @@ impl Conn {
                 break;
             }
             let Some((frame, after)) = rest.split_at_checked(length) else { break };
-            left = after;
-            shared.traffic.received += 1;
-            self.traffic.received += 1;
             let frame = Reader::new(Bytes::copy_from_slice(frame));
             let read = match self.stage {
                 Stage::New => self.join(shared, now, frame, out),
                 _ => self.request(shared, now, frame, out),
             };
+            if self.stage == Stage::Waiting {
+                break; // The frame is offered again.
+            }
+            left = after;
+            shared.traffic.received += 1;
+            self.traffic.received += 1;
             if read.is_err() {
                 self.end();
             } else if let Some(slot) = self.slots.back_mut() {
@@ -207,6 +226,10 @@ impl Conn {
 
     /// Takes a slot, and asks the node for what is to be written there.
     fn ask(&mut self, now: Mono, wants: Want, call: Call, out: &mut Vec<FromConn>) {
+        self.send(now, wants, api::Call::Tree(Box::new(call)), out);
+    }
+
+    fn send(&mut self, now: Mono, wants: Want, call: api::Call, out: &mut Vec<FromConn>) {
         let seq = self.first + self.slots.len() as u64;
         self.slots.push_back(Slot { came: now, bytes: 0, answer: None, wants });
         out.push(FromConn::Request(Request {
@@ -214,7 +237,7 @@ impl Conn {
             seq,
             deadline: now + Duration::from_millis(self.timeout_ms.into()),
             consistency: Consistency::Strong,
-            call: api::Call::Tree(Box::new(call)),
+            call,
         }));
     }
 
@@ -289,6 +312,17 @@ impl Conn {
         let (by, session, at) = (self.by.clone(), self.by.session, self.by.at);
         let here = Call::Ping;
         let asked = request::read(code, frame.rest());
+        if let Ok(asked) = &asked {
+            if !self.who.is_ready(shared, self.id, asked) {
+                self.stage = Stage::Waiting;
+                self.send(now, Want::Silent, sleep(LOOK_MS), out);
+                return Ok(());
+            }
+            if !self.who.may(shared, op::name(code), asked) {
+                self.ask(now, Want::Refused(xid, Error::NoAuth), here, out);
+                return Ok(());
+            }
+        }
         if let Some(error) = asked.as_ref().ok().and_then(|asked| self.refusal(shared, asked)) {
             self.ask(now, Want::Refused(xid, error), Call::Command(Command::Skip), out);
             return Ok(());
@@ -356,13 +390,17 @@ impl Conn {
         Ok(())
     }
 
-    fn prove(&mut self, shared: &Shared, scheme: &str, proof: &[u8]) -> Result<(), Error> {
+    fn prove(&mut self, shared: &Shared, scheme: &str, proof: &Bytes) -> Result<(), Error> {
         let ids = match scheme {
             // The address is known already.
             "ip" => vec![],
             "digest" => {
                 let id = digest(proof);
                 let is_super = shared.options.super_digest.as_deref() == Some(&id);
+                if !is_super && !self.who.digest(shared, proof) {
+                    return Err(Error::AuthFailed);
+                }
+                self.who.above |= is_super;
                 let above = is_super.then(|| Id::new("super", ""));
                 above.into_iter().chain([Id::new("digest", &id)]).collect()
             }
@@ -423,6 +461,7 @@ impl Conn {
             }
             Some(nonce) => sasl::judge(&nonce, said, passwords)
                 .filter(|(name, _)| self.is_also(Id::new("sasl", name)).is_ok())
+                .filter(|(name, _)| self.who.sasl(shared, name.as_bytes()))
                 .map(|(_, proof)| proof),
         };
         self.ask(now, Want::Silent, Call::Proven(self.by.clone()), out);
@@ -468,6 +507,14 @@ impl Conn {
         }
         slot.answer = Some(answer);
         self.write(shared, now);
+    }
+
+    /// It has waited for a moment, in this slot.
+    pub(super) fn wake(&mut self, shared: &mut Shared, now: Mono, seq: u64) {
+        if self.stage == Stage::Waiting {
+            self.stage = Stage::Open;
+        }
+        self.say(shared, now, seq, Vec::new());
     }
 
     fn slot(&self, seq: u64) -> Option<usize> {

@@ -14,14 +14,16 @@
 //! of a request, the connection ends: clients take that for a lost connection, which it is, and come
 //! back to their session, here or elsewhere.
 
+mod access;
 mod conn;
 mod reply;
 mod request;
 mod sasl;
 mod words;
 
+use crate::guard::{Guard, Policy};
 use crate::sampler::Sampler;
-use base::{ConnId, Failure, Random, Time};
+use base::{Bytes, ConnId, Failure, Random, Time, Wall};
 use bytes::BytesMut;
 use conn::Conn;
 use node::api::tree::{self, Clients, Told, Traffic};
@@ -41,6 +43,10 @@ const OUTPUT_BYTES_MAX: usize = 1 << 20;
 pub struct Options {
     /// Sessions may be silent for 2 to 20 times this. Default: 2 s.
     pub tick_ms: u32,
+    /// Users and the audit log. Default: neither.
+    pub policy: Policy,
+    /// The password that the configuration gives the user `default`. Default: none.
+    pub password: Option<Bytes>,
     /// Who proves to be this may do everything: `super:` and the hash of `super:password`, as
     /// [`digest`] makes it. Default: nobody.
     pub super_digest: Option<String>,
@@ -74,6 +80,8 @@ impl Default for Options {
     fn default() -> Options {
         Options {
             tick_ms: 2000,
+            policy: Policy::default(),
+            password: None,
             super_digest: None,
             passwords: BTreeMap::new(),
             linearizable: false,
@@ -100,6 +108,9 @@ pub struct ZooKeeper {
 /// What all connections share.
 struct Shared {
     options: Options,
+    guard: Guard,
+    /// When the bytes at hand came.
+    wall: Wall,
     random: Random,
     sampler: Sampler,
     traffic: Traffic,
@@ -110,7 +121,9 @@ impl ZooKeeper {
     pub fn new(options: Options) -> ZooKeeper {
         let random = Random::new(options.seed);
         let sampler = Sampler::new(options.traced_one_in, !options.seed);
-        let shared = Shared { random, sampler, options, traffic: Traffic::default() };
+        let guard = Guard::new(options.policy.clone(), options.password.clone());
+        let shared =
+            Shared { guard, wall: Wall(0), random, sampler, options, traffic: Traffic::default() };
         ZooKeeper { conns: BTreeMap::new(), touched: Vec::new(), shared }
     }
 
@@ -126,8 +139,22 @@ impl ZooKeeper {
         }
     }
 
+    /// Takes over what has changed about the users: connections of those who are deleted end.
+    fn look_up(&mut self) {
+        if !self.shared.guard.look_up() {
+            return;
+        }
+        for (id, conn) in &mut self.conns {
+            if conn.who.is_gone(&self.shared.guard) {
+                conn.end();
+                self.touched.push(*id);
+            }
+        }
+    }
+
     /// Works on a connection, if it is there.
     fn with<T>(&mut self, id: ConnId, work: impl FnOnce(&mut Conn, &mut Shared) -> T) -> Option<T> {
+        self.look_up();
         let conn = self.conns.get_mut(&id)?;
         let result = work(conn, &mut self.shared);
         if (conn.has_output() || conn.closing()) && self.touched.last() != Some(&id) {
@@ -143,6 +170,7 @@ impl Gateway for ZooKeeper {
     }
 
     fn tend(&mut self, now: Time) {
+        self.look_up();
         for (id, conn) in self.conns.iter_mut().filter(|(_, conn)| conn.is_mute(now.mono)) {
             conn.end();
             self.touched.push(*id);
@@ -150,12 +178,17 @@ impl Gateway for ZooKeeper {
     }
 
     fn receive(&mut self, now: Time, conn: ConnId, bytes: &[u8], out: &mut Vec<FromConn>) -> usize {
+        self.shared.wall = now.wall;
         let receive = |conn: &mut Conn, shared: &mut _| conn.receive(shared, now.mono, bytes, out);
         self.with(conn, receive).unwrap_or(bytes.len())
     }
 
     fn answer(&mut self, now: Time, answer: Answer, _out: &mut Vec<FromConn>) {
         let Answer { conn: id, seq, result, .. } = answer;
+        if let Ok(Reply::Watch(_)) = result {
+            self.with(id, |conn, shared| conn.wake(shared, now.mono, seq));
+            return;
+        }
         let result = result.and_then(|reply| match reply {
             Reply::Tree(reply) => Ok(*reply),
             // Nothing that this can't make sense of is worth a node: the connection ends.
@@ -180,7 +213,9 @@ impl Gateway for ZooKeeper {
     }
 
     fn push(&mut self, _now: Time, push: Push) {
-        self.with(push.conn, |conn, _| match &push.told {
+        self.with(push.conn, |conn, shared| match &push.told {
+            Pushed::Tree(Told::Event(notice)) if !conn.who.may_see(&shared.guard, &notice.path) => {
+            }
             Pushed::Tree(Told::Event(notice)) => conn.push(push.position, notice),
             Pushed::Tree(Told::Over) => conn.end(),
             told @ (Pushed::Channel(_) | Pushed::Changed(_)) => {
@@ -203,6 +238,9 @@ impl Gateway for ZooKeeper {
 
     fn close(&mut self, conn: ConnId, out: &mut Vec<FromConn>) {
         if self.conns.remove(&conn).is_some() {
+            if let Some(book) = &self.shared.options.policy.book {
+                book.forget(conn);
+            }
             out.push(FromConn::Close(conn));
         }
     }
@@ -232,7 +270,7 @@ pub fn digest(proof: &[u8]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use base::{Mono, Wall};
+    use base::Mono;
 
     #[test]
     fn who_connects_and_never_asks_for_a_session_is_closed() {

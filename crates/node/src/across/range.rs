@@ -92,6 +92,16 @@ impl Node {
             }
             _ => {}
         }
+        if let Walk::Page { matching: Some(pattern), .. } = &walk {
+            // No other key can match, and none may decide where a page ends: it may be hidden.
+            let prefix = Bytes::from(service::kv::glob::literal(pattern));
+            left.end = base::key::prefix_end(&prefix);
+            left.start = left.start.max(prefix);
+            if left.end.as_ref().is_some_and(|end| left.start >= end) {
+                let page = WalkReply::Page { next: Cursor(0), found: Vec::new() };
+                return self.end_across(origin, Ok(Reply::Walk(page)));
+            }
+        }
         let id = self.across.number();
         let (found, again_at) = (Vec::new(), None);
         let stretch =

@@ -18,7 +18,7 @@ pub enum Ask {
     },
     /// A walk over a bucket's keys; answered as [`Call::Walk`](super::Call::Walk).
     Walk(WalkRequest),
-    /// The number of the bucket with this name or number.
+    /// Number and name of the bucket with this name or number.
     Find(Bytes),
     /// All buckets.
     List,

@@ -204,10 +204,13 @@ impl Node {
         }
         let answer = match ask {
             Ask::Find(name) => {
-                let leaderless = self.map.bucket(&name).map(|record| record.number);
-                let sharded = || self.map.sharded_bucket(&name).map(|record| record.number);
+                let leaderless = self.map.bucket(&name).map(|it| (it.number, &it.name));
+                let sharded = || self.map.sharded_bucket(&name).map(|it| (it.number, &it.name));
                 match leaderless.or_else(sharded) {
-                    Some(number) => Answer::Integer(i64::from(number)),
+                    Some((number, name)) => Answer::List(vec![
+                        Answer::Integer(i64::from(number)),
+                        Answer::Bytes(name.clone().into()),
+                    ]),
                     // Who has made none is told what a Redis says.
                     None if self.map.buckets.is_empty() && self.map.sharded.is_empty() => {
                         Answer::Nil

@@ -8,10 +8,10 @@
 
 use super::accept::Trouble;
 use super::{Core, READ_BYTES, Shared, gateway_of};
+use crate::prepare_socket;
 use base::{ConnId, Mono, Time};
 use bytes::{Buf, BytesMut};
 use node::api::{Answer, FromConn, Reply};
-use rustix::net::sockopt;
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -106,26 +106,6 @@ fn turn_away(stream: TcpStream, text: &[u8]) -> io::Result<()> {
     stream.read(&mut [0; 4096]).map(|_| ())
 }
 
-/// Probes of a silent client's machine that are not answered before its connection is closed.
-const PROBES: u32 = 3;
-
-/// Sets a client's socket up; the address that it connected to.
-fn prepare(stream: &TcpStream, keepalive_s: u64) -> io::Result<SocketAddr> {
-    stream.set_nodelay(true)?;
-    if keepalive_s > 0 {
-        sockopt::set_socket_keepalive(stream, true)?;
-        #[cfg(target_os = "linux")]
-        {
-            // As Redis: silence, then three probes that take as long together.
-            sockopt::set_tcp_keepidle(stream, Duration::from_secs(keepalive_s))?;
-            let between = Duration::from_secs((keepalive_s / u64::from(PROBES)).max(1));
-            sockopt::set_tcp_keepintvl(stream, between)?;
-            sockopt::set_tcp_keepcnt(stream, PROBES)?;
-        }
-    }
-    stream.local_addr()
-}
-
 impl Shared {
     fn connected(self: &Rc<Self>, stream: TcpStream, address: SocketAddr, gateway: usize) {
         let metrics = &self.world.metrics;
@@ -137,7 +117,7 @@ impl Shared {
             }
             return;
         }
-        let local = match prepare(&stream, self.world.limits.keepalive_s) {
+        let local = match prepare_socket(&stream, self.world.limits.keepalive_s) {
             Ok(local) => local,
             Err(error) => {
                 tracing::debug!(%address, %error, "a client left before it was served");

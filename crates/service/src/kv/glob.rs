@@ -81,3 +81,18 @@ fn class_holds(class: &[u8], byte: u8) -> (bool, usize) {
     }
     (holds != not, at)
 }
+
+/// What a pattern begins with, up to the first byte that is more than itself.
+pub fn literal(pattern: &[u8]) -> Vec<u8> {
+    let (mut out, mut at) = (Vec::new(), 0);
+    while at < pattern.len() {
+        match pattern[at] {
+            b'*' | b'?' | b'[' => break,
+            b'\\' if at + 1 < pattern.len() => at += 1,
+            _ => {}
+        }
+        out.push(pattern[at]);
+        at += 1;
+    }
+    out
+}

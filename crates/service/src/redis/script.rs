@@ -54,9 +54,10 @@ impl<'c, 'a, 't> World<'c, 'a, 't> {
 impl Host for World<'_, '_, '_> {
     fn call(&mut self, args: &[Bytes], mode: Mode) -> Result<Value, Abort> {
         let refused = |text: &str| Ok(Value::error(text));
+        let bucket = under::name(self.on.bucket);
         if let Some(user) = &self.on.user
             && let Some(spec) = under::about_no_key(args)
-            && let Err(denied) = user.may(&spec, args)
+            && let Err(denied) = user.may(&spec, args, bucket)
         {
             return refused(under::denied(&denied));
         }
@@ -73,7 +74,7 @@ impl Host for World<'_, '_, '_> {
         if mode.read_only && spec.has(WRITE | PUBSUB) {
             return refused(refusal::READ_ONLY);
         }
-        if let Some(Err(denied)) = self.on.user.as_ref().map(|user| user.may(spec, args)) {
+        if let Some(Err(denied)) = self.on.user.as_ref().map(|user| user.may(spec, args, bucket)) {
             return refused(under::denied(&denied));
         }
         let answer = self.on.call(args);
@@ -84,7 +85,8 @@ impl Host for World<'_, '_, '_> {
 
     fn may(&mut self, args: &[Bytes]) -> Option<bool> {
         let spec = table::find(args)?;
-        Some(self.on.user.as_ref().is_none_or(|user| user.may(spec, args).is_ok()))
+        let bucket = under::name(self.on.bucket);
+        Some(self.on.user.as_ref().is_none_or(|user| user.may(spec, args, bucket).is_ok()))
     }
 }
 

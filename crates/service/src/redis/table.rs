@@ -257,12 +257,21 @@ impl Places {
 /// The keys of commands whose arguments alone tell where they are.
 fn movable(name: &str, args: &[Bytes]) -> Places {
     let is = |arg: &Bytes, word: &str| arg.eq_ignore_ascii_case(word.as_bytes());
-    // The last one counts, if it has something behind it.
+    // Where options stand. What one takes is no option, whatever it is called.
+    let options = |from: usize| {
+        let next = move |at: &usize| {
+            let among = |words: &[&str]| {
+                args.get(*at).is_some_and(|arg| words.iter().any(|word| is(arg, word)))
+            };
+            let takes_one = among(&["by", "get", "store", "storedist"]);
+            Some(at + if among(&["group"]) { 3 } else { 1 + usize::from(takes_one) })
+        };
+        std::iter::successors(Some(from), next).take_while(|at| at + 1 < args.len())
+    };
+    // The last one counts.
     let behind = |words: &[&str], from: usize| {
-        (from..args.len().saturating_sub(1))
-            .rev()
-            .find(|at| words.iter().any(|word| is(&args[*at], word)))
-            .map(|at| at + 1)
+        let found = options(from).filter(|at| words.iter().any(|word| is(&args[*at], word)));
+        found.last().map(|at| at + 1)
     };
     match name {
         "zunionstore" | "zinterstore" | "zdiffstore" => {
@@ -272,7 +281,7 @@ fn movable(name: &str, args: &[Bytes]) -> Places {
         | "fcall_ro" => Places::counted(args, 2),
         "xread" | "xreadgroup" => {
             let first =
-                args.iter().position(|arg| is(arg, "streams")).map_or(args.len(), |at| at + 1);
+                options(1).find(|at| is(&args[*at], "streams")).map_or(args.len(), |at| at + 1);
             Places { one: None, start: first, end: first + (args.len() - first) / 2, step: 1 }
         }
         "sort" | "sort_ro" => Places { one: behind(&["store"], 2), ..Places::of((1, 1, 1), 2) },

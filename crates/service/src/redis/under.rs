@@ -12,14 +12,32 @@
 
 use super::args::is;
 use super::table::{CONNECTION, FAST, Group, Spec};
-use crate::users::{Denied, User};
+use crate::kv::{BUCKETS, Bucket};
+use crate::users::{Denied, User, database_name};
 use base::Bytes;
 
 const UNDER: &[u8] = b"\0under";
 
-/// The command with the rules of whoever asks.
-pub fn under(user: &User, args: &[Bytes]) -> Vec<Bytes> {
-    let bare = User { seals: Vec::new(), ..user.clone() };
+/// What these rules call the bucket that a script begins in, unless that is a database: a leader knows no
+/// names of buckets, and a script can select only databases.
+const BEGUN_IN: &[u8] = b".";
+/// What no bucket is called.
+const NOWHERE: &[u8] = b"-";
+
+/// The name under which the rules that came with a script know a bucket.
+pub(super) fn name(bucket: Bucket) -> &'static [u8] {
+    database_name(bucket).unwrap_or(BEGUN_IN)
+}
+
+/// The command with the rules of whoever asks for it in the bucket of this name.
+pub fn under(user: &User, bucket: &[u8], args: &[Bytes]) -> Vec<Bytes> {
+    let mut bare = User { seals: Vec::new(), ..user.clone() };
+    let sets = std::iter::once(&mut bare.root).chain(&mut bare.selectors);
+    for rules in sets.filter(|rules| !rules.buckets.is_empty()) {
+        let databases = (0..BUCKETS).map(Bucket).map(name).filter(|name| rules.holds_in(name));
+        let first = if rules.holds_in(bucket) { BEGUN_IN } else { NOWHERE };
+        rules.buckets = databases.chain([first]).map(Bytes::from_static).collect();
+    }
     let mut all = vec![Bytes::from_static(UNDER), bare.line().into()];
     all.extend_from_slice(args);
     all
@@ -42,7 +60,7 @@ pub(super) fn user(rules: &Bytes) -> User {
 pub(super) fn about_no_key(args: &[Bytes]) -> Option<Spec<()>> {
     let known = ["echo", "ping", "select", "time"].into_iter();
     let name = known.into_iter().find(|name| args.first().is_some_and(|arg| is(arg, name)))?;
-    let (flags, keys) = (CONNECTION | FAST, (0, 0, 0));
+    let (flags, keys) = (if name == "time" { FAST } else { CONNECTION | FAST }, (0, 0, 0));
     let group = Group::Connection;
     Some(Spec { name, arity: -1, flags, keys, group, since: "", summary: "", run: () })
 }

@@ -1,11 +1,13 @@
 //! The one place where it is decided whether a user may do something.
 
 use super::User;
-use super::rule::{IDS, LOCKS, READ, Rules, TREE, WRITE};
-use crate::kv::glob;
+use super::keyless::needs_no_key;
+use super::rule::{EVERYTHING, IDS, LOCKS, READ, Rules, TREE, VIEW, WRITE};
+use crate::kv::glob::{self, literal};
 use crate::redis::args::is;
 use crate::redis::table::{self, Spec};
 use base::Bytes;
+use base::key::prefix_end;
 
 /// What a user may not do. Of several reasons the greatest is told, as in Redis.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -20,106 +22,172 @@ pub enum Denied {
     Sort(&'static str),
 }
 
+/// What is done with a path of the tree.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reach {
+    /// Its node is read, with the names of its children.
+    Read,
+    /// All below it is read too.
+    Below,
+    /// Its node is made, changed or deleted.
+    Write,
+    /// A node is made whose path is this one and a number.
+    Numbered,
+}
+
+/// The command that stands in rules for all requests of the tree.
+const TREE_COMMAND: &str = "underpin.tree";
+
 impl User {
-    /// Whether the user may run a command with these arguments.
-    pub fn may<R>(&self, spec: &Spec<R>, args: &[Bytes]) -> Result<(), Denied> {
+    /// Whether the user may run a command with these arguments in the bucket of this name.
+    pub fn may<R>(&self, spec: &Spec<R>, args: &[Bytes], bucket: &[u8]) -> Result<(), Denied> {
         if self.is_free() || spec.has(table::NO_AUTH) {
             return Ok(());
         }
-        let mut denied = match self.root.may(spec, args) {
-            Ok(()) => return Ok(()),
-            Err(denied) => denied,
-        };
+        match (spec.name, args) {
+            (TREE_COMMAND, [_, path]) => self.may_in_tree(Reach::Read, path),
+            (TREE_COMMAND, [_, path, ..]) => self.may_in_tree(Reach::Write, path),
+            _ => self.by_any(|rules| rules.may(spec, args, bucket)),
+        }
+    }
+
+    /// Whether the user may do this in the tree.
+    pub fn may_in_tree(&self, reach: Reach, path: &[u8]) -> Result<(), Denied> {
+        self.by_any(|rules| rules.may_in_tree(reach, path))
+    }
+
+    /// It is enough that one set of rules allows all of it.
+    fn by_any(&self, may: impl Fn(&Rules) -> Result<(), Denied>) -> Result<(), Denied> {
+        let Err(mut denied) = may(&self.root) else { return Ok(()) };
         for selector in &self.selectors {
-            match selector.may(spec, args) {
-                Ok(()) => return Ok(()),
-                Err(other) => denied = denied.max(other),
-            }
+            let Err(other) = may(selector) else { return Ok(()) };
+            denied = denied.max(other);
         }
         Err(denied)
     }
 }
 
+/// Refuses a key, or what is named like one, unless it is allowed.
+fn key(allowed: bool, name: &[u8]) -> Result<(), Denied> {
+    if allowed { Ok(()) } else { Err(Denied::Key(Bytes::copy_from_slice(name))) }
+}
+
 impl Rules {
-    fn may<R>(&self, spec: &Spec<R>, args: &[Bytes]) -> Result<(), Denied> {
+    fn may<R>(&self, spec: &Spec<R>, args: &[Bytes], bucket: &[u8]) -> Result<(), Denied> {
         if !self.allows(spec, args) {
             return Err(Denied::Command(spec.name));
         }
-        let key = |ok: bool, key: &Bytes| if ok { Ok(()) } else { Err(Denied::Key(key.clone())) };
-        let star = Bytes::from_static(b"*");
-        let arg = |at: usize| args.get(at).cloned().unwrap_or_default();
+        let arg = |at: usize| args.get(at).map_or(&b""[..], |arg| arg);
+        let (here, everywhere) = (self.holds_in(bucket), self.buckets.is_empty());
+        let begun = |prefix: &[u8]| key(here && self.covers_prefix(READ, prefix), prefix);
         match spec.name {
-            "lock.scan" => key(self.covers(LOCKS, &searched(args)), &searched(args))?,
-            name if name.starts_with("lock.") => key(self.has(LOCKS, &arg(1)), &arg(1))?,
-            "id.names" | "id.epoch" => key(self.covers(IDS, b""), &star)?,
-            "underpin.tree" => key(self.has(TREE, &arg(1)), &arg(1))?,
-            "id.explain" => {}
+            "lock.scan" => key(self.covers(LOCKS, &searched(args)), &searched(args)),
+            name if name.starts_with("lock.") => key(self.has(LOCKS, arg(1)), arg(1)),
+            "id.names" | "id.epoch" => key(self.covers(IDS, b""), b"*"),
             name if name.starts_with("id.") => {
-                let name = args.get(1).cloned().unwrap_or(Bytes::from_static(b"default"));
-                key(self.has(IDS, &name), &name)?;
+                let name = args.get(1).map_or(&b"default"[..], |name| name);
+                key(self.has(IDS, name), name)
             }
-            "keys" => key(self.covers(READ, &arg(1)), &arg(1))?,
-            "scan" => key(self.covers(READ, &searched(args)), &searched(args))?,
-            "dbsize" | "randomkey" | "underpin.copy" | "underpin.moment" => {
-                key(self.covers(READ, b""), &star)?
+            "keys" => key(here && self.covers(READ, arg(1)), arg(1)),
+            "scan" => key(here && self.covers(READ, &searched(args)), &searched(args)),
+            "dbsize" | "randomkey" | "underpin.copy" => key(here && self.covers(READ, b""), b"*"),
+            // They show keys of all buckets: in requests, or as the bounds of shards.
+            "monitor" | "slowlog|get" | "underpin.moment" | "underpin.shard" => {
+                key(everywhere && self.covers(READ, b""), b"*")
             }
-            "flushall" | "flushdb" => key(self.covers(WRITE, b""), &star)?,
-            "underpin.watch" if is(&arg(1), "prefix") => {
-                let begun = arg(2);
-                key(self.covers(READ, &[&escaped(&begun)[..], b"*"].concat()), &begun)?;
+            "flushdb" => key(here && self.covers(WRITE, b""), b"*"),
+            "flushall" => key(everywhere && self.covers(WRITE, b""), b"*"),
+            "underpin.bucket" if is(arg(1), "list") => Ok(()),
+            "underpin.bucket" if is(arg(1), "held") => begun(b""),
+            "underpin.bucket" if is(arg(1), "create") => key(self.holds_in(arg(2)), arg(2)),
+            "underpin.bucket" => {
+                // A number may be any bucket's.
+                let named = everywhere || arg(2).first().is_some_and(u8::is_ascii_alphabetic);
+                key(named && self.holds_in(arg(2)) && self.covers(WRITE, b""), arg(2))
             }
-            "underpin.watch" => key(self.has(READ, &arg(2)), &arg(2))?,
+            "underpin.range" => key(here && self.covers_range(arg(1), arg(2)), arg(1)),
+            "underpin.guard" => args[1..].iter().try_for_each(|prefix| begun(prefix)),
+            "underpin.watch" if is(arg(1), "prefix") => begun(arg(2)),
+            "underpin.watch" => key(here && self.has(READ, arg(2)), arg(2)),
             "client|tracking" if args.iter().any(|word| is(word, "bcast")) => {
-                let mut prefixes = args.windows(2).filter(|two| is(&two[0], "prefix")).peekable();
-                if prefixes.peek().is_none() {
-                    key(self.covers(READ, b""), &star)?;
-                }
-                for two in prefixes {
-                    let begun = [&escaped(&two[1])[..], b"*"].concat();
-                    key(self.covers(READ, &begun), &two[1])?;
-                }
+                // It tells of keys in every database.
+                let mut prefixes = behind(args, "prefix").peekable();
+                key(everywhere && (prefixes.peek().is_some() || self.covers(READ, b"")), b"*")?;
+                prefixes.try_for_each(|prefix| begun(prefix))
             }
-            "publish" | "spublish" | "subscribe" | "ssubscribe" => {
-                let said = spec.name.ends_with("publish");
-                let names = &args[1..if said { args.len().min(2) } else { args.len() }];
-                let heard = |name: &&Bytes| !self.channels.iter().any(|to| glob::matches(to, name));
-                if let Some(name) = names.iter().find(heard) {
-                    return Err(Denied::Channel(name.clone()));
-                }
-                return Ok(());
+            "publish" | "spublish" => self.may_hear(&args[1..args.len().min(2)], glob::matches),
+            "subscribe" | "ssubscribe" => self.may_hear(&args[1..], glob::matches),
+            // A pattern must be one of the user's own, since it could match more.
+            "psubscribe" => self.may_hear(&args[1..], |own, asked| own == b"*" || own == asked),
+            "sunsubscribe" => Ok(()),
+            name if spec.keys == (0, 0, 0) && !spec.has(table::MOVABLE) => {
+                key(needs_no_key(name) || everywhere && self.covers(EVERYTHING, b""), b"*")
             }
-            "psubscribe" => {
-                // A pattern must be one of the user's own, since it could match more.
-                let all = self.channels.iter().any(|channel| channel == "*");
-                let foreign = |name: &&Bytes| !all && !self.channels.contains(name);
-                if let Some(name) = args[1..].iter().find(foreign) {
-                    return Err(Denied::Channel(name.clone()));
-                }
+            name => {
+                self.may_by_options(name, args)?;
+                let mut keys = spec.keys_of(args).enumerate();
+                keys.try_for_each(|(at, name)| {
+                    key(here && self.has(access(spec, at, args), name), name)
+                })
             }
-            "sunsubscribe" => return Ok(()),
+        }
+    }
+
+    /// Some commands have options that lead to other keys or to another database.
+    fn may_by_options(&self, name: &str, args: &[Bytes]) -> Result<(), Denied> {
+        let from = |at: usize| args.get(at..).unwrap_or_default();
+        let database = |number: &Bytes| key(self.holds_in(number), &args[1]);
+        match name {
+            "move" => from(2).iter().try_for_each(database),
+            "copy" => behind(from(3), "db").try_for_each(database),
             "sort" | "sort_ro" if !self.covers(READ, b"") => {
-                let option = |word: &str, pattern: &dyn Fn(&Bytes) -> bool| {
-                    args[2..].windows(2).any(|two| is(&two[0], word) && pattern(&two[1]))
-                };
-                if option("by", &|pattern| pattern.contains(&b'*')) {
+                if behind(from(2), "by").any(|pattern| pattern.contains(&b'*')) {
                     return Err(Denied::Sort("BY"));
                 }
-                if option("get", &|_| true) {
-                    return Err(Denied::Sort("GET"));
-                }
+                behind(from(2), "get").next().map_or(Ok(()), |_| Err(Denied::Sort("GET")))
             }
-            _ => {}
+            _ => Ok(()),
         }
-        for (at, name) in spec.keys_of(args).enumerate() {
-            key(self.has(access(spec, at, args), name), name)?;
-        }
-        Ok(())
+    }
+
+    fn may_hear(&self, names: &[Bytes], fits: fn(&[u8], &[u8]) -> bool) -> Result<(), Denied> {
+        let foreign = names.iter().find(|name| !self.channels.iter().any(|own| fits(own, name)));
+        foreign.map_or(Ok(()), |name| Err(Denied::Channel(name.clone())))
+    }
+
+    fn may_in_tree(&self, reach: Reach, path: &[u8]) -> Result<(), Denied> {
+        let reads = || self.has(TREE, path) || self.has(VIEW, path);
+        let (category, allowed) = match reach {
+            Reach::Read => (table::READ, reads()),
+            Reach::Below => {
+                let below = [path.strip_suffix(b"/").unwrap_or(path), b"/"].concat();
+                let all = self.covers_prefix(TREE, &below) || self.covers_prefix(VIEW, &below);
+                (table::READ, all && reads())
+            }
+            Reach::Write => (table::WRITE, self.has(TREE, path)),
+            Reach::Numbered => {
+                let ends = [b"0000000000", b"9999999999"];
+                (table::WRITE, ends.iter().all(|end| self.has(TREE, &[path, &end[..]].concat())))
+            }
+        };
+        let (name, flags, group) = (TREE_COMMAND, category | table::FAST, table::Group::Underpin);
+        let keys = (0, 0, 0);
+        let spec = Spec { name, arity: -2, flags, keys, group, since: "", summary: "", run: () };
+        if self.allows(&spec, &[]) { key(allowed, path) } else { Err(Denied::Command(name)) }
+    }
+
+    /// Whether the rules about keys hold in the bucket of this name.
+    pub(crate) fn holds_in(&self, bucket: &[u8]) -> bool {
+        self.buckets.is_empty() || self.buckets.iter().any(|own| glob::matches(own, bucket))
     }
 
     /// Whether all these kinds of access are allowed by one of the patterns that match.
     fn has(&self, kinds: u8, name: &[u8]) -> bool {
         let allows = |key: &super::Permission| {
-            key.kinds & kinds == kinds && (key.pattern == "*" || glob::matches(&key.pattern, name))
+            // A rule about locks, ids or paths tells nothing of a key, not even whether it is there.
+            (kinds != 0 || key.kinds & (READ | WRITE) != 0)
+                && key.kinds & kinds == kinds
+                && (key.pattern == "*" || glob::matches(&key.pattern, name))
         };
         self.keys.iter().any(allows)
     }
@@ -127,34 +195,38 @@ impl Rules {
     /// Whether everything is allowed that such a pattern could match: one of the user's own has no more
     /// in it than a beginning, and the pattern begins so. An empty one stands for everything.
     fn covers(&self, kinds: u8, pattern: &[u8]) -> bool {
-        let begins = literal(pattern);
+        self.covers_prefix(kinds, &literal(pattern))
+    }
+
+    fn covers_prefix(&self, kinds: u8, prefix: &[u8]) -> bool {
+        self.prefixes(kinds).any(|own| prefix.starts_with(&own))
+    }
+
+    /// Whether all may be read between two bounds of UNDERPIN.RANGE. Its MATCH does not help: a page ends
+    /// with the next key, whether that matches or not.
+    fn covers_range(&self, start: &[u8], end: &[u8]) -> bool {
+        self.prefixes(READ).any(|own| {
+            let inside = |bound: &[u8]| bound.get(1..).unwrap_or_default().starts_with(&own);
+            let just_behind =
+                prefix_end(&own).is_some_and(|next| end.strip_prefix(b"(") == Some(&next[..]));
+            inside(start) && (inside(end) || just_behind)
+        })
+    }
+
+    /// The beginnings behind which everything is allowed.
+    fn prefixes(&self, kinds: u8) -> impl Iterator<Item = Vec<u8>> {
         let escapes =
             |own: &[u8]| own.iter().rev().take_while(|byte| **byte == b'\\').count() % 2 == 1;
-        self.keys.iter().any(|key| {
-            key.kinds & kinds == kinds
-                && match key.pattern.strip_suffix(b"*") {
-                    Some(own) if !escapes(own) => {
-                        literal(own).len() == unescaped(own) && begins.starts_with(&literal(own))
-                    }
-                    _ => false,
-                }
+        self.keys.iter().filter(move |key| key.kinds & kinds == kinds).filter_map(move |key| {
+            let own = key.pattern.strip_suffix(b"*").filter(|own| !escapes(own))?;
+            Some(literal(own)).filter(|begins| begins.len() == unescaped(own))
         })
     }
 }
 
-/// What a pattern begins with, up to the first byte that is more than itself.
-fn literal(pattern: &[u8]) -> Vec<u8> {
-    let (mut out, mut at) = (Vec::new(), 0);
-    while at < pattern.len() {
-        match pattern[at] {
-            b'*' | b'?' | b'[' => break,
-            b'\\' if at + 1 < pattern.len() => at += 1,
-            _ => {}
-        }
-        out.push(pattern[at]);
-        at += 1;
-    }
-    out
+/// Every word that follows an option.
+fn behind<'a>(args: &'a [Bytes], option: &'a str) -> impl Iterator<Item = &'a Bytes> {
+    args.windows(2).filter(move |two| is(&two[0], option)).map(|two| &two[1])
 }
 
 /// How many bytes a pattern has if each stands for itself.
@@ -165,12 +237,6 @@ fn unescaped(pattern: &[u8]) -> usize {
         count += 1;
     }
     count
-}
-
-/// A text as a pattern that matches it alone.
-fn escaped(text: &[u8]) -> Vec<u8> {
-    let special = |byte: u8| matches!(byte, b'*' | b'?' | b'[' | b'\\');
-    text.iter().flat_map(|&byte| special(byte).then_some(b'\\').into_iter().chain([byte])).collect()
 }
 
 /// The pattern that a walk asks for; none: everything.
@@ -277,7 +343,7 @@ mod tests {
         words(rules.as_bytes()).into_iter().for_each(|word| user.take(word).expect("a rule"));
         let args: Vec<Bytes> =
             command.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
-        user.may(table::find(&args).expect("a command"), &args)
+        user.may(table::find(&args).expect("a command"), &args, b"0")
     }
 
     fn key(name: &'static str) -> Result<(), Denied> {
@@ -313,6 +379,16 @@ mod tests {
         assert_eq!(may("~a +@all", "SORT a BY nosort"), Ok(()));
         assert_eq!(may("%R~* ~a +@all", "SORT_RO a BY w_* GET #"), Ok(()));
         assert_eq!(may("~a* +@all", "FLUSHALL"), key("*"));
+    }
+
+    #[test]
+    fn a_new_command_without_keys_needs_all_of_them() {
+        let new = Spec { name: "new", ..*table::command(b"flushdb").expect("a command") };
+        for (rules, allowed) in [("~a*", false), ("%R~*", false), ("~* %B~0", false), ("~*", true)]
+        {
+            let user = User::of_line(format!("user x {rules} +@all").as_bytes()).expect("a user");
+            assert_eq!(user.may(&new, &[Bytes::new()], b"0").is_ok(), allowed, "{rules}");
+        }
     }
 
     #[test]

@@ -12,18 +12,22 @@
 //!
 //! **Keys, locks, ids, tree.** `~pattern` is about keys, `%R~` about reading them and `%W~` about writing.
 //! `%L~` is about names of locks, `%I~` about namespaces of ids and `%T~` about paths of the coordination
-//! tree, which Redis does not have. `~*` is all of these.
+//! tree, which Redis does not have. `~*` is all of these. `%V~` is about paths that may only be viewed.
+//!
+//! **Buckets.** With `%B~pattern` the rules about keys hold only in buckets whose names match; a database's
+//! name is its number. `allbuckets` takes that back. Selectors in brackets have buckets of their own.
 //!
 //! What a rule forbids is decided by [`User::may`] alone: on the command with its arguments, before it is
 //! carried out, whoever asks for it and by whatever way.
 
 mod check;
+mod keyless;
 mod rule;
 
-pub use check::Denied;
+pub use check::{Denied, Reach};
 pub use rule::{CATEGORIES, Permission, Rules, Unfit};
 
-use crate::kv::Bucket;
+use crate::kv::{BUCKETS, Bucket};
 use crate::lock;
 use base::Bytes;
 use std::collections::BTreeMap;
@@ -34,6 +38,13 @@ pub const BUCKET: Bucket = Bucket(lock::BUCKET.0 - 5);
 pub const KEY: &[u8] = b"users";
 /// Who everybody is that has not said another name.
 pub const DEFAULT: &[u8] = b"default";
+
+/// What rules call one of the sixteen databases.
+pub fn database_name(bucket: Bucket) -> Option<&'static [u8]> {
+    const NAMES: [&str; BUCKETS as usize] =
+        ["0", "1", "2", "3", "4", "5", "6", "7", "8", "9", "10", "11", "12", "13", "14", "15"];
+    NAMES.get(usize::from(bucket.0)).map(|name| name.as_bytes())
+}
 
 /// A user.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -198,6 +209,7 @@ mod tests {
             ("nopass allkeys allchannels allcommands", "user x off nopass ~* &* +@all"),
             ("%RW~a %R~b %LI~c", "user x off ~a %R~b %LI~c resetchannels -@all"),
             ("~a resetkeys %rw~*", "user x off %RW~* resetchannels -@all"),
+            ("%B~a* %V~/x %b~3", "user x off %V~/x %B~a* %B~3 resetchannels -@all"),
             ("+@all -get +get", "user x off resetchannels +@all +get"),
             (
                 "(+get ~q*) (%R~z +@all)",

@@ -16,8 +16,11 @@ pub const TREE: u8 = 1 << 4;
 /// All of them.
 pub const EVERYTHING: u8 = READ | WRITE | LOCKS | IDS | TREE;
 
-const LETTERS: [(u8, u8); 5] =
-    [(READ, b'R'), (WRITE, b'W'), (LOCKS, b'L'), (IDS, b'I'), (TREE, b'T')];
+/// Paths of the tree that may only be read; [`TREE`] allows that too.
+pub const VIEW: u8 = 1 << 5;
+
+const LETTERS: [(u8, u8); 6] =
+    [(READ, b'R'), (WRITE, b'W'), (LOCKS, b'L'), (IDS, b'I'), (TREE, b'T'), (VIEW, b'V')];
 
 /// Redis' categories, in its order.
 pub const CATEGORIES: [&str; 21] = [
@@ -98,6 +101,8 @@ pub struct Rules {
     commands: Vec<(bool, String)>,
     /// Keys and the like.
     pub keys: Vec<Permission>,
+    /// The buckets in which the rules about keys hold; none stands for all.
+    pub buckets: Vec<Bytes>,
     /// Channels.
     pub channels: Vec<Bytes>,
 }
@@ -107,12 +112,16 @@ impl Rules {
     pub fn all() -> Rules {
         let keys = vec![Permission { kinds: EVERYTHING, pattern: Bytes::from_static(b"*") }];
         let channels = vec![Bytes::from_static(b"*")];
-        Rules { every: true, commands: Vec::new(), keys, channels }
+        Rules { every: true, commands: Vec::new(), keys, buckets: Vec::new(), channels }
     }
 
     /// Whether nothing is forbidden.
     pub fn is_free(&self) -> bool {
-        self.every && self.commands.is_empty() && self.has_all_keys() && self.has_all_channels()
+        self.every
+            && self.commands.is_empty()
+            && self.has_all_keys()
+            && self.has_all_channels()
+            && self.buckets.is_empty()
     }
 
     fn has_all_keys(&self) -> bool {
@@ -138,6 +147,12 @@ impl Rules {
             _ if is("resetkeys") => self.keys.clear(),
             _ if is("allchannels") => self.channels = Rules::all().channels,
             _ if is("resetchannels") => self.channels.clear(),
+            _ if is("allbuckets") || is("%B~*") => self.buckets.clear(),
+            [b'%', b'B' | b'b', b'~', pattern @ ..] => {
+                if !self.buckets.iter().any(|known| known == pattern) {
+                    self.buckets.push(Bytes::copy_from_slice(pattern));
+                }
+            }
             [b'+', name @ ..] => self.command(true, name)?,
             [b'-', name @ ..] => self.command(false, name)?,
             b"~*" => self.keys = Rules::all().keys,
@@ -217,9 +232,10 @@ impl Rules {
 
     /// Writes the rules, each behind a space.
     pub(super) fn write(&self, line: &mut Vec<u8>) {
-        for key in &self.keys {
+        let keys = self.key_text();
+        if !keys.is_empty() {
             line.push(b' ');
-            write_key(key, line);
+            line.extend_from_slice(&keys);
         }
         if !self.has_all_channels() {
             line.extend_from_slice(b" resetchannels");
@@ -250,6 +266,10 @@ impl Rules {
                 text.push(b' ');
             }
             write_key(key, &mut text);
+        }
+        for bucket in &self.buckets {
+            text.extend_from_slice(if text.is_empty() { b"%B~" } else { b" %B~" });
+            text.extend_from_slice(bucket);
         }
         text
     }

@@ -254,8 +254,9 @@ impl Loaded {
         let secret = self.secret(&mut problems);
         let password = self.password(&mut problems);
         let zookeeper_users = self.zookeeper_users(&mut problems);
-        self.check_exposure(password.is_some(), &mut problems);
-        let tls = self.tls(password.is_some(), &mut problems);
+        let closed = password.is_some() || self.login_required();
+        self.check_exposure(closed, &mut problems);
+        let tls = self.tls(closed, &mut problems);
         let peer_tls = self.peer_tls(&mut problems);
         let resp_advertised = self.advertised(&mut problems);
         self.check_ports(&mut problems);
@@ -282,6 +283,7 @@ impl Loaded {
             tls,
             peer_tls,
             password,
+            login_required: self.login_required(),
             zookeeper_users,
             zookeeper_linearizable: self.text("zookeeper.reads") == "linearizable",
             zookeeper_words: self.shows(&["listen.zookeeper"]),
@@ -297,6 +299,15 @@ impl Loaded {
         })
     }
 
+    fn login_required(&self) -> bool {
+        self.text("auth.login") == "required"
+    }
+
+    /// Whether other machines may reach the tree.
+    fn tree_may_be_reached(&self) -> bool {
+        self.login_required() || self.text("listen.zookeeper_open_to") == "anyone"
+    }
+
     /// The doors with TLS. Each leads to a plain one that may be for this machine alone, so what guards that
     /// one must be asked for here.
     fn tls(&self, password: bool, problems: &mut Vec<Problem>) -> Option<Tls> {
@@ -306,11 +317,20 @@ impl Loaded {
             _ => None,
         });
         let client_ca = self.path("tls.client_ca");
+        let names_users = self.text("tls.client_user") == "common-name";
+        if names_users && client_ca.is_none() {
+            let what =
+                "`tls.client_user` reads certificates, and clients are asked for none".to_owned();
+            problems.push(self.about("tls.client_user", what, "set `tls.client_ca`".to_owned()));
+        }
         let safe = [
-            (password || client_ca.is_some(), "set `auth.password` or `tls.client_ca`"),
             (
-                client_ca.is_some() || self.text("listen.zookeeper_open_to") == "anyone",
-                "set `tls.client_ca`, or `listen.zookeeper_open_to`",
+                password || client_ca.is_some(),
+                "set `auth.password`, `auth.login` or `tls.client_ca`",
+            ),
+            (
+                client_ca.is_some() || self.tree_may_be_reached(),
+                "set `tls.client_ca`, `auth.login` or `listen.zookeeper_open_to`",
             ),
             (self.text("listen.http_open_to") == "anyone", "set `listen.http_open_to`"),
         ];
@@ -328,7 +348,7 @@ impl Loaded {
             problems.push(self.about(first, what, "`underpin cert create` makes them".to_owned()));
             return None;
         };
-        Some(Tls { files: crate::tls::Files { certificate, key, client_ca }, doors })
+        Some(Tls { files: crate::tls::Files { certificate, key, client_ca }, names_users, doors })
     }
 
     /// TLS between nodes.
@@ -392,11 +412,11 @@ impl Loaded {
                 format!(
                     "`listen.resp` is {address}, which other machines reach, and no password is set"
                 ),
-                "set `auth.password` or `auth.password_file`, or listen on 127.0.0.1".into(),
+                "set `auth.password`, `auth.password_file` or `auth.login`, or listen on 127.0.0.1".into(),
             ));
         }
         let zookeeper = self.address("listen.zookeeper");
-        if !zookeeper.is_loopback() && self.text("listen.zookeeper_open_to") != "anyone" {
+        if !zookeeper.is_loopback() && !self.tree_may_be_reached() {
             problems.push(self.about(
                 "listen.zookeeper",
                 format!(
@@ -404,7 +424,7 @@ impl Loaded {
                      clients say no password"
                 ),
                 "set `listen.zookeeper_open_to` to \"anyone\" if access lists are all that keeps \
-                 others out, or listen on 127.0.0.1"
+                 others out, or `auth.login` to \"required\", or listen on 127.0.0.1"
                     .into(),
             ));
         }

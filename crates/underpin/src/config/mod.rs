@@ -75,6 +75,8 @@ pub struct Config {
     pub peer_tls: Option<PeerTls>,
     /// What clients must say.
     pub password: Option<String>,
+    /// Whether every client of every door needs a password or a certificate.
+    pub login_required: bool,
     /// Passwords of ZooKeeper's clients that say who they are by SASL.
     pub zookeeper_users: BTreeMap<String, String>,
     /// Whether reads of the tree see everything that was acknowledged before.
@@ -100,6 +102,8 @@ pub struct Config {
 pub struct Tls {
     /// Certificates and keys.
     pub files: crate::tls::Files,
+    /// Whether a client is the user that its certificate names.
+    pub names_users: bool,
     /// Where each door listens: Redis', ZooKeeper's, HTTP's.
     pub doors: [Option<Address>; 3],
 }

@@ -101,7 +101,7 @@ pub const SETTINGS: &[Setting] = &[
         key: "resp",
         kind: Kind::Address,
         default: "127.0.0.1:6379",
-        about: &["Redis clients connect here. Off loopback it needs [auth] password."],
+        about: &["Redis clients connect here. Off loopback it needs [auth] password or login."],
     },
     Setting {
         full_name: "listen.resp_advertised",
@@ -156,7 +156,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Choice(&["loopback", "anyone"]),
         default: "loopback",
         about: &[
-            "HTTP shows numbers and states without a password, and data only with [auth] password. Whoever",
+            "HTTP shows numbers and states without a password, and data only after a login. Whoever",
             "reaches it may see the former once this says so, and only then may `http` be off loopback.",
         ],
     },
@@ -192,7 +192,7 @@ pub const SETTINGS: &[Setting] = &[
         key: "password",
         kind: Kind::Secret,
         default: "",
-        about: &["What clients must say (AUTH). Without it only loopback is listened on."],
+        about: &["What clients must say (AUTH) to be the user `default`."],
     },
     Setting {
         full_name: "auth.password_file",
@@ -201,6 +201,17 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Path,
         default: "",
         about: &["The same from a file, so that this one holds no secret."],
+    },
+    Setting {
+        full_name: "auth.login",
+        section: "auth",
+        key: "login",
+        kind: Kind::Choice(&["optional", "required"]),
+        default: "optional",
+        about: &[
+            "If required, every client needs a password or a certificate, also for the tree and for ids,",
+            "and the ports of Redis and ZooKeeper may be off loopback. Make users first.",
+        ],
     },
     Setting {
         full_name: "auth.zookeeper_super",
@@ -246,6 +257,16 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Path,
         default: "",
         about: &["Who vouches for clients: with it, those that come by TLS need a certificate."],
+    },
+    Setting {
+        full_name: "tls.client_user",
+        section: "tls",
+        key: "client_user",
+        kind: Kind::Choice(&["none", "common-name"]),
+        default: "none",
+        about: &[
+            "With common-name, a client is the user that its certificate names, and needs no password.",
+        ],
     },
     Setting {
         full_name: "tls.resp",
@@ -317,7 +338,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Path,
         default: "",
         about: &[
-            "Who did what as a Redis client or over HTTP, refused or done: a line of JSON for each login,",
+            "Who did what on any door, refused or done: a line of JSON for each login,",
             "write, administration and refusal. Rename it to begin a new one, and restart the node.",
         ],
     },

@@ -118,6 +118,7 @@ impl Cluster {
             secret: self.place.secret.clone(),
             peer_tls: None, // All in one process.
             password: self.password.clone(),
+            login_required: false,
             audit: None,
             traces: None,
             https: false,

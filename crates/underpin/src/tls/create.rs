@@ -21,7 +21,8 @@ use std::path::{Path, PathBuf};
 pub enum Verb {
     /// Make a certificate, and before the first one the cluster's own authority
     ///
-    /// Clients trust `ca.pem`. Keep `ca.key` where no server is.
+    /// Clients trust `ca.pem`. Keep `ca.key` where no server is. A certificate with a user's name is that
+    /// user's login where `tls.client_user` says so.
     Create(Create),
 }
 
@@ -52,6 +53,8 @@ pub fn run(Verb::Create(args): &Verb) -> Done {
     params.distinguished_name.push(DnType::CommonName, name.as_str());
     params.extended_key_usages =
         vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+    // Strict clients, Python's from 3.13 on, refuse a certificate without it.
+    params.use_authority_key_identifier_extension = true;
     last(&mut params, args.days);
     let key = KeyPair::generate().map_err(wrong)?;
     let certificate = params.signed_by(&key, &issuer).map_err(wrong)?;

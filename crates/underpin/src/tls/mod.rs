@@ -1,7 +1,8 @@
 //! TLS in front of a node's doors.
 //!
 //! A door that speaks TLS is an address of its own. Behind it bytes go on to the plain door, which may then
-//! stay on loopback: so all protocols have the same TLS, and none of them knows of it.
+//! stay on loopback: so all protocols have the same TLS, and each is [told](wire::visitor) where the
+//! client is and whom its certificate names.
 //!
 //! ```text
 //! rediss://db1:6380 ── TLS ──▶ [tls] resp ── loopback ──▶ [listen] resp
@@ -10,34 +11,50 @@
 //! Nodes among themselves encrypt their links where they make them, which is faster: [`peers`] has their
 //! certificates.
 //!
-//! What a stranger can cost is bounded: [`HANDSHAKES_MAX`] at a time, each for [`HANDSHAKE_MAX`], and as many
+//! What a stranger can cost is bounded: [`HANDSHAKES_MAX`] at a door, each for [`HANDSHAKE_MAX`], and as many
 //! connections as clients may have. Certificates are read again when their files change; if they can't be
 //! used, those before stay, and the log says why.
 
 pub mod create;
 mod files;
+mod gate;
+mod lobby;
+mod name;
 pub mod peers;
 
 pub use files::Files;
 
+use gate::Gate;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use tokio::io::{AsyncWriteExt, copy_bidirectional};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::Semaphore;
-use tokio::time::{sleep, timeout};
-use tokio_rustls::TlsAcceptor;
+use tokio::time::sleep;
+use wire::visitor::Pass;
 
 /// How long a client may take until it has shown that it speaks TLS.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(5);
-/// Clients that may be at it at once; others wait to be accepted.
+/// Clients that may be at it at one door; see [`lobby`] for those beyond.
 const HANDSHAKES_MAX: usize = 256;
 /// How often the certificates' files are looked at.
 const LOOK: Duration = Duration::from_secs(1);
-/// What the first byte of every TLS connection is.
-const HANDSHAKE: u8 = 22;
+/// Connections that the system keeps until they are accepted.
+const BACKLOG: u32 = 1024;
+
+/// What all doors share.
+#[derive(Clone, Copy, Debug)]
+pub struct Options {
+    /// Clients at a time.
+    pub connections_max: usize,
+    /// Seconds of silence after which a client's machine is asked whether it is there; 0: never.
+    pub keepalive_s: u64,
+    /// Whether a client is the user that its certificate names.
+    pub names_users: bool,
+    /// What the plain doors know these by.
+    pub pass: Pass,
+}
 
 /// A door with TLS.
 #[derive(Clone, Copy, Debug)]
@@ -62,6 +79,15 @@ pub enum Speaks {
 }
 
 impl Speaks {
+    /// What a client is told that is one too many.
+    fn full(self) -> &'static [u8] {
+        match self {
+            Speaks::Redis => b"-ERR max number of clients reached\r\n",
+            Speaks::Http => b"HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\n\r\n",
+            Speaks::ZooKeeper => b"",
+        }
+    }
+
     /// What a client is told that does not speak TLS, in words that it can read.
     fn refusal(self) -> &'static [u8] {
         match self {
@@ -92,24 +118,19 @@ impl Drop for Front {
 }
 
 /// Opens the doors.
-pub fn start(files: Files, doors: &[Door], connections_max: usize) -> Result<Front, String> {
+pub fn start(files: Files, doors: &[Door], options: Options) -> Result<Front, String> {
     let acceptor = Arc::new(Mutex::new(files.acceptor()?));
     let mut runtime = Builder::new_multi_thread();
     let runtime = runtime.worker_threads(2).thread_name("tls").enable_all().build();
     let runtime = runtime.map_err(|error| format!("no threads for TLS: {error}"))?;
-    let room = Arc::new(Semaphore::new(connections_max));
-    let trying = Arc::new(Semaphore::new(HANDSHAKES_MAX));
+    let room = Arc::new(Semaphore::new(options.connections_max));
     for door in doors {
-        let listener = runtime.block_on(TcpListener::bind(door.listen));
+        let listener = runtime.block_on(async { listen(door.listen) });
         let listener =
             listener.map_err(|error| format!("listening on {}: {error}", door.listen))?;
-        let gate = Gate {
-            door: *door,
-            acceptor: Arc::clone(&acceptor),
-            room: Arc::clone(&room),
-            trying: Arc::clone(&trying),
-        };
-        runtime.spawn(gate.serve(listener));
+        let gate =
+            Gate { door: *door, acceptor: Arc::clone(&acceptor), room: Arc::clone(&room), options };
+        runtime.spawn(Arc::new(gate).serve(listener));
     }
     runtime.spawn(renew(files, acceptor, Files::acceptor));
     Ok(Front { runtime: Some(runtime) })
@@ -138,66 +159,9 @@ async fn renew<T>(files: Files, used: Arc<Mutex<T>>, read: fn(&Files) -> Result<
     }
 }
 
-/// What a door needs for each client.
-struct Gate {
-    door: Door,
-    acceptor: Arc<Mutex<TlsAcceptor>>,
-    room: Arc<Semaphore>,
-    trying: Arc<Semaphore>,
-}
-
-impl Gate {
-    async fn serve(self, listener: TcpListener) {
-        loop {
-            let Ok(place) = Arc::clone(&self.room).acquire_owned().await else { return };
-            let Ok(trying) = Arc::clone(&self.trying).acquire_owned().await else { return };
-            let stream = match listener.accept().await {
-                Ok((stream, _)) => stream,
-                Err(error) => {
-                    tracing::warn!(%error, "a TLS client could not be accepted");
-                    sleep(Duration::from_millis(100)).await;
-                    continue;
-                }
-            };
-            let acceptor = self.acceptor.lock().expect("nobody panics with it").clone();
-            let door = self.door;
-            tokio::spawn(async move {
-                let greeted = timeout(HANDSHAKE_MAX, greet(stream, &acceptor, door.speaks)).await;
-                drop(trying);
-                if let Ok(Some(mut outside)) = greeted
-                    && let Ok(mut inside) = TcpStream::connect(door.to).await
-                {
-                    let _ = inside.set_nodelay(true);
-                    // Who breaks off is gone, on both sides.
-                    let _ = copy_bidirectional(&mut outside, &mut inside).await;
-                }
-                drop(place);
-            });
-        }
-    }
-}
-
-/// Shakes hands, or says what is expected here.
-async fn greet(
-    mut stream: TcpStream,
-    acceptor: &TlsAcceptor,
-    speaks: Speaks,
-) -> Option<tokio_rustls::server::TlsStream<TcpStream>> {
-    let _ = stream.set_nodelay(true);
-    let mut first = [0];
-    if stream.peek(&mut first).await.ok()? == 0 {
-        return None;
-    }
-    if first[0] != HANDSHAKE {
-        let _ = stream.write_all(speaks.refusal()).await;
-        let _ = stream.shutdown().await;
-        return None;
-    }
-    match acceptor.accept(stream).await {
-        Ok(stream) => Some(stream),
-        Err(error) => {
-            tracing::debug!(%error, "a TLS handshake failed");
-            None
-        }
-    }
+fn listen(address: SocketAddr) -> std::io::Result<TcpListener> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    socket.listen(BACKLOG)
 }

@@ -10,10 +10,16 @@ use client::{Client, Command, Value};
 use gateway::book::Book;
 use std::path::PathBuf;
 use std::sync::Arc;
+use wire::visitor::Pass;
 
 /// A book that nobody has written into yet.
 pub fn book() -> Arc<Book> {
     Arc::new(Book::new(seal::random()))
+}
+
+/// A pass that nobody else has.
+pub fn pass() -> Pass {
+    Pass(seal::random())
 }
 
 /// Users, and what each may do: on every door of the cluster
@@ -26,9 +32,22 @@ pub enum Verb {
     /// Make a user, or change what it may do
     ///
     /// Rules are those of Redis' ACL: `~app:*` keys, `+@read` categories, `+set` commands, `&news` channels.
-    /// `%L~`, `%I~` and `%T~` are locks, ids and the tree. Each changes what was said before; `reset` forgets
-    /// all of it.
+    /// Each changes what was said before; `reset` forgets all of it.
+    ///
+    /// `%L~jobs*` allows locks, `%I~orders` namespaces of ids, `%T~/app*` paths of the tree and `%V~/app*` only
+    /// reading there; `~*` allows all of these. Requests of the tree count as the command `underpin.tree`, of
+    /// `@read` or `@write`.
+    ///
+    /// `%B~orders` has the rules about keys hold only in such buckets, `%B~3` in that database, `allbuckets`
+    /// everywhere again. Rules in brackets stand by themselves: `(%B~logs %R~* +@read)`.
+    ///
+    /// Whoever may see only some keys walks over these: `SCAN 0 MATCH app:*`.
     Set(Set),
+    /// Draw a token for HTTP's `Authorization: Bearer`, and show it this once
+    ///
+    /// It is `NAME:SECRET`, where the secret is one more password of that user.
+    /// `underpin user set NAME '<SECRET'` takes it back.
+    Token(Show),
     /// Delete users; their connections end
     Delete(Delete),
 }
@@ -40,7 +59,7 @@ pub struct List {
     connect: Connect,
 }
 
-/// `underpin user show`
+/// `underpin user show` and `token`
 #[derive(Debug, clap::Args)]
 pub struct Show {
     /// Its name
@@ -84,14 +103,8 @@ pub fn run(verb: &Verb) -> Done {
             let mut client = args.connect.client(0)?;
             lines(&mut client)?.iter().try_for_each(|line| crate::report::list(line))
         }
-        Verb::Show(args) => {
-            let mut client = args.connect.client(0)?;
-            let is = |line: &&String| line.split(' ').next() == Some(&args.name);
-            match lines(&mut client)?.iter().find(is) {
-                Some(line) => put(line),
-                None => Err(nobody(&args.name)),
-            }
-        }
+        Verb::Show(args) => put(&line(&mut args.connect.client(0)?, &args.name)?),
+        Verb::Token(args) => token(args),
         Verb::Set(args) => set(args),
         Verb::Delete(args) => {
             let mut client = args.connect.client(0)?;
@@ -122,6 +135,37 @@ fn lines(client: &mut Client) -> Result<Vec<String>, Failed> {
     Ok(lines.iter().map(words).collect())
 }
 
+/// One user with its rules.
+fn line(client: &mut Client, name: &str) -> Result<String, Failed> {
+    let found = lines(client)?.into_iter().find(|line| line.split(' ').next() == Some(name));
+    found.ok_or_else(|| nobody(name))
+}
+
+fn draw(client: &mut Client) -> Result<String, Failed> {
+    let drawn = client.call(&Command::read(["ACL", "GENPASS"])).map_err(Failed::call)?;
+    let drawn = drawn.text().map(str::to_owned);
+    drawn.ok_or_else(|| Failed::new(Exit::No, "the server answered ACL GENPASS with no password"))
+}
+
+fn token(Show { name, connect }: &Show) -> Done {
+    if name.contains(':') {
+        let what = format!("`{name}` has a colon, at which HTTP ends a name");
+        return Err(Failed::new(Exit::Usage, what).help("make a user without one"));
+    }
+    let mut client = connect.client(0)?;
+    if line(&mut client, name)?.split(' ').nth(2) == Some("nopass") {
+        let what = format!("`{name}` needs no password, and a token would lock out who has none");
+        return Err(
+            Failed::new(Exit::No, what).help("give it one first: `underpin user set --generate`")
+        );
+    }
+    let secret = draw(&mut client)?;
+    let rule = format!(">{secret}");
+    client.call(&Command::repeatable(["ACL", "SETUSER", name, &rule])).map_err(Failed::call)?;
+    say("this token is shown once:");
+    put(&format!("{name}:{secret}"))
+}
+
 fn set(args: &Set) -> Done {
     let mut client = args.connect.client(0)?;
     let password = match &args.new_password_file {
@@ -135,10 +179,7 @@ fn set(args: &Set) -> Done {
             }
             Some(line)
         }
-        None if args.generate => {
-            let drawn = client.call(&Command::read(["ACL", "GENPASS"])).map_err(Failed::call)?;
-            drawn.text().map(str::to_owned)
-        }
+        None if args.generate => Some(draw(&mut client)?),
         None => None,
     };
     let mut words = vec!["ACL".to_owned(), "SETUSER".to_owned(), args.name.clone()];

@@ -1,0 +1,74 @@
+//! The audit log: who asked for what, and whether that was allowed. A line of JSON for each request that
+//! may change something or is for whoever runs the server, for each that is refused, and for each login:
+//!
+//! ```text
+//! {"time_ms":1797983741150,"user":"alice","client":"10.0.0.7:51234","door":"resp","command":"set","bucket":"0","about":["app:1"],"allowed":true}
+//! ```
+//!
+//! It names keys and paths, never values or passwords. `allowed` is what the user's rules say, not what came
+//! of the request.
+
+use crate::guard::Policy;
+use base::Wall;
+use base::time::MILLISECOND;
+
+/// Names in one line; a request may have a million.
+pub(crate) const NAMES_MAX: usize = 32;
+/// Bytes of a name that are written.
+const NAME_BYTES_MAX: usize = 1024;
+
+/// A line.
+pub(crate) struct Entry<'a> {
+    pub(crate) at: Wall,
+    pub(crate) user: &'a [u8],
+    pub(crate) client: &'a str,
+    /// `resp`, `http` or `zookeeper`.
+    pub(crate) door: &'static str,
+    pub(crate) command: &'static str,
+    /// The one that is selected, where there are buckets.
+    pub(crate) bucket: Option<&'a [u8]>,
+    pub(crate) about: Vec<&'a [u8]>,
+    pub(crate) allowed: bool,
+}
+
+impl Entry<'_> {
+    /// Has it written, if there is an audit log.
+    pub(crate) fn note(&self, policy: &Policy) {
+        let Some(book) = policy.book.as_ref().filter(|_| policy.audit) else { return };
+        let Entry { door, command, allowed, .. } = self;
+        let names: Vec<String> = self.about.iter().map(|name| quoted(name)).collect();
+        book.note(format!(
+            "{{\"time_ms\":{},\"user\":{},\"client\":{},\"door\":\"{door}\",\"command\":\"{command}\",\
+             \"bucket\":{},\"about\":[{}],\"allowed\":{allowed}}}\n",
+            self.at.0 / MILLISECOND,
+            quoted(self.user),
+            quoted(self.client.as_bytes()),
+            self.bucket.map_or_else(|| "null".to_owned(), quoted),
+            names.join(","),
+        ));
+    }
+}
+
+/// Bytes as a text of JSON.
+fn quoted(bytes: &[u8]) -> String {
+    let mut text = String::from('"');
+    for letter in String::from_utf8_lossy(&bytes[..bytes.len().min(NAME_BYTES_MAX)]).chars() {
+        match letter {
+            '"' | '\\' => text.extend(['\\', letter]),
+            '\0'..='\x1f' => text.push_str(&format!("\\u{:04x}", letter as u32)),
+            letter => text.push(letter),
+        }
+    }
+    text.push('"');
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_can_not_end_its_text() {
+        assert_eq!(quoted(b"a\"b\\c\n\xff"), "\"a\\\"b\\\\c\\u000a\u{fffd}\"");
+    }
+}

@@ -1,0 +1,149 @@
+//! Who may come in: the users as a gateway knows them, and the proof of a password. All protocols ask here.
+
+use crate::book::{Book, Done, Task};
+use base::{Bytes, ConnId};
+use node::api::Call;
+use node::api::watch::{Watch, Watched};
+use service::users::{DEFAULT, User};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use wire::visitor::{Beginning, Pass, Strangers, Visitor};
+
+/// How long a client waits for the book before it is looked at again.
+pub(crate) const LOOK_MS: u64 = 5;
+
+/// What all doors of a node go by.
+#[derive(Clone, Debug, Default)]
+pub struct Policy {
+    /// The users. Default: none but `default`, who may do everything.
+    pub book: Option<Arc<Book>>,
+    /// Whether the book is told who does what. Default: no.
+    pub audit: bool,
+    /// Whether every client needs a password or a certificate. Default: no.
+    pub required: bool,
+    /// What introductions of clients must show. Default: none are taken.
+    pub pass: Option<Pass>,
+}
+
+/// The users as they were when the book was last looked at.
+#[derive(Debug)]
+pub(crate) struct Guard {
+    policy: Policy,
+    /// That of `default` in the configuration.
+    password: Option<Bytes>,
+    /// Of the book; 0: they are not known yet.
+    generation: u64,
+    /// Whether somebody has made or changed a user.
+    ruled: bool,
+    /// `default` is always among them.
+    users: BTreeMap<Bytes, Arc<User>>,
+}
+
+impl Guard {
+    pub(crate) fn new(policy: Policy, password: Option<Bytes>) -> Guard {
+        Guard { policy, password, generation: 0, ruled: false, users: only_default() }
+    }
+
+    /// Takes over what has changed about the users; whether anything has.
+    #[inline]
+    pub(crate) fn look_up(&mut self) -> bool {
+        let Some(book) = &self.policy.book else { return false };
+        let generation = book.generation();
+        if generation == self.generation {
+            return false;
+        }
+        let stored = book.users();
+        (self.generation, self.ruled, self.users) =
+            (generation, !stored.is_empty(), only_default());
+        self.users.extend(stored.iter().map(|(name, user)| (name.clone(), Arc::new(user.clone()))));
+        true
+    }
+
+    /// Whether the users have been read since the node started.
+    pub(crate) fn knows(&self) -> bool {
+        self.generation > 0 || self.policy.book.is_none()
+    }
+
+    /// Whether there are any rules: without them whoever is inside may do everything.
+    pub(crate) fn is_ruled(&self) -> bool {
+        self.ruled
+    }
+
+    pub(crate) fn user(&self, name: &[u8]) -> Option<&Arc<User>> {
+        self.users.get(name)
+    }
+
+    pub(crate) fn users(&self) -> impl Iterator<Item = &Arc<User>> {
+        self.users.values()
+    }
+
+    /// Whether there is such a user, and it may come in.
+    pub(crate) fn is_on(&self, name: &[u8]) -> bool {
+        self.user(name).is_some_and(|user| user.on)
+    }
+
+    /// Whether a client is taken for this user without any proof.
+    pub(crate) fn is_open(&self, name: &[u8], strangers: Strangers) -> bool {
+        let allowed = match strangers {
+            Strangers::Usual => self.password.is_none() || name != DEFAULT,
+            Strangers::Welcome => true,
+            Strangers::Barred => false,
+        };
+        allowed && !self.policy.required && self.user(name).is_some_and(|it| it.on && it.open)
+    }
+
+    /// Whether this is known to be the user's password. One that [`Guard::is_judged`] and is not, is wrong.
+    pub(crate) fn is_right(&self, name: &[u8], password: &[u8], strangers: Strangers) -> bool {
+        let Some(user) = self.user(name).filter(|user| user.on) else { return false };
+        let seen = |book: &Arc<Book>| user.seals.iter().any(|seal| book.is_proven(seal, password));
+        name == DEFAULT && self.password.as_ref().is_some_and(|own| same(own, password))
+            || self.knows() && self.is_open(name, strangers)
+            || self.policy.book.as_ref().is_some_and(seen)
+    }
+
+    /// Whether a password has been judged; has it hashed, if that is what is missing.
+    pub(crate) fn is_judged(
+        &self,
+        conn: ConnId,
+        (name, password): (&[u8], &Bytes),
+        strangers: Strangers,
+    ) -> bool {
+        if self.is_right(name, password, strangers) {
+            return true;
+        }
+        let Some(book) = self.policy.book.as_ref().filter(|_| self.ruled) else {
+            return self.knows();
+        };
+        // Who is not there, or may not come in, takes as long as a wrong password.
+        let user = self.user(name).filter(|user| user.on);
+        let seals = user.map(|user| user.seals.clone()).unwrap_or_default();
+        let task = Task::Prove { password: password.clone(), seals };
+        matches!(book.ask(conn, task), Some(Done::Proven(_)))
+    }
+
+    /// What the first bytes of a connection are.
+    pub(crate) fn beginning(&self, bytes: &[u8]) -> Beginning {
+        self.policy.pass.as_ref().map_or(Beginning::Plain, |pass| Visitor::read(bytes, pass))
+    }
+}
+
+/// A call that is answered after so many milliseconds. Gateways have no timers, so it asks what becomes of
+/// a key where none can be.
+pub(crate) fn sleep(ms: u64) -> Call {
+    let (bucket, keys) = (service::channel::BUCKET, Watched::Key(Bytes::new()));
+    Call::Watch(Box::new(Watch { bucket, keys, after: None, wait_ms: ms }))
+}
+
+fn only_default() -> BTreeMap<Bytes, Arc<User>> {
+    [(Bytes::from_static(DEFAULT), Arc::new(User::anybody()))].into()
+}
+
+/// Whether two secrets are the same, in a time that depends on the length of `given` alone.
+fn same(expected: &[u8], given: &[u8]) -> bool {
+    let mut different = usize::from(expected.len() != given.len());
+    for (at, byte) in given.iter().enumerate() {
+        let other = expected.get(at % expected.len().max(1)).copied().unwrap_or(0);
+        different |= usize::from(byte ^ other);
+    }
+    std::hint::black_box(different) == 0
+}

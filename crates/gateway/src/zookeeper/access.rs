@@ -1,0 +1,186 @@
+//! Which of the cluster's users a client of the tree is, and whether it may do what it asks for.
+//!
+//! A client becomes a user by `digest` with that user's name and password, by SASL under its name, or by a
+//! certificate. Until then it is `default`, if that user needs no password; the one in the configuration is
+//! not asked of ZooKeeper's clients. A digest with a name that no user has is an id for access lists and no
+//! more. Those lists hold besides the user's rules.
+
+use super::Shared;
+use super::request::Request;
+use crate::audit::{Entry, NAMES_MAX};
+use crate::guard::Guard;
+use base::{Bytes, ConnId};
+use service::tree::Op;
+use service::tree::query::Query;
+use service::users::{DEFAULT, Reach, User};
+use std::sync::Arc;
+use wire::visitor::{Strangers, Visitor};
+
+/// Who is at the other end of a connection.
+pub(super) struct Who {
+    pub(super) address: String,
+    /// The user that it has proven to be.
+    name: Option<Bytes>,
+    /// Whom its introduction names, until the users are known.
+    vouched: Option<Bytes>,
+    /// It knows the password of `super`, for whom no rule holds.
+    pub(super) above: bool,
+    /// Users without a password are not for it.
+    barred: bool,
+    http: bool,
+}
+
+impl Who {
+    pub(super) fn at(address: String) -> Who {
+        Who { address, name: None, vouched: None, above: false, barred: false, http: false }
+    }
+
+    pub(super) fn of(visitor: Visitor) -> Who {
+        let (barred, http) = (visitor.strangers == Strangers::Barred, visitor.http);
+        Who { vouched: visitor.user, barred, http, ..Who::at(visitor.address.to_string()) }
+    }
+
+    /// Whether all is known that it takes to allow or refuse a request.
+    pub(super) fn is_ready(&mut self, shared: &Shared, conn: ConnId, asked: &Request) -> bool {
+        if !shared.guard.knows() {
+            return matches!(asked, Request::Ping | Request::Close);
+        }
+        if let Some(name) = self.vouched.take() {
+            self.enter(shared, &name, shared.guard.is_on(&name));
+        }
+        match asked {
+            Request::Auth { scheme, proof } if scheme == "digest" => login(shared, proof)
+                .is_none_or(|(name, password)| {
+                    shared.guard.is_judged(conn, (&name, &password), self.strangers())
+                }),
+            _ => true,
+        }
+    }
+
+    /// Takes `name:password`; false if that names a user and is wrong.
+    pub(super) fn digest(&mut self, shared: &Shared, proof: &Bytes) -> bool {
+        let Some((name, password)) = login(shared, proof) else { return true };
+        self.enter(shared, &name, shared.guard.is_right(&name, &password, self.strangers()))
+    }
+
+    /// Takes a name that SASL has proven; false if that is a user who may not come in.
+    pub(super) fn sasl(&mut self, shared: &Shared, name: &[u8]) -> bool {
+        shared.guard.user(name).is_none_or(|user| self.enter(shared, name, user.on))
+    }
+
+    fn enter(&mut self, shared: &Shared, user: &[u8], right: bool) -> bool {
+        if right {
+            self.name = Some(Bytes::copy_from_slice(user));
+        }
+        // HTTP's logins were noted where they were judged.
+        if !self.http {
+            Entry { user, ..self.entry(shared, "auth", right) }.note(&shared.options.policy);
+        }
+        right
+    }
+
+    fn strangers(&self) -> Strangers {
+        if self.barred { Strangers::Barred } else { Strangers::Usual }
+    }
+
+    /// Whether its user has been deleted.
+    pub(super) fn is_gone(&self, guard: &Guard) -> bool {
+        self.name.as_ref().is_some_and(|name| guard.user(name).is_none())
+    }
+
+    fn user<'a>(&self, guard: &'a Guard) -> Option<&'a Arc<User>> {
+        match &self.name {
+            Some(name) => guard.user(name),
+            None if !self.barred && guard.is_open(DEFAULT, Strangers::Welcome) => {
+                guard.user(DEFAULT)
+            }
+            None => None,
+        }
+    }
+
+    /// Whether it may be told of what happens at a path.
+    pub(super) fn may_see(&self, guard: &Guard, path: &str) -> bool {
+        let reads = |user: &Arc<User>| user.may_in_tree(Reach::Read, path.as_bytes()).is_ok();
+        self.above || self.user(guard).is_some_and(reads)
+    }
+
+    /// Whether it may do all that a request asks for. Writes and refusals are noted.
+    pub(super) fn may(&self, shared: &Shared, command: &'static str, asked: &Request) -> bool {
+        let policy = &shared.options.policy;
+        if !(shared.guard.is_ruled() || policy.required || policy.audit || self.barred) {
+            return true;
+        }
+        let mut needs = Vec::new();
+        match asked {
+            Request::One(op) => needs.push(change(op)),
+            Request::Multi(ops) => needs.extend(ops.iter().map(change)),
+            Request::Ask(query) => question(query, &mut needs),
+            Request::Sync(_) | Request::Reconfig => {}
+            Request::Ping
+            | Request::Auth { .. }
+            | Request::Sasl(_)
+            | Request::WhoAmI
+            | Request::Close => return true,
+        }
+        let all = |user: &Arc<User>| {
+            needs.iter().all(|(reach, path)| user.may_in_tree(*reach, path.as_bytes()).is_ok())
+        };
+        let allowed = self.above || self.user(&shared.guard).is_some_and(all);
+        if policy.audit && (!allowed || matches!(asked, Request::One(_) | Request::Multi(_))) {
+            let about = needs.iter().take(NAMES_MAX).map(|(_, path)| path.as_bytes()).collect();
+            Entry { about, ..self.entry(shared, command, allowed) }.note(policy);
+        }
+        allowed
+    }
+
+    fn entry(&self, shared: &Shared, command: &'static str, allowed: bool) -> Entry<'_> {
+        Entry {
+            at: shared.wall,
+            user: if self.above { b"super" } else { self.name.as_deref().unwrap_or(DEFAULT) },
+            client: &self.address,
+            door: if self.http { "http" } else { "zookeeper" },
+            command,
+            bucket: None,
+            about: Vec::new(),
+            allowed,
+        }
+    }
+}
+
+/// Name and password in a digest's proof, if the name is a user's.
+fn login(shared: &Shared, proof: &Bytes) -> Option<(Bytes, Bytes)> {
+    let colon = proof.iter().position(|byte| *byte == b':')?;
+    let counts = shared.guard.is_ruled() || shared.options.policy.required;
+    shared.guard.user(&proof[..colon]).filter(|_| counts)?;
+    Some((proof.slice(..colon), proof.slice(colon + 1..)))
+}
+
+fn change(op: &Op) -> (Reach, &str) {
+    match op {
+        // ZooKeeper's modes of sequential nodes.
+        Op::Create { path, mode: 2 | 3 | 6, .. } => (Reach::Numbered, path),
+        Op::Create { path, .. }
+        | Op::Delete { path, .. }
+        | Op::SetData { path, .. }
+        | Op::SetAcl { path, .. }
+        | Op::Number { path, .. } => (Reach::Write, path),
+        Op::Check { path, .. } => (Reach::Read, path),
+    }
+}
+
+fn question<'a>(query: &'a Query, needs: &mut Vec<(Reach, &'a str)>) {
+    match query {
+        Query::Exists { path, .. }
+        | Query::Data { path, .. }
+        | Query::Acls { path }
+        | Query::Children { path, .. }
+        | Query::Watch { path, .. } => needs.push((Reach::Read, path)),
+        Query::Below { path } => needs.push((Reach::Below, path)),
+        Query::Multi(queries) => queries.iter().for_each(|query| question(query, needs)),
+        // They are about the session's own. What a watch tells is checked when it does.
+        Query::Ephemerals { .. }
+        | Query::HasWatch { .. }
+        | Query::Unwatch { .. }
+        | Query::Rewatch(_) => {}
+    }
+}

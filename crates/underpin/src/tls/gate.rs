@@ -1,0 +1,116 @@
+//! One door with TLS: shakes hands, introduces the client to the plain door, and moves their bytes.
+
+use super::lobby::{Lobby, Place};
+use super::name::common_name;
+use super::{Door, HANDSHAKE_MAX, HANDSHAKES_MAX, Options};
+use base::Bytes;
+use std::io;
+use std::net::SocketAddr;
+use std::pin::pin;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::io::{AsyncWriteExt, copy, sink, split};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Semaphore;
+use tokio::time::{sleep, timeout};
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::server::TlsStream;
+use wire::visitor::{Strangers, Visitor};
+
+/// What the first byte of every TLS connection is.
+const HANDSHAKE: u8 = 22;
+/// How long one direction may go on when the other is over. A socket that closes with bytes unread is reset,
+/// and its client may never see the last answer.
+const LINGER: Duration = Duration::from_secs(2);
+
+/// What a door needs for each client.
+pub(super) struct Gate {
+    pub(super) door: Door,
+    pub(super) options: Options,
+    pub(super) acceptor: Arc<Mutex<TlsAcceptor>>,
+    /// For those who have shaken hands.
+    pub(super) room: Arc<Semaphore>,
+}
+
+impl Gate {
+    pub(super) async fn serve(self: Arc<Self>, listener: TcpListener) {
+        let lobby = Lobby::new(HANDSHAKES_MAX);
+        loop {
+            let (stream, from) = match listener.accept().await {
+                Ok(accepted) => accepted,
+                Err(error) => {
+                    tracing::warn!(%error, "a TLS client could not be accepted");
+                    sleep(Duration::from_millis(100)).await;
+                    continue;
+                }
+            };
+            let (gate, place) = (Arc::clone(&self), lobby.enter(from.ip()).await);
+            tokio::spawn(async move {
+                if let Err(error) = gate.attend(stream, from, place).await {
+                    tracing::debug!(%from, %error, "a connection by TLS has ended");
+                }
+            });
+        }
+    }
+
+    async fn attend(&self, stream: TcpStream, from: SocketAddr, place: Place) -> io::Result<()> {
+        runtime::prepare_socket(&stream, self.options.keepalive_s)?;
+        let mut outside = tokio::select! {
+            greeted = timeout(HANDSHAKE_MAX, self.greet(stream)) => greeted??,
+            () = place.lost() => return Err(io::Error::other("too many are shaking hands")),
+        };
+        let Ok(_inside) = self.room.try_acquire() else {
+            return timeout(LINGER, outside.write_all(self.door.speaks.full())).await?;
+        };
+        let mut inside = TcpStream::connect(self.door.to).await?;
+        inside.set_nodelay(true)?;
+        inside.write_all(&self.visitor(&outside, from).write(&self.options.pass)).await?;
+        relay(outside, inside).await
+    }
+
+    /// Shakes hands, or says what is expected here.
+    async fn greet(&self, mut stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
+        let mut first = [0];
+        stream.peek(&mut first).await?;
+        if first[0] != HANDSHAKE {
+            stream.write_all(self.door.speaks.refusal()).await?;
+            stream.shutdown().await?;
+            timeout(LINGER, copy(&mut stream, &mut sink())).await??;
+            return Err(io::Error::other("the client does not speak TLS"));
+        }
+        let acceptor = self.acceptor.lock().expect("nobody panics with it").clone();
+        acceptor.accept(stream).await
+    }
+
+    fn visitor(&self, stream: &TlsStream<TcpStream>, from: SocketAddr) -> Visitor {
+        if !self.options.names_users {
+            return Visitor::at(from);
+        }
+        let own = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
+        let name = own.and_then(|certificate| common_name(certificate)).unwrap_or_default();
+        // Or it could leave its rules behind by saying to be a user who has no password.
+        let strangers = Strangers::Barred;
+        Visitor { user: Some(Bytes::copy_from_slice(name)), strangers, ..Visitor::at(from) }
+    }
+}
+
+/// Moves bytes both ways until the plain door has finished, or the client is gone.
+async fn relay(outside: TlsStream<TcpStream>, mut inside: TcpStream) -> io::Result<()> {
+    let ((mut asked, mut to_client), (mut answered, mut to_door)) =
+        (split(outside), inside.split());
+    let mut inwards = pin!(async {
+        let copied = copy(&mut asked, &mut to_door).await;
+        copied.and(to_door.shutdown().await)
+    });
+    let mut outwards = pin!(async {
+        copy(&mut answered, &mut to_client).await?;
+        to_client.shutdown().await
+    });
+    tokio::select! {
+        ended = &mut inwards => match ended {
+            Ok(()) => outwards.await,
+            Err(_) => timeout(LINGER, outwards).await?,
+        },
+        _ = &mut outwards => timeout(LINGER, inwards).await?,
+    }
+}

@@ -1,0 +1,115 @@
+//! One conversation with the gateway of Redis' clients, on behalf of an HTTP request.
+//!
+//! All is said at once. What sets the scene (the login, the bucket, the level of consistency) is a *preface*:
+//! the gateway reads nothing behind a part of it that fails, so no command runs as somebody else or elsewhere.
+
+use crate::password::Login;
+use crate::redis::{Unanswered, Words};
+use crate::{Client, Site};
+use axum::http::StatusCode;
+use runtime::Cluster;
+use std::time::Duration;
+use wire::resp::{Replies, Value as Said, write_request};
+use wire::visitor::Visitor;
+
+/// How long all commands may take, those that wait for others' writes too.
+const WITHIN: Duration = Duration::from_secs(30);
+/// The number of the gateway of Redis' clients among a node's.
+const GATEWAY: usize = 0;
+
+/// Who speaks, and what comes first.
+#[derive(Clone)]
+pub(crate) struct Talk {
+    client: Client,
+    visitor: Visitor,
+    /// Each with the part of the request that it stands for.
+    preface: Vec<(String, Words)>,
+}
+
+impl Talk {
+    pub(crate) fn new(site: &Site, client: Client, login: &Login) -> Talk {
+        let auth = login.words().map(|words| ("Authorization".to_owned(), words));
+        Talk { client, visitor: login.visitor(site, client), preface: auth.into_iter().collect() }
+    }
+
+    /// This must succeed first. `what` names it in an error.
+    pub(crate) fn first(&mut self, what: String, command: Words) {
+        self.preface.push((what, command));
+    }
+
+    /// Whether the user may run a command, which is not carried out.
+    pub(crate) async fn rehearse(mut self, site: &Site, command: Words) -> Result<(), Unanswered> {
+        if site.pass.is_none() {
+            return Ok(());
+        }
+        self.visitor.rehearsal = true;
+        match self.ask(site, &site.nodes[0], &[command]).await?.remove(0) {
+            Said::Error(why) => Err(Unanswered(status(&why), why)),
+            _ => Ok(()),
+        }
+    }
+
+    /// Has a node of this process carry out commands, in order; one answer for each.
+    pub(crate) async fn ask(
+        mut self,
+        site: &Site,
+        node: &Cluster,
+        commands: &[Words],
+    ) -> Result<Vec<Said>, Unanswered> {
+        self.visitor.preface = u8::try_from(self.preface.len()).expect("a preface is short");
+        let mut said = site.introduction(&self.visitor);
+        for command in self.preface.iter().map(|(_, command)| command).chain(commands) {
+            write_request(command.iter(), &mut said);
+        }
+        write_request(["QUIT"].iter(), &mut said);
+        let from = self.client.from.to_string();
+        let heard = node.traced(self.client.trace).talk(GATEWAY, from, said.into(), WITHIN).await?;
+        let odd = |why: String| Unanswered(StatusCode::BAD_GATEWAY, why);
+        let (mut replies, mut answers) = (Replies::default(), Vec::new());
+        heard.iter().for_each(|piece| replies.push(piece));
+        while let Some(reply) = replies.next_reply().map_err(|why| odd(why.to_string()))? {
+            answers.push(reply);
+        }
+        self.check(&answers)?;
+        answers.drain(..self.preface.len().min(answers.len()));
+        if answers.pop().is_none() || answers.len() != commands.len() {
+            return Err(odd(
+                "not one answer to each command: what answers more than once, or not at all, needs a \
+                 Redis client"
+                    .into(),
+            ));
+        }
+        Ok(answers)
+    }
+
+    /// Whether the client came in, and all of the preface succeeded.
+    fn check(&self, answers: &[Said]) -> Result<(), Unanswered> {
+        let unknown = |why: &str| {
+            why.starts_with("NOAUTH") || why.starts_with("ERR Protocol error: unauthenticated")
+        };
+        match answers.first() {
+            Some(Said::Error(why)) if unknown(why) => {
+                return Err(Unanswered(StatusCode::UNAUTHORIZED, crate::password::HOW.into()));
+            }
+            None if self.visitor.user.is_some() => {
+                let why = "no answer: this node may not have read the users yet; ask again";
+                return Err(Unanswered(StatusCode::SERVICE_UNAVAILABLE, why.into()));
+            }
+            _ => {}
+        }
+        self.preface.iter().zip(answers).try_for_each(|((what, _), answer)| match answer {
+            Said::Error(why) => Err(Unanswered(status(why), format!("{what}: {why}"))),
+            _ => Ok(()),
+        })
+    }
+}
+
+/// HTTP's code for an error after which nothing was done.
+fn status(error: &str) -> StatusCode {
+    match error.split(' ').next().unwrap_or_default() {
+        "WRONGPASS" => StatusCode::UNAUTHORIZED,
+        "NOPERM" => StatusCode::FORBIDDEN,
+        "ERR" => StatusCode::BAD_REQUEST,
+        _ => StatusCode::SERVICE_UNAVAILABLE,
+    }
+}
