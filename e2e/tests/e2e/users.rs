@@ -1,28 +1,101 @@
-//! Users: what their rules forbid is refused, whatever the way.
+//! Who may come in, and do what: users, rules, TLS and the audit log, as real clients see them.
 
+use serde_json::json;
+use std::fs;
+use std::net::SocketAddr;
 use std::process::Command;
-use underpin_e2e::cluster::Dev;
-use underpin_e2e::place;
+use underpin_e2e::cluster::{Cluster, Dev, Servers};
+use underpin_e2e::redis::Redis;
+use underpin_e2e::{place, wait};
 
-fn run(script: &str, dev: &Dev) {
+/// Runs a script of `e2e/users`.
+fn run(script: &str, words: &[String]) {
     let mut python = Command::new(place::python());
-    python.arg(format!("{}/users/{script}", env!("CARGO_MANIFEST_DIR")));
-    for address in dev.addresses().iter().take(2) {
-        python.args([address.ip().to_string(), address.port().to_string()]);
-    }
-    let output = python.output().expect("python runs");
+    python.arg("-B").arg(format!("{}/users/{script}", env!("CARGO_MANIFEST_DIR")));
+    let output = python.args(words).output().expect("python runs");
     let said = String::from_utf8_lossy(&output.stdout);
     let wrong = String::from_utf8_lossy(&output.stderr);
     println!("{said}");
     assert!(output.status.success(), "{said}{wrong}");
 }
 
+/// A node, as `Node` in `clients.py` reads it.
+fn node(servers: &Servers, node: usize) -> String {
+    let told = json!({
+        "resp": servers.address(node).port(),
+        "http": servers.http(node).port(),
+        "zookeeper": servers.zookeeper(node).port(),
+        "home": servers.home(node).to_str(),
+        "process": servers.process(node).expect("it runs").id(),
+        "binary": place::underpin().to_str(),
+    });
+    told.to_string()
+}
+
+/// The only node, started again with more settings.
+fn restarted(mut servers: Servers, settings: &[&str]) -> Servers {
+    servers.kill(0);
+    let mut servers = settings.iter().fold(servers, |servers, setting| servers.set(setting));
+    Cluster::start(&mut servers, 0);
+    wait::until("the node's doors", wait::READY, || {
+        servers.process(0)?.said().contains("is up").then_some(())
+    });
+    servers
+}
+
 #[test]
-fn what_a_rule_forbids_is_refused_on_every_path() {
-    run("matrix.py", &Dev::start());
+fn every_role_is_answered_as_its_rules_say_on_every_door() {
+    let (servers, redis) = (Servers::start(1), Redis::start(&[]));
+    run("matrix.py", &[node(&servers, 0), redis.address.port().to_string()]);
+}
+
+#[test]
+fn hidden_keys_change_no_byte_of_an_answer() {
+    let servers = Servers::start(1);
+    run("hidden.py", &[node(&servers, 0)]);
+}
+
+#[test]
+fn only_a_right_login_opens_a_door_and_the_audit_log_tells_of_it() {
+    let servers = Servers::formatted(1).set("audit.file=audit.log").started();
+    run("logins.py", &[node(&servers, 0), "optional".into()]);
+    let exposed = format!("listen.http=0.0.0.0:{}", servers.http(0).port());
+    let servers = restarted(servers, &[&exposed, "listen.http_open_to=anyone"]);
+    run("logins.py", &[node(&servers, 0), "exposed".into()]);
+    let resp = format!("listen.resp=0.0.0.0:{}", servers.address(0).port());
+    let tree = format!("listen.zookeeper=0.0.0.0:{}", servers.zookeeper(0).port());
+    let servers = restarted(servers, &[&resp, &tree, "auth.login=required"]);
+    run("logins.py", &[node(&servers, 0), "required".into()]);
+    let loopback = format!("listen.zookeeper={}", servers.zookeeper(0));
+    let servers = restarted(servers, &[&loopback, "auth.login=optional", "auth.password=sesame"]);
+    run("logins.py", &[node(&servers, 0), "configured".into()]);
+}
+
+#[test]
+fn tls_takes_good_certificates_alone_and_outlasts_a_flood() {
+    let (servers, first) = (Servers::formatted(1), place::ports(3));
+    servers.tell(0, &["cert", "create", "localhost", "127.0.0.1"]);
+    let path = servers.home(0).join("underpin.toml");
+    let mut settings = fs::read_to_string(&path).expect("its configuration")
+        + "[audit]\nfile = 'audit.log'\n[tls]\ncertificate = 'certs/localhost.pem'\n\
+           key = 'certs/localhost.key'\nclient_ca = 'certs/ca.pem'\nclient_user = 'common-name'\n";
+    for (door, port) in ["resp", "http", "zookeeper"].into_iter().zip(first..) {
+        settings.push_str(&format!("{door} = '127.0.0.1:{port}'\n"));
+    }
+    fs::write(path, settings).expect("its configuration");
+    let servers = servers.started();
+    run("tls.py", &[node(&servers, 0), first.to_string()]);
+}
+
+#[test]
+fn a_level_and_a_token_travel_between_http_and_redis_clients() {
+    let servers = Servers::start(3);
+    run("levels.py", &[0, 1, 2].map(|at| node(&servers, at)));
 }
 
 #[test]
 fn redis_py_knows_users_and_all_nodes_know_the_same() {
-    run("doors.py", &Dev::start());
+    let dev = Dev::start();
+    let words = |at: &SocketAddr| [at.ip().to_string(), at.port().to_string()];
+    run("doors.py", &dev.addresses().iter().take(2).flat_map(words).collect::<Vec<_>>());
 }
