@@ -13,6 +13,7 @@
 //! | [`balance`] | the load balancer beside nginx, HAProxy and nsd |
 //! | [`levels`] | levels of consistency, and buckets without a leader |
 //! | [`redis`] | the commands of redis-benchmark beside Redis |
+//! | [`tls`] | what TLS costs, beside Redis' own |
 //! | [`shards`] | transactions over two shards beside PostgreSQL's, many shards beside one |
 //! | [`recipes`] | sessions, watches and locks beside ZooKeeper |
 //!
@@ -49,6 +50,7 @@ mod shards;
 mod spread;
 mod subject;
 mod timer;
+mod tls;
 mod turn;
 mod verdict;
 mod wire;
@@ -80,6 +82,7 @@ fn main() -> ExitCode {
             "locks" => options::Locks::parse(rest).map(|options| locks::run(&options)),
             "balance" => Timed::parse("balance", 3, rest).map(|options| balance::run(&options)),
             "levels" => Timed::parse("levels", 2, rest).map(|options| levels::run(&options)),
+            "tls" => Timed::parse("tls", 3, rest).map(|options| tls::run(&options)),
             "redis" => options::Redis::parse(rest).map(|options| redis::run(&options)),
             "shards" => options::Shards::parse(rest).map(|options| shards::run(&options)),
             "lock-holder" => Ok(locks::hold(rest)),

@@ -16,6 +16,7 @@ cargo xtask bench tree [OPTIONS]      the coordination tree beside ZooKeeper, wi
 cargo xtask bench ids [OPTIONS]       how fast ids are made, in a program and by a cluster
 cargo xtask bench locks [OPTIONS]     locks in databases, Redis, ZooKeeper and Underpin: cost, and who lets two in
 cargo xtask bench balance [OPTIONS]   the load balancer beside nginx, HAProxy and nsd; a slow server
+cargo xtask bench tls [OPTIONS]       a client with a password, with TLS and without, beside Redis; options as ids
 cargo xtask bench levels [OPTIONS]    each level of consistency, R and W of buckets without a leader, and Redis
 cargo xtask bench redis [OPTIONS]     one node beside Redis: redis-benchmark's commands, a large sorted set
 cargo xtask million [--keys N]        a million keys: figures, and turns within their bounds
@@ -64,7 +65,7 @@ ids measures everything in turn, and draws what it costs when the time goes back
 of each take turns, and then each algorithm meet a slow server; levels has 64 connections, and one by one.
 
   --seconds N         measured seconds of each                          [3]
-  --rounds N          turns                                             [5 of ids, 3 of balance, 2 of levels]
+  --rounds N          turns                                             [5 of ids, 3 of balance and tls, 2 of levels]
   --name, --out       as above                                          [its own]
 
 locks measures one owner and fifty, and then stops holders, kills servers, moves clocks and cuts networks.

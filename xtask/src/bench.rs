@@ -58,7 +58,7 @@ fn peers<'a>(words: &[&'a str]) -> Vec<&'a str> {
         Some(&"kv") => value("--peers").unwrap_or("redis"),
         Some(&("tree" | "recipes")) => "zookeeper",
         Some(&"recovery") => value("--peers").unwrap_or("etcd,zookeeper"),
-        Some(&("redis" | "levels")) => "redis",
+        Some(&("redis" | "levels" | "tls")) => "redis",
         Some(&"shards") => "redis,databases",
         Some(&"locks") => "redis,zookeeper,databases,clocks",
         Some(&"balance") => "nginx,haproxy,nsd,load",

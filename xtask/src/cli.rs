@@ -49,6 +49,7 @@ cargo xtask COMMAND
   bench ids ARGS…  how fast ids are made, in a program and by a cluster
   bench locks ARGS…  how fast the classic locks change hands, and which of them let two in
   bench balance ARGS…  the load balancer beside nginx, HAProxy and nsd, one thread each
+  bench tls ARGS…     what TLS costs, beside Redis' own
   bench levels ARGS…  what each level of consistency costs, and R and W of buckets without a leader
   bench redis ARGS…  one node beside Redis: every command of redis-benchmark, a large sorted set
   bench kv ARGS…   throughput, latency, CPU and memory beside Redis, etcd, ZooKeeper and NATS;

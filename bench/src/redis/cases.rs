@@ -110,7 +110,7 @@ impl Case {
 
 /// From `"the words","52631.58","0.613",…`, with six latencies behind the rate; words may have quotes and more
 /// than a line.
-fn rate(said: &str) -> Option<f64> {
+pub fn rate(said: &str) -> Option<f64> {
     let mut fields = said.trim_end().trim_end_matches('"').rsplit("\",\"");
     fields.nth(6)?.parse().ok()
 }
