@@ -13,10 +13,9 @@ use crate::control::RANGES_LEVEL;
 use crate::core::Origin;
 use crate::node::Node;
 use base::{Bytes, Failure, Key, KeyRange, Mono, NotDone, Refusal, Stamp};
-use service::kv::Bucket;
-use service::kv::Walker;
 use service::kv::scan::{Cursor, Found, Walk, WalkReply, WalkRequest};
 use service::kv::sharded::{is_ordered, of_prefix};
+use service::kv::{Bucket, Walker, glob};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
@@ -122,8 +121,8 @@ impl Node {
             _ => {}
         }
         if let Walk::Keys { matching } | Walk::Page { matching: Some(matching), .. } = &walk {
-            let plain = matching.iter().take_while(|byte| !b"*?[\\".contains(byte)).count();
-            left = left.and(&of_prefix(bucket, &matching[..plain]));
+            // No other key can match, and none may decide where a page ends: it may be hidden.
+            left = left.and(&of_prefix(bucket, &glob::literal(matching)));
         }
         if left.is_empty() {
             let nothing = Walker::new(WalkRequest { bucket, walk }, Stamp(0)).of_nothing();
