@@ -38,6 +38,7 @@
 
 pub mod check;
 mod clock;
+mod deed;
 pub mod ids;
 pub mod judge;
 pub mod marks;
@@ -45,6 +46,7 @@ pub mod moods;
 pub mod mutant;
 pub mod profile;
 pub mod raft;
+mod rerun;
 pub mod script;
 pub mod shrink;
 mod trace;
@@ -53,7 +55,7 @@ mod world;
 
 pub use world::{RealTables, Totals, has_trees};
 
-use judge::{Judge, Violation};
+use judge::{Judge, Violation, panicked};
 use mutant::Mutant;
 use script::Script;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -156,10 +158,4 @@ fn play(setup: &Setup<'_>, reader: Option<&mut dyn FnMut(&str)>) -> Report {
     let tail = if violation.is_some() { world.trace.tail(TAIL) } else { Vec::new() };
     let (hash, totals, script) = (world.trace.hash(), world.totals.clone(), world.script());
     Report { seed: setup.seed, violation, judge, tail, hash, totals, script }
-}
-
-fn panicked(panic: &(dyn std::any::Any + Send)) -> String {
-    let text = panic.downcast_ref::<String>().map(String::as_str);
-    let text = text.or_else(|| panic.downcast_ref::<&str>().copied());
-    format!("panic: {}", text.unwrap_or("without words"))
 }

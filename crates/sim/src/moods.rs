@@ -11,27 +11,8 @@ use crate::profile::{Fault, Profile};
 use base::Random;
 use base::time::{MILLISECOND, SECOND};
 
-/// What moods add; an average world has none of it.
-#[derive(Clone, Debug)]
-pub struct Moods {
-    /// Of a hundred new leaders so many are cornered, half of them at once.
-    pub cornered: u64,
-    /// The others within this.
-    pub cornered_ns: u64,
-    /// And for no longer than this.
-    pub corner_ns_max: u64,
-    /// Flushes take so many times longer.
-    pub slow_tables: u64,
-}
-
 /// Of so many worlds one has a mood; such worlds cost several times what others do.
 const MOODY: u64 = 16;
-
-impl Default for Moods {
-    fn default() -> Moods {
-        Moods { cornered: 0, cornered_ns: SECOND, corner_ns_max: SECOND, slow_tables: 1 }
-    }
-}
 
 impl Profile {
     /// Gives the world its moods.

@@ -6,14 +6,11 @@
 //! seeds.
 
 use crate::profile::{Fault, Profile};
-use crate::world::Host;
 use base::{Bytes, ConnId};
 use node::Effect;
 use node::api::{Answer, Call, Consistency, FromConn, Reply};
 use service::kv::{self, Op, Outcome};
 use std::collections::BTreeMap;
-use storage::disk::SimDisk;
-use storage::tables::ModelTables;
 use storage::wal::Record;
 
 /// What the gateway puts behind a read, so that it takes its place among the writes before it.
@@ -137,23 +134,6 @@ impl Mutant {
         match self {
             Mutant::SlowLeaseClock if host >= 3 => -700_000,
             _ => drawn,
-        }
-    }
-
-    /// What a dead node's disks keep.
-    pub(crate) fn after_death(self, host: &mut Host, power_loss: bool) {
-        match self {
-            Mutant::ForgetsVote => {
-                host.disk = SimDisk::new();
-                host.tables = ModelTables::new();
-                host.used = false;
-            }
-            Mutant::LosesTable if power_loss => {
-                if let Some(older) = host.older_tables.take() {
-                    host.tables = older;
-                }
-            }
-            _ => {}
         }
     }
 

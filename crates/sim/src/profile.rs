@@ -5,7 +5,6 @@
 //! memtables and no clock steps, some have slow disks and nothing else, some have it all. A bug
 //! that needs five faults at rest to show hides from an average world and not from these.
 
-use crate::moods::Moods;
 use base::Random;
 use base::time::{MILLISECOND, SECOND};
 use node::Options;
@@ -172,6 +171,25 @@ fn log_between(random: &mut Random, low: u64, high: u64) -> u64 {
     let octaves = u64::from((high / low.max(1)).max(1).ilog2());
     let scaled = low << random.below(octaves + 1);
     random.between(scaled.min(high), (scaled * 2).min(high))
+}
+
+/// What moods add; an average world has none of it.
+#[derive(Clone, Debug)]
+pub struct Moods {
+    /// Of a hundred new leaders so many are cornered, half of them at once.
+    pub cornered: u64,
+    /// The others within this.
+    pub cornered_ns: u64,
+    /// And for no longer than this.
+    pub corner_ns_max: u64,
+    /// Flushes take so many times longer.
+    pub slow_tables: u64,
+}
+
+impl Default for Moods {
+    fn default() -> Moods {
+        Moods { cornered: 0, cornered_ns: SECOND, corner_ns_max: SECOND, slow_tables: 1 }
+    }
 }
 
 impl Profile {

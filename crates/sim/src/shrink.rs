@@ -9,8 +9,8 @@
 //! luck, a smaller script is tried with several draws of all that no script holds, before what was
 //! left out counts as needed.
 
+use crate::deed::Deed;
 use crate::judge::Violation;
-use crate::raft::profile::Deed;
 use crate::script::{Kind, Script, What};
 use base::time::{MILLISECOND, SECOND};
 

@@ -37,6 +37,7 @@ mod post;
 pub mod profile;
 mod queue;
 mod time;
+mod truth;
 mod watch;
 mod world;
 
@@ -147,7 +148,9 @@ fn play(run: &Run, script: Option<&Script>, reader: Option<&mut dyn FnMut(&str)>
     }));
     let violation = match ended {
         Ok(()) => world.violation.take(),
-        Err(panic) => Some(Violation { judge: Judge::Assertion, what: crate::panicked(&*panic) }),
+        Err(panic) => {
+            Some(Violation { judge: Judge::Assertion, what: crate::judge::panicked(&*panic) })
+        }
     };
     Report {
         seed: run.seed,

@@ -9,53 +9,7 @@
 
 use super::profile::{Deed, Profile};
 use base::Random;
-use base::time::{MILLISECOND, SECOND};
-
-/// What moods add; an average world has none of it.
-#[derive(Clone, Debug)]
-pub struct Moods {
-    /// Of a hundred messages so many are delivered again, up to `repeat_ns` later.
-    pub repeats: u64,
-    /// See `repeats`.
-    pub repeat_ns: u64,
-    /// And so many times, if it carries no entries.
-    pub echoes: u64,
-    /// What is delivered again tells no time. No link brings a process what was said before it was
-    /// started, and a replica that was started takes the first time that it hears for the present.
-    pub timeless: bool,
-    /// Of a hundred messages between replicas so many more are lost, while their nodes hear each other.
-    pub muffled: u64,
-    /// Of a hundred new leaders so many die within `fragile_ns`.
-    pub fragile: u64,
-    /// See `fragile`.
-    pub fragile_ns: u64,
-    /// One commit in four is applied up to this later.
-    pub apply_ns_max: u64,
-    /// A snapshot is on its way for up to this.
-    pub stream_ns_max: u64,
-    /// Its sender takes it for lost after this.
-    pub stream_patience_ns: u64,
-    /// Half of the cuts of the network are between pairs of nodes, whomever else they hear.
-    pub frayed: bool,
-}
-
-impl Default for Moods {
-    fn default() -> Moods {
-        Moods {
-            repeats: 0,
-            repeat_ns: 0,
-            echoes: 1,
-            timeless: false,
-            muffled: 0,
-            fragile: 0,
-            fragile_ns: 0,
-            apply_ns_max: 50 * MILLISECOND,
-            stream_ns_max: 200 * MILLISECOND,
-            stream_patience_ns: SECOND,
-            frayed: false,
-        }
-    }
-}
+use base::time::MILLISECOND;
 
 impl Profile {
     /// Gives the world its moods.

@@ -2,7 +2,6 @@
 
 use super::history::List;
 use super::profile::Profile;
-use super::time::Late;
 use base::codec::Reader;
 use base::time::SECOND;
 use base::{
@@ -230,4 +229,14 @@ impl Node {
     pub fn time(&self, t: u64) -> Time {
         Time { mono: self.mono(t), wall: Wall((EPOCH + t).saturating_add_signed(self.wall_error)) }
     }
+}
+
+/// What a replica may be late by.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Late {
+    /// The leader whose line of time it follows; term 0 if it knows none.
+    pub by: Term,
+    pub ns: u64,
+    /// A message that is being read: whose line it tells, and what by it is late.
+    pub hearing: (Term, u64),
 }

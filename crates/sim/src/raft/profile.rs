@@ -2,36 +2,11 @@
 //! follower that is away until the log it needs is gone, hides from an average world; so each seed
 //! draws what happens often, what seldom and what not at all ("swarm testing", Groce et al., 2012).
 
-use super::moods::Moods;
+pub use crate::deed::{DEEDS, Deed};
 use base::Random;
 use base::time::{MILLISECOND, SECOND};
 use protocols::liveness;
 use protocols::raft::Options;
-
-/// Something that a client, an operator or fate does.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Deed {
-    /// A process dies, and of what it was writing some prefix is on its disk.
-    Crash,
-    /// All processes die.
-    CrashAll,
-    /// A process stands still.
-    Pause,
-    /// The network falls apart.
-    Cut,
-    /// It comes together.
-    Mend,
-    /// A leader is told to hand over.
-    Transfer,
-    /// Members come and go.
-    Change,
-    /// Applied state becomes durable, and the log before it may go.
-    Compact,
-    /// A client reads.
-    Read,
-    /// A client appends a few values.
-    Append,
-}
 
 /// Each with how often they happen in an average world, and how a seed may change that.
 const WEIGHTS: [(Deed, u64, [u64; 4]); 10] = [
@@ -45,20 +20,6 @@ const WEIGHTS: [(Deed, u64, [u64; 4]); 10] = [
     (Deed::Compact, 6, [0, 1, 1, 3]),
     (Deed::Read, 20, [1, 1, 1, 2]),
     (Deed::Append, 50, [1, 1, 1, 2]),
-];
-
-/// All of them.
-pub const DEEDS: [Deed; 10] = [
-    Deed::Crash,
-    Deed::CrashAll,
-    Deed::Pause,
-    Deed::Cut,
-    Deed::Mend,
-    Deed::Transfer,
-    Deed::Change,
-    Deed::Compact,
-    Deed::Read,
-    Deed::Append,
 ];
 
 /// One seed's world.
@@ -94,6 +55,52 @@ fn log_between(random: &mut Random, low: u64, high: u64) -> u64 {
     let octaves = u64::from((high / low).max(1).ilog2());
     let scaled = low << random.below(octaves + 1);
     random.between(scaled, (scaled * 2).min(high).max(scaled))
+}
+
+/// What moods add; an average world has none of it.
+#[derive(Clone, Debug)]
+pub struct Moods {
+    /// Of a hundred messages so many are delivered again, up to `repeat_ns` later.
+    pub repeats: u64,
+    /// See `repeats`.
+    pub repeat_ns: u64,
+    /// And so many times, if it carries no entries.
+    pub echoes: u64,
+    /// What is delivered again tells no time. No link brings a process what was said before it was
+    /// started, and a replica that was started takes the first time that it hears for the present.
+    pub timeless: bool,
+    /// Of a hundred messages between replicas so many more are lost, while their nodes hear each other.
+    pub muffled: u64,
+    /// Of a hundred new leaders so many die within `fragile_ns`.
+    pub fragile: u64,
+    /// See `fragile`.
+    pub fragile_ns: u64,
+    /// One commit in four is applied up to this later.
+    pub apply_ns_max: u64,
+    /// A snapshot is on its way for up to this.
+    pub stream_ns_max: u64,
+    /// Its sender takes it for lost after this.
+    pub stream_patience_ns: u64,
+    /// Half of the cuts of the network are between pairs of nodes, whomever else they hear.
+    pub frayed: bool,
+}
+
+impl Default for Moods {
+    fn default() -> Moods {
+        Moods {
+            repeats: 0,
+            repeat_ns: 0,
+            echoes: 1,
+            timeless: false,
+            muffled: 0,
+            fragile: 0,
+            fragile_ns: 0,
+            apply_ns_max: 50 * MILLISECOND,
+            stream_ns_max: 200 * MILLISECOND,
+            stream_patience_ns: SECOND,
+            frayed: false,
+        }
+    }
 }
 
 impl Profile {

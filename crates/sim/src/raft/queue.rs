@@ -2,7 +2,6 @@
 //!
 //! Events are large and a heap moves what it holds, so the heap has their places only.
 
-use super::world::Event;
 use base::NodeId;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -11,15 +10,20 @@ use std::collections::BinaryHeap;
 type Due = (u64, u64, NodeId, usize);
 
 /// Events that have not happened yet.
-#[derive(Default)]
-pub struct Queue {
+pub struct Queue<Event> {
     heap: BinaryHeap<Reverse<Due>>,
     events: Vec<Option<Event>>,
     free: Vec<usize>,
     sequence: u64,
 }
 
-impl Queue {
+impl<Event> Default for Queue<Event> {
+    fn default() -> Self {
+        Queue { heap: BinaryHeap::new(), events: Vec::new(), free: Vec::new(), sequence: 0 }
+    }
+}
+
+impl<Event> Queue<Event> {
     /// `event` happens to `node` at `t`.
     pub fn push(&mut self, t: u64, node: NodeId, event: Event) {
         self.sequence += 1;
@@ -55,7 +59,7 @@ impl Queue {
 mod tests {
     use super::*;
 
-    fn due(queue: &mut Queue) -> Option<(u64, NodeId)> {
+    fn due(queue: &mut Queue<()>) -> Option<(u64, NodeId)> {
         let next = queue.next();
         assert_eq!(queue.pop().is_some(), next.is_some());
         next
@@ -65,12 +69,12 @@ mod tests {
     fn what_is_put_off_keeps_its_place() {
         let mut queue = Queue::default();
         for (t, node) in [(5, 1), (3, 2), (5, 3)] {
-            queue.push(t, NodeId(node), Event::Wake);
+            queue.push(t, NodeId(node), ());
         }
         queue.put_off(5);
         let order: Vec<_> = std::iter::from_fn(|| due(&mut queue)).collect();
         assert_eq!(order, [(5, NodeId(1)), (5, NodeId(2)), (5, NodeId(3))]);
-        queue.push(1, NodeId(4), Event::Wake);
+        queue.push(1, NodeId(4), ());
         assert_eq!((due(&mut queue), due(&mut queue)), (Some((1, NodeId(4))), None));
     }
 }

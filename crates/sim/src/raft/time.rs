@@ -10,16 +10,6 @@ use base::time::MILLISECOND;
 use base::{NodeId, ReplicaId, Term};
 use protocols::raft::{Context, TimeSource};
 
-/// What a replica may be late by.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Late {
-    /// The leader whose line of time it follows; term 0 if it knows none.
-    by: Term,
-    ns: u64,
-    /// A message that is being read: whose line it tells, and what by it is late.
-    hearing: (Term, u64),
-}
-
 impl World<'_> {
     /// The moment of which a message says the time that is sent now.
     pub(super) fn time_told(&self, id: NodeId, replica: ReplicaId) -> u64 {

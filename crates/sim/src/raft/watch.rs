@@ -6,29 +6,6 @@ use crate::judge::Judge;
 use base::codec::Reader;
 use base::{Entry, EntryKind, Index, Membership, NodeId, ReplicaId, Term};
 use protocols::raft::{Context, Role};
-use std::collections::BTreeMap;
-
-/// What the observer knows.
-#[derive(Default)]
-pub struct Truth {
-    leaders: BTreeMap<Term, ReplicaId>,
-    /// Entries by place, with the term before them.
-    entries: BTreeMap<(Index, Term), (Entry, Term)>,
-    committed: Vec<Entry>,
-    /// The term in which each was first seen to be. A leader of an earlier one may lack it: it was
-    /// elected by votes that came late, and nobody listens to it.
-    committed_in: Vec<Term>,
-    /// Who voted in a term, and for whom.
-    votes: BTreeMap<(Term, ReplicaId), ReplicaId>,
-    /// Before any other.
-    pub first_members: Membership,
-}
-
-impl Truth {
-    pub fn commit(&self) -> Index {
-        Index(self.committed.len() as u64)
-    }
-}
 
 /// How many of how many voters are short of a majority, if they are.
 fn short(membership: &Membership, of: impl Fn(ReplicaId, NodeId) -> bool) -> Option<[usize; 2]> {

@@ -4,7 +4,7 @@ use super::history::History;
 use super::node::{Disk, EPOCH, Machine, Node, Replica, Write};
 use super::profile::Profile;
 use super::queue::Queue;
-use super::watch::Truth;
+use super::truth::Truth;
 use super::{Run, Stats};
 use crate::judge::{Judge, Violation};
 use crate::mutant::Mutant;
@@ -84,7 +84,7 @@ pub struct World<'a> {
     pub telling: Option<String>,
     /// When all was healed.
     pub faults_end: u64,
-    queue: Queue,
+    queue: Queue<Event>,
     pub nodes: BTreeMap<NodeId, Node>,
     pub blocked: BTreeSet<(NodeId, NodeId)>,
     pub profile: Profile,

@@ -29,10 +29,9 @@
 
 mod text;
 
-use crate::judge::Violation;
+use crate::deed::Deed;
 use crate::mutant::Mutant;
 use crate::profile::Fault;
-use crate::raft::profile::Deed;
 
 /// Which world.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -129,26 +128,6 @@ impl Script {
             clients: Vec::new(),
             planned: Vec::new(),
         }
-    }
-
-    /// Runs it; what was violated, and what happened until then.
-    pub fn run(
-        &self,
-        watched: bool,
-        reader: Option<&mut dyn FnMut(&str)>,
-    ) -> (Option<Violation>, Script) {
-        let (violation, mut script) = match self.kind {
-            Kind::Raft => {
-                let report = crate::raft::replay(self, watched, reader);
-                (report.violation, report.script)
-            }
-            Kind::Nodes => {
-                let report = crate::replay(self, watched, reader);
-                (report.finding(), report.script)
-            }
-        };
-        script.comment.clone_from(&self.comment);
-        (violation, script)
     }
 
     /// The part of a client, if it has one.

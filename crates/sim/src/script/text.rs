@@ -1,9 +1,9 @@
 //! Scripts as text. One line says one thing; `#` begins a comment.
 
 use super::{Kind, Part, Planned, Script, What};
+use crate::deed::DEEDS;
 use crate::mutant::Mutant;
 use crate::profile::FAULTS;
-use crate::raft::profile::DEEDS;
 use base::time::SECOND;
 use std::fmt;
 use std::str::FromStr;

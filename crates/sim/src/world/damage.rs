@@ -6,7 +6,7 @@
 //! up. [`super::atlas`] says how much of this may go on at a time.
 
 use super::atlas::Health;
-use super::hosts::End;
+use super::hosts::{End, Harm};
 use super::{Event, World};
 use crate::judge::Judge;
 use crate::marks::Mark;
@@ -15,30 +15,12 @@ use base::time::{MILLISECOND, SECOND};
 use node::api::Call;
 use storage::disk::SimDisk;
 use storage::tables::ModelTables;
-use storage::wal::{Position, WAL_DIRECTORY};
+use storage::wal::WAL_DIRECTORY;
 
 /// How often the operator asks the cluster.
 const OPERATOR_PAUSE_NS: u64 = 700 * MILLISECOND;
 /// Syncs until a write that landed elsewhere is sure to be found.
 const VOUCHING_SYNCS: u8 = 3;
-
-/// What was done to a disk.
-#[derive(Debug, Default)]
-pub struct Harm {
-    /// The mark that its discovery sets.
-    pub mark: Option<Mark>,
-    /// The next read or sync fails; the mark that this sets.
-    pub failing: Option<Mark>,
-    /// So many syncs have to come before the damage is sure to be noticed.
-    pub hidden: u8,
-    /// The log was durable up to here, and before that sync up to there.
-    pub durable: Position,
-    pub vouched: Position,
-    /// The power fails during the next sync.
-    pub cut_in_sync: bool,
-    /// An old image to come back to, and when it was taken.
-    pub image: Option<(storage::disk::SimImage, ModelTables, Incarnation)>,
-}
 
 impl World<'_> {
     /// A bit of the log flips, in what a later batch vouches for.

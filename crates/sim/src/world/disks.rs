@@ -6,21 +6,8 @@ use crate::judge::Judge;
 use crate::marks::Mark;
 use crate::mutant::Mutant;
 use base::time::MILLISECOND;
-use node::{Fetch, Fetched, Input};
-use storage::tables::{ModelTables, RangeLimit, Tables, TablesError};
+use node::Input;
 use storage::wal::{Record, WAL_DIRECTORY, WalError};
-
-/// What the tables say.
-pub fn answer(tables: &ModelTables, fetch: Fetch) -> Result<Fetched, TablesError> {
-    Ok(match fetch {
-        Fetch::Keys { generation, keys } => Fetched::Keys(tables.get(&keys, generation)?),
-        Fetch::Range { generation, range, rows_max, bytes_max } => {
-            let limit = RangeLimit { rows: rows_max, bytes: bytes_max };
-            let slice = tables.range(&range, generation, limit)?;
-            Fetched::Range(slice.rows, slice.covered_until)
-        }
-    })
-}
 
 impl World<'_> {
     /// The node wants something written.

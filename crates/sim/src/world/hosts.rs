@@ -6,8 +6,7 @@
 
 use super::atlas::Health;
 use super::beside::Beside;
-use super::damage::Harm;
-use super::room::Helpers;
+use super::helpers::Helpers;
 use super::{CLUSTER, Event, World};
 use crate::clock::HostClock;
 use crate::judge::Judge;
@@ -25,8 +24,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 use storage::disk::{Crash, SimDisk};
 use storage::engine::FlushJob;
-use storage::tables::{ModelTables, Prepared, RangeLimit, Tables};
-use storage::wal::{Record, Wal, WalError, WalOptions};
+use storage::tables::{ModelTables, Prepared, RangeLimit, Tables, TablesError};
+use storage::wal::{Position, Record, Wal, WalError, WalOptions};
 
 /// Connections of the world itself, which speak to the node without a gateway.
 pub const OWN_CONNS: u64 = 1 << 60;
@@ -97,6 +96,24 @@ pub struct Host {
     pub starting: bool,
 }
 
+/// What was done to a disk.
+#[derive(Debug, Default)]
+pub struct Harm {
+    /// The mark that its discovery sets.
+    pub mark: Option<Mark>,
+    /// The next read or sync fails; the mark that this sets.
+    pub failing: Option<Mark>,
+    /// So many syncs have to come before the damage is sure to be noticed.
+    pub hidden: u8,
+    /// The log was durable up to here, and before that sync up to there.
+    pub durable: Position,
+    pub vouched: Position,
+    /// The power fails during the next sync.
+    pub cut_in_sync: bool,
+    /// An old image to come back to, and when it was taken.
+    pub image: Option<(storage::disk::SimImage, ModelTables, Incarnation)>,
+}
+
 impl Host {
     pub fn new(number: usize, clock: HostClock, profile: &Profile) -> Host {
         let incarnation = Incarnation(1000 + number as u64);
@@ -156,6 +173,23 @@ impl Host {
             bytes.drain(..taken);
         }
         self.unread.insert(conn, bytes);
+    }
+
+    /// What a dead node's disks keep in a broken world.
+    fn after_death(&mut self, mutant: Mutant, power_loss: bool) {
+        match mutant {
+            Mutant::ForgetsVote => {
+                self.disk = SimDisk::new();
+                self.tables = ModelTables::new();
+                self.used = false;
+            }
+            Mutant::LosesTable if power_loss => {
+                if let Some(older) = self.older_tables.take() {
+                    self.tables = older;
+                }
+            }
+            _ => {}
+        }
     }
 }
 
@@ -443,7 +477,7 @@ impl World<'_> {
             self.hit(Mark::Killed);
         }
         if let Some(mutant) = self.mutant {
-            mutant.after_death(&mut self.hosts[number], end == End::PowerLoss);
+            self.hosts[number].after_death(mutant, end == End::PowerLoss);
         }
         self.watch.ended(number);
         self.ended_in_hiding(number);
@@ -531,7 +565,7 @@ impl World<'_> {
         let Some(fetch) = host.fetching.remove(&id) else { return };
         self.totals.fetches += 1;
         self.totals.marks.hit(Mark::Fetched);
-        let fetched = crate::world::disks::answer(&host.tables, fetch.clone());
+        let fetched = answer(&host.tables, fetch.clone());
         match fetched {
             Ok(fetched) => {
                 self.compare_beside(number, &fetch, &fetched);
@@ -577,4 +611,16 @@ impl World<'_> {
         self.trace.mix([self.now, number as u64, ticket, 3]);
         self.note(Line::Logged { node: number as u64 + 1, ticket });
     }
+}
+
+/// What the tables say.
+fn answer(tables: &ModelTables, fetch: Fetch) -> Result<Fetched, TablesError> {
+    Ok(match fetch {
+        Fetch::Keys { generation, keys } => Fetched::Keys(tables.get(&keys, generation)?),
+        Fetch::Range { generation, range, rows_max, bytes_max } => {
+            let limit = RangeLimit { rows: rows_max, bytes: bytes_max };
+            let slice = tables.range(&range, generation, limit)?;
+            Fetched::Range(slice.rows, slice.covered_until)
+        }
+    })
 }

@@ -2,7 +2,7 @@
 //!
 //! In a world in which disks become full, a host's tables stand on the same disk as its log, with a
 //! reserve, and its log and tables are looked after by what looks after them in a real process:
-//! [`Line`] and [`Upkeep`], which the runtime gives a thread each. Here they are given their time. What
+//! `Line` and `Upkeep`, which the runtime gives a thread each. Here they are given their time. What
 //! the runtime's `Helpers` do between the two is done here once more: a flush waits until the log is
 //! durable past its rows, the upkeep learns that the log is blocked, and the node how much room there
 //! is.
@@ -16,100 +16,27 @@
 //! everybody is served without anybody's help.
 
 use super::atlas::Health;
+use super::helpers::{FullDisks, Helpers};
+use super::hosts::{Host, HostInput};
 use super::{Event, World};
 use crate::judge::Judge;
 use crate::marks::Mark;
 use crate::mutant::Mutant;
+use base::Mono;
 use base::failure::{Failure, NotDone};
 use base::time::{MILLISECOND, SECOND};
-use base::{ConnId, Mono};
-use node::api::{Answer, Call, FromConn};
-use node::{Input, Room, RoomCounts};
-use service::kv::Op;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use node::api::Answer;
+use node::{Input, Room};
+use std::collections::BTreeSet;
 use storage::engine::FlushJob;
 use storage::tables::ModelTables;
-use storage::tables::upkeep::{Done, Upkeep};
+use storage::tables::upkeep::Done;
 use storage::wal::WalOptions;
-use storage::wal::line::Line;
-
-use super::hosts::{Host, HostInput};
 
 /// How long a log is idle before it does what only idleness allows.
 const IDLE_NS: u64 = 200 * MILLISECOND;
 /// There being room again, every node must know so after this long.
 const ROOM_NS: u64 = 20 * SECOND;
-/// What a table takes besides its rows.
-const TABLE_BYTES: u64 = storage::tables::RUN_BYTES;
-
-/// How many disks are full.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FullDisks {
-    None,
-    Some,
-    Most,
-}
-
-/// What is done for a process beside its node's thread.
-pub struct Helpers {
-    line: Line,
-    upkeep: Upkeep,
-    /// The newest ticket given to the log, and the newest that is durable.
-    given: u64,
-    durable: u64,
-    /// Flushes that wait until a ticket is durable.
-    waiting: VecDeque<(u64, FlushJob)>,
-    log_room: Room,
-    tables_full: bool,
-    /// When each does something next.
-    log_at: Option<u64>,
-    upkeep_at: Option<u64>,
-    /// As its node last counted, and whether it is handing over for want of room.
-    counts: RoomCounts,
-    leaving: bool,
-    /// Writes of clients that were not answered yet; whether they only delete, and were asked for
-    /// while most disks were full.
-    writes: BTreeMap<(ConnId, u64), bool>,
-}
-
-impl Helpers {
-    fn new(now: u64) -> Helpers {
-        Helpers {
-            line: Line::default(),
-            upkeep: Upkeep::new(Mono(now), TABLE_BYTES),
-            given: 0,
-            durable: 0,
-            waiting: VecDeque::new(),
-            log_room: Room::Ample,
-            tables_full: false,
-            log_at: None,
-            upkeep_at: None,
-            counts: RoomCounts::default(),
-            leaving: false,
-            writes: BTreeMap::new(),
-        }
-    }
-
-    /// A request goes into the node.
-    pub fn asked(&mut self, from: &FromConn, full: FullDisks) {
-        if let FromConn::Request(request) = from
-            && let Call::Kv(batch) = &request.call
-            && batch.writes()
-            && full != FullDisks::None
-        {
-            let deletes = batch
-                .ops
-                .iter()
-                .all(|(_, op)| matches!(op, Op::Delete(_) | Op::Flush | Op::FlushAll));
-            let deletes = deletes && full == FullDisks::Most;
-            self.writes.insert((request.conn, request.seq), deletes);
-        }
-    }
-
-    fn room(&self) -> Room {
-        self.log_room.max(if self.tables_full { Room::Reserve } else { Room::Ample })
-    }
-}
 
 impl Host {
     /// Whether its node was told that its disk is full.

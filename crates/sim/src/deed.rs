@@ -1,0 +1,40 @@
+//! What can happen in the world of Raft alone, as scripts name it.
+
+/// Something that a client, an operator or fate does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Deed {
+    /// A process dies, and of what it was writing some prefix is on its disk.
+    Crash,
+    /// All processes die.
+    CrashAll,
+    /// A process stands still.
+    Pause,
+    /// The network falls apart.
+    Cut,
+    /// It comes together.
+    Mend,
+    /// A leader is told to hand over.
+    Transfer,
+    /// Members come and go.
+    Change,
+    /// Applied state becomes durable, and the log before it may go.
+    Compact,
+    /// A client reads.
+    Read,
+    /// A client appends a few values.
+    Append,
+}
+
+/// All of them.
+pub const DEEDS: [Deed; 10] = [
+    Deed::Crash,
+    Deed::CrashAll,
+    Deed::Pause,
+    Deed::Cut,
+    Deed::Mend,
+    Deed::Transfer,
+    Deed::Change,
+    Deed::Compact,
+    Deed::Read,
+    Deed::Append,
+];

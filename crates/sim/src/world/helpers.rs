@@ -1,0 +1,82 @@
+//! What a process keeps beside its node where disks become full; `room` works with it.
+
+use base::{ConnId, Mono};
+use node::api::{Call, FromConn};
+use node::{Room, RoomCounts};
+use service::kv::Op;
+use std::collections::{BTreeMap, VecDeque};
+use storage::engine::FlushJob;
+use storage::tables::upkeep::Upkeep;
+use storage::wal::line::Line;
+
+/// What a table takes besides its rows.
+pub const TABLE_BYTES: u64 = storage::tables::RUN_BYTES;
+
+/// How many disks are full.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FullDisks {
+    None,
+    Some,
+    Most,
+}
+
+/// What is done for a process beside its node's thread.
+pub struct Helpers {
+    pub line: Line,
+    pub upkeep: Upkeep,
+    /// The newest ticket given to the log, and the newest that is durable.
+    pub given: u64,
+    pub durable: u64,
+    /// Flushes that wait until a ticket is durable.
+    pub waiting: VecDeque<(u64, FlushJob)>,
+    pub log_room: Room,
+    pub tables_full: bool,
+    /// When each does something next.
+    pub log_at: Option<u64>,
+    pub upkeep_at: Option<u64>,
+    /// As its node last counted, and whether it is handing over for want of room.
+    pub counts: RoomCounts,
+    pub leaving: bool,
+    /// Writes of clients that were not answered yet; whether they only delete, and were asked for
+    /// while most disks were full.
+    pub writes: BTreeMap<(ConnId, u64), bool>,
+}
+
+impl Helpers {
+    pub fn new(now: u64) -> Helpers {
+        Helpers {
+            line: Line::default(),
+            upkeep: Upkeep::new(Mono(now), TABLE_BYTES),
+            given: 0,
+            durable: 0,
+            waiting: VecDeque::new(),
+            log_room: Room::Ample,
+            tables_full: false,
+            log_at: None,
+            upkeep_at: None,
+            counts: RoomCounts::default(),
+            leaving: false,
+            writes: BTreeMap::new(),
+        }
+    }
+
+    /// A request goes into the node.
+    pub fn asked(&mut self, from: &FromConn, full: FullDisks) {
+        if let FromConn::Request(request) = from
+            && let Call::Kv(batch) = &request.call
+            && batch.writes()
+            && full != FullDisks::None
+        {
+            let deletes = batch
+                .ops
+                .iter()
+                .all(|(_, op)| matches!(op, Op::Delete(_) | Op::Flush | Op::FlushAll));
+            let deletes = deletes && full == FullDisks::Most;
+            self.writes.insert((request.conn, request.seq), deletes);
+        }
+    }
+
+    pub fn room(&self) -> Room {
+        self.log_room.max(if self.tables_full { Room::Reserve } else { Room::Ample })
+    }
+}
