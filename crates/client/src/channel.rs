@@ -1,9 +1,9 @@
 //! Hearing what is published, on a connection of its own.
 
-use crate::command::Command;
 use crate::connection::{Connection, Lost, TIMEOUT, Unusable};
-use crate::error::{Attempt, Error, split};
 use crate::{Level, Options, Value};
+use handle::Command;
+use handle::error::{Attempt, Error, split};
 use std::time::{Duration, Instant};
 
 /// A subscription to one channel. What is published while there is no connection is not heard: who

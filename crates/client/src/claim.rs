@@ -1,8 +1,8 @@
 //! What one owner asks about one lock, each time by itself: [`Lock`](crate::Lock) is made of it, and of a
 //! thread that renews.
 
-use crate::error::Error;
 use crate::{Client, Command, Options};
+use handle::error::Error;
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::time::{Duration, Instant};
 use wire::resp::Value;

@@ -1,80 +1,18 @@
 //! The client: endpoints, sessions, and the loop that turns attempts into one honest outcome.
 
+mod token;
 mod transaction;
 
 pub use transaction::Transaction;
 
-use crate::command::Command;
 use crate::connection::{Connection, Lost, Unusable};
-use crate::error::{Attempt, Error, Verdict, split, verdict};
-use crate::level::Level;
+use crate::options::Options;
 use bytes::Bytes;
-use std::path::PathBuf;
+use handle::Command;
+use handle::error::{Attempt, Error, Failure, split};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 use wire::resp::Value;
-
-/// How a client behaves.
-#[derive(Clone, Debug)]
-pub struct Options {
-    /// Where nodes answer, as `host:port`, or `rediss://host:port` by TLS. Any node takes any request, so one is enough; with more,
-    /// the client moves on when one fails. Default: none, and a client needs at least one.
-    pub endpoints: Vec<String>,
-    /// The user whose password it is. Default: `default`.
-    pub user: Option<String>,
-    /// The password, if the cluster has one. Default: none.
-    pub password: Option<String>,
-    /// For TLS: the certificate of whoever vouches for the nodes' own, in a PEM file. Default: none.
-    pub ca_file: Option<PathBuf>,
-    /// For TLS: this client's certificate and its key, in PEM files, if nodes ask for one. Default: none.
-    pub certificate: Option<(PathBuf, PathBuf)>,
-    /// The bucket, what Redis calls the database: 0 to 15. Default: 0.
-    pub bucket: u8,
-    /// A bucket that was made (`underpin bucket create`), by its name or number, in place of `bucket`. Default:
-    /// none.
-    pub made: Option<String>,
-    /// What reads must see. Default: strong, everything that was acknowledged.
-    pub level: Level,
-    /// How long a call may take, retries included. Default: 5 seconds, several elections long.
-    pub timeout: Duration,
-    /// How long one connection may take to come up. Default: 1 second, so that an endpoint that
-    /// swallows packets leaves time for the others.
-    pub connect_timeout: Duration,
-    /// A call gives up before its timeout when every endpoint was unreachable this many times in a
-    /// row. Default: 2, so that a mistyped address is reported at once. A program that would rather
-    /// wait for a restarting cluster raises it.
-    pub rounds_max: u32,
-}
-
-impl Options {
-    /// The defaults with these endpoints.
-    pub fn new<E: Into<String>>(endpoints: impl IntoIterator<Item = E>) -> Options {
-        Options {
-            endpoints: endpoints.into_iter().map(Into::into).collect(),
-            user: None,
-            password: None,
-            ca_file: None,
-            certificate: None,
-            bucket: 0,
-            made: None,
-            level: Level::Strong,
-            timeout: Duration::from_secs(5),
-            connect_timeout: Duration::from_secs(1),
-            rounds_max: 2,
-        }
-    }
-}
-
-impl Options {
-    /// What a connection says first, if it has to say who it is.
-    pub(crate) fn login(&self) -> Option<Command> {
-        let password = self.password.as_deref()?;
-        Some(match self.user.as_deref() {
-            Some(user) => Command::read(["AUTH", user, password]),
-            None => Command::read(["AUTH", password]),
-        })
-    }
-}
 
 /// The shortest and the longest pause before trying again.
 const PAUSE_MIN: Duration = Duration::from_millis(10);
@@ -97,18 +35,6 @@ pub struct Client {
 struct Session {
     id: String,
     number: u64,
-}
-
-/// How one attempt failed.
-enum Failure {
-    /// The endpoint could not be reached, so it did nothing.
-    Unreachable,
-    /// It was reached and did nothing.
-    NotDone,
-    /// It may have done something: where it went, and why nobody knows.
-    Open { sent_to: String, reason: String },
-    /// No further attempt would do better.
-    Final(Error),
 }
 
 impl Client {
@@ -334,29 +260,16 @@ impl Client {
     }
 
     fn judge_error(&mut self, text: &str) -> Failure {
-        let (code, message) = split(text);
-        match verdict(code) {
-            Verdict::NotDone if code == "TRYAGAIN" => {
-                self.failures[self.at] = Some(text.to_owned());
-                Failure::NotDone
+        let failure = Failure::of(self.endpoint(), text);
+        match failure {
+            Failure::NotDone if split(text).0 == "TRYAGAIN" => {
+                self.failures[self.at] = Some(text.to_owned())
             }
-            Verdict::NotDone => {
-                // A node that sees no quorum may be cut off while another is not.
-                self.lose(text.to_owned());
-                Failure::NotDone
-            }
-            Verdict::Unknown => {
-                Failure::Open { sent_to: self.endpoint().to_owned(), reason: text.to_owned() }
-            }
-            Verdict::Denied => Failure::Final(Error::Denied {
-                endpoint: self.endpoint().to_owned(),
-                message: text.to_owned(),
-            }),
-            Verdict::Refused => Failure::Final(Error::Refused {
-                code: code.to_owned(),
-                message: message.to_owned(),
-            }),
+            // A node that sees no quorum may be cut off while another is not.
+            Failure::NotDone => drop(self.lose(text.to_owned())),
+            _ => {}
         }
+        failure
     }
 
     /// Drops the connection, remembers why, and turns to the next endpoint. Returns where it was.
@@ -370,13 +283,7 @@ impl Client {
 
     /// The last failure of each endpoint that had one.
     fn tried(&self) -> Vec<Attempt> {
-        let pairs = self.options.endpoints.iter().zip(&self.failures);
-        pairs
-            .filter_map(|(endpoint, reason)| {
-                let reason = reason.clone()?;
-                Some(Attempt { endpoint: endpoint.clone(), reason })
-            })
-            .collect()
+        Attempt::all(&self.options.endpoints, &self.failures)
     }
 }
 

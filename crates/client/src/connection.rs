@@ -1,10 +1,10 @@
 //! One socket to one endpoint: bytes out, replies in, each with a deadline.
 
-use crate::client::Options;
-use crate::command::Command;
-use crate::error::{Verdict, split, verdict};
 use crate::level::Level;
+use crate::options::Options;
 use crate::stream::{self, SCHEME, Stream};
+use handle::Command;
+use handle::error::{Verdict, split, verdict};
 use std::io::{ErrorKind, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::time::{Duration, Instant};
@@ -138,7 +138,7 @@ impl Connection {
 }
 
 pub(crate) const TIMEOUT: &str = "no reply in time";
-const CLOSED: &str = "connection closed before the reply";
+pub(crate) const CLOSED: &str = "connection closed before the reply";
 
 /// A socket to the endpoint, with TLS if it is to have that.
 fn reach(endpoint: &str, options: &Options, deadline: Instant) -> Result<Stream, String> {
@@ -183,7 +183,7 @@ fn after_sent(error: std::io::Error) -> Lost {
 }
 
 /// The cause in a few plain words.
-fn describe(error: &std::io::Error) -> String {
+pub(crate) fn describe(error: &std::io::Error) -> String {
     match error.kind() {
         ErrorKind::ConnectionRefused => "connection refused".into(),
         ErrorKind::TimedOut | ErrorKind::WouldBlock => TIMEOUT.into(),

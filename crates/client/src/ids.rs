@@ -9,9 +9,9 @@
 //! it runs (a fork, a virtual machine that is resumed twice) makes the same ids as its copy until the
 //! next supply comes: let each open its own.
 
-use crate::error::{Attempt, Error};
 use crate::{Client, Command, Options};
 use base::{Bytes, Mono};
+use handle::error::{Attempt, Error};
 use protocols::snowflake::{Recipe, Run, Short, Stock, Supply, Wish};
 use std::ops::Range;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};

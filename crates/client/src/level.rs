@@ -1,8 +1,5 @@
 //! What reads must see.
 
-use crate::client::Client;
-use crate::command::Command;
-use crate::error::Error;
 use std::time::Duration;
 
 /// What a client's reads must see. Writes are always strong. The weaker levels are answered by whatever
@@ -15,7 +12,7 @@ pub enum Level {
     /// The same, but for what came in the last moment: so long at most.
     Within(Duration),
     /// What this client has read and written before, also over other connections, and what
-    /// [`Client::follow`] was given. This is sequential and causal consistency, too.
+    /// [`crate::Client::follow`] was given. This is sequential and causal consistency, too.
     Session,
     /// What this client has read before.
     MonotonicReads,
@@ -40,27 +37,5 @@ impl Level {
     /// Whether it promises something over the end of a connection.
     pub(crate) fn remembers(self) -> bool {
         matches!(self, Level::Session | Level::MonotonicReads)
-    }
-}
-
-impl Client {
-    /// What this client has seen, as a word for another one to [follow](Client::follow): in a message, a
-    /// cookie, a header.
-    pub fn token(&mut self) -> Result<String, Error> {
-        self.trade(&Command::read(["UNDERPIN.TOKEN"]))
-    }
-
-    /// From now on this client's reads see what the giver of the token had seen, at [`Level::Session`] and
-    /// all levels above.
-    pub fn follow(&mut self, token: &str) -> Result<(), Error> {
-        self.trade(&Command::read(["UNDERPIN.TOKEN", token])).map(drop)
-    }
-
-    fn trade(&mut self, command: &Command) -> Result<String, Error> {
-        let answer = self.call(command)?;
-        answer.text().map(str::to_owned).ok_or_else(|| Error::Refused {
-            code: "ERR".into(),
-            message: format!("the server answered {answer:?} where a token was expected"),
-        })
     }
 }

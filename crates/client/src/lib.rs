@@ -1,4 +1,4 @@
-//! The Rust SDK: a small blocking client that speaks RESP and never lies about an outcome.
+//! The Rust SDK: a small client that speaks RESP and never lies about an outcome.
 //!
 //! Ordinary Redis clients work with Underpin; this one adds what they lack. A request has three
 //! outcomes, not two: it was **done** (there is an answer), it was **not done** or refused, or the
@@ -37,7 +37,8 @@
 //! 4. Once a write's outcome was unknown, the call ends with an answer or as unknown: a later
 //!    "not done" speaks only for its own attempt. A read that got no answer did nothing.
 //!
-//! The client is one connection used by one thread; it blocks, and it has no background work.
+//! The client is one connection used by one thread; it blocks, and it has no background work. Async
+//! programs call [`connect`], whose [`Cluster`] many tasks share.
 //!
 //! Unique ids need no call each: [`Ids`] makes them in the program itself.
 //!
@@ -52,25 +53,28 @@
 mod channel;
 mod claim;
 mod client;
-mod command;
 mod connection;
-mod error;
 mod ids;
 mod level;
 mod lock;
+mod options;
+mod sockets;
 mod stream;
 pub mod tree;
 mod watch;
 
 pub use channel::Channel;
 pub use claim::{Claim, Grant, WAIT_MAX};
-pub use client::{Client, Options, Transaction};
-pub use command::{Command, Word};
-pub use error::{Attempt, Error};
+pub use client::{Client, Transaction};
+/// The async calls, and the types that only they have.
+pub use handle;
+pub use handle::{Attempt, Change, Cluster, Command, Error, Range, Seen, Watched, Word};
 pub use ids::Ids;
 pub use level::Level;
 pub use lock::{Lock, Wish};
+pub use options::Options;
 /// What ids look like, to take them apart without asking anybody.
 pub use protocols::snowflake;
-pub use watch::{Change, Seen, Watcher};
+pub use sockets::connect;
+pub use watch::Watcher;
 pub use wire::resp::Value;

@@ -19,8 +19,8 @@
 //! # Ok::<(), underpin_client::Error>(())
 //! ```
 
-use crate::error::Error;
 use crate::{Claim, Options};
+use handle::error::Error;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError};

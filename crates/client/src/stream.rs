@@ -65,6 +65,18 @@ pub(crate) fn secure(
     ca: Option<&Path>,
     own: Option<&(PathBuf, PathBuf)>,
 ) -> std::result::Result<Stream, String> {
+    let (config, name) = terms(host, ca, own)?;
+    let connection = ClientConnection::new(config, name);
+    let connection = connection.map_err(|error| error.to_string())?;
+    Ok(Stream::Tls(Box::new(StreamOwned::new(connection, socket))))
+}
+
+/// Whom a connection trusts, who it is, and whom it expects.
+pub(crate) fn terms(
+    host: &str,
+    ca: Option<&Path>,
+    own: Option<&(PathBuf, PathBuf)>,
+) -> std::result::Result<(Arc<ClientConfig>, ServerName<'static>), String> {
     let ca = ca.ok_or("TLS needs the authority's certificate (`ca_file`)")?;
     let wrong = |path: &Path, why: &dyn std::fmt::Display| format!("{}: {why}", path.display());
     let certificates = |path: &Path| {
@@ -90,9 +102,7 @@ pub(crate) fn secure(
     };
     let host = host.trim_start_matches('[').trim_end_matches(']');
     let name = ServerName::try_from(host.to_owned()).map_err(|error| format!("{host}: {error}"))?;
-    let connection = ClientConnection::new(Arc::new(config), name);
-    let connection = connection.map_err(|error| error.to_string())?;
-    Ok(Stream::Tls(Box::new(StreamOwned::new(connection, socket))))
+    Ok((Arc::new(config), name))
 }
 
 /// ring, which builds with a C compiler alone.

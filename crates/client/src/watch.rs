@@ -1,11 +1,9 @@
 //! Changes of keys, as they happen.
 
-use crate::command::Command;
-use crate::error::Error;
 use crate::{Client, Options};
-use bytes::Bytes;
+use handle::Error;
+use handle::watch::{ROUND, Seen, Watched};
 use std::time::{Duration, Instant};
-use wire::resp::Value;
 
 /// Tells what changes among some keys: each change once and in order, also after a node has died.
 ///
@@ -31,50 +29,23 @@ pub struct Watcher {
     client: Client,
     /// How long an answer may take that is due.
     timeout: Duration,
-    /// `KEY` or `PREFIX`, and which.
-    keys: [Bytes; 2],
+    keys: Watched,
     /// Where it goes on.
     version: Option<String>,
 }
 
-/// What a watcher is told.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Seen {
-    /// The changes, oldest first.
-    pub changes: Vec<Change>,
-    /// Others came before them that are not known any more: read what there is.
-    pub missed: bool,
-}
-
-/// A key that changed.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Change {
-    /// The key.
-    pub key: Bytes,
-    /// The version that this made.
-    pub version: String,
-    /// What it is now; none if it was deleted, or is of another type than a string.
-    pub value: Option<Bytes>,
-    /// Its type, as `TYPE` says; `none` if it was deleted.
-    pub kind: String,
-}
-
-/// How long one request waits: dead connections are noticed after so long.
-const ROUND: Duration = Duration::from_secs(20);
-
 impl Watcher {
     /// Of one key.
     pub fn key(options: Options, name: &str) -> Watcher {
-        Watcher::new(options, "KEY", name)
+        Watcher::new(options, Watched::key(name))
     }
 
     /// Of all keys that begin so.
     pub fn prefix(options: Options, prefix: &str) -> Watcher {
-        Watcher::new(options, "PREFIX", prefix)
+        Watcher::new(options, Watched::prefix(prefix))
     }
 
-    fn new(options: Options, what: &'static str, name: &str) -> Watcher {
-        let keys = [Bytes::from_static(what.as_bytes()), Bytes::copy_from_slice(name.as_bytes())];
+    fn new(options: Options, keys: Watched) -> Watcher {
         Watcher { timeout: options.timeout, client: Client::new(options), keys, version: None }
     }
 
@@ -96,17 +67,9 @@ impl Watcher {
         loop {
             let left = end.map_or(ROUND, |end| end.saturating_duration_since(Instant::now()));
             let left = left.min(ROUND);
-            let mut command = Command::read(["UNDERPIN.WATCH"]);
-            command = command.word(self.keys[0].clone()).word(self.keys[1].clone());
-            if let Some(version) = &self.version {
-                command = command.word("AFTER").word(version);
-            }
-            command = command.word("WAIT").word(left.as_millis().to_string());
+            let command = self.keys.command(self.version.as_deref(), left);
             let answer = self.client.call_within(self.timeout + left, &command)?;
-            let (version, seen) = read(&answer).ok_or_else(|| Error::Refused {
-                code: "ERR".into(),
-                message: format!("the server answered {answer:?} to a watcher"),
-            })?;
+            let (version, seen) = Seen::of(&answer)?;
             self.version = Some(version);
             if !seen.changes.is_empty()
                 || seen.missed
@@ -116,21 +79,4 @@ impl Watcher {
             }
         }
     }
-}
-
-fn read(answer: &Value) -> Option<(String, Seen)> {
-    let Value::Array(parts) = answer else { return None };
-    let [version, Value::Array(changes), missed] = &parts[..] else { return None };
-    let change = |change: &Value| {
-        let Value::Array(parts) = change else { return None };
-        let [key, version, value, kind] = &parts[..] else { return None };
-        Some(Change {
-            key: Bytes::copy_from_slice(key.bytes()?),
-            version: version.text()?.to_owned(),
-            value: value.bytes().map(Bytes::copy_from_slice),
-            kind: kind.text()?.to_owned(),
-        })
-    };
-    let changes = changes.iter().map(change).collect::<Option<Vec<Change>>>()?;
-    Some((version.text()?.to_owned(), Seen { changes, missed: missed.integer()? != 0 }))
 }

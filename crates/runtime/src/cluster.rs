@@ -7,7 +7,7 @@
 
 use crate::driver::Answered;
 use crate::metrics::Metrics;
-use base::{Bytes, Failure, NodeId, NotDone};
+use base::{Bytes, ConnId, Failure, NodeId, NotDone};
 use bytes::BytesMut;
 use node::api::trace::{Context, Span};
 use node::api::{Call, Consistency, Reply, Status};
@@ -30,6 +30,10 @@ pub(crate) enum Command {
     },
     /// What a client of one of the gateways says, a word that ends its connection last.
     Talk { gateway: usize, from: String, said: Bytes, trace: Option<Context>, reply: Answered },
+    /// A conversation with a gateway begins that lasts until nobody hears it.
+    Open { gateway: usize, hears: mpsc::UnboundedSender<Bytes>, opened: oneshot::Sender<ConnId> },
+    /// More is said in it.
+    Say { conn: ConnId, said: Bytes },
     /// A step of a trace, taken before anything came here.
     Span(Span),
     /// How are you?

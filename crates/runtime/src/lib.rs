@@ -18,13 +18,14 @@
 //! ```
 //!
 //! The runtime knows no client protocol: whoever starts a node brings the gateway. HTTP and other
-//! async code reach the node through a [`Cluster`] handle.
+//! async code reach the node through a [`Cluster`], layers through [`Cluster::handle`].
 
 pub mod clock;
 mod cluster;
 mod driver;
 mod filesystem;
 mod helpers;
+mod inside;
 pub mod metrics;
 mod open;
 mod options;

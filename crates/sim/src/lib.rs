@@ -49,10 +49,12 @@ pub mod raft;
 mod rerun;
 pub mod script;
 pub mod shrink;
+mod stage;
 mod trace;
 pub mod workload;
 mod world;
 
+pub use stage::Layer;
 pub use world::{RealTables, Totals, has_trees};
 
 use judge::{Judge, Violation, panicked};
@@ -132,17 +134,37 @@ pub fn run_beside(
     play(&setup(run, Some(real)), reader)
 }
 
+/// Runs one world with a layer in it: async code on the handle, whose time, order of tasks, randomness and
+/// connections are the world's. It begins at time 0 and must end soon after the faults do; an error or a
+/// panic of it is a violation. The usual clients work beside it in database 0.
+pub fn run_layer(run: Run, layer: Layer<'_>, reader: Option<&mut dyn FnMut(&str)>) -> Report {
+    play(&Setup { layer: Some(layer), ..setup(run, None) }, reader)
+}
+
+/// Runs the script of such a world, which does not hold the layer.
+pub fn replay_layer(
+    script: &Script,
+    layer: Layer<'_>,
+    reader: Option<&mut dyn FnMut(&str)>,
+) -> Report {
+    play(&Setup { layer: Some(layer), ..scripted(script, true) }, reader)
+}
+
 fn setup(run: Run, real: Option<Rc<dyn RealTables>>) -> Setup<'static> {
     let Run { seed, nodes, seconds, mutant, beyond, watched } = run;
     let fault_ns = seconds * base::time::SECOND;
-    Setup { seed, nodes, fault_ns, mutant, beyond, watched, script: None, real }
+    Setup { seed, nodes, fault_ns, mutant, beyond, watched, script: None, real, layer: None }
 }
 
 /// Runs what a script of whole nodes says.
 pub fn replay(script: &Script, watched: bool, reader: Option<&mut dyn FnMut(&str)>) -> Report {
+    play(&scripted(script, watched), reader)
+}
+
+fn scripted(script: &Script, watched: bool) -> Setup<'_> {
     let Script { seed, nodes, mutant, beyond, until: fault_ns, .. } = *script;
     let script = Some(script);
-    play(&Setup { seed, nodes, fault_ns, mutant, beyond, watched, script, real: None }, reader)
+    Setup { seed, nodes, fault_ns, mutant, beyond, watched, script, real: None, layer: None }
 }
 
 fn play(setup: &Setup<'_>, reader: Option<&mut dyn FnMut(&str)>) -> Report {

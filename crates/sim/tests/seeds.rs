@@ -1,5 +1,7 @@
 //! A few worlds that must hold, twice the same, and broken ones that must be found out.
 
+mod layer;
+
 use underpin_sim::marks::Mark;
 use underpin_sim::mutant::Mutant;
 use underpin_sim::script::Script;

@@ -1,5 +1,6 @@
 //! Whole clusters, started and stopped as a user would.
 
+mod handle;
 mod support;
 
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};

@@ -12,21 +12,27 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     ("protocols", &["base"]),
     ("storage", &["base"]),
     ("wire", &["base"]),
+    ("handle", &["base", "wire"]),
+    // A layer knows the handle and nothing else. The tests of each world run this one.
+    ("layer", &["handle"]),
     ("lua", &["base"]),
     ("service", &["base", "protocols", "lua"]),
     ("node", &["base", "protocols", "storage", "wire", "service"]),
     ("gateway", &["base", "wire", "service", "node"]),
-    ("runtime", &["base", "storage", "wire", "service", "node"]),
+    ("runtime", &["base", "storage", "wire", "handle", "service", "node"]),
     ("web", &["base", "wire", "service", "node", "runtime"]),
-    ("client", &["base", "protocols", "wire"]),
+    ("client", &["base", "protocols", "wire", "handle"]),
     ("lock", &["client"]),
     ("balance", &["base", "protocols"]),
-    ("sim", &["base", "protocols", "storage", "wire", "service", "node", "gateway"]),
+    (
+        "sim",
+        &["base", "protocols", "storage", "wire", "service", "node", "gateway", "handle", "layer"],
+    ),
     (
         "underpin",
         &[
             "base", "storage", "wire", "service", "node", "gateway", "runtime", "web", "client",
-            "sim", "balance",
+            "sim", "balance", "layer",
         ],
     ),
     // Bodies that feed bytes to every parser.
@@ -48,7 +54,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     ("zoo", &["base", "sim"]),
     // The SDK is one of the clients, and locks are clients of every server there is. What transactions saw
     // is judged by the simulator's checker.
-    ("e2e", &["client", "lock", "sim"]),
+    ("e2e", &["client", "lock", "sim", "layer"]),
     // The harness that starts and stops clusters is e2e's; how fast the SDK makes ids and locks is asked
     // here.
     ("bench", &["client", "lock", "e2e"]),

@@ -1,9 +1,11 @@
 //! Reads, and writes that take effect together if nothing that was read has changed.
 
-use super::{Client, Failure};
-use crate::command::{Command, Word};
-use crate::error::Error;
+use super::Client;
 use bytes::Bytes;
+use handle::error::{Error, Failure};
+use handle::steps::{self, Answers, Ask, End, Values};
+use handle::{Command, Range, Word};
+use std::task::{Context, Poll, Waker};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 use wire::resp::Value;
@@ -18,19 +20,13 @@ pub struct Transaction<'a> {
     writes: Vec<Command>,
     /// The connection broke, or the cluster was busy: all of it begins anew.
     interrupted: bool,
-}
-
-/// How a try ended.
-enum End {
-    Done,
-    Conflict,
-    Again,
+    /// Something changed while it was read, which interrupts it too.
+    overtaken: bool,
+    known: Values,
 }
 
 /// The longest pause between two tries.
 const PAUSE_MAX: Duration = Duration::from_millis(50);
-/// Keys that one request asks for.
-const KEYS_AT_ONCE: usize = 1_000;
 
 impl Client {
     /// Carries out `work`: it reads, decides, and says what to write. The writes take effect together, and
@@ -75,6 +71,8 @@ impl Client {
                 begun: false,
                 writes: Vec::new(),
                 interrupted: false,
+                overtaken: false,
+                known: Values::new(),
             };
             let result = work(&mut transaction);
             match (transaction.interrupted, result) {
@@ -82,12 +80,19 @@ impl Client {
                     transaction.leave();
                     return Err(error);
                 }
-                (false, Ok(value)) => match transaction.commit()? {
-                    End::Done => return Ok(value),
-                    End::Conflict => conflict = true,
-                    End::Again => {}
+                (false, Ok(value)) => match transaction.commit() {
+                    Ok(End::Done) => return Ok(value),
+                    Ok(End::Conflict) => conflict = true,
+                    Ok(End::Partly(error)) | Err(Failure::Final(error)) => return Err(error),
+                    Err(Failure::Unreachable | Failure::NotDone) => {}
+                    Err(Failure::Open { sent_to, reason }) => {
+                        return Err(Error::Unknown { sent_to, reason, tried: self.tried() });
+                    }
                 },
-                (true, _) => {}
+                (true, _) => {
+                    conflict |= transaction.overtaken;
+                    transaction.leave();
+                }
             }
             if Instant::now() + pause >= deadline {
                 return Err(self.too_late(conflict));
@@ -99,10 +104,7 @@ impl Client {
 
     fn too_late(&self, conflict: bool) -> Error {
         match conflict {
-            true => Error::Refused {
-                code: "CONFLICT".into(),
-                message: "others changed what it had read, each time".into(),
-            },
+            true => steps::conflict(),
             false => Error::NotDone { tried: self.tried(), timeout: true },
         }
     }
@@ -111,66 +113,25 @@ impl Client {
 impl Transaction<'_> {
     /// The value of a key, if it has one.
     pub fn get(&mut self, key: impl Word) -> Result<Option<Bytes>, Error> {
-        let key = key.into_bytes();
-        let answer = self.read(key.clone(), &Command::read([Bytes::from_static(b"GET"), key]))?;
-        Ok(answer.bytes().map(Bytes::copy_from_slice))
+        at_once(steps::get(self, key.into_bytes()))
     }
 
-    /// The answer of any command that reads this one key: `HGETALL`, `LRANGE`, `ZSCORE`.
+    /// The answer of any command that reads this one key: `HGETALL`, `LRANGE`, `ZSCORE`. As to WATCH, a
+    /// key that is made and gone again before the transaction takes place has not changed.
     pub fn read(&mut self, key: impl Word, command: &Command) -> Result<Value, Error> {
         let watch = Command::read([Bytes::from_static(b"WATCH"), key.into_bytes()]);
-        let answers = self.ask(&[watch, command.clone()])?;
-        self.last(answers)
-    }
-
-    /// The last answer, if none before it is an error.
-    fn last(&self, answers: Vec<Result<Value, Error>>) -> Result<Value, Error> {
-        answers.into_iter().try_fold(None, |_, answer| answer.map(Some))?.ok_or(self.stopped())
+        at_once(steps::last(self, &[watch, command.clone()]))
     }
 
     /// All keys that begin with this, in order. One that is made, written or deleted before the
     /// transaction takes place counts as a change of what was read, and so does one that ends.
     pub fn keys(&mut self, prefix: impl Word) -> Result<Vec<Bytes>, Error> {
-        let prefix = prefix.into_bytes();
-        let pattern = pattern(&prefix);
-        let guard = Command::read([Bytes::from_static(b"UNDERPIN.GUARD"), prefix]);
-        let answers = self.ask(&[guard, Command::read([Bytes::from_static(b"KEYS"), pattern])])?;
-        let Value::Array(names) = self.last(answers)? else { return Ok(Vec::new()) };
-        let names = names.iter().filter_map(|name| Some(Bytes::copy_from_slice(name.bytes()?)));
-        let mut names: Vec<Bytes> = names.collect();
-        names.sort_unstable();
-        let mut keys = Vec::with_capacity(names.len());
-        // The range does not change when a key's time is up; its own version does.
-        for some in names.chunks(KEYS_AT_ONCE) {
-            let answers = self.ask(&[of_keys(b"WATCH", some), of_keys(b"EXISTS", some)])?;
-            if self.last(answers)? == Value::Integer(some.len() as i64) {
-                keys.extend_from_slice(some);
-                continue;
-            }
-            // KEYS may name one for a moment that has ended.
-            let each: Vec<Command> = some.chunks(1).map(|key| of_keys(b"EXISTS", key)).collect();
-            for (key, there) in some.iter().zip(self.ask(&each)?) {
-                if there? == Value::Integer(1) {
-                    keys.push(key.clone());
-                }
-            }
-        }
-        Ok(keys)
+        at_once(steps::keys(self, prefix.into_bytes()))
     }
 
     /// The same with their values; keys that are no strings are left out.
     pub fn range(&mut self, prefix: impl Word) -> Result<Vec<(Bytes, Bytes)>, Error> {
-        let keys = self.keys(prefix)?;
-        let mut all = Vec::with_capacity(keys.len());
-        for some in keys.chunks(KEYS_AT_ONCE) {
-            let answers = self.ask(&[of_keys(b"MGET", some)])?;
-            let Value::Array(values) = self.last(answers)? else { continue };
-            let pairs = some.iter().zip(&values);
-            all.extend(pairs.filter_map(|(key, value)| {
-                Some((key.clone(), Bytes::copy_from_slice(value.bytes()?)))
-            }));
-        }
-        Ok(all)
+        at_once(steps::range(self, &Range::prefix(prefix), true))
     }
 
     /// To be carried out with the others, if nothing that was read has changed.
@@ -178,69 +139,23 @@ impl Transaction<'_> {
         self.writes.push(command);
     }
 
-    /// Asks on the connection that the transaction began on.
-    fn ask(&mut self, commands: &[Command]) -> Result<Vec<Result<Value, Error>>, Error> {
-        if self.interrupted || self.begun && self.client.connection.is_none() {
-            self.interrupted = true;
-            return Err(self.stopped());
-        }
-        self.begun = true;
-        let none = vec![Vec::new(); commands.len()];
-        let mut answers = Vec::with_capacity(commands.len());
-        for answer in self.client.attempt_all(commands, &none, self.deadline) {
-            answers.push(match answer {
-                Ok(value) => Ok(value),
-                Err(Failure::Final(error)) => Err(error),
-                // Nothing was changed by it.
-                Err(Failure::Unreachable | Failure::NotDone | Failure::Open { .. }) => {
-                    self.interrupted = true;
-                    return Err(self.stopped());
-                }
-            });
-        }
-        Ok(answers)
-    }
-
     /// What `work` is told when it begins anew in any case.
     fn stopped(&self) -> Error {
         Error::NotDone { tried: self.client.tried(), timeout: false }
     }
 
-    fn commit(mut self) -> Result<End, Error> {
+    fn commit(mut self) -> Result<End, Failure> {
         if !self.begun && self.writes.is_empty() {
             return Ok(End::Done);
         }
         if self.begun && self.client.connection.is_none() {
-            return Ok(End::Again);
+            return Err(Failure::NotDone);
         }
         let mut commands = vec![Command::read(["MULTI"])];
         commands.append(&mut self.writes);
         commands.push(Command::write(["EXEC"]));
         let none = vec![Vec::new(); commands.len()];
-        let mut answers = self.client.attempt_all(&commands, &none, self.deadline);
-        let last = answers.pop().expect("EXEC was asked");
-        // One that was refused is why the whole was.
-        let refused = answers.into_iter().find_map(|answer| match answer {
-            Err(Failure::Final(error)) => Some(error),
-            _ => None,
-        });
-        match last {
-            Ok(Value::Null) => Ok(End::Conflict),
-            Ok(Value::Array(all)) => match all.into_iter().find_map(error_in) {
-                // The others took effect all the same, as in every transaction of Redis.
-                Some(error) => Err(error),
-                None => Ok(End::Done),
-            },
-            Ok(other) => Err(Error::Refused {
-                code: "ERR".into(),
-                message: format!("the server answered {other:?} to EXEC"),
-            }),
-            Err(Failure::Final(error)) => Err(refused.unwrap_or(error)),
-            Err(Failure::Unreachable | Failure::NotDone) => Ok(End::Again),
-            Err(Failure::Open { sent_to, reason }) => {
-                Err(Error::Unknown { sent_to, reason, tried: self.client.tried() })
-            }
-        }
+        steps::end(self.client.attempt_all(&commands, &none, self.deadline))
     }
 
     /// The connection forgets what was read.
@@ -255,26 +170,34 @@ impl Transaction<'_> {
     }
 }
 
-/// A command on all of these keys.
-fn of_keys(verb: &'static [u8], keys: &[Bytes]) -> Command {
-    Command::read(std::iter::once(Bytes::from_static(verb)).chain(keys.iter().cloned()))
-}
-
-/// What matches all that begins with `prefix`, whatever is in it.
-fn pattern(prefix: &[u8]) -> Bytes {
-    let mut pattern = Vec::with_capacity(prefix.len() + 1);
-    for byte in prefix {
-        if b"*?[]\\".contains(byte) {
-            pattern.push(b'\\');
+impl Ask for Transaction<'_> {
+    /// Asks on the connection that the transaction began on.
+    async fn ask(&mut self, commands: &[Command]) -> Result<Answers, Error> {
+        if self.interrupted || self.begun && self.client.connection.is_none() {
+            self.interrupted = true;
+            return Err(self.stopped());
         }
-        pattern.push(*byte);
+        self.begun = true;
+        let none = vec![Vec::new(); commands.len()];
+        let answers = steps::answers(self.client.attempt_all(commands, &none, self.deadline));
+        self.interrupted = answers.is_none();
+        answers.ok_or_else(|| self.stopped())
     }
-    pattern.push(b'*');
-    pattern.into()
+
+    fn known(&mut self) -> &mut Values {
+        &mut self.known
+    }
+
+    fn overtaken(&mut self) -> Error {
+        (self.interrupted, self.overtaken) = (true, true);
+        self.stopped()
+    }
 }
 
-fn error_in(answer: Value) -> Option<Error> {
-    let Value::Error(text) = answer else { return None };
-    let (code, message) = crate::error::split(&text);
-    Some(Error::Refused { code: code.to_owned(), message: message.to_owned() })
+/// What a step comes to. Here it blocks where it asks, so it never has to be woken.
+fn at_once<T>(step: impl Future<Output = T>) -> T {
+    match std::pin::pin!(step).poll(&mut Context::from_waker(Waker::noop())) {
+        Poll::Ready(value) => value,
+        Poll::Pending => unreachable!("a step waits only for what it asks"),
+    }
 }

@@ -469,6 +469,8 @@ impl Shared {
             Command::Talk { gateway, from, said, trace, reply } => {
                 self.talk(gateway, (from, trace), said, reply);
             }
+            Command::Open { gateway, hears, opened } => self.open_talk(gateway, hears, opened),
+            Command::Say { conn, said } => self.say_more(conn, said),
             Command::Span(span) => {
                 self.core.borrow_mut().node.note_span(span);
                 self.wake.notify_one();

@@ -3,14 +3,14 @@
 //! HTTP speaks to the gateways this way. It says all that it has to say at once, a word that ends the
 //! connection last, and gets all that was answered until then. So what is asked over HTTP means what it
 //! means from any other client, in the same order, under the same bounds, and is allowed or refused in
-//! the same place.
+//! the same place. A layer does so too, but hears each answer as it comes and may then say more.
 
 use super::{Core, Shared, gateway_of};
 use base::{ConnId, Failure, Refusal, Time};
 use bytes::{Buf, Bytes, BytesMut};
 use node::api::trace::Context;
 use std::collections::BTreeMap;
-use tokio::sync::oneshot;
+use tokio::sync::{mpsc, oneshot};
 
 /// Bytes of answers that are fetched from a gateway before others have their turn.
 const HEARD_AT_ONCE: usize = 256 << 10;
@@ -29,7 +29,24 @@ struct Talk {
     /// What the gateway has not taken yet.
     said: Bytes,
     heard: Vec<BytesMut>,
-    reply: Answered,
+    hearer: Hearer,
+}
+
+/// Who hears a conversation.
+enum Hearer {
+    /// All of it, at its end.
+    Whole(Answered),
+    /// Each piece as it comes.
+    Pieces(mpsc::UnboundedSender<Bytes>),
+}
+
+impl Hearer {
+    fn is_gone(&self) -> bool {
+        match self {
+            Hearer::Whole(reply) => reply.is_closed(),
+            Hearer::Pieces(hears) => hears.is_closed(),
+        }
+    }
 }
 
 /// Who waits for a conversation's end.
@@ -78,8 +95,39 @@ impl Shared {
         if let Some(context) = trace {
             core.gateways[gateway].trace(conn, context);
         }
-        core.talks.all.insert(conn, Talk { said, heard: Vec::new(), reply });
+        core.talks.all.insert(conn, Talk { said, heard: Vec::new(), hearer: Hearer::Whole(reply) });
         self.serve_talk(core, now, conn);
+        self.wake.notify_one();
+    }
+
+    /// Begins one in which nothing is said yet.
+    pub(super) fn open_talk(
+        &self,
+        gateway: usize,
+        hears: mpsc::UnboundedSender<Bytes>,
+        opened: oneshot::Sender<ConnId>,
+    ) {
+        let core = &mut *self.core.borrow_mut();
+        if gateway >= core.gateways.len() {
+            return;
+        }
+        let conn = core.conn_id(gateway);
+        core.gateways[gateway].open(self.now(), conn, "layer:0".into());
+        let talk = Talk { said: Bytes::new(), heard: Vec::new(), hearer: Hearer::Pieces(hears) };
+        core.talks.all.insert(conn, talk);
+        // If nobody waits any more, the next sweep ends it.
+        let _ = opened.send(conn);
+    }
+
+    /// More is said in a conversation, unless it is over.
+    pub(super) fn say_more(&self, conn: ConnId, said: Bytes) {
+        let core = &mut *self.core.borrow_mut();
+        let Some(talk) = core.talks.all.get_mut(&conn) else { return };
+        talk.said = match talk.said.is_empty() {
+            true => said,
+            false => [&talk.said[..], &said[..]].concat().into(),
+        };
+        self.serve_talk(core, self.now(), conn);
         self.wake.notify_one();
     }
 
@@ -87,6 +135,10 @@ impl Shared {
     pub(super) fn serve_talk(&self, core: &mut Core, now: Time, conn: ConnId) {
         let Some(mut talk) = core.talks.all.remove(&conn) else { return };
         let stage = self.go_on(core, now, conn, &mut talk);
+        if let Hearer::Pieces(hears) = &talk.hearer {
+            // That nobody hears is noticed the next time.
+            talk.heard.drain(..).for_each(|piece| drop(hears.send(piece.freeze())));
+        }
         match stage {
             Stage::Waits => drop(core.talks.all.insert(conn, talk)),
             Stage::Goes => {
@@ -98,8 +150,9 @@ impl Shared {
                 core.gateways[gateway_of(conn)].close(conn, &mut core.inputs.clients);
                 let (seen, allowed) = (talk.heard_bytes() as u64, HEARD_MAX as u64);
                 let too_large = Refusal::TooLarge { what: "answer", seen, allowed };
+                let Hearer::Whole(reply) = talk.hearer else { return };
                 // Nobody waiting any more is fine.
-                let _ = talk.reply.send(match stage {
+                let _ = reply.send(match stage {
                     Stage::Over => Ok(talk.heard),
                     _ => Err(Failure::Refused(too_large)),
                 });
@@ -126,8 +179,9 @@ impl Shared {
                 talk.heard.push(output);
             }
             let all = talk.heard_bytes();
+            let too_long = all > HEARD_MAX && matches!(talk.hearer, Hearer::Whole(_));
             match () {
-                () if talk.reply.is_closed() || all > HEARD_MAX => return Stage::GivenUp,
+                () if talk.hearer.is_gone() || too_long => return Stage::GivenUp,
                 () if heard == 0 && closing => return Stage::Over,
                 () if heard == 0 && taken == 0 => return Stage::Waits,
                 () if all - heard_before >= HEARD_AT_ONCE => return Stage::Goes,
@@ -146,7 +200,7 @@ impl Shared {
     /// Ends those for which nobody waits any more.
     pub(super) fn sweep_talks(&self, now: Time) {
         let core = &mut *self.core.borrow_mut();
-        let forsaken = core.talks.all.iter().filter(|(_, talk)| talk.reply.is_closed());
+        let forsaken = core.talks.all.iter().filter(|(_, talk)| talk.hearer.is_gone());
         for conn in forsaken.map(|(conn, _)| *conn).collect::<Vec<_>>() {
             self.serve_talk(core, now, conn);
         }

@@ -40,6 +40,7 @@ impl World<'_> {
         let until = self.now + SETTLING_NS;
         self.run_until(until, |world| world.clients.iter().all(Client::finished));
         self.expect_all("still unfinished since peace", Client::finished);
+        self.finish_layer(until);
         self.close();
         self.expect_room();
         self.compare_states();

@@ -17,6 +17,7 @@ mod faults;
 mod growth;
 mod helpers;
 mod hosts;
+mod layer;
 mod links;
 mod moods;
 mod plan;
@@ -32,6 +33,7 @@ use crate::marks::{Mark, Marks};
 use crate::mutant::Mutant;
 use crate::profile::Profile;
 use crate::script::{Kind, Script};
+use crate::stage::{Layer, Stage};
 use crate::trace::{Line, Trace};
 use crate::workload::{Client, Histories};
 use atlas::Atlas;
@@ -59,6 +61,8 @@ const WIRES: u64 = 0x7769_7265_7300_0000;
 const IDS: u64 = 0x6964_7300_0000_0000;
 /// Sets the generator of moods apart from all others. Kept scripts are of worlds without moods.
 const MOODS: u64 = 0x6d69_6e64;
+/// And these for a layer.
+const LAYERS: u64 = 0x6c61_7965_7273;
 /// And these for clients of the tree.
 const TREES: u64 = 0x7472_6565;
 /// And these for clients that go from node to node.
@@ -114,6 +118,8 @@ enum Event {
     GiveUp { link: usize, epoch: u64 },
     /// A client does its next step.
     Client { client: usize, step: u64 },
+    /// The time of one of a layer's tasks has come.
+    Layer,
     /// A client's bytes reach its node.
     ToHost { conn: ConnId, bytes: Bytes },
     /// A node's bytes reach their client.
@@ -271,6 +277,8 @@ pub(crate) struct Setup<'a> {
     pub script: Option<&'a Script>,
     /// Real tables to be kept beside the model's.
     pub real: Option<Rc<dyn RealTables>>,
+    /// What runs on the handle beside the clients.
+    pub layer: Option<Layer<'a>>,
 }
 
 /// One simulated cluster with its clients.
@@ -287,6 +295,7 @@ pub(crate) struct World<'a> {
     wires: Option<Wires>,
     real: Option<Rc<dyn RealTables>>,
     clients: Vec<Client>,
+    stage: Option<Stage>,
     faults: Faults,
     atlas: Atlas,
     plan: Plan,
@@ -396,9 +405,11 @@ impl<'a> World<'a> {
         let shards = draw.between(2, 7);
         clients.extend(Client::draw_spread(spread, shards, &mut draw));
         let mut atlas = Atlas::new(setup.nodes as usize, setup.beyond);
-        if spread + agreed > 0 {
+        if spread + agreed > 0 || setup.layer.is_some() {
             atlas.has_small_shards();
         }
+        let draw = Random::new(setup.seed ^ luck.rotate_left(17) ^ LAYERS);
+        let stage = setup.layer.map(|layer| Stage::new(layer, setup.nodes as usize, draw));
         let mut world = World {
             now: 0,
             queue: BinaryHeap::new(),
@@ -423,6 +434,7 @@ impl<'a> World<'a> {
             random,
             hosts,
             clients,
+            stage,
             profile,
         };
         world.begin(setup.fault_ns, setup.script.is_some());
@@ -441,6 +453,9 @@ impl<'a> World<'a> {
         }
         self.at(fault_ns, Event::Peace);
         self.at(0, Event::Look);
+        if self.stage.is_some() {
+            self.at(0, Event::Layer);
+        }
     }
 
     fn at(&mut self, at: u64, event: Event) {
@@ -517,6 +532,7 @@ impl<'a> World<'a> {
             Event::NoticeBreak { link, life } => self.notice_break(link, life),
             Event::GiveUp { link, epoch } => self.give_up(link, epoch),
             Event::Client { client, step } => self.client_step(client, step),
+            Event::Layer => self.play_layer(),
             Event::ToHost { conn, bytes } => self.reach_host(conn, bytes),
             Event::ToClient { conn, bytes } => self.reach_client(conn, bytes),
             Event::Hangup { conn } => self.hangup(conn),

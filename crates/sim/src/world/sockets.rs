@@ -1,6 +1,7 @@
 //! Clients' connections: RESP bytes in both directions, in order, until one end is gone.
 
 use super::hosts::{HostInput, TREE_CONNS};
+use super::layer::LAYER;
 use super::{Event, World};
 use crate::marks::Mark;
 use crate::mutant::Mutant;
@@ -110,8 +111,15 @@ impl World<'_> {
         self.sockets.next += 1;
         let first = if client.frames.is_some() { TREE_CONNS } else { 0 };
         let conn = ConnId(first + self.sockets.next);
+        self.plug(conn, number, host);
+        self.clients[number].connected(conn);
+        true
+    }
+
+    /// A client has a connection to a node that is up.
+    pub(super) fn plug(&mut self, conn: ConnId, client: usize, host: usize) {
         let socket = Socket {
-            client: number,
+            client,
             host,
             life: self.hosts[host].life,
             opened: false,
@@ -121,13 +129,15 @@ impl World<'_> {
             broken: false,
         };
         self.sockets.all.insert(conn, socket);
-        self.clients[number].connected(conn);
-        true
     }
 
     /// The client closes its connection.
     fn leave(&mut self, number: usize) {
         let Some(conn) = self.clients[number].conn.take() else { return };
+        self.unplug(conn);
+    }
+
+    fn unplug(&mut self, conn: ConnId) {
         if let Some(socket) = self.sockets.all.remove(&conn)
             && socket.opened
             && self.hosts[socket.host].life == socket.life
@@ -137,13 +147,20 @@ impl World<'_> {
     }
 
     fn request(&mut self, number: usize, frames: &[Bytes]) {
-        let bytes = Bytes::from(frames.concat());
-        let latency = self.client_latency();
         let client = &mut self.clients[number];
         let conn = client.conn.expect("connected just before");
         (client.waiting, client.sent) = (frames.len(), frames.len());
         let step = client.step;
+        self.transmit(conn, frames);
+        self.after(self.profile.patience_ns, Event::Client { client: number, step });
+    }
+
+    /// Requests set out for their node.
+    pub(super) fn transmit(&mut self, conn: ConnId, frames: &[Bytes]) {
+        let bytes = Bytes::from(frames.concat());
+        let latency = self.client_latency();
         let socket = self.sockets.all.get_mut(&conn).expect("a connection that is held");
+        let number = socket.client;
         let at = (self.now + latency).max(socket.to_host_at + 1);
         socket.to_host_at = at;
         let node = socket.host as u64 + 1;
@@ -163,7 +180,6 @@ impl World<'_> {
         } else {
             self.carry_to_host(conn, at, frames);
         }
-        self.after(self.profile.patience_ns, Event::Client { client: number, step });
     }
 
     pub(super) fn reach_host(&mut self, conn: ConnId, bytes: Bytes) {
@@ -191,7 +207,12 @@ impl World<'_> {
         for conn in touched {
             let gateway = self.hosts[number].gateway_of(conn);
             let Some(output) = gateway.output(conn) else { continue };
-            let bytes = output.split().freeze();
+            let mut bytes = output.split();
+            // Some answers, such as that to KEYS, are handed out in several pieces.
+            while let Some(more) = gateway.output(conn).filter(|more| !more.is_empty()) {
+                bytes.unsplit(more.split());
+            }
+            let bytes = bytes.freeze();
             let closing = gateway.closing(conn);
             let latency = self.client_latency();
             let Some(socket) = self.sockets.all.get_mut(&conn) else { continue };
@@ -217,6 +238,9 @@ impl World<'_> {
         self.trace.mix([self.now, number as u64, node, 8]);
         self.trace.mix_bytes(&bytes);
         self.note(Line::Client { client: number, node, reply: true, bytes: bytes.clone() });
+        if number == LAYER {
+            return self.reach_layer(conn, Some(bytes));
+        }
         if self.clients[number].frames.is_some() {
             return self.reach_climber(conn, number, &bytes);
         }
@@ -298,6 +322,10 @@ impl World<'_> {
             self.hit(Mark::ConnCutInRequest);
             self.hosts[host].half_request =
                 Some(half).filter(|_| self.mutant == Some(Mutant::KeepsHalfRequest));
+        }
+        if number == LAYER {
+            self.unplug(conn);
+            return self.reach_layer(conn, None);
         }
         if self.clients[number].replies.is_partial() {
             self.hit(Mark::ConnCutInReply);

@@ -1,6 +1,33 @@
 //! One request: its words, and whether sending it twice is harmless.
 
+use crate::error::Error;
 use bytes::{Bytes, BytesMut};
+
+/// Commands after which a connection is not what the next one to use it expects.
+const OF_CONNECTIONS: &[&str] = &[
+    "AUTH",
+    "CLIENT",
+    "DISCARD",
+    "EXEC",
+    "HELLO",
+    "MONITOR",
+    "MULTI",
+    "PSUBSCRIBE",
+    "PUNSUBSCRIBE",
+    "QUIT",
+    "READONLY",
+    "RESET",
+    "SELECT",
+    "SSUBSCRIBE",
+    "SUBSCRIBE",
+    "SUNSUBSCRIBE",
+    "UNDERPIN.CONSISTENCY",
+    "UNDERPIN.GUARD",
+    "UNDERPIN.QUORUM",
+    "UNSUBSCRIBE",
+    "UNWATCH",
+    "WATCH",
+];
 
 /// A word of a command: text or bytes, lent or given. What is given is not copied.
 pub trait Word {
@@ -86,8 +113,26 @@ impl Command {
     }
 
     /// Whether it changes something, so that a session numbers it.
-    pub(crate) fn is_write(&self) -> bool {
+    pub fn is_write(&self) -> bool {
         self.kind != Kind::Read
+    }
+
+    pub(crate) fn is_one_of(&self, names: &[&str]) -> bool {
+        let is = |word: &Bytes| names.iter().any(|name| word.eq_ignore_ascii_case(name.as_bytes()));
+        self.words.first().is_some_and(is)
+    }
+
+    /// Refuses what must not be said on a connection that others use afterwards.
+    pub(crate) fn check_shareable(&self) -> Result<(), Error> {
+        match self.words.first() {
+            None => Err(Error::refused("ERR a command without words: its name comes first")),
+            Some(name) if self.is_one_of(OF_CONNECTIONS) => Err(Error::refused(&format!(
+                "ERR {} changes a connection, and a handle's are shared: use `bucket`, `transact`, \
+                 `watch` or a client of its own",
+                String::from_utf8_lossy(name)
+            ))),
+            Some(_) => Ok(()),
+        }
     }
 
     fn of<W: Word>(kind: Kind, words: impl IntoIterator<Item = W>) -> Command {
@@ -95,7 +140,7 @@ impl Command {
     }
 
     /// Appends its bytes, after the words in `before` (a session's prefix).
-    pub(crate) fn encode(&self, before: &[Bytes], out: &mut Vec<u8>) {
+    pub fn encode(&self, before: &[Bytes], out: &mut Vec<u8>) {
         assert!(!self.words.is_empty(), "a command without a name");
         wire::resp::write_request(before.iter().chain(&self.words), out);
     }

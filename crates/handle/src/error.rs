@@ -1,6 +1,7 @@
 //! What a caller may conclude when there is no answer.
 
 use std::fmt;
+use wire::resp::Value;
 
 /// One endpoint and how the last attempt there failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -73,17 +74,72 @@ fn write_tried(f: &mut fmt::Formatter<'_>, tried: &[Attempt]) -> fmt::Result {
 
 impl std::error::Error for Error {}
 
+impl Error {
+    /// A refusal in these words, the first of which is its code.
+    pub fn refused(text: &str) -> Error {
+        let (code, message) = split(text);
+        Error::Refused { code: code.to_owned(), message: message.to_owned() }
+    }
+
+    pub(crate) fn unexpected(answer: &Value, to: &str) -> Error {
+        Error::refused(&format!("ERR the server answered {answer:?} to {to}"))
+    }
+}
+
+impl Attempt {
+    /// One for each endpoint that has a failure in its place.
+    pub fn all(endpoints: &[String], failures: &[Option<String>]) -> Vec<Attempt> {
+        let pairs = endpoints.iter().cloned().zip(failures.iter().cloned());
+        pairs.filter_map(|(endpoint, reason)| Some(Attempt { endpoint, reason: reason? })).collect()
+    }
+}
+
+/// How one attempt failed.
+#[derive(Debug)]
+pub enum Failure {
+    /// The endpoint could not be reached, so it did nothing.
+    Unreachable,
+    /// It was reached and did nothing.
+    NotDone,
+    /// It may have done something.
+    Open {
+        /// Where it went.
+        sent_to: String,
+        /// Why nobody knows.
+        reason: String,
+    },
+    /// No further attempt would do better.
+    Final(Error),
+}
+
+impl Failure {
+    /// What an endpoint's error reply means.
+    pub fn of(endpoint: &str, text: &str) -> Failure {
+        let endpoint = endpoint.to_owned();
+        match verdict(split(text).0) {
+            Verdict::NotDone => Failure::NotDone,
+            Verdict::Unknown => Failure::Open { sent_to: endpoint, reason: text.to_owned() },
+            Verdict::Denied => Failure::Final(Error::Denied { endpoint, message: text.to_owned() }),
+            Verdict::Refused => Failure::Final(Error::refused(text)),
+        }
+    }
+}
+
 /// What an error reply says about its request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Verdict {
+pub enum Verdict {
+    /// It did not happen.
     NotDone,
+    /// It may have.
     Unknown,
+    /// This user may not.
     Denied,
+    /// It cannot succeed as asked.
     Refused,
 }
 
 /// Reads the first word of an error reply. The codes are the server's promise (`docs/compat/redis.md`).
-pub(crate) fn verdict(code: &str) -> Verdict {
+pub fn verdict(code: &str) -> Verdict {
     match code {
         "TRYAGAIN" | "CLUSTERDOWN" | "LOADING" | "BUSY" => Verdict::NotDone,
         "UNKNOWN" => Verdict::Unknown,
@@ -93,6 +149,6 @@ pub(crate) fn verdict(code: &str) -> Verdict {
 }
 
 /// Splits an error reply's text into its first word and the rest.
-pub(crate) fn split(text: &str) -> (&str, &str) {
+pub fn split(text: &str) -> (&str, &str) {
     text.split_once(' ').unwrap_or((text, ""))
 }

@@ -1,0 +1,66 @@
+//! What can be set about a client.
+
+use crate::level::Level;
+use handle::Command;
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// How a client behaves.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// Where nodes answer, as `host:port`, or `rediss://host:port` by TLS. Any node takes any request, so one is enough; with more,
+    /// the client moves on when one fails. Default: none, and a client needs at least one.
+    pub endpoints: Vec<String>,
+    /// The user whose password it is. Default: `default`.
+    pub user: Option<String>,
+    /// The password, if the cluster has one. Default: none.
+    pub password: Option<String>,
+    /// For TLS: the certificate of whoever vouches for the nodes' own, in a PEM file. Default: none.
+    pub ca_file: Option<PathBuf>,
+    /// For TLS: this client's certificate and its key, in PEM files, if nodes ask for one. Default: none.
+    pub certificate: Option<(PathBuf, PathBuf)>,
+    /// The bucket, what Redis calls the database: 0 to 15. Default: 0.
+    pub bucket: u8,
+    /// A bucket that was made (`underpin bucket create`), by its name or number, in place of `bucket`. Default:
+    /// none.
+    pub made: Option<String>,
+    /// What reads must see. Default: strong, everything that was acknowledged.
+    pub level: Level,
+    /// How long a call may take, retries included. Default: 5 seconds, several elections long.
+    pub timeout: Duration,
+    /// How long one connection may take to come up. Default: 1 second, so that an endpoint that
+    /// swallows packets leaves time for the others.
+    pub connect_timeout: Duration,
+    /// A call gives up before its timeout when every endpoint was unreachable this many times in a
+    /// row. Default: 2, so that a mistyped address is reported at once. A program that would rather
+    /// wait for a restarting cluster raises it.
+    pub rounds_max: u32,
+}
+
+impl Options {
+    /// The defaults with these endpoints.
+    pub fn new<E: Into<String>>(endpoints: impl IntoIterator<Item = E>) -> Options {
+        Options {
+            endpoints: endpoints.into_iter().map(Into::into).collect(),
+            user: None,
+            password: None,
+            ca_file: None,
+            certificate: None,
+            bucket: 0,
+            made: None,
+            level: Level::Strong,
+            timeout: Duration::from_secs(5),
+            connect_timeout: Duration::from_secs(1),
+            rounds_max: 2,
+        }
+    }
+
+    /// What a connection says first, if it has to say who it is.
+    pub(crate) fn login(&self) -> Option<Command> {
+        let password = self.password.as_deref()?;
+        Some(match self.user.as_deref() {
+            Some(user) => Command::read(["AUTH", user, password]),
+            None => Command::read(["AUTH", password]),
+        })
+    }
+}

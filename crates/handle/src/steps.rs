@@ -1,0 +1,216 @@
+//! The commands that a transaction's reads and its end are made of.
+//!
+//! They are written over [`Ask`], so that the handle and the SDK's blocking client say the same. Layers
+//! have no use for this module.
+
+use crate::command::Command;
+use crate::error::{Error, Failure};
+use crate::range::Range;
+use bytes::Bytes;
+use std::collections::BTreeMap;
+use wire::resp::Value;
+
+/// Keys that one request asks for.
+const KEYS_AT_ONCE: usize = 1_000;
+
+/// Each command's answer, or its refusal.
+pub type Answers = Vec<Result<Value, Error>>;
+
+/// Keys with their values; none for one that is not there.
+pub type Values = BTreeMap<Bytes, Option<Bytes>>;
+
+/// One try of a transaction, on one connection.
+pub trait Ask {
+    /// Sends commands that only read, all at once.
+    fn ask(&mut self, commands: &[Command]) -> impl Future<Output = Result<Answers, Error>> + Send;
+    /// What [`get`] has found so far.
+    fn known(&mut self) -> &mut Values;
+    /// Something changed while it was read, so the try must begin anew; what its work is told.
+    fn overtaken(&mut self) -> Error;
+}
+
+/// How a try ended.
+#[derive(Debug)]
+pub enum End {
+    /// Its writes took effect.
+    Done,
+    /// They did, but for one that was refused, as in every transaction of Redis.
+    Partly(Error),
+    /// Something that it read has changed; nothing was written.
+    Conflict,
+}
+
+/// A key's value, on which the transaction depends from now on.
+///
+/// To WATCH a key that was made and is gone again has not changed, so a value that is read after it may
+/// be one that the transaction does not depend on. The same version before and after it rules that out.
+pub async fn get(on: &mut impl Ask, key: Bytes) -> Result<Option<Bytes>, Error> {
+    if let Some(value) = on.known().get(&key) {
+        return Ok(value.clone());
+    }
+    let of_key = |verb| of_keys(verb, std::slice::from_ref(&key));
+    let answers = on.ask(&["UNDERPIN.GET", "WATCH", "UNDERPIN.GET"].map(of_key)).await?;
+    let value = match &answers[..] {
+        [Ok(before), Ok(_), Ok(after)] if before != after => return Err(on.overtaken()),
+        [Ok(_), Ok(_), Ok(after)] => after.items().and_then(<[Value]>::last).and_then(string),
+        // Rules may allow a user GET alone. Whatever else is wrong, this is refused for it too.
+        _ => string(&last(on, &["WATCH", "GET"].map(of_key)).await?),
+    };
+    on.known().insert(key, value.clone());
+    Ok(value)
+}
+
+/// The strings of a range, in order. If `guarded`, the transaction depends on them, and on there being
+/// no others.
+pub async fn range(
+    on: &mut impl Ask,
+    range: &Range,
+    guarded: bool,
+) -> Result<Vec<(Bytes, Bytes)>, Error> {
+    let (mut all, mut left) = (Vec::new(), range.clone());
+    if guarded {
+        last(on, &[guard(&range.prefix)]).await?;
+    }
+    while left.limit > 0 && !left.keys.is_empty() {
+        let (names, next) = page(on, &left).await?;
+        let mut names = &names[..];
+        while left.limit > 0 && !names.is_empty() {
+            let (some, rest) = names.split_at(names.len().min(left.limit).min(KEYS_AT_ONCE));
+            all.extend(strings(on, some, guarded).await?);
+            (names, left.limit) = (rest, range.limit - all.len());
+        }
+        let Some(next) = next else { break };
+        left.keys.start = next;
+    }
+    Ok(all)
+}
+
+/// The keys of any type that begin so, in order. The transaction depends on them, and on there being no
+/// others.
+pub async fn keys(on: &mut impl Ask, prefix: Bytes) -> Result<Vec<Bytes>, Error> {
+    let names = sorted(&last(on, &[guard(&prefix), walk(&prefix)]).await?);
+    let mut keys = Vec::with_capacity(names.len());
+    for some in names.chunks(KEYS_AT_ONCE) {
+        let there = last(on, &[of_keys("WATCH", some), of_keys("EXISTS", some)]).await?;
+        if there == Value::Integer(some.len() as i64) {
+            keys.extend_from_slice(some);
+            continue;
+        }
+        // KEYS may name one for a moment that has ended.
+        let each: Vec<Command> = some.chunks(1).map(|key| of_keys("EXISTS", key)).collect();
+        for (key, there) in some.iter().zip(on.ask(&each).await?) {
+            if there? == Value::Integer(1) {
+                keys.push(key.clone());
+            }
+        }
+    }
+    Ok(keys)
+}
+
+/// The answer to the last of `commands`, if none is refused.
+pub async fn last(on: &mut impl Ask, commands: &[Command]) -> Result<Value, Error> {
+    on.ask(commands).await?.into_iter().try_fold(Value::Null, |_, answer| answer)
+}
+
+/// The answers to reads; none if one of them got none, which changed nothing.
+pub fn answers(attempts: Vec<Result<Value, Failure>>) -> Option<Answers> {
+    let answer = |attempt| match attempt {
+        Ok(value) => Some(Ok(value)),
+        Err(Failure::Final(error)) => Some(Err(error)),
+        Err(Failure::Unreachable | Failure::NotDone | Failure::Open { .. }) => None,
+    };
+    attempts.into_iter().map(answer).collect()
+}
+
+/// What the answers to MULTI, the writes and EXEC come to.
+pub fn end(mut answers: Vec<Result<Value, Failure>>) -> Result<End, Failure> {
+    match answers.pop().expect("EXEC was asked") {
+        Ok(Value::Null) => Ok(End::Conflict),
+        Ok(Value::Array(all)) => {
+            let refused = all.iter().find_map(|answer| match answer {
+                Value::Error(text) => Some(Error::refused(text)),
+                _ => None,
+            });
+            Ok(refused.map_or(End::Done, End::Partly))
+        }
+        Ok(other) => Err(Failure::Final(Error::unexpected(&other, "EXEC"))),
+        // One that was not queued is why the whole was refused.
+        Err(whole @ Failure::Final(_)) => {
+            Err(answers.into_iter().find_map(Result::err).unwrap_or(whole))
+        }
+        Err(failure) => Err(failure),
+    }
+}
+
+/// The error of a transaction whose time went by in conflicts.
+pub fn conflict() -> Error {
+    Error::refused("CONFLICT others changed what it had read, each time")
+}
+
+/// The first keys of a range in order, and where it goes on.
+async fn page(on: &mut impl Ask, range: &Range) -> Result<(Vec<Bytes>, Option<Bytes>), Error> {
+    let start = [b"[", &range.keys.start[..]].concat();
+    let end = range.keys.end.as_ref().map_or(b"+".to_vec(), |end| [b"(", &end[..]].concat());
+    let count = range.limit.min(KEYS_AT_ONCE).to_string();
+    let ordered = Command::read(["UNDERPIN.RANGE"]).word(start).word(end).word("COUNT").word(count);
+    if let Some(Ok(answer)) = on.ask(&[ordered]).await?.pop() {
+        let Some([next, names]) = answer.items() else {
+            return Err(Error::unexpected(&answer, "UNDERPIN.RANGE"));
+        };
+        let next = next.bytes().and_then(|next| next.strip_prefix(b"["));
+        return Ok((sorted(names), next.map(Bytes::copy_from_slice)));
+    }
+    // The keys of this bucket lie in no order.
+    let mut names = sorted(&last(on, &[walk(&range.prefix)]).await?);
+    names.retain(|name| range.keys.contains(name));
+    Ok((names, None))
+}
+
+/// Those of `keys` that are strings, with their values.
+async fn strings(
+    on: &mut impl Ask,
+    keys: &[Bytes],
+    guarded: bool,
+) -> Result<Vec<(Bytes, Bytes)>, Error> {
+    // The range does not change when a key's time is up; its own version does.
+    let watch = guarded.then(|| of_keys("WATCH", keys));
+    let commands: Vec<Command> = watch.into_iter().chain([of_keys("MGET", keys)]).collect();
+    let values = last(on, &commands).await?;
+    let pairs = keys.iter().zip(values.items().unwrap_or_default());
+    Ok(pairs.filter_map(|(key, value)| Some((key.clone(), string(value)?))).collect())
+}
+
+pub(crate) fn string(value: &Value) -> Option<Bytes> {
+    match value {
+        Value::Bulk(bytes) => Some(bytes.clone()),
+        other => other.bytes().map(Bytes::copy_from_slice),
+    }
+}
+
+fn sorted(names: &Value) -> Vec<Bytes> {
+    let mut names: Vec<Bytes> =
+        names.items().unwrap_or_default().iter().filter_map(string).collect();
+    names.sort_unstable();
+    names
+}
+
+fn of_keys(verb: &str, keys: &[Bytes]) -> Command {
+    keys.iter().cloned().fold(Command::read([verb]), Command::word)
+}
+
+pub(crate) fn guard(prefix: &Bytes) -> Command {
+    Command::read(["UNDERPIN.GUARD"]).word(prefix)
+}
+
+/// Asks for all keys that begin with `prefix`, whatever is in it.
+fn walk(prefix: &[u8]) -> Command {
+    let mut pattern = Vec::with_capacity(prefix.len() + 1);
+    for byte in prefix {
+        if b"*?[]\\".contains(byte) {
+            pattern.push(b'\\');
+        }
+        pattern.push(*byte);
+    }
+    pattern.push(b'*');
+    Command::read(["KEYS"]).word(pattern)
+}

@@ -1,0 +1,93 @@
+//! The world of a layer in a node's own process: its connections are conversations with the gateway
+//! that no socket carries.
+
+use crate::clock::entropy_u64;
+use crate::cluster::{Cluster, Command};
+use base::{Bytes, ConnId};
+use handle::{Later, Line, Settings, World};
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
+
+const GONE: &str = "the node has ended";
+
+impl Cluster {
+    /// The cluster as a database: `get`, `range`, `watch`, `transact`. `gateway` is the number of the
+    /// listener for Redis clients. Tasks and timers are those of the tokio runtime in which it is called.
+    pub fn handle(&self, gateway: usize, settings: Settings) -> handle::Cluster {
+        let inside = Inside { node: self.clone(), gateway, began: Instant::now() };
+        handle::Cluster::new(Arc::new(inside), settings)
+    }
+}
+
+struct Inside {
+    node: Cluster,
+    gateway: usize,
+    began: Instant,
+}
+
+impl World for Inside {
+    fn now(&self) -> Duration {
+        self.began.elapsed()
+    }
+
+    fn sleep(&self, time: Duration) -> Later<()> {
+        Box::pin(tokio::time::sleep(time))
+    }
+
+    fn spawn(&self, task: Later<()>) {
+        tokio::spawn(task);
+    }
+
+    fn random(&self) -> u64 {
+        entropy_u64()
+    }
+
+    fn endpoints(&self) -> Vec<String> {
+        vec![self.node.node().to_string()]
+    }
+
+    fn connect(&self, _: usize) -> Later<Result<Box<dyn Line>, String>> {
+        let (commands, gateway) = (self.node.commands.clone(), self.gateway);
+        Box::pin(async move {
+            let ((hears, heard), (opened, conn)) = (mpsc::unbounded_channel(), oneshot::channel());
+            commands.send(Command::Open { gateway, hears, opened }).await.map_err(|_| GONE)?;
+            let conn = conn.await.map_err(|_| format!("{GONE}, or has no listener {gateway}"))?;
+            Ok(Box::new(Conversation { conn, commands, heard }) as Box<dyn Line>)
+        })
+    }
+}
+
+struct Conversation {
+    conn: ConnId,
+    commands: mpsc::Sender<Command>,
+    /// It holds no more than the answers to what was sent last.
+    heard: mpsc::UnboundedReceiver<Bytes>,
+}
+
+impl Line for Conversation {
+    fn send(&mut self, said: Bytes) -> Result<(), String> {
+        self.commands.try_send(Command::Say { conn: self.conn, said }).map_err(
+            |error| match error {
+                mpsc::error::TrySendError::Full(_) => "the node is busy".into(),
+                mpsc::error::TrySendError::Closed(_) => GONE.into(),
+            },
+        )
+    }
+
+    fn poll_receive(&mut self, context: &mut Context<'_>) -> Poll<Result<Bytes, String>> {
+        self.heard
+            .poll_recv(context)
+            .map(|heard| heard.ok_or_else(|| "the node ended the conversation".into()))
+    }
+}
+
+impl Drop for Conversation {
+    fn drop(&mut self) {
+        self.heard.close();
+        // The node looks at it now; if it is too busy, at its next sweep.
+        let _ = self.send(Bytes::new());
+    }
+}

@@ -1,0 +1,239 @@
+//! The world as a layer sees it in the simulator: tasks that take turns in an order drawn from the
+//! seed, and a desk on which they leave what they wish of time and of the network.
+
+use base::{Bytes, ConnId, Random};
+use handle::{Cluster, Later, Line, Settings};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::future::{poll_fn, ready};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll, Wake, Waker};
+use std::time::Duration;
+
+/// A layer with those who use and judge it: it ends with what is wrong, if anything is.
+pub type Layer<'a> = &'a dyn Fn(Cluster) -> Later<Result<(), String>>;
+
+/// Connections of a layer have numbers from here on.
+const LAYER_CONNS: u64 = 1 << 58;
+
+/// What a task wants of the world.
+pub enum Wish {
+    /// The stage is to be played at this moment.
+    Alarm(u64),
+    Connect(ConnId, usize),
+    Send(ConnId, Bytes),
+    Close(ConnId),
+}
+
+/// A layer's tasks.
+pub struct Stage {
+    seeded: Seeded,
+    tasks: BTreeMap<u64, Later<()>>,
+    woken: Arc<Mutex<BTreeSet<u64>>>,
+    order: Random,
+}
+
+struct Desk {
+    now: u64,
+    /// Counts tasks, sleepers and connections.
+    numbered: u64,
+    random: Random,
+    /// Which nodes take connections.
+    up: Vec<bool>,
+    wishes: Vec<Wish>,
+    spawned: Vec<(u64, Later<()>)>,
+    /// By their moment and number.
+    sleepers: BTreeMap<(u64, u64), Waker>,
+    inboxes: BTreeMap<ConnId, Inbox>,
+    verdict: Option<Result<(), String>>,
+}
+
+#[derive(Default)]
+struct Inbox {
+    pieces: VecDeque<Bytes>,
+    ended: bool,
+    reader: Option<Waker>,
+}
+
+impl Desk {
+    fn number(&mut self) -> u64 {
+        self.numbered += 1;
+        self.numbered
+    }
+}
+
+impl Stage {
+    /// With the layer's first task, which has not run yet.
+    pub fn new(layer: Layer<'_>, nodes: usize, mut random: Random) -> Stage {
+        let seeded = Seeded(Arc::new(Mutex::new(Desk {
+            now: 0,
+            numbered: 0,
+            random: random.fork(),
+            up: vec![false; nodes],
+            wishes: Vec::new(),
+            spawned: Vec::new(),
+            sleepers: BTreeMap::new(),
+            inboxes: BTreeMap::new(),
+            verdict: None,
+        })));
+        let cluster = Cluster::new(Arc::new(seeded.clone()), Settings::default());
+        let (first, told) = (layer(cluster.clone()), seeded.clone());
+        cluster.spawn(async move {
+            let verdict = first.await;
+            told.desk().verdict = Some(verdict);
+        });
+        Stage { seeded, tasks: BTreeMap::new(), woken: Arc::default(), order: random }
+    }
+
+    /// What the first task ended with, once it has.
+    pub fn verdict(&self) -> Option<Result<(), String>> {
+        self.seeded.desk().verdict.clone()
+    }
+
+    /// Bytes came on a connection, or its end did.
+    pub fn hear(&mut self, conn: ConnId, bytes: Option<Bytes>) {
+        if let Some(inbox) = self.seeded.desk().inboxes.get_mut(&conn) {
+            inbox.ended |= bytes.is_none();
+            inbox.pieces.extend(bytes);
+            inbox.reader.take().into_iter().for_each(Waker::wake);
+        }
+    }
+
+    /// Runs tasks until all wait; what they wish. All end with the first one.
+    pub fn play(&mut self, now: u64, up: Vec<bool>) -> Vec<Wish> {
+        let mut desk = self.seeded.desk();
+        (desk.now, desk.up) = (now, up);
+        let later = desk.sleepers.split_off(&(now + 1, 0));
+        std::mem::replace(&mut desk.sleepers, later).into_values().for_each(Waker::wake);
+        drop(desk);
+        while let Some(number) = self.next_task() {
+            let Some(task) = self.tasks.get_mut(&number) else { continue };
+            let waker = Waker::from(Arc::new(Bell { number, woken: Arc::clone(&self.woken) }));
+            if task.as_mut().poll(&mut Context::from_waker(&waker)).is_ready() {
+                self.tasks.remove(&number);
+            }
+        }
+        if self.verdict().is_some() {
+            self.tasks.clear();
+        }
+        std::mem::take(&mut self.seeded.desk().wishes)
+    }
+
+    fn next_task(&mut self) -> Option<u64> {
+        let spawned = std::mem::take(&mut self.seeded.desk().spawned);
+        let mut woken = locked(&self.woken);
+        woken.extend(spawned.iter().map(|(number, _)| number));
+        self.tasks.extend(spawned);
+        let place = self.order.below(woken.len().max(1) as u64);
+        let number = *woken.iter().nth(place as usize)?;
+        woken.take(&number)
+    }
+}
+
+/// Wakes one task.
+struct Bell {
+    number: u64,
+    woken: Arc<Mutex<BTreeSet<u64>>>,
+}
+
+impl Wake for Bell {
+    fn wake(self: Arc<Self>) {
+        locked(&self.woken).insert(self.number);
+    }
+}
+
+/// There is one thread; the lock is there because a layer's futures must be able to change threads elsewhere.
+#[derive(Clone)]
+struct Seeded(Arc<Mutex<Desk>>);
+
+impl Seeded {
+    fn desk(&self) -> MutexGuard<'_, Desk> {
+        locked(&self.0)
+    }
+}
+
+impl handle::World for Seeded {
+    fn now(&self) -> Duration {
+        Duration::from_nanos(self.desk().now)
+    }
+
+    fn sleep(&self, time: Duration) -> Later<()> {
+        let (seeded, mut desk) = (self.clone(), self.desk());
+        // Even no time is some, so that a task that only yields lets the world go on.
+        let time_ns = u64::try_from(time.as_nanos()).unwrap_or(u64::MAX).max(1_000);
+        let (at, number) = (desk.now.saturating_add(time_ns), desk.number());
+        Box::pin(poll_fn(move |context| {
+            let mut desk = seeded.desk();
+            if desk.now >= at {
+                return Poll::Ready(());
+            }
+            if desk.sleepers.insert((at, number), context.waker().clone()).is_none() {
+                desk.wishes.push(Wish::Alarm(at));
+            }
+            Poll::Pending
+        }))
+    }
+
+    fn spawn(&self, task: Later<()>) {
+        let mut desk = self.desk();
+        let number = desk.number();
+        desk.spawned.push((number, task));
+    }
+
+    fn random(&self) -> u64 {
+        self.desk().random.u64()
+    }
+
+    fn endpoints(&self) -> Vec<String> {
+        (1..=self.desk().up.len()).map(|node| format!("n{node}")).collect()
+    }
+
+    fn connect(&self, host: usize) -> Later<Result<Box<dyn Line>, String>> {
+        let mut desk = self.desk();
+        if !desk.up[host] {
+            return Box::pin(ready(Err("connection refused".into())));
+        }
+        let conn = ConnId(LAYER_CONNS + desk.number());
+        desk.inboxes.insert(conn, Inbox::default());
+        desk.wishes.push(Wish::Connect(conn, host));
+        Box::pin(ready(Ok(Box::new(Plug { conn, seeded: self.clone() }) as Box<dyn Line>)))
+    }
+}
+
+/// A layer's end of a connection.
+struct Plug {
+    conn: ConnId,
+    seeded: Seeded,
+}
+
+impl Line for Plug {
+    fn send(&mut self, bytes: Bytes) -> Result<(), String> {
+        self.seeded.desk().wishes.push(Wish::Send(self.conn, bytes));
+        Ok(())
+    }
+
+    fn poll_receive(&mut self, context: &mut Context<'_>) -> Poll<Result<Bytes, String>> {
+        let mut desk = self.seeded.desk();
+        let inbox = desk.inboxes.get_mut(&self.conn).expect("it goes with its plug");
+        match inbox.pieces.pop_front() {
+            Some(bytes) => Poll::Ready(Ok(bytes)),
+            None if inbox.ended => Poll::Ready(Err("connection closed before the reply".into())),
+            None => {
+                inbox.reader = Some(context.waker().clone());
+                Poll::Pending
+            }
+        }
+    }
+}
+
+impl Drop for Plug {
+    fn drop(&mut self) {
+        let mut desk = self.seeded.desk();
+        desk.inboxes.remove(&self.conn);
+        desk.wishes.push(Wish::Close(self.conn));
+    }
+}
+
+/// A panic in a task is a finding, after which all tasks are dropped.
+fn locked<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
+    shared.lock().unwrap_or_else(PoisonError::into_inner)
+}
