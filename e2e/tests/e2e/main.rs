@@ -43,4 +43,5 @@ mod sync;
 mod transactions;
 mod upgrade;
 mod users;
+mod watching;
 mod zookeeper;

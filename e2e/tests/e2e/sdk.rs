@@ -5,11 +5,17 @@ use std::collections::BTreeMap;
 use std::thread;
 use std::time::{Duration, Instant};
 use underpin_e2e::cluster::{self, Cluster, Servers};
+use underpin_e2e::place;
 
 const ACCOUNTS: u64 = 5;
 const EACH: i64 = 100;
 
-fn options(cluster: &Servers) -> Options {
+/// Runs async code on this thread.
+pub fn block_on<T>(work: impl Future<Output = T>) -> T {
+    tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(work)
+}
+
+pub fn options(cluster: &Servers) -> Options {
     let timeout = Duration::from_secs(20);
     let endpoints = cluster.addresses().into_iter().map(|address| address.to_string());
     Options { timeout, rounds_max: 1_000, ..Options::new(endpoints) }
@@ -97,14 +103,14 @@ fn money_is_neither_made_nor_lost_and_a_watcher_misses_nothing() {
     cluster.start(leader);
     let moved: Vec<(u64, u64)> = movers.into_iter().map(|it| it.join().unwrap()).collect();
     let all: u64 = moved.iter().map(|(moved, _)| moved).sum();
-    println!(
-        "moved {all} times, unknown {}",
-        moved.iter().map(|(_, unknown)| unknown).sum::<u64>()
-    );
     assert!(all > 50, "{moved:?}");
     assert_eq!(total(&mut Client::new(reader)), ACCOUNTS as i64 * EACH);
     let (seen, changes) = watching.join().unwrap();
-    assert!(changes >= 2 * all, "{changes} changes of {all} moves");
+    let unknown: u64 = moved.iter().map(|(_, unknown)| unknown).sum();
+    assert!(
+        (2 * all..=2 * (all + unknown)).contains(&changes),
+        "{changes} changes of {all} moves and {unknown} unknown ones"
+    );
     assert_eq!(seen.values().sum::<i64>(), ACCOUNTS as i64 * EACH, "{seen:?}");
 }
 
@@ -127,4 +133,21 @@ fn a_token_carries_what_was_seen_to_another_client_at_another_node() {
     thread::sleep(Duration::from_millis(100));
     assert_eq!(late.call(&Command::read(["GET", "k"])).unwrap().text(), Some("199"));
     assert!(late.follow("u12-34").is_err(), "that is no token of this cluster");
+}
+
+#[test]
+fn the_async_handle_speaks_tls() {
+    let address = format!("127.0.0.1:{}", place::ports(1));
+    let cluster = Servers::formatted(1);
+    cluster.tell(0, &["cert", "create", "db1", "127.0.0.1"]);
+    let cluster = cluster.set("tls.certificate=certs/db1.pem").set("tls.key=certs/db1.key");
+    let cluster = cluster.set(&format!("tls.resp={address}")).started();
+    let (endpoints, ca_file) =
+        (vec![format!("rediss://{address}")], Some(cluster.home(0).join("certs/ca.pem")));
+    let handle = client::connect(Options { endpoints, ca_file, ..options(&cluster) });
+    block_on(async {
+        let large = vec![7; 1 << 20];
+        handle.call(&Command::write(["SET", "k"]).word(&large)).await.unwrap();
+        assert!(handle.get("k").await.unwrap().unwrap() == large);
+    });
 }

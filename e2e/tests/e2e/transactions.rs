@@ -3,25 +3,39 @@
 use client as underpin_client;
 
 // The guide has this word for word.
-use underpin_client::{Client, Command, Error};
+use underpin_client::{Cluster, Error, Range};
 
-fn take(client: &mut Client, worker: &str) -> Result<Option<String>, Error> {
-    client.transact(|transaction| {
-        let jobs = transaction.range("job:")?;
-        let Some((job, _)) = jobs.iter().find(|(_, state)| &state[..] == b"ready") else {
-            return Ok(None);
-        };
-        let job = String::from_utf8_lossy(job).into_owned();
-        transaction.write(Command::write(["SET", &job, worker]));
-        Ok(Some(job))
-    })
+async fn take(cluster: &Cluster, worker: &str) -> Result<bool, Error> {
+    cluster
+        .transact(|mut transaction| async move {
+            for (job, state) in transaction.range(&Range::prefix("job:")).await? {
+                if state == "ready" {
+                    transaction.set(job, worker);
+                    return Ok(true);
+                }
+            }
+            Ok(false)
+        })
+        .await
 }
 // So far.
 
-use std::collections::BTreeSet;
+use crate::sdk::block_on;
 use std::thread;
-use underpin_client::Options;
+use underpin_client::{Client, Command, Options};
 use underpin_e2e::cluster::Dev;
+
+/// The same without `async`.
+fn take_blocking(client: &mut Client, worker: &str) -> Result<bool, Error> {
+    client.transact(|transaction| {
+        let jobs = transaction.range("job:")?;
+        let Some((job, _)) = jobs.iter().find(|(_, state)| state == "ready") else {
+            return Ok(false);
+        };
+        transaction.write(Command::write(["SET"]).word(job).word(worker));
+        Ok(true)
+    })
+}
 
 #[test]
 fn the_guides_workers_take_every_job_once() {
@@ -37,18 +51,30 @@ fn the_guides_workers_take_every_job_once() {
     for job in 0..12 {
         client.call(&Command::write(["SET", &format!("job:{job}"), "ready"])).unwrap();
     }
-    let work = |worker: usize| {
-        let mut client = Client::new(options());
+    let work = |number: usize| {
+        let (mut client, cluster) = (Client::new(options()), client::connect(options()));
+        let (worker, mut taken) = (format!("worker-{number}"), 0);
         thread::spawn(move || {
-            let mut taken = Vec::new();
-            while let Some(job) = take(&mut client, &format!("worker-{worker}")).unwrap() {
-                taken.push(job);
+            match number % 2 {
+                0 => {
+                    while take_blocking(&mut client, &worker).unwrap() {
+                        taken += 1;
+                    }
+                }
+                _ => block_on(async {
+                    while take(&cluster, &worker).await.unwrap() {
+                        taken += 1;
+                    }
+                }),
             }
-            taken
+            (worker, taken)
         })
     };
     let workers: Vec<_> = (0..4).map(work).collect();
-    let taken: Vec<String> = workers.into_iter().flat_map(|it| it.join().unwrap()).collect();
-    assert_eq!(taken.len(), 12, "{taken:?}");
-    assert_eq!(taken.iter().collect::<BTreeSet<_>>().len(), 12, "{taken:?}");
+    let taken: Vec<(String, usize)> = workers.into_iter().map(|it| it.join().unwrap()).collect();
+    assert_eq!(taken.iter().map(|(_, count)| count).sum::<usize>(), 12, "{taken:?}");
+    let jobs = client.transact(|transaction| transaction.range("job:")).unwrap();
+    for (worker, count) in taken {
+        assert_eq!(jobs.iter().filter(|(_, state)| *state == worker).count(), count, "{jobs:?}");
+    }
 }
