@@ -1,5 +1,7 @@
 //! A few worlds that must hold, twice the same, and broken ones that must be found out.
 
+mod layer;
+
 use base::Random;
 use underpin_sim::check::levels::{LEVELS, WEAKER};
 use underpin_sim::marks::Mark;
