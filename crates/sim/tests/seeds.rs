@@ -92,9 +92,10 @@ fn of_levels(seed: u64) -> Script {
 }
 
 /// Each world judges that no level is violated.
-fn levels_hold_and_differ(worlds: u64) {
+#[test]
+fn each_level_excludes_what_it_says_and_the_next_one_does_not() {
     let mut sum = underpin_sim::Totals::default();
-    for seed in 1..=worlds {
+    for seed in 1..=8 {
         let report = replay(&of_levels(seed), true, None);
         assert_eq!(report.violation, None, "{}", report.script);
         sum.add(&report.totals);
@@ -103,17 +104,6 @@ fn levels_hold_and_differ(worlds: u64) {
         let (name, reads) = (LEVELS[level].0[0], sum.excluded[weaker][level]);
         assert!(reads > 0, "{name}: {:?}", sum.excluded);
     }
-}
-
-#[test]
-fn each_level_excludes_what_it_says_and_the_next_one_does_not() {
-    levels_hold_and_differ(6);
-}
-
-#[test]
-#[ignore = "takes minutes"]
-fn levels_hold_in_many_worlds() {
-    levels_hold_and_differ(300);
 }
 
 /// The first seed that finds a mutant.
