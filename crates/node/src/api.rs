@@ -413,6 +413,11 @@ pub trait Gateway {
     /// Whether `conn` is to be closed once its output is sent (QUIT, CLIENT KILL, a protocol error).
     fn closing(&self, conn: ConnId) -> bool;
 
+    /// Whether `conn` waits for something to take. If its client sends no more then, it has left.
+    fn is_blocked(&self, _conn: ConnId) -> bool {
+        false
+    }
+
     /// The connection is gone; its unanswered requests go on, and their answers are dropped.
     fn close(&mut self, conn: ConnId, out: &mut Vec<FromConn>);
 

@@ -9,6 +9,8 @@ use underpin_e2e::cluster::{self, Cluster, Servers};
 use underpin_e2e::jobs::{Done, Program};
 use underpin_e2e::place::number;
 use underpin_e2e::redis::Redis;
+use underpin_e2e::resp::{self, Conn, Outcome};
+use underpin_e2e::wait;
 
 /// How long a killed server is away.
 const AWAY: Duration = Duration::from_secs(2);
@@ -89,4 +91,25 @@ fn redis_pys_lock_has_one_owner_while_nodes_are_killed() {
 #[test]
 fn redlock_pys_lock_has_one_owner_while_nodes_are_killed() {
     loses_no_more(Program::RedlockPy);
+}
+
+#[test]
+fn nothing_is_popped_for_a_worker_that_has_left() {
+    let servers = Servers::start(3);
+    for (queue, address) in ["a", "b", "c"].into_iter().zip(servers.addresses()) {
+        let [mut worker, mut conn] = [(); 2].map(|()| Conn::open(address, wait::READY).unwrap());
+        let mut until = |words: &[&str], said: &str| {
+            wait::until(said, wait::READY, || {
+                matches!(conn.once(words), Outcome::Done(reply) if reply.text().contains(said))
+                    .then_some(())
+            });
+        };
+        until(&["RPUSH", "ready", "yes"], "");
+        worker.send_raw(&resp::encode(&["BLPOP", queue, "0"])).unwrap();
+        until(&["INFO", "clients"], "blocked_clients:1");
+        drop(worker);
+        until(&["INFO", "clients"], "blocked_clients:0");
+        until(&["RPUSH", queue, "job"], "");
+        until(&["LPOP", queue], "job");
+    }
 }

@@ -382,6 +382,10 @@ impl Gateway for Resp {
         matches!(self.conns.get(&conn), Some(Some(conn)) if conn.closing())
     }
 
+    fn is_blocked(&self, conn: ConnId) -> bool {
+        matches!(self.conns.get(&conn), Some(Some(conn)) if conn.is_blocked())
+    }
+
     fn close(&mut self, conn: ConnId, out: &mut Vec<FromConn>) {
         if let Some(Some(gone)) = self.conns.remove(&conn) {
             self.partial_bytes -= gone.partial_bytes();

@@ -283,8 +283,11 @@ impl Shard {
         if !self.writes.sleepers.is_empty() {
             self.writes.sleepers.forget(&gone);
         }
-        // One that was just woken is on its way; it must not take anything any more.
-        self.writes.queue.retain(|next| next.slept.is_none() || !gone(next.origin));
+        // One that was just woken, or has just come, is on its way; it must not take anything any more.
+        let waits = |next: &Proposal| {
+            next.slept.is_some() || matches!(&next.command, Command::Kv(batch) if batch.blocks())
+        };
+        self.writes.queue.retain(|next| !(gone(next.origin) && waits(next)));
     }
 
     /// This replica leads no more: who sleeps here asks the next leader.

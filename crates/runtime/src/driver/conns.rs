@@ -396,7 +396,7 @@ impl Shared {
             }
             if conn.kept.borrow().len() == kept {
                 // Nothing new to answer: a client that has finished, and has all its answers, goes.
-                if conn.ended.get() && conn.in_flight.borrow().is_empty() {
+                if conn.ended.get() && core.owes_nothing(conn) {
                     conn.end();
                 }
                 if was_blocked {
@@ -457,6 +457,12 @@ impl Shared {
 }
 
 impl Core {
+    /// Whether a client has all its answers, but for one that would take an element from those who are still there.
+    fn owes_nothing(&self, conn: &Conn) -> bool {
+        let blocked = self.gateways[gateway_of(conn.id)].is_blocked(conn.id);
+        conn.in_flight.borrow().len() <= usize::from(blocked)
+    }
+
     /// A request needs no answer any more; when it came.
     fn settled(&self, conn: ConnId, seq: u64) -> Option<Mono> {
         let mut in_flight = self.conns.get(&conn)?.in_flight.borrow_mut();
