@@ -13,7 +13,7 @@ cargo xtask COMMAND
 
   check            format, lints, tidy rules, and every test that needs no server. Changes nothing
   fix              format, and rewrite the expected outputs of script tests: read the diff
-  ci               check, then 1,000 simulated clusters, a few bugs of the zoo, our Raft beside
+  ci               check, then 250 simulated clusters, a few bugs of the zoo, our Raft beside
                    another, our coordination tree beside ZooKeeper, instruction counts, two short
                    storms over real servers, and the end-to-end tests: what .ci/run runs
   tidy             only the repository's own rules: arrows between crates, map, status, leftovers
