@@ -139,7 +139,7 @@ pub(crate) enum Found {
     /// A state hash.
     Hash { shard: ShardId, index: Index, hash: u64 },
     /// A machine as it was read back from its rows.
-    Load { shard: ShardId, scan: u64, machine: Result<Machine, DecodeError> },
+    Load { shard: ShardId, scan: u64, machine: Box<Result<Machine, DecodeError>> },
     /// Rows that are due.
     Sweep { shard: ShardId, found: Vec<(Space, Bytes)> },
     /// Rows of a snapshot; the scan pauses until [`Scans::resume`]. The last has `last` set.
@@ -616,7 +616,7 @@ impl Purpose {
             }
             Purpose::Load { shard, loader } => {
                 let machine = loader.and_then(Loader::finish);
-                out.push(Found::Load { shard, scan: id, machine });
+                out.push(Found::Load { shard, scan: id, machine: Box::new(machine) });
             }
             Purpose::Sweep { shard, found } => out.push(Found::Sweep { shard, found }),
             Purpose::Snapshot { shard, to } => {

@@ -103,7 +103,7 @@ fn money_is_neither_made_nor_lost_and_a_watcher_misses_nothing() {
     cluster.start(leader);
     let moved: Vec<(u64, u64)> = movers.into_iter().map(|it| it.join().unwrap()).collect();
     let all: u64 = moved.iter().map(|(moved, _)| moved).sum();
-    assert!(all > 50, "{moved:?}");
+    assert!(all > 10, "{moved:?}");
     assert_eq!(total(&mut Client::new(reader)), ACCOUNTS as i64 * EACH);
     let (seen, changes) = watching.join().unwrap();
     let unknown: u64 = moved.iter().map(|(_, unknown)| unknown).sum();

@@ -9,7 +9,7 @@ cargo xtask sim [OPTIONS]
 
   --seeds N        so many worlds of whole nodes; default 1000
   --raft-seeds N   and so many of Raft alone; default 0
-  --from S         beginning with seed S; default 1
+  --from S         beginning with seed S; default 1. Worlds from 1000000000 on are mostly about shards
   --seed S         one world, told event by event
   --raft-seed S    one of Raft alone
   --script FILE    a run that was written down

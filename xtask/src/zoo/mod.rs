@@ -47,6 +47,9 @@ cargo xtask zoo [OPTIONS]
 /// and by clients.
 const QUICK: &[u32] = &[9, 11, 15, 19, 98, 99, 103];
 
+/// Where the simulator's worlds begin that are mostly about shards.
+const SHARDED_SEEDS: u64 = 1_000_000_000;
+
 /// Seeds of the control, which must find nothing.
 const CONTROL_SEEDS: u64 = 300;
 
@@ -313,8 +316,9 @@ fn hunt(
     seeds: Option<u64>,
 ) -> Result<Hunt, String> {
     let mut command = Command::new(target().join("debug/underpin-zoo-mutants"));
+    let from = from + if world == World::Shards { SHARDED_SEEDS } else { 0 };
     let world = match world {
-        World::Node => "node",
+        World::Shards | World::Node => "node",
         World::Ids => "ids",
         World::Raft | World::Tests => "raft",
     };

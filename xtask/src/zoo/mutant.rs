@@ -30,6 +30,8 @@ pub enum World {
     Node,
     /// Those who make ids.
     Ids,
+    /// Whole nodes, most of whose clients work on shards that move and are split.
+    Shards,
     /// None: the tests of a crate.
     Tests,
 }
@@ -128,6 +130,7 @@ fn world(words: &str) -> Result<World, String> {
     match words {
         "raft" => Ok(World::Raft),
         "node" => Ok(World::Node),
+        "shards" => Ok(World::Shards),
         "ids" => Ok(World::Ids),
         "tests" => Ok(World::Tests),
         _ => Err(format!("{words}: there is no such world")),

@@ -126,6 +126,7 @@ pub fn table(mutants: &[Mutant], lines: &BTreeMap<u32, Line>) -> String {
         let world = match mutant.world {
             World::Raft => "Raft",
             World::Node => "nodes",
+            World::Shards => "shards",
             World::Ids => "ids",
             World::Tests => "none",
         };

@@ -175,6 +175,7 @@ impl Node {
             Some(None) => Err(Failure::Refused(base::Refusal::Invalid(
                 "that node has no voting replica of the shard",
             ))),
+            Some(Some(_)) if to == Some(self.core.me) => Ok(()),
             Some(Some(replica)) => shard.transfer(&mut self.core, Some(replica)),
             None => shard.transfer(&mut self.core, None),
         };

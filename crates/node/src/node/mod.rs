@@ -406,7 +406,7 @@ impl Node {
                     shard.hash = Some((index, hash));
                 }
             }
-            Found::Load { shard, scan, machine } => self.load_machine(shard, scan, machine),
+            Found::Load { shard, scan, machine } => self.load_machine(shard, scan, *machine),
             Found::Sweep { shard, found } => {
                 if let Some(shard) = self.shards.get_mut(&shard)
                     && shard.leads()

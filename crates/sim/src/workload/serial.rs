@@ -109,6 +109,13 @@ impl Serial {
         let appends = keys[from..from + writes].to_vec();
         let reads = keys[..reads].to_vec();
         let steps = match random.below(4) {
+            // Among shards, one key alone is read without being held.
+            _ if self.first > 0 && random.chance(1, 3) => {
+                let last = self.done.last().and_then(|last| last.appends.first());
+                let key = last.unwrap_or(&reads[0]).clone();
+                self.begin(now, &[]);
+                multi(vec![look(&key)], &[key])
+            }
             0 => {
                 let id = self.begin(now, &appends);
                 let looks = reads.iter().map(|key| look(key));

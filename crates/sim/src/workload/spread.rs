@@ -14,6 +14,8 @@ use wire::resp::Value;
 const FIRST: u64 = 2_000;
 /// The same of eras of transactions.
 const ERAS: u64 = 1_000_000;
+/// Clients of a world that is about shards.
+pub const CROWD: u64 = 12;
 
 /// A client there.
 pub struct Spread {
@@ -21,6 +23,8 @@ pub struct Spread {
     work: Box<dyn Work + Send>,
     stage: Stage,
     answered: u64,
+    /// Its world is about shards: it hardly pauses, so that faults meet transactions half way.
+    crowded: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,7 +46,7 @@ impl Spread {
             1 => Box::new(Register::among(FIRST + number, FIRST, 2)),
             _ => Box::new(Serial::from_era(number, clients, ERAS)),
         };
-        Spread { shards, work, stage: Stage::Creates, answered: 0 }
+        Spread { shards, work, stage: Stage::Creates, answered: 0, crowded: clients >= CROWD }
     }
 }
 
@@ -88,6 +92,10 @@ impl Work for Spread {
             (Stage::Selects, Outcome::Reply(Value::Simple(_))) => self.stage = Stage::Works,
             _ => {}
         }
+    }
+
+    fn pause(&self, random: &mut Random, longest: u64) -> u64 {
+        random.below(if self.crowded { longest / 6 } else { longest }) + 1
     }
 
     fn finished(&self) -> bool {

@@ -74,6 +74,8 @@ const AGREED: u64 = 0x6167_7265_6564;
 const SERIAL: u64 = 0x7365_7269_616c;
 /// And these for clients of a bucket with shards of its own.
 const SPREAD: u64 = 0x7370_7265_6164;
+/// From this seed on, as many worlds have most of their clients in a bucket with shards of its own.
+const SHARDED_SEEDS: u64 = 1_000_000_000;
 
 /// How many clients of the tree there are: in one of four worlds some.
 fn climbers(draw: &mut Random) -> u64 {
@@ -379,6 +381,7 @@ impl<'a> World<'a> {
             profile.suit_full_disks();
         }
         let mut clients = Client::draw_all(&profile, setup.nodes as usize, &mut random.clients);
+        let usual = clients.len();
         // Last, so that those of older scripts keep their numbers.
         let mut draw = Random::new(setup.seed ^ WIRES.reverse_bits());
         profile.draw_pipelines(&mut draw);
@@ -407,7 +410,11 @@ impl<'a> World<'a> {
         let serial = if draw.chance(1, 3) { draw.between(3, 6) } else { 0 };
         clients.extend(Client::draw_serial(serial, &mut draw));
         let mut draw = Random::new(setup.seed ^ SPREAD);
-        let spread = if draw.chance(1, 3) { draw.between(4, 8) } else { 0 };
+        let mut spread = if draw.chance(1, 3) { draw.between(4, 8) } else { 0 };
+        if setup.seed / SHARDED_SEEDS == 1 {
+            clients.truncate(usual);
+            spread = crate::workload::spread::CROWD;
+        }
         let shards = draw.between(2, 7);
         clients.extend(Client::draw_spread(spread, shards, &mut draw));
         if plan.script.clients.iter().any(|part| part.work == levels::NAME) {

@@ -155,7 +155,7 @@ pub fn export(args: &Export) -> Done {
         say(&format!("left out {others} keys that are no strings"));
     }
     if others > 0 || args.pattern == "*" {
-        let bucket = args.common.bucket;
+        let bucket = &args.common.bucket;
         say(&format!("these are the strings of bucket {bucket}; `underpin backup` has everything"));
     }
     Ok(())
