@@ -24,6 +24,7 @@ const PARTS: &[&str] = &[
     "proof/chaos",
     "proof/counts",
     "proof/fuzz/bodies",
+    "proof/layer",
     "proof/models",
     "proof/tree",
     "proof/zoo",
