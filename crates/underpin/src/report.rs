@@ -126,6 +126,13 @@ impl Failed {
 }
 
 fn not_done(tried: &[Attempt], timeout: bool) -> Failed {
+    if tried.iter().any(|attempt| {
+        attempt.reason.starts_with("ERR there is no such bucket")
+            || attempt.reason.starts_with("ERR DB index")
+    }) {
+        return Failed::new(Exit::Usage, "there is no such bucket")
+            .help("the databases are 0 to 15; `underpin bucket list` shows the others");
+    }
     // A node that answered was reached: then the cluster is the trouble, not the way to it.
     let answered = |attempt: &Attempt| {
         attempt.reason.starts_with("TRYAGAIN") || attempt.reason.starts_with("CLUSTERDOWN")

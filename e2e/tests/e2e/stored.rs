@@ -43,11 +43,33 @@
 //! MSET large:<i> <i in three digits, 100,000 times>, 20 of them
 //! MULTI, 20 times INCR large:count and SET large:<i> <i in three digits, 100,001 times>, EXEC
 //! ```
+//!
+//! Format 6, what the first had and:
+//!
+//! ```text
+//! underpin bucket create halves --shards 1, and in it SET h<i> <i>, 100 of them; underpin shard split 65537
+//! underpin node zone east 2         ACL SETUSER alice on >secret ~* %B~halves +@all
+//! ```
 
 use std::path::Path;
 use std::time::Duration;
 use underpin_e2e::cluster::Dev;
 use underpin_e2e::resp::{self, Conn};
+
+#[test]
+fn zones_split_slots_and_rules_about_buckets_of_format_6_open_whole() {
+    let dev = opened("format-6.tar.gz", 2_004);
+    let status = underpin_e2e::cluster::status(dev.addresses()[0]).unwrap();
+    assert_eq!(status["nodes"][1]["zone"], "east");
+    let mut conn = Conn::open(dev.addresses()[0], Duration::from_secs(10)).unwrap();
+    assert_eq!(conn.accepted(&["UNDERPIN.SHARD", "LIST"]).items().len(), 2);
+    conn.accepted(&["AUTH", "alice", "secret"]);
+    assert!(matches!(conn.call(&["GET", "text"]).unwrap(), resp::Reply::Error(_)));
+    conn.accepted(&["SELECT", "halves"]);
+    for number in 0..100 {
+        assert_eq!(conn.accepted(&["GET", &format!("h{number}")]).text(), number.to_string());
+    }
+}
 
 #[test]
 fn batches_in_parts_of_format_5_open_whole() {
