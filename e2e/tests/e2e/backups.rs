@@ -8,9 +8,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
-use underpin_e2e::cluster::{Cluster, Servers, leader};
-use underpin_e2e::place;
+use underpin_e2e::cluster::{Cluster, Servers, leader, ready};
 use underpin_e2e::resp::{Conn, Outcome};
+use underpin_e2e::{place, wait};
 
 const ACCOUNTS: u64 = 20;
 const LINKS: u64 = 12;
@@ -47,10 +47,9 @@ impl Load {
         Load { stop, done, clients }
     }
 
-    fn end(self) -> u64 {
+    fn end(self) {
         self.stop.store(true, Ordering::Relaxed);
         self.clients.into_iter().for_each(|client| client.join().unwrap());
-        self.done.load(Ordering::Relaxed)
     }
 }
 
@@ -138,6 +137,8 @@ fn each_backup_of_a_cluster_at_work_is_of_one_moment() {
     conn.accepted(&["RPUSH", "queue", "bob", "cy"]);
 
     let load = Load::start(&addresses);
+    let is_at_work = || (load.done.load(Ordering::Relaxed) > 200).then_some(());
+    wait::until("clients at work", wait::READY, is_at_work);
     let files: Vec<String> = (0..4).map(|n| format!("{n}.backup")).collect();
     for (at, file) in files.iter().enumerate() {
         let killed = (at == 2).then(|| leader(&servers));
@@ -149,10 +150,10 @@ fn each_backup_of_a_cluster_at_work_is_of_one_moment() {
         servers.tell(through, &["backup", path.to_str().unwrap(), "--without-tree"]);
         if let Some(node) = killed {
             servers.start(node);
+            ready(&servers);
         }
     }
-    let done = load.end();
-    assert!(done > 200, "{done} requests were done");
+    load.end();
 
     for file in &files {
         let restored = Servers::start(1);

@@ -90,6 +90,9 @@ fn tls_takes_good_certificates_alone_and_outlasts_a_flood() {
 #[test]
 fn a_level_and_a_token_travel_between_http_and_redis_clients() {
     let servers = Servers::start(3);
+    // Until all know each other's versions, a token says only that it may have seen anything.
+    underpin_e2e::cluster::registered(&servers);
+    underpin_e2e::cluster::caught_up(&servers);
     run("levels.py", &[0, 1, 2].map(|at| node(&servers, at)));
 }
 
