@@ -25,6 +25,19 @@ impl Profile {
         }
     }
 
+    /// Transactions over several shards are many and quick, and so are the faults that meet them half way.
+    pub fn suit_shards(&mut self, random: &mut Random) {
+        (self.clients, self.sessions, self.bankers, self.scanners) = ([1; 4], 0, 0, 0);
+        self.turn_ns = self.turn_ns.min(50_000);
+        self.sync_ns = self.sync_ns.min(2 * MILLISECOND);
+        self.latency_ns = self.latency_ns.min(MILLISECOND);
+        self.fault_every_ns = random.between(400, 1500) * MILLISECOND;
+        self.down_ns_max = random.between(100, 2000) * MILLISECOND;
+        self.faults.extend([Fault::Isolate, Fault::Kill, Fault::Pause, Fault::Reset]);
+        self.hurry_elections(random);
+        self.be_patient(random);
+    }
+
     /// Nobody leads for long, and clients wait for what becomes of their requests.
     fn be_cornered(&mut self, random: &mut Random) {
         self.moods.cornered = random.between(40, 95);

@@ -7,7 +7,7 @@
 use super::Purpose;
 use crate::api::Reply;
 use crate::node::Node;
-use base::{Failure, Mono, ShardId};
+use base::{Failure, Mono, NodeId, ShardId};
 use service::kv::{Answer, Outcome};
 use service::legs::{Name, Step};
 use std::collections::{BTreeMap, BTreeSet};
@@ -94,6 +94,18 @@ impl Node {
             if *seen + DECISION <= now {
                 *seen = now;
                 self.settle_pledges(name, home, shards.into_iter().collect());
+            }
+        }
+    }
+
+    /// The link to a node broke. What it holds here is free, since its word to let go may be lost; if its
+    /// transactions live, they begin anew.
+    pub(crate) fn release_holds_of(&mut self, node: NodeId) {
+        let now = self.core.now.mono;
+        for id in self.shards.transacting() {
+            if let Some(shard) = self.shards.get_mut(&id).filter(|shard| shard.leads()) {
+                shard.turn_away_holds_of(&mut self.core, node);
+                shard.release_overdue(now, Mono(0), |from| from == node);
             }
         }
     }

@@ -162,5 +162,6 @@ impl Node {
         let lost = self.clients.lost(node);
         self.fail_sent(lost);
         self.copies_lost(node);
+        self.release_holds_of(node);
     }
 }

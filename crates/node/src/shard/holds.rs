@@ -317,6 +317,13 @@ impl Holds {
         }
     }
 
+    /// Some of those who wait.
+    pub fn take_aside_if(&mut self, which: impl Fn(&Proposal) -> bool) -> VecDeque<Proposal> {
+        let (taken, left) = self.aside.drain(..).partition(which);
+        self.aside = left;
+        taken
+    }
+
     /// Everybody who waits: this replica leads no more.
     pub fn leave(&mut self) -> VecDeque<Proposal> {
         std::mem::take(self).aside

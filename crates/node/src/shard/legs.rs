@@ -6,7 +6,7 @@ use super::Shard;
 use super::holds::Admission;
 use super::write::Proposal;
 use crate::api::Reply;
-use crate::core::Origin;
+use crate::core::{Core, Origin};
 use base::{Bytes, Index, Mono, NodeId, Stamp};
 use service::computed::RowChange;
 use service::kv::sharded::is_sharded;
@@ -223,6 +223,14 @@ impl Shard {
                 self.writes.holds.release(name);
                 self.writes.holds.drop_range(name);
             }
+        }
+    }
+
+    /// Transactions of a node that wait to hold keys do so no longer.
+    pub fn turn_away_holds_of(&mut self, core: &mut Core, node: NodeId) {
+        let is_it = |waits: &Proposal| matches!((waits.origin, &waits.command), (Origin::Peer(from, ..), Command::Leg(_)) if from == node);
+        for waits in self.writes.holds.take_aside_if(is_it) {
+            core.reply(waits.origin, Ok(refused()));
         }
     }
 

@@ -42,6 +42,10 @@ impl Spread {
     pub fn new(number: u64, clients: u64, shards: u64) -> Spread {
         let work: Box<dyn Work + Send> = match number % 4 {
             _ if number == 4 => Box::new(Mover::default()),
+            // In threes, each with keys of their own, or they would mostly wait for each other.
+            _ if clients >= CROWD && number >= 6 => {
+                Box::new(Serial::from_era(number % 3, 3, ERAS * (number / 3)))
+            }
             0 => Box::new(Bank::default()),
             1 => Box::new(Register::among(FIRST + number, FIRST, 2)),
             _ => Box::new(Serial::from_era(number, clients, ERAS)),
@@ -95,7 +99,7 @@ impl Work for Spread {
     }
 
     fn pause(&self, random: &mut Random, longest: u64) -> u64 {
-        random.below(if self.crowded { longest / 6 } else { longest }) + 1
+        random.below(if self.crowded { longest / 3 } else { longest }) + 1
     }
 
     fn finished(&self) -> bool {

@@ -343,6 +343,10 @@ impl<'a> World<'a> {
         };
         let mut profile = Profile::draw(&mut draw, setup.nodes);
         profile.be_moody(&mut Random::new(setup.seed ^ MOODS).fork());
+        let is_sharded = setup.seed / SHARDED_SEEDS == 1;
+        if is_sharded {
+            profile.suit_shards(&mut Random::new(setup.seed ^ SPREAD).fork());
+        }
         if let Some(mutant) = setup.mutant {
             mutant.suit(&mut profile);
         }
@@ -411,7 +415,7 @@ impl<'a> World<'a> {
         clients.extend(Client::draw_serial(serial, &mut draw));
         let mut draw = Random::new(setup.seed ^ SPREAD);
         let mut spread = if draw.chance(1, 3) { draw.between(4, 8) } else { 0 };
-        if setup.seed / SHARDED_SEEDS == 1 {
+        if is_sharded {
             clients.truncate(usual);
             spread = crate::workload::spread::CROWD;
         }
