@@ -60,6 +60,9 @@ const KEYS: usize = 500;
 /// How often they are asked for.
 const TRIES: u32 = 50;
 
+/// What is answered while a leader is elected.
+const AGAIN: [&str; 3] = ["UNKNOWN", "TRYAGAIN", "CLUSTERDOWN"];
+
 fn keys(conn: &mut Conn) -> io::Result<BTreeSet<Vec<u8>>> {
     let (mut found, mut cursor) = (BTreeSet::new(), "0".to_owned());
     loop {
@@ -84,7 +87,7 @@ fn digests(conn: &mut Conn, keys: &[Vec<u8>]) -> io::Result<Vec<String>> {
         match conn.call(&words)? {
             Reply::Array(digests) => return Ok(digests.iter().map(Reply::text).collect()),
             // The leader changed. It only reads, so it may be asked again.
-            Reply::Error(text) if text.starts_with("UNKNOWN") || text.starts_with("TRYAGAIN") => {
+            Reply::Error(text) if AGAIN.iter().any(|word| text.starts_with(word)) => {
                 sleep(Duration::from_millis(100));
             }
             other => return Err(io::Error::other(other.text())),

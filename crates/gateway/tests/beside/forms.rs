@@ -463,6 +463,15 @@ pub fn same(request: &[Bytes], name: &str, theirs: &Value, ours: &Value) -> bool
         "sort" if request.iter().any(|arg| arg == "nosort") => {
             matches!((theirs, ours), (Value::Many(_, a), Value::Many(_, b)) if a.len() == b.len())
         }
+        // Nor does any other pattern without a star give it one.
+        "sort" if request.windows(2).any(|it| it[0] == "BY" && !it[1].contains(&b'*')) => {
+            theirs.sorted(1) == ours.sorted(1)
+        }
+        // Beside nineteen digits, Redis' 80 bits have no room for a fraction.
+        "hincrbyfloat" => matches!(
+            (theirs, ours),
+            (Value::Bulk(a), Value::Bulk(b)) if a.len() >= 19 && b.starts_with(&a[..18])
+        ),
         // C's strings end at a zero byte, and those that are the same until there have no order.
         "sort" | "sort_ro" if theirs.to_string().contains("\\x00") => {
             theirs.sorted(1) == ours.sorted(1)
