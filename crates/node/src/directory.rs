@@ -66,6 +66,7 @@ impl Node {
         }
         self.tell_peers();
         self.host_spans();
+        self.seek_buckets_again();
         if self.map.is_removed(self.core.me) {
             tracing::warn!(node = %self.core.me, "removed from the cluster: stopping for good");
             return self.stop();

@@ -1,7 +1,7 @@
 //! Buckets are made, shown and dropped over HTTP, and serve Redis' clients meanwhile.
 
 use std::time::Duration;
-use underpin_e2e::cluster::{Cluster, Servers};
+use underpin_e2e::cluster::{self, Cluster, Servers};
 use underpin_e2e::http;
 use underpin_e2e::resp::Conn;
 
@@ -27,4 +27,22 @@ fn buckets_come_and_go_over_http() {
     assert_eq!(ask("PUT", "/others", r#"{"shards": "many"}"#).0, 400);
     assert_eq!(ask("DELETE", "/orders", "").0, 204);
     assert_eq!((ask("GET", "/orders", "").0, ask("DELETE", "/orders", "").0), (404, 404));
+}
+
+#[test]
+fn a_bucket_that_was_made_is_there_at_once_at_every_node() {
+    let servers = Servers::start(3);
+    cluster::registered(&servers);
+    let open = |address| Conn::open(address, Duration::from_secs(10)).expect("a node");
+    let mut conns: Vec<Conn> = servers.addresses().into_iter().map(open).collect();
+    for round in 0..9 {
+        let name = format!("orders{round}");
+        conns[round / 3].accepted(&["UNDERPIN.BUCKET", "CREATE", &name, "ORDERED"]);
+        let selected = conns[round % 3].call(&["SELECT", &name]).expect("an answer");
+        assert_eq!(selected.text(), "OK", "{name}");
+    }
+    for conn in &mut conns {
+        let refused = conn.call(&["SELECT", "others"]).expect("an answer").text();
+        assert!(refused.contains("no such bucket"), "{refused}");
+    }
 }

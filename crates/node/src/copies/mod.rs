@@ -20,6 +20,7 @@ mod agree;
 mod dropped;
 mod own;
 mod registers;
+mod sought;
 mod walk;
 
 use crate::api::copies::{Ask, Quorum};
@@ -69,6 +70,7 @@ pub(crate) struct Copies {
     walks: BTreeMap<u64, walk::Stroll>,
     registers: Registers,
     dropped: dropped::Dropped,
+    sought: Vec<sought::Sought>,
 }
 
 /// A client's request, which may be about several keys.
@@ -205,21 +207,7 @@ impl Node {
             return self.core.reply(origin, Err(Failure::NotDone(NotDone::LeaderChanged)));
         }
         let answer = match ask {
-            Ask::Find(name) => {
-                let leaderless = self.map.bucket(&name).map(|it| (it.number, &it.name));
-                let sharded = || self.map.sharded_bucket(&name).map(|it| (it.number, &it.name));
-                match leaderless.or_else(sharded) {
-                    Some((number, name)) => Answer::List(vec![
-                        Answer::Integer(i64::from(number)),
-                        Answer::Bytes(name.clone().into()),
-                    ]),
-                    // Who has made none is told what a Redis says.
-                    None if self.map.buckets.is_empty() && self.map.sharded.is_empty() => {
-                        Answer::Nil
-                    }
-                    None => Answer::Error(NO_BUCKET.into()),
-                }
-            }
+            Ask::Find(name) => return self.seek_bucket(origin, name),
             Ask::List => {
                 let kept = self.map.buckets.values().filter(|record| !record.name.is_empty());
                 let sharded = self.map.sharded.values().filter(|record| !record.name.is_empty());
@@ -632,6 +620,7 @@ impl Node {
     /// Called every housekeeping period.
     pub(crate) fn tend_copies(&mut self) {
         self.found_own_shard();
+        self.seek_buckets_again();
         self.empty_dropped();
         self.begin_again();
         self.walk_again();
