@@ -245,7 +245,13 @@ impl Holds {
         }
     }
 
-    /// It holds nothing any more.
+    /// It will never happen: neither keys nor a range are its own, so it can't be committed here.
+    pub fn abandon(&mut self, name: Name) {
+        self.release(name);
+        self.drop_range(name);
+    }
+
+    /// It holds no keys any more. A range stays on its way until the bounds have changed.
     pub fn release(&mut self, name: Name) {
         let Some(hold) = self.by_name.remove(&name) else { return };
         for key in hold.keys.keys() {
@@ -413,6 +419,15 @@ mod tests {
         holds.pledge(Name(0, 1), NOW);
         holds.let_go(Name(0, 1));
         assert!(holds.keep_alone(&key("a")));
+    }
+
+    #[test]
+    fn a_range_that_was_abandoned_cannot_be_given_away() {
+        let (mut holds, name, range) = (Holds::default(), Name(0, 1), KeyRange::all());
+        hold(&mut holds, 1, true, &[]);
+        holds.take_range(name, range.clone());
+        holds.abandon(name);
+        assert!(!holds.has_range(name, &range) && holds.are_none());
     }
 
     #[test]

@@ -194,13 +194,10 @@ impl Shard {
                 holds.take_range(*name, range.clone());
             }
             Step::Prepare { name, .. } => holds.pledge(*name, now),
-            Step::Settle { name, done: false } => {
-                holds.release(*name);
-                holds.drop_range(*name);
-            }
+            Step::Settle { name, done: false } => holds.abandon(*name),
             Step::Commit { name, .. } | Step::Settle { name, .. } => holds.release(*name),
             // It will never be decided, since this is where it would be.
-            Step::Ask { name } if answers[0] == Answer::Integer(0) => holds.release(*name),
+            Step::Ask { name } if answers[0] == Answer::Integer(0) => holds.abandon(*name),
             _ => {}
         }
     }
@@ -220,8 +217,7 @@ impl Shard {
         if !self.writes.holds.are_none() {
             let overdue = self.writes.holds.overdue(before, gone);
             for name in overdue {
-                self.writes.holds.release(name);
-                self.writes.holds.drop_range(name);
+                self.writes.holds.abandon(name);
             }
         }
     }
