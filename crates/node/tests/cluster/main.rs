@@ -5,6 +5,7 @@ mod channels;
 mod collections;
 mod computed;
 mod copies;
+mod legs;
 mod levels;
 mod members;
 mod moments;

@@ -1,0 +1,76 @@
+//! The test works for a transaction over several shards, and stands still at the worst moments.
+
+use super::sharded::{make, make_ordered, one, spans};
+use super::*;
+use base::time::SECOND;
+use base::{KeyRange, ShardId};
+use service::legs::{Name, Step};
+use service::row;
+use underpin_node::KV;
+
+const NAME: Name = Name(7, 7);
+
+/// Whether the shard says yes.
+fn takes(cluster: &mut Cluster, shard: ShardId, step: Step) -> bool {
+    match cluster.call(1, Call::Leg { shard, step: Box::new(step) }) {
+        Ok(Reply::Kv(Outcome::Answers(answers))) => answers[0] != kv::Answer::Integer(0),
+        other => panic!("{other:?}"),
+    }
+}
+
+fn hold(bucket: Bucket) -> Step {
+    Step::Hold { name: NAME, since: 1, alone: false, rows: vec![row::place(bucket, b"key")] }
+}
+
+fn commit(others: Vec<ShardId>, gives: Option<KeyRange>) -> Step {
+    Step::Commit { name: NAME, reads: Vec::new(), changes: Vec::new(), others, gives }
+}
+
+fn one_shard() -> (Cluster, Bucket, ShardId) {
+    let mut cluster = Cluster::new(3, &Options::default());
+    let bucket = make_ordered(&mut cluster, "bank", 64 << 20);
+    let shard = spans(&cluster, 1)[0].shard;
+    (cluster, bucket, shard)
+}
+
+#[test]
+fn a_home_that_has_denied_a_decision_takes_none() {
+    let (mut cluster, bucket, shard) = one_shard();
+    let range = Step::HoldRange { name: NAME, bucket, range: KeyRange::all() };
+    for (held, gives) in [(hold(bucket), None), (range, Some(KeyRange::all()))] {
+        assert!(takes(&mut cluster, shard, held));
+        assert!(!takes(&mut cluster, shard, Step::Ask { name: NAME }));
+        assert!(!takes(&mut cluster, shard, commit(Vec::new(), gives)));
+    }
+    assert_eq!(one(&mut cluster, 2, bucket, Op::Add(text("key"), 1)), kv::Answer::Integer(1));
+}
+
+#[test]
+fn what_a_pledge_rests_on_is_held_by_the_next_leader() {
+    let (mut cluster, bucket, shard) = one_shard();
+    let reads = vec![row::place(bucket, b"key")];
+    let pledge = Step::Prepare { name: NAME, home: KV, reads, changes: Vec::new(), takes: None };
+    assert!(takes(&mut cluster, KV, hold(Bucket(0))) && takes(&mut cluster, shard, hold(bucket)));
+    assert!(takes(&mut cluster, shard, pledge));
+    let before = spans(&cluster, 1)[0].leader;
+    cluster.call(1, Call::Transfer { shard, to: None }).expect("another one leads");
+    cluster.run_until(cluster.now + 20 * MILLISECOND);
+    assert_ne!(spans(&cluster, 1)[0].leader, before);
+    one(&mut cluster, 2, bucket, Op::Add(text("key"), 1));
+    assert!(!takes(&mut cluster, KV, commit(vec![shard], None)), "what it read was written");
+}
+
+#[test]
+fn a_decision_is_kept_until_all_have_heard_of_it() {
+    let mut cluster = Cluster::new(3, &Options::default());
+    make(&mut cluster, "bank", 3, 1);
+    let gone = if cluster.leader() == NodeId(3) { 2 } else { 3 };
+    let others = [1, gone].map(|node| spans(&cluster, node)[0].shard).into();
+    assert!(takes(&mut cluster, KV, hold(Bucket(0))));
+    assert!(takes(&mut cluster, KV, commit(others, None)));
+    // Just before the home tells them, so that it still hopes for an answer.
+    cluster.run_until(cluster.now + 5 * SECOND - 50 * MILLISECOND);
+    cluster.lose(NodeId(gone));
+    cluster.run_until(cluster.now + 3 * SECOND);
+    assert!(takes(&mut cluster, KV, Step::Ask { name: NAME }));
+}
