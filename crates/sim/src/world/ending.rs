@@ -102,7 +102,8 @@ impl World<'_> {
         let number = self.clients.len() - 1;
         self.at(self.now, super::Event::Client { client: number, step: 0 });
         let until = self.now + RECOVERY_NS;
-        self.run_until(until, |world| world.clients[number].work.finished());
+        // Who had no bucket until now begins late.
+        self.run_until(until, |world| world.clients.iter().all(Client::finished));
         self.expect_all("still reading what is left", Client::finished);
     }
 
