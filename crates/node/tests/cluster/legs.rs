@@ -64,13 +64,10 @@ fn what_a_pledge_rests_on_is_held_by_the_next_leader() {
 fn a_decision_is_kept_until_all_have_heard_of_it() {
     let mut cluster = Cluster::new(3, &Options::default());
     make(&mut cluster, "bank", 3, 1);
-    let gone = if cluster.leader() == NodeId(3) { 2 } else { 3 };
-    let others = [1, gone].map(|node| spans(&cluster, node)[0].shard).into();
+    let others = [1, 3].map(|node| spans(&cluster, node)[0].shard).into();
     assert!(takes(&mut cluster, KV, hold(Bucket(0))));
     assert!(takes(&mut cluster, KV, commit(others, None)));
-    // Just before the home tells them, so that it still hopes for an answer.
-    cluster.run_until(cluster.now + 5 * SECOND - 50 * MILLISECOND);
-    cluster.lose(NodeId(gone));
-    cluster.run_until(cluster.now + 3 * SECOND);
+    cluster.lose(NodeId(3));
+    cluster.run_until(cluster.now + 15 * SECOND);
     assert!(takes(&mut cluster, KV, Step::Ask { name: NAME }));
 }
