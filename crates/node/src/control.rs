@@ -276,6 +276,11 @@ impl Node {
         self.stop_by = Some(self.core.now.mono + STOP);
     }
 
+    /// Whether this node takes no more requests, and is about to end.
+    pub fn is_stopping(&self) -> bool {
+        self.core.stopping
+    }
+
     /// Says so once nothing holds this node back any more.
     pub(crate) fn stop_if_ready(&mut self) {
         let Some(by) = self.stop_by else { return };

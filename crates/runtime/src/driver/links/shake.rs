@@ -91,7 +91,8 @@ impl Shared {
     /// A peer that proved itself wants no link after all. If it knows that this node's data directory is over,
     /// the node stops: with others like it, it could still take itself for the cluster.
     pub(super) fn dismissed(&self, core: &mut Core, refused: &Refused) -> Trouble {
-        if refused.for_good() {
+        // One that has heard of its removal ends in good order.
+        if refused.for_good() && !core.node.is_stopping() {
             core.exit = Some(Exit::Fatal(refused.to_string()));
             self.wake.notify_one();
         }
