@@ -7,7 +7,7 @@ use std::thread;
 use std::time::Duration;
 use underpin_e2e::cluster::{self, Cluster, Servers};
 use underpin_e2e::place;
-use underpin_e2e::resp::{self, Conn, Reply};
+use underpin_e2e::resp::{Conn, Reply};
 use underpin_e2e::wait;
 
 /// `underpin recover` through a node: its exit code, and all that it said.
@@ -95,7 +95,11 @@ fn one_of_three_nodes_goes_on_when_the_others_are_lost() {
     }
     let (code, said) = recover(&cluster, 0, &["--lost", "2", "--yes"]);
     assert!(code == Some(5) && said.contains("n3 is silent") && said.contains("2,3"), "{said}");
-    assert!(resp::ask(cluster.address(0), &["SET", "a", "1"]).unwrap().text().contains("DOWN"));
+    wait::until("n1 to know that it is alone", wait::READY, || {
+        let refused = ask(&cluster, 0, &["SET", "a", "1"]).text();
+        assert_ne!(refused, "OK");
+        refused.contains("DOWN").then_some(())
+    });
 
     let (code, said) = recover(&cluster, 0, &["--lost", "2,3", "--yes"]);
     println!("{said}");
