@@ -106,6 +106,13 @@ impl Node {
         self.shards.values().any(|shard| shard.applied() > shard.flushed)
     }
 
+    /// A replica was dropped: flushes under way say nothing of the next one that its shard has here.
+    pub(crate) fn forget_flushes(&mut self, id: ShardId) {
+        for frozen in &mut self.flush.frozen {
+            frozen.applied.retain(|(shard, _)| *shard != id);
+        }
+    }
+
     /// A memtable is a table now.
     pub(crate) fn flushed(&mut self, id: u64, generation: u64) {
         let flushed = self.flush.frozen.pop_front().expect("a flush was under way");

@@ -35,6 +35,12 @@ impl Node {
                 _ => Err(DecodeError::Invalid("kind of a shard")),
             };
             let kind = kind.map_err(|error| format!("log of {shard}: {error}"))?;
+            // The shard left this node and came back since the last flush: those rows are another replica's.
+            let is_former = |it: &Descriptor| is_given(*shard) && it.replica != *replica;
+            if descriptors.get(shard).is_some_and(is_former) {
+                let former = descriptors.remove(shard).expect("it was looked at");
+                former.spaces.into_values().for_each(|data| self.core.ids.bury(data));
+            }
             descriptors.entry(*shard).or_insert_with(|| Descriptor {
                 shard: *shard,
                 kind,

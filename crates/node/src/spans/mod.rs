@@ -163,6 +163,7 @@ impl Node {
         }
         self.core.records.push(Record::Drop { shard: id });
         self.forget_owed(id);
+        self.forget_flushes(id);
         self.spans.dropped.insert(id);
         self.alone.remove(&id);
         self.routes_changed = true;
