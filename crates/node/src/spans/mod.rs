@@ -238,7 +238,12 @@ impl Node {
         let votes = |node| membership.voters.values().any(|voter| *voter == node);
         let awaits = map.active().any(|record| !votes(record.node));
         let takes_a_vote = |change: &Change| change.demote.len() > change.promote.len();
-        view.next_change().filter(|change| !(awaits && takes_a_vote(change)))
+        // And while one of those who stay is silent: without it they may be no majority.
+        let is_risky = |change: &Change| {
+            let mut stay = membership.voters.iter().filter(|(it, _)| !change.demote.contains(it));
+            stay.any(|(replica, node)| !(view.live)(*node) || map.is_gone(*replica, *node))
+        };
+        view.next_change().filter(|change| !(takes_a_vote(change) && (awaits || is_risky(change))))
     }
 
     /// A map of the nodes that are to have a replica of this shard, as if there were no others. Those that have
