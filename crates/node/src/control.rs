@@ -22,7 +22,7 @@ const STOP: Duration = Duration::from_secs(2);
 /// And of that, for answers from others to its clients' writes.
 const FOR_ANSWERS: Duration = Duration::from_millis(300);
 /// The apply level that this build supports: logs hold only what every node can apply.
-const APPLY_LEVEL: u32 = 8;
+const APPLY_LEVEL: u32 = 9;
 /// The apply level from which on logs may hold commands about ids.
 pub(crate) const IDS_LEVEL: u32 = 2;
 /// The apply level from which on logs may hold rows that a leader computed, and keys other types than
@@ -184,6 +184,7 @@ impl Node {
                     Err(error) => tracing::debug!(shard = %id, "not now: {error:?}"),
                 }
             }
+            self.end_move(id);
         }
     }
 
@@ -248,7 +249,7 @@ impl Node {
             let span = map.spans.get(id);
             shard.raft.forget(|replica, node| match span {
                 // It drops itself, whether it knows that it was removed or not.
-                Some(span) => !span.copies.contains_key(&replica),
+                Some(span) => span.home_of(replica).is_none(),
                 None => map.is_gone(replica, node),
             });
         }

@@ -33,7 +33,7 @@ use service::kv::sharded::is_ordered;
 use service::kv::{Answer, Bucket};
 use service::meta::{ClusterMap, GIVEN_FIRST, NodeRecord, SpanRecord};
 pub(crate) use split::{Asked, SplitLeg};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use storage::wal::Record;
 
@@ -83,9 +83,7 @@ impl Node {
         }
         let me = (self.core.me, self.identity.incarnation);
         let founds = |span: &&SpanRecord| {
-            let replica = span.replica_on(me.0).filter(|(_, life)| *life == me.1);
-            replica.is_some_and(|(replica, _)| span.founders.contains_key(&replica))
-                && !self.shards.contains_key(&span.shard)
+            !self.shards.contains_key(&span.shard) && span.founder_at(me).is_some()
         };
         let wanted: Vec<SpanRecord> = self.map.spans.values().filter(founds).cloned().collect();
         let leaving = self.leaving_spans();
@@ -93,6 +91,15 @@ impl Node {
         if self.spans.unhosted && self.knows_map() {
             wanted.iter().for_each(|span| self.found_span(span));
             leaving.into_iter().for_each(|id| self.drop_span(id));
+        }
+    }
+
+    /// Shards that are to have other members than by the map before do not wait for their round.
+    pub(crate) fn wake_moved(&mut self, before: &BTreeMap<ShardId, SpanRecord>) {
+        for (id, span) in self.map.spans.iter().filter(|(_, span)| span.epoch > 0) {
+            if before.get(id) != Some(span) {
+                self.shards.get_mut(id);
+            }
         }
     }
 
@@ -119,7 +126,8 @@ impl Node {
     }
 
     fn found_span(&mut self, span: &SpanRecord) {
-        let (replica, _) = span.replica_on(self.core.me).expect("it was looked at");
+        let me = (self.core.me, self.identity.incarnation);
+        let replica = span.founder_at(me).expect("it was looked at");
         let membership = Membership::of_voters(span.founders.clone());
         self.found_replica(span.shard, ShardKind::Kv, replica, membership);
         if let Some(shard) = self.shards.get_mut(&span.shard) {
@@ -144,7 +152,7 @@ impl Node {
             None => true,
             Some(span) => {
                 let term = self.shards[id].raft.term();
-                !span.copies.contains_key(replica) && self.spans.leads.let_go(*id, term, *replica)
+                span.home_of(*replica).is_none() && self.spans.leads.let_go(*id, term, *replica)
             }
         };
         here.filter(leaves).map(|(id, _)| id).collect()
@@ -181,18 +189,20 @@ impl Node {
         let membership = self.shards[&id].raft.membership();
         !membership.is_joint()
             && membership.learners.is_empty()
+            && span.leaving.is_empty()
             && membership.voters.keys().eq(span.copies.keys())
     }
 
-    /// In how many such shards a node that is drained may still vote, as their leaders say. Where a vote lies
-    /// that is on its way out, the map does not tell any more: it counts.
+    /// In how many such shards a node that is drained may still vote, as their leaders say. A vote of which
+    /// the map does not tell where it lies counts.
     pub(crate) fn spans_left(&self, node: NodeId) -> usize {
         if !self.map.draining.contains(&node) || !self.is_reachable(node) {
             return 0;
         }
         let may_vote = |span: &&SpanRecord| {
-            let is_there = |replica| span.copies.get(replica).is_none_or(|(home, _)| *home == node);
+            let is_there = |it: &ReplicaId| span.home_of(*it).is_none_or(|(home, _)| home == node);
             match &self.lead_of(span.shard) {
+                _ if span.leaving.keys().any(is_there) => true,
                 Some(lead) => lead.voters.iter().any(is_there),
                 None => span.replica_on(node).is_some(),
             }
@@ -200,8 +210,8 @@ impl Node {
         self.map.spans.values().filter(may_vote).count()
     }
 
-    /// Whether a shard may be waiting for its first election. Until then it stays where it is: a founder that
-    /// is to have no replica any more never begins with one.
+    /// Whether a shard may be waiting for its first election. Until then it stays where it is: nobody
+    /// could move it.
     pub(crate) fn is_being_founded(&self, id: ShardId) -> bool {
         let Some(span) = self.map.spans.get(&id) else { return false };
         let mut founders = span.founders.keys().filter_map(|replica| span.copies.get(replica));
@@ -246,9 +256,19 @@ impl Node {
         view.next_change().filter(|change| !(takes_a_vote(change) && (awaits || is_risky(change))))
     }
 
+    /// The leader of such a shard says when those who are leaving it vote no more.
+    pub(crate) fn end_move(&mut self, id: ShardId) {
+        let (shard, Some(span)) = (&self.shards[&id], self.map.spans.get(&id)) else { return };
+        let memberships = [shard.raft.membership(), &shard.descriptor.applied.membership];
+        let votes = |replica: &ReplicaId| memberships.iter().any(|it| it.votes(*replica));
+        if shard.is_settled() && !span.leaving.is_empty() && !span.leaving.keys().any(votes) {
+            self.tell_meta(service::meta::Command::EndMove { shard: id, epoch: span.epoch });
+        }
+    }
+
     /// A map of the nodes that are to have a replica of this shard, as if there were no others. Those that have
-    /// one and are to have none are drained first, and gone once they have no vote; only then does a node get
-    /// the next one that it is to have.
+    /// one and are to have none are drained first, and gone once they have no vote and are off the record;
+    /// only then does a node get the next one that it is to have.
     fn map_of_span(&self, span: &SpanRecord, membership: &Membership) -> ClusterMap {
         let mut map = ClusterMap::default();
         let record = |node, replica: ReplicaId| NodeRecord {
@@ -268,9 +288,9 @@ impl Node {
                 }
                 continue;
             }
-            let life = span.founders.get(&replica).map(|_| ());
-            let lives = life.is_some() || self.map.nodes.contains_key(&node);
-            if membership.votes(replica) && lives {
+            let is_known =
+                span.founders.contains_key(&replica) || self.map.nodes.contains_key(&node);
+            if span.leaving.get(&replica).map_or(membership.votes(replica) && is_known, lives) {
                 map.nodes.insert(node, record(node, replica));
                 map.draining.insert(node);
             } else {

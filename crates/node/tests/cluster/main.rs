@@ -9,6 +9,7 @@ mod legs;
 mod levels;
 mod members;
 mod moments;
+mod moves;
 mod parts;
 mod ranges;
 mod recover;

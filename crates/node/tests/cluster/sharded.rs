@@ -495,24 +495,3 @@ fn a_node_is_not_removed_while_it_has_the_only_copy_of_a_shard() {
     cluster.run_until(cluster.now + TIME);
     assert_eq!(one(&mut cluster, 1, bucket, Op::Exists(keys(400))), Answer::Integer(400));
 }
-
-#[test]
-fn a_shard_keeps_its_votes_while_it_is_sent_to_nodes_that_are_down_and_back() {
-    let mut cluster = Cluster::new(5, &Options::default());
-    let bucket = make(&mut cluster, "restless", 1, 3);
-    let (has, lacks): (Vec<u64>, Vec<u64>) =
-        (1..=5).partition(|it| !spans(&cluster, *it).is_empty());
-    let shard = spans(&cluster, has[0])[0].shard;
-    cluster.cut.extend(lacks.iter().copied().map(NodeId));
-    cluster.run_until(cluster.now + TIME);
-    for (count, nodes) in (1..).zip([vec![has[0], lacks[0], lacks[1]], has.clone()]) {
-        let nodes = nodes.into_iter().map(NodeId).collect();
-        cluster.call(has[0], Call::Members(Box::new(Command::PlaceSpan { shard, nodes }))).unwrap();
-        cluster.run_until(cluster.now + 3 * TIME);
-        assert_eq!(spans(&cluster, has[0])[0].voters.len(), 3, "after move {count}");
-        assert_eq!(
-            one(&mut cluster, has[0], bucket, Op::Add(text("n"), 1)),
-            Answer::Integer(count)
-        );
-    }
-}

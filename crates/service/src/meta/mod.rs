@@ -194,6 +194,13 @@ pub enum Command {
         /// The nodes.
         nodes: Vec<NodeId>,
     },
+    /// A shard's leader says that those who are leaving it vote no more.
+    EndMove {
+        /// The shard.
+        shard: ShardId,
+        /// The epoch of the record that it looked at.
+        epoch: u64,
+    },
     /// Drops one with all that it holds.
     DropBucket {
         /// Its name or number.
@@ -216,6 +223,7 @@ impl Command {
             self,
             Command::CreateSharded { .. }
                 | Command::PlaceSpan { .. }
+                | Command::EndMove { .. }
                 | Command::SplitSpan { .. }
                 | Command::EndSplit { .. }
         )
@@ -402,6 +410,10 @@ impl ClusterMap {
                 return made.map_or_else(|refused| refused, Answer::Bucket);
             }
             Command::PlaceSpan { shard, nodes } => self.place_span(*shard, nodes, changes),
+            Command::EndMove { shard, epoch } => {
+                self.end_move(*shard, *epoch, changes);
+                Ok(())
+            }
             Command::DropBucket { name } => self.drop_bucket(name, changes),
             Command::MoveBucket { number, epoch, next } => {
                 self.move_bucket(*number, *epoch, next, changes)

@@ -1,11 +1,13 @@
 //! The cluster's records as bytes: in rows, in logs and between nodes.
 
+use super::sharded::Home;
 use super::{
     BucketRecord, ClusterMap, Command, FORMAT, Members, NodeRecord, ShardKind, ShardRecord,
     ShardedRecord, SpanRecord,
 };
 use base::codec::{DecodeError, Reader, Writer};
 use base::{Bytes, ClusterId, Incarnation, NodeId, ReplicaId, ShardId};
+use std::collections::BTreeMap;
 
 impl ClusterMap {
     /// Appends the whole map to `out`.
@@ -192,12 +194,13 @@ impl SpanRecord {
             out.u64(replica.0);
             out.u64(node.0);
         }
-        out.u32(self.copies.len() as u32);
-        for (replica, (node, incarnation)) in &self.copies {
-            out.u64(replica.0);
-            out.u64(node.0);
-            out.u64(incarnation.0);
+        if self.epoch > 0 {
+            // No shard is without copies, so this tells the record from one of before there were epochs.
+            encode_homes(&BTreeMap::new(), out);
+            out.u64(self.epoch);
+            encode_homes(&self.leaving, out);
         }
+        encode_homes(&self.copies, out);
     }
 
     pub(super) fn decode(reader: &mut Reader) -> Result<SpanRecord, DecodeError> {
@@ -206,14 +209,32 @@ impl SpanRecord {
         let count = reader.count(16)?;
         let founder = |_| Ok((ReplicaId(reader.u64()?), NodeId(reader.u64()?)));
         let founders = (0..count).map(founder).collect::<Result<_, DecodeError>>()?;
-        let count = reader.count(24)?;
-        let copy = |_| {
-            let replica = ReplicaId(reader.u64()?);
-            Ok((replica, (NodeId(reader.u64()?), Incarnation(reader.u64()?))))
+        let (epoch, leaving, copies) = match decode_homes(reader)? {
+            mark if mark.is_empty() => {
+                (reader.u64()?, decode_homes(reader)?, decode_homes(reader)?)
+            }
+            copies => (0, BTreeMap::new(), copies),
         };
-        let copies = (0..count).map(copy).collect::<Result<_, DecodeError>>()?;
-        Ok(SpanRecord { shard, bucket, start, founders, copies, from })
+        Ok(SpanRecord { shard, bucket, start, founders, copies, leaving, epoch, from })
     }
+}
+
+fn encode_homes(homes: &BTreeMap<ReplicaId, Home>, out: &mut Writer) {
+    out.u32(homes.len() as u32);
+    for (replica, (node, incarnation)) in homes {
+        out.u64(replica.0);
+        out.u64(node.0);
+        out.u64(incarnation.0);
+    }
+}
+
+fn decode_homes(reader: &mut Reader) -> Result<BTreeMap<ReplicaId, Home>, DecodeError> {
+    let count = reader.count(24)?;
+    let home = |_| {
+        let replica = ReplicaId(reader.u64()?);
+        Ok((replica, (NodeId(reader.u64()?), Incarnation(reader.u64()?))))
+    };
+    (0..count).map(home).collect()
 }
 
 fn encode_nodes(nodes: &[NodeId], out: &mut Writer) {
@@ -335,6 +356,11 @@ impl Command {
                 out.u32(nodes.len() as u32);
                 nodes.iter().for_each(|nodes| encode_nodes(nodes, out));
             }
+            Command::EndMove { shard, epoch } => {
+                out.u8(14);
+                out.u64(shard.0);
+                out.u64(*epoch);
+            }
             Command::PlaceSpan { shard, nodes } => {
                 out.u8(10);
                 out.u64(shard.0);
@@ -391,6 +417,7 @@ impl Command {
                 let shard = ShardId(reader.u64()?);
                 Command::PlaceSpan { shard, nodes: decode_nodes(reader)? }
             }
+            14 => Command::EndMove { shard: ShardId(reader.u64()?), epoch: reader.u64()? },
             seen => return Err(DecodeError::unknown("cluster command", seen)),
         })
     }

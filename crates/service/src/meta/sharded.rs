@@ -2,7 +2,9 @@
 //!
 //! Numbers of shards and replicas are given out here and never again. A shard begins with *founders*, which
 //! all vote and know nothing; whoever has a replica later learns everything from the others. Where a shard
-//! is to have its copies may change at any time: its leader sees to it that it comes true.
+//! is to have its copies may change at any time: its leader sees to it that it comes true. A replica that is
+//! to go stays on record as *leaving* until the leader says that it votes no more. So a founder begins although
+//! it was down when its shard was moved away, and a shard that is sent back keeps the replica that it has.
 
 use super::pack::encoded;
 use super::{Answer, ClusterMap, TAG_GIVEN, TAG_SHARDED, TAG_SPAN, place};
@@ -23,6 +25,8 @@ pub const SHARDS_MAX: usize = 4_096;
 pub const GIVEN_FIRST: u64 = 1 << 16;
 /// The apply level from which on shards of hashed buckets are split.
 const SLOTS_LEVEL: u32 = 8;
+/// The apply level from which on replicas that leave stay on record.
+const LEAVING_LEVEL: u32 = 9;
 
 /// What the cluster knows of a sharded bucket.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -53,11 +57,30 @@ pub struct SpanRecord {
     pub founders: BTreeMap<ReplicaId, NodeId>,
     /// The replicas that it is to have.
     pub copies: BTreeMap<ReplicaId, Home>,
+    /// Those that it is to have no more, and that may still vote.
+    pub leaving: BTreeMap<ReplicaId, Home>,
+    /// Counts how often it was told where to be.
+    pub epoch: u64,
     /// The shard that still gives it what it is to have, if one does; until then that one is asked first.
     pub from: Option<ShardId>,
 }
 
 impl SpanRecord {
+    fn new(shard: ShardId, bucket: u16, start: Bytes, copies: BTreeMap<ReplicaId, Home>) -> Self {
+        let (founders, leaving) = (founders(&copies), BTreeMap::new());
+        SpanRecord { shard, bucket, start, founders, copies, leaving, epoch: 0, from: None }
+    }
+
+    /// Where a replica is, if it is to stay or has not left yet.
+    pub fn home_of(&self, replica: ReplicaId) -> Option<Home> {
+        self.copies.get(&replica).or_else(|| self.leaving.get(&replica)).copied()
+    }
+
+    /// The founder that must be there.
+    pub fn founder_at(&self, home: Home) -> Option<ReplicaId> {
+        self.founders.keys().copied().find(|replica| self.home_of(*replica) == Some(home))
+    }
+
     /// The replica that a node is to have.
     pub fn replica_on(&self, node: NodeId) -> Option<(ReplicaId, Incarnation)> {
         let found = self.copies.iter().find(|(_, (home, _))| *home == node);
@@ -167,10 +190,7 @@ impl ClusterMap {
         for (start, nodes) in starts.into_iter().zip(nodes) {
             let shard = ShardId(self.give());
             let copies = self.replicas_on(nodes)?;
-            let founders = founders(&copies);
-            let start = Bytes::from(start);
-            let span = SpanRecord { shard, bucket: number, start, founders, copies, from: None };
-            self.put_span(span, changes);
+            self.put_span(SpanRecord::new(shard, number, start.into(), copies), changes);
         }
         self.put_given(changes);
         let name = name.to_owned();
@@ -208,9 +228,8 @@ impl ClusterMap {
         self.check_homes(nodes)?;
         let shard = ShardId(self.give());
         let copies = self.replicas_on(nodes)?;
-        let founders = founders(&copies);
-        let (bucket, start, from) = (known.bucket, at.clone(), Some(from));
-        self.put_span(SpanRecord { shard, bucket, start, founders, copies, from }, changes);
+        let span = SpanRecord::new(shard, known.bucket, at.clone(), copies);
+        self.put_span(SpanRecord { from: Some(from), ..span }, changes);
         self.put_given(changes);
         Ok(())
     }
@@ -269,7 +288,12 @@ impl ClusterMap {
             return Err(Answer::Invalid("shard: there is none of that number"));
         };
         let lives = |(node, incarnation): &Home| self.is_pinned(*node, *incarnation);
-        span.copies.retain(|_, home| nodes.contains(&home.0) && lives(home));
+        let all = span.copies.into_iter().chain(span.leaving).filter(|(_, home)| lives(home));
+        (span.copies, span.leaving) = all.partition(|(_, (node, _))| nodes.contains(node));
+        match self.apply_level < LEAVING_LEVEL {
+            true => span.leaving.clear(),
+            false => span.epoch += 1,
+        }
         let stays = |node: &&NodeId| !span.copies.values().any(|(home, _)| home == *node);
         let new: Vec<NodeId> = nodes.iter().filter(stays).copied().collect();
         if !new.is_empty() {
@@ -281,6 +305,14 @@ impl ClusterMap {
         }
         self.put_span(span, changes);
         Ok(())
+    }
+
+    /// Those that were leaving a shard in this epoch vote no more. Of a later one that says nothing.
+    pub(super) fn end_move(&mut self, shard: ShardId, epoch: u64, changes: &mut Changes) {
+        let is_meant = |span: &&SpanRecord| span.epoch == epoch && !span.leaving.is_empty();
+        if let Some(span) = self.spans.get(&shard).filter(is_meant).cloned() {
+            self.put_span(SpanRecord { leaving: BTreeMap::new(), ..span }, changes);
+        }
     }
 
     pub(super) fn drop_sharded(&mut self, name: &str, changes: &mut Changes) -> Option<u16> {
@@ -359,6 +391,29 @@ mod tests {
 
     fn on(nodes: &[u64]) -> Vec<NodeId> {
         nodes.iter().copied().map(NodeId).collect()
+    }
+
+    #[test]
+    fn a_replica_that_is_leaving_can_stay_and_one_that_has_left_never_comes_again() {
+        let (mut map, changes) =
+            (ClusterMap { apply_level: LEAVING_LEVEL, ..map(4) }, &mut Vec::new());
+        map.create_sharded(("a", false, 3, 0), &[on(&[1, 2, 3])], changes).unwrap();
+        let SpanRecord { shard, copies: first, .. } = map.spans_of(HASHED).next().unwrap().clone();
+        let (away, back) = (on(&[2, 3, 4]), on(&[1, 2, 3]));
+        for nodes in [&away, &back, &away] {
+            map.place_span(shard, nodes, changes).unwrap();
+        }
+        let mut out = base::codec::Writer::new();
+        map.encode(&mut out);
+        assert_eq!(ClusterMap::decode(&mut base::codec::Reader::new(out.finish())).unwrap(), map);
+
+        map.end_move(shard, 1, changes);
+        map.place_span(shard, &back, changes).unwrap();
+        assert_eq!(map.spans[&shard].copies, first, "word of the first move came late");
+        map.place_span(shard, &away, changes).unwrap();
+        map.end_move(shard, 5, changes);
+        map.place_span(shard, &back, changes).unwrap();
+        assert!(!first.contains_key(&map.spans[&shard].replica_on(NodeId(1)).unwrap().0));
     }
 
     #[test]
