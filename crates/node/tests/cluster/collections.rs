@@ -241,3 +241,17 @@ fn large_collections_are_as_their_model_through_flushes_crashes_and_snapshots() 
     }
     assert_eq!(outcomes.len(), 2, "some writes outlive the crash, and some do not");
 }
+
+#[test]
+fn a_collection_that_is_not_in_memory_is_fetched_level_by_level() {
+    let mut trial = Trial::new(1);
+    let some = vec!["x".repeat(200); 1_000].join(" ");
+    for _ in 0..20 {
+        trial.does(&format!("RPUSH list {some}"));
+    }
+    trial.cluster.run_until(trial.cluster.now + SECOND);
+    let asked = trial.cluster.now;
+    assert_eq!(elements(&trial.does("LRANGE list 0 -1")).len(), 20_000);
+    let fetches = (trial.cluster.now - asked) / DELAY;
+    assert!(fetches <= 8, "it ran {fetches} times");
+}

@@ -24,6 +24,7 @@ use super::page::{Child, Entry, Form, Inner, Leaf, Node};
 use base::Bytes;
 use base::codec::{DecodeError, Writer};
 use std::collections::{BTreeMap, BTreeSet, btree_map};
+use std::ops::Range;
 
 /// Bytes and entries from which on a leaf is split.
 const LEAF_MAX: (usize, usize) = (1280, 128);
@@ -32,9 +33,6 @@ const INNER_MAX: (usize, usize) = (640, 64);
 /// How full a page may be, in thousandths; with less than a quarter it looks for a neighbour to join,
 /// if three quarters are enough for both.
 const FULL: usize = 1000;
-
-/// Pages that are asked for at once.
-const ASKED_MAX: usize = 256;
 
 pub(super) const MISSING: Wrong = Wrong::of("ERR a part of this value is missing");
 
@@ -241,49 +239,47 @@ impl Tree {
     ) -> Result<Vec<Entry>, Wrong> {
         let count = count.min(self.count.saturating_sub(from));
         let mut found = Vec::with_capacity(count as usize);
+        // Level by level: a command runs again for what was not in memory, so it asks for all that it can.
+        let mut level = Vec::new();
         if count > 0 {
-            self.collect(pages, self.root, from, from + count, &mut found)?;
+            self.collect(pages, (self.root, from..from + count), &mut level, &mut found)?;
+        }
+        while !level.is_empty() {
+            let numbers = level.iter().map(|(page, _)| *page);
+            let asked: Vec<u32> = numbers.filter(|page| !self.pages.contains_key(page)).collect();
+            if asked.len() > 1 {
+                pages.ask(&asked);
+            }
+            for part in std::mem::take(&mut level) {
+                self.collect(pages, part, &mut level, &mut found)?;
+            }
         }
         Ok(found)
     }
 
+    /// What lies at these places of a page: entries, or places of the pages below it.
     fn collect(
         &mut self,
         pages: &mut dyn Pages,
-        number: u32,
-        from: u64,
-        to: u64,
+        (number, Range { start: from, end: to }): (u32, Range<u64>),
+        below: &mut Vec<(u32, Range<u64>)>,
         found: &mut Vec<Entry>,
     ) -> Result<(), Wrong> {
-        let mut inside = Vec::new();
         match &self.load(pages, number)?.node {
             Node::Leaf(leaf) => {
                 let to = leaf.len().min(to as usize);
                 found.extend((from as usize..to).map(|at| leaf.entry(at)));
-                return Ok(());
             }
             Node::Inner(inner) => {
                 let mut start = 0;
                 for child in &inner.children {
                     let end = start + child.count;
                     if end > from && start < to {
-                        let part = (from.saturating_sub(start), to.min(end) - start);
-                        inside.push((child.page, part));
+                        below.push((child.page, from.saturating_sub(start)..to.min(end) - start));
                     }
                     start = end;
                 }
             }
-        }
-        for part in inside.chunks(ASKED_MAX) {
-            let asked: Vec<u32> = part.iter().map(|(page, _)| *page).collect();
-            let asked: Vec<u32> =
-                asked.into_iter().filter(|page| !self.pages.contains_key(page)).collect();
-            if asked.len() > 1 {
-                pages.ask(&asked);
-            }
-        }
-        for (page, (from, to)) in inside {
-            self.collect(pages, page, from, to, found)?;
         }
         Ok(())
     }
