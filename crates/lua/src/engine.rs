@@ -17,8 +17,8 @@ use std::collections::BTreeMap;
 pub struct Limits {
     /// Instructions of Lua's machine; 50 million by default, which take some tenths of a second.
     pub steps: u64,
-    /// Time by [`Host::now_ms`]; a second by default. It ends scripts whose single steps are slow,
-    /// such as those that copy megabytes.
+    /// Time by [`Host::now_ms`]; five seconds by default, after which Redis calls itself busy. It
+    /// ends scripts whose single steps are slow, such as those that copy megabytes.
     pub time_ms: u64,
     /// Bytes that it allocates, counting those that are garbage and not collected yet; 64 MiB by
     /// default.
@@ -35,7 +35,7 @@ impl Default for Limits {
     fn default() -> Limits {
         Limits {
             steps: 50_000_000,
-            time_ms: 1000,
+            time_ms: 5000,
             memory: 64 << 20,
             stack: 256 << 10,
             scripts: 1000,

@@ -283,6 +283,11 @@ impl Liveness {
         (!self.wanted.is_empty()).then_some(self.heartbeat_at)
     }
 
+    /// What tells this start of its process from others.
+    pub fn boot(&self) -> u64 {
+        self.boot
+    }
+
     /// This node.
     pub fn me(&self) -> NodeId {
         self.me

@@ -1,10 +1,12 @@
-//! Batches of many megabytes take effect as a whole or not at all, whoever dies meanwhile.
+//! Batches of many megabytes take effect as a whole or not at all, whoever dies meanwhile; and scripts of
+//! many seconds cost no leader.
 
 use std::process::{Command, Stdio};
 use std::thread;
 use std::time::Duration;
 use underpin_e2e::cluster::{self, Cluster, Servers};
 use underpin_e2e::place::{self, number};
+use underpin_e2e::resp::Conn;
 
 #[test]
 fn large_batches_are_whole_while_leaders_are_killed() {
@@ -38,4 +40,18 @@ fn large_batches_are_whole_while_leaders_are_killed() {
     println!("{kills} leaders killed\n{said}");
     assert!(output.status.success(), "{said}{wrong}");
     cluster::agree(&cluster);
+}
+
+#[test]
+fn a_script_that_never_ends_is_ended_by_the_leader_that_began_it() {
+    let cluster = Servers::start(3);
+    cluster::registered(&cluster);
+    let leader = cluster.address(cluster::leader(&cluster));
+    let mut conn = Conn::open(leader, Duration::from_secs(60)).unwrap();
+    conn.accepted(&["EVAL", "for n = 1, 5000 do redis.call('RPUSH', 'list', n) end", "0"]);
+    // Its steps would last for hours.
+    let script = "redis.call('INCR', 'runs') while true do redis.call('LPOS', 'list', 'none') end";
+    let said = conn.call(&["EVAL", script, "0"]).unwrap().text();
+    assert!(said.contains("it took more than 5000 ms"), "{said}");
+    assert_eq!(conn.accepted(&["GET", "runs"]).text(), "1");
 }

@@ -131,11 +131,9 @@ pub(super) unsafe extern "C-unwind" fn count_steps(state: *mut lua_State, _: *mu
     if control.over.get().is_none() {
         let steps = control.steps.get().saturating_sub(STRIDE as u64);
         control.steps.set(steps);
-        // SAFETY: as in `ask`; the host is not at work while the script is.
-        let now_ms = control.host.get().map_or(0, |host| host.as_ref().now_ms());
         if steps == 0 {
             control.over.set(Some(Over::Steps));
-        } else if now_ms > control.deadline_ms.get() {
+        } else if control.is_late() {
             control.over.set(Some(Over::Time));
         }
     }

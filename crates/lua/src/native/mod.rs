@@ -296,11 +296,18 @@ impl Control {
             host.as_mut().call(&words, (*self.session.get()).mode)
         }));
         match answer {
+            Ok(Ok(_)) if self.is_late() => self.over.set(Some(Over::Time)),
             Ok(Ok(answer)) => *self.reply.get() = answer,
             Ok(Err(Abort)) => self.over.set(Some(Over::Abort)),
             Err(panic) => self.end_in(panic),
         }
         self.over.get().is_none()
+    }
+
+    /// Whether the script has had its time.
+    unsafe fn is_late(&self) -> bool {
+        // SAFETY: as in `ask`; the host is not at work while the script is.
+        self.host.get().is_some_and(|host| host.as_ref().now_ms() > self.deadline_ms.get())
     }
 
     /// Takes the steps of matching a pattern from those that the script has left.

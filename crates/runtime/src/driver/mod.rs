@@ -55,7 +55,7 @@ use crate::server::Exit;
 use base::{Bytes, ClusterId, ConnId, Incarnation, Mono, NodeId, ShardId, Term, Time};
 use calls::Calls;
 use conns::Conn;
-use links::{Computing, Incoming, Link};
+use links::{Computing, Incoming, Link, Pulse};
 use node::api::trace::Span;
 use node::api::{FromConn, Gateway};
 use node::{Effect, Input, Node, Room};
@@ -83,6 +83,8 @@ const SWEEP: Duration = Duration::from_millis(500);
 /// A node that has stopped stays for so long: the last answers leave, and who asks now is told to ask
 /// another one.
 const LEAVING: Duration = Duration::from_millis(20);
+/// What the sockets get after a turn of many heartbeats.
+const CATCH_UP: Duration = Duration::from_millis(2);
 
 /// Client protocols that a node can speak at once: connections are numbered by it.
 pub(crate) const GATEWAYS_MAX: usize = 8;
@@ -142,6 +144,7 @@ pub(crate) struct Shared {
     world: World,
     link_status: Arc<Mutex<Vec<LinkStatus>>>,
     computing: Computing,
+    pulse: Pulse,
 }
 
 /// Inputs that wait for the next turn, by where they come from.
@@ -237,7 +240,9 @@ async fn drive(setup: Setup) -> Exit {
         world,
         link_status: links,
         computing: Computing::default(),
+        pulse: Pulse::default(),
     });
+    shared.time_scripts();
     for (gateway, listener) in clients.into_iter().enumerate() {
         match listen(listener) {
             Ok(listener) => {
@@ -278,6 +283,10 @@ async fn turns(
             shared.command(command, &mut stop_by);
         }
         shared.turn();
+        if shared.pulse.has_beaten() {
+            // The support that came meanwhile is read before the node finds itself without.
+            tokio::time::sleep(CATCH_UP).await;
+        }
         if swept.elapsed() >= SWEEP {
             swept = Instant::now();
             shared.sweep();
@@ -336,6 +345,7 @@ impl Shared {
         let busy = due || !core.inputs.is_empty();
         let mut worked = now;
         core.tally.begin(started, self.pace.so_far());
+        self.pulse.turn_begins(now.mono);
         if busy {
             core.step(now, due);
             let began = Instant::now();

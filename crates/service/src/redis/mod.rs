@@ -59,6 +59,7 @@ pub mod users;
 pub use call::{Call, Said};
 pub use errors::Wrong;
 pub use plain::{Context, Plan};
+pub use script::time_scripts_by;
 pub use shape::Shape;
 pub use under::under;
 

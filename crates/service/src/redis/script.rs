@@ -19,6 +19,7 @@ use crate::row::Kind;
 use base::Bytes;
 use lua::{Abort, Engine, Host, Limits, Mode, Value, refusal};
 use std::cell::RefCell;
+use std::time::Duration;
 
 const SCRIPTS: Bucket = Bucket(lock::BUCKET.0 - 2);
 
@@ -31,6 +32,15 @@ const BLIND_MAX: u32 = 1_000;
 thread_local! {
     /// Compiled scripts and Lua's state: a cache, of which no answer depends.
     static ENGINE: RefCell<Engine> = RefCell::new(Engine::new(Limits::default()));
+    static STOPWATCH: RefCell<Option<Stopwatch>> = const { RefCell::new(None) };
+}
+
+type Stopwatch = Box<dyn Fn() -> Duration>;
+
+/// Scripts of this thread look at `stopwatch` all the time, and end when they have had their time. Only one node
+/// runs a script, so replicas can't come to differ by it. Without one, as in the simulator, only steps count.
+pub fn time_scripts_by(stopwatch: Stopwatch) {
+    STOPWATCH.set(Some(stopwatch));
 }
 
 pub(super) fn with_engine<T>(work: impl FnOnce(&mut Engine) -> T) -> T {
@@ -81,6 +91,10 @@ impl Host for World<'_, '_, '_> {
         // It goes on for a while as if there were no such row, so that one run asks for many.
         self.blind += u32::from(self.on.turn.lacks_rows());
         if self.blind > BLIND_MAX { Err(Abort) } else { Ok(value(answer, mode.resp3)) }
+    }
+
+    fn now_ms(&self) -> u64 {
+        STOPWATCH.with_borrow(|it| it.as_ref().map_or(0, |read| read().as_millis() as u64))
     }
 
     fn may(&mut self, args: &[Bytes]) -> Option<bool> {

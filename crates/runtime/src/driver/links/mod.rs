@@ -10,11 +10,13 @@
 
 mod incoming;
 mod line;
+mod pulse;
 mod shake;
 mod trouble;
 
 pub(super) use incoming::{Incoming, accept};
 pub(super) use line::Computing;
+pub(super) use pulse::Pulse;
 
 use super::{Core, Inputs, Shared};
 use crate::cluster::LinkStatus;
@@ -126,6 +128,7 @@ impl Shared {
                     .or_insert_with(|| self.dial(peer, kind, incarnation, address.clone()));
             }
         }
+        self.pulse.relink(core);
         self.publish(core);
     }
 
@@ -364,12 +367,16 @@ impl Shared {
     /// One write per link that has something to send.
     pub(super) fn flush_links(&self, core: &mut Core) {
         for link in core.links.values() {
-            let waiting = link.queue.borrow().bytes() > 0 && !link.blocked.get();
-            if waiting && self.flush(link).is_err() {
-                link.blocked.set(true); // Its task meets the same error and ends the link.
-                link.wake();
-            }
+            self.flush_or_end(link);
             self.tell_backlog(&mut core.inputs, link);
+        }
+    }
+
+    fn flush_or_end(&self, link: &Link) {
+        let waiting = link.queue.borrow().bytes() > 0 && !link.blocked.get();
+        if waiting && self.flush(link).is_err() {
+            link.blocked.set(true); // Its task meets the same error and ends the link.
+            link.wake();
         }
     }
 

@@ -1,0 +1,31 @@
+//! A node's heartbeats, for a driver that sends some itself while a turn takes long.
+
+use crate::node::Node;
+use crate::peer::Message;
+use base::{Bytes, Time};
+use protocols::liveness;
+use std::time::Duration;
+
+/// Makes them without the node. A heartbeat changes nothing in who sends it, so there can't be too many.
+#[derive(Clone, Copy, Debug)]
+pub struct Heartbeats {
+    /// How often one is due.
+    pub period: Duration,
+    boot: u64,
+}
+
+impl Heartbeats {
+    /// One for any peer.
+    pub fn at(self, now: Time) -> Bytes {
+        let (sent_at, boot, wall) = (now.mono, self.boot, now.wall);
+        Message::Liveness(liveness::Message::Heartbeat { sent_at, boot, wall }).encode()
+    }
+}
+
+impl Node {
+    /// Those of this life of the node.
+    pub fn heartbeats(&self) -> Heartbeats {
+        let period = Duration::from_nanos(self.core.options.liveness.heartbeat_ns);
+        Heartbeats { period, boot: self.core.liveness.boot() }
+    }
+}

@@ -1,0 +1,73 @@
+//! Heartbeats from the middle of a turn.
+//!
+//! A script can't be cut into slices, and may take longer than other nodes' support lasts. They would elect
+//! another leader, the script's outcome would be lost, and its client would try the next leader in vain. But a
+//! script looks at its stopwatch all the time, and here that look keeps the heartbeats going. A node that is
+//! stopped or hangs looks at nothing, and is replaced as soon as ever.
+
+use super::Link;
+use crate::clock::thread_cpu;
+use crate::driver::{Core, Shared};
+use base::Mono;
+use node::Heartbeats;
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use std::time::Duration;
+use wire::peer::LinkKind;
+
+/// What is needed for that while the node is at work, and can't be asked.
+#[derive(Default)]
+pub(in crate::driver) struct Pulse {
+    links: RefCell<Vec<Rc<Link>>>,
+    /// When the turn began, or its last heartbeat went.
+    since: Cell<Mono>,
+    /// The thread's processor time at that heartbeat.
+    cpu: Cell<Option<Duration>>,
+    /// Processor time between heartbeats of long turns, so that no script is ended for its machine's pause.
+    worked: Cell<Duration>,
+}
+
+impl Pulse {
+    pub fn turn_begins(&self, now: Mono) {
+        self.since.set(now);
+        self.cpu.set(None);
+    }
+
+    /// Whether the last turn needed it.
+    pub fn has_beaten(&self) -> bool {
+        self.cpu.get().is_some()
+    }
+
+    pub(super) fn relink(&self, core: &Core) {
+        let normal = core.links.values().filter(|link| link.kind == LinkKind::Normal);
+        self.links.replace(normal.cloned().collect());
+    }
+}
+
+impl Shared {
+    /// Gives the scripts of this thread their stopwatch.
+    pub(in crate::driver) fn time_scripts(self: &Rc<Self>) {
+        let (shared, heartbeats) = (Rc::downgrade(self), self.core.borrow().node.heartbeats());
+        service::redis::time_scripts_by(Box::new(move || {
+            let Some(shared) = shared.upgrade() else { return Duration::ZERO };
+            shared.beat(heartbeats);
+            shared.pulse.worked.get()
+        }));
+    }
+
+    fn beat(&self, heartbeats: Heartbeats) {
+        let (pulse, now) = (&self.pulse, self.now());
+        if now.mono < pulse.since.get() + heartbeats.period {
+            return;
+        }
+        pulse.since.set(now.mono);
+        let cpu = thread_cpu();
+        let before = pulse.cpu.replace(Some(cpu)).unwrap_or(cpu);
+        pulse.worked.update(|worked| worked + cpu.saturating_sub(before));
+        for link in pulse.links.borrow().iter().filter(|link| link.writer.borrow().is_some()) {
+            if link.queue.borrow_mut().message(heartbeats.at(now)) {
+                self.flush_or_end(link);
+            }
+        }
+    }
+}
