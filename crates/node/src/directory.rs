@@ -65,7 +65,7 @@ impl Node {
             }
         }
         self.tell_peers();
-        self.wake_moved(&before.spans);
+        self.follow_spans(&before.spans);
         self.host_spans();
         self.seek_buckets_again();
         if self.map.is_removed(self.core.me) {

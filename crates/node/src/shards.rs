@@ -62,11 +62,6 @@ impl Shards {
         Some(shard)
     }
 
-    /// The same for what gives it nothing to do.
-    pub fn get_quietly(&mut self, id: &ShardId) -> Option<&mut Shard> {
-        self.all.get_mut(id)
-    }
-
     pub fn insert(&mut self, id: ShardId, shard: Shard) {
         self.all.insert(id, shard);
         self.get_mut(&id);

@@ -144,6 +144,7 @@ impl Node {
         let machine = Machine::new(descriptor.kind);
         let mut shard = Shard::new(raft, machine, descriptor, committed);
         if is_given(id) {
+            shard.begins_empty = self.map.spans.get(&id).map(|span| span.from.is_some());
             // Thousands may begin at once: one of each asks for votes first.
             let voters = &shard.raft.membership().voters;
             let before = voters.keys().take_while(|replica| **replica != shard.descriptor.replica);

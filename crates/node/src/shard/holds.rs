@@ -40,6 +40,8 @@ pub(super) struct Holds {
     /// Keys that are on their way to another shard, or from one. They are held until the
     /// shard's bounds have changed.
     ranges: BTreeMap<Name, KeyRange>,
+    /// Those of them that an entry gives away which is not applied yet.
+    given: BTreeSet<Name>,
     /// Moments for which nobody may write here (`across/moment.rs`), each until then at most.
     moments: BTreeMap<u64, Mono>,
     aside: VecDeque<Proposal>,
@@ -164,10 +166,21 @@ impl Holds {
         self.freed |= self.ranges.remove(&name).is_some();
     }
 
-    /// The shard's bounds have changed: only what is still to come is on its way.
+    /// The log says that they go.
+    pub fn give_range(&mut self, name: Name) {
+        self.release(name);
+        self.given.insert(name);
+    }
+
+    /// The shard's bounds have changed: only what is still to come, or sure to go, is on its way.
     pub fn bounds_changed(&mut self, ledger: &Ledger) {
         let coming: BTreeSet<Name> = ledger.coming().map(|(name, _)| name).collect();
-        self.ranges.retain(|name, _| coming.contains(name));
+        let is_here = |range: &KeyRange| {
+            let next = ledger.bounds().and_then(|bounds| bounds.next(&range.start));
+            next.is_some_and(|key| range.contains(&key))
+        };
+        self.given.retain(|name| self.ranges.get(name).is_some_and(is_here));
+        self.ranges.retain(|name, _| coming.contains(name) || self.given.contains(name));
         self.freed = true;
     }
 

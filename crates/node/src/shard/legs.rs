@@ -47,7 +47,7 @@ impl Shard {
     /// Which keys the shard has, unless it has all that it can be asked for.
     pub(super) fn bounds(&self) -> Option<Arc<Bounds>> {
         let bounds = self.machine.ledger().and_then(|ledger| ledger.bounds().cloned());
-        bounds.or_else(|| self.begins_empty.then(Arc::default))
+        bounds.or_else(|| self.begins_empty.unwrap_or(true).then(Arc::default))
     }
 
     /// Whether a batch is about a key that the shard has given to another one, or not been given yet; or about
@@ -195,6 +195,7 @@ impl Shard {
             }
             Step::Prepare { name, .. } => holds.pledge(*name, now),
             Step::Settle { name, done: false } => holds.abandon(*name),
+            Step::Commit { name, gives: Some(_), .. } => holds.give_range(*name),
             Step::Commit { name, .. } | Step::Settle { name, .. } => holds.release(*name),
             // It will never be decided, since this is where it would be.
             Step::Ask { name } if answers[0] == Answer::Integer(0) => holds.abandon(*name),

@@ -83,8 +83,9 @@ pub(crate) struct Shard {
     pub hash: Option<(Index, u64)>,
     /// What the applied entries cost since this process began.
     pub written: u64,
-    /// It was made for keys that another shard has yet to give it.
-    pub begins_empty: bool,
+    /// It was made for keys that another shard has yet to give it. Only the cluster's map tells, and a node that
+    /// starts may not know that part of it yet.
+    pub begins_empty: Option<bool>,
     /// Of an ordered bucket: what it is asked for.
     pub asked: crate::spans::Asked,
     /// Whether this turn, or the next one, looks at it; and when it wants to be woken otherwise.
@@ -119,7 +120,7 @@ impl Shard {
             applied_bytes: 0,
             hash: None,
             written: 0,
-            begins_empty: false,
+            begins_empty: Some(false),
             asked: Default::default(),
             awake: false,
             wakes_at: None,

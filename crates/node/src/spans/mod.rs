@@ -94,11 +94,11 @@ impl Node {
         }
     }
 
-    /// Shards that are to have other members than by the map before do not wait for their round.
-    pub(crate) fn wake_moved(&mut self, before: &BTreeMap<ShardId, SpanRecord>) {
-        for (id, span) in self.map.spans.iter().filter(|(_, span)| span.epoch > 0) {
-            if before.get(id) != Some(span) {
-                self.shards.get_mut(id);
+    /// Wakes the replicas here of which the map says something new.
+    pub(crate) fn follow_spans(&mut self, before: &BTreeMap<ShardId, SpanRecord>) {
+        for (id, span) in self.map.spans.iter().filter(|(id, span)| before.get(id) != Some(span)) {
+            if let Some(shard) = self.shards.get_mut(id) {
+                shard.begins_empty.get_or_insert(span.from.is_some());
             }
         }
     }
@@ -130,9 +130,6 @@ impl Node {
         let replica = span.founder_at(me).expect("it was looked at");
         let membership = Membership::of_voters(span.founders.clone());
         self.found_replica(span.shard, ShardKind::Kv, replica, membership);
-        if let Some(shard) = self.shards.get_mut(&span.shard) {
-            shard.begins_empty = span.from.is_some();
-        }
     }
 
     /// Whether the map says that this replica of a shard is to be here, and that it begins empty.

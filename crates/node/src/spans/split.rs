@@ -111,11 +111,6 @@ impl Node {
     /// Goes on with splits, and begins some.
     pub(crate) fn tend_splits(&mut self, round: &BTreeSet<ShardId>) {
         let now = self.core.now.mono;
-        for to in &self.map.moving {
-            if let Some(shard) = self.shards.get_quietly(to) {
-                shard.begins_empty = true;
-            }
-        }
         let moving = self.map.moving.iter().filter_map(|to| Some((*to, self.map.spans[to].from?)));
         let led = |from: &ShardId| self.shards.get(from).is_some_and(|shard| shard.leads());
         let mine: Vec<(ShardId, ShardId)> = moving.filter(|(_, from)| led(from)).collect();
