@@ -8,6 +8,7 @@ use crate::effect::Effect;
 use crate::node::{FOUNDING, META, Node};
 use crate::placement::View;
 use crate::shard::Shard;
+use crate::spans::is_given;
 use base::{Incarnation, Refusal, ShardId};
 use protocols::raft::{Change, Role};
 use service::command::Command;
@@ -171,8 +172,9 @@ impl Node {
             if !shard.leads() || copies::is_own(id) || self.has_its_members(id) {
                 continue;
             }
-            let change = match self.is_span(id) {
-                true => self.wanted_of_span(id),
+            let change = match is_given(id) {
+                true if self.is_span(id) && self.knows_map() => self.wanted_of_span(id),
+                true => continue,
                 false => self.wanted_change(id),
             };
             if let Some(change) = change {

@@ -334,6 +334,11 @@ impl Bounds {
         self.around(&range.start).is_some_and(|around| around.and(range) == *range)
     }
 
+    /// Whether something of a range is there.
+    pub fn meet(&self, range: &KeyRange) -> bool {
+        self.0.iter().any(|own| !own.and(range).is_empty())
+    }
+
     /// The range that a key lies in.
     pub fn around(&self, key: &[u8]) -> Option<&KeyRange> {
         self.0.iter().find(|range| range.contains(key))

@@ -423,7 +423,7 @@ impl Node {
             return self.hold(id, missing, false);
         }
         if let Outcome::Wait(wait) = outcome {
-            return self.wait_for_more(id, wait.timeout_ms);
+            return self.wait_for_more(id, &wait);
         }
         let mut said = Vec::new();
         changes.retain(|change| {
@@ -437,10 +437,8 @@ impl Node {
             Change::Put(at, _) | Change::Delete(at) => row::is_key(at).then_some(at),
             Change::Reset(_) => None,
         });
-        let has = |at: &RowKey| {
-            let whole = RowKey { space: at.space, key: Bytes::new() };
-            transaction.alone.contains(at) || transaction.alone.contains(&whole)
-        };
+        // Also where it holds the whole bucket: only so does it learn which shard has them.
+        let has = |at: &RowKey| transaction.alone.contains(at);
         let shared: BTreeSet<RowKey> = shared.filter(|at| !has(at)).cloned().collect();
         if !shared.is_empty() {
             return self.hold(id, shared, true);
@@ -449,6 +447,14 @@ impl Node {
             Ok(shares) => self.pledge(id, shares, outcome, said),
             Err(failure) => self.end_transaction(id, Err(failure)),
         }
+    }
+
+    /// The shard that holds a key for a transaction has it, whatever this node has come to believe since.
+    fn holder_of(&self, id: u64, bucket: Bucket, key: &[u8]) -> Option<ShardId> {
+        let (held, at) = (&self.across.transactions.get(&id)?.held, row::place(bucket, key));
+        let believed = self.shard_of_key(bucket, key).ok()?;
+        let holds = |shard: &ShardId| held.get(shard).is_some_and(|keys| keys.contains(&at));
+        Some([believed].into_iter().chain(held.keys().copied()).find(holds).unwrap_or(believed))
     }
 
     /// Which shard makes which changes.
@@ -461,7 +467,7 @@ impl Node {
             else {
                 continue;
             };
-            let shard = self.shard_of_key(bucket, &key).map_err(Failure::Refused)?;
+            let shard = self.holder_of(id, bucket, &key).ok_or_else(gone)?;
             if *values.entry((bucket, home)).or_insert(shard) != shard {
                 return Err(Failure::Refused(Refusal::Invalid(
                     "value: it is too large to be given to a key on another shard",
@@ -475,7 +481,11 @@ impl Node {
                     self.shards_of_space(&RowKey { space: *space, key: Bytes::new() })
                 }
                 RowChange::Put(at, _) | RowChange::Delete(at) | RowChange::Edit(at, _) => {
-                    self.shard_of_row(at, values).map(|shard| vec![shard])
+                    let shard = match row::owner(at) {
+                        Owner::Key(bucket, key) => self.holder_of(id, bucket, &key),
+                        _ => self.shard_of_row(at, values),
+                    };
+                    shard.map(|shard| vec![shard])
                 }
             };
             for shard in shards.ok_or_else(gone)? {
@@ -612,13 +622,15 @@ impl Node {
     }
 
     /// There is nothing to take yet: it looks again, until it has waited for as long as it was to.
-    fn wait_for_more(&mut self, id: u64, timeout_ms: u64) {
+    fn wait_for_more(&mut self, id: u64, wait: &kv::Wait) {
         self.let_go(id);
         let now = self.core.now.mono;
         let Some(transaction) = self.across.transactions.get_mut(&id) else { return };
-        if transaction.tries == 0 && timeout_ms > 0 {
-            transaction.patience = Some(now + Duration::from_millis(timeout_ms));
+        if wait.timeout_ms > 0 {
+            let until = now + Duration::from_millis(wait.timeout_ms);
+            transaction.patience = Some(transaction.patience.map_or(until, |it| it.min(until)));
         }
+        transaction.batch.go_on_as(wait);
         transaction.tries += 1;
         if transaction.patience.is_some_and(|until| until <= now) {
             transaction.batch.hurry();

@@ -433,7 +433,7 @@ impl Node {
             core.work.full |= left == 0;
             shard.run_waiting(core);
             shard.tell_watchers(core);
-            while let Some(mut walk) = shard.next_walk(scans.takes_walks(core)) {
+            while let Some(walk) = shard.next_walk(scans.takes_walks(core)) {
                 if core.now.mono >= walk.until {
                     continue;
                 }
@@ -441,6 +441,7 @@ impl Node {
                     shard.open_moment(core, scans, &walk, name);
                     continue;
                 }
+                let Some(mut walk) = shard.unless_open(walk) else { continue };
                 match shard.bound_walk(&mut walk) {
                     Ok(()) => scans.begin(core, &shard.descriptor, walk.origin, walk.request),
                     Err(moved) => core.reply(walk.origin, Err(Failure::NotDone(moved))),

@@ -7,6 +7,7 @@ use crate::core::Origin;
 use crate::effect::Effect;
 use crate::peer::Message;
 use crate::snapshot::ChunkMessage;
+use crate::spans::is_given;
 use base::{Bytes, ClusterId, Incarnation, Membership, NodeId};
 use base::{ReplicaId, ShardId};
 use protocols::liveness::{self};
@@ -99,7 +100,7 @@ impl Node {
     ) {
         if !self.shards.contains_key(&id) {
             let joined = to == ReplicaId(self.identity.incarnation.0) && !self.identity.founder;
-            if joined || self.joins_span(id, to) {
+            if joined && !is_given(id) || self.joins_span(id, to) && self.knows_map() {
                 tracing::info!(node = %self.core.me, shard = %id, "hosting replica {to}");
                 self.found_replica(id, kind, to, Membership::default());
             }

@@ -114,6 +114,7 @@ impl Shard {
         draft.closed |= is_large;
         if let Command::Leg(step) = &next.command {
             self.took_step(next.origin, core.now.mono, step, &ran.reply);
+            draft.has_steps |= !ran.changes.is_empty();
         }
         let waits = match &ran.reply {
             service::Reply::Kv(Outcome::Wait(wait)) => Some((**wait).clone()),
@@ -215,11 +216,8 @@ impl Shard {
 
     fn sleep(&mut self, now: Mono, next: Proposal, wait: Wait) {
         let Proposal { origin, mut command, slept } = next;
-        if let Command::Kv(batch) = &mut command
-            && let Some((_, Op::Command(args))) = batch.ops.first_mut()
-            && !wait.instead.is_empty()
-        {
-            args.clone_from(&wait.instead);
+        if let Command::Kv(batch) = &mut command {
+            batch.go_on_as(&wait);
         }
         let after = |ms: u64| (ms > 0).then(|| now + Duration::from_millis(ms));
         let (ticket, until) =
@@ -230,7 +228,7 @@ impl Shard {
     }
 
     /// These go on next, in their order.
-    fn go_on(&mut self, woken: Vec<Sleeper>) {
+    pub(super) fn go_on(&mut self, woken: Vec<Sleeper>) {
         for Sleeper { ticket, origin, command, until, .. } in woken.into_iter().rev() {
             let slept = Some((ticket, until));
             self.writes.queue.push_front(Proposal { origin, command, slept });
@@ -288,6 +286,7 @@ impl Shard {
             next.slept.is_some() || matches!(&next.command, Command::Kv(batch) if batch.blocks())
         };
         self.writes.queue.retain(|next| !(gone(next.origin) && waits(next)));
+        self.writes.holds.take_aside_if(|next| gone(next.origin) && waits(next));
     }
 
     /// This replica leads no more: who sleeps here asks the next leader.

@@ -161,6 +161,18 @@ impl Holds {
         self.ranges.get(&name) == Some(range)
     }
 
+    /// The range that it holds.
+    pub fn range_of(&self, name: Name) -> Option<&KeyRange> {
+        self.ranges.get(&name)
+    }
+
+    /// Somebody still works for it.
+    pub fn keep_on(&mut self, name: Name, now: Mono) {
+        if let Some(hold) = self.by_name.get_mut(&name) {
+            hold.at = now;
+        }
+    }
+
     /// The keys of a range stay where they are.
     pub fn drop_range(&mut self, name: Name) {
         self.freed |= self.ranges.remove(&name).is_some();
@@ -175,12 +187,12 @@ impl Holds {
     /// The shard's bounds have changed: only what is still to come, or sure to go, is on its way.
     pub fn bounds_changed(&mut self, ledger: &Ledger) {
         let coming: BTreeSet<Name> = ledger.coming().map(|(name, _)| name).collect();
-        let is_here = |range: &KeyRange| {
-            let next = ledger.bounds().and_then(|bounds| bounds.next(&range.start));
-            next.is_some_and(|key| range.contains(&key))
-        };
+        let is_here = |range: &KeyRange| ledger.bounds().is_some_and(|bounds| bounds.meet(range));
         self.given.retain(|name| self.ranges.get(name).is_some_and(is_here));
-        self.ranges.retain(|name, _| coming.contains(name) || self.given.contains(name));
+        self.ranges.retain(|name, range| {
+            let is_awaited = self.by_name.contains_key(name) && !is_here(range);
+            coming.contains(name) || is_awaited || self.given.contains(name)
+        });
         self.freed = true;
     }
 

@@ -7,7 +7,7 @@ use super::holds::Admission;
 use super::write::Proposal;
 use crate::api::Reply;
 use crate::core::{Core, Origin};
-use base::{Bytes, Index, Mono, NodeId, Stamp};
+use base::{Bytes, Index, KeyRange, Mono, NodeId, Stamp};
 use service::computed::RowChange;
 use service::kv::sharded::is_sharded;
 use service::kv::{self, Answer, BUCKETS, Batch, Bucket, Op, Outcome};
@@ -50,6 +50,13 @@ impl Shard {
         bounds.or_else(|| self.begins_empty.unwrap_or(true).then(Arc::default))
     }
 
+    /// Whether this replica leads, has all of these keys, and is about to be given no others.
+    pub fn has_for_sure(&self, keys: &KeyRange) -> bool {
+        let is_quiet = self.machine.ledger().is_some_and(|ledger| ledger.coming().next().is_none());
+        let knows = self.leads() && self.is_settled() && self.loading.is_none();
+        knows && is_quiet && self.bounds().is_none_or(|bounds| bounds.cover(keys))
+    }
+
     /// Whether a batch is about a key that the shard has given to another one, or not been given yet; or about
     /// all keys, of which it has some.
     pub(super) fn is_foreign(&self, batch: &Batch) -> bool {
@@ -79,6 +86,9 @@ impl Shard {
             self.writes.holds.bounds_changed(ledger);
             // What became of the keys that came or went is in another shard's history.
             self.history.forget(stamp);
+            // Who waits for a key that has gone is sent after it.
+            let sleepers = self.writes.sleepers.leave();
+            self.go_on(sleepers);
         }
     }
 
@@ -115,6 +125,7 @@ impl Shard {
 
     /// Whether a transaction may take a step at `stamp`.
     pub(super) fn admit(&mut self, stamp: Stamp, step: &Step) -> Admission {
+        let bounds = self.bounds();
         let holds = &mut self.writes.holds;
         if holds.are_in_moment() {
             match step {
@@ -128,8 +139,11 @@ impl Shard {
         }
         let may = match step {
             Step::HoldRange { name, range, .. } => return holds.admit_range(*name, range),
-            Step::Fill { changes, .. } => {
-                !changes.iter().any(|change| changed_key(change).is_some())
+            // One that is late must not put old pages into a value that another one has brought.
+            Step::Fill { name, changes } => {
+                let lacks = |range| bounds.is_some_and(|bounds| !bounds.meet(range));
+                holds.range_of(*name).is_some_and(lacks)
+                    && !changes.iter().any(|change| changed_key(change).is_some())
             }
             // What a shard is given nobody has asked it for yet.
             Step::Prepare { takes: Some(_), changes, .. } => {
@@ -193,6 +207,7 @@ impl Shard {
                 holds.pledge(*name, now);
                 holds.take_range(*name, range.clone());
             }
+            Step::Check { name, .. } | Step::Fill { name, .. } => holds.keep_on(*name, now),
             Step::Prepare { name, .. } => holds.pledge(*name, now),
             Step::Settle { name, done: false } => holds.abandon(*name),
             Step::Commit { name, gives: Some(_), .. } => holds.give_range(*name),

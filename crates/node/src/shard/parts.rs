@@ -249,10 +249,7 @@ impl Shard {
 
     pub(super) fn end_parting(&mut self, core: &mut Core, failure: &Failure) {
         if let Some(parting) = self.writes.parting.take() {
-            self.writes.ahead.clear();
-            for origin in parting.draft.origins {
-                core.reply(origin, Err(failure.clone()));
-            }
+            self.discard(core, parting.draft, failure);
         }
     }
 }

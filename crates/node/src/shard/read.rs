@@ -134,6 +134,18 @@ impl Shard {
         if may { self.reads.walks.pop_front().map(|(walk, _)| walk) } else { None }
     }
 
+    /// Keeps a read of many keys, some of which were pledged while it waited; gives back any other.
+    pub fn unless_open(&mut self, walk: Walk) -> Option<Walk> {
+        if let Some(ledger) = self.machine.ledger().filter(|ledger| !ledger.has_no_pledges())
+            && let Wanted::Read(batch) = &walk.request
+            && kv::rows(batch).any(|key| ledger.is_open(&key))
+        {
+            self.reads.walks.push_back((walk, ledger.pledged()));
+            return None;
+        }
+        Some(walk)
+    }
+
     /// Lets a walk end where this shard's keys do. An error if it begins with another one's.
     pub fn bound_walk(&self, walk: &mut Walk) -> Result<(), NotDone> {
         let Some(bounds) = self.bounds() else { return Ok(()) };

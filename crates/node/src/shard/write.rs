@@ -110,6 +110,8 @@ pub(super) struct Draft {
     bytes: usize,
     /// It takes no more.
     pub closed: bool,
+    /// Steps of transactions are in it, by which keys are held or free already.
+    pub has_steps: bool,
 }
 
 impl Draft {
@@ -274,13 +276,24 @@ impl Shard {
                 self.await_entry(core.me, at, (core.now.mono, first), draft);
             }
             Err(error) => {
-                self.writes.ahead.clear();
                 let failure = Failure::NotDone(not_done(&error));
-                for origin in draft.origins {
-                    core.reply(origin, Err(failure.clone()));
-                }
+                self.discard(core, draft, &failure);
                 self.untell(core, &failure);
             }
+        }
+    }
+
+    /// An entry gets no place in the log: nothing counts that was done for it beforehand.
+    pub(super) fn discard(&mut self, core: &mut Core, draft: Draft, failure: &Failure) {
+        self.writes.ahead.clear();
+        if draft.has_steps && self.leads() && self.writes.holds_of == Some(self.raft.term()) {
+            // What is held is learnt anew from the rows, as by a new leader.
+            let last = self.writes.pending.back().map_or(self.applied(), |pending| pending.index);
+            self.writes.inherited = Some((last, core.now.mono));
+            (self.writes.holds_of, self.writes.halt) = (None, Some(Halt::Applied(last)));
+        }
+        for origin in draft.origins {
+            core.reply(origin, Err(failure.clone()));
         }
     }
 

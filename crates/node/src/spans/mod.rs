@@ -104,7 +104,7 @@ impl Node {
     }
 
     /// Whether the map here is as new as the cluster's was after this process began.
-    fn knows_map(&mut self) -> bool {
+    pub(crate) fn knows_map(&mut self) -> bool {
         match self.spans.since {
             Since::Known(index) => self.map_at >= index,
             Since::Asked => false,

@@ -8,6 +8,7 @@
 //!   Look       what lies from m on, about 256 KiB: it ends before p
 //!   HoldRange  old: nobody writes m..p
 //!   Read       the rows as they are now
+//!   HoldRange  new, if there are large values: nobody else brings pages for m..p
 //!   Fill       new: pages of large values, which nobody sees yet
 //!   Prepare    new pledges the rows, and that m..p is its own
 //!   Commit     old deletes them, and m..p is not its own any more
@@ -21,7 +22,7 @@
 //! the other is asked for so often that it should be on two nodes, in the middle of these.
 //! In a hashed bucket slots stand in the place of keys, and only bytes count.
 
-use super::{Size, is_given};
+use super::{ASK, Size, is_given};
 use crate::api::{Call, Reply};
 use crate::node::{META, Node};
 use crate::shard::Shard;
@@ -100,6 +101,7 @@ pub(crate) enum SplitLeg {
     Look,
     Hold,
     Read,
+    Await,
     Pages,
     Fill,
     Prepare,
@@ -118,7 +120,10 @@ impl Node {
         self.spans.splits.tight.retain(|to, _| self.map.moving.contains(to));
         for (to, from) in mine {
             let rests = self.spans.splits.moves.get(&to).map(|it| it.rest_until);
-            if rests.is_none_or(|until| until > Mono(0) && until <= now) {
+            let is_due = rests.is_none_or(|until| until > Mono(0) && until <= now);
+            // Keys that have yet to arrive from an earlier split would seem to have gone.
+            let [start, end] = [from, to].map(|id| self.map.spans[&id].start.clone());
+            if is_due && self.shards[&from].has_for_sure(&KeyRange { start, end: Some(end) }) {
                 self.move_next(to, from);
             }
         }
@@ -206,13 +211,20 @@ impl Node {
             }
             SplitLeg::Read => {
                 bit.take_rows(found);
-                self.move_pages(to);
+                let step = Step::HoldRange { name, bucket, range: bit.range.clone() };
+                match bit.values.is_empty() {
+                    true => self.move_pages(to),
+                    false => self.send_leg_of(to, to, step, SplitLeg::Await),
+                }
             }
             SplitLeg::Pages => {
                 let changes = bit.take_pages(next, found);
                 self.send_leg_of(to, to, Step::Fill { name, changes }, SplitLeg::Fill);
+                // A value may take longer than keys are held for who is not heard of.
+                let step = Box::new(Step::Check { name, reads: Vec::new() });
+                self.send_unheard(from, self.core.now.mono + ASK, Call::Leg { shard: from, step });
             }
-            SplitLeg::Fill => self.move_pages(to),
+            SplitLeg::Await | SplitLeg::Fill => self.move_pages(to),
             SplitLeg::Prepare => {
                 let (changes, gives) = (std::mem::take(&mut bit.gone), Some(bit.range.clone()));
                 let step =

@@ -1,9 +1,10 @@
 //! The test works for a transaction over several shards, and stands still at the worst moments.
 
-use super::sharded::{make, make_ordered, one, spans};
+use super::sharded::{command, make, make_ordered, one, spans};
 use super::*;
 use base::time::SECOND;
 use base::{KeyRange, ShardId};
+use service::computed::RowChange;
 use service::legs::{Name, Step};
 use service::row;
 use underpin_node::KV;
@@ -16,6 +17,75 @@ fn takes(cluster: &mut Cluster, shard: ShardId, step: Step) -> bool {
         Ok(Reply::Kv(Outcome::Answers(answers))) => answers[0] != kv::Answer::Integer(0),
         other => panic!("{other:?}"),
     }
+}
+
+/// Asks node 1 on a connection of its own, and lets a moment pass.
+fn ask(cluster: &mut Cluster, call: Call) -> ConnId {
+    let (conn, deadline) = (ConnId(cluster.numbered), Mono(cluster.now + 60 * SECOND));
+    let request = Request { conn, seq: 1, deadline, consistency: Consistency::Strong, call };
+    cluster.send(cluster.now, NodeId(1), Input::Client(FromConn::Request(request)));
+    cluster.run_until(cluster.now + DELAY / 2);
+    conn
+}
+
+fn ask_for(cluster: &mut Cluster, bucket: Bucket, op: Op) -> ConnId {
+    let conn = ask(cluster, Call::Kv(Batch::one(bucket, op)));
+    cluster.run_until(cluster.now + 20 * MILLISECOND);
+    conn
+}
+
+/// What it is answered, if that comes soon.
+fn answer(cluster: &mut Cluster, conn: ConnId) -> Option<kv::Answer> {
+    cluster.run_until(cluster.now + 100 * MILLISECOND);
+    let (_, answer) = cluster.answers.iter().find(|(_, answer)| answer.conn == conn)?;
+    match &answer.result {
+        Ok(Reply::Kv(Outcome::Answers(answers))) => answers.first().cloned(),
+        _ => None,
+    }
+}
+
+/// As the youngest of all transactions, for which others wait.
+fn hold_alone(name: Name, bucket: Bucket, key: &str) -> Step {
+    Step::Hold {
+        name,
+        since: u64::MAX,
+        alone: true,
+        rows: vec![row::place(bucket, key.as_bytes())],
+    }
+}
+
+fn pledge_deletion(
+    cluster: &mut Cluster,
+    (bucket, shard): (Bucket, ShardId),
+    name: Name,
+    key: &str,
+) {
+    let changes = vec![RowChange::Delete(row::place(bucket, key.as_bytes()))];
+    let pledge = Step::Prepare { name, home: KV, reads: Vec::new(), changes, takes: None };
+    assert!(takes(cluster, shard, hold_alone(name, bucket, key)) && takes(cluster, shard, pledge));
+}
+
+fn part(start: &str, end: &str) -> KeyRange {
+    KeyRange { start: text(start), end: (!end.is_empty()).then(|| text(end)) }
+}
+
+/// Begins a split at `m` that does not get on: the test holds `n`. Says which shard is new.
+fn stalled_split(cluster: &mut Cluster, bucket: Bucket, shard: ShardId) -> ShardId {
+    assert!(takes(cluster, shard, hold_alone(Name(9, 9), bucket, "n")));
+    sharded::split(cluster, "m");
+    spans(cluster, 1)[1].shard
+}
+
+/// Keys without rows go from one shard to another, which has yet to hear that they have.
+fn hand_over(cluster: &mut Cluster, bucket: Bucket, [home, to]: [ShardId; 2], range: KeyRange) {
+    let (reads, changes, gives) = (Vec::new(), Vec::new(), Some(range.clone()));
+    assert!(takes(cluster, home, Step::HoldRange { name: NAME, bucket, range }));
+    assert!(takes(
+        cluster,
+        to,
+        Step::Prepare { name: NAME, home, reads, changes, takes: gives.clone() }
+    ));
+    assert!(takes(cluster, home, commit(vec![to], gives)));
 }
 
 fn hold(bucket: Bucket) -> Step {
@@ -86,13 +156,12 @@ fn a_shard_that_was_given_nothing_yet_has_no_keys_after_a_restart_either() {
     cluster.run_until(cluster.now + 3 * SECOND);
     let (shard, step) = (spans(&cluster, 1)[1].shard, Box::new(hold(bucket)));
     assert!(spans(&cluster, 1)[1].leader.is_some());
-    let held = cluster.call(1, Call::Leg { shard, step });
-    assert!(matches!(held, Err(base::Failure::NotDone(_))), "{held:?}");
+    let held = ask(&mut cluster, Call::Leg { shard, step });
+    assert_eq!(answer(&mut cluster, held), None);
 }
 
 #[test]
 fn keys_that_the_log_gives_away_are_not_written_when_others_come_just_before() {
-    let part = |start, end| KeyRange { start: text(start), end: Some(text(end)) };
     for after in 0..20 {
         let (mut cluster, bucket, shard) = one_shard();
         let (name, reads, changes) = (Name(8, 8), Vec::new(), Vec::new());
@@ -119,4 +188,121 @@ fn keys_that_the_log_gives_away_are_not_written_when_others_come_just_before() {
         let done = cluster.answers.iter().filter(|(_, answer)| answer.result.is_ok());
         assert_eq!(done.map(|(_, answer)| answer.conn.0).collect::<Vec<_>>(), [100, 105]);
     }
+}
+
+#[test]
+fn a_key_is_written_where_it_is_held_whatever_its_node_has_heard_since() {
+    let (mut cluster, bucket, shard) = one_shard();
+    let (cluster, other) = (&mut cluster, Name(8, 8));
+    let new = stalled_split(cluster, bucket, shard);
+    hand_over(cluster, bucket, [shard, new], part("m", "n"));
+    assert!(takes(cluster, KV, hold_alone(other, Bucket(0), "home")));
+    let ops = vec![(Bucket(0), Op::Add(text("home"), 1)), (bucket, Op::Add(text("z"), 1))];
+    let written = ask(cluster, Call::Kv(Batch { conditions: Vec::new(), ops }));
+    ask_for(cluster, bucket, Op::GetMany(vec![text("m"), text("z")]));
+    takes(cluster, KV, Step::Release { name: other });
+    assert_eq!(answer(cluster, written), Some(kv::Answer::Integer(1)));
+    assert_eq!(one(cluster, 2, bucket, Op::Get(text("z"))), kv::Answer::Bytes(text("1")));
+}
+
+#[test]
+fn a_pledge_holds_on_if_the_log_had_no_room_for_its_end() {
+    let mut options = Options::default();
+    options.raft.uncommitted_bytes_max = 1;
+    let cluster = &mut Cluster::new(3, &options);
+    let bucket = make_ordered(cluster, "bank", 64 << 20);
+    let (shard, settle) = (spans(cluster, 1)[0].shard, Step::Settle { name: NAME, done: true });
+    pledge_deletion(cluster, (bucket, shard), NAME, "key");
+    ask(cluster, Call::Kv(Batch::one(bucket, Op::Add(text("other"), 1))));
+    let refused = ask(cluster, Call::Leg { shard, step: Box::new(settle.clone()) });
+    assert_eq!(answer(cluster, refused), None);
+    let added = ask_for(cluster, bucket, Op::Add(text("key"), 1));
+    assert_eq!(answer(cluster, added), None, "it would be undone");
+    assert!(takes(cluster, shard, settle));
+}
+
+#[test]
+fn pages_come_only_from_who_is_bringing_their_keys_now() {
+    let (mut cluster, bucket, shard) = one_shard();
+    let (cluster, name) = (&mut cluster, Name(8, 8));
+    let new = stalled_split(cluster, bucket, shard);
+    let awaits = || Step::HoldRange { name, bucket, range: part("m", "n") };
+    let fill = || Step::Fill { name, changes: Vec::new() };
+    assert!(!takes(cluster, new, fill()));
+    assert!(takes(cluster, new, awaits()) && takes(cluster, new, fill()));
+    hand_over(cluster, bucket, [shard, new], part("m", "n"));
+    takes(cluster, new, Step::Settle { name: NAME, done: true });
+    assert!(!takes(cluster, new, fill()));
+    assert!(takes(cluster, new, awaits()) && !takes(cluster, new, fill()));
+}
+
+#[test]
+fn keys_on_their_way_are_held_for_as_long_as_their_mover_is_heard_of() {
+    let (mut cluster, bucket, shard) = one_shard();
+    takes(&mut cluster, shard, Step::HoldRange { name: NAME, bucket, range: part("m", "") });
+    for (seconds, holds) in [(6, true), (6, true), (11, false)] {
+        cluster.run_until(cluster.now + seconds * SECOND);
+        assert_eq!(
+            takes(&mut cluster, shard, Step::Check { name: NAME, reads: Vec::new() }),
+            holds
+        );
+    }
+}
+
+#[test]
+fn a_split_does_not_end_before_the_keys_of_the_one_before_have_arrived() {
+    let (mut cluster, bucket, shard) = one_shard();
+    let cluster = &mut cluster;
+    let new = stalled_split(cluster, bucket, shard);
+    hand_over(cluster, bucket, [shard, new], part("m", "n"));
+    takes(cluster, new, Step::Settle { name: NAME, done: true });
+    takes(cluster, shard, Step::Release { name: Name(9, 9) });
+    hand_over(cluster, bucket, [shard, new], part("n", ""));
+    cluster.run_until(cluster.now + 400 * MILLISECOND);
+    sharded::split(cluster, "t");
+    let added = ask_for(cluster, bucket, Op::Add(text("z"), 1));
+    assert_eq!(answer(cluster, added), Some(kv::Answer::Integer(1)));
+}
+
+#[test]
+fn a_read_of_many_keys_waits_for_what_was_pledged_while_it_waited() {
+    let (mut cluster, bucket, shard) = one_shard();
+    let (cluster, later) = (&mut cluster, Name(8, 8));
+    one(cluster, 1, bucket, Op::Add(text("key2"), 1));
+    pledge_deletion(cluster, (bucket, shard), NAME, "key1");
+    let read = ask_for(cluster, bucket, Op::Exists(sharded::keys(3_000)));
+    pledge_deletion(cluster, (bucket, shard), later, "key2");
+    for (name, due) in [(NAME, None), (later, Some(kv::Answer::Integer(0)))] {
+        takes(cluster, shard, Step::Settle { name, done: true });
+        assert_eq!(answer(cluster, read), due);
+    }
+}
+
+#[test]
+fn nothing_is_popped_for_who_left_while_a_transaction_held_the_list() {
+    let (mut cluster, bucket, shard) = one_shard();
+    let cluster = &mut cluster;
+    one(cluster, 1, bucket, command(&["RPUSH", "jobs", "x"]));
+    takes(cluster, shard, hold_alone(NAME, bucket, "jobs"));
+    let conn = ask_for(cluster, bucket, command(&["BLPOP", "jobs", "0"]));
+    cluster.send(cluster.now, NodeId(1), Input::Client(FromConn::Close(conn)));
+    assert_eq!(answer(cluster, conn), None);
+    takes(cluster, shard, Step::Release { name: NAME });
+    cluster.run_until(cluster.now + SECOND);
+    assert_eq!(one(cluster, 2, bucket, command(&["LLEN", "jobs"])), kv::Answer::Integer(1));
+}
+
+#[test]
+fn who_waits_for_keys_hears_of_them_on_whichever_shards_they_come_to_lie() {
+    let (mut cluster, bucket, _) = one_shard();
+    let cluster = &mut cluster;
+    let popped = ask_for(cluster, bucket, command(&["BLPOP", "queue", "0"]));
+    sharded::split(cluster, "m");
+    one(cluster, 2, bucket, command(&["RPUSH", "queue", "x"]));
+    assert!(matches!(answer(cluster, popped), Some(kv::Answer::List(_))));
+
+    let read = command(&["XREAD", "BLOCK", "0", "STREAMS", "a", "z", "$", "$"]);
+    let read = ask_for(cluster, bucket, read);
+    one(cluster, 2, bucket, command(&["XADD", "z", "*", "field", "value"]));
+    assert!(matches!(answer(cluster, read), Some(kv::Answer::PairsOrMap(_))));
 }

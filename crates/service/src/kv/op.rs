@@ -443,6 +443,15 @@ impl Batch {
         self.ops.push((Bucket(0), Op::Say(Box::new(Answer::Done))));
     }
 
+    /// It has begun to wait: what it means by "from now on" stays as it is now.
+    pub fn go_on_as(&mut self, wait: &Wait) {
+        if let Some((_, Op::Command(args))) = self.ops.first_mut()
+            && !wait.instead.is_empty()
+        {
+            args.clone_from(&wait.instead);
+        }
+    }
+
     /// The same for a command that must not wait at all, as in a transaction.
     pub fn never_wait(&mut self) {
         self.ops.push((Bucket(0), Op::Say(Box::new(Answer::Nil))));
