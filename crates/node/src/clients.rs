@@ -16,6 +16,8 @@
 //! ```
 //!
 //! Requests to different shards have no order among each other, so only what was done on the same one counts.
+//! But a split changes which shard has a key: a request goes by new routes only when those before it that went by
+//! older ones are answered.
 
 use crate::api::{Call, Request};
 use crate::levels::Seen;
@@ -77,6 +79,8 @@ struct InFlight {
     sent: Option<Box<Request>>,
     /// Its client has a part of the answer.
     begun: bool,
+    /// By which routes its shard was chosen, if that may be split.
+    routed: Option<u64>,
 }
 
 #[derive(Debug, Default)]
@@ -88,6 +92,8 @@ struct Client {
     /// ones are in flight.
     done: Vec<(Option<ShardId>, u64)>,
     seen: Seen,
+    /// None of its requests goes by older routes than these.
+    routes: u64,
 }
 
 /// A stamp that no replica has applied yet: only the leader will do.
@@ -136,6 +142,8 @@ pub(crate) struct Clients {
     strays: BTreeSet<ShardId>,
     /// Who was the last to send one back; this node itself if it had no place to go.
     refused_by: Option<NodeId>,
+    /// Counts how often keys were heard to have another shard.
+    routes: u64,
 }
 
 impl Clients {
@@ -156,7 +164,7 @@ impl Clients {
     pub fn begin(&mut self, request: &Request) {
         let (seq, deadline, writes) = (request.seq, request.deadline, !reads_only(&request.call));
         let (place, sent, begun) = (Place::Here, None, false);
-        let flight = InFlight { seq, deadline, writes, place, sent, begun };
+        let flight = InFlight { seq, deadline, writes, place, sent, begun, routed: None };
         let client = Client { in_flight: [flight].into(), ..Client::default() };
         self.clients.insert(request.conn, client);
         self.waiting += 1;
@@ -201,7 +209,15 @@ impl Clients {
             assert!(newest < Some(seq), "{conn} used request number {seq} after {newest:?}");
             let (writes, place) = (!reads_only(&request.call), Place::Here);
             let (sent, begun) = (None, false);
-            client.in_flight.push_back(InFlight { seq, deadline, writes, place, sent, begun });
+            client.in_flight.push_back(InFlight {
+                seq,
+                deadline,
+                writes,
+                place,
+                sent,
+                begun,
+                routed: None,
+            });
             out.push(request);
         }
         if !client.queue.is_empty() {
@@ -275,6 +291,37 @@ impl Clients {
             self.went(request, Place::Undone(Some(shard)));
         }
         follows
+    }
+
+    /// Some keys go to another shard from now on.
+    pub fn keys_moved(&mut self) {
+        self.routes += 1;
+    }
+
+    /// A request's shard was chosen just now.
+    pub fn note_route(&mut self, request: &Request) {
+        let routes = self.routes;
+        if let Some(flight) = self.in_flight(request.conn, request.seq) {
+            flight.routed = Some(routes);
+        }
+    }
+
+    /// Whether keys have moved since a request's shard was chosen.
+    pub fn has_old_route(&mut self, request: &Request) -> bool {
+        let routed = self.in_flight(request.conn, request.seq).and_then(|flight| flight.routed);
+        routed.is_some_and(|routes| routes < self.routes)
+    }
+
+    /// Whether that is so for one before it.
+    pub fn is_behind_old_route(&mut self, request: &Request) -> bool {
+        let client = self.clients.get_mut(&request.conn).filter(|it| it.routes < self.routes);
+        let Some(client) = client else { return false };
+        let is_old = |flight: &&InFlight| flight.routed.is_some_and(|routes| routes < self.routes);
+        let first = client.in_flight.iter().find(is_old);
+        if first.is_none() {
+            client.routes = self.routes;
+        }
+        first.is_some_and(|flight| flight.seq < request.seq)
     }
 
     /// Whether requests are under way to former leaders, as far as is known.

@@ -67,6 +67,11 @@ pub trait Rows {
         false
     }
 
+    /// What time it is for a key, where keys are of several shards, each with a time of its own.
+    fn time_of(&self, _key: &RowKey) -> Option<Stamp> {
+        None
+    }
+
     /// When the leader that runs a computed batch began to lead, by the shard's time.
     fn led_since(&self) -> Stamp {
         Stamp(0)

@@ -63,7 +63,7 @@ pub struct Holder {
     pub until_ms: u64,
     /// It was its turn in line, and it has not heard so yet.
     pub called: bool,
-    /// The request that it was granted for, if that has a number: asked again, it is the same grant.
+    /// The request that it was last granted for, if that has a number: asked again, it is the same grant.
     pub request: Bytes,
 }
 
@@ -124,11 +124,12 @@ impl Lock {
         self.go_on(moment, called);
         if let Some(holder) = self.holders.iter_mut().find(|holder| holder.owner == wish.owner) {
             let same = holder.called || !wish.request.is_empty() && holder.request == wish.request;
-            if !same {
-                if holder.shared && !wish.shared {
-                    return Wish::Shares;
-                }
-                holder.count += 1;
+            if holder.shared && !wish.shared {
+                return Wish::Shares;
+            }
+            holder.count += u32::from(!same);
+            if !wish.request.is_empty() {
+                holder.request = wish.request;
             }
             holder.called = false;
             holder.until_ms = holder.until_ms.max(moment.now_ms + wish.lease_ms);
@@ -147,6 +148,10 @@ impl Lock {
             (Some(place), false) => {
                 self.line.remove(place);
                 self.go_on(moment, called);
+            }
+            (Some(place), true) if self.line[place] != wish => {
+                self.line[place] = wish.clone();
+                return self.acquire(moment, wish, patient, called);
             }
             _ => {}
         }

@@ -203,13 +203,6 @@ pub fn version_of(row: &[u8]) -> Option<Stamp> {
     stamp.map(|stamp| Stamp(u64::from_le_bytes(stamp)))
 }
 
-/// The same row of a key with another version.
-pub fn with_version(row: &[u8], version: Stamp) -> Bytes {
-    let mut row = row.to_vec();
-    row[2..10].copy_from_slice(&version.0.to_le_bytes());
-    row.into()
-}
-
 /// The space of a bucket's keys.
 pub fn space(bucket: Bucket) -> Space {
     Space(1 + u32::from(bucket.0))

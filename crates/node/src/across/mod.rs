@@ -147,10 +147,11 @@ impl Node {
         }
     }
 
-    /// A request concerns several shards.
+    /// A request waits for its turn: it concerns several shards, or its keys may have gone from one to another.
     pub(crate) fn begin_across(&mut self, request: Request) {
         let stream = self.across.streams.entry(request.conn).or_default();
-        stream.waiting.push_back(request);
+        let place = stream.waiting.partition_point(|other| other.seq < request.seq);
+        stream.waiting.insert(place, request);
     }
 
     /// Those whose turn it is go on.
@@ -182,7 +183,7 @@ impl Node {
             }
             let several = matches!(self.route_of(&next.call), Ok(Route::Several));
             let bulky = !several && self.is_bulky(&next.call);
-            if !bulky && !several {
+            if !bulky && !several && !self.clients.is_behind_old_route(&next) {
                 self.dispatch_now(next);
                 continue;
             }

@@ -27,12 +27,15 @@ impl Moved {
         self.known.get(&heir).filter(|known| key < &known[..]).map(|_| heir)
     }
 
-    fn learn(&mut self, map: &ClusterMap, from: ShardId, key: &[u8]) {
-        let Some(heir) = Moved::heir(map, from, key) else { return };
+    /// Whether that is new.
+    fn learn(&mut self, map: &ClusterMap, from: ShardId, key: &[u8]) -> bool {
+        let Some(heir) = Moved::heir(map, from, key) else { return false };
         self.known.retain(|shard, _| map.moving.contains(shard));
         let next = Bytes::from([key, &[0]].concat());
         let known = self.known.entry(heir).or_default();
+        let is_new = *known < next;
         *known = next.max(known.clone());
+        is_new
     }
 }
 
@@ -149,8 +152,10 @@ impl Node {
 
     /// The same of a position.
     pub(super) fn learn_moved_at(&mut self, bucket: Bucket, position: &[u8]) {
-        if let Some(from) = self.map.shard_at(bucket, position) {
-            self.across.moved.learn(&self.map, from, position);
+        if let Some(from) = self.map.shard_at(bucket, position)
+            && self.across.moved.learn(&self.map, from, position)
+        {
+            self.clients.keys_moved();
         }
     }
 }

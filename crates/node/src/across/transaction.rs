@@ -41,6 +41,7 @@ const AGAIN: Duration = Duration::from_millis(50);
 /// Rows that shards gave out, and those that were asked for in vain.
 struct Known<'a> {
     rows: &'a BTreeMap<RowKey, Option<Bytes>>,
+    times: &'a BTreeMap<RowKey, Stamp>,
     missing: RefCell<BTreeSet<RowKey>>,
     events: Events,
 }
@@ -62,6 +63,10 @@ impl Rows for Known<'_> {
 
     fn lacks_rows(&self) -> bool {
         !self.missing.borrow().is_empty()
+    }
+
+    fn time_of(&self, key: &RowKey) -> Option<Stamp> {
+        self.times.get(key).copied()
     }
 
     fn events(&self) -> Events {
@@ -87,10 +92,9 @@ pub(super) struct Transaction {
     values: BTreeMap<(Bucket, Home), ShardId>,
     guards: Guards,
     covered: Covered,
-    /// The earliest time that a shard told.
-    stamp: Stamp,
-    /// What each told last.
-    times: BTreeMap<ShardId, Stamp>,
+    /// When each key began to be held, by its own shard's time: its end is counted from there, and that is its
+    /// version if it is written. Times of shards may be seconds apart.
+    times: BTreeMap<RowKey, Stamp>,
     /// The keys that shards hold for it.
     held: BTreeMap<ShardId, BTreeSet<RowKey>>,
     /// Shards that may have pledged changes.
@@ -190,7 +194,6 @@ impl Node {
             values: BTreeMap::new(),
             guards,
             covered: Covered::default(),
-            stamp: Stamp(u64::MAX),
             times: BTreeMap::new(),
             held: BTreeMap::new(),
             pledged: BTreeSet::new(),
@@ -224,7 +227,6 @@ impl Node {
         transaction.alone.clear();
         transaction.values.clear();
         transaction.covered = Covered::default();
-        transaction.stamp = Stamp(u64::MAX);
         transaction.times.clear();
         transaction.stage = Stage::Holds;
         let (batch, origin) = (&transaction.batch, transaction.origin);
@@ -403,13 +405,9 @@ impl Node {
         }
         let (events, wall) = (self.core.events, self.core.now.wall);
         let Some(transaction) = self.across.transactions.get_mut(&id) else { return };
-        let known = Known { rows: &transaction.rows, missing: RefCell::default(), events };
-        // A version must be another one than any that the key had.
-        let versions = transaction.rows.iter().filter_map(|(at, row)| {
-            row.as_ref().filter(|_| row::is_key(at)).and_then(|row| row::version_of(row))
-        });
-        let newest = versions.max().unwrap_or_default();
-        let now = Stamp(transaction.stamp.0.min(wall.0)).max(Stamp(newest.0 + 1));
+        let Transaction { rows, times, .. } = &*transaction;
+        let known = Known { rows, times, missing: RefCell::default(), events };
+        let now = times.values().max().copied().unwrap_or(Stamp(wall.0));
         let (mut changes, batch) = (Changes::new(), &transaction.batch);
         let outcome = match batch.writes() {
             true => kv::apply(now, batch, &known, &mut changes),
@@ -483,14 +481,19 @@ impl Node {
                 RowChange::Put(at, _) | RowChange::Delete(at) | RowChange::Edit(at, _) => {
                     let shard = match row::owner(at) {
                         Owner::Key(bucket, key) => self.holder_of(id, bucket, &key),
+                        // It was made and deleted again: no key has it, and no shard needs it.
+                        Owner::Value(of, home)
+                            if is_sharded(of) && !values.contains_key(&(of, home)) =>
+                        {
+                            continue;
+                        }
                         _ => self.shard_of_row(at, values),
                     };
                     shard.map(|shard| vec![shard])
                 }
             };
             for shard in shards.ok_or_else(gone)? {
-                let time = self.across.transactions.get(&id).and_then(|it| it.time_of(shard));
-                shares.entry(shard).or_default().push(in_time(&change, time));
+                shares.entry(shard).or_default().push(change.clone());
             }
         }
         Ok(shares)
@@ -639,33 +642,13 @@ impl Node {
     }
 }
 
-/// A shard's change with a version that is not ahead of the shard's time: where the clocks of its nodes are
-/// behind those of another shard, it would refuse it until they have come there.
-fn in_time(change: &RowChange, time: Option<Stamp>) -> RowChange {
-    match (change, time) {
-        (RowChange::Put(at, row), Some(time))
-            if row::is_key(at) && row::version_of(row) > Some(time) =>
-        {
-            RowChange::Put(at.clone(), row::with_version(row, time))
-        }
-        _ => change.clone(),
-    }
-}
-
 impl Transaction {
-    /// What time it was for a shard that holds keys for it. No matter, if the client is told of versions.
-    fn time_of(&self, shard: ShardId) -> Option<Stamp> {
-        let tells = |(_, op): &(Bucket, Op)| matches!(op, Op::CompareAndSet { .. });
-        let told = self.batch.ops.iter().any(tells);
-        self.times.get(&shard).copied().filter(|_| !told)
-    }
-
     /// A shard holds these rows for it, and tells them.
     fn learn(&mut self, (shard, span): (ShardId, &Span), rows: Vec<RowKey>, answers: Vec<Answer>) {
         let mut answers = answers.into_iter();
         if let Some(Answer::Integer(stamp)) = answers.next() {
-            self.stamp = self.stamp.min(Stamp(stamp as u64));
-            self.times.insert(shard, Stamp(stamp as u64));
+            let keys = rows.iter().filter(|at| row::is_key(at));
+            self.times.extend(keys.map(|at| (at.clone(), Stamp(stamp as u64))));
         }
         let whole =
             rows.iter().find(|at| at.key.is_empty()).and_then(|at| row::bucket_of(at.space));

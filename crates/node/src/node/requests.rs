@@ -10,6 +10,7 @@ use crate::control::{
 use crate::core::{Core, Origin};
 use crate::ids::{self};
 use crate::peer::Message;
+use crate::spans::is_given;
 use base::Stamp;
 use base::{Failure, NotDone};
 use service::kv::sharded::is_sharded;
@@ -161,6 +162,13 @@ impl Node {
         }
         match self.route_of(&request.call) {
             Ok(Route::One(_)) if self.is_bulky(&request.call) => self.begin_across(request),
+            Ok(Route::One(shard)) if is_given(shard) => {
+                if self.clients.is_behind_old_route(&request) {
+                    return self.begin_across(request);
+                }
+                self.clients.note_route(&request);
+                self.send_to(shard, request);
+            }
             Ok(Route::One(shard)) => self.send_to(shard, request),
             Ok(Route::Several) => match fits_frame(&request.call) {
                 Ok(()) => self.begin_across(request),

@@ -188,8 +188,10 @@ impl Node {
         }
         let (again, late) = self.clients.take_undone();
         for request in again.into_iter().rev() {
-            let Some(shard) = self.only_shard_of(&request) else {
+            let is_old = self.clients.has_old_route(&request);
+            let Some(shard) = self.only_shard_of(&request).filter(|_| !is_old) else {
                 self.begin_across(request);
+                self.routes_changed = true;
                 continue;
             };
             self.parked.entry(shard).or_default().push_front(request);

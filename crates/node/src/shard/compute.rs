@@ -123,7 +123,7 @@ impl Shard {
         if ran.changes.is_empty()
             && let Some(wait) = waits
         {
-            return self.sleep(core.now.mono, next, wait);
+            return self.sleep(core.now.mono, draft, next, wait);
         }
         if ran.changes.is_empty() {
             if ran.met_ended {
@@ -146,7 +146,7 @@ impl Shard {
             }
             Some(wait) => {
                 draft.push(Origin::Own, command);
-                self.sleep(core.now.mono, next, wait);
+                self.sleep(core.now.mono, draft, next, wait);
             }
         }
         if !self.writes.sleepers.is_empty() {
@@ -199,6 +199,7 @@ impl Shard {
                 let lead = Lead {
                     ahead,
                     sleepers,
+                    queue: &writes.queue,
                     holds: None,
                     bounds: None,
                     since,
@@ -214,14 +215,17 @@ impl Shard {
 
     // ---- those who sleep ---------------------------------------------------------------------
 
-    fn sleep(&mut self, now: Mono, next: Proposal, wait: Wait) {
+    fn sleep(&mut self, now: Mono, draft: &mut Draft, next: Proposal, wait: Wait) {
         let Proposal { origin, mut command, slept } = next;
         if let Command::Kv(batch) = &mut command {
             batch.go_on_as(&wait);
         }
         let after = |ms: u64| (ms > 0).then(|| now + Duration::from_millis(ms));
-        let (ticket, until) =
-            slept.unwrap_or_else(|| (self.writes.sleepers.ticket(), after(wait.timeout_ms)));
+        let (ticket, until) = match slept {
+            Some(slept) => (slept.ticket, slept.until),
+            None => (self.writes.sleepers.ticket(), after(wait.timeout_ms)),
+        };
+        draft.sleepers.push(ticket);
         let rows = wait.keys.iter().map(|(bucket, key)| row::place(*bucket, key)).collect();
         let again = after(wait.again_ms);
         self.writes.sleepers.add(Sleeper { ticket, origin, command, rows, until, again });
@@ -229,9 +233,8 @@ impl Shard {
 
     /// These go on next, in their order.
     pub(super) fn go_on(&mut self, woken: Vec<Sleeper>) {
-        for Sleeper { ticket, origin, command, until, .. } in woken.into_iter().rev() {
-            let slept = Some((ticket, until));
-            self.writes.queue.push_front(Proposal { origin, command, slept });
+        for sleeper in woken.into_iter().rev() {
+            self.writes.queue.push_front(sleeper.woken());
         }
     }
 
@@ -264,9 +267,7 @@ impl Shard {
             {
                 batch.hurry();
             }
-            let Sleeper { ticket, origin, command, until, .. } = sleeper;
-            let slept = Some((ticket, until));
-            self.writes.queue.push_back(Proposal { origin, command, slept });
+            self.writes.queue.push_back(sleeper.woken());
         }
     }
 

@@ -250,7 +250,9 @@ impl Shard {
         };
         // Whatever was worked out or waited for belongs to the leadership under which it was.
         self.writes.ahead.clear();
-        self.writes.halt = None;
+        (self.writes.halt, self.writes.large) = (None, None);
+        let last = self.raft.last_index();
+        self.writes.last_of.values_mut().for_each(|index| *index = last.min(*index));
         self.end_holds();
         self.void_parting(core);
         if (before.0 == raft::Role::Leader) != self.leads() {

@@ -97,6 +97,13 @@ impl Shard {
         }
     }
 
+    /// The log ends before `from` now, and may never come there again.
+    pub(super) fn cut_off_reads(&mut self, core: &mut Core, from: Index) {
+        for waiter in self.reads.waiting.split_off(&from).into_values().flatten() {
+            core.reply(waiter.origin(), Err(Failure::NotDone(NotDone::LeaderChanged)));
+        }
+    }
+
     /// The replica is no more: all who wait for reads ask elsewhere.
     pub(super) fn abandon_reads(&mut self, core: &mut Core) {
         let Reads { turn, confirming, waiting, missing, late, open, walks, .. } =

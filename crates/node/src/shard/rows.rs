@@ -9,7 +9,7 @@ use super::ahead::Ahead;
 use super::history::History;
 use super::holds::Holds;
 use super::sleep::Sleepers;
-use super::write::Halt;
+use super::write::{Halt, Proposal};
 use crate::core::{Asked, Core, Origin};
 use crate::descriptor::Descriptor;
 use crate::effect::Fetch;
@@ -19,7 +19,7 @@ use service::kv::{self, Batch};
 use service::legs::{Bounds, position};
 use service::{Change, Changes, Command, RowKey, Rows, Space, row};
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use storage::engine::{Engine, FetchId as RowFetch, Lookup};
 
@@ -208,6 +208,8 @@ pub(super) struct Lead<'a> {
     /// What the log will have done.
     pub ahead: &'a Ahead,
     pub sleepers: &'a Sleepers,
+    /// Among these are sleepers that were woken, and wait no less for that.
+    pub queue: &'a VecDeque<Proposal>,
     /// Keys that are not for everybody, if that matters to who looks.
     pub holds: Option<&'a Holds>,
     /// Which keys the shard has, if some have come or gone.
@@ -367,6 +369,9 @@ impl Rows for View<'_> {
     }
 
     fn is_awaited(&self, key: &RowKey) -> bool {
-        self.lead.as_ref().is_none_or(|lead| lead.sleepers.awaits(key))
+        self.lead.as_ref().is_none_or(|lead| {
+            let mut woken = lead.queue.iter().filter_map(|next| next.slept.as_ref());
+            lead.sleepers.awaits(key) || woken.any(|slept| slept.rows.contains(key))
+        })
     }
 }

@@ -4,6 +4,7 @@
 //! they go on in the order in which they came, in the very entry of that write. If the leader changes,
 //! the nodes that their clients are connected to ask the next one.
 
+use super::write::Proposal;
 use crate::core::Origin;
 use base::Mono;
 use service::RowKey;
@@ -24,7 +25,20 @@ pub(super) struct Sleeper {
     pub again: Option<Mono>,
 }
 
+/// What is kept of its sleep until it has looked again.
+#[derive(Debug)]
+pub(super) struct Slept {
+    pub ticket: u64,
+    pub rows: Vec<RowKey>,
+    pub until: Option<Mono>,
+}
+
 impl Sleeper {
+    pub fn woken(self) -> Proposal {
+        let Sleeper { ticket, origin, command, rows, until, .. } = self;
+        Proposal { origin, command, slept: Some(Box::new(Slept { ticket, rows, until })) }
+    }
+
     fn wakes_at(&self) -> Option<Mono> {
         self.again.into_iter().chain(self.until).min()
     }
@@ -79,6 +93,15 @@ impl Sleepers {
         let tickets: BTreeSet<u64> =
             rows.filter_map(|row| self.by_row.get(row)).flatten().copied().collect();
         tickets.into_iter().filter_map(|ticket| self.take(ticket)).collect()
+    }
+
+    /// What these have seen did not come true.
+    pub fn look_again(&mut self, tickets: &[u64], at: Mono) {
+        for ticket in tickets {
+            if let Some(sleeper) = self.take(*ticket) {
+                self.add(Sleeper { again: Some(at), ..sleeper });
+            }
+        }
     }
 
     /// Whether somebody waits for this row.

@@ -15,7 +15,7 @@ use super::holds::Holds;
 use super::large;
 use super::parts::Parting;
 use super::rows::Lead;
-use super::{Shard, sleep::Sleepers};
+use super::{Shard, sleep::Sleepers, sleep::Slept};
 use crate::core::{Core, Origin};
 use crate::options::Options;
 use base::codec::Writer;
@@ -24,10 +24,13 @@ use protocols::raft;
 use service::command::Command;
 use service::events::Events;
 use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 
 /// Entries of ours under way from which on a few more commands wait. With two, one is on its way to
 /// the disks while answers to the other leave and new requests come.
 const ENTRIES_AHEAD: usize = 2;
+/// When a log that had no room may have some.
+const AGAIN: Duration = Duration::from_millis(50);
 
 /// What a leader has to do with commands until they are applied.
 #[derive(Debug, Default)]
@@ -64,7 +67,15 @@ impl Writes {
     /// What commands may know of it.
     pub fn lead(&self, events: Events) -> Lead<'_> {
         let (ahead, sleepers, holds) = (&self.ahead, &self.sleepers, Some(&self.holds));
-        Lead { ahead, sleepers, holds, bounds: None, since: self.led_since, events }
+        Lead {
+            ahead,
+            sleepers,
+            queue: &self.queue,
+            holds,
+            bounds: None,
+            since: self.led_since,
+            events,
+        }
     }
 }
 
@@ -82,8 +93,7 @@ pub(super) enum Halt {
 pub(super) struct Proposal {
     pub origin: Origin,
     pub command: Command,
-    /// If it slept before: its number among those who sleep, and until when it would.
-    pub slept: Option<(u64, Option<Mono>)>,
+    pub slept: Option<Box<Slept>>,
 }
 
 /// An entry of ours whose fate is not known yet.
@@ -112,6 +122,8 @@ pub(super) struct Draft {
     pub closed: bool,
     /// Steps of transactions are in it, by which keys are held or free already.
     pub has_steps: bool,
+    /// The tickets of those who fell asleep by what they saw of it.
+    pub sleepers: Vec<u64>,
 }
 
 impl Draft {
@@ -232,10 +244,13 @@ impl Shard {
                 self.compute_group(core, &mut draft, group, budget);
                 continue;
             }
-            let next = self.writes.queue.pop_front().expect("just seen");
-            if !self.writes.holds.are_none() && self.is_held_up(core.me, &next) {
-                self.writes.holds.put_aside(next);
-                continue;
+            let mut next = self.writes.queue.pop_front().expect("just seen");
+            if !self.writes.holds.are_none() {
+                if self.is_held_up(core.me, &next) {
+                    self.writes.holds.put_aside(next);
+                    continue;
+                }
+                self.spare_held(&mut next.command);
             }
             if let Command::Kv(batch) = &next.command
                 && self.is_foreign(batch)
@@ -286,6 +301,7 @@ impl Shard {
     /// An entry gets no place in the log: nothing counts that was done for it beforehand.
     pub(super) fn discard(&mut self, core: &mut Core, draft: Draft, failure: &Failure) {
         self.writes.ahead.clear();
+        self.writes.sleepers.look_again(&draft.sleepers, core.now.mono + AGAIN);
         if draft.has_steps && self.leads() && self.writes.holds_of == Some(self.raft.term()) {
             // What is held is learnt anew from the rows, as by a new leader.
             let last = self.writes.pending.back().map_or(self.applied(), |pending| pending.index);
@@ -347,6 +363,7 @@ impl Shard {
     /// and win an election with them (Raft, figure 8), so nothing is known of them.
     pub(super) fn cut_off(&mut self, core: &mut Core, from: Index) {
         self.writes.ahead.clear();
+        self.cut_off_reads(core, from);
         while let Some(pending) = self.writes.pending.pop_back_if(|pending| pending.index >= from) {
             for origin in pending.origins {
                 core.reply(origin, Err(Failure::Unknown));

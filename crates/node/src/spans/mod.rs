@@ -94,9 +94,12 @@ impl Node {
         }
     }
 
-    /// Wakes the replicas here of which the map says something new.
+    /// Replicas and requests here hear what the map says anew of their shards.
     pub(crate) fn follow_spans(&mut self, before: &BTreeMap<ShardId, SpanRecord>) {
         for (id, span) in self.map.spans.iter().filter(|(id, span)| before.get(id) != Some(span)) {
+            if before.get(id).is_none_or(|before| before.from != span.from) {
+                self.clients.keys_moved();
+            }
             if let Some(shard) = self.shards.get_mut(id) {
                 shard.begins_empty.get_or_insert(span.from.is_some());
             }

@@ -481,3 +481,93 @@ fn a_copy_has_small_values_of_every_type() {
     let hash = Value::Hash(vec![(text("f"), text("v"))]);
     assert!(found[0].dumped && Value::restore(payload) == Ok(hash));
 }
+
+impl Cluster {
+    /// The connections that are answered within so many milliseconds.
+    fn answered_in(&mut self, ms: u64) -> Vec<u64> {
+        self.run_until(self.now + ms * MILLISECOND);
+        self.answers
+            .drain(..)
+            .filter(|(_, it)| it.result.is_ok())
+            .map(|(_, it)| it.conn.0)
+            .collect()
+    }
+}
+
+#[test]
+fn who_changes_its_wish_in_line_gets_no_exclusive_lock_beside_a_reader() {
+    let mut cluster = Cluster::new(1, &Options::default());
+    cluster.does(1, "LOCK.ACQUIRE l writer 10000");
+    cluster.types(1, 10, "LOCK.ACQUIRE l reader 10000 WAIT 60000 SHARED");
+    cluster.types(1, 11, "LOCK.ACQUIRE l other 10000 WAIT 60000 SHARED");
+    assert_eq!(cluster.answered_in(10), []);
+    cluster.send(cluster.now, NodeId(1), Input::Client(FromConn::Close(ConnId(11))));
+    cluster.types(1, 12, "LOCK.ACQUIRE l other 10000 WAIT 60000");
+    cluster.does(1, "LOCK.RELEASE l writer");
+    assert_eq!(cluster.answered_in(10), [10]);
+}
+
+#[test]
+fn nobody_sleeps_by_the_lease_of_a_former_holder() {
+    let mut cluster = Cluster::new(1, &Options::default());
+    cluster.does(1, "LOCK.ACQUIRE l a 3600000");
+    cluster.types(1, 10, "LOCK.ACQUIRE l b 1000 WAIT 60000");
+    cluster.types(1, 11, "LOCK.ACQUIRE l c 1000 WAIT 60000");
+    cluster.does(1, "LOCK.RELEASE l a");
+    assert_eq!(cluster.answered_in(1_100), [10, 11]);
+}
+
+#[test]
+fn who_wakes_when_a_lease_ends_keeps_its_place_before_a_newcomer() {
+    let mut cluster = Cluster::new(1, &Options::default());
+    cluster.does(1, "LOCK.ACQUIRE l a 5000");
+    cluster.types(1, 10, "LOCK.ACQUIRE l b 5000 WAIT 60000");
+    assert_eq!(cluster.answered_in(4_990), []);
+    // The node's next turn is late, and finds both.
+    cluster.events.clear();
+    cluster.now += 20 * MILLISECOND;
+    cluster.types(1, 11, "LOCK.ACQUIRE l c 5000 WAIT 60000");
+    assert_eq!(cluster.answered_in(10), [10]);
+}
+
+#[test]
+fn a_lock_that_is_taken_again_counts_each_request_once() {
+    let mut cluster = Cluster::new(1, &Options::default());
+    for id in [1, 2, 2] {
+        cluster.does(1, &format!("LOCK.ACQUIRE l a 5000 ID {id}"));
+    }
+    assert_eq!(cluster.does(1, "LOCK.RELEASE l a"), Answer::Integer(1));
+}
+
+#[test]
+fn who_found_no_room_in_the_log_for_its_place_in_line_asks_again() {
+    let mut options = Options::default();
+    options.raft.uncommitted_bytes_max = 1;
+    let mut cluster = Cluster::new(1, &options);
+    cluster.does(1, "LOCK.ACQUIRE l a 60000");
+    cluster.types(1, 10, "RPUSH busy x");
+    cluster.types(1, 11, "LOCK.ACQUIRE l b 5000 WAIT 60000");
+    assert_eq!(cluster.answered_in(10), [10]);
+    cluster.does(1, "LOCK.RELEASE l a");
+    assert_eq!(cluster.answered_in(100), [11]);
+}
+
+#[test]
+fn a_leader_that_comes_back_waits_for_nothing_that_was_cut_off_its_log() {
+    let mut cluster = Cluster::new(3, &Options::default());
+    cluster.does(1, "HSET h a 1");
+    let first = cluster.leader();
+    cluster.cut.insert(first);
+    let pairs: Vec<_> = (0..2_000).map(|n| (text(&format!("{n:080}")), text("x"))).collect();
+    for conn in 10..20 {
+        let set = Op::SetMany { pairs: pairs.clone(), absent: false };
+        cluster.asks(first.0, conn, Call::Kv(Batch::one(Bucket(0), set)));
+    }
+    cluster.answered_in(3_000);
+    cluster.mend(first);
+    cluster.answered_in(1_000);
+    cluster.call(1, Call::Transfer { shard: underpin_node::KV, to: Some(first) }).unwrap();
+    cluster.answered_in(100);
+    cluster.types(first.0, 30, "HSET h b 2");
+    assert_eq!(cluster.answered_in(100), [30]);
+}

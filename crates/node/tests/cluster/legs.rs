@@ -6,7 +6,7 @@ use base::time::SECOND;
 use base::{KeyRange, ShardId};
 use service::computed::RowChange;
 use service::legs::{Name, Step};
-use service::row;
+use service::{meta, row};
 use underpin_node::KV;
 
 const NAME: Name = Name(7, 7);
@@ -34,12 +34,16 @@ fn ask_for(cluster: &mut Cluster, bucket: Bucket, op: Op) -> ConnId {
     conn
 }
 
-/// What it is answered, if that comes soon.
 fn answer(cluster: &mut Cluster, conn: ConnId) -> Option<kv::Answer> {
+    answers(cluster, conn)?.first().cloned()
+}
+
+/// What it is answered, if that comes soon.
+fn answers(cluster: &mut Cluster, conn: ConnId) -> Option<&[kv::Answer]> {
     cluster.run_until(cluster.now + 100 * MILLISECOND);
     let (_, answer) = cluster.answers.iter().find(|(_, answer)| answer.conn == conn)?;
     match &answer.result {
-        Ok(Reply::Kv(Outcome::Answers(answers))) => answers.first().cloned(),
+        Ok(Reply::Kv(Outcome::Answers(answers))) => Some(answers),
         _ => None,
     }
 }
@@ -305,4 +309,64 @@ fn who_waits_for_keys_hears_of_them_on_whichever_shards_they_come_to_lie() {
     let read = ask_for(cluster, bucket, read);
     one(cluster, 2, bucket, command(&["XADD", "z", "*", "field", "value"]));
     assert!(matches!(answer(cluster, read), Some(kv::Answer::PairsOrMap(_))));
+}
+
+#[test]
+fn no_sweep_takes_the_pages_of_a_value_that_a_pledge_keeps() {
+    let (mut cluster, bucket, shard) = one_shard();
+    let (cluster, at) = (&mut cluster, row::place(bucket, b"list"));
+    one(cluster, 1, bucket, command(&[&["RPUSH", "list"][..], &["element"; 2_000]].concat()));
+    let held = ask(cluster, Call::Leg { shard, step: Box::new(hold_alone(NAME, bucket, "list")) });
+    let Some([_, kv::Answer::Bytes(endless)]) = answers(cluster, held) else { panic!("no row") };
+    let (reads, changes) = (Vec::new(), vec![RowChange::Put(at, endless.clone())]);
+    takes(cluster, shard, Step::Release { name: NAME });
+    one(cluster, 1, bucket, command(&["PEXPIRE", "list", "50"]));
+    takes(cluster, shard, hold_alone(NAME, bucket, "list"));
+    assert!(takes(
+        cluster,
+        shard,
+        Step::Prepare { name: NAME, home: KV, reads, changes, takes: None }
+    ));
+    cluster.run_until(cluster.now + 900 * MILLISECOND);
+    takes(cluster, shard, Step::Settle { name: NAME, done: true });
+    cluster.run_until(cluster.now + SECOND);
+    assert_eq!(
+        one(cluster, 1, bucket, command(&["LINDEX", "list", "999"])),
+        kv::Answer::Bytes(text("element"))
+    );
+}
+
+#[test]
+fn a_pipeline_keeps_its_order_on_keys_that_go_to_another_shard() {
+    for keys in [&["z"][..], &["a", "z"]] {
+        let cluster = &mut Cluster::new(3, &Options::default());
+        let bucket = make_ordered(cluster, "bank", 64 << 20);
+        let (shard, leader) = (spans(cluster, 1)[0].shard, spans(cluster, 1)[0].leader.unwrap());
+        let node = NodeId(1 + leader.0 % 3);
+        let write = |cluster: &mut Cluster, seq: u64| {
+            let pairs = keys.iter().map(|key| (text(key), text(&seq.to_string()))).collect();
+            let call = Call::Kv(Batch::one(bucket, Op::SetMany { pairs, absent: false }));
+            let (deadline, consistency) = (Mono(cluster.now + 60 * SECOND), Consistency::Strong);
+            let request = Request { conn: ConnId(7), seq, deadline, consistency, call };
+            cluster.send(cluster.now, node, Input::Client(FromConn::Request(request)));
+            cluster.run_until(cluster.now);
+        };
+        // The first two are on their way for as long as the split takes.
+        (1..=2).for_each(|seq| write(cluster, seq));
+        let is_write = |_: &_, (_, input): &mut (NodeId, Input)| match input {
+            Input::Peer(_, body) => {
+                underpin_node::describe_message(body.clone()).contains("SetMany")
+            }
+            _ => false,
+        };
+        let slow: Vec<_> = cluster.events.extract_if(.., is_write).collect();
+        let split = meta::Command::SplitSpan { shard, at: text("m"), nodes: Vec::new() };
+        cluster.call(1, Call::Members(Box::new(split))).unwrap();
+        cluster.run_until(cluster.now + 2 * SECOND);
+        write(cluster, 3);
+        slow.into_iter().for_each(|(_, (to, input))| cluster.send(cluster.now, to, input));
+        cluster.run_until(cluster.now + SECOND);
+        assert_eq!(cluster.answers.iter().filter(|(_, it)| it.result.is_ok()).count(), 3);
+        assert_eq!(one(cluster, 1, bucket, Op::Get(text("z"))), kv::Answer::Bytes(text("3")));
+    }
 }

@@ -495,3 +495,30 @@ fn a_node_is_not_removed_while_it_has_the_only_copy_of_a_shard() {
     cluster.run_until(cluster.now + TIME);
     assert_eq!(one(&mut cluster, 1, bucket, Op::Exists(keys(400))), Answer::Integer(400));
 }
+
+#[test]
+fn keys_get_their_ends_and_versions_from_their_shards_whatever_a_clock_says() {
+    let cluster = &mut Cluster::new(3, &Options::default());
+    let bucket = make(cluster, "leases", 4, 3);
+    one(cluster, 1, bucket, Op::Add(text("old"), 1));
+    let script = "redis.call('GET', 'old') redis.call('SET', 'lease', 'mine', 'EX', 5)";
+    one(cluster, 1, bucket, command(&["EVAL", script, "0"]));
+    cluster.run_until(cluster.now + 3 * TIME);
+    cluster.behind = Some((NodeId(2), 20 * TIME));
+    let versions = [(); 2].map(|()| {
+        one(cluster, 2, bucket, command(&["EVAL", script, "0"]));
+        let version = one(cluster, 1, bucket, Op::Versions(vec![text("lease")]));
+        assert_eq!(one(cluster, 1, bucket, Op::GetDelete(text("lease"))), bytes("mine"));
+        version
+    });
+    assert_ne!(versions[0], versions[1]);
+}
+
+#[test]
+fn a_script_may_make_a_large_value_and_delete_it_again() {
+    let cluster = &mut Cluster::new(3, &Options::default());
+    let bucket = make(cluster, "sets", 4, 3);
+    let script =
+        "for n = 1, 900 do redis.call('SADD', 'tmp', n) end return redis.call('DEL', 'tmp')";
+    assert_eq!(one(cluster, 1, bucket, command(&["EVAL", script, "1", "tmp"])), Answer::Integer(1));
+}

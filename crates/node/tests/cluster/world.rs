@@ -57,6 +57,8 @@ pub struct Cluster {
     pub late: Option<(NodeId, Option<(FetchId, Fetch)>)>,
     /// Questions about ranges so far.
     pub ranges: usize,
+    /// A node whose wall clock is behind by so much.
+    pub behind: Option<(NodeId, u64)>,
     /// Nodes whose tables do not tell rows now, and what they were asked.
     pub silent: BTreeMap<NodeId, Vec<(FetchId, Fetch)>>,
 }
@@ -89,6 +91,7 @@ impl Cluster {
             oldest: BTreeMap::new(),
             late: None,
             ranges: 0,
+            behind: None,
             silent: BTreeMap::new(),
         };
         for id in members.keys().copied() {
@@ -195,8 +198,10 @@ impl Cluster {
                     wal.sync().unwrap();
                 }
             }
-            host.node.step(time(at), input, &mut effects);
-            host.node.turn(time(at), &mut effects);
+            let mut now = time(at);
+            now.wall.0 -= self.behind.filter(|(of, _)| *of == id).map_or(0, |(_, by)| by);
+            host.node.step(now, input, &mut effects);
+            host.node.turn(now, &mut effects);
             if host.node.ends_traces() {
                 host.node.end_traces(Mono(at), Mono(at));
             }

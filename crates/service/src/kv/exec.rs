@@ -289,7 +289,7 @@ impl<'a> Turn<'a> {
                 None => "none",
             })),
             Op::TimeToLive(key) => {
-                let now = self.now.millis();
+                let now = self.now_ms_of(bucket, key);
                 Ok(self.ends(bucket, key, |end| end.saturating_sub(now)))
             }
             Op::ExpiresAt(key) => Ok(self.ends(bucket, key, |end| end)),
@@ -303,9 +303,9 @@ impl<'a> Turn<'a> {
                 Ok(Answer::List(keys.iter().map(version).collect()))
             }
             Op::IdleTime(key) => Ok(match self.find(bucket, key) {
-                Some(row) => {
-                    Answer::Integer(self.now.millis().saturating_sub(row.stamp.millis()) as i64)
-                }
+                Some(row) => Answer::Integer(
+                    self.now_ms_of(bucket, key).saturating_sub(row.stamp.millis()) as i64,
+                ),
                 None => Answer::Nil,
             }),
             Op::Encoding(key) => Ok(match self.find(bucket, key) {
@@ -341,11 +341,12 @@ impl Turn<'_> {
 
     /// The key's row, if the key exists.
     pub(crate) fn find(&mut self, bucket: Bucket, key: &[u8]) -> Option<Row> {
-        let row = self.look(&row::place(bucket, key))?;
-        if !row.live(self.stamp) {
+        let at = row::place(bucket, key);
+        let (row, own) = (self.look(&at)?, self.rows.time_of(&at));
+        if !row.live(own.unwrap_or(self.stamp)) {
             return None;
         }
-        self.due |= !row.live(self.now);
+        self.due |= !row.live(own.unwrap_or(self.now));
         Some(row)
     }
 
@@ -396,8 +397,10 @@ impl Turn<'_> {
         (kind, value): (Kind, Bytes),
         end: Option<u64>,
     ) -> u64 {
-        let row = Row { stamp: self.stamp, expires_at_ms: end, kind, value };
-        let (live, at) = (row.live(self.stamp), row::place(bucket, key));
+        let at = row::place(bucket, key);
+        let stamp = self.rows.time_of(&at).unwrap_or(self.stamp);
+        let row = Row { stamp, expires_at_ms: end, kind, value };
+        let live = row.live(stamp);
         if self.computed {
             self.bury(bucket, &at, live.then_some(&row)); // Others need not have read the row.
         }
@@ -415,7 +418,7 @@ impl Turn<'_> {
         if let Some(overlay) = &mut self.overlay {
             overlay.rows.insert(at, Some(row));
         }
-        self.stamp.0
+        stamp.0
     }
 
     /// The key is gone, and with it its value's pages. It was looked at before.
@@ -608,12 +611,24 @@ impl Turn<'_> {
     fn fenced(&mut self, name: &[u8], fence: u64) -> bool {
         let lock = self.find(lock::BUCKET, name).map(|row| Lock::decode(row.value));
         let lock = lock.map(|lock| lock.unwrap_or_else(|error| panic!("lock {name:?}: {error}")));
-        lock.is_some_and(|lock| lock.fenced(fence, self.stamp.millis()).is_some())
+        lock.is_some_and(|lock| {
+            lock.fenced(fence, self.stamp_of((lock::BUCKET, name)).millis()).is_some()
+        })
     }
 
     /// The time in milliseconds since the Unix epoch.
     pub(crate) fn now_ms(&self) -> u64 {
         self.now.millis()
+    }
+
+    /// The same where a key is.
+    pub(crate) fn now_ms_of(&self, bucket: Bucket, key: &[u8]) -> u64 {
+        self.rows.time_of(&row::place(bucket, key)).unwrap_or(self.now).millis()
+    }
+
+    /// What a key's expiry is compared with.
+    fn stamp_of(&self, (bucket, key): (Bucket, &[u8])) -> Stamp {
+        self.rows.time_of(&row::place(bucket, key)).unwrap_or(self.stamp)
     }
 
     /// A number that is another one each time, and the same whenever the batch runs at this stamp.
@@ -637,13 +652,19 @@ impl Turn<'_> {
     }
 
     /// When a key ends whose expiry is set to `expiry` now and was `kept` before.
-    fn end(&self, expiry: Expiry, kept: Option<u64>) -> Result<Option<u64>, Refusal> {
+    fn end(
+        &self,
+        key: (Bucket, &[u8]),
+        expiry: Expiry,
+        kept: Option<u64>,
+    ) -> Result<Option<u64>, Refusal> {
         let at = match expiry {
             Expiry::Never => return Ok(None),
             Expiry::Keep => return Ok(kept),
             Expiry::AtMs(at) => at,
             Expiry::InMs(ms) => {
-                let now = i64::try_from(self.stamp.millis()).map_err(|_| Refusal::InvalidExpiry)?;
+                let now = i64::try_from(self.stamp_of(key).millis())
+                    .map_err(|_| Refusal::InvalidExpiry)?;
                 now.checked_add(ms).ok_or(Refusal::InvalidExpiry)?
             }
         };
@@ -651,10 +672,15 @@ impl Turn<'_> {
     }
 
     /// The same for a command that stores or answers a value: zero and less is no time for it.
-    fn end_of_value(&self, expiry: Expiry, kept: Option<u64>) -> Result<Option<u64>, Refusal> {
+    fn end_of_value(
+        &self,
+        key: (Bucket, &[u8]),
+        expiry: Expiry,
+        kept: Option<u64>,
+    ) -> Result<Option<u64>, Refusal> {
         match expiry {
             Expiry::InMs(ms) | Expiry::AtMs(ms) if ms <= 0 => Err(Refusal::InvalidExpiry),
-            _ => self.end(expiry, kept),
+            _ => self.end(key, expiry, kept),
         }
     }
 }
@@ -703,7 +729,11 @@ impl Turn<'_> {
         if old && before.as_ref().is_some_and(|row| row.kind != Kind::String) {
             return Err(Refusal::WrongType);
         }
-        let end = self.end_of_value(expiry, before.as_ref().and_then(|row| row.expires_at_ms))?;
+        let end = self.end_of_value(
+            (bucket, key),
+            expiry,
+            before.as_ref().and_then(|row| row.expires_at_ms),
+        )?;
         let holds = match when {
             When::Always => true,
             When::Absent => before.is_none(),
@@ -732,7 +762,11 @@ impl Turn<'_> {
         expiry: Expiry,
     ) -> Result<Answer, Refusal> {
         let before = self.find(bucket, key);
-        let end = self.end_of_value(expiry, before.as_ref().and_then(|row| row.expires_at_ms))?;
+        let end = self.end_of_value(
+            (bucket, key),
+            expiry,
+            before.as_ref().and_then(|row| row.expires_at_ms),
+        )?;
         let seen = before.map_or(0, |row| row.stamp.0);
         if seen != version {
             return Ok(Answer::Conflict(seen));
@@ -778,7 +812,7 @@ impl Turn<'_> {
         expiry: Expiry,
     ) -> Result<Answer, Refusal> {
         let Some(row) = self.string(bucket, key)? else { return Ok(Answer::Nil) };
-        let end = self.end_of_value(expiry, row.expires_at_ms)?;
+        let end = self.end_of_value((bucket, key), expiry, row.expires_at_ms)?;
         self.spend(row.value.len())?;
         if end != row.expires_at_ms {
             self.put(bucket, key, row.value.clone(), end);
@@ -897,7 +931,7 @@ impl Turn<'_> {
         expiry: Expiry,
         when: ExpiryWhen,
     ) -> Result<Answer, Refusal> {
-        let new = self.end(expiry, None)?;
+        let new = self.end((bucket, key), expiry, None)?;
         let Some(row) = self.find(bucket, key) else { return Ok(Answer::Integer(0)) };
         let old = row.expires_at_ms;
         let changes = match expiry {
@@ -908,7 +942,9 @@ impl Turn<'_> {
         if changes {
             self.spend(row.value.len())?;
             match new {
-                Some(end) if end <= self.stamp.millis() => self.delete(bucket, key),
+                Some(end) if end <= self.stamp_of((bucket, key)).millis() => {
+                    self.delete(bucket, key)
+                }
                 _ => drop(self.put_value(bucket, key, (row.kind, row.value), new)),
             }
         }

@@ -132,7 +132,11 @@ pub(super) fn restore(on: &mut Call) -> Said {
     on.remove_key(key);
     on.keep_value(key, value)?;
     if ttl > 0 {
-        let end = if absolute { ttl } else { ttl.saturating_add(on.now_ms()) };
+        let end = if absolute {
+            ttl
+        } else {
+            ttl.saturating_add(on.turn.now_ms_of(on.bucket, &on.args[1]) as i64)
+        };
         if let Some(row) = on.turn.find(on.bucket, key) {
             on.turn.put_value(on.bucket, key, (row.kind, row.value), Some(end as u64));
         }

@@ -46,7 +46,8 @@ impl Call<'_, '_> {
             let lock = Lock::decode(row.value.clone());
             lock.unwrap_or_else(|error| panic!("lock {name:?}: {error}"))
         });
-        let (now_ms, me) = (self.turn.now_ms(), self.args.get(2).cloned().unwrap_or_default());
+        let (now_ms, me) =
+            (self.turn.now_ms_of(BUCKET, &name), self.args.get(2).cloned().unwrap_or_default());
         let led_since_ms = self.turn.leads_since().millis();
         let mut called = Vec::new();
         let result = {
@@ -54,7 +55,14 @@ impl Call<'_, '_> {
             let waits = |owner: &[u8]| {
                 owner == me || turn.is_awaited(&row::place(BELLS, &bell(&name, owner)))
             };
-            work(&mut lock, &Moment { now_ms, led_since_ms, waits: &waits }, &mut called)
+            let moment = Moment { now_ms, led_since_ms, waits: &waits };
+            let ended = lock.next_end(&moment);
+            let result = work(&mut lock, &moment, &mut called);
+            if lock.next_end(&moment) < ended {
+                // Those in line would sleep beyond the new lease.
+                called.extend(lock.line.iter().map(|waiting| waiting.owner.clone()));
+            }
+            result
         };
         let after = lock.encode();
         if before.is_none_or(|row| row.value != after) && lock != Lock::default() {
