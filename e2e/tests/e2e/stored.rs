@@ -50,11 +50,27 @@
 //! underpin bucket create halves --shards 1, and in it SET h<i> <i>, 100 of them; underpin shard split 65537
 //! underpin node zone east 2         ACL SETUSER alice on >secret ~* %B~halves +@all
 //! ```
+//!
+//! Format 7, what the first had and, with the move still under way:
+//!
+//! ```text
+//! underpin bucket create moved --shards 1 --copies 1, and in it SET key here; UNDERPIN.SHARD MOVE 65537 2 3
+//! ```
 
 use std::path::Path;
 use std::time::Duration;
 use underpin_e2e::cluster::Dev;
 use underpin_e2e::resp::{self, Conn};
+
+#[test]
+fn a_shard_of_format_7_that_was_leaving_its_node_opens_whole() {
+    let dev = opened("format-7.tar.gz", 2_004);
+    for address in dev.addresses() {
+        let mut conn = Conn::open(address, Duration::from_secs(10)).unwrap();
+        conn.accepted(&["SELECT", "moved"]);
+        assert_eq!(conn.accepted(&["GET", "key"]).text(), "here");
+    }
+}
 
 #[test]
 fn zones_split_slots_and_rules_about_buckets_of_format_6_open_whole() {
