@@ -86,7 +86,9 @@ pub fn curator() -> String {
 pub fn ports(count: u16) -> u16 {
     static GIVEN: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
     let mut given = GIVEN.lock().unwrap_or_else(|poisoned| poisoned.into_inner());
-    let first = 20_000 + (process::id() % 1_000) as u16 * 12;
+    // Tests that run side by side begin far apart: the port of a server that is killed looks free.
+    let slot = (number("NEXTEST_TEST_GLOBAL_SLOT", 0) % 12) as u16;
+    let first = 20_000 + slot * 1_000 + (process::id() % 60) as u16 * 12;
     let candidates = (first..32_000).chain(20_000..first);
     for port in candidates.step_by(usize::from(count)) {
         let all = port..port + count;

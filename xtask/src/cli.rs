@@ -80,6 +80,7 @@ pub fn run(words: &[String]) -> ExitCode {
         }
         ["check"] => {
             let mut steps = Steps::default();
+            steps.run("lints", &mut lints());
             check(&mut steps);
             steps.finish()
         }
@@ -130,22 +131,23 @@ pub fn run(words: &[String]) -> ExitCode {
     }
 }
 
-/// What every change passes.
+/// The linter, over everything.
+fn lints() -> Command {
+    cargo(&[
+        "clippy",
+        "--workspace",
+        "--all-targets",
+        "--locked",
+        "--quiet",
+        "--",
+        "-D",
+        "warnings",
+    ])
+}
+
+/// What every change passes, besides the linter.
 fn check(steps: &mut Steps) {
     steps.run("format", &mut cargo(&["fmt", "--all", "--", "--check"]));
-    steps.run(
-        "lints",
-        &mut cargo(&[
-            "clippy",
-            "--workspace",
-            "--all-targets",
-            "--locked",
-            "--quiet",
-            "--",
-            "-D",
-            "warnings",
-        ]),
-    );
     // All in one build, so that later steps find each crate built once.
     if steps.run("build", &mut build()) {
         steps.run_tests("tests", &mut tests("not package(underpin-e2e)", &["underpin-e2e"]));
@@ -157,7 +159,7 @@ fn check(steps: &mut Steps) {
 const PROGRAMS: [&str; 5] =
     ["underpin", "underpin-campaign", "underpin-chaos", "underpin-counts", "underpin-tree"];
 
-/// Builds every library and test, and of the programs those that steps run: the linter has read all.
+/// Builds every library and test, and of the programs those that steps run: the linter reads all.
 fn build() -> Command {
     let mut build = cargo(&["build", "--workspace", "--tests", "--locked", "--quiet"]);
     build.args(PROGRAMS.iter().flat_map(|program| ["--bin", program]));
@@ -207,16 +209,24 @@ fn tree(words: &[&str]) -> ExitCode {
 fn ci() -> ExitCode {
     let mut steps = Steps::default();
     let strangers = thread::spawn(bring_strangers);
+    let rafts =
+        beside(|steps| _ = steps.run_beside("opponent", &opponent(&["--schedules", "200"])));
     check(&mut steps);
     // Whatever could not be brought is told of by the steps that need it.
     let _ = strangers.join();
-    let beside = thread::spawn(compute);
-    steps.run_own("chaos", chaos::quick);
-    match beside_zookeeper(&["--requests", "10000"]) {
+    let counts = beside(|steps| match counts::program() {
+        Ok(program) => drop(steps.run_beside("instruction counts", &program)),
+        Err(reason) => steps.fail("instruction counts", &reason),
+    });
+    let trees = beside(|steps| match beside_zookeeper(&["--requests", "10000"]) {
         Ok(mut command) => drop(steps.run("tree beside ZooKeeper", &mut command)),
         Err(reason) => steps.fail("tree beside ZooKeeper", &reason),
-    }
-    match e2e::prepare() {
+    });
+    steps.run_own("chaos", chaos::quick);
+    steps.join(trees());
+    let strangers = e2e::prepare();
+    let computed = beside(compute);
+    match strangers {
         Ok(strangers) => {
             let mut command = tests("package(underpin-e2e)", &[]);
             strangers.tell(&mut command);
@@ -224,8 +234,18 @@ fn ci() -> ExitCode {
         }
         Err(reason) => steps.fail("end to end", &reason),
     }
-    steps.join(beside.join().expect("steps fail without a panic"));
+    [rafts, counts, computed].into_iter().for_each(|ended| steps.join(ended()));
     steps.finish()
+}
+
+/// Begins steps on a thread of their own; what is returned waits for them.
+fn beside(work: fn(&mut Steps)) -> impl FnOnce() -> Steps {
+    let thread = thread::spawn(move || {
+        let mut steps = Steps::default();
+        work(&mut steps);
+        steps
+    });
+    || thread.join().expect("steps fail without a panic")
 }
 
 /// Installs what later steps need.
@@ -237,19 +257,14 @@ fn bring_strangers() {
 }
 
 /// The steps of CI that take nothing but the processor, and in which no time but a simulated one counts.
-fn compute() -> Steps {
-    let mut steps = Steps::default();
-    steps.run_beside("opponent", &opponent(&["--schedules", "200"]));
+/// Those that build come last: they lock the target folder, which the end-to-end tests need to begin.
+fn compute(steps: &mut Steps) {
     let mut sim = Command::new(target().join("debug/underpin-campaign"));
     steps.run_beside("simulation", sim.args(["--seeds", "250"]).current_dir(root()));
     if let Ok(own) = std::env::current_exe() {
         steps.run_beside("zoo", Command::new(own).args(["zoo", "--quick"]).current_dir(root()));
     }
-    match counts::program() {
-        Ok(program) => drop(steps.run_beside("instruction counts", &program)),
-        Err(reason) => steps.fail("instruction counts", &reason),
-    }
-    steps
+    steps.run_beside("lints", &lints());
 }
 
 /// Formats, and lets script tests rewrite what they expect.

@@ -56,8 +56,7 @@ pub fn make(mutants: &[Mutant], purpose: For) -> Result<Vec<Gone>, String> {
     let gone = mutate(mutants, &mut files);
     if purpose == For::AFewWorlds {
         files.entry("Cargo.toml".into()).and_modify(|text| {
-            *text =
-                text.replace("opt-level = 2, codegen-units = 1", "opt-level = 1, debug = false");
+            *text = text.replace("opt-level = 2, codegen-units = 1", "opt-level = 0");
         });
     }
     add_switch(&mut files)?;
