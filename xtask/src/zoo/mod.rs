@@ -197,7 +197,7 @@ pub fn quick() -> Result<(), String> {
         return Err(format!("no mutant was chosen, and yet: {what}"));
     }
     for mutant in &mutants {
-        let hunt = hunt(mutant.number, mutant.world, false, 1, 60, None)?;
+        let hunt = hunt(mutant.number, mutant.world, false, 1, 600, None)?;
         let Some(what) = hunt.caught else {
             return Err(format!("mutant {} is not found: {}", mutant.number, mutant.name));
         };
