@@ -83,3 +83,47 @@ fn a_redis_moves_while_it_is_written_to() {
     assert!(said.contains("errors: 0"), "{said}");
     expect_same(back.address, ours);
 }
+
+#[test]
+fn one_database_of_a_replica_moves_and_outlives_it() {
+    let (folder, dev) = (Folder::new("moving"), Dev::start());
+    let ours = dev.addresses()[0];
+    let [primary, replica] = [(); 2].map(|()| Redis::start(&["--repl-diskless-sync-delay", "0"]));
+    let [mut there, mut here] =
+        [primary.address, ours].map(|at| resp::Conn::open(at, PATIENCE).unwrap());
+    resp::ask(replica.address, &["REPLICAOF", "127.0.0.1", &primary.address.port().to_string()])
+        .unwrap();
+    for words in [&["FLUSHALL"][..], &["SELECT", "3"]] {
+        here.accepted(words);
+        there.accepted(words);
+    }
+    there.accepted(&["WAIT", "1", "0"]);
+    there.accepted(&["MSET", "large", &"x".repeat(1 << 20), "leaves", "1"]);
+    there.accepted(&["WAIT", "1", "0"]);
+    let from = format!("redis://{}/3", replica.address);
+    let mut import =
+        Process::start(&mut underpin(ours, &["import", &from, "--follow"]), &folder.join("log"));
+    wait::until("the copy", wait::READY, || import.log().contains("caught up").then_some(()));
+
+    // Together they cost more than one script may.
+    there.accepted(&["EVAL", "for n = 1, 100 do redis.call('APPEND', 'large', 'x') end", "0"]);
+    there.accepted(&["MOVE", "leaves", "1"]);
+    there.accepted(&["SET", "last", "1", "EX", "1000"]);
+    wait::until("the changes", wait::READY, || {
+        here.accepted(&["EXISTS", "last"]).number().filter(|it| *it == 1)
+    });
+    let mut away = resp::Conn::open(replica.address, PATIENCE).unwrap();
+    for words in
+        [&["CONFIG", "SET", "requirepass", "other"][..], &["CLIENT", "KILL", "TYPE", "replica"]]
+    {
+        away.accepted(words);
+    }
+    assert!(
+        !import.wait(wait::READY).success() && import.log().contains("was lost"),
+        "{}",
+        import.log()
+    );
+    assert_eq!(same::compare(primary.address, ours, 3).unwrap(), (2, Vec::new()));
+    here.accepted(&["SELECT", "1"]);
+    assert_eq!(here.accepted(&["DBSIZE"]).number(), Some(0));
+}

@@ -22,7 +22,7 @@ const LIMITS: Limits = Limits {
 pub struct Changes {
     parser: Parser,
     /// The database that was selected there.
-    database: u64,
+    pub database: u64,
     /// Within a transaction, which is not to be split.
     in_transaction: bool,
     /// Bytes that came, and those of them that are whole commands.
@@ -92,6 +92,20 @@ impl Changes {
             let what = "the Redis was emptied, and the cluster has other keys too";
             return Err(Failed::new(Exit::Conflict, what).help("decide by hand, and begin anew"));
         }
+        if let Some(only) = store.only
+            && let Some([from, to]) = databases(&words, self.database)
+            && from != to
+        {
+            if to == only || from == only && says("swapdb") {
+                let name = words[0].escape_ascii();
+                store
+                    .complaints
+                    .add(format!("{name}: keys came from a database that is not copied"));
+            } else if says("move") {
+                return self.put(vec!["DEL".into(), words[1].clone()], store);
+            }
+            return Ok(());
+        }
         let database = match (of_all, store.only) {
             (true, only) => only.unwrap_or(0),
             _ => self.database,
@@ -106,5 +120,18 @@ impl Changes {
             words = later;
         }
         store.ordered.put(place, words, &mut store.complaints)
+    }
+}
+
+/// From which database to which a command brings keys, if it is one that can.
+fn databases(words: &Words, selected: u64) -> Option<[u64; 2]> {
+    let number = |at: usize| natural(words.get(at)?).ok();
+    match &words[0].to_ascii_lowercase()[..] {
+        b"move" => Some([selected, number(2)?]),
+        b"copy" => {
+            Some([selected, number((3..words.len()).find(|at| is(&words[*at], "db"))? + 1)?])
+        }
+        b"swapdb" => Some([number(1)?, number(2)?]),
+        _ => None,
     }
 }

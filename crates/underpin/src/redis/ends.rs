@@ -7,7 +7,7 @@
 use super::pieces::Words;
 use crate::report::Failed;
 use base::Bytes;
-use client::{Client, Command, Options, Value};
+use client::{Client, Command, Error, Options, Value};
 use service::redis::args::{is, natural};
 
 /// Milliseconds that ends are put off. Scripts count exactly up to 2^53.
@@ -93,18 +93,28 @@ pub fn settle(options: &Options, database: u8) -> Result<u64, Failed> {
         let scan = Command::read(["SCAN", &cursor, "COUNT", "1000"]);
         let answer = client.call(&scan).map_err(Failed::call)?;
         let Some([next, Value::Array(keys)]) = answer.items() else { return Ok(settled) };
-        if !keys.is_empty() {
-            let head = [SETTLE.into(), keys.len().to_string().into()];
-            let keys = keys.iter().filter_map(Value::bytes).map(Bytes::copy_from_slice);
-            let words = std::iter::once("EVAL".into()).chain(head).chain(keys);
-            let settle = Command::repeatable(words).word(LATER_MS.to_string());
-            let count = client.call(&settle).map_err(Failed::call)?;
-            settled += count.integer().and_then(|count| u64::try_from(count).ok()).unwrap_or(0);
-        }
+        settled += settle_keys(&mut client, keys)?;
         cursor = next.text().unwrap_or("0").to_owned();
         if cursor == "0" {
             return Ok(settled);
         }
+    }
+}
+
+fn settle_keys(client: &mut Client, keys: &[Value]) -> Result<u64, Failed> {
+    if keys.is_empty() {
+        return Ok(0);
+    }
+    let head = ["EVAL".into(), SETTLE.into(), keys.len().to_string().into()];
+    let names = keys.iter().filter_map(Value::bytes).map(Bytes::copy_from_slice);
+    let settle = Command::repeatable(head.into_iter().chain(names)).word(LATER_MS.to_string());
+    match client.call(&settle) {
+        Ok(count) => Ok(count.integer().and_then(|count| u64::try_from(count).ok()).unwrap_or(0)),
+        // Their values are more than one script may touch.
+        Err(Error::Refused { .. }) if keys.len() > 1 => {
+            keys.chunks(keys.len().div_ceil(2)).map(|half| settle_keys(client, half)).sum()
+        }
+        Err(error) => Err(Failed::call(error)),
     }
 }
 

@@ -53,6 +53,8 @@ enum End {
     Whole(u64, u64),
     /// What comes next can't be had any more.
     Lost(String),
+    /// The Redis did not answer when the copy was to end.
+    Left(String),
 }
 
 /// Carries it out.
@@ -139,24 +141,41 @@ fn complain(complaints: &Complaints) -> Done {
 fn running(args: &Import, options: &Options, address: &Address) -> Done {
     let (to, stop) = channel();
     signals::watch(to, Hangups::AsInherited, || ())?;
+    say(&format!("asking the Redis at {} for all it has", address.endpoint));
+    let mut primary = Primary::follow(address)?;
     loop {
-        match copy(args, options, address, &stop)? {
+        let why = match copy(args, options, (address, &primary), &stop)? {
             End::Whole(keys, changes) => {
                 return put(&format!("the copy is whole: {keys} keys and {changes} changes since"));
             }
-            End::Lost(why) if args.merge => {
-                return Err(Failed::new(Exit::Unavailable, format!("the Redis was lost: {why}"))
-                    .help("begin anew; keys that were deleted there meanwhile stay here"));
-            }
-            End::Lost(why) => {
-                say(&format!("the Redis was lost: {why}; beginning anew"));
-                for bucket in (0..DATABASES).filter(|at| wanted(address, *at)) {
-                    let mut client = Client::new(Options { bucket, ..options.clone() });
-                    client.call(&Command::repeatable(["FLUSHDB"])).map_err(Failed::call)?;
-                }
-            }
+            End::Lost(why) if args.merge => return give_up(options, address, &why),
+            End::Left(why) => return give_up(options, address, &why),
+            End::Lost(why) => why,
+        };
+        // What is here may be all that is left: it goes only when the Redis sends everything anew.
+        primary = match Primary::follow(address) {
+            Ok(primary) => primary,
+            Err(failed) => return give_up(options, address, &failed.what),
+        };
+        say(&format!("the Redis was lost: {why}; beginning anew"));
+        for bucket in (0..DATABASES).filter(|at| wanted(address, *at)) {
+            let mut client = Client::new(Options { bucket, ..options.clone() });
+            client.call(&Command::repeatable(["FLUSHDB"])).map_err(Failed::call)?;
         }
     }
+}
+
+/// Leaves what was copied ready for use.
+fn give_up(options: &Options, address: &Address, why: &str) -> Done {
+    settle_ends(options, address)?;
+    Err(Failed::new(Exit::Unavailable, format!("the Redis was lost: {why}"))
+        .help("what came before is here; to have later changes too, delete it and begin anew"))
+}
+
+fn settle_ends(options: &Options, address: &Address) -> Done {
+    say("setting when keys end");
+    let mut databases = (0..DATABASES).filter(|at| wanted(address, *at));
+    databases.try_for_each(|database| ends::settle(options, database).map(drop))
 }
 
 fn wanted(address: &Address, database: u8) -> bool {
@@ -166,11 +185,9 @@ fn wanted(address: &Address, database: u8) -> bool {
 fn copy(
     args: &Import,
     options: &Options,
-    address: &Address,
+    (address, primary): (&Address, &Primary),
     stop: &Receiver<()>,
 ) -> Result<End, Failed> {
-    say(&format!("asking the Redis at {} for all it has", address.endpoint));
-    let primary = Primary::follow(address)?;
     let mut store = Store::new(options.clone(), address.database, true);
     let input = Input::new((&*primary.spool).take(primary.file_bytes), Some(primary.file_bytes));
     let loaded = load(&mut store, input, Some(primary.file_bytes), "what the Redis sent");
@@ -179,15 +196,12 @@ fn copy(
         (loaded, _) => loaded?,
     }
     let mut changes = Changes::default();
-    changes.merges = args.merge;
-    if let Some(why) = follow(args, address, &primary, (&mut store, &mut changes), stop)? {
-        return Ok(End::Lost(why));
+    (changes.merges, changes.database) = (args.merge, store.selected);
+    if let Some(end) = follow(args, address, primary, (&mut store, &mut changes), stop)? {
+        return Ok(end);
     }
     if store.put_off {
-        say("setting when keys end");
-        for database in (0..DATABASES).filter(|at| wanted(address, *at)) {
-            ends::settle(options, database)?;
-        }
+        settle_ends(options, address)?;
     }
     complain(&store.complaints)?;
     Ok(End::Whole(store.keys, changes.count))
@@ -200,15 +214,15 @@ fn follow(
     primary: &Primary,
     (store, changes): (&mut Store, &mut Changes),
     stop: &Receiver<()>,
-) -> Result<Option<String>, Failed> {
+) -> Result<Option<End>, Failed> {
     let mut buffer = vec![0; 256 << 10];
-    // The copy ends when it has come so far.
+    // The copy ends when it has come so far; or, if the Redis does not say how far, with what has come.
     let mut until = None;
     let mut told = false;
     let mut progress = Progress::new("followed", None).of("change");
     loop {
         if until.is_none() && (!args.follow || stop.try_recv().is_ok()) {
-            until = Some(Wire::open(address)?.offset()?);
+            until = Some(Wire::open(address).and_then(|mut wire| wire.offset()));
         }
         let failed =
             |error: std::io::Error| Failed::new(Exit::No, format!("lost what came: {error}"));
@@ -218,7 +232,7 @@ fn follow(
         if let Some(whole) = changes.flush(store)? {
             let stored = primary.begins + whole;
             primary.stored.store(stored, Relaxed);
-            if until.is_some_and(|until| until <= stored) {
+            if matches!(until, Some(Ok(until)) if until <= stored) {
                 progress.finish();
                 return Ok(None);
             }
@@ -234,11 +248,13 @@ fn follow(
         }
         progress.behind(primary.spool.waiting());
         progress.add(changes.count - before, 0);
-        if count == 0
-            && let Some(why) = primary.spool.ended()
-        {
+        let end = match &until {
+            Some(Err(failed)) => Some(End::Left(failed.what.clone())),
+            _ => primary.spool.ended().map(End::Lost),
+        };
+        if count == 0 && end.is_some() {
             progress.clear();
-            return Ok(Some(why));
+            return Ok(end);
         }
     }
 }

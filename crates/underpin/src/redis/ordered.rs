@@ -6,25 +6,29 @@
 //! so few of those commands go together that may take long.
 
 use super::pieces::Words;
-use crate::report::Failed;
+use crate::report::{Exit, Failed};
 use base::Bytes;
-use client::{Client, Command, Error, Options};
+use client::{Client, Command, Error, Options, Value};
 use service::redis::table::{self, NO_SCRIPT};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-/// Carries out its arguments; answers the place, name and error of those that failed.
+/// Carries out its arguments, of which the first is a SELECT. A command may fail for what those before it have
+/// cost, so only the first one's failure counts; another one ends the script. Answers how many arguments are done,
+/// the database that is selected, and that failure.
 const SCRIPT: &str = "\
-local failed, at, place = {}, 1, 0
+local at, database, failed = 1
 while at <= #ARGV do
   local count = tonumber(ARGV[at])
   local answer = redis.pcall(unpack(ARGV, at + 1, at + count))
   if type(answer) == 'table' and answer.err then
-    failed[#failed + 1] = ARGV[at + 1] .. ': ' .. answer.err
+    if at > 4 then break end
+    failed = ARGV[at + 1] .. ': ' .. answer.err
   end
-  at, place = at + count + 1, place + 1
+  if ARGV[at + 1] == 'SELECT' then database = ARGV[at + 2] end
+  at = at + count + 1
 end
-return failed";
+return {at - 1, database, failed}";
 
 /// One script carries so many bytes and commands; those that may take long count for more.
 const BYTES_MAX: usize = 512 << 10;
@@ -112,14 +116,22 @@ impl Ordered {
         if self.is_empty() {
             return Ok(());
         }
-        let words = ["EVAL".into(), SCRIPT.into(), "0".into()].into_iter();
-        let command = Command::write(words.chain(std::mem::take(&mut self.args)));
+        let mut args = std::mem::take(&mut self.args);
         (self.bytes, self.weight, self.database) = (0, 0, None);
-        let answer = self.client(0)?.call(&command).map_err(Failed::call)?;
-        for failed in answer.items().unwrap_or_default() {
-            complaints.add(failed.text().unwrap_or("a command failed"));
+        loop {
+            let words = ["EVAL".into(), SCRIPT.into(), "0".into()].into_iter();
+            let command = Command::write(words.chain(args.iter().cloned()));
+            let answer = self.client(0)?.call(&command).map_err(Failed::call)?;
+            let Some([Value::Integer(done), Value::Bulk(database), failed @ ..]) = answer.items()
+            else {
+                return Err(Failed::new(Exit::No, format!("the cluster answered {answer:?}")));
+            };
+            failed.iter().for_each(|it| complaints.add(it.text().unwrap_or("a command failed")));
+            if *done as usize >= args.len() {
+                return Ok(());
+            }
+            args.splice(..*done as usize, ["2".into(), "SELECT".into(), database.clone()]);
         }
-        Ok(())
     }
 
     fn alone(

@@ -37,6 +37,8 @@ pub struct Store {
     pub keys: u64,
     /// Whether some key's end was put off.
     pub put_off: bool,
+    /// The database in which changes behind the file begin: a Redis that is itself a replica sends no SELECT.
+    pub selected: u64,
 }
 
 /// Keys of one database that are sent together.
@@ -70,6 +72,7 @@ impl Store {
             complaints: Complaints::default(),
             keys: 0,
             put_off: false,
+            selected: 0,
         }
     }
 
@@ -89,6 +92,10 @@ impl Store {
             Part::About(name, source) if name == "lua" => {
                 let load = vec!["SCRIPT".into(), "LOAD".into(), source];
                 self.ordered.put(0, load, &mut self.complaints)
+            }
+            Part::About(name, number) if name == "repl-stream-db" => {
+                self.selected = service::redis::args::natural(&number).unwrap_or_default();
+                Ok(())
             }
             Part::About(..) => Ok(()),
             Part::Foreign(key) => {
