@@ -67,6 +67,12 @@ pub trait Rows {
         false
     }
 
+    /// When a batch ran first, if it lacked rows then. A script that names a key by the time must name the same
+    /// one again, or it would lack a row for ever.
+    fn first_run(&self) -> Option<Stamp> {
+        None
+    }
+
     /// What time it is for a key, where keys are of several shards, each with a time of its own.
     fn time_of(&self, _key: &RowKey) -> Option<Stamp> {
         None

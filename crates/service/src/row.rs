@@ -280,6 +280,11 @@ pub fn owner(at: &RowKey) -> Owner {
     owner.unwrap_or(Owner::Shard)
 }
 
+/// Whether a row says when to look at a large value.
+pub fn is_look(at: &RowKey) -> bool {
+    at.space == Space::SHARD && at.key.first() == Some(&TAG_LOOK)
+}
+
 /// The rows that lie beside a key's: which say when to look at it.
 pub fn beside(at: &RowKey, row: &Bytes) -> Vec<RowKey> {
     let Owner::Key(bucket, key) = owner(at) else { return Vec::new() };

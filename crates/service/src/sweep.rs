@@ -5,7 +5,8 @@
 //! pages, and logs their keys as a
 //! [`Command::Sweep`](crate::Command::Sweep). Every replica then removes what the index rows point
 //! at, if it is past due by the entry's stamp, and the index rows with it. A sweep may come late,
-//! twice, or with rows that are stale by now: it never removes what is still alive.
+//! twice, or with rows that are stale by now: it never removes what is still alive. But a look at a
+//! large value must still be there when its sweep is applied, which the leader sees to.
 
 use crate::redis::collection::{LOOK_MS, Large};
 use crate::redis::page;

@@ -39,6 +39,10 @@ impl Node {
         self.across.unsettled.told.insert(name, (home, shards.clone()));
         let until = self.core.now.mono + LEG;
         for shard in shards {
+            if self.was_dropped(shard) {
+                self.pledge_settled(name, shard, true);
+                continue;
+            }
             let step = Step::Settle { name, done: true };
             self.send_step(shard, until, step, Purpose::Settle(name));
         }
@@ -83,7 +87,14 @@ impl Node {
             }
         }
         for (name, home, shard) in pledges {
-            if self.across.unsettled.asked.insert((name, shard)) {
+            if self.was_dropped(home) {
+                self.send_step(
+                    shard,
+                    now + LEG,
+                    Step::Settle { name, done: false },
+                    Purpose::Nothing,
+                );
+            } else if self.across.unsettled.asked.insert((name, shard)) {
                 self.send_step(home, now + LEG, Step::Ask { name }, Purpose::Ask(name, shard));
             }
         }

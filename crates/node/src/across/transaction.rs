@@ -95,6 +95,8 @@ pub(super) struct Transaction {
     /// When each key began to be held, by its own shard's time: its end is counted from there, and that is its
     /// version if it is written. Times of shards may be seconds apart.
     times: BTreeMap<RowKey, Stamp>,
+    /// The time for all else. It stays when more keys are held, since a script may name keys by it.
+    now: Option<Stamp>,
     /// The keys that shards hold for it.
     held: BTreeMap<ShardId, BTreeSet<RowKey>>,
     /// Shards that may have pledged changes.
@@ -195,6 +197,7 @@ impl Node {
             guards,
             covered: Covered::default(),
             times: BTreeMap::new(),
+            now: None,
             held: BTreeMap::new(),
             pledged: BTreeSet::new(),
             legs: 0,
@@ -228,6 +231,7 @@ impl Node {
         transaction.values.clear();
         transaction.covered = Covered::default();
         transaction.times.clear();
+        transaction.now = None;
         transaction.stage = Stage::Holds;
         let (batch, origin) = (&transaction.batch, transaction.origin);
         let mut first: BTreeSet<RowKey> = kv::rows(batch).collect();
@@ -405,9 +409,10 @@ impl Node {
         }
         let (events, wall) = (self.core.events, self.core.now.wall);
         let Some(transaction) = self.across.transactions.get_mut(&id) else { return };
+        transaction.now = transaction.now.or_else(|| transaction.times.values().max().copied());
         let Transaction { rows, times, .. } = &*transaction;
         let known = Known { rows, times, missing: RefCell::default(), events };
-        let now = times.values().max().copied().unwrap_or(Stamp(wall.0));
+        let now = transaction.now.unwrap_or(Stamp(wall.0));
         let (mut changes, batch) = (Changes::new(), &transaction.batch);
         let outcome = match batch.writes() {
             true => kv::apply(now, batch, &known, &mut changes),
@@ -507,10 +512,14 @@ impl Node {
         outcome: Outcome,
         said: Vec<channel::Message>,
     ) {
-        // The largest share is the home's, since it is written only once there.
+        // The largest share is the home's, since it is written only once there; but the databases go first,
+        // since they can't be dropped with the decision in them.
         let bytes =
             |changes: &Vec<RowChange>| changes.iter().map(computed::bytes_of).sum::<usize>();
-        let home = shares.iter().max_by_key(|(_, changes)| bytes(changes)).map(|(shard, _)| *shard);
+        let home = shares
+            .iter()
+            .max_by_key(|(shard, changes)| (**shard == KV, bytes(changes)))
+            .map(|(shard, _)| *shard);
         let home = home.and_then(|home| shares.remove_entry(&home));
         let Some(transaction) = self.across.transactions.get_mut(&id) else { return };
         let (name, mut held) = (transaction.name, transaction.held.clone());

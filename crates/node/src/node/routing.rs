@@ -54,12 +54,11 @@ impl Node {
         }
     }
 
-    /// The shard of a request that went to one; none if its keys have come apart since.
+    /// The shard of a request that went to one; none if its keys have come apart since, or their bucket is gone.
     fn only_shard_of(&self, request: &Request) -> Option<ShardId> {
         match (self.across.shard_of_leg(request.conn), self.route_of(&request.call)) {
             (Some(shard), _) | (None, Ok(Route::One(shard))) => Some(shard),
-            (None, Ok(Route::Several)) => None,
-            (None, Err(_)) => Some(KV),
+            (None, Ok(Route::Several) | Err(_)) => None,
         }
     }
 
@@ -190,8 +189,7 @@ impl Node {
         for request in again.into_iter().rev() {
             let is_old = self.clients.has_old_route(&request);
             let Some(shard) = self.only_shard_of(&request).filter(|_| !is_old) else {
-                self.begin_across(request);
-                self.routes_changed = true;
+                self.route_anew(request);
                 continue;
             };
             self.parked.entry(shard).or_default().push_front(request);
@@ -241,6 +239,18 @@ impl Node {
     fn has_no_quorum(&self, id: ShardId) -> bool {
         let since = self.alone.get(&id);
         since.is_some_and(|since| *since + QUORUM_PATIENCE <= self.core.now.mono)
+    }
+
+    /// A request's shard is chosen again, and that of those behind it which have gone nowhere yet.
+    fn route_anew(&mut self, request: Request) {
+        let is_behind = |other: &Request| other.conn == request.conn && other.seq > request.seq;
+        let mut behind = Vec::new();
+        for parked in self.parked.values_mut() {
+            behind.extend(parked.iter().filter(|other| is_behind(other)).cloned());
+            parked.retain(|other| !is_behind(other));
+        }
+        behind.into_iter().chain([request]).for_each(|request| self.begin_across(request));
+        self.routes_changed = true;
     }
 
     /// A wish of this node itself for a shard that another one leads; nobody waits for the answer.

@@ -59,8 +59,9 @@ impl Shard {
         }
         let (entry, place) = (self.raft.last_index().next(), draft.commands.len());
         let first = self.raft.next_stamp(core.context());
+        let stamp = Stamp(first.0 + place as u64);
         if let Command::Leg(step) = &next.command {
-            match self.admit(Stamp(first.0 + place as u64), step) {
+            match self.admit(stamp, step) {
                 // Keys that are on their way here are held until they have come.
                 Admission::Free if self.is_foreign_step(step) => {
                     return core.reply(next.origin, Err(Failure::NotDone(NotDone::Moved)));
@@ -70,10 +71,11 @@ impl Shard {
                 Admission::GiveWay => return core.reply(next.origin, Ok(legs::refused())),
             }
         }
+        let lacked = self.writes.lacked.take().filter(|(origin, _)| *origin == next.origin);
+        let first_run = lacked.map(|(_, stamp)| stamp);
         let ran = self.look_ahead(core, (entry, first), &draft.commands).and_then(|()| {
-            let stamp = Stamp(first.0 + place as u64);
             let bounds = self.bounds();
-            let lead = Lead { bounds, ..self.writes.lead(core.events) };
+            let lead = Lead { bounds, first_run, ..self.writes.lead(core.events) };
             let machine = &mut self.machine;
             let rows = (&self.descriptor, &self.history, &mut core.engine);
             run(machine, lead, rows, stamp, &next.command)
@@ -81,6 +83,7 @@ impl Shard {
         let ran = match ran {
             Ok(ran) => ran,
             Err(missing) => {
+                self.writes.lacked = Some((next.origin, first_run.unwrap_or(stamp)));
                 self.ask_for_queue(core, missing);
                 return self.halt(next, Halt::Rows);
             }
@@ -167,7 +170,7 @@ impl Shard {
     }
 
     /// The first command can't go on, and nothing overtakes it.
-    fn halt(&mut self, next: Proposal, halt: Halt) {
+    pub(super) fn halt(&mut self, next: Proposal, halt: Halt) {
         self.writes.queue.push_front(next);
         self.writes.halt = Some(halt);
     }
@@ -203,6 +206,7 @@ impl Shard {
                     holds: None,
                     bounds: None,
                     since,
+                    first_run: None,
                     events: Events::default(),
                 };
                 let rows = (&self.descriptor, &self.history, engine);

@@ -12,7 +12,7 @@ use service::computed::RowChange;
 use service::kv::sharded::is_sharded;
 use service::kv::{self, Answer, BUCKETS, Batch, Bucket, Op, Outcome};
 use service::legs::{self, Bounds, Ledger, Name, Step, changed_key, position};
-use service::{Change, Changes, Command, RowKey, Space, row};
+use service::{Change, Changes, Command, RowKey, row};
 use std::sync::Arc;
 
 /// The answer to a step that can't be taken: the transaction has to begin anew.
@@ -111,15 +111,6 @@ impl Shard {
             }
             _ => false,
         }
-    }
-
-    /// A sweep leaves alone what a transaction holds, which may write it back as it was. A later one finds it.
-    pub(super) fn spare_held(&self, command: &mut Command) {
-        let (Command::Sweep { index }, holds) = (command, &self.writes.holds) else { return };
-        index.retain(|due| match row::owner(&RowKey { space: Space::SHARD, key: due.clone() }) {
-            row::Owner::Key(bucket, key) => !holds.keep(&row::place(bucket, &key)),
-            _ => true,
-        });
     }
 
     /// Whether a command that was carried out changes what a transaction holds, so that it is to wait.

@@ -26,6 +26,7 @@ mod parts;
 mod read;
 mod rows;
 mod sleep;
+mod sweep;
 mod together;
 mod write;
 

@@ -216,6 +216,8 @@ pub(super) struct Lead<'a> {
     pub bounds: Option<Arc<Bounds>>,
     /// Since when it leads.
     pub since: Stamp,
+    /// See [`Rows::first_run`].
+    pub first_run: Option<Stamp>,
     /// Which events are to be said.
     pub events: Events,
 }
@@ -347,6 +349,10 @@ impl Rows for View<'_> {
 
     fn lacks_rows(&self) -> bool {
         !self.missing.borrow().is_empty()
+    }
+
+    fn first_run(&self) -> Option<Stamp> {
+        self.lead.as_ref()?.first_run
     }
 
     fn led_since(&self) -> Stamp {

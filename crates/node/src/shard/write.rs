@@ -54,6 +54,8 @@ pub(super) struct Writes {
     pub singly: usize,
     /// Why the first in the queue can't go on, if it can't.
     pub halt: Option<Halt>,
+    /// Whose command lacked rows when it ran last, and when it ran first.
+    pub lacked: Option<(Origin, Stamp)>,
     pub sleepers: Sleepers,
     /// When this leadership began, by the shard's time.
     pub led_since: Stamp,
@@ -74,6 +76,7 @@ impl Writes {
             holds,
             bounds: None,
             since: self.led_since,
+            first_run: None,
             events,
         }
     }
@@ -244,13 +247,14 @@ impl Shard {
                 self.compute_group(core, &mut draft, group, budget);
                 continue;
             }
-            let mut next = self.writes.queue.pop_front().expect("just seen");
-            if !self.writes.holds.are_none() {
-                if self.is_held_up(core.me, &next) {
-                    self.writes.holds.put_aside(next);
-                    continue;
-                }
-                self.spare_held(&mut next.command);
+            let next = self.writes.queue.pop_front().expect("just seen");
+            if !self.writes.holds.are_none() && self.is_held_up(core.me, &next) {
+                self.writes.holds.put_aside(next);
+                continue;
+            }
+            if let Command::Sweep { index } = next.command {
+                self.sweep(core, &mut draft, index);
+                continue;
             }
             if let Command::Kv(batch) = &next.command
                 && self.is_foreign(batch)

@@ -75,6 +75,11 @@ impl Node {
         self.map.spans.contains_key(&id)
     }
 
+    /// Whether a shard has gone with its bucket.
+    pub(crate) fn was_dropped(&self, id: ShardId) -> bool {
+        is_given(id) && id.0 <= self.map.given && !self.is_span(id)
+    }
+
     /// Begins with the replicas that this node is to have from the first, and drops those that it is to have
     /// no more.
     pub(crate) fn host_spans(&mut self) {
@@ -195,19 +200,27 @@ impl Node {
 
     /// In how many such shards a node that is drained may still vote, as their leaders say. A vote of which
     /// the map does not tell where it lies counts.
+    ///
+    /// Of a node that does not answer, only those count that have no majority without it.
     pub(crate) fn spans_left(&self, node: NodeId) -> usize {
-        if !self.map.draining.contains(&node) || !self.is_reachable(node) {
+        if !self.map.draining.contains(&node) {
             return 0;
         }
-        let may_vote = |span: &&SpanRecord| {
+        let counts = |span: &&SpanRecord| {
             let is_there = |it: &ReplicaId| span.home_of(*it).is_none_or(|(home, _)| home == node);
-            match &self.lead_of(span.shard) {
-                _ if span.leaving.keys().any(is_there) => true,
-                Some(lead) => lead.voters.iter().any(is_there),
-                None => span.replica_on(node).is_some(),
+            let voters = match self.lead_of(span.shard) {
+                Some(lead) => lead.voters,
+                None if span.copies.len() < 3 => {
+                    return span.copies.keys().chain(span.leaving.keys()).any(is_there);
+                }
+                None => span.copies.keys().copied().collect(),
+            };
+            match self.is_reachable(node) {
+                true => voters.iter().chain(span.leaving.keys()).any(is_there),
+                false => voters.len() < 3 && voters.iter().any(is_there),
             }
         };
-        self.map.spans.values().filter(may_vote).count()
+        self.map.spans.values().filter(counts).count()
     }
 
     /// Whether a shard may be waiting for its first election. Until then it stays where it is: nobody

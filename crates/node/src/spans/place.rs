@@ -187,7 +187,7 @@ impl Node {
         match step {
             Move::Copy { shard, from, to } => {
                 let Some(span) = self.map.spans.get(&shard) else { return };
-                let homes = span.copies.values().map(|(node, _)| *node);
+                let homes = self.piece(span).copies.into_iter();
                 let stays = homes.filter(|node| Some(*node) != from && Some(*node) != to);
                 let command = meta::Command::PlaceSpan { shard, nodes: stays.chain(to).collect() };
                 if let Some(meta) = self.shards.get_mut(&META) {

@@ -255,3 +255,47 @@ fn a_collection_that_is_not_in_memory_is_fetched_level_by_level() {
     let fetches = (trial.cluster.now - asked) / DELAY;
     assert!(fetches <= 8, "it ran {fetches} times");
 }
+
+/// One node, whose tables have a large sorted set.
+fn flushed() -> Cluster {
+    let mut options = Options::default();
+    options.engine.memtable_bytes = 16 << 10;
+    let mut cluster = Cluster::new(1, &options);
+    let members: Vec<String> = (0..1_000).map(|n| format!("{n} {n:040}")).collect();
+    cluster.does(1, &format!("ZADD sorted {}", members.join(" ")));
+    cluster.run_until(cluster.now + SECOND);
+    cluster
+}
+
+#[test]
+fn a_batch_reads_the_large_value_that_it_has_just_made() {
+    let lines = ["ZUNIONSTORE made 1 sorted", "ZRANGE made 0 -1"];
+    let ops = lines.map(|line| (Bucket(0), Op::Command(line.split(' ').map(text).collect())));
+    let done = flushed().call(1, Call::Kv(Batch { conditions: Vec::new(), ops: ops.into() }));
+    let Ok(Reply::Kv(Outcome::Answers(answers))) = done else { panic!("{done:?}") };
+    assert_eq!(elements(&answers[1]).len(), 1_000);
+}
+
+#[test]
+fn a_large_value_keeps_its_pages_if_it_is_renamed_while_a_sweep_comes_to_look_at_it() {
+    let (mut cluster, node) = (flushed(), NodeId(1));
+    cluster.events.clear();
+    cluster.late = Some((node, None));
+    cluster.send(cluster.now + 7 * 3_600 * SECOND, node, Input::Tick);
+    cluster.run_until(cluster.now + 7 * 3_600 * SECOND + 10 * MILLISECOND);
+    let Some((_, Some((fetch, asked)))) = cluster.late.take() else { panic!("nobody sweeps") };
+    cluster.kv(1, Op::Rename { from: text("sorted"), to: text("other"), absent: false });
+    cluster.send(cluster.now, node, Input::Fetched(fetch, cluster.fetch(node, asked)));
+    cluster.run_until(cluster.now + 3 * SECOND);
+    assert_eq!(elements(&cluster.does(1, "ZRANGE other 0 -1")).len(), 1_000);
+}
+
+#[test]
+fn a_script_that_names_a_key_by_the_time_comes_to_an_end() {
+    let cluster = &mut flushed();
+    let script = "return redis.call('INCR', table.concat(redis.call('TIME')))";
+    for bucket in [Bucket(0), sharded::make(cluster, "times", 2, 1)] {
+        let counted = sharded::one(cluster, 1, bucket, sharded::command(&["EVAL", script, "0"]));
+        assert_eq!(counted, kv::Answer::Integer(1));
+    }
+}

@@ -370,3 +370,16 @@ fn a_pipeline_keeps_its_order_on_keys_that_go_to_another_shard() {
         assert_eq!(one(cluster, 1, bucket, Op::Get(text("z"))), kv::Answer::Bytes(text("3")));
     }
 }
+
+#[test]
+fn nobody_waits_for_a_bucket_that_was_dropped() {
+    let (mut cluster, bucket, home) = one_shard();
+    let (cluster, reads) = (&mut cluster, vec![row::place(Bucket(0), b"key")]);
+    let popped = ask_for(cluster, bucket, command(&["BLPOP", "jobs", "0"]));
+    let pledge = Step::Prepare { name: NAME, home, reads, changes: Vec::new(), takes: None };
+    assert!(takes(cluster, KV, hold(Bucket(0))) && takes(cluster, KV, pledge));
+    let drop = meta::Command::DropBucket { name: "bank".into() };
+    cluster.call(1, Call::Members(Box::new(drop))).unwrap();
+    cluster.set(1, "key", "free");
+    assert!(cluster.answers.iter().any(|(_, it)| it.conn == popped && it.result.is_err()));
+}

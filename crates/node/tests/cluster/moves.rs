@@ -139,3 +139,26 @@ fn a_shard_keeps_its_votes_while_it_is_sent_to_nodes_that_are_down_and_back() {
         );
     }
 }
+
+#[test]
+fn a_silent_node_is_removed_only_if_its_shards_can_be_mended_without_it() {
+    for copies in [1, 3] {
+        let cluster = &mut Cluster::new(5, &Options::default());
+        make(cluster, "wide", 10, copies);
+        let node = NodeId(if cluster.status(NodeId(1)).shards[0].leader == Some(NodeId(5)) {
+            4
+        } else {
+            5
+        });
+        cluster.lose(node);
+        cluster.run_until(cluster.now + 2 * SECOND);
+        tell(cluster, Command::Drain { node, draining: true });
+        let removed = (0..200).any(|_| {
+            cluster.run_until(cluster.now + 50 * MILLISECOND);
+            cluster.call(1, Call::Members(Box::new(Command::Remove { node }))).is_ok()
+        });
+        assert_eq!(removed, copies == 3);
+        cluster.run_until(cluster.now + 15 * SECOND);
+        assert!(!removed || sharded::spread(cluster).iter().sum::<usize>() == 30);
+    }
+}

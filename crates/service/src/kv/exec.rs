@@ -342,7 +342,8 @@ impl Turn<'_> {
     /// The key's row, if the key exists.
     pub(crate) fn find(&mut self, bucket: Bucket, key: &[u8]) -> Option<Row> {
         let at = row::place(bucket, key);
-        let (row, own) = (self.look(&at)?, self.rows.time_of(&at));
+        let row = self.look(&at)?;
+        let own = row.expires_at_ms.and_then(|_| self.rows.time_of(&at));
         if !row.live(own.unwrap_or(self.stamp)) {
             return None;
         }
@@ -487,7 +488,10 @@ impl Turn<'_> {
 
     /// These rows are about to be looked at.
     pub(crate) fn ask(&self, rows: &[RowKey]) {
-        self.rows.ask(rows);
+        // Not for pages that the batch has made: each run names them differently, so it would never end.
+        let is_own =
+            |at: &RowKey| self.overlay.as_ref().is_some_and(|it| it.others.contains_key(at));
+        rows.split(is_own).for_each(|rows| self.rows.ask(rows));
     }
 
     /// Says something on a channel, once what this comes to is applied.
@@ -592,9 +596,9 @@ impl Turn<'_> {
         self.rows.lacks_rows()
     }
 
-    /// The time in microseconds since the Unix epoch.
+    /// The time in microseconds since the Unix epoch, as commands tell it.
     pub(crate) fn now_us(&self) -> u64 {
-        self.now.0 / 1_000
+        self.rows.first_run().unwrap_or(self.now).0 / 1_000
     }
 
     /// When the leader that runs this began to lead, by the shard's time.

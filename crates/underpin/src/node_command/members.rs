@@ -135,7 +135,8 @@ fn empty(client: &mut Client, node: u64) -> Done {
             told = true;
             say(
                 "nothing has changed for a while: its votes go to nodes that are live and have caught \
-                 up, which `underpin status` shows; Ctrl-C ends the waiting, not the draining",
+                 up, which `underpin status` shows; if it is lost with the only vote of a shard, see \
+                 `underpin recover`; Ctrl-C ends the waiting, not the draining",
             );
         }
         std::thread::sleep(Duration::from_millis(200));

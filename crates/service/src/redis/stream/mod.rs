@@ -102,7 +102,7 @@ impl Call<'_, '_> {
     }
 
     fn now(&self) -> u64 {
-        self.now_ms() as u64
+        self.turn.now_us() / 1_000
     }
 }
 

@@ -1,0 +1,62 @@
+//! What of a sweep may go into the log. Its rows were found a while ago; what is left out, a later one finds.
+
+use super::Shard;
+use super::rows::View;
+use super::write::{Draft, Halt, Proposal};
+use crate::core::{Core, Origin};
+use base::Bytes;
+use service::row::{self, Owner};
+use service::{Command, RowKey, Rows, Space};
+
+fn place(due: &Bytes) -> RowKey {
+    RowKey { space: Space::SHARD, key: due.clone() }
+}
+
+impl Shard {
+    pub(super) fn sweep(&mut self, core: &mut Core, draft: &mut Draft, mut index: Vec<Bytes>) {
+        if !self.raft.takes_proposals() {
+            return;
+        }
+        // A transaction may write back what it holds, as it was.
+        index.retain(|due| match row::owner(&place(due)) {
+            Owner::Key(bucket, key) => !self.writes.holds.keep(&row::place(bucket, &key)),
+            _ => true,
+        });
+        match self.without_stale_looks(core, draft, &index) {
+            Ok(index) if index.is_empty() => {}
+            Ok(index) => draft.push(Origin::Own, Command::Sweep { index }),
+            Err(halt) => {
+                let command = Command::Sweep { index };
+                self.halt(Proposal { origin: Origin::Own, command, slept: None }, halt);
+            }
+        }
+    }
+
+    /// A look at a large value that was renamed since would find its key gone, and delete its pages.
+    fn without_stale_looks(
+        &mut self,
+        core: &mut Core,
+        draft: &Draft,
+        index: &[Bytes],
+    ) -> Result<Vec<Bytes>, Halt> {
+        if !index.iter().any(|due| row::is_look(&place(due))) {
+            return Ok(index.to_vec());
+        }
+        if let Some(awaited) = self.awaited() {
+            return Err(Halt::Applied(awaited));
+        }
+        let entry = (self.raft.last_index().next(), self.raft.next_stamp(core.context()));
+        let left = self.look_ahead(core, entry, &draft.commands).and_then(|()| {
+            let lead = Some(self.writes.lead(core.events));
+            let rows = View::new(&self.descriptor, &self.history, &mut core.engine, lead);
+            let counts = |at: &RowKey| !row::is_look(at) || rows.get(at).is_some();
+            let left = index.iter().map(place).filter(counts).map(|at| at.key).collect();
+            let missing = rows.missing();
+            if missing.is_empty() { Ok(left) } else { Err(missing) }
+        });
+        left.map_err(|missing| {
+            self.ask_for_queue(core, missing);
+            Halt::Rows
+        })
+    }
+}
