@@ -214,3 +214,16 @@ fn has_everything(restored: &Servers) {
         assert!(kinds.contains(kind), "{kinds}");
     }
 }
+
+#[test]
+fn a_collection_that_is_too_large_to_be_saved_is_named() {
+    let servers = Servers::start(1);
+    let mut conn = Conn::open(servers.address(0), Duration::from_secs(30)).unwrap();
+    for _ in 0..66 {
+        conn.accepted(&["RPUSH", "huge", &"x".repeat(1 << 20)]);
+    }
+    let words = ["export", "--resp", "-", "--endpoint", &servers.address(0).to_string()];
+    let output = Command::new(place::underpin()).args(words).output().unwrap();
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert!(!output.status.success() && said.contains("huge"), "{said}");
+}

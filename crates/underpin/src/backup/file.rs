@@ -21,8 +21,8 @@ use std::io::{self, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
 
 const MAGIC: &str = "UNDERPIN BACKUP ";
 const FORMAT: u8 = 2;
-/// No block is longer: keys are cut into blocks of a megabyte, and the longest value has four.
-const BLOCK_BYTES_MAX: u32 = 64 << 20;
+/// No block is longer: keys are cut into blocks of a megabyte, and the longest value has 64.
+const BLOCK_BYTES_MAX: u32 = 160 << 20;
 
 /// What a block holds.
 #[derive(Clone, Debug, PartialEq, Eq)]

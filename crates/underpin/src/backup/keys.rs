@@ -66,12 +66,35 @@ impl Sink for Output {
     }
 }
 
+/// What became of a copy.
+#[must_use]
+pub struct Saved {
+    /// The buckets that were made which it tells of.
+    pub buckets: Vec<u32>,
+    left_out: Vec<Bytes>,
+}
+
+impl Saved {
+    /// An error if keys are missing.
+    pub fn whole(self) -> Result<(), Failed> {
+        if self.left_out.is_empty() {
+            return Ok(());
+        }
+        let failed = Failed::new(Exit::No, "all was written but collections of more than 64 MiB");
+        let failed = self
+            .left_out
+            .iter()
+            .fold(failed, |failed, key| failed.line("key", key.escape_ascii().to_string()));
+        Err(failed.help("copy these by SCAN or range commands, or spread them over several keys"))
+    }
+}
+
 /// Copies all keys that lie on shards with a leader, as of one moment.
 pub fn save<S: Sink>(
     options: &Options,
     output: &mut S,
     progress: &mut Progress,
-) -> Result<(), Failed> {
+) -> Result<Saved, Failed> {
     let mut client = Client::new(options.clone());
     let place = output.place();
     for _ in 0..=RESTARTS_MAX {
@@ -102,9 +125,10 @@ pub fn save<S: Sink>(
                 }
             }
         }
+        let left_out = std::mem::take(&mut moment.left_out);
         moment.end(&mut client);
         if whole {
-            return Ok(());
+            return Ok(Saved { buckets, left_out });
         }
         if !output.go_back(place).map_err(written)? {
             break;

@@ -126,7 +126,9 @@ pub fn run(args: &Args) -> Done {
         }
         let stdout = io::stdout().as_fd().try_clone_to_owned().map_err(written)?;
         let output = Output::begin(File::from(stdout), false, &head).map_err(written)?;
-        return save(args, &options, &mut client, output).map(|(totals, _)| say(&told(totals)));
+        let (totals, _, saved) = save(args, &options, &mut client, output)?;
+        say(&told(totals));
+        return saved.whole();
     }
     replaceable(&args.file)?;
     let mut partial = args.file.clone().into_os_string();
@@ -140,10 +142,11 @@ pub fn run(args: &Args) -> Done {
         .open(&partial.0)
         .map_err(|error| Failed::file("write", &partial.0, &error))?;
     let output = Output::begin(file, true, &head).map_err(written)?;
-    let (totals, bytes) = save(args, &options, &mut client, output)?;
+    let (totals, bytes, saved) = save(args, &options, &mut client, output)?;
     std::fs::rename(&partial.0, &args.file)
         .map_err(|error| Failed::file("write", &args.file, &error))?;
-    put(&format!("{}: {}, {} bytes", args.file.display(), told(totals), bytes))
+    put(&format!("{}: {}, {} bytes", args.file.display(), told(totals), bytes))?;
+    saved.whole()
 }
 
 /// A file that is not whole yet; it goes if it never is.
@@ -187,14 +190,16 @@ fn save(
     options: &Options,
     client: &mut Client,
     mut output: Output,
-) -> Result<(Totals, u64), Failed> {
+) -> Result<(Totals, u64, keys::Saved), Failed> {
     let tree = args.doors.tree(options);
     if let Some(door) = &tree {
         door.open()?; // Nobody waits for the keys to be told that it can't be reached.
     }
     let mut progress = Progress::new("saved", None);
-    keys::save(options, &mut output, &mut progress)?;
-    buckets::save(options, &buckets::all(client)?, &mut output, &mut progress)?;
+    let saved = keys::save(options, &mut output, &mut progress)?;
+    let mut made = buckets::all(client)?;
+    made.retain(|bucket| saved.buckets.contains(&bucket.number));
+    buckets::save(options, &made, &mut output, &mut progress)?;
     progress.finish();
     // Later than the moment, so that no key has an id that would be given out again.
     ids::save(client, &mut output)?;
@@ -202,15 +207,15 @@ fn save(
         tree::save(door, &mut output)?;
     }
     let bytes = output.bytes();
-    Ok((output.finish().map_err(written)?, bytes))
+    Ok((output.finish().map_err(written)?, bytes, saved))
 }
 
 /// Copies the keys of all databases, as of one moment.
-pub fn save_keys<S: Sink>(options: &Options, output: &mut S) -> Result<(), Failed> {
+pub fn save_keys<S: Sink>(options: &Options, output: &mut S) -> Result<keys::Saved, Failed> {
     let mut progress = Progress::new("saved", None);
-    keys::save(options, output, &mut progress)?;
+    let saved = keys::save(options, output, &mut progress)?;
     progress.finish();
-    Ok(())
+    Ok(saved)
 }
 
 fn told(totals: Totals) -> String {

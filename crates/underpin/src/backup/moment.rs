@@ -19,6 +19,8 @@ pub struct Moment {
     name: String,
     /// Shards, each with the node that keeps it and its bucket; 0 stands for all databases.
     pub shards: Vec<(i64, i64, u16)>,
+    /// Keys whose values are more than a node gives out at once.
+    pub left_out: Vec<Bytes>,
     kept: Instant,
 }
 
@@ -42,7 +44,12 @@ impl Moment {
                 Some((of[0].integer()?, of[1].integer()?, of[2].integer()?.try_into().ok()?))
             };
             let shards = rest.chunks_exact(3).map(shard).collect::<Option<_>>()?;
-            Some(Moment { name: name.text()?.to_owned(), shards, kept: Instant::now() })
+            Some(Moment {
+                name: name.text()?.to_owned(),
+                shards,
+                left_out: Vec::new(),
+                kept: Instant::now(),
+            })
         };
         moment().ok_or_else(|| Failed::new(Exit::Usage, "the cluster answered with no moment"))
     }
@@ -104,8 +111,9 @@ impl Moment {
         let bare: Vec<Key> = found.extract_if(.., is_bare).collect();
         for keys in bare.chunks(VALUES) {
             let commands: Vec<Command> = keys.iter().map(|key| ask("VALUE", &key.key)).collect();
-            for answer in client.pipeline(&commands) {
+            for (asked, answer) in keys.iter().zip(client.pipeline(&commands)) {
                 let Some((key, _)) = page(&answer.map_err(Failed::call)?) else { return Ok(None) };
+                self.left_out.extend(key.is_empty().then(|| asked.key.clone()));
                 found.extend(key);
             }
         }

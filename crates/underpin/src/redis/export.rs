@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use wire::resp::write_request;
 
-/// Write all keys to a file that a Redis loads
+/// Write the keys of databases 0 to 15 to a file that a Redis loads
 ///
 /// `--rdb`: start a Redis 7 with it (redis-server --dbfilename FILE). `--resp`: commands for a running one
 /// (redis-cli --pipe < FILE).
@@ -49,8 +49,9 @@ pub fn run(args: &Export) -> Done {
     let place = At { bytes: 0, form, database: None };
     let mut out = Out { file: BufWriter::with_capacity(1 << 20, file), seekable, at: place };
     out.begin(&libraries).map_err(written)?;
-    backup::save_keys(&options, &mut out)?;
-    out.end().map_err(written)
+    let saved = backup::save_keys(&options, &mut out)?;
+    out.end().map_err(written)?;
+    saved.whole()
 }
 
 fn open(path: &Path) -> Result<(File, bool), Failed> {
