@@ -97,7 +97,7 @@ impl Session {
         self.used = stamp;
         self.highest = self.highest.max(number);
         self.floor = self.floor.max(self.highest.saturating_sub(WINDOW - 1));
-        *kept.start()..self.floor.min(*kept.end() + 1)
+        *kept.start()..self.floor.min(kept.end().saturating_add(1))
     }
 }
 
@@ -279,4 +279,16 @@ fn of_index(index: &Bytes) -> Result<(u64, u64), DecodeError> {
     let parts = (row::big_endian(&mut reader)?, row::big_endian(&mut reader)?);
     reader.end()?;
     Ok(parts)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_last_number_can_be_used_twice() {
+        let mut session = Session { ttl_ms: 1, floor: 0, highest: 0, used: Stamp(0) };
+        session.touch(u64::MAX, Stamp(1));
+        assert!(session.touch(u64::MAX, Stamp(2)).is_empty());
+    }
 }

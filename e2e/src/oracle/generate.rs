@@ -434,7 +434,7 @@ impl Generator {
                 words.push(self.random.pick(&globs).as_bytes().to_vec());
             }
             "N" => {
-                let numbers = ["0", "0", "0", "0", "1", "15", "16", "-1", "x", "99999999999"];
+                let numbers = ["0", "0", "0", "0", "1", "15", "16", "-1", "1x", "99999999999"];
                 words.push(self.random.pick(&numbers).as_bytes().to_vec());
             }
             literal => words.push(literal.as_bytes().to_vec()),

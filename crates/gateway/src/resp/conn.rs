@@ -387,6 +387,10 @@ impl Conn {
                 self.watch.clear();
                 return self.refuse(resp, errors::exec_abort(&wrong));
             }
+            let watches = matches!(spec.name, "watch" | "underpin.guard") && self.multi.is_none();
+            if watches && args.iter().any(|key| key.len() > KEY_BYTES_MAX) {
+                self.watch.fail();
+            }
             return self.refuse(resp, wrong);
         }
         let sealed;

@@ -80,6 +80,11 @@ pub(super) struct Watch {
 }
 
 impl Watch {
+    /// A WATCH was refused: EXEC must not go on without it.
+    pub(super) fn fail(&mut self) {
+        self.failed = true;
+    }
+
     /// Forgets all keys.
     pub(super) fn clear(&mut self) {
         *self = Watch { generation: self.generation + 1, ..Watch::default() };
@@ -213,6 +218,11 @@ pub(super) fn queue(
         )
         .into());
     }
+    // It would fail by itself, and the commands behind it would go to the wrong place.
+    let is_small = |name: &Bytes| name.len() < 4 && name.iter().all(u8::is_ascii_digit);
+    if spec.name == "select" && super::buckets::is_made(&args[1]) && !is_small(&args[1]) {
+        return Err("ERR only databases 0 to 15 are selected in a transaction: select a bucket before MULTI".into());
+    }
     let allowed = BYTES_MAX.min(resp.options.limits.request_bytes_max);
     if multi.bytes + cost > allowed || multi.queue.len() >= COMMANDS_MAX {
         return Err(format!(
@@ -302,6 +312,7 @@ fn remember(
         return conn.error(format!("ERR {name} inside MULTI is not allowed"));
     }
     if conn.watch.seen.len() + args.len() > COMMANDS_MAX {
+        conn.watch.fail();
         return conn.error("ERR too many keys are watched");
     }
     // Copies: a small key must not keep its request's bytes while it is watched.
@@ -389,7 +400,7 @@ pub(super) fn run(
         });
     }
     let changed = conn.state != before;
-    if changed && (!conditions.is_empty() || once.is_some()) {
+    if changed {
         exec.before = Some(before);
     }
     let waits = exec.before.is_some();
