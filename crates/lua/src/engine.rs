@@ -314,8 +314,8 @@ impl Call<'_> {
             stack: self.limits.stack,
         };
         let outcome = control.run(&self.sandbox.launcher, function, run);
-        // An aborted script runs again, and should meet the same numbers.
-        if !matches!(&outcome, Err(Failed { over: Some(Over::Abort), .. })) {
+        // A script that runs again should meet the same numbers.
+        if !matches!(&outcome, Err(Failed { over: Some(Over::Abort), .. })) && !host.runs_again() {
             *random = control.random();
         }
         outcome

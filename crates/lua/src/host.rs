@@ -32,6 +32,11 @@ pub trait Host {
         let _ = (level, text);
     }
 
+    /// Whether this run is thrown away, and the script runs again.
+    fn runs_again(&self) -> bool {
+        false
+    }
+
     /// What a clock says, to end scripts that take too long. Without one, only their steps count.
     fn now_ms(&self) -> u64 {
         0

@@ -422,6 +422,9 @@ impl Node {
             },
         };
         let missing = known.missing.into_inner();
+        if !missing.is_empty() && transaction.until <= self.core.now.mono {
+            return self.end_transaction(id, Err(late()));
+        }
         if !missing.is_empty() {
             return self.hold(id, missing, false);
         }

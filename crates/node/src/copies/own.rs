@@ -89,7 +89,10 @@ impl Node {
         match call {
             Call::Copy(step) => shard.propose(origin, Command::Copy(step)),
             Call::Kv(batch) if !batch.writes() => {
-                shard.wait(Waiter::Read(Read { origin, batch, consistency }), consistency);
+                shard.wait(
+                    Waiter::Read(Read { origin, batch, consistency, first_run: None }),
+                    consistency,
+                );
             }
             Call::Walk(request) => {
                 let request = crate::scan::Wanted::Walk(request);

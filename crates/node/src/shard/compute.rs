@@ -35,6 +35,8 @@ use storage::engine::Engine;
 const CHANGED_BYTES_MAX: usize = 32 << 20;
 /// The same where a frame between nodes has to take them, or an entry in one part.
 const CHANGED_WHOLE_MAX: usize = 8 << 20;
+/// How long a command that keeps lacking rows may hold up all behind it.
+const LACKS_MS_MAX: u64 = 8_000;
 
 impl Shard {
     /// Carries out a command for the entry that is being put together.
@@ -71,8 +73,7 @@ impl Shard {
                 Admission::GiveWay => return core.reply(next.origin, Ok(legs::refused())),
             }
         }
-        let lacked = self.writes.lacked.take().filter(|(origin, _)| *origin == next.origin);
-        let first_run = lacked.map(|(_, stamp)| stamp);
+        let first_run = self.writes.first_run(next.origin);
         let ran = self.look_ahead(core, (entry, first), &draft.commands).and_then(|()| {
             let bounds = self.bounds();
             let lead = Lead { bounds, first_run, ..self.writes.lead(core.events) };
@@ -82,6 +83,12 @@ impl Shard {
         });
         let ran = match ran {
             Ok(ran) => ran,
+            Err(_)
+                if first_run
+                    .is_some_and(|first| first.millis() + LACKS_MS_MAX < stamp.millis()) =>
+            {
+                return core.reply(next.origin, Err(Failure::NotDone(NotDone::Deadline)));
+            }
             Err(missing) => {
                 self.writes.lacked = Some((next.origin, first_run.unwrap_or(stamp)));
                 self.ask_for_queue(core, missing);

@@ -11,7 +11,7 @@ use crate::api::{self, Consistency, Reply, tree};
 use crate::core::{Core, Origin};
 use crate::scan::Wanted;
 use crate::status::ReadCounts;
-use base::{ConnId, Failure, Index, Mono, NodeId, NotDone, Term};
+use base::{ConnId, Failure, Index, Mono, NodeId, NotDone, Stamp, Term};
 use protocols::raft::ReadId;
 use service::command::Command;
 use service::kv::scan::Cursor;
@@ -47,6 +47,8 @@ pub(crate) struct Read {
     pub origin: Origin,
     pub batch: Batch,
     pub consistency: Consistency,
+    /// When it ran first, if it lacked rows then.
+    pub first_run: Option<Stamp>,
 }
 
 /// Something that waits until the shard has applied an index: a read, or a walk that then begins.
@@ -361,12 +363,16 @@ impl Shard {
             Consistency::Strong => self.raft.shard_time(core).max(applied),
             _ => applied,
         };
-        let rows = View::new(&self.descriptor, &self.history, &mut core.engine, None);
+        let mut rows = View::new(&self.descriptor, &self.history, &mut core.engine, None);
+        rows.first_run = read.first_run;
         let outcome = kv::read(&read.batch, applied, now, &rows);
         let missing = rows.missing();
         if !missing.is_empty() {
             self.ask(core, missing);
-            return self.reads.missing.push(read);
+            return self
+                .reads
+                .missing
+                .push(Read { first_run: read.first_run.or(Some(now)), ..read });
         }
         match outcome {
             ReadOutcome::Done(outcome) => {

@@ -230,6 +230,8 @@ pub(super) struct View<'a> {
     engine: RefCell<&'a mut Engine>,
     /// What only the leader knows, if it runs a command.
     lead: Option<Lead<'a>>,
+    /// See [`Rows::first_run`].
+    pub first_run: Option<Stamp>,
     missing: RefCell<Vec<Bytes>>,
     looked: Cell<usize>,
     /// Keys count as ended from here on.
@@ -256,6 +258,7 @@ impl<'a> View<'a> {
             descriptor,
             history,
             engine,
+            first_run: lead.as_ref().and_then(|lead| lead.first_run),
             lead,
             missing,
             looked,
@@ -352,7 +355,7 @@ impl Rows for View<'_> {
     }
 
     fn first_run(&self) -> Option<Stamp> {
-        self.lead.as_ref()?.first_run
+        self.first_run
     }
 
     fn led_since(&self) -> Stamp {

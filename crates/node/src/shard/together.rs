@@ -107,10 +107,12 @@ impl Shard {
         let first = self.raft.next_stamp(core.context());
         let last = place + group.origins.len() - 1;
         let command = Command::Kv(std::mem::take(&mut group.batch));
+        let (origin, first_run) = (group.origins[0], self.writes.first_run(group.origins[0]));
+        let stamp = Stamp(first.0 + last as u64);
         let ran = self.look_ahead(core, (entry, first), &draft.commands).and_then(|()| {
-            let lead = Lead { bounds: None, ..self.writes.lead(core.events) };
+            let lead = Lead { first_run, ..self.writes.lead(core.events) };
             let rows = (&self.descriptor, &self.history, &mut core.engine);
-            run(&mut self.machine, lead, rows, Stamp(first.0 + last as u64), &command)
+            run(&mut self.machine, lead, rows, stamp, &command)
         });
         if let Command::Kv(batch) = command {
             group.batch = batch;
@@ -118,6 +120,7 @@ impl Shard {
         let Ran { reply, changes, logged, looked, met_ended, .. } = match ran {
             Ok(ran) => ran,
             Err(missing) => {
+                self.writes.lacked = Some((origin, first_run.unwrap_or(stamp)));
                 self.ask(core, missing);
                 self.give_back(group);
                 self.writes.halt = Some(Halt::Rows);

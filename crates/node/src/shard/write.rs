@@ -66,6 +66,11 @@ pub(super) struct Writes {
 }
 
 impl Writes {
+    /// A command is about to run: when it did first, if it has lacked rows.
+    pub fn first_run(&mut self, origin: Origin) -> Option<Stamp> {
+        self.lacked.take().filter(|(of, _)| *of == origin).map(|(_, stamp)| stamp)
+    }
+
     /// What commands may know of it.
     pub fn lead(&self, events: Events) -> Lead<'_> {
         let (ahead, sleepers, holds) = (&self.ahead, &self.sleepers, Some(&self.holds));

@@ -291,9 +291,9 @@ fn a_large_value_keeps_its_pages_if_it_is_renamed_while_a_sweep_comes_to_look_at
 }
 
 #[test]
-fn a_script_that_names_a_key_by_the_time_comes_to_an_end() {
+fn a_script_that_names_a_key_by_time_and_chance_comes_to_an_end() {
     let cluster = &mut flushed();
-    let script = "return redis.call('INCR', table.concat(redis.call('TIME')))";
+    let script = "return redis.call('INCR', table.concat(redis.call('TIME')) .. math.random(1e9))";
     for bucket in [Bucket(0), sharded::make(cluster, "times", 2, 1)] {
         let counted = sharded::one(cluster, 1, bucket, sharded::command(&["EVAL", script, "0"]));
         assert_eq!(counted, kv::Answer::Integer(1));

@@ -641,6 +641,12 @@ impl Turn<'_> {
         self.now.0 ^ self.seeds.rotate_right(16)
     }
 
+    /// The same whenever it runs again for want of rows, so that it picks those that were fetched.
+    pub(crate) fn lot(&mut self) -> u64 {
+        self.seeds += 1;
+        self.rows.first_run().unwrap_or(self.now).0 ^ self.seeds.rotate_right(16)
+    }
+
     /// Takes `bytes` from what the batch may still copy or answer.
     fn spend(&mut self, bytes: usize) -> Result<(), Refusal> {
         match self.bytes_left.checked_sub(bytes) {

@@ -32,7 +32,7 @@ pub(super) fn asked(on: &Call, word: &str) -> Result<Option<(i64, bool)>, Wrong>
 /// Places of `count` of `length` elements, each once; of as many as `-count`, if that is negative,
 /// in which one may come again.
 pub(super) fn draw(on: &mut Call, length: u64, count: i64) -> Result<Vec<u64>, Wrong> {
-    let mut random = Random::new(on.seed());
+    let mut random = Random::new(on.turn.lot());
     let many = count.unsigned_abs();
     if length == 0 || count >= 0 && many >= length {
         return Ok((0..length).collect());

@@ -93,6 +93,10 @@ impl Host for World<'_, '_, '_> {
         if self.blind > BLIND_MAX { Err(Abort) } else { Ok(value(answer, mode.resp3)) }
     }
 
+    fn runs_again(&self) -> bool {
+        self.on.turn.lacks_rows()
+    }
+
     fn now_ms(&self) -> u64 {
         STOPWATCH.with_borrow(|it| it.as_ref().map_or(0, |read| read().as_millis() as u64))
     }
