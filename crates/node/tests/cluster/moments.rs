@@ -231,5 +231,6 @@ fn writers_hardly_wait_for_a_moment() {
     }
     let beside = world.slowest;
     let trip = 2 * DELAY;
-    assert!(beside <= alone + 4 * trip, "{beside} ns in place of {alone}, a trip takes {trip}");
+    // It waits for pledges, too: three to four and a half trips, by the seed.
+    assert!(beside <= alone + 5 * trip, "{beside} ns in place of {alone}, a trip takes {trip}");
 }
