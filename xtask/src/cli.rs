@@ -150,7 +150,10 @@ fn check(steps: &mut Steps) {
     steps.run("format", &mut cargo(&["fmt", "--all", "--", "--check"]));
     // All in one build, so that later steps find each crate built once.
     if steps.run("build", &mut build()) {
-        steps.run_tests("tests", &mut tests("not package(underpin-e2e)", &["underpin-e2e"]));
+        // A third of their time is waiting.
+        let threads = thread::available_parallelism().map_or(2, usize::from) * 3 / 2;
+        let mut tests = tests("not package(underpin-e2e)", &["underpin-e2e"]);
+        steps.run_tests("tests", tests.env("NEXTEST_TEST_THREADS", threads.to_string()));
         steps.run_tests("documentation tests", &mut doc_tests());
     }
 }

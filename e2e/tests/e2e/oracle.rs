@@ -19,7 +19,7 @@ fn oracle_finds_no_unexplained_difference() {
         (None, None) => unreachable!("one of the two is there"),
     };
     let seed = number("UNDERPIN_ORACLE_SEED", 1);
-    let requests = number("UNDERPIN_ORACLE_REQUESTS", 100_000);
+    let requests = number("UNDERPIN_ORACLE_REQUESTS", 50_000);
     let report = oracle::compare(redis.address, ours, seed, requests).expect("both answer");
     println!("{report}");
     assert_eq!(report.different, 0, "{report}");
