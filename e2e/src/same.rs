@@ -2,12 +2,14 @@
 
 use crate::resp::{Conn, Reply};
 use std::collections::BTreeSet;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::io;
 use std::net::SocketAddr;
 use std::thread::sleep;
 use std::time::Duration;
 
-/// A digest for each key: of its type, its end, and all that is in it, in an order of its own.
+/// A digest for each key: of its type, its end, and all that is in it, in an order of its own. Many
+/// elements are left to [`elements`]: Lua is slow with long strings that hardly differ.
 const DIGESTS: &str = "
 local function sorted(all, step)
   local items = {}
@@ -32,9 +34,9 @@ local read = {
   set = function(key) return sorted(redis.call('SMEMBERS', key), 1) end,
   hash = function(key) return sorted(redis.call('HGETALL', key), 2) end,
   zset = function(key) return redis.call('ZRANGE', key, 0, -1, 'WITHSCORES') end,
-  stream = function(key)
+  stream = function(key, many)
     local names = {['last-generated-id'] = 1, ['max-deleted-entry-id'] = 1, ['entries-added'] = 1}
-    local all = {redis.call('XRANGE', key, '-', '+'), facts(redis.call('XINFO', 'STREAM', key), names)}
+    local all = {many or redis.call('XRANGE', key, '-', '+'), facts(redis.call('XINFO', 'STREAM', key), names)}
     names = {name = 1, consumers = 1, pending = 1, ['last-delivered-id'] = 1, ['entries-read'] = 1}
     for _, group in ipairs(redis.call('XINFO', 'GROUPS', key)) do
       all[#all + 1] = facts(group, names)
@@ -46,11 +48,14 @@ local read = {
   end,
   none = function() return {} end,
 }
+local counts = {list = 'LLEN', set = 'SCARD', hash = 'HLEN', zset = 'ZCARD', stream = 'XLEN'}
 local digests = {}
 for at, key in ipairs(KEYS) do
   local kind = redis.call('TYPE', key).ok
   local ends = string.format('%.0f', redis.call('PEXPIRETIME', key))
-  digests[at] = kind .. ' ' .. ends .. ' ' .. redis.sha1hex(cmsgpack.pack(read[kind](key)))
+  local many = counts[kind] and redis.call(counts[kind], key) > 1000
+  local all = (many and kind ~= 'stream') and {} or read[kind](key, many)
+  digests[at] = kind .. ' ' .. ends .. ' ' .. redis.sha1hex(cmsgpack.pack(all)) .. (many and ' and ' or '')
 end
 return digests";
 
@@ -83,9 +88,38 @@ fn digests(conn: &mut Conn, keys: &[Vec<u8>]) -> io::Result<Vec<String>> {
     let count = keys.len().to_string();
     let head = [b"EVAL".to_vec(), DIGESTS.into(), count.into()];
     let words: Vec<Vec<u8>> = head.into_iter().chain(keys.iter().cloned()).collect();
+    let mut digests: Vec<String> = read(conn, &words)?.iter().map(Reply::text).collect();
+    for (key, digest) in keys.iter().zip(&mut digests).filter(|(_, it)| it.ends_with(" and ")) {
+        let kind = digest.split(' ').next().unwrap_or_default();
+        *digest += &elements(conn, kind, key)?.to_string();
+    }
+    Ok(digests)
+}
+
+/// A digest of all elements of a collection.
+fn elements(conn: &mut Conn, kind: &str, key: &[u8]) -> io::Result<u64> {
+    let (line, together, ordered) = match kind {
+        "list" => ("LRANGE # 0 -1", 1, true),
+        "set" => ("SMEMBERS #", 1, false),
+        "hash" => ("HGETALL #", 2, false),
+        "zset" => ("ZRANGE # 0 -1 WITHSCORES", 2, true),
+        _ => ("XRANGE # - +", 1, true),
+    };
+    let words = line.split(' ').map(|word| if word == "#" { key.to_vec() } else { word.into() });
+    let all = read(conn, &words.collect::<Vec<_>>())?;
+    let hasher = BuildHasherDefault::<DefaultHasher>::default();
+    let mut each: Vec<u64> =
+        all.chunks(together).map(|it| hasher.hash_one(format!("{it:?}"))).collect();
+    if !ordered {
+        each.sort_unstable();
+    }
+    Ok(hasher.hash_one(each))
+}
+
+fn read(conn: &mut Conn, words: &[Vec<u8>]) -> io::Result<Vec<Reply>> {
     for _ in 0..TRIES {
-        match conn.call(&words)? {
-            Reply::Array(digests) => return Ok(digests.iter().map(Reply::text).collect()),
+        match conn.call(words)? {
+            Reply::Array(items) => return Ok(items),
             // The leader changed. It only reads, so it may be asked again.
             Reply::Error(text) if AGAIN.iter().any(|word| text.starts_with(word)) => {
                 sleep(Duration::from_millis(100));
