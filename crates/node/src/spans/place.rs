@@ -13,6 +13,7 @@ use base::{Incarnation, Mono, NodeId, ShardId};
 use protocols::placement::{self, Machine, Move, Piece, Planned, Planner, View};
 use service::Command;
 use service::meta::{self, SpanRecord};
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -79,8 +80,13 @@ impl Node {
         };
         let open: Vec<&mut Vec<NodeId>> = nodes.iter_mut().filter(|it| it.is_empty()).collect();
         let placed = placement::place(&self.shown(copies).view(), open.len());
+        // Rather a copy on a node that is silent just now than too few votes: of two copies only one has one.
+        let known = self.map.active().filter(|record| record.incarnation.0 != 0);
+        let mut spare: Vec<NodeId> = known.map(|record| record.node).collect();
+        spare.sort_by_key(|node| self.silent.get(node).map(|since| Reverse(*since)));
         for (nodes, placed) in open.into_iter().zip(placed) {
-            *nodes = placed;
+            let more = spare.iter().filter(|node| !placed.contains(node));
+            *nodes = placed.iter().chain(more).take(copies.into()).copied().collect();
         }
     }
 

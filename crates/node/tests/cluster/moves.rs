@@ -162,3 +162,20 @@ fn a_silent_node_is_removed_only_if_its_shards_can_be_mended_without_it() {
         assert!(!removed || sharded::spread(cluster).iter().sum::<usize>() == 30);
     }
 }
+
+#[test]
+fn a_shard_that_begins_while_a_node_is_down_has_all_its_votes() {
+    let cluster = &mut Cluster::new(3, &Options::default());
+    cluster.run_until(3 * SECOND);
+    cluster.cut.insert(NodeId(3));
+    let bucket = make_ordered(cluster, "events", 1 << 30);
+    sharded::split(cluster, "m");
+    count(cluster, bucket);
+    // Also when it is given up for lost, and nobody can take its place.
+    cluster.run_until(cluster.now + 60 * SECOND);
+    assert_eq!(spans(cluster, 1).iter().map(|it| it.voters.len()).collect::<Vec<_>>(), [3, 3]);
+    cluster.lose(NodeId(2));
+    cluster.mend(NodeId(3));
+    cluster.run_until(cluster.now + 5 * SECOND);
+    assert_eq!(count(cluster, bucket), kv::Answer::Integer(2));
+}
