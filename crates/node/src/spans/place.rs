@@ -181,6 +181,15 @@ impl Node {
 
     /// Whoever is to lead must vote. A copy that is new has no vote yet, and the second of two never gets one.
     fn can_be(&self, step: &Move) -> bool {
+        // A node that is only silent keeps a copy that nobody can take over: it may come back.
+        if let Move::Copy { shard, from: Some(from), to: None } = step
+            && let Some(span) = self.map.spans.get(shard)
+            && let Some(bucket) = self.map.sharded.get(&span.bucket)
+            && span.copies.len() <= bucket.copies.into()
+            && !self.map.draining.contains(from)
+        {
+            return false;
+        }
         let Move::Lead { shard, to, .. } = step else {
             return !self.is_being_founded(step.shard());
         };
