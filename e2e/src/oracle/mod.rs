@@ -160,7 +160,7 @@ fn run(item: &Item, pairs: &mut [Pair], place: usize, report: &mut Report) -> io
             make_equal(item, &mut pairs[place])?;
             Ok(true)
         }
-        Err(_) if holds_hexadecimal(item, &all.1, &mut pairs[place])? => {
+        Err(_) if holds_no_decimal(item, &all.1, &mut pairs[place])? => {
             *report.explained.entry(explain::DECIMALS).or_default() += 1;
             make_equal(item, &mut pairs[place])?;
             Ok(true)
@@ -175,9 +175,9 @@ fn run(item: &Item, pairs: &mut [Pair], place: usize, report: &mut Report) -> io
     }
 }
 
-/// Whether we refused to add to a value that earlier requests made a hexadecimal number, as Redis
-/// would have read it: the refusal left it as it was.
-fn holds_hexadecimal(item: &Item, ours: &Replies, pair: &mut Pair) -> io::Result<bool> {
+/// Whether we refused to add to a value that earlier requests made a hexadecimal number, or one below
+/// 1e-512, as Redis would have read it: the refusal left it as it was.
+fn holds_no_decimal(item: &Item, ours: &Replies, pair: &mut Pair) -> io::Result<bool> {
     let [command, key, ..] = item.words.as_slice() else { return Ok(false) };
     let refused = ours.iter().any(|reply| reply == explain::NOT_A_FLOAT);
     if !refused || !command.eq_ignore_ascii_case(b"INCRBYFLOAT") {
@@ -187,7 +187,9 @@ fn holds_hexadecimal(item: &Item, ours: &Replies, pair: &mut Pair) -> io::Result
     let held = held.first().and_then(|reply| raw::bulk(reply));
     Ok(held.is_some_and(|held| {
         let digits = held.strip_prefix(b"-").unwrap_or(held);
-        digits.len() > 2 && digits[..2].eq_ignore_ascii_case(b"0x")
+        let text = String::from_utf8_lossy(held).to_ascii_lowercase();
+        let places = text.split_once("e-").and_then(|(_, places)| places.parse::<u32>().ok());
+        places > Some(512) || digits.len() > 2 && digits[..2].eq_ignore_ascii_case(b"0x")
     }))
 }
 
