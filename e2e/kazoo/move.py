@@ -45,6 +45,8 @@ def fill():
     client.ensure_path("/zookeeper/quota/queue")
     client.create("/zookeeper/quota/queue/zookeeper_limits", LIMITS)
     client.create("/zookeeper/quota/queue/zookeeper_stats", b"count=4,bytes=0")
+    client.set("/", b"top")
+    client.set_acls("/", READERS)
     print("filled", flush=True)
     sys.stdin.readline()
 
@@ -69,6 +71,7 @@ def check():
     assert (client.get("/none")[0], client.get("/empty")[0]) == (None, b"")
     assert client.get("/zookeeper/quota/queue/zookeeper_limits")[0] == LIMITS
     assert client.get("/zookeeper/quota/queue/zookeeper_stats")[0] == b"count=8,bytes=0"
+    assert client.get_acls("/")[0] != READERS, "what is missing can still be made"
     assert not client.exists("/here")
     assert bool(client.exists("/big")) == (len(sys.argv) > 3), "the big one"
     print("moved")

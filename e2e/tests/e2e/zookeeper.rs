@@ -1,5 +1,6 @@
 //! ZooKeeper's clients as they are, on a cluster of three nodes.
 
+use client::tree::TreeClient;
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::time::Duration;
@@ -60,12 +61,26 @@ fn a_tree_moves_over_with_its_numbers_lists_and_quotas() {
         let output = command.args(more).output().expect("it runs");
         (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
     };
+    for path in ["/hers", "/mistyped"] {
+        let (code, said) = import(&[path]);
+        assert!(code == Some(1) && said.contains(path), "{code:?}: {said}");
+    }
     let (code, said) = import(&["--auth", "digest:ann:sesame"]);
     assert_eq!(code, Some(1), "{said}");
     for expected in ["1 nodes belong to sessions", "/here", "1 nodes are larger", "/big"] {
         assert!(said.contains(expected), "{expected:?} is missing:\n{said}");
     }
     assert_eq!(success(script("move.py").args(["check", &here])), "moved\n");
+
+    let open = |at: String| TreeClient::open(&[at], Duration::from_secs(20)).unwrap();
+    let mut old = open(from.clone());
+    old.set("/big", b"smaller", -1).unwrap();
+    let (code, said) = import(&["--auth", "digest:ann:sesame"]);
+    assert_eq!(code, Some(0), "{said}");
+    caught_up(&cluster);
+    let mut new = open(cluster.zookeeper(0).to_string());
+    assert_eq!(new.acls("/").unwrap(), old.acls("/").unwrap());
+    assert_eq!(new.data("/").unwrap().0, old.data("/").unwrap().0);
 }
 
 /// One after the other, all nodes are killed while a lock is held: the session lives on elsewhere.

@@ -80,10 +80,17 @@ fn copy(doing: &'static str, from: &[String], to: &[String], what: &What) -> Don
         numbers: true,
     };
     let path = &what.path[..];
+    if let Ok(None) = copy.from.ask(|from| from.exists(path)) {
+        return Err(failed(path, TreeError::Refused(code::NO_NODE)));
+    }
     copy.below(path)?;
     if !is_own(path) {
         // Only now, or they might keep from being copied what they allow.
         copy.below(&if path == "/" { QUOTAS.to_owned() } else { format!("{QUOTAS}{path}") })?;
+    }
+    // Not while some are missing, which could not be made any more.
+    if path == "/" && copy.left.missing() == 0 {
+        [QUOTAS, "/zookeeper", "/"].iter().try_for_each(|path| copy.guard(path))?;
     }
     copy.progress.finish();
     copy.left.tell()
@@ -281,6 +288,31 @@ impl Copy {
         }
     }
 
+    /// A node that every tree has gets its data and its access list, unless somebody has set them there.
+    fn guard(&mut self, path: &str) -> Done {
+        let read = |side: &mut Side| match side.ask(|it| Ok((it.data(path)?.0, it.acls(path)?))) {
+            Ok((data, acls)) => Ok(Some((data.unwrap_or_default().to_vec(), acls))),
+            Err(TreeError::Refused(_)) => Ok(None),
+            Err(error) => Err(failed(path, error)),
+        };
+        let (wanted, there) = (read(&mut self.from)?, read(&mut self.to)?);
+        let fresh = Some((Vec::new(), vec![Acl::open()]));
+        match &wanted {
+            _ if wanted == there || wanted == fresh => {}
+            _ if there != fresh && !self.overwrite => self.left.there.push(path.to_owned()),
+            Some((data, acls)) if !acls.iter().any(is_masked) => {
+                if !data.is_empty()
+                    && let Err(error) = self.to.ask(|to| to.set(path, data, -1))
+                {
+                    self.left.refused(path, error)?;
+                }
+                self.set_acls(path, acls)?;
+            }
+            _ => {} // It was named as one that may not be read.
+        }
+        Ok(())
+    }
+
     /// Creates a node. If the connection is lost it is there, or it is tried once more.
     fn create(&mut self, path: &str, data: Option<&[u8]>, acls: &[Acl]) -> Result<(), TreeError> {
         let create =
@@ -424,6 +456,10 @@ impl Left {
         Ok(())
     }
 
+    fn missing(&self) -> usize {
+        self.unreadable.len() + self.large.len() + self.refused.len()
+    }
+
     /// Says what was left out. It is a failure if that was to be copied.
     fn tell(&self) -> Done {
         const SHOWN: usize = 10;
@@ -452,9 +488,11 @@ impl Left {
                 say(&format!("  … and {} more", paths.len() - SHOWN));
             }
         }
-        match self.large.len() + self.refused.len() {
+        match self.missing() {
             0 => Ok(()),
-            missing => Err(Failed::new(Exit::No, format!("{missing} nodes were not copied"))),
+            missing => Err(Failed::new(Exit::No, format!("{missing} nodes were not copied")).help(
+                "run it again once they can be; only then / gets its data and its access list",
+            )),
         }
     }
 }
