@@ -23,7 +23,7 @@ struct Client {
 impl Client {
     fn new(options: Options) -> Client {
         let mut gateway = ZooKeeper::new(options);
-        gateway.open(NOW, CONN, "10.0.0.7:4000".into());
+        gateway.open(NOW, CONN, "[::ffff:10.0.0.7]:4000".into());
         Client { gateway, asked: Vec::new(), answered: 0 }
     }
 
@@ -207,4 +207,12 @@ fn without_a_quorum_the_process_is_there_and_says_that_it_serves_nobody() {
             assert!(told.contains(expected), "{word}: {told}");
         }
     }
+}
+
+#[test]
+fn a_listener_for_both_kinds_of_address_knows_a_client_by_its_own() {
+    let mut client = Client::joined(Options::default());
+    client.create("/a", 1);
+    let asked = format!("{:?}", client.asked);
+    assert!(asked.contains("10.0.0.7") && !asked.contains("ffff"), "{asked}");
 }

@@ -40,6 +40,8 @@ pub(crate) struct Rooms {
     /// Peers that said so.
     full: BTreeSet<NodeId>,
     counts: RoomCounts,
+    /// Where the tree's log here ended when more of it was last turned away.
+    pub tree_stuck_at: Option<base::Index>,
 }
 
 /// What was done here for want of room, for those who watch.

@@ -98,8 +98,9 @@ enum Want {
 
 impl Conn {
     pub(super) fn new(id: ConnId, opened: Mono, address: String) -> Conn {
-        let ip =
-            address.parse().map_or(address.clone(), |at: std::net::SocketAddr| at.ip().to_string());
+        let ip = address
+            .parse()
+            .map_or(address.clone(), |at: std::net::SocketAddr| at.ip().to_canonical().to_string());
         let ids = [Id::new("ip", &ip)].into();
         Conn {
             id,

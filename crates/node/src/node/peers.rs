@@ -112,6 +112,9 @@ impl Node {
         }
         shard.heard(from, node);
         if self.too_much(&message) {
+            if id == super::TREE {
+                self.rooms.tree_stuck_at = Some(self.shards[&id].raft.last_index());
+            }
             return;
         }
         let shard = self.shards.get_mut(&id).expect("it is here");

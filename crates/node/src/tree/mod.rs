@@ -285,9 +285,12 @@ impl Node {
             shard.tree_led(&mut self.core);
         }
         let live = |node: NodeId| self.core.liveness.supported_by(node, now.mono).is_some();
+        // Its clients would hear of no change, and their sessions would go on holding what they hold.
+        let stuck =
+            self.core.disk_full() && self.rooms.tree_stuck_at == Some(shard.raft.last_index());
         let in_touch = match shard.leader {
             Some(leader) if leader == self.core.me => shard.raft.holds_lease(self.core.context()),
-            leader => leader.is_some_and(live),
+            leader => leader.is_some_and(live) && !stuck,
         };
         if in_touch {
             self.tree_led_at = now.mono;

@@ -1284,3 +1284,25 @@ fn a_node_that_lost_the_others_sends_the_trees_clients_away() {
         assert!(cluster.call(node, tree(api::tree::Call::Ping)).is_err(), "at n{node}");
     }
 }
+
+/// Whoever stayed would wait for ever for a lock that is theirs.
+#[test]
+fn a_node_whose_disk_takes_no_more_of_the_tree_sends_its_clients_away() {
+    let mut cluster = Cluster::new(3, &Options::default());
+    cluster.run_until(2_000 * MILLISECOND);
+    let leader = cluster.status(NodeId(1)).shards[2].leader.unwrap().0;
+    let (full, call) = (leader % 3 + 1, |call| Call::Tree(Box::new(call)));
+    for node in [leader, full] {
+        let command = tree::Command::Open { timeout_ms: 30_000, password: [1; 16] };
+        cluster.call(node, call(api::tree::Call::Join { command, seen: 0 })).unwrap();
+    }
+    cluster.send(cluster.now, NodeId(full), Input::Room(Room::None));
+    cluster.run_until(cluster.now + 2_500 * MILLISECOND);
+    cluster.call(full, call(api::tree::Call::Ping)).expect("it lacks nothing so far");
+    let op =
+        tree::Op::SetData { path: "/".into(), data: Some(vec![0; 8 << 10].into()), version: -1 };
+    let command = tree::Command::One(tree::By::default(), op);
+    cluster.call(leader, call(api::tree::Call::Command(command))).unwrap();
+    cluster.run_until(cluster.now + 2_500 * MILLISECOND);
+    assert!(cluster.call(full, call(api::tree::Call::Ping)).is_err());
+}
