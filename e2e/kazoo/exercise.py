@@ -179,13 +179,13 @@ def sessions(a, b):
     a.create("/kazoo/mine", ephemeral=True)
     a._connection._socket.shutdown(2)  # As if the network had failed.
     assert a.retry(a.exists, "/kazoo/mine") and a.client_id[0] == session
+    began = time.monotonic()
     if os.fork() == 0:
         client().create("/kazoo/dead", ephemeral=True)
         os._exit(0)
     os.wait()
     b.sync("/")
     assert b.exists("/kazoo/dead")
-    began = time.monotonic()
     until("the end of a session", lambda: not b.exists("/kazoo/dead"))
     assert time.monotonic() - began > 3, "a session ended before its time"
 

@@ -151,6 +151,17 @@ impl Conn {
         })
     }
 
+    /// The same of one that may be done twice: also if nobody knows whether it was.
+    pub fn repeated<W: AsRef<[u8]>>(&mut self, words: &[W]) -> Reply {
+        wait::until("a command that is done", wait::READY, || {
+            match Outcome::of(self.call(words).expect("the connection holds")) {
+                Outcome::Done(reply) => Some(reply),
+                Outcome::NotDone(_) | Outcome::Unknown(_) => None,
+                other => panic!("{other}"),
+            }
+        })
+    }
+
     /// Sends a command once. A connection that breaks leaves the outcome unknown.
     pub fn once<W: AsRef<[u8]>>(&mut self, words: &[W]) -> Outcome {
         match self.call(words) {

@@ -54,10 +54,12 @@ def main(host, port, other_host, other_port):
         except redis.exceptions.AuthenticationError:
             assert time.time() < deadline, "the other node never heard of alice"
     # A password that was seen costs no more than a connection.
-    began = time.time()
+    took = []
     for _ in range(20):
+        began = time.time()
         redis.Redis(host, port, username="alice", password="pw").ping()
-    assert time.time() - began < 2, time.time() - began
+        took.append(time.time() - began)
+    assert min(took) < 0.02, took
     assert admin.acl_deluser("alice") == 1
     while True:
         try:

@@ -40,10 +40,19 @@ impl Redlock {
     ///
     /// If there are no servers, or some options have no endpoint.
     pub fn new(servers: &[Options], name: &str) -> Redlock {
+        Redlock::with_patience(servers, name, PATIENCE)
+    }
+
+    /// The same for servers that may need more than 200 ms to answer. It should be little beside the lease.
+    ///
+    /// # Panics
+    ///
+    /// As [`Redlock::new`].
+    pub fn with_patience(servers: &[Options], name: &str, patience: Duration) -> Redlock {
         assert!(!servers.is_empty(), "Redlock needs at least one server");
         let hurried = |options: &Options| Options {
-            timeout: PATIENCE.min(options.timeout),
-            connect_timeout: PATIENCE.min(options.connect_timeout),
+            timeout: patience.min(options.timeout),
+            connect_timeout: patience.min(options.connect_timeout),
             rounds_max: 1,
             ..options.clone()
         };

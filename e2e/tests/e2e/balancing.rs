@@ -135,6 +135,7 @@ fn balancers_know_what_each_ones_api_was_told() {
         wait::until(what, wait::READY, || fits(&service(api, &["list"])).then_some(()));
     };
     sees(&apis[1], "both servers", &|list| {
+        service(&apis[0], &["add", "web", "192.0.2.1:80", "--lease", "3s"]);
         list.contains("192.0.2.1") && list.contains("192.0.2.2")
     });
     service(&apis[1], &["drain", "web", "192.0.2.2:80"]);

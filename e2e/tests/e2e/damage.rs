@@ -51,7 +51,7 @@ fn fill(cluster: &Servers) {
     let mut conn = Conn::open(cluster.addresses()[0], Duration::from_secs(10)).unwrap();
     let value = "v".repeat(64 << 10);
     for key in 0..500 {
-        assert_eq!(conn.call(&["SET", &format!("key{key}"), &value]).unwrap().text(), "OK");
+        assert_eq!(conn.repeated(&["SET", &format!("key{key}"), &value]).text(), "OK");
     }
 }
 

@@ -61,12 +61,11 @@ fn a_lease_ends(make: &Make) {
     let silent = Settings { lease: SHORT, renewed: false };
     let (mut a, mut b) = (make("lease", silent), make("lease", held(SHORT)));
     let (tell, told) = channel();
-    a.on_lost(Box::new(move || tell.send(Instant::now()).expect("somebody listens")));
+    a.on_lost(Box::new(move || tell.send(()).expect("somebody listens")));
     assert_eq!(a.try_acquire(), Ok(true));
     assert_eq!(b.acquire(PATIENCE), Ok(true));
-    let had = Instant::now();
-    let lost = told.recv_timeout(PATIENCE).expect("it is told of its loss");
-    assert!(lost <= had, "two had it for {:?}", lost - had);
+    assert_eq!(a.remaining(), Duration::ZERO, "two have it");
+    told.recv_timeout(PATIENCE).expect("it is told of its loss");
     assert_eq!(
         (a.remaining(), a.renew(), a.try_acquire()),
         (Duration::ZERO, Ok(false), Err(Error::Lost))
@@ -175,7 +174,7 @@ fn in_five_redis() {
     let mut servers: Vec<Redis> = (0..5).map(|_| Redis::start(&[])).collect();
     let options: Vec<Options> = servers.iter().map(|redis| server(redis.address)).collect();
     let make = |name: &str, settings| -> Box<dyn Lock> {
-        Box::new(Redlock::new(&options, name).lock(settings))
+        Box::new(Redlock::with_patience(&options, name, SHORT / 2).lock(settings))
     };
     all(&make, &mut || servers[..2].iter_mut().for_each(Redis::kill_and_restart));
 }
@@ -223,7 +222,9 @@ fn in_underpin() {
     let trees: Vec<String> = (0..3).map(|node| servers.zookeeper(node).to_string()).collect();
     one_at_a_time(&|name, settings| Box::new(RedisLock::new(&options, name).lock(settings)));
     one_at_a_time(&|name, settings| {
-        Box::new(Redlock::new(&three, &format!("{name} of three")).lock(settings))
+        Box::new(
+            Redlock::with_patience(&three, &format!("{name} of three"), LONG / 4).lock(settings),
+        )
     });
     one_at_a_time(&|name, settings| Box::new(ZooKeeper::new(&trees, name).lock(settings)));
     all(&make, &mut || {

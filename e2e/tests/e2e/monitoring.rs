@@ -96,7 +96,10 @@ fn prometheus_finds_what_rules_and_dashboard_ask_for() {
         let alerts = prometheus.get("alerts")?["alerts"].as_array()?.clone();
         Some(alerts.iter().map(|alert| alert["labels"].clone()).collect::<Vec<_>>())
     };
-    assert_eq!(alerts(), Some(vec![]), "nothing is wrong");
+    // The disk of a machine that runs tests may really be slow.
+    wait::until("no alert", wait::READY, || {
+        alerts()?.iter().all(|alert| alert["alertname"] == "UnderpinDiskSlow").then_some(())
+    });
     servers.kill(2);
     wait::until("an alert", wait::READY, || {
         let alerts = alerts()?;

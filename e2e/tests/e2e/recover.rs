@@ -40,7 +40,7 @@ fn fill(cluster: &Servers) -> [String; 2] {
         assert_eq!(conn.call(&["SELECT", bucket]).unwrap().text(), "OK");
         for key in 0..100 {
             let (key, value) = (format!("key{key}"), format!("{bucket}:{key}"));
-            assert_eq!(conn.call(&["SET", &key, &value]).unwrap().text(), "OK");
+            assert_eq!(conn.repeated(&["SET", &key, &value]).text(), "OK");
         }
     }
     tree(cluster, 0, &["create", "/config", "v1"]);
@@ -54,8 +54,8 @@ fn serves(cluster: &Servers, node: usize, buckets: &[String; 2]) {
         assert_eq!(conn.call(&["SELECT", bucket]).unwrap().text(), "OK");
         for key in 0..100 {
             let (key, value) = (format!("key{key}"), format!("{bucket}:{key}"));
-            assert_eq!(conn.call(&["GET", &key]).unwrap().text(), value);
-            assert_eq!(conn.call(&["SET", &key, &value]).unwrap().text(), "OK");
+            assert_eq!(conn.repeated(&["GET", &key]).text(), value);
+            assert_eq!(conn.repeated(&["SET", &key, &value]).text(), "OK");
         }
     }
     assert_eq!(tree(cluster, node, &["get", "/config"]).trim(), "v1");
@@ -143,7 +143,7 @@ fn buckets_lose_most_copies_of_some_shards_and_all_of_others() {
         let mut conn = Conn::open(cluster.address(0), Duration::from_secs(20)).unwrap();
         conn.call(&["SELECT", bucket]).unwrap();
         (0..100).for_each(|key| {
-            let set = conn.call(&["SET", &format!("key{key}"), "v"]).unwrap();
+            let set = conn.repeated(&["SET", &format!("key{key}"), "v"]);
             assert_eq!(set.text(), "OK");
         });
         conn

@@ -3,6 +3,7 @@
 use std::time::Duration;
 use underpin_e2e::cluster::{self, Cluster, Servers, Setup};
 use underpin_e2e::resp::{Conn, Reply};
+use underpin_e2e::wait;
 
 /// Many segments soon, and little that is kept for anybody.
 const SETTINGS: &str = "\n[log]\nsegment_bytes = \"10 MiB\"\nretention_bytes = \"1 MiB\"\n\
@@ -22,11 +23,7 @@ fn segments(cluster: &Servers, node: usize) -> usize {
 fn a_silent_shard_keeps_no_segments() {
     let mut cluster = Servers::start_with(3, &Setup { settings: SETTINGS, ..Setup::default() });
     cluster::registered(&cluster);
-    let leads = |node: usize| {
-        let status = cluster::status(cluster.addresses()[node])?;
-        (cluster::shard(&status, "meta")?["role"] == "leader").then_some(node)
-    };
-    let leader = (0..3).find_map(leads).expect("somebody leads the cluster's own records");
+    let leader = cluster::leader_of(&cluster, "meta");
     cluster.kill(leader);
     cluster::leader(&cluster);
     std::thread::sleep(Duration::from_secs(2));
@@ -37,10 +34,9 @@ fn a_silent_shard_keeps_no_segments() {
     let value = vec![b'x'; VALUE];
     for n in 0..300 {
         let key = format!("key:{}", n % 8);
-        assert_eq!(conn.accepted(&[b"SET", key.as_bytes(), &value]), Reply::Simple("OK".into()));
+        assert_eq!(conn.repeated(&[b"SET", key.as_bytes(), &value]), Reply::Simple("OK".into()));
     }
-    std::thread::sleep(Duration::from_secs(1));
-    let kept: Vec<usize> = (0..3).map(|node| segments(&cluster, node)).collect();
-    println!("segments kept after 300 MiB: {kept:?}");
-    assert!(kept.iter().all(|kept| *kept <= 3), "{kept:?}");
+    cluster::caught_up(&cluster);
+    let few = || (0..3).all(|node| segments(&cluster, node) <= 3).then_some(());
+    wait::until("three segments of a log of 300 MiB", wait::READY, few);
 }
