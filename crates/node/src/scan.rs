@@ -272,8 +272,9 @@ impl Scans {
         };
         let (id, applied) = (core.engine.share_view(view.id), view.descriptor.applied.stamp);
         let (left, purpose) = match step {
-            Moment::Value { key, .. } => {
-                let value = Value::new(origin, request.bucket, key.clone(), applied);
+            Moment::Value { key, slice, .. } => {
+                let slice = slice.unwrap_or((0, u64::MAX));
+                let value = Value::new(origin, request.bucket, key.clone(), slice, applied);
                 (all(&view.descriptor), Purpose::Value(Box::new(value)))
             }
             _ => {

@@ -850,10 +850,14 @@ impl Moment {
                 out.u64(shard.0);
                 out.blob(from);
             }
-            Moment::Value { shard, key } => {
-                out.u8(3);
+            Moment::Value { shard, key, slice } => {
+                out.u8(if slice.is_some() { 6 } else { 3 });
                 out.u64(shard.0);
                 out.blob(key);
+                if let Some((from, count)) = slice {
+                    out.varint(*from);
+                    out.varint(*count);
+                }
             }
             Moment::Keep => out.u8(4),
             Moment::End => out.u8(5),
@@ -865,7 +869,12 @@ impl Moment {
             0 => Moment::Hold { ms: reader.varint()? },
             1 => Moment::Free,
             2 => Moment::Page { shard: ShardId(reader.u64()?), from: reader.blob()? },
-            3 => Moment::Value { shard: ShardId(reader.u64()?), key: reader.blob()? },
+            tag @ (3 | 6) => {
+                let (shard, key) = (ShardId(reader.u64()?), reader.blob()?);
+                let slice =
+                    if tag == 6 { Some((reader.varint()?, reader.varint()?)) } else { None };
+                Moment::Value { shard, key, slice }
+            }
             4 => Moment::Keep,
             5 => Moment::End,
             seen => return Err(DecodeError::unknown("step of a moment", seen)),

@@ -1,6 +1,7 @@
 //! Backups of all buckets while clients write over their shards and a leader dies: each, restored, has every
 //! transaction whole and no effect without its cause.
 
+use client::tree::{Acl, Mode, TreeClient};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::process::Command;
@@ -216,14 +217,64 @@ fn has_everything(restored: &Servers) {
 }
 
 #[test]
-fn a_collection_that_is_too_large_to_be_saved_is_named() {
+fn functions_come_back_and_so_do_collections_that_no_command_reads_whole() {
     let servers = Servers::start(1);
     let mut conn = Conn::open(servers.address(0), Duration::from_secs(30)).unwrap();
-    for _ in 0..66 {
-        conn.accepted(&["RPUSH", "huge", &"x".repeat(1 << 20)]);
+    let element = |at: usize| format!("{at:4}").repeat(if at < 30 { 1 } else { 1 << 18 });
+    for at in 0..96 {
+        conn.accepted(&["RPUSH", "list", &element(at)]);
+        conn.accepted(&["XADD", "stream", &format!("1-{at}"), "field", &element(at)]);
     }
-    let words = ["export", "--resp", "-", "--endpoint", &servers.address(0).to_string()];
-    let output = Command::new(place::underpin()).args(words).output().unwrap();
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(!output.status.success() && said.contains("huge"), "{said}");
+    conn.accepted(&["EXPIREAT", "list", "4000000000"]);
+    conn.accepted(&["XGROUP", "CREATE", "stream", "workers", "1-9"]);
+    conn.accepted(&[
+        "XREADGROUP",
+        "GROUP",
+        "workers",
+        "ann",
+        "COUNT",
+        "3",
+        "STREAMS",
+        "stream",
+        ">",
+    ]);
+    let library = "#!lua name=some\nredis.register_function('seven', function() return 7 end)";
+    conn.accepted(&["FUNCTION", "LOAD", library]);
+    let path = servers.home(0).join("large.backup");
+    servers.tell(0, &["backup", path.to_str().unwrap(), "--without-tree"]);
+    conn.accepted(&["FLUSHALL"]);
+    conn.accepted(&["FUNCTION", "FLUSH"]);
+    servers.tell(0, &["restore", path.to_str().unwrap(), "--without-tree"]);
+
+    let mut ask = |words: &str| conn.accepted(&words.split(' ').collect::<Vec<_>>()).text();
+    assert_eq!([ask("LLEN list"), ask("XLEN stream"), ask("FCALL seven 0")], ["96", "96", "7"]);
+    assert_eq!(ask("EXPIRETIME list"), "4000000000");
+    assert_eq!(ask("XPENDING stream workers"), "3\n1-10\n1-12\nann\n3");
+    for at in 0..96 {
+        assert!(ask(&format!("LINDEX list {at}")) == element(at), "element {at}");
+        assert!(ask(&format!("XRANGE stream 1-{at} 1-{at}")).ends_with(&element(at)), "entry {at}");
+    }
+}
+
+#[test]
+fn the_tree_comes_back_with_its_numbers_and_lists_however_long_the_keys_take() {
+    // Sessions last two seconds at most.
+    let servers = Servers::formatted(1).set("zookeeper.tick_ms=100").started();
+    let door = servers.zookeeper(0).to_string();
+    let open = || TreeClient::open(std::slice::from_ref(&door), wait::READY).unwrap();
+    let (mut tree, acls) = (open(), [Acl { perms: 5, ..Acl::open() }]);
+    tree.create("/zookeepers", b"", &acls, Mode::Persistent).unwrap();
+    wait::until("a number", wait::READY, || tree.number("/zookeepers", 50_000).ok());
+    let path = servers.home(0).join("tree.backup");
+    servers.tell(0, &["backup", path.to_str().unwrap(), "--zookeeper", &door]);
+    open().delete("/zookeepers", -1).unwrap();
+
+    let slowly = r#"(head -c 30 "$1"; sleep 5; tail -c +31 "$1") | "$0" restore - --merge"#;
+    let mut restore = Command::new("sh");
+    restore.args(["-c", slowly]).arg(place::underpin()).arg(path).env("UNDERPIN_ZOOKEEPER", &door);
+    let output = restore.env("UNDERPIN_ENDPOINT", servers.address(0).to_string()).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    assert_eq!(open().acls("/zookeepers").unwrap(), acls);
+    let next = open().create("/zookeepers/", b"", &acls, Mode::EphemeralSequential);
+    assert_eq!(next.unwrap(), "/zookeepers/0000050000");
 }

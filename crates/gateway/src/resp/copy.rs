@@ -5,6 +5,7 @@
 //! UNDERPIN.MOMENT OPEN                                   -> view, shard, node, bucket, shard, node, bucket, …
 //! UNDERPIN.MOMENT PAGE  view node shard bucket place     -> next place, [key, kind, ends at, value, key, …]
 //! UNDERPIN.MOMENT VALUE view node shard bucket key       -> nil, [key, kind, ends at, value]
+//! UNDERPIN.MOMENT VALUE … key first count                -> the same of these elements; empty behind the last
 //! UNDERPIN.MOMENT KEEP  view node                        -> how many shards the node has of it
 //! UNDERPIN.MOMENT END   view node                        -> 0
 //! UNDERPIN.COPY 0 0                  -> view, shard, next cursor, [key, kind, ends at, value, key, …]
@@ -62,13 +63,17 @@ pub(super) fn moment(
     }
     let [_, word, view, node, rest @ ..] = args else { return Err(SYNTAX) };
     let (mut bucket, mut shard) = (Bucket(0), ShardId(0));
-    if let [at, of, _] = rest {
+    if let [at, of, _, ..] = rest {
         shard = ShardId(natural(at)?);
         bucket = Bucket(u16::try_from(natural(of)?).map_err(|_| SYNTAX)?);
     }
     let step = match rest {
         [_, _, from] if is(word, "page") => Moment::Page { shard, from: from.clone() },
-        [_, _, key] if is(word, "value") => Moment::Value { shard, key: key.clone() },
+        [_, _, key] if is(word, "value") => Moment::Value { shard, key: key.clone(), slice: None },
+        [_, _, key, from, count] if is(word, "value") => {
+            let slice = Some((natural(from)?, natural(count)?));
+            Moment::Value { shard, key: key.clone(), slice }
+        }
         [] if is(word, "keep") => Moment::Keep,
         [] if is(word, "end") => Moment::End,
         _ => return Err(SYNTAX),

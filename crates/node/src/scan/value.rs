@@ -5,8 +5,8 @@ use super::{Found, Next, engine_key};
 use crate::core::{Asked, Core, Origin};
 use crate::effect::Fetch;
 use base::{Bytes, Key, Stamp};
+use service::kv::Bucket;
 use service::kv::scan::{self, WalkReply};
-use service::kv::{Answer, Batch, Bucket, Op, Outcome, ReadOutcome};
 use service::{RowKey, Rows, Space};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -18,6 +18,8 @@ pub(super) struct Value {
     origin: Origin,
     bucket: Bucket,
     key: Key,
+    /// From which element on, and how many.
+    slice: (u64, u64),
     /// Nothing that ended before this is there any more.
     applied: Stamp,
     /// The engine's keys that were asked of the tables last.
@@ -27,8 +29,14 @@ pub(super) struct Value {
 }
 
 impl Value {
-    pub fn new(origin: Origin, bucket: Bucket, key: Key, applied: Stamp) -> Value {
-        Value { origin, bucket, key, applied, asked: Vec::new(), rows: BTreeMap::new() }
+    pub fn new(
+        origin: Origin,
+        bucket: Bucket,
+        key: Key,
+        slice: (u64, u64),
+        applied: Stamp,
+    ) -> Value {
+        Value { origin, bucket, key, slice, applied, asked: Vec::new(), rows: BTreeMap::new() }
     }
 
     /// The tables answered.
@@ -47,12 +55,7 @@ impl Value {
         let spaces = spaces.iter().map(|(space, data, _)| (*space, *data)).collect();
         let (engine, missing) = (RefCell::new(&mut core.engine), RefCell::default());
         let then = Then { engine, view, spaces, known: &self.rows, missing };
-        let command = |name: &'static str| {
-            (self.bucket, Op::Command(vec![Bytes::from_static(name.as_bytes()), self.key.clone()]))
-        };
-        let ops = vec![command("DUMP"), (self.bucket, Op::ExpiresAt(self.key.clone()))];
-        let batch = Batch { ops, ..Batch::default() };
-        let outcome = service::kv::read(&batch, self.applied, self.applied, &then);
+        let found = service::kv::dump((self.bucket, &self.key), self.slice, self.applied, &then);
         let missing = then.missing.into_inner();
         if !missing.is_empty() {
             self.asked = missing.into_iter().collect();
@@ -63,20 +66,10 @@ impl Value {
             );
             return (self.asked.len(), Next::Wait);
         }
-        let found = match outcome {
-            ReadOutcome::Done(Outcome::Answers(answers)) => match &answers[..] {
-                [Answer::Bytes(value), end] => Some((value.clone(), end.clone())),
-                _ => None,
-            },
-            _ => None,
-        };
         let found = found.map(|(value, end)| scan::Found {
             key: self.key.clone(),
             value: Some(value),
-            expires_at_ms: match end {
-                Answer::Integer(end) => u64::try_from(end).ok(),
-                _ => None,
-            },
+            expires_at_ms: end,
             dumped: true,
         });
         let reply = WalkReply::Part { next: None, found: found.into_iter().collect() };

@@ -126,6 +126,23 @@ pub fn read_piece(piece: &Batch, applied: Stamp, rows: &dyn Rows, budget: &mut B
     Turn::new(applied, applied, piece, rows, &mut Changes::new()).run_within(piece, budget)
 }
 
+/// A key's value as DUMP has it, but only so many elements from a place on, and when the key ends. `None` if there
+/// is no such key, or if that is more than a command may read.
+pub fn dump(
+    (bucket, key): (Bucket, &Key),
+    slice: (u64, u64),
+    applied: Stamp,
+    rows: &dyn Rows,
+) -> Option<(Bytes, Option<u64>)> {
+    let mut changes = Changes::new();
+    let mut turn = Turn::new(applied, applied, &Batch::default(), rows, &mut changes);
+    let end = turn.find(bucket, key)?.expires_at_ms;
+    match crate::redis::Call::dump(&mut turn, bucket, key, slice) {
+        Ok(Answer::Bytes(value)) => Some((value, end)),
+        _ => None,
+    }
+}
+
 /// What earlier operations of the batch did.
 #[derive(Default)]
 struct Overlay {

@@ -26,7 +26,7 @@ pub(crate) use check::ARGS_OF_COST;
 pub use check::{BATCH_BYTES_MAX, COST_MAX, COST_MAX_BEFORE, Limits, WHOLE_BYTES_MAX};
 pub use check::{check, keys, reads, rows};
 pub use exec::{APPLY_BYTES_MAX, Budget, LCS_CELLS_MAX, READ_BYTES_MAX, ReadOutcome};
-pub use exec::{apply, apply_piece, read, read_piece};
+pub use exec::{apply, apply_piece, dump, read, read_piece};
 pub use op::{
     Answer, BUCKETS, Batch, Bucket, Condition, Double, Expiry, ExpiryWhen, LcsWant, Op, Outcome,
     Wait, When,

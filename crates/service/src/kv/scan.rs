@@ -157,12 +157,14 @@ pub enum Moment {
         /// Their first place in the bucket's space; empty: the very first.
         from: Bytes,
     },
-    /// The same of one key, however large its value is.
+    /// The same of one key; of none if its value is more than a command may read.
     Value {
         /// The shard that has it.
         shard: ShardId,
         /// The key.
         key: Key,
+        /// Not all of its elements, but from this one on, so many.
+        slice: Option<(u64, u64)>,
     },
     /// Somebody goes on reading. Answers how many shards' views are here.
     Keep,

@@ -39,6 +39,12 @@ impl<'a, 't> Call<'a, 't> {
         Call { turn, bucket, args, name: spec.name, user }.carry_out(spec).unwrap_or_else(error)
     }
 
+    /// DUMP of so many of a key's elements, from a place on.
+    pub(crate) fn dump(turn: &mut Turn, bucket: Bucket, key: &Key, slice: (u64, u64)) -> Said {
+        let args = &[Bytes::from_static(b"DUMP"), key.clone()];
+        super::keys::dump_slice(&mut Call { turn, bucket, args, name: "dump", user: None }, slice)
+    }
+
     fn carry_out(&mut self, spec: &'static Spec<Run>) -> Said {
         match spec.run {
             Run::Data(run) => {

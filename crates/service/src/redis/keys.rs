@@ -67,13 +67,18 @@ pub(super) fn move_key(on: &mut Call) -> Said {
 
 /// DUMP key: its value as Redis writes it.
 pub(super) fn dump(on: &mut Call) -> Said {
+    dump_slice(on, (0, u64::MAX))
+}
+
+/// The same of so many elements, from a place on; no bytes if that is behind the last.
+pub(super) fn dump_slice(on: &mut Call, (from, count): (u64, u64)) -> Said {
     let key = &on.args[1];
     let Some(row) = on.turn.find(on.bucket, key) else { return Ok(Answer::Nil) };
     let value = match row.kind {
         Kind::String => Value::String(row.value),
-        Kind::Stream => Value::Stream(Box::new(on.whole_stream(key)?)),
+        Kind::Stream => Value::Stream(Box::new(on.dump_stream(key, (from, count))?)),
         kind => {
-            let all = on.open(key, kind)?.named(on, First, 0, u64::MAX)?;
+            let all = on.open(key, kind)?.named(on, First, from, count)?;
             let names = |all: Vec<(Bytes, Bytes)>| all.into_iter().map(|(name, _)| name).collect();
             match kind {
                 Kind::List => Value::List(all.into_iter().map(|(_, element)| element).collect()),
@@ -86,7 +91,8 @@ pub(super) fn dump(on: &mut Call) -> Said {
             }
         }
     };
-    Ok(Answer::Bytes(value.dump()))
+    let is_over = from > 0 && value.elements() == 0;
+    Ok(Answer::Bytes(if is_over { Bytes::new() } else { value.dump() }))
 }
 
 /// RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]

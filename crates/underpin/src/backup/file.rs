@@ -1,9 +1,10 @@
 //! The file of a backup.
 //!
 //! ```text
-//! file     "UNDERPIN BACKUP 2\n" | block …
+//! file     "UNDERPIN BACKUP 3\n" | block …
 //! block    length u32 | checksum u32 | body; the checksum covers the block's number, from 0, and the body
 //! body     kind u8 | content                                          see `Part`
+//!          255 | a piece of a long body; 254 | its last piece
 //! ```
 //!
 //! So a byte that changed, a block that is missing or stands elsewhere, and a file that was cut short are
@@ -20,9 +21,13 @@ use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
 
 const MAGIC: &str = "UNDERPIN BACKUP ";
-const FORMAT: u8 = 2;
-/// No block is longer: keys are cut into blocks of a megabyte, and the longest value has 64.
+const FORMAT: u8 = 3;
+/// No block of any format is longer.
 const BLOCK_BYTES_MAX: u32 = 160 << 20;
+/// Longer bodies are written in pieces.
+const PIECE_BYTES: usize = 16 << 20;
+const PIECE: u8 = 255;
+const LAST_PIECE: u8 = 254;
 
 /// What a block holds.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,6 +50,8 @@ pub enum Part {
         /// Some of them.
         keys: Vec<Key>,
     },
+    /// The source of a library of functions.
+    Library(Bytes),
     /// A namespace of ids.
     Namespace(Namespace),
     /// Nodes of the tree, parents first.
@@ -148,7 +155,7 @@ impl Totals {
             Part::Keys { keys, .. } => self.keys += keys.len() as u64,
             Part::Namespace(_) => self.namespaces += 1,
             Part::Nodes(nodes) => self.nodes += nodes.len() as u64,
-            Part::Head { .. } | Part::End(_) => {}
+            Part::Head { .. } | Part::Library(_) | Part::End(_) => {}
         }
     }
 }
@@ -214,6 +221,10 @@ impl Part {
                 out.varint(nodes.len() as u64);
                 nodes.iter().for_each(|node| node.encode(&mut out));
             }
+            Part::Library(source) => {
+                out.u8(6);
+                out.blob(source);
+            }
             Part::End(totals) => {
                 out.u8(4);
                 let Totals { buckets, keys, namespaces, nodes } = totals;
@@ -273,6 +284,7 @@ impl Part {
                 kind: read_text(&mut from)?,
                 settings: many(&mut from, |from| Ok((read_text(from)?, from.u64()?)))?,
             }),
+            6 => Part::Library(from.blob()?),
             seen => return Err(DecodeError::unknown("block", seen)),
         };
         from.end()?;
@@ -337,10 +349,22 @@ impl Output {
     /// One more block.
     pub fn put(&mut self, part: &Part) -> io::Result<()> {
         let body = part.encode();
-        self.file.write_all(&(body.len() as u32).to_le_bytes())?;
-        self.file.write_all(&checksum(self.at.blocks, &body).to_le_bytes())?;
-        self.file.write_all(&body)?;
         self.at.totals.count(part);
+        if body.len() <= PIECE_BYTES {
+            return self.put_block(&body);
+        }
+        let mut pieces = body.chunks(PIECE_BYTES).peekable();
+        while let Some(piece) = pieces.next() {
+            let kind = if pieces.peek().is_some() { PIECE } else { LAST_PIECE };
+            self.put_block(&[&[kind], piece].concat())?;
+        }
+        Ok(())
+    }
+
+    fn put_block(&mut self, body: &[u8]) -> io::Result<()> {
+        self.file.write_all(&(body.len() as u32).to_le_bytes())?;
+        self.file.write_all(&checksum(self.at.blocks, body).to_le_bytes())?;
+        self.file.write_all(body)?;
         self.at.blocks += 1;
         self.at.bytes += 8 + body.len() as u64;
         Ok(())
@@ -400,7 +424,7 @@ impl<R: Read> Input<R> {
         let read = from.read_exact(&mut line);
         let number = line.strip_prefix(MAGIC.as_bytes()).filter(|_| read.is_ok());
         match number {
-            Some([b'1' | b'2', b'\n']) => {}
+            Some([b'1'..=b'3', b'\n']) => {}
             Some(number) => {
                 let number = String::from_utf8_lossy(number).trim().to_owned();
                 return Err(format!(
@@ -423,7 +447,40 @@ impl<R: Read> Input<R> {
         if self.ended {
             return Ok(None);
         }
-        let at = format!("at byte {} (block {})", self.bytes, self.blocks);
+        let at = self.place();
+        let body = self.body()?;
+        let part =
+            Part::decode(body.into()).map_err(|why| format!("can't be understood {at}: {why}"))?;
+        self.totals.count(&part);
+        if let Part::End(totals) = part {
+            self.ended = true;
+            if totals != self.totals {
+                return Err(format!("has {:?}, expected {totals:?}", self.totals));
+            }
+        }
+        Ok(Some(part))
+    }
+
+    fn place(&self) -> String {
+        format!("at byte {} (block {})", self.bytes, self.blocks)
+    }
+
+    fn body(&mut self) -> Result<Vec<u8>, String> {
+        let mut body = Vec::new();
+        loop {
+            let block = self.block()?;
+            let Some((kind @ (&PIECE | &LAST_PIECE), piece)) = block.split_first() else {
+                return Ok(block);
+            };
+            body.extend(piece);
+            if *kind == LAST_PIECE {
+                return Ok(body);
+            }
+        }
+    }
+
+    fn block(&mut self) -> Result<Vec<u8>, String> {
+        let at = self.place();
         let cut = |error: io::Error| match error.kind() {
             io::ErrorKind::UnexpectedEof => format!("was cut short {at}"),
             _ => format!("can't be read {at}: {error}"),
@@ -441,18 +498,9 @@ impl<R: Read> Input<R> {
         if seen != expected {
             return Err(format!("is damaged {at}: checksum {seen:08x}, expected {expected:08x}"));
         }
-        let part =
-            Part::decode(body.into()).map_err(|why| format!("can't be understood {at}: {why}"))?;
-        self.totals.count(&part);
         self.blocks += 1;
         self.bytes += 8 + u64::from(length);
-        if let Part::End(totals) = part {
-            self.ended = true;
-            if totals != self.totals {
-                return Err(format!("has {:?}, expected {totals:?}", self.totals));
-            }
-        }
-        Ok(Some(part))
+        Ok(body)
     }
 }
 

@@ -80,12 +80,12 @@ impl Saved {
         if self.left_out.is_empty() {
             return Ok(());
         }
-        let failed = Failed::new(Exit::No, "all was written but collections of more than 64 MiB");
+        let failed = Failed::new(Exit::No, "all was written but some values of more than 64 MiB");
         let failed = self
             .left_out
             .iter()
             .fold(failed, |failed, key| failed.line("key", key.escape_ascii().to_string()));
-        Err(failed.help("copy these by SCAN or range commands, or spread them over several keys"))
+        Err(failed.help("upgrade all nodes; of a stream, acknowledge entries that are pending"))
     }
 }
 

@@ -1,11 +1,12 @@
 //! `underpin backup` and `underpin restore`: a whole cluster in one file, while it goes on working.
 //!
-//! The file has every key of every database and bucket, the namespaces of ids, and the coordination tree. All that
+//! The file has every key of every database and bucket, functions, namespaces of ids, and the tree. All that
 //! lies on shards with a leader is in it as of one [`moment`]; [`buckets`] without one, and the tree, are read
 //! afterwards. [`file`] says how it is written.
 
 mod buckets;
 mod file;
+mod functions;
 mod ids;
 mod keys;
 mod moment;
@@ -19,6 +20,7 @@ use client::tree::TreeClient;
 use client::{Client, Command, Options};
 use file::{Bucket, Input, Output, Part, Totals};
 pub use file::{Key, STRING};
+pub use functions::libraries;
 pub use keys::{DATABASES, Sink, any as has_keys};
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -201,6 +203,7 @@ fn save(
     made.retain(|bucket| saved.buckets.contains(&bucket.number));
     buckets::save(options, &made, &mut output, &mut progress)?;
     progress.finish();
+    functions::save(client, &mut output)?;
     // Later than the moment, so that no key has an id that would be given out again.
     ids::save(client, &mut output)?;
     if let Some(door) = &tree {
@@ -286,7 +289,9 @@ fn check<R: Read>(
             }
             Part::End(seen) => totals = seen,
             Part::Bucket(bucket) => buckets.push(bucket),
-            Part::Namespace(_) | Part::Nodes(_) => progress.add(0, input.bytes() - read),
+            Part::Library(_) | Part::Namespace(_) | Part::Nodes(_) => {
+                progress.add(0, input.bytes() - read)
+            }
         }
         read = input.bytes();
     }
@@ -303,7 +308,8 @@ fn load<R: Read>(
 ) -> Done {
     let options = args.doors.options()?;
     let mut client = Client::new(options.clone());
-    let mut tree = args.doors.tree(&options).map(|door| door.open()).transpose()?;
+    let mut door = args.doors.tree(&options);
+    let mut tree = door.as_ref().map(tree::Door::open).transpose()?;
     if !args.merge {
         check_empty(&options, tree.as_mut())?;
         buckets::check_free(&options, buckets)?;
@@ -316,6 +322,10 @@ fn load<R: Read>(
         .next()
         .map_err(|why| wrong(&args.file, why).help("what comes before that place was stored"))?
     {
+        // The first session may have ended while the keys were stored.
+        if let Some(door) = door.take_if(|_| matches!(part, Part::Nodes(_))) {
+            tree = Some(door.open()?);
+        }
         let mut count = 0;
         match (part, &mut tree) {
             (Part::Keys { database, keys }, _) => {
@@ -329,6 +339,7 @@ fn load<R: Read>(
                 let number = buckets::make(&mut client, &bucket)?;
                 writing.buckets.insert(bucket.number, number);
             }
+            (Part::Library(source), _) => functions::load(&mut client, source)?,
             (Part::Namespace(namespace), _) => ids::load(&mut client, namespace)?,
             (Part::Nodes(nodes), Some(tree)) => rest.load(tree, nodes)?,
             (Part::Nodes(_) | Part::Head { .. } | Part::End(_), _) => {}

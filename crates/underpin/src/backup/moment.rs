@@ -6,6 +6,7 @@ use super::file::{DUMP, Key, STRING};
 use crate::report::{Exit, Failed};
 use base::Bytes;
 use client::{Client, Command, Error, Value};
+use service::redis::rdb;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
@@ -13,13 +14,15 @@ use std::time::{Duration, Instant};
 const KEEP: Duration = Duration::from_secs(10);
 /// Values that are asked for at once, of those that are too large for a page.
 const VALUES: usize = 4;
+/// Slices of one that is too large for that have about so many bytes.
+const SLICE_BYTES: usize = 2 << 20;
 
 /// See the [module](self).
 pub struct Moment {
     name: String,
     /// Shards, each with the node that keeps it and its bucket; 0 stands for all databases.
     pub shards: Vec<(i64, i64, u16)>,
-    /// Keys whose values are more than a node gives out at once.
+    /// Keys whose values a node gives out neither at once nor in slices.
     pub left_out: Vec<Bytes>,
     kept: Instant,
 }
@@ -97,8 +100,9 @@ impl Moment {
         if !self.keep(client)? {
             return Ok(None);
         }
+        let name = self.name.clone();
         let ask = |word: &str, what: &[u8]| {
-            let words = ["UNDERPIN.MOMENT", word, &self.name];
+            let words = ["UNDERPIN.MOMENT", word, &name];
             let numbers =
                 [node, shard, bucket.into()].map(|number| Bytes::from(number.to_string()));
             let words = words.map(|word| Bytes::copy_from_slice(word.as_bytes())).into_iter();
@@ -112,12 +116,65 @@ impl Moment {
         for keys in bare.chunks(VALUES) {
             let commands: Vec<Command> = keys.iter().map(|key| ask("VALUE", &key.key)).collect();
             for (asked, answer) in keys.iter().zip(client.pipeline(&commands)) {
-                let Some((key, _)) = page(&answer.map_err(Failed::call)?) else { return Ok(None) };
-                self.left_out.extend(key.is_empty().then(|| asked.key.clone()));
-                found.extend(key);
+                let key = match Told::of(answer)? {
+                    Told::TooLarge => self.in_slices(client, &ask("VALUE", &asked.key))?,
+                    told => told,
+                };
+                match key {
+                    Told::Key(key) => found.push(key),
+                    Told::TooLarge => self.left_out.push(asked.key.clone()),
+                    Told::Lost => return Ok(None),
+                }
             }
         }
         Ok(Some((found, next)))
+    }
+
+    /// A value that is more than a node gives out at once.
+    fn in_slices(&mut self, client: &mut Client, ask: &Command) -> Result<Told, Failed> {
+        let (mut whole, mut count): (Option<rdb::Value>, usize) = (None, 1);
+        let odd = || Failed::new(Exit::Usage, "a slice of a value can't be understood");
+        while self.keep(client)? {
+            let from = whole.as_ref().map_or(0, rdb::Value::elements);
+            let answer = client.call(&ask.clone().word(from.to_string()).word(count.to_string()));
+            if matches!(answer, Err(Error::Refused { .. })) {
+                return Ok(Told::TooLarge); // Some node is of an earlier version.
+            }
+            match Told::of(answer)? {
+                Told::TooLarge if count > 1 => count = 1,
+                Told::Key(key) if key.value.is_empty() => {
+                    return Ok(Told::Key(Key { value: whole.ok_or_else(odd)?.dump(), ..key }));
+                }
+                Told::Key(Key { value, .. }) => {
+                    count = (count * SLICE_BYTES / value.len()).clamp(1, 4 * count);
+                    let more = rdb::Value::restore(value).ok().filter(|it| it.elements() > 0);
+                    let more = more.ok_or_else(odd)?;
+                    whole = Some(match whole {
+                        Some(whole) => whole.join(more).ok_or_else(odd)?,
+                        None => more,
+                    });
+                }
+                told => return Ok(told),
+            }
+        }
+        Ok(Told::Lost)
+    }
+}
+
+/// What a node says of one key.
+enum Told {
+    Key(Key),
+    TooLarge,
+    /// It has the moment no more.
+    Lost,
+}
+
+impl Told {
+    fn of(answer: Result<Value, Error>) -> Result<Told, Failed> {
+        Ok(match page(&answer.map_err(Failed::call)?) {
+            Some((mut keys, _)) => keys.pop().map_or(Told::TooLarge, Told::Key),
+            None => Told::Lost,
+        })
     }
 }
 

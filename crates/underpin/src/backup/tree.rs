@@ -9,9 +9,9 @@
 
 use super::file::{Node, Output, Part};
 use super::written;
-use crate::report::{Exit, Failed, say};
+use crate::report::{Exit, Failed};
 use crate::terminal::Progress;
-use client::tree::{Acl, Mode, TreeClient, TreeError, code, four_letters};
+use client::tree::{Acl, TreeClient, TreeError, code, four_letters};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
@@ -221,13 +221,11 @@ impl Rest {
         } else if path == "/" && node.data.as_ref().is_some_and(|data| !data.is_empty()) {
             client.set(&path, node.data.as_deref().unwrap_or_default(), -1).map_err(about)?;
         }
-        if !path.starts_with("/zookeeper") {
-            if node.number > 0 {
-                self.numbers.push((path.clone(), node.number));
-            }
-            if node.acls != open {
-                self.acls.push((path, node.acls));
-            }
+        if node.number > 0 && path.split('/').nth(1) != Some("zookeeper") {
+            self.numbers.push((path.clone(), node.number));
+        }
+        if node.acls != open && path != "/zookeeper/config" {
+            self.acls.push((path, node.acls));
         }
         Ok(())
     }
@@ -247,21 +245,17 @@ impl Rest {
     }
 }
 
-/// Children that are made and deleted again, at most, for the numbers to go on where they were.
-const NUMBERS_MAX: i32 = 20_000;
-
 /// The next numbered child of `path` gets at least this number.
 fn number_from(client: &mut TreeClient, path: &str, next: i32) -> Result<(), TreeError> {
-    let stat = client.exists(path)?.ok_or(TreeError::Refused(code::NO_NODE))?;
-    let now = number(&stat);
-    if next.saturating_sub(now) > NUMBERS_MAX {
-        say(&format!("{path}: numbered children went on from {next} and now go on from {now}"));
-        return Ok(());
+    // What a new cluster says until its nodes know each other's versions.
+    const NOT_UNDERSTOOD: i32 = -5;
+    let until = Instant::now() + Duration::from_secs(10);
+    loop {
+        match client.number(path, next) {
+            Err(TreeError::Refused(NOT_UNDERSTOOD)) if Instant::now() < until => {
+                std::thread::sleep(Duration::from_millis(100));
+            }
+            result => return result,
+        }
     }
-    let prefix = if path == "/" { "/restore-".to_owned() } else { format!("{path}/restore-") };
-    for _ in now..next {
-        let made = client.create(&prefix, b"", &[Acl::open()], Mode::EphemeralSequential)?;
-        client.delete(&made, -1)?;
-    }
-    Ok(())
 }

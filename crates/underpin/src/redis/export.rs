@@ -8,7 +8,7 @@ use crate::cli::Done;
 use crate::connect::Connect;
 use crate::report::{Exit, Failed, say};
 use base::Bytes;
-use client::{Client, Command, Options, Value as Answer};
+use client::{Client, Options};
 use service::redis::rdb::Value;
 use service::redis::rdb::file::Writer;
 use std::fs::File;
@@ -43,7 +43,7 @@ pub fn run(args: &Export) -> Done {
         (None, Some(path)) => (path, Form::Commands),
         (None, None) => unreachable!("the grammar asks for one"),
     };
-    let libraries = libraries(&mut Client::new(options.clone()))?;
+    let libraries = backup::libraries(&mut Client::new(options.clone())).map_err(Failed::call)?;
     let written = |error| Failed::file("write", path, &error);
     let (file, seekable) = open(path)?;
     let place = At { bytes: 0, form, database: None };
@@ -71,18 +71,6 @@ fn open(path: &Path) -> Result<(File, bool), Failed> {
         }
         _ => Failed::file("write", path, &error),
     })
-}
-
-/// The sources of all libraries of functions.
-fn libraries(client: &mut Client) -> Result<Vec<Bytes>, Failed> {
-    let list = Command::read(["FUNCTION", "LIST", "WITHCODE"]);
-    let answer = client.call(&list).map_err(Failed::call)?;
-    let source = |library: &Answer| {
-        let facts = library.items()?;
-        let at = facts.iter().position(|fact| fact.text() == Some("library_code"))?;
-        facts.get(at + 1)?.bytes().map(Bytes::copy_from_slice)
-    };
-    Ok(answer.items().unwrap_or_default().iter().filter_map(source).collect())
 }
 
 /// How it is written.

@@ -96,6 +96,31 @@ impl std::error::Error for Broken {}
 type Read<T> = Result<T, Broken>;
 
 impl Value {
+    /// How many elements it has; a string is one.
+    pub fn elements(&self) -> usize {
+        match self {
+            Value::String(_) => 1,
+            Value::List(all) | Value::Set(all) => all.len(),
+            Value::SortedSet(all) => all.len(),
+            Value::Hash(all) => all.len(),
+            Value::Stream(stream) => stream.entries.len(),
+        }
+    }
+
+    /// This and the elements that follow it; `None` if those are of another type.
+    pub fn join(mut self, more: Value) -> Option<Value> {
+        match (&mut self, more) {
+            (Value::List(all), Value::List(more)) | (Value::Set(all), Value::Set(more)) => {
+                all.extend(more)
+            }
+            (Value::SortedSet(all), Value::SortedSet(more)) => all.extend(more),
+            (Value::Hash(all), Value::Hash(more)) => all.extend(more),
+            (Value::Stream(all), Value::Stream(more)) => all.entries.extend(more.entries),
+            _ => return None,
+        }
+        Some(self)
+    }
+
     /// Bytes of the longest of its elements.
     pub fn longest(&self) -> usize {
         let all: &mut dyn Iterator<Item = &Bytes> = match self {

@@ -8,8 +8,12 @@ use base::Bytes;
 use base::codec::{Reader, Writer};
 
 impl Call<'_, '_> {
-    /// All of a stream, for DUMP.
-    pub(in crate::redis) fn whole_stream(&mut self, key: &[u8]) -> Result<rdb::Stream, Wrong> {
+    /// So many entries of a stream from a place on, for DUMP. Its groups come with the first.
+    pub(in crate::redis) fn dump_stream(
+        &mut self,
+        key: &[u8],
+        (from, count): (u64, u64),
+    ) -> Result<rdb::Stream, Wrong> {
         let mut stream = self.stream(key)?;
         let plain = |id: Id| (id.0, id.1);
         let bytes = |value| {
@@ -18,10 +22,12 @@ impl Call<'_, '_> {
                 other => panic!("field of a stream: {other:?}"),
             })
         };
-        let entries = stream.range(self, Id::default(), Id::MAX, u64::MAX, false)?.into_iter();
-        let entries = entries.map(|(id, value)| (plain(id), bytes(value).collect())).collect();
+        let entries = stream.of.range(self, First, from, count)?.into_iter();
+        let entries =
+            entries.map(|(id, value)| (plain(Id::of_name(&id)), bytes(value).collect())).collect();
         let mut groups = Vec::new();
-        for (name, value) in stream.records(self, b"G")? {
+        let records = if from == 0 { stream.records(self, b"G")? } else { Vec::new() };
+        for (name, value) in records {
             let group = of_group(value);
             let consumers = stream.records(self, &parts(b'C', &[&name], b""))?.into_iter();
             let consumers = consumers.map(|(name, seen)| (name, read(seen, Reader::u64))).collect();

@@ -1,0 +1,32 @@
+//! Libraries of functions. Programs load their scripts again when a server lacks them; these they don't.
+
+use super::file::{Output, Part};
+use super::written;
+use crate::report::{Failed, say};
+use base::Bytes;
+use client::{Client, Command, Error, Value};
+
+/// The sources of all.
+pub fn libraries(client: &mut Client) -> Result<Vec<Bytes>, Error> {
+    let answer = client.call(&Command::read(["FUNCTION", "LIST", "WITHCODE"]))?;
+    let source = |library: &Value| library.get("library_code")?.bytes().map(Bytes::copy_from_slice);
+    Ok(answer.items().unwrap_or_default().iter().filter_map(source).collect())
+}
+
+/// Copies them, if the user may see them.
+pub fn save(client: &mut Client, output: &mut Output) -> Result<(), Failed> {
+    let all = match libraries(client) {
+        Err(Error::Refused { code, .. }) if code == "NOPERM" => {
+            say("functions are left out: the user lacks +function|list");
+            Vec::new()
+        }
+        all => all.map_err(Failed::call)?,
+    };
+    all.into_iter().try_for_each(|source| output.put(&Part::Library(source)).map_err(written))
+}
+
+/// Stores one, in the place of that of its name.
+pub fn load(client: &mut Client, source: Bytes) -> Result<(), Failed> {
+    let load = Command::repeatable(["FUNCTION", "LOAD", "REPLACE"]).word(source);
+    client.call(&load).map(drop).map_err(Failed::call)
+}
