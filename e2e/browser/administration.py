@@ -29,6 +29,7 @@ def buckets(browser):
     browser.go(key_at("greeting", db=1000))
     browser.sees("sibling", "main table")
     redis("UNDERPIN.BUCKET", "DROP", "leaderless")
+    assert len(redis("UNDERPIN.BUCKET", "LIST")) == 3
     browser.find("summary").click()
     browser.button("Delete the key").click()
     browser.button("Yes", "//dialog").click()
@@ -44,7 +45,7 @@ def buckets(browser):
     browser.field("From key").write("d")
     browser.button("Split").click()
     browser.button("Yes", "//dialog").click()
-    browser.until("two shards", lambda: browser.button("Look again").click() or count(browser, "tbody tr") == 2)
+    browser.until("two shards", lambda: count(browser, "tbody tr") == 2)
     visit(browser, "buckets")
     agree(browser, "Drop paxos")
     browser.until("two buckets", lambda: len(redis("UNDERPIN.BUCKET", "LIST")) == 2)

@@ -332,7 +332,7 @@ pub struct NodeStatus {
     pub client_address: String,
     /// Whether it is to have no votes.
     pub draining: bool,
-    /// If so: in how many shards of buckets with their own it may still vote.
+    /// If so: in how many shards of buckets it may still vote; its copies without a leader count as one.
     pub shards_left: u64,
     /// Its zone; empty if it has none.
     pub zone: String,

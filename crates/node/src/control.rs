@@ -48,6 +48,8 @@ pub(crate) const MOMENTS_LEVEL: u32 = 8;
 pub(crate) const ZONES_LEVEL: u32 = 8;
 /// The apply level from which on ranges of keys are watched and guarded on any shard.
 pub(crate) const RANGES_LEVEL: u32 = 8;
+/// From here on values of a moment can be read in slices.
+pub(crate) const SLICES_LEVEL: u32 = 9;
 
 /// Why a node can't be removed just now.
 const MOVING: &str = "node: it has copies that are on their way to others; try again in a moment";
@@ -221,7 +223,8 @@ impl Node {
             !bucket.name.is_empty()
                 && (bucket.members.contains_key(node) || bucket.next.contains_key(node))
         };
-        if self.map.buckets.values().any(has_copies) || self.spans_left(*node) > 0 {
+        let has_copies = self.map.buckets.values().any(has_copies) || self.hands_over(*node);
+        if has_copies || self.spans_left(*node) > 0 {
             return Some(Refusal::Invalid(MOVING));
         }
         let votes = self.map.nodes.contains_key(node) && self.shared_shards().any(votes);

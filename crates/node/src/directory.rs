@@ -51,7 +51,7 @@ impl Node {
         }
         self.map_at = index;
         if map == self.map {
-            return;
+            return self.seek_buckets_again();
         }
         let before = std::mem::replace(&mut self.map, map);
         let (nodes, dead) = (&self.map.nodes, &self.map.dead);
@@ -67,6 +67,7 @@ impl Node {
         self.tell_peers();
         self.follow_spans(&before.spans);
         self.host_spans();
+        self.follow_ring();
         self.seek_buckets_again();
         if self.map.is_removed(self.core.me) {
             tracing::warn!(node = %self.core.me, "removed from the cluster: stopping for good");

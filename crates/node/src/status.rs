@@ -87,7 +87,8 @@ impl Node {
             address: record.peer_address.clone(),
             client_address: record.client_address.clone(),
             draining: self.map.draining.contains(&record.node),
-            shards_left: self.spans_left(record.node) as u64,
+            shards_left: self.spans_left(record.node) as u64
+                + u64::from(self.hands_over(record.node)),
             zone: self.map.zone_of(record.node).to_owned(),
             ..NodeStatus::default()
         }));

@@ -32,11 +32,12 @@ mod whole;
 pub(crate) use routes::Route;
 pub(crate) use whole::Piece;
 
+use crate::api::watch::{Watch, Watched};
 use crate::api::{Call, Consistency, Reply, Request};
 use crate::core::Origin;
-use crate::node::Node;
+use crate::node::{META, Node};
 use crate::spans::SplitLeg;
-use base::{ConnId, Failure, Mono, NotDone, ShardId, Stamp};
+use base::{Bytes, ConnId, Failure, Mono, NotDone, ShardId, Stamp};
 use service::kv::scan::{Walk, WalkRequest};
 use service::kv::{self, Bucket};
 use service::legs::{Name, Step};
@@ -105,6 +106,8 @@ enum Purpose {
     Ask(Name, ShardId),
     /// How far the cluster's own log is.
     Mark,
+    /// The same for a client, without writing to it.
+    NewestMap(u64),
     /// A client's request, of so many bytes.
     Whole(ConnId, u64, usize),
     /// Nobody waits.
@@ -314,6 +317,13 @@ impl Node {
         self.send_leg_to(shard, until, call, Purpose::Mark);
     }
 
+    /// The same for a client's question. A watch that begins is told that.
+    pub(crate) fn ask_for_newest_map(&mut self, id: u64, until: Mono) {
+        let keys = Watched::Prefix(Bytes::new());
+        let watch = Watch { bucket: Bucket(0), keys, after: None, wait_ms: 0 };
+        self.send_leg_to(META, until, Call::Watch(Box::new(watch)), Purpose::NewestMap(id));
+    }
+
     fn send_step(&mut self, shard: ShardId, until: Mono, step: Step, purpose: Purpose) {
         let call = Call::Leg { shard, step: Box::new(step) };
         self.send_leg_to(shard, until, call, purpose);
@@ -340,6 +350,7 @@ impl Node {
                 Ok(Reply::Index(index)) => Some(index),
                 _ => None,
             }),
+            Purpose::NewestMap(id) => self.newest_map_told(id, result),
             Purpose::Whole(conn, seq, bytes) => self.whole_over((conn, seq), bytes, result, at),
             Purpose::Nothing => {}
         }

@@ -24,6 +24,8 @@ use std::time::Duration;
 
 /// How often it begins.
 const PAUSE: Duration = Duration::from_secs(1);
+/// The same while copies follow a change of the ring.
+const HURRIED: Duration = Duration::from_millis(200);
 /// Leaves that are looked through in one round.
 const LEAVES_MAX: usize = 512;
 /// Deleted keys that are looked at in one round.
@@ -120,7 +122,9 @@ impl Node {
         if !ready || self.copies.agree.at.is_some_and(|at| now < at) {
             return;
         }
-        self.copies.agree.at = Some(now + PAUSE);
+        let whole = self.map.nodes.keys().all(|node| self.is_reachable(*node));
+        let pause = if whole && self.copies.handover.goes_on() { HURRIED } else { PAUSE };
+        self.copies.agree.at = Some(now + pause);
         self.begin_round();
         if self.copies.agree.burials.is_empty() {
             let (cursor, count) = (self.copies.agree.graves, GRAVES_MAX);
@@ -490,7 +494,7 @@ impl Node {
     }
 }
 
-fn read_sums(answers: Vec<Answer>) -> Vec<Sum> {
+pub(super) fn read_sums(answers: Vec<Answer>) -> Vec<Sum> {
     let Some(Answer::List(sums)) = answers.into_iter().next() else { return Vec::new() };
     let value = |answer| if let Answer::Bytes(value) = answer { Some(value) } else { None };
     sums.into_iter().map(|answer| Sum::read(value(answer))).collect()

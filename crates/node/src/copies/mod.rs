@@ -14,10 +14,11 @@
 //!
 //! If a node is not heard of, the next one on the ring stands in for it. So either side of a cut network
 //! takes writes, as long as it has W nodes at all. What stands in the wrong place, or differs, `agree` puts
-//! right.
+//! right. While that follows a change of the ring, those who held a key are asked first (`handover`).
 
 mod agree;
 mod dropped;
+mod handover;
 mod own;
 mod registers;
 mod sought;
@@ -26,6 +27,7 @@ mod walk;
 use crate::api::copies::{Ask, Quorum};
 use crate::api::{Call, Consistency, Reply, Request};
 use crate::clients::Place;
+use crate::control::SLICES_LEVEL;
 use crate::core::Origin;
 use crate::node::Node;
 use crate::peer::{Forwarded, Message};
@@ -39,9 +41,9 @@ use protocols::versions::Versions;
 use registers::{Question, Registers};
 use service::copies::{Join, Parts, Step, sums};
 use service::kv::scan::{Moment, Walk, WalkReply, WalkRequest};
-use service::kv::sharded::is_ordered;
 use service::kv::{Answer, Batch, Bucket, Op, Outcome};
-use service::meta::{BucketRecord, ShardedRecord};
+use service::meta::BucketRecord;
+use sought::{About, Sought};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -52,6 +54,8 @@ pub(crate) const CONN: ConnId = ConnId(u64::MAX - 2);
 const POINTS: u32 = 128;
 /// How long a copy may take to answer before another one is asked as well.
 const PATIENCE: Duration = Duration::from_millis(200);
+/// How long a request waits for those who held its key before.
+const FORMER: Duration = Duration::from_secs(1);
 /// How long a request waits for nodes that are just starting, until it is told that there are too few.
 const STARTING: Duration = Duration::from_secs(2);
 /// How long legs are waited for when the client has its answer.
@@ -67,10 +71,11 @@ pub(crate) struct Copies {
     /// As of an index of the cluster's map.
     ring: Option<(Index, Ring)>,
     agree: Agree,
+    handover: handover::Handover,
     walks: BTreeMap<u64, walk::Stroll>,
     registers: Registers,
     dropped: dropped::Dropped,
-    sought: Vec<sought::Sought>,
+    sought: BTreeMap<u64, Sought>,
 }
 
 /// A client's request, which may be about several keys.
@@ -95,6 +100,10 @@ struct Work {
     /// Nodes that could do nothing yet, such as those that have just heard of their first bucket. They are told
     /// what was written in a moment.
     refused: Vec<NodeId>,
+    /// Those who may have held it before its homes, and have not said what.
+    former: Vec<NodeId>,
+    /// What the others of them hold.
+    inherited: Versions,
     /// How many copies must answer a read.
     reads: usize,
     /// How many must answer in all.
@@ -138,6 +147,10 @@ enum Purpose {
     Leftovers,
     /// A client's request, and how far it was.
     Work(u64, u32),
+    /// What a former holder has of its key.
+    Former(u64),
+    /// How many keys a node holds of each part.
+    Count(u64),
     Agree(agree::Purpose),
     /// A try to have copies agree.
     Try(u64, Ballot, Question),
@@ -207,22 +220,10 @@ impl Node {
             return self.core.reply(origin, Err(Failure::NotDone(NotDone::LeaderChanged)));
         }
         let answer = match ask {
-            Ask::Find(name) => return self.seek_bucket(origin, name),
-            Ask::List => {
-                let kept = self.map.buckets.values().filter(|record| !record.name.is_empty());
-                let sharded = self.map.sharded.values().filter(|record| !record.name.is_empty());
-                let sharded = sharded.map(|record| {
-                    described_shards(record, self.map.spans_of(record.number).count())
-                });
-                Answer::List(kept.map(described).chain(sharded).collect())
-            }
-            Ask::Shards => Answer::List(
-                self.map.spans.keys().filter_map(|id| self.described_span(*id)).collect(),
-            ),
-            Ask::Plan => {
-                let plan = self.plan().into_iter();
-                Answer::List(plan.map(|it| Answer::Bytes(it.to_string().into())).collect())
-            }
+            Ask::Find(name) => return self.seek(request, About::Bucket(name)),
+            Ask::List => return self.seek(request, About::Buckets),
+            Ask::Shards => return self.seek(request, About::Shards),
+            Ask::Plan => return self.seek(request, About::Plan),
             Ask::Walk(WalkRequest { bucket, walk }) => match self.map.buckets.get(&bucket.0) {
                 Some(record) if !record.name.is_empty() => {
                     let record = record.clone();
@@ -231,6 +232,13 @@ impl Node {
                 _ => Answer::Error(NO_BUCKET.into()),
             },
             Ask::Moment => return self.begin_moment(origin, request.deadline),
+            Ask::Of(_, WalkRequest { walk: Walk::Moment { step, .. }, .. })
+                if matches!(step, Moment::Value { slice: Some(_), .. })
+                    && self.map.apply_level < SLICES_LEVEL =>
+            {
+                let refusal = Refusal::Unsupported("slices, until all nodes are upgraded");
+                return self.core.reply(origin, Err(Failure::Refused(refusal)));
+            }
             Ask::Of(node, walk) => {
                 let call = Call::Walk(walk);
                 return self.send_leg(node, request.deadline, call, Purpose::Of(origin));
@@ -301,9 +309,12 @@ impl Node {
         for (at, ((key, op), left)) in parts.ops.into_iter().zip(nodes).enumerate() {
             let looked = Vec::new();
             let stage = if writes { Stage::Looks(looked) } else { Stage::Reads(looked) };
+            let (bucket, part) = (Bucket(record.number), sums::part(&key));
             let work = Work {
                 asked: (number, at),
-                bucket: Bucket(record.number),
+                bucket,
+                former: self.former_holders(bucket, part..=part),
+                inherited: Versions::default(),
                 key,
                 op,
                 left,
@@ -328,9 +339,28 @@ impl Node {
         let Some(work) = self.copies.works.get(&id) else { return };
         let (reads, quorum) = (work.reads, work.quorum);
         match work.stage {
-            Stage::Looks(_) if reads == 1 => self.decide(id, Bytes::new()),
+            // First, since they forget a copy only when the homes have it.
+            _ if !work.former.is_empty() => {
+                let call = Call::Kv(Batch::one(work.bucket, Op::Get(work.key.clone())));
+                let until = work.since + FORMER;
+                for node in work.former.clone() {
+                    self.send_leg(node, until, call.clone(), Purpose::Former(id));
+                }
+            }
+            Stage::Looks(_) if reads == 1 => self.decide(id, work.inherited.encode()),
             Stage::Looks(_) => (1..reads).for_each(|_| self.read_one_more(id)),
             _ => (0..quorum).for_each(|_| self.read_one_more(id)),
+        }
+    }
+
+    fn former_answered(&mut self, id: u64, from: NodeId, result: Result<Heard, Failure>) {
+        let Some(work) = self.copies.works.get_mut(&id) else { return };
+        if let Ok(Heard::Answers(answers)) = result {
+            work.inherited.merge(&held(answers.into_iter().next()));
+        }
+        work.former.retain(|node| *node != from);
+        if work.former.is_empty() {
+            self.begin_work(id);
         }
     }
 
@@ -339,7 +369,8 @@ impl Node {
         let now = self.core.now.mono;
         let stalled = self.copies.works.iter().filter(|(_, work)| work.stalled);
         for id in stalled.map(|(id, _)| *id).collect::<Vec<_>>() {
-            let work = &self.copies.works[&id];
+            // It may have failed with another key of its request.
+            let Some(work) = self.copies.works.get(&id) else { continue };
             if now >= work.since + STARTING {
                 self.fail_work(id, Failure::NotDone(NotDone::NoQuorum));
                 continue;
@@ -427,6 +458,8 @@ impl Node {
         });
         match purpose {
             Purpose::Work(id, round) => self.work_answered((id, round), to, result),
+            Purpose::Former(id) => self.former_answered(id, to, result),
+            Purpose::Count(id) => self.holder_counted(id, to, result),
             Purpose::Agree(purpose) => self.agree_answered(to, purpose, result),
             Purpose::Try(id, ballot, it) => self.try_answered((id, ballot, it), to, result),
             Purpose::Page(id, round) => self.page_answered((id, round), to, result),
@@ -489,7 +522,7 @@ impl Node {
             Stage::Looks(copies) => {
                 copies.push((from, held(answers.into_iter().next())));
                 if copies.len() + 1 == work.reads {
-                    let mut all = Versions::default();
+                    let mut all = work.inherited.clone();
                     copies.iter().for_each(|(_, versions)| all.merge(versions));
                     // They may be told what was written.
                     let asked: Vec<NodeId> = copies.iter().map(|(node, _)| *node).collect();
@@ -512,7 +545,7 @@ impl Node {
     fn finish_read(&mut self, id: u64) {
         let Some(work) = self.copies.works.remove(&id) else { return };
         let Stage::Reads(copies) = work.stage else { return };
-        let mut all = Versions::default();
+        let mut all = work.inherited;
         copies.iter().for_each(|(_, versions)| all.merge(versions));
         let now_ms = self.core.now.wall.0 / base::time::MILLISECOND;
         let answer = service::copies::read(&work.op, &all, now_ms);
@@ -627,7 +660,7 @@ impl Node {
         self.tell_refused();
         let now = self.core.now.mono;
         let slow = |work: &&Work| looks(&work.stage) && now >= work.since + PATIENCE;
-        let slow = self.copies.works.iter().filter(|(_, work)| slow(work));
+        let slow = self.copies.works.iter().filter(|(_, it)| it.former.is_empty() && slow(it));
         let slow: Vec<u64> = slow.map(|(id, _)| *id).collect();
         slow.into_iter().for_each(|id| self.read_one_more(id));
         let late = self.copies.works.iter().filter(|(_, work)| work.until <= now);
@@ -642,6 +675,7 @@ impl Node {
         let over = self.copies.legs.iter().filter(|(_, leg)| leg.until <= now);
         self.fail_legs(over.map(|(seq, _)| *seq).collect());
         self.tend_registers();
+        self.count_holders();
         self.agree();
     }
 
@@ -679,38 +713,6 @@ enum Heard {
 }
 
 const NO_BUCKET: &str = "ERR there is no such bucket; `underpin bucket list` shows them";
-
-fn number(name: &'static str, value: u64) -> [Answer; 2] {
-    [Answer::Bytes(Bytes::from_static(name.as_bytes())), Answer::Integer(value as i64)]
-}
-
-fn described_shards(record: &ShardedRecord, shards: usize) -> Answer {
-    let ordered = is_ordered(Bucket(record.number));
-    let kind = if ordered { "ordered" } else { "sharded" };
-    let texts = [("name", record.name.clone()), ("kind", kind.to_owned())];
-    let texts = texts.map(|(name, text)| [Answer::Bytes(name.into()), Answer::Bytes(text.into())]);
-    let numbers = [
-        number("number", record.number.into()),
-        number("copies", record.copies.into()),
-        number("shards", shards as u64),
-    ];
-    let split = [number("split", record.split_bytes)];
-    Answer::Map(texts.into_iter().chain(numbers).chain(split).flatten().collect())
-}
-
-fn described(record: &BucketRecord) -> Answer {
-    let name = [Answer::Bytes("name".into()), Answer::Bytes(record.name.clone().into())];
-    let numbers = [
-        number("number", record.number.into()),
-        number("copies", record.copies.into()),
-        number("read", record.read.into()),
-        number("write", record.write.into()),
-    ];
-    let kind = if record.agrees { "paxos" } else { "leaderless" };
-    let kind = [Answer::Bytes("kind".into()), Answer::Bytes(kind.into())];
-    let all = name.into_iter().chain(numbers.into_iter().flatten()).chain(kind);
-    Answer::Map(all.collect())
-}
 
 /// What can't be asked of a node's own shard.
 fn foreign() -> Failure {

@@ -403,6 +403,10 @@ impl Node {
         let buckets = self.map.buckets.values().filter(|it| it.agrees && !it.name.is_empty());
         let to_move = buckets.clone().find(|it| !it.next.is_empty()).cloned();
         if let Some(record) = to_move {
+            // Those it goes to may never answer. All that was agreed on meanwhile, the present members have too.
+            if record.next != wanted {
+                return self.tell_moved(&record, wanted);
+            }
             let ours = self.copies.registers.moving.as_ref();
             if ours.is_none_or(|it| it.epoch != record.epoch || it.bucket.0 != record.number) {
                 self.begin_move(&record);

@@ -116,7 +116,9 @@ impl Node {
                 let place = self.candidates(part, copies);
                 // Whoever copies a key wants the newest, whatever others make do with.
                 let count = if copies_keys { copies.min(place.len()).max(read) } else { read };
-                vec![(place, count.min(self.map.active().count().max(1)))]
+                let former = self.former_holders(Bucket(record.number), part..);
+                let (all, count) = (former.len(), count.min(self.map.active().count().max(1)));
+                vec![(former, all), (place, count)]
             }
         };
         let mut left: Vec<NodeId> = wanted.iter().flat_map(|(place, _)| place).copied().collect();
@@ -184,13 +186,18 @@ impl Node {
         let stroll = self.copies.walks.get_mut(&id).filter(|stroll| stroll.round == round);
         let Some(stroll) = stroll else { return };
         stroll.asked.remove(&from);
-        let Ok(Heard::Walk(WalkReply::Page { next, found })) = result else {
-            return self.ask_for_pages(id);
-        };
-        stroll.pages.insert(from, (next, found));
+        if let Ok(Heard::Walk(WalkReply::Page { next, found })) = result {
+            stroll.pages.insert(from, (next, found));
+        } else if let (false, [(former, all), _]) = (stroll.record.agrees, &mut stroll.wanted[..]) {
+            // Nobody stands in for a former holder.
+            former.retain(|node| *node != from);
+            *all = former.len();
+        }
         if stroll.lacks(|node| stroll.pages.contains_key(node)).is_none() {
             stroll.stalled = None;
             self.join_pages(id);
+        } else {
+            self.ask_for_pages(id);
         }
     }
 
@@ -318,7 +325,7 @@ fn holds(agrees: bool, copies: Vec<Bytes>, now_ms: u64) -> Option<(&'static str,
     let value = match &holds {
         Holds::Nothing => return None,
         Holds::Texts(all) => all.last().map(|(value, _)| value.clone()),
-        Holds::Number(number) => Some(number.to_string().into()),
+        Holds::Number(number, _) => Some(number.to_string().into()),
         Holds::Set(_) | Holds::Hash(_) => None,
     };
     Some((holds.name(), value))

@@ -124,6 +124,9 @@ impl Shard {
             core.wishes.push(Wish::Routes(self.id)); // A leader can say now who the members are.
         }
         (applied.index, applied.term, applied.stamp) = (entry.index, entry.term, entry.stamp);
+        if self.descriptor.kind == ShardKind::Meta {
+            core.wishes.push(Wish::Map);
+        }
         self.applied_bytes += whole.cost();
         self.written += whole.cost() as u64;
         let (now, up_to_here) = (core.now.mono, (entry.stamp, &[][..]));
@@ -200,9 +203,6 @@ impl Shard {
                 (reply, Some(origin)) => core.reply(origin, api_reply(reply, entry.index)),
                 (_, None) => {}
             }
-        }
-        if self.descriptor.kind == ShardKind::Meta {
-            core.wishes.push(Wish::Map);
         }
         let cost: usize = commands.iter().map(Command::cost).sum();
         Ok(cost + entry.data.len() / APPLY_BYTES)

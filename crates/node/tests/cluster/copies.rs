@@ -21,6 +21,13 @@ fn cluster_with(nodes: u64, agrees: bool) -> (Cluster, Bucket) {
 }
 
 fn create(cluster: &mut Cluster, name: &str, agrees: bool) -> Bucket {
+    let bucket = create_at(cluster, 1, name, agrees);
+    // The own shards elect themselves.
+    cluster.run_until(cluster.now + 10 * SECOND);
+    bucket
+}
+
+fn create_at(cluster: &mut Cluster, node: u64, name: &str, agrees: bool) -> Bucket {
     let record = BucketRecord {
         number: 0,
         name: name.into(),
@@ -34,7 +41,7 @@ fn create(cluster: &mut Cluster, name: &str, agrees: bool) -> Bucket {
     };
     let create = Call::Members(Box::new(Command::CreateBucket(record)));
     let number = loop {
-        match cluster.call(1, create.clone()) {
+        match cluster.call(node, create.clone()) {
             Ok(Reply::Kv(Outcome::Answers(answers))) => match answers[0] {
                 kv::Answer::Integer(number) => break number,
                 ref other => panic!("{other:?}"),
@@ -43,9 +50,32 @@ fn create(cluster: &mut Cluster, name: &str, agrees: bool) -> Bucket {
             other => panic!("{other:?}"),
         }
     };
-    // The own shards elect themselves.
-    cluster.run_until(cluster.now + 10 * SECOND);
     Bucket(number as u16)
+}
+
+#[test]
+fn a_node_that_is_behind_lists_what_was_made_and_one_that_is_cut_off_what_it_knows() {
+    let (mut cluster, _) = cluster(3);
+    let listed = |cluster: &mut Cluster, node: NodeId| {
+        let reply = cluster.call(node.0, Call::Copies(Box::new(Ask::List)));
+        let Ok(Reply::Kv(Outcome::Answers(answers))) = reply else { panic!("{reply:?}") };
+        let [kv::Answer::List(buckets)] = &answers[..] else { panic!("{answers:?}") };
+        buckets.len()
+    };
+    let leader = cluster.status(NodeId(1)).shards[0].leader.unwrap();
+    let follower = NodeId(leader.0 % 3 + 1);
+    cluster.deaf = Some((leader, follower));
+    create_at(&mut cluster, leader.0, "more", false);
+    cluster.deaf = None;
+    assert_eq!(listed(&mut cluster, follower), 2);
+    let shard = cluster.status(leader).shards[0].shard;
+    cluster.call(leader.0, Call::Transfer { shard, to: Some(NodeId(follower.0 % 3 + 1)) }).unwrap();
+    cluster.run_until(cluster.now + SECOND);
+    let before = cluster.now;
+    assert_eq!(listed(&mut cluster, follower), 2);
+    assert!(cluster.now - before < 5 * MILLISECOND, "one trip, to a new leader too");
+    cluster.cut.insert(follower);
+    assert_eq!(listed(&mut cluster, follower), 2);
 }
 
 fn ask(cluster: &mut Cluster, node: u64, bucket: Bucket, op: Op) -> Result<kv::Answer, Failure> {
@@ -494,4 +524,70 @@ fn a_node_that_is_gone_can_be_removed_though_it_had_copies_that_agree() {
     for key in &keys {
         assert_eq!(ask(&mut cluster, 2, bucket, Op::Get(text(key))), bytes(key));
     }
+}
+
+#[test]
+fn a_request_of_several_keys_whose_quorum_goes_away_is_not_done() {
+    let (mut cluster, bucket) = cluster(3);
+    cluster.cut.insert(NodeId(1));
+    let read = ask(&mut cluster, 1, bucket, Op::GetMany(vec![text("a"), text("b")]));
+    assert!(matches!(read, Err(Failure::NotDone(_))), "{read:?}");
+}
+
+/// Takes a node out as soon as the cluster lets it go.
+fn remove(cluster: &mut Cluster, through: u64, node: NodeId) {
+    let drain = Command::Drain { node, draining: true };
+    cluster.call(through, Call::Members(Box::new(drain))).unwrap();
+    let until = cluster.now + 60 * SECOND;
+    while let Err(why) = cluster.call(through, Call::Members(Box::new(Command::Remove { node }))) {
+        assert!(cluster.now < until, "{why:?}");
+        cluster.run_until(cluster.now + SECOND / 5);
+    }
+}
+
+fn one_node_with_many_keys() -> (Cluster, Bucket, Vec<Bytes>) {
+    let (mut cluster, bucket) = cluster(1);
+    let keys: Vec<Bytes> = (0..8_000).map(|key| text(&format!("k{key}"))).collect();
+    for some in keys.chunks(100) {
+        let pairs = some.iter().map(|key| (key.clone(), text("7"))).collect();
+        ask(&mut cluster, 1, bucket, Op::SetMany { pairs, absent: false }).unwrap();
+    }
+    (cluster, bucket, keys)
+}
+
+#[test]
+fn keys_are_found_before_their_new_homes_have_them() {
+    let (mut cluster, bucket, keys) = one_node_with_many_keys();
+    for _ in 0..3 {
+        members::join(&mut cluster, 1, &Options::default());
+    }
+    let count = Ask::Walk(WalkRequest { bucket, walk: Walk::Count });
+    let counted = cluster.call(4, Call::Copies(Box::new(count)));
+    assert_eq!(counted, Ok(Reply::Walk(WalkReply::Count(keys.len() as u64))));
+    for some in keys[..900].chunks(3) {
+        let [read, added, deleted] = [0, 1, 2].map(|at| some[at].clone());
+        assert_eq!(ask(&mut cluster, 4, bucket, Op::Get(read)), bytes("7"));
+        assert_eq!(ask(&mut cluster, 4, bucket, Op::Add(added, 1)), Ok(kv::Answer::Integer(8)));
+        let deleted = ask(&mut cluster, 4, bucket, Op::Delete(vec![deleted]));
+        assert_eq!(deleted, Ok(kv::Answer::Integer(1)));
+    }
+}
+
+#[test]
+fn a_node_is_not_removed_before_others_have_its_copies() {
+    let (mut cluster, bucket, keys) = one_node_with_many_keys();
+    members::join(&mut cluster, 1, &Options::default());
+    remove(&mut cluster, 2, NodeId(1));
+    assert_eq!(held(&mut cluster, 2, bucket), keys.len() as u64);
+}
+
+#[test]
+fn copies_that_agree_stay_if_the_node_they_move_to_never_comes() {
+    let (mut cluster, bucket) = cluster_with(1, true);
+    ask(&mut cluster, 1, bucket, put("v", "k")).unwrap();
+    let join = Command::Join { incarnation: Incarnation(500), peer_address: "new:1".into() };
+    cluster.call(1, Call::Members(Box::new(join))).unwrap();
+    cluster.run_until(cluster.now + 2 * SECOND);
+    remove(&mut cluster, 1, NodeId(2));
+    assert_eq!(ask(&mut cluster, 1, bucket, Op::Get(text("k"))), bytes("v"));
 }

@@ -1,6 +1,6 @@
 //! Redis' commands on a key that any node may write.
 
-use super::value::{Holds, Part, parts};
+use super::value::{Holds, Part, ended, parts};
 use crate::kv::{Answer, Expiry, ExpiryWhen, Op, When};
 use crate::redis::Wrong;
 use crate::redis::args::is;
@@ -70,7 +70,7 @@ fn text(holds: Holds) -> Result<Option<(Bytes, Option<u64>)>, Wrong> {
         Holds::Nothing => Ok(None),
         // The newest by the clocks of their nodes; `UNDERPIN.VERSIONS` shows them all.
         Holds::Texts(mut all) => Ok(all.pop()),
-        Holds::Number(number) => Ok(Some((number.to_string().into(), None))),
+        Holds::Number(number, end) => Ok(Some((number.to_string().into(), end))),
         Holds::Set(_) | Holds::Hash(_) => Err(WRONG_TYPE),
     }
 }
@@ -103,13 +103,10 @@ pub(super) fn read(op: &Op, versions: &Versions, now_ms: u64) -> Said {
         }
         Op::Exists(_) => count(usize::from(holds != Holds::Nothing)),
         Op::Type(_) => Answer::Text(holds.name()),
-        Op::TimeToLive(_) | Op::ExpiresAt(_) => Answer::Integer(match &holds {
-            Holds::Nothing => -2,
-            Holds::Texts(all) => match (op, all.last().and_then(|(_, end)| *end)) {
-                (_, None) => -1,
-                (Op::ExpiresAt(_), Some(end)) => end as i64,
-                (_, Some(end)) => end.saturating_sub(now_ms) as i64,
-            },
+        Op::TimeToLive(_) | Op::ExpiresAt(_) => Answer::Integer(match (op, text(holds)) {
+            (_, Ok(None)) => -2,
+            (Op::ExpiresAt(_), Ok(Some((_, Some(end))))) => end as i64,
+            (_, Ok(Some((_, Some(end))))) => end.saturating_sub(now_ms) as i64,
             _ => -1,
         }),
         Op::Command(args) => return read_command(args, holds, versions, now_ms),
@@ -195,6 +192,9 @@ fn read_context(text: &[u8]) -> Result<Clock, Wrong> {
 // ---- writing
 
 pub(super) fn write(op: &Op, versions: &mut Versions, dot: Dot, now_ms: u64) -> Said {
+    // What has ended goes: beside a new string, a sum would count again.
+    let ended = ended(versions, now_ms);
+    versions.remove(|dot, _| ended.contains(&dot));
     let holds = Holds::of(versions, now_ms);
     Ok(match op {
         Op::Set { value, expiry, old, .. } => {
@@ -215,31 +215,35 @@ pub(super) fn write(op: &Op, versions: &mut Versions, dot: Dot, now_ms: u64) -> 
             versions.remove(|_, _| true);
             value_or_nil(before.map(|(value, _)| value))
         }
-        Op::Expire(_, expiry, _) => {
-            let Holds::Texts(all) = holds else {
-                return match holds {
-                    Holds::Nothing => Ok(Answer::Integer(0)),
-                    _ => {
-                        Err("ERR only strings end by themselves in buckets without a leader".into())
-                    }
-                };
-            };
-            let Some((value, before)) = all.last() else { return Ok(Answer::Integer(0)) };
-            if *expiry == Expiry::Never && before.is_none() {
-                return Ok(Answer::Integer(0));
-            }
-            let end = match *expiry {
-                Expiry::InMs(ms) => Some(now_ms.saturating_add_signed(ms)),
-                Expiry::AtMs(ms) => Some(ms.max(0) as u64),
-                _ => None,
-            };
-            versions.write(dot, Part::Whole(value.clone(), end).encode(), |_, _| true);
-            Answer::Integer(1)
-        }
+        Op::Expire(_, expiry, _) => expire(holds, versions, dot, *expiry, now_ms)?,
         Op::Add(_, by) => add(holds, versions, dot, *by, now_ms)?,
         Op::Command(args) => return write_command(args, holds, versions, dot),
         _ => return Err("ERR this is no write".into()),
     })
+}
+
+/// The newest string is written again with another end. What was added to it stays beside it, where it goes on.
+fn expire(holds: Holds, versions: &mut Versions, dot: Dot, expiry: Expiry, now_ms: u64) -> Said {
+    let before = text(holds)
+        .map_err(|_| "ERR only strings end by themselves in buckets without a leader")?;
+    let end = match expiry {
+        Expiry::InMs(ms) => Some(now_ms.saturating_add_signed(ms)),
+        Expiry::AtMs(ms) => Some(ms.max(0) as u64),
+        _ => None,
+    };
+    if before.is_none_or(|(_, before)| before.or(end).is_none()) {
+        return Ok(Answer::Integer(0));
+    }
+    let (mut value, mut counts) = (Bytes::from_static(b"0"), BTreeSet::new());
+    for (at, part) in parts(versions, now_ms) {
+        match part {
+            Part::Whole(newer, _) => value = newer,
+            Part::Count(_) if end.is_none_or(|end| end > now_ms) => drop(counts.insert(at)),
+            _ => {}
+        }
+    }
+    versions.write(dot, Part::Whole(value, end).encode(), |at, _| !counts.contains(&at));
+    Ok(Answer::Integer(1))
 }
 
 fn end_of(expiry: Expiry, before: Option<u64>, now_ms: u64) -> Result<Option<u64>, Wrong> {
@@ -256,7 +260,7 @@ fn end_of(expiry: Expiry, before: Option<u64>, now_ms: u64) -> Result<Option<u64
 fn add(holds: Holds, versions: &mut Versions, dot: Dot, by: i64, now_ms: u64) -> Said {
     let before = match holds {
         Holds::Nothing => 0,
-        Holds::Number(number) => number,
+        Holds::Number(number, _) => number,
         holds => {
             let text = text(holds)?.map(|(value, _)| value).unwrap_or_default();
             crate::kv::number::parse_integer(&text).ok_or(NOT_AN_INTEGER)?
@@ -283,9 +287,12 @@ fn write_command(args: &[Bytes], holds: Holds, versions: &mut Versions, dot: Dot
     match *name {
         "underpin.put" => {
             let [value, context] = rest else { return Err(arity(name)) };
-            versions.has_seen(&read_context(context)?);
+            let seen = read_context(context)?;
+            versions.has_seen(&seen);
             versions.write(dot, Part::Whole(value.clone(), None).encode(), |_, _| false);
-            Ok(Answer::Bytes(write_context(versions.clock())))
+            // What stands beside it the client has not seen, and its next write must not replace.
+            let alone = versions.values().count() == 1;
+            Ok(Answer::Bytes(write_context(if alone { versions.clock() } else { &seen })))
         }
         "underpin.renew" => {
             let [old] = rest else { return Err(arity(name)) };
@@ -344,8 +351,9 @@ fn write_command(args: &[Bytes], holds: Holds, versions: &mut Versions, dot: Dot
 /// have not, and the newest is the newest.
 fn renew(versions: &mut Versions, old: &Versions, dot: Dot) {
     versions.remove(|_, _| true);
-    let writes: BTreeSet<Dot> = old.values().map(|(dot, _)| dot).collect();
-    for (was, value) in old.values() {
+    let live = parts(old, dot.at / base::time::MILLISECOND);
+    let writes: BTreeSet<Dot> = live.into_iter().map(|(dot, _)| dot).collect();
+    for (was, value) in old.values().filter(|(was, _)| writes.contains(was)) {
         let before = writes.iter().filter(|dot| **dot > was).count() as u64;
         let actor = match before {
             0 => dot.actor,

@@ -64,7 +64,8 @@ impl Parts {
                     let (expiry, when, old) = (Expiry::Never, When::Always, false);
                     (key.clone(), Op::Set { key, value, expiry, when, old })
                 };
-                many(pairs.into_iter().map(set).collect(), Join::Done)
+                // Of a key that is named twice the last value holds.
+                many(std::collections::BTreeMap::from_iter(pairs).into_iter().map(set).collect(), Join::Done)
             }
             Op::Set { when: When::Absent | When::Present | When::Version(_), .. }
             | Op::SetMany { absent: true, .. }

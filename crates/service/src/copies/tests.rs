@@ -220,3 +220,41 @@ fn what_two_sides_wrote_meets_though_it_is_too_large_for_one_write() {
     assert!(a.held(b"k").encode().len() > BYTES_MAX);
     assert_eq!(a.op(Op::Delete(vec!["k".into()])), Answer::Integer(1));
 }
+
+#[test]
+fn a_number_ends_with_all_that_was_added_to_it() {
+    let (mut a, mut b) = (Node::new(1), Node::new(2));
+    let add = |node: &mut Node| node.op(Op::Add("k".into(), 1));
+    for _ in 0..2 {
+        assert_eq!(add(&mut a), Answer::Integer(1));
+        assert_eq!(a.op(Op::TimeToLive("k".into())), Answer::Integer(-1));
+        b.hears(&a, "k");
+        let expire = Op::Expire("k".into(), Expiry::InMs(5_000), Default::default());
+        assert_eq!((a.op(expire), add(&mut b)), (Answer::Integer(1), Answer::Integer(2)));
+        a.hears(&b, "k");
+        assert_eq!(add(&mut a), Answer::Integer(3));
+        assert_eq!(a.op(Op::TimeToLive("k".into())), Answer::Integer(4_998));
+        a.now += 5_000_000_000;
+        b.now = a.now;
+        assert_eq!(a.op(Op::Get("k".into())), Answer::Nil);
+        assert!(value::ends_ms(&a.held(b"k")).is_some(), "it will be forgotten");
+    }
+    a.says("underpin.put k new ");
+    assert_eq!(a.op(Op::Get("k".into())), Answer::Bytes("new".into()));
+}
+
+#[test]
+fn the_context_of_a_write_covers_nothing_that_its_client_has_not_seen() {
+    let mut node = Node::new(1);
+    node.says("underpin.put k ann ");
+    let Answer::Bytes(context) = node.says("underpin.put k bob ") else { panic!("no context") };
+    node.says(&format!("underpin.put k again {}", context.escape_ascii()));
+    assert!(format!("{:?}", node.says("underpin.versions k")).contains("ann"));
+}
+
+#[test]
+fn of_a_key_that_is_set_twice_at_once_the_last_value_holds() {
+    let pairs = vec![("k".into(), "1".into()), ("k".into(), "2".into())];
+    let ops = Parts::of(Op::SetMany { pairs, absent: false }).unwrap().ops;
+    assert!(matches!(&ops[..], [(_, Op::Set { value, .. })] if value == "2"), "{ops:?}");
+}

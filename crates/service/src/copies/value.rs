@@ -5,6 +5,7 @@
 
 use base::Bytes;
 use base::codec::{DecodeError, Reader, Writer};
+use base::time::MILLISECOND;
 use protocols::versions::{Dot, Versions};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -86,8 +87,8 @@ pub enum Holds {
     Nothing,
     /// Values that have not seen each other, oldest first, each with its end.
     Texts(Vec<(Bytes, Option<u64>)>),
-    /// A number that several nodes add to.
-    Number(i64),
+    /// A number that several nodes add to, and its end.
+    Number(i64, Option<u64>),
     /// A set.
     Set(BTreeSet<Bytes>),
     /// A hash.
@@ -110,7 +111,7 @@ impl Holds {
     pub fn name(&self) -> &'static str {
         match self {
             Holds::Nothing => "none",
-            Holds::Texts(_) | Holds::Number(_) => "string",
+            Holds::Texts(_) | Holds::Number(..) => "string",
             Holds::Set(_) => "set",
             Holds::Hash(_) => "hash",
         }
@@ -120,18 +121,40 @@ impl Holds {
 /// When nothing is left of a key, in milliseconds since the Unix epoch, if nobody writes it: 0 if that is so
 /// now, `None` if it never is.
 pub(super) fn ends_ms(versions: &Versions) -> Option<u64> {
-    let mut ends = versions.values().map(|(_, value)| match Part::decode(value.clone()) {
-        Ok(Part::Whole(_, end)) => end,
+    let mut ends = with_ends(versions).into_iter().map(|(.., end)| end);
+    ends.try_fold(0, |last: u64, end| Some(last.max(end?)))
+}
+
+/// All parts, oldest first, and when each ends. What was added to a string before its end ends with it.
+fn with_ends(versions: &Versions) -> Vec<(Dot, Option<Part>, Option<u64>)> {
+    let parts = versions.values().map(|(dot, value)| (dot, Part::decode(value.clone()).ok()));
+    let parts: Vec<(Dot, Option<Part>)> = parts.collect();
+    let newest = parts.iter().rev().find_map(|(_, part)| match part {
+        Some(Part::Whole(_, end)) => Some(*end),
         _ => None,
     });
-    ends.try_fold(0, |last: u64, end| Some(last.max(end?)))
+    let with_end = |(dot, part): (Dot, Option<Part>)| {
+        let end = match part {
+            Some(Part::Whole(_, end)) => end,
+            Some(Part::Count(_)) => newest.flatten().filter(|end| dot.at / MILLISECOND < *end),
+            _ => None,
+        };
+        (dot, part, end)
+    };
+    parts.into_iter().map(with_end).collect()
+}
+
+/// The writes that count no more.
+pub(super) fn ended(versions: &Versions, now_ms: u64) -> BTreeSet<Dot> {
+    let over =
+        with_ends(versions).into_iter().filter(|(.., end)| end.is_some_and(|it| it <= now_ms));
+    over.map(|(dot, ..)| dot).collect()
 }
 
 /// The parts that count, oldest first.
 pub(super) fn parts(versions: &Versions, now_ms: u64) -> Vec<(Dot, Part)> {
-    let part = |(dot, value): (Dot, &Bytes)| Some((dot, Part::decode(value.clone()).ok()?));
-    let lives = |part: &Part| !matches!(part, Part::Whole(_, Some(end)) if *end <= now_ms);
-    versions.values().filter_map(part).filter(|(_, part)| lives(part)).collect()
+    let live = with_ends(versions).into_iter().filter(|(.., end)| end.is_none_or(|it| it > now_ms));
+    live.filter_map(|(dot, part, _)| Some((dot, part?))).collect()
 }
 
 fn members(parts: Vec<(Dot, Part)>) -> BTreeSet<Bytes> {
@@ -165,5 +188,5 @@ fn texts(parts: Vec<(Dot, Part)>) -> Holds {
     // A text that is no number says nothing of the sum: whoever added had not seen it.
     let base = whole.last().and_then(|(value, _)| crate::kv::number::parse_integer(value));
     let sum = counts.into_iter().fold(base.unwrap_or(0), i64::saturating_add);
-    Holds::Number(sum)
+    Holds::Number(sum, whole.last().and_then(|(_, end)| *end))
 }

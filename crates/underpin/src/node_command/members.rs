@@ -37,8 +37,6 @@ pub struct ZoneArgs {
 
 /// How long nothing may change until somebody is told why that may be.
 const PATIENCE: Duration = Duration::from_secs(15);
-/// How long a node that is removed may take to hand its copies to others.
-const MOVES_MAX: Duration = Duration::from_secs(600);
 
 /// What a node is refused by that still has copies which others don't, or votes in a change of members that is
 /// not over.
@@ -125,10 +123,12 @@ fn empty(client: &mut Client, node: u64) -> Done {
     loop {
         let status = ask(client)?;
         let left = votes(&status, node);
-        if left.is_empty() {
+        // The node that was asked may not have heard of the draining yet.
+        let unheard = |it: &Value| it["node"].as_u64() == Some(node) && it["draining"] != true;
+        if left.is_empty() && !items(&status["nodes"]).iter().any(unheard) {
             return Ok(());
         }
-        if before.as_ref() != Some(&left) {
+        if !left.is_empty() && before.as_ref() != Some(&left) {
             say(&format!("n{node} still votes in: {}", left.join(" ")));
             (before, since) = (Some(left), Instant::now());
         } else if since.elapsed() > PATIENCE && !told {
@@ -158,16 +158,15 @@ pub fn remove(args: &OneArgs) -> Done {
             .help("`underpin node list` shows those that it has"));
     }
     empty(&mut client, node)?;
-    let since = Instant::now();
     while let Err(error) = send(&mut client, "REMOVE", node) {
         let moves = matches!(&error, Error::Refused { message, .. } 
             if MOVES.iter().any(|why| message.contains(why)));
-        if !moves || since.elapsed() > MOVES_MAX {
+        if !moves {
             return Err(Failed::call(error));
         }
         if !told {
             told = true;
-            say(&format!("n{node} hands its copies to others"));
+            say(&format!("n{node} hands its copies to others, which must all be live or drained"));
         }
         std::thread::sleep(Duration::from_millis(200));
     }
