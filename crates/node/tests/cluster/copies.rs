@@ -559,8 +559,11 @@ fn one_node_with_many_keys() -> (Cluster, Bucket, Vec<Bytes>) {
 fn keys_are_found_before_their_new_homes_have_them() {
     let (mut cluster, bucket, keys) = one_node_with_many_keys();
     for _ in 0..3 {
-        members::join(&mut cluster, 1, &Options::default());
+        members::begin_to_join(&mut cluster, 1, &Options::default());
     }
+    cluster.run_until(cluster.now + SECOND);
+    (2..=4).for_each(|node| cluster.mend(NodeId(node)));
+    cluster.run_until(cluster.now + 2 * SECOND);
     let count = Ask::Walk(WalkRequest { bucket, walk: Walk::Count });
     let counted = cluster.call(4, Call::Copies(Box::new(count)));
     assert_eq!(counted, Ok(Reply::Walk(WalkReply::Count(keys.len() as u64))));

@@ -5,6 +5,13 @@ use service::meta::Command;
 
 /// A machine joins through a node: it is given a number, and starts.
 pub fn join(cluster: &mut Cluster, through: u64, options: &Options) -> NodeId {
+    let node = begin_to_join(cluster, through, options);
+    cluster.run_until(cluster.now + 6_000 * MILLISECOND);
+    node
+}
+
+/// The same, and nobody waits for it to have its copies.
+pub fn begin_to_join(cluster: &mut Cluster, through: u64, options: &Options) -> NodeId {
     let incarnation = Incarnation(500 + cluster.hosts.len() as u64);
     let peer_address = format!("new{}:1", incarnation.0);
     let command = Command::Join { incarnation, peer_address: peer_address.clone() };
@@ -15,7 +22,6 @@ pub fn join(cluster: &mut Cluster, through: u64, options: &Options) -> NodeId {
     let members = others.chain([(node, peer_address)]).collect();
     cluster.start(node, incarnation, false, &members, options);
     cluster.mend(node);
-    cluster.run_until(cluster.now + 6_000 * MILLISECOND);
     node
 }
 
