@@ -66,7 +66,8 @@ impl Watcher {
         let end = Instant::now().checked_add(most);
         loop {
             let left = end.map_or(ROUND, |end| end.saturating_duration_since(Instant::now()));
-            let left = left.min(ROUND);
+            // First it learns where it begins, or it would begin anew if this node died.
+            let left = if self.version.is_some() { left.min(ROUND) } else { Duration::ZERO };
             let command = self.keys.command(self.version.as_deref(), left);
             let answer = self.client.call_within(self.timeout + left, &command)?;
             let (version, seen) = Seen::of(&answer)?;

@@ -26,7 +26,9 @@ pub(crate) struct Events {
 }
 
 fn next(site: &Arc<Site>, watch: &Watch, watcher: &Watcher) -> Asked {
-    let (site, watch) = (Arc::clone(site), watch.clone());
+    // A new client is told at once where it begins, so that it can go on elsewhere.
+    let wait_ms = if watch.after.is_some() { watch.wait_ms } else { 0 };
+    let (site, watch) = (Arc::clone(site), Watch { wait_ms, ..watch.clone() });
     let (talk, command) = watcher.clone();
     Box::pin(async move {
         let seen = ask(&site, watch).await.ok()?;

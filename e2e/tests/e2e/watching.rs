@@ -209,3 +209,17 @@ fn every_watcher_sees_every_change_once_and_in_order_over_ten_changes_of_leader(
     }
     println!("{} changes; {:?}", changes.len(), office.join().unwrap().unwrap());
 }
+
+#[test]
+fn a_watcher_whose_node_dies_before_its_first_change_misses_nothing() {
+    let mut servers = Servers::start(3);
+    let leader = cluster::leader(&servers);
+    let follower = (leader + 1) % 3;
+    let options = Options::new([follower, leader].map(|node| servers.address(node).to_string()));
+    let watcher = thread::spawn(|| Watcher::prefix(options, "n:").wait(Duration::from_secs(15)));
+    thread::sleep(Duration::from_secs(2));
+    servers.freeze(follower);
+    resp::Conn::open(servers.address(leader), wait::READY).unwrap().accepted(&["SET", END, "1"]);
+    servers.kill(follower);
+    assert_eq!(watcher.join().unwrap().unwrap().changes.len(), 1);
+}

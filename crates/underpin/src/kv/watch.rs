@@ -41,7 +41,9 @@ pub fn run(args: &Watch) -> Done {
         if let Some(after) = &after {
             command = command.word("AFTER").word(after.clone());
         }
-        let command = command.word("WAIT").word(WAIT.as_millis().to_string());
+        // First it learns where it begins, or it would begin anew if this node died.
+        let wait = if after.is_some() { WAIT.as_millis() } else { 0 };
+        let command = command.word("WAIT").word(wait.to_string());
         let answer = client.call(&command).map_err(Failed::call)?;
         let Value::Array(parts) = &answer else { continue };
         if parts.get(2).and_then(Value::integer) == Some(1) {
