@@ -9,12 +9,14 @@ use crate::api::channel::Caching;
 use crate::api::{Push, Told};
 use crate::effect::Effect;
 use base::{ConnId, Key};
-use service::kv::{BUCKETS, Batch};
+use service::kv::{BUCKETS, Batch, Op};
 use service::{Change, Changes, Space, row};
 use std::collections::BTreeMap;
 
-/// Keys that are remembered. The first ones are told as changed for others beyond that.
-const KEYS_MAX: usize = 1 << 20;
+/// Bytes of what is remembered. The first keys are told as changed for others beyond that.
+const BYTES_MAX: usize = 128 << 20;
+/// What it takes that one connection has read one key, beside the key.
+const READ_BYTES: usize = 128;
 
 /// Who keeps what.
 #[derive(Debug, Default)]
@@ -22,6 +24,7 @@ pub(crate) struct Cached {
     conns: BTreeMap<ConnId, Cacher>,
     /// Each key, with who read it, by which request.
     keys: BTreeMap<Key, BTreeMap<ConnId, u64>>,
+    bytes: usize,
 }
 
 #[derive(Debug)]
@@ -29,6 +32,8 @@ struct Cacher {
     wants: Caching,
     /// What was said about the next request alone.
     next: Option<bool>,
+    /// Its newest request that reads something to keep.
+    read: u64,
 }
 
 impl Cached {
@@ -39,12 +44,14 @@ impl Cached {
 
     /// A connection begins to keep keys, or ends.
     pub fn set(&mut self, conn: ConnId, wants: Option<Caching>) {
+        let read = self.conns.get(&conn).map_or(0, |cacher| cacher.read);
         match wants {
-            Some(wants) => drop(self.conns.insert(conn, Cacher { wants, next: None })),
+            Some(wants) => drop(self.conns.insert(conn, Cacher { wants, next: None, read })),
             None => drop(self.conns.remove(&conn)),
         }
         if self.conns.is_empty() {
             self.keys.clear();
+            self.bytes = 0;
         }
     }
 
@@ -59,20 +66,27 @@ impl Cached {
     pub fn reads(&mut self, conn: ConnId, seq: u64, batch: &Batch, effects: &mut Vec<Effect>) {
         let Some(cacher) = self.conns.get_mut(&conn) else { return };
         let kept = cacher.next.take().unwrap_or(cacher.wants.all);
-        if !kept || !cacher.wants.prefixes.is_empty() {
-            return;
-        }
-        for (_, op) in batch.ops.iter().filter(|(_, op)| !op.writes()) {
-            for key in op.keys() {
-                let key = Key::copy_from_slice(key);
-                self.keys.entry(key).or_default().insert(conn, seq);
+        for (_, op) in batch.ops.iter().filter(|(_, op)| kept && may_be_kept(op)) {
+            cacher.read = seq;
+            for key in op.keys().filter(|_| cacher.wants.prefixes.is_empty()) {
+                let readers = self.keys.entry(Key::copy_from_slice(key)).or_default();
+                if readers.insert(conn, seq).is_none() {
+                    self.bytes += READ_BYTES + key.len();
+                }
             }
         }
-        while self.keys.len() > KEYS_MAX
-            && let Some((key, conns)) = self.keys.pop_first()
+        while self.bytes > BYTES_MAX
+            && let Some(key) = self.keys.keys().next().cloned()
         {
+            let conns = self.take_readers(&key);
             self.tell(conns, &key, effects);
         }
+    }
+
+    fn take_readers(&mut self, key: &Key) -> BTreeMap<ConnId, u64> {
+        let conns = self.keys.remove(key).unwrap_or_default();
+        self.bytes -= conns.len() * (READ_BYTES + key.len());
+        conns
     }
 
     /// Tells those who keep what changed.
@@ -95,10 +109,10 @@ impl Cached {
     }
 
     fn key_changed(&mut self, key: &Key, effects: &mut Vec<Effect>) {
-        let mut conns = self.keys.remove(key).unwrap_or_default();
+        let mut conns = self.take_readers(key);
         for (conn, cacher) in &self.conns {
             if cacher.wants.prefixes.iter().any(|prefix| key.starts_with(prefix)) {
-                conns.insert(*conn, 0);
+                conns.insert(*conn, cacher.read);
             }
         }
         self.tell(conns, key, effects);
@@ -116,12 +130,17 @@ impl Cached {
     /// Nobody can rely on anything any more.
     pub fn all_gone(&mut self, effects: &mut Vec<Effect>) {
         self.keys.clear();
+        self.bytes = 0;
         for (conn, cacher) in &self.conns {
-            let conn = cacher.wants.tell.unwrap_or(*conn);
+            let (conn, position) = cacher.wants.tell.map_or((*conn, cacher.read), |it| (it, 0));
             let told = Told::Changed(None);
-            effects.push(Effect::Push(Push { conn, position: 0, told }));
+            effects.push(Effect::Push(Push { conn, position, told }));
         }
     }
+}
+
+fn may_be_kept(op: &Op) -> bool {
+    !op.writes() || matches!(op, Op::Command(args) if service::redis::may_be_kept(args))
 }
 
 fn is_bucket(space: Space) -> bool {
@@ -132,7 +151,7 @@ fn is_bucket(space: Space) -> bool {
 mod tests {
     use super::*;
     use service::RowKey;
-    use service::kv::{Bucket, Op};
+    use service::kv::Bucket;
 
     const A: ConnId = ConnId(1);
     const B: ConnId = ConnId(2);
@@ -171,9 +190,34 @@ mod tests {
         assert_eq!(told(&mut cached, Change::Delete(place("other"))), []);
         assert_eq!(told(&mut cached, Change::Delete(place("k"))), [(A, 7, Some(key("k")))]);
         assert_eq!(told(&mut cached, Change::Delete(place("k"))), []);
-        assert_eq!(told(&mut cached, Change::Reset(row::space(Bucket(3)))), [(A, 0, None)]);
+        assert_eq!(told(&mut cached, Change::Reset(row::space(Bucket(3)))), [(A, 7, None)]);
         cached.set(A, None);
         assert!(!cached.any());
+    }
+
+    #[test]
+    fn neither_a_script_nor_a_prefix_lets_an_old_value_come_last() {
+        let mut cached = Cached::default();
+        cached.set(A, Some(Caching { all: true, ..Caching::default() }));
+        cached.set(B, Some(Caching { all: true, prefixes: vec![key("k")], tell: None }));
+        let script = Op::Command(["EVAL", "return 1", "1", "k"].map(key).into());
+        cached.reads(A, 7, &Batch::one(Bucket(0), script), &mut Vec::new());
+        cached.reads(B, 9, &get("k"), &mut Vec::new());
+        let expected = [(A, 7, Some(key("k"))), (B, 9, Some(key("k")))];
+        assert_eq!(told(&mut cached, Change::Delete(place("k"))), expected);
+    }
+
+    #[test]
+    fn connections_that_have_left_are_not_remembered_for_ever() {
+        let mut cached = Cached::default();
+        cached.set(A, Some(Caching::default()));
+        let long = Batch::one(Bucket(0), Op::Get(vec![0; 16 << 10].into()));
+        for conn in (2..10_000).map(ConnId) {
+            cached.set(conn, Some(Caching { all: true, ..Caching::default() }));
+            cached.reads(conn, 1, &long, &mut Vec::new());
+            cached.set(conn, None);
+        }
+        assert!(cached.keys.values().all(|readers| readers.len() < 8_200));
     }
 
     #[test]

@@ -80,6 +80,13 @@ pub fn writes(args: &[Bytes]) -> bool {
     table::find(under::split(args).1).is_some_and(|spec| spec.has(flags))
 }
 
+/// Whether a client may keep what a request answers, though that has its place among writes.
+pub fn may_be_kept(args: &[Bytes]) -> bool {
+    let (_, args) = under::split(args);
+    let reads = ["eval", "evalsha", "fcall", "xread"];
+    table::find(args).is_some_and(|spec| reads.contains(&spec.name)) && patience_ms(args).is_none()
+}
+
 /// Whether a request may look at keys or change some that it does not name, in its own database or others.
 pub fn roams(args: &[Bytes]) -> bool {
     let Some(spec) = table::find(under::split(args).1) else { return false };
