@@ -30,11 +30,11 @@ impl SendQueue {
         SendQueue { pieces: VecDeque::new(), tail: BytesMut::new(), bytes: 0, bytes_max }
     }
 
-    /// Appends a message. False, and nothing appended, if the queue is too full for it.
+    /// Appends a message. False, and nothing appended, if it fits into no frame or not into the queue.
     #[must_use]
     pub(crate) fn message(&mut self, body: Bytes) -> bool {
         let more = frame::HEADER + body.len();
-        if self.bytes + more > self.bytes_max {
+        if body.len() > frame::BODY_MAX || self.bytes + more > self.bytes_max {
             return false;
         }
         self.bytes += more;

@@ -6,6 +6,7 @@ mod address;
 mod backups;
 mod balancing;
 mod buckets;
+mod careless;
 mod connections;
 mod copies;
 mod damage;

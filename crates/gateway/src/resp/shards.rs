@@ -2,9 +2,10 @@
 
 use super::Resp;
 use super::conn::Conn;
-use super::errors::{SYNTAX, Wrong};
+use super::errors::{SYNTAX, Wrong, too_large};
 use super::slot::Want;
 use super::table::Context;
+use base::key::KEY_BYTES_MAX;
 use base::{Bytes, KeyRange, NodeId, ShardId};
 use node::api::Call;
 use node::api::copies::Ask;
@@ -128,6 +129,9 @@ pub(super) fn shard(_: &mut Conn, _: &mut Resp, _: &Context, args: &[Bytes]) -> 
         }
         [word, shard, at @ ..] if is(word, "split") && at.len() < 2 => {
             let (shard, at) = (ShardId(natural(shard)?), at.first().cloned().unwrap_or_default());
+            if at.len() > KEY_BYTES_MAX {
+                return Err(too_large("key", at.len() as u64, KEY_BYTES_MAX as u64));
+            }
             done(Command::SplitSpan { shard, at, nodes: Vec::new() })
         }
         [word, shard, nodes @ ..] if is(word, "move") && !nodes.is_empty() => {

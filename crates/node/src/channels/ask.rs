@@ -8,9 +8,10 @@ use crate::effect::Effect;
 use crate::node::Node;
 use crate::peer::Message;
 use base::time::MILLISECOND;
-use base::{ConnId, Failure, Mono, NodeId, NotDone};
+use base::{ConnId, Failure, Mono, NodeId, NotDone, Refusal};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use wire::peer::frame::BODY_MAX;
 
 /// How long other nodes may take to answer. Who has not answered by then counts as nobody.
 const PATIENCE: Duration = Duration::from_millis(300);
@@ -115,12 +116,17 @@ impl Node {
             let busy = NotDone::Busy { retry_after_ms: 100 };
             return self.core.reply(origin, Err(Failure::NotDone(busy)));
         }
+        let number = if origin == Origin::Own { NOBODYS } else { self.asking.number() };
+        let body = Message::Ask { number, ask: ask.clone() }.encode();
+        if body.len() > BODY_MAX && !self.is_alone() {
+            let (seen, allowed) = (body.len() as u64, BODY_MAX as u64);
+            let refusal = Refusal::TooLarge { what: "request", seen, allowed };
+            return self.core.reply(origin, Err(Failure::Refused(refusal)));
+        }
         self.hear_of_events(ask);
         let heard = self.ask_here(ask);
         let now = self.core.now.mono;
-        let number = if origin == Origin::Own { NOBODYS } else { self.asking.number() };
         let mut missing = BTreeSet::new();
-        let body = Message::Ask { number, ask: ask.clone() }.encode();
         for node in &self.links {
             // What has no room on its way would cost the link, and Raft with it.
             if !self.core.outbox.has_room(*node, false) {

@@ -239,6 +239,9 @@ impl Node {
                 let refusal = Refusal::Unsupported("slices, until all nodes are upgraded");
                 return self.core.reply(origin, Err(Failure::Refused(refusal)));
             }
+            Ask::Of(node, _) if !self.map.nodes.contains_key(&node) => {
+                return self.core.reply(origin, Ok(Reply::Walk(WalkReply::Count(0))));
+            }
             Ask::Of(node, walk) => {
                 let call = Call::Walk(walk);
                 return self.send_leg(node, request.deadline, call, Purpose::Of(origin));
@@ -252,7 +255,7 @@ impl Node {
                 let record = self.map.buckets.get(&bucket.0).filter(|it| !it.name.is_empty());
                 let agrees = service::copies::agrees(bucket);
                 let parts = if agrees { Parts::agreed(op) } else { Parts::of(op) };
-                match (record.cloned(), parts) {
+                match (record.cloned(), parts.and_then(Parts::fitting)) {
                     (None, _) => Answer::Error(NO_BUCKET.into()),
                     (_, Err(wrong)) => Answer::Error(wrong.into_bytes()),
                     (Some(record), Ok(Parts { ops, join, writes }))

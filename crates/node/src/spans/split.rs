@@ -294,7 +294,8 @@ impl Node {
             let (since, before, _) = *splits.asked.entry(*id).or_insert((now, count, 0));
             let is_ordered = is_ordered(Bucket(span.bucket));
             if since + BUSY_FOR <= now {
-                let rate = (count - before) * 1_000_000_000 / now.since(since).max(1);
+                // A replica that left and came back counts anew.
+                let rate = count.saturating_sub(before) * 1_000_000_000 / now.since(since).max(1);
                 splits.asked.insert(*id, (now, count, rate));
                 let middle = shard.asked.middle().filter(|_| is_ordered && rate > BUSY);
                 busy.extend(middle.map(|key| (*id, key)));

@@ -271,7 +271,7 @@ fn add(holds: Holds, versions: &mut Versions, dot: Dot, by: i64, now_ms: u64) ->
         Part::Count(count) if at.actor == dot.actor => Some(count),
         _ => None,
     });
-    let own: i64 = own.sum();
+    let own = own.fold(0, i64::saturating_add);
     let part = Part::Count(own.saturating_add(by)).encode();
     versions.write(dot, part, |at, value| match Part::decode(value.clone()) {
         Ok(Part::Count(_)) => at.actor == dot.actor,

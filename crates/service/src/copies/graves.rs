@@ -35,7 +35,7 @@ pub fn read(name: &Bytes, value: Bytes) -> Result<(Bucket, Key, u64), DecodeErro
 
 /// Whether nothing is left at this time but the memory of what was.
 pub fn is_over(versions: &Versions, now_ms: u64) -> bool {
-    value::ends_ms(versions).is_some_and(|end| end + WAY_MS <= now_ms)
+    value::ends_ms(versions).is_some_and(|end| end.saturating_add(WAY_MS) <= now_ms)
 }
 
 /// A copy was one thing and is another.
@@ -48,7 +48,7 @@ pub(super) fn change(
     match value::ends_ms(after) {
         Some(end) => {
             let mut out = Writer::with_capacity(8);
-            out.u64(end.max(stamp.millis()) + WAY_MS);
+            out.u64(end.max(stamp.millis()).saturating_add(WAY_MS));
             let (expires_at_ms, kind, value) = (None, Kind::String, out.finish());
             let row = Row { stamp, expires_at_ms, kind, value };
             changes.push(Change::Put(place(bucket, key), row.encode()));

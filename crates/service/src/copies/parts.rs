@@ -1,6 +1,7 @@
 //! A client's operation, taken apart into operations on single keys: each has copies of its own.
 
-use crate::kv::{Answer, Expiry, Op, When};
+use crate::kv::{Answer, Expiry, Op, WHOLE_BYTES_MAX, When};
+use crate::redis::errors::too_large;
 use crate::redis::{Wrong, table};
 use base::{Bytes, Key};
 
@@ -48,6 +49,18 @@ fn integer(answer: &Answer) -> Option<i64> {
 }
 
 impl Parts {
+    /// These, unless one is too large to be sent to a copy.
+    pub fn fitting(self) -> Result<Parts, Wrong> {
+        let words = self.ops.iter().filter_map(|(_, op)| match op {
+            Op::Command(words) => Some(words.iter().map(|word| 1 + word.len()).sum::<usize>()),
+            _ => None,
+        });
+        match words.max().filter(|bytes| *bytes > WHOLE_BYTES_MAX) {
+            Some(bytes) => Err(too_large("request", bytes as u64, WHOLE_BYTES_MAX as u64)),
+            None => Ok(self),
+        }
+    }
+
     /// Takes an operation apart, or says why it can't be done where nobody leads.
     pub fn of(op: Op) -> Result<Parts, Wrong> {
         let writes = op.writes();

@@ -24,7 +24,7 @@ use crate::redis::collection::{Large, Shelf};
 use crate::redis::table::Group;
 use crate::row::{self, Kind, Row};
 use crate::{Change, Changes, RowKey, Rows, Space, channel, events, redis};
-use base::key::VALUE_BYTES_MAX;
+use base::key::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 use base::{Bytes, Key, Refusal, Stamp};
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -34,6 +34,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 pub const APPLY_BYTES_MAX: usize = 64 << 20;
 /// Most bytes of values that one batch of reads may answer. They are not copied for that.
 pub const READ_BYTES_MAX: usize = 128 << 20;
+/// Most bytes of a key's place: tables hold 65,535, and its end is filed under a few more.
+const PLACE_BYTES_MAX: usize = 65_000;
 /// Most cells of longest-common-subsequence tables in one batch: two values of 4 KiB.
 pub const LCS_CELLS_MAX: u64 = 1 << 24;
 
@@ -254,6 +256,13 @@ impl<'a> Turn<'a> {
             return Outcome::Answers(vec![BROKEN; answers.len()]); // Nothing of the batch took place.
         }
         if self.computed {
+            // Scripts, locks and functions make keys that nobody has looked at before.
+            let written = self.overlay.iter().flat_map(|overlay| overlay.rows.keys());
+            if let Some(seen) = written.map(|at| at.key.len()).find(|it| *it > PLACE_BYTES_MAX) {
+                let (seen, allowed) = (seen as u64, KEY_BYTES_MAX as u64);
+                let refusal = Refusal::TooLarge { what: "key", seen, allowed };
+                return Outcome::Answers(vec![Answer::Refused(refusal); answers.len()]);
+            }
             self.conclude();
         }
         match self.waits.take() {

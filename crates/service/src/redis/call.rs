@@ -1,13 +1,14 @@
 //! A command that is being carried out.
 
 use super::collection::changes_elements;
-use super::errors::{WRONG_TYPE, arity};
+use super::errors::{WRONG_TYPE, arity, too_large};
 use super::table::{self, Run, Spec};
 use super::{Context, Plan, Wrong, under};
 use crate::kv::exec::Turn;
 use crate::kv::{APPLY_BYTES_MAX, Answer, Bucket, Wait};
 use crate::row::{Kind, Row};
 use crate::users::User;
+use base::key::VALUE_BYTES_MAX;
 use base::{Bytes, Key};
 
 /// What a command's function answers.
@@ -80,6 +81,9 @@ impl<'a, 't> Call<'a, 't> {
     /// Runs another command on the same rows, as a script does. It never waits, and what goes wrong
     /// with it is its answer: [`Answer::Error`].
     pub fn call(&mut self, args: &[Bytes]) -> Answer {
+        if let Some(word) = args.iter().find(|word| word.len() > VALUE_BYTES_MAX) {
+            return error(too_large("value", word.len() as u64, VALUE_BYTES_MAX as u64));
+        }
         let patient = std::mem::replace(&mut self.turn.patient, false);
         let answer = Call::run(self.turn, self.bucket, args);
         self.turn.patient = patient;

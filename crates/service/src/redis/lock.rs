@@ -11,12 +11,13 @@
 //! wakes whoever named it.
 
 use super::args::{is, natural};
-use super::errors::SYNTAX;
+use super::errors::{SYNTAX, too_large};
 use super::{Call, Said, Wrong};
 use crate::kv::{Answer, Bucket, Wait};
 use crate::lock::{BUCKET, LEASE_MS_MAX, Lock, Moment, Waiting, Wish};
 use crate::row::{self, Kind};
 use base::codec::Writer;
+use base::key::KEY_BYTES_MAX;
 use base::{Bytes, Key};
 
 /// Where bells would lie.
@@ -91,6 +92,9 @@ pub(super) fn acquire(on: &mut Call) -> Said {
         } else {
             return Err(SYNTAX);
         }
+    }
+    if let Some(word) = [name, &owner, &request].iter().find(|word| word.len() > KEY_BYTES_MAX) {
+        return Err(too_large("name", word.len() as u64, KEY_BYTES_MAX as u64));
     }
     let patient = wait_ms > 0 && on.turn.patient;
     let bell = bell(name, &owner);

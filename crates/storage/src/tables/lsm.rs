@@ -51,6 +51,9 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, RwLock, RwLockReadGuard};
 use xxhash_rust::xxh3::xxh3_128;
 
+/// The library panics if it is even asked for a longer key. Every row's is shorter.
+const KEY_BYTES_MAX: usize = u16::MAX as usize;
+
 /// How the tables are kept.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LsmOptions {
@@ -608,7 +611,10 @@ impl Tables for LsmTables {
     fn get(&self, keys: &[Key], generation: u64) -> Result<Vec<Option<Bytes>>, TablesError> {
         let (_guard, at) = self.readable(generation)?;
         keys.iter()
-            .map(|key| Ok(self.tree.get(key, at)?.as_ref().map(copied)))
+            .map(|key| match key.len() {
+                0..=KEY_BYTES_MAX => Ok(self.tree.get(key, at)?.as_ref().map(copied)),
+                _ => Ok(None),
+            })
             .collect::<Result<_, Error>>()
             .map_err(|error| self.explain("reading rows", error))
     }
@@ -620,6 +626,8 @@ impl Tables for LsmTables {
         limit: RangeLimit,
     ) -> Result<RangeSlice, TablesError> {
         let mut slice = RangeSlice::default();
+        let cut = |key: &Key| key.slice(..key.len().min(KEY_BYTES_MAX));
+        let range = KeyRange { start: cut(&range.start), end: range.end.as_ref().map(cut) };
         if range.is_empty() {
             return Ok(slice);
         }
