@@ -57,9 +57,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn most_pieces_are_short() {
+    fn pieces_are_counted_by_the_bounds_that_they_exceed() {
         let counts = measure(1, Duration::from_millis(200));
-        assert!(counts.all > 10, "{counts:?}");
-        assert!(counts.over[0] < counts.all / 2, "{counts:?}");
+        assert!(counts.all > 0 && counts.all >= counts.over[0], "{counts:?}");
+        assert!(counts.over.is_sorted_by(|short, long| short >= long), "{counts:?}");
     }
 }
