@@ -412,7 +412,9 @@ impl Clients {
             self.waiting -= 1;
             let seen = if over.writes { &mut client.seen.wrote } else { &mut client.seen.read };
             *seen = at.max(*seen);
-            if over.place.writes() {
+            // A change of leader that is asked for changes no keys, so it overtakes nothing.
+            let transfers = over.sent.is_some_and(|it| matches!(it.call, Call::Transfer { .. }));
+            if over.place.writes() && !transfers {
                 client.note_done(seq, over.place.shard());
             }
         }
@@ -622,6 +624,15 @@ mod tests {
         assert!(clients.answered(CONN, 7, false, Stamp(0)));
         assert_eq!(clients.take_undone(), (vec![], vec![(CONN, 5), (CONN, 6)]));
         assert!(!clients.undo(CONN, 5, NOW));
+    }
+
+    #[test]
+    fn who_asks_for_another_leader_within_a_pipeline_loses_nothing_of_it() {
+        let mut clients = changing();
+        let call = Call::Transfer { shard: ShardId(2), to: None };
+        clients.went(&Request { call, ..request(7) }, OLD);
+        assert!(clients.answered(CONN, 7, false, Stamp(0)));
+        assert_eq!(clients.take_undone(), (vec![request(5), request(6)], vec![]));
     }
 
     #[test]
