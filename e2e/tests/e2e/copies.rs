@@ -110,3 +110,26 @@ fn copies_that_agree_hand_out_each_seat_once_while_nodes_are_killed() {
     assert_eq!(taken, (0..SEATS).collect::<Vec<_>>(), "each seat is one guest's");
     cluster::ready(&cluster);
 }
+
+#[test]
+fn a_drained_node_may_be_killed_though_it_had_the_only_copies() {
+    let mut cluster = Servers::start_of(1, 2);
+    cluster.tell(0, &["bucket", "create", "carts", "--replicas", "1"]);
+    usable(&cluster, "carts");
+    let keys: Vec<String> = (0..2_000).map(|key| format!("k{key}")).collect();
+    let open = |address| {
+        let mut conn = Conn::open(address, wait::READY).unwrap();
+        conn.accepted(&["SELECT", "carts"]);
+        conn
+    };
+    let mut conn = open(cluster.address(0));
+    for some in keys.chunks(100) {
+        let pairs = some.iter().flat_map(|key| [&key[..], "v"]);
+        conn.repeated(&["MSET"].into_iter().chain(pairs).collect::<Vec<_>>());
+    }
+    let new = cluster.join(0);
+    cluster::ready(&cluster);
+    cluster.tell(new, &["node", "drain", "1"]);
+    cluster.kill(0);
+    assert_eq!(open(cluster.address(new)).repeated(&["DBSIZE"]).text(), "2001");
+}
