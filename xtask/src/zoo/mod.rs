@@ -45,7 +45,7 @@ cargo xtask zoo [OPTIONS]
 
 /// Mutants that CI hunts: found within a few seeds, in each of the worlds, by assertions, by the observer
 /// and by clients.
-const QUICK: &[u32] = &[9, 11, 15, 19, 98, 99, 103];
+const QUICK: &[u32] = &[9, 11, 15, 19, 99, 103, 130];
 
 /// Where the simulator's worlds begin that are mostly about shards.
 const SHARDED_SEEDS: u64 = 1_000_000_000;
