@@ -53,7 +53,7 @@ pub use heartbeats::Heartbeats;
 pub use levels::WITHIN_MAX;
 pub use node::{KV, META, Node, TREE};
 pub use options::Options;
-pub use peer::{describe_message, is_heartbeat, rewrite_message};
+pub use peer::{describe_message, is_heartbeat, rewrite_message, step_in_message};
 /// Which machines hold which shards, for whoever shows it.
 pub use protocols::placement as planning;
 /// How ids are made, for whoever lets clients choose.

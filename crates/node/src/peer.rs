@@ -19,6 +19,7 @@ use service::ShardKind;
 use service::id;
 use service::kv::scan::{WalkReply, WalkRequest};
 use service::kv::{Batch, Outcome};
+use service::legs::Step;
 use service::meta::ClusterMap;
 use service::pack::{decode_failure, encode_failure};
 
@@ -91,6 +92,16 @@ const HEARTBEAT: u8 = 1;
 /// Whether a message says that a node lives. It goes before all others.
 pub fn is_heartbeat(body: &[u8]) -> bool {
     body.first() == Some(&HEARTBEAT)
+}
+
+/// The step of a transaction that a message asks a shard to take, for tests that aim faults at it.
+pub fn step_in_message(body: Bytes) -> Option<(ShardId, Step)> {
+    match Message::decode(body).ok()? {
+        Message::Forward { request: Forwarded { call: Call::Leg { shard, step }, .. }, .. } => {
+            Some((shard, *step))
+        }
+        _ => None,
+    }
 }
 
 /// A message between nodes in words, for traces.

@@ -48,6 +48,7 @@ marks! {
     Cornered "cornered" "a new leader was left with one other node"
     Deafened "deafened" "nothing reached a new leader"
     Muted "muted" "nothing that one node sent got through"
+    Ambushed "ambushed" "a fault met a step of a transaction or a split on its way"
     LinksReset "links-reset" "links between nodes broke"
     LeaderAlone "leader-alone" "a leader was cut off while all others started anew"
     ClockStepped "clock-stepped" "a wall clock was set"

@@ -34,6 +34,9 @@ impl Profile {
         self.fault_every_ns = random.between(400, 1500) * MILLISECOND;
         self.down_ns_max = random.between(100, 2000) * MILLISECOND;
         self.faults.extend([Fault::Isolate, Fault::Kill, Fault::Pause, Fault::Reset]);
+        // Up to two of three faults wait for their moment.
+        let ambushes = self.faults.len() * random.below(3) as usize;
+        self.faults.extend(std::iter::repeat_n(Fault::Ambush, ambushes));
         self.hurry_elections(random);
         self.be_patient(random);
     }

@@ -65,13 +65,15 @@ pub enum Fault {
     LeaderAlone,
     /// Others take all the room of some disks.
     DiskFull,
+    /// Something strikes when the next step of a transaction or a split is under way.
+    Ambush,
 }
 
 /// So many of them are drawn first.
 const USUAL: usize = 18;
 
 /// All of them.
-pub const FAULTS: [Fault; 26] = [
+pub const FAULTS: [Fault; 27] = [
     Fault::PowerLoss,
     Fault::Kill,
     Fault::DieInTurn,
@@ -98,6 +100,7 @@ pub const FAULTS: [Fault; 26] = [
     Fault::DiskLoss,
     Fault::RollBack,
     Fault::DiskFull,
+    Fault::Ambush,
 ];
 
 impl Fault {

@@ -1,11 +1,12 @@
 //! What goes wrong, and how it ends.
 
+use super::ambush::Ambush;
 use super::hosts::End;
 use super::{Event, World};
 use crate::marks::Mark;
 use crate::profile::Fault;
-use base::ConnId;
 use base::time::{MILLISECOND, SECOND};
+use base::{ConnId, ShardId};
 use node::api::{Call, Consistency, FromConn, Request};
 use node::{Input, KV, META};
 use std::collections::BTreeMap;
@@ -28,6 +29,7 @@ pub struct Faults {
     /// Hosts whose disk others have filled, with the number of that fault.
     pub filled: BTreeMap<usize, u64>,
     pub fill_number: u64,
+    pub ambushes: Vec<Ambush>,
 }
 
 impl Faults {
@@ -41,6 +43,7 @@ impl Faults {
             replacing: BTreeMap::new(),
             filled: BTreeMap::new(),
             fill_number: 0,
+            ambushes: Vec::new(),
         }
     }
 }
@@ -121,6 +124,7 @@ impl World<'_> {
             Fault::DiskLoss => self.lose_disk(host),
             Fault::RollBack => self.roll_back(host),
             Fault::DiskFull => self.fill_disks(host),
+            Fault::Ambush => self.lay_ambush(host),
             Fault::ClockStep => {
                 let by = self.random.faults.between(0, 2 * HOUR_NS as u64) as i64 - HOUR_NS;
                 self.step_clock(host, by);
@@ -222,6 +226,11 @@ impl World<'_> {
         let shard = if self.random.faults.chance(3, 4) { KV } else { META };
         let to = self.any_host();
         let to = self.random.faults.chance(1, 2).then_some(to);
+        self.hand_over(host, shard, to);
+    }
+
+    /// A node is asked to have a shard led by this one, or by any other.
+    pub(super) fn hand_over(&mut self, host: usize, shard: ShardId, to: Option<usize>) {
         self.say(format!("n{} is asked to hand {shard} over", host + 1));
         self.watch.wished(shard, to);
         self.ask_own(host, Call::Transfer { shard, to: to.map(World::node_of) });
@@ -248,6 +257,8 @@ impl World<'_> {
         for fault in faults {
             self.heal(fault);
         }
+        self.faults.ambushes.clear();
+        (0..self.links.all.len()).for_each(|link| self.unjam(link));
         self.bring_room(None);
         self.grow_at_once();
         for number in 0..self.hosts.len() {

@@ -3,6 +3,8 @@
 //! A connection delivers what was sent, once and in order, until it breaks; then an unknown tail is
 //! lost. While the way is cut, what was sent waits; cut for too long, the connection gives up. Who
 //! has a connection broken under it learns so a little later, and dials again.
+//!
+//! Heartbeats overtake what a sender has queued, so a connection may be *jammed*: they alone get through.
 
 use super::hosts::HostInput;
 use super::{CLUSTER, Event, World};
@@ -33,6 +35,9 @@ pub struct Link {
     last_at: u64,
     /// How many faults cut the way.
     pub cuts: u32,
+    /// Until then nothing but heartbeats is sent; and what waits for that.
+    jammed_until: u64,
+    jammed: Vec<Bytes>,
 }
 
 /// All of them.
@@ -60,6 +65,8 @@ impl Links {
                         stuck: 0,
                         last_at: 0,
                         cuts: 0,
+                        jammed_until: 0,
+                        jammed: Vec::new(),
                     });
                 }
             }
@@ -156,8 +163,35 @@ impl World<'_> {
     }
 
     pub(super) fn send(&mut self, from: usize, to: usize, bulk: bool, body: Bytes) {
-        let latency = self.latency();
+        self.spring_ambush(from, to, &body);
         let index = self.links.index(from, to, bulk);
+        let link = &mut self.links.all[index];
+        let is_jammed = self.now < link.jammed_until || !link.jammed.is_empty();
+        match link.up && is_jammed && !node::is_heartbeat(&body) {
+            true => link.jammed.push(body),
+            false => self.put_on(index, body),
+        }
+    }
+
+    /// For so long nothing but heartbeats goes from one node to another.
+    pub(super) fn jam(&mut self, from: usize, to: usize, long: u64) {
+        self.say(format!("from n{} to n{} is a jam for {} ms", from + 1, to + 1, long / MILLISECOND));
+        let index = self.links.index(from, to, false);
+        let link = &mut self.links.all[index];
+        link.jammed_until = link.jammed_until.max(self.now + long);
+        self.after(long, Event::Unjam { link: index });
+    }
+
+    pub(super) fn unjam(&mut self, index: usize) {
+        let link = &mut self.links.all[index];
+        if link.jammed_until <= self.now || self.peace {
+            link.jammed_until = 0;
+            std::mem::take(&mut link.jammed).into_iter().for_each(|body| self.put_on(index, body));
+        }
+    }
+
+    fn put_on(&mut self, index: usize, body: Bytes) {
+        let latency = self.latency();
         let link = &mut self.links.all[index];
         if !link.up {
             return;
@@ -204,6 +238,7 @@ impl World<'_> {
         link.up = false;
         link.epoch += 1;
         link.queue.clear();
+        link.jammed.clear();
         link.stuck = 0;
         let life = self.hosts[link.from].life;
         self.after(pause, Event::NoticeBreak { link: index, life });
@@ -231,6 +266,7 @@ impl World<'_> {
             if link.from == host {
                 link.epoch += u64::from(link.up);
                 link.queue.clear();
+                link.jammed.clear();
                 (link.up, link.believed, link.dialing, link.stuck) = (false, false, false, 0);
             } else if link.to == host {
                 let mut pause = self.latency();

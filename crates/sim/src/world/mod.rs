@@ -8,6 +8,7 @@
 //! them; `sockets` the clients' connections and `wires` what is between their ends; `faults` what goes wrong; `watch` what is true after
 //! each event.
 
+mod ambush;
 mod atlas;
 mod beside;
 mod damage;
@@ -37,6 +38,7 @@ use crate::script::{Kind, Script};
 use crate::stage::{Layer, Stage};
 use crate::trace::{Line, Trace};
 use crate::workload::{Client, Histories, levels};
+use ambush::Blow;
 use atlas::Atlas;
 use base::time::SECOND;
 use base::{Bytes, ClusterId, ConnId, Index, NodeId, Random};
@@ -119,6 +121,10 @@ enum Event {
     NoticeBreak { link: usize, life: u64 },
     /// A link that was blocked for so long gives up.
     GiveUp { link: usize, epoch: u64 },
+    /// What a link has held back may go on.
+    Unjam { link: usize },
+    /// An ambush strikes.
+    Blow(Blow),
     /// A client does its next step.
     Client { client: usize, step: u64 },
     /// The time of one of a layer's tasks has come.
@@ -551,6 +557,8 @@ impl<'a> World<'a> {
             Event::Arrive { link, epoch } => self.arrive(link, epoch),
             Event::NoticeBreak { link, life } => self.notice_break(link, life),
             Event::GiveUp { link, epoch } => self.give_up(link, epoch),
+            Event::Unjam { link } => self.unjam(link),
+            Event::Blow(blow) => self.blow(blow),
             Event::Client { client, step } => self.client_step(client, step),
             Event::Layer => self.play_layer(),
             Event::ToHost { conn, bytes } => self.reach_host(conn, bytes),
