@@ -9,7 +9,7 @@ use crate::node::{FOUNDING, META, Node};
 use crate::placement::View;
 use crate::shard::Shard;
 use crate::spans::is_given;
-use base::{Incarnation, Refusal, ShardId};
+use base::{Incarnation, Mono, Refusal, ShardId};
 use protocols::raft::{Change, Role};
 use service::command::Command;
 use service::meta::{self, NodeRecord, ShardRecord};
@@ -18,6 +18,8 @@ use std::time::Duration;
 
 /// The peer protocol's and the log's versions that this build speaks.
 const PROTOCOL: (u32, u32) = (1, 1);
+/// How often requests are looked at for passed deadlines, and links for lost answers.
+const HOUSEKEEPING: Duration = Duration::from_millis(100);
 /// How long a node that is told to stop takes at most.
 const STOP: Duration = Duration::from_secs(2);
 /// And of that, for answers from others to its clients' writes.
@@ -54,18 +56,46 @@ pub(crate) const SLICES_LEVEL: u32 = 9;
 /// Why a node can't be removed just now.
 const MOVING: &str = "node: it has copies that are on their way to others; try again in a moment";
 
+/// When a node next does something on its own account.
+#[derive(Debug)]
+pub(crate) struct Agenda {
+    housekeeping_at: Mono,
+    control_at: Mono,
+    /// It was told to stop, and does so by then.
+    stop_by: Option<Mono>,
+}
+
+impl Agenda {
+    pub fn new(now: Mono) -> Agenda {
+        Agenda { housekeeping_at: now + HOUSEKEEPING, control_at: now, stop_by: None }
+    }
+
+    pub fn deadline(&self) -> Mono {
+        self.housekeeping_at
+    }
+
+    /// Whether it is time for housekeeping, which is then taken as done.
+    pub fn is_housekeeping_due(&mut self, now: Mono) -> bool {
+        let is_due = self.housekeeping_at <= now;
+        if is_due {
+            self.housekeeping_at = now + HOUSEKEEPING;
+        }
+        is_due
+    }
+}
+
 impl Node {
     /// Called every housekeeping period.
     pub(crate) fn control(&mut self) {
         let now = self.core.now.mono;
-        if now < self.control_at {
+        if now < self.agenda.control_at {
             return;
         }
-        self.control_at = now + Duration::from_nanos(self.core.options.sweep_ns);
+        self.agenda.control_at = now + Duration::from_nanos(self.core.options.sweep_ns);
         self.tend_snapshots();
         self.register();
         self.part_from_removed();
-        self.note_silence();
+        self.roster.note_silence(&self.core, &self.map);
         let round = self.shards.round();
         self.place_replicas(&round);
         self.forget_gone_replicas(&round);
@@ -154,19 +184,6 @@ impl Node {
         }
     }
 
-    /// Remembers since when each node was not heard of.
-    fn note_silence(&mut self) {
-        let now = self.core.now.mono;
-        let Node { core, map, silent, .. } = self;
-        silent.retain(|node, _| map.nodes.contains_key(node));
-        for node in map.nodes.keys().filter(|node| **node != core.me) {
-            match core.liveness.supported_by(*node, now) {
-                Some(_) => drop(silent.remove(node)),
-                None => drop(silent.entry(*node).or_insert(now)),
-            }
-        }
-    }
-
     /// Where this node leads, replicas come, go and get votes as [`crate::placement`] says.
     fn place_replicas(&mut self, round: &BTreeSet<ShardId>) {
         for id in round.iter().copied() {
@@ -198,10 +215,8 @@ impl Node {
         let view = View {
             map: &self.map,
             membership: shard.raft.membership(),
-            live: &|node| {
-                node == self.core.me || self.core.liveness.supported_by(node, now).is_some()
-            },
-            lost: &|node| self.silent.get(&node).is_some_and(|since| *since + patience <= now),
+            live: &|node| self.core.hears(node),
+            lost: &|node| self.roster.is_silent_for(node, patience, now),
             caught_up: &|replica| shard.raft.is_caught_up(replica),
         };
         view.next_change()
@@ -279,7 +294,7 @@ impl Node {
                 tracing::info!(shard = %shard.id, "leadership stays until the end: {error:?}");
             }
         }
-        self.stop_by = Some(self.core.now.mono + STOP);
+        self.agenda.stop_by = Some(self.core.now.mono + STOP);
     }
 
     /// Whether this node takes no more requests, and is about to end.
@@ -289,7 +304,7 @@ impl Node {
 
     /// Says so once nothing holds this node back any more.
     pub(crate) fn stop_if_ready(&mut self) {
-        let Some(by) = self.stop_by else { return };
+        let Some(by) = self.agenda.stop_by else { return };
         let now = self.core.now.mono;
         // What is in the log is answered first, though another leads by now: nobody else knows who asked.
         let holds = |shard: &Shard| {
@@ -299,7 +314,7 @@ impl Node {
         // So is what others were asked to do. Who waits for something to come does not hold it up for long.
         let asked = self.clients.await_writes() && now + (STOP - FOR_ANSWERS) < by;
         if !leads && !asked || now >= by {
-            self.stop_by = None;
+            self.agenda.stop_by = None;
             self.core.effects.push(Effect::Stopped);
         }
     }

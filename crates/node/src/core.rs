@@ -138,6 +138,11 @@ pub(crate) struct Core {
 }
 
 impl Core {
+    /// Whether a node is this one, or known to live.
+    pub fn hears(&self, node: NodeId) -> bool {
+        node == self.me || self.liveness.supported_by(node, self.now.mono).is_some()
+    }
+
     /// Asks the tables.
     pub fn fetch(&mut self, asked: Asked, fetch: Fetch) {
         self.fetch_next += 1;

@@ -27,10 +27,6 @@ use protocols::liveness;
 use service::Machine;
 use service::meta::ClusterMap;
 use std::collections::BTreeMap;
-use std::time::Duration;
-
-/// How long a removed node is still spoken with.
-const FAREWELL: Duration = Duration::from_millis(500);
 
 impl Node {
     /// The own replica of the meta shard has applied something, or was loaded.
@@ -58,9 +54,8 @@ impl Node {
         let members_changed = *nodes != before.nodes || *dead != before.dead;
         // Who is removed hears of it before the link is closed.
         for (node, record) in before.nodes {
-            if !self.map.nodes.contains_key(&node) && self.links.contains(&node) {
-                let until = self.core.now.mono + FAREWELL;
-                self.leaving.insert(node, (until, record.incarnation, record.peer_address));
+            if !self.map.nodes.contains_key(&node) && self.roster.is_linked(node) {
+                self.roster.bid_farewell(record, self.core.now.mono);
                 self.tell_map(node);
             }
         }
@@ -75,7 +70,7 @@ impl Node {
         }
         // Buckets and shards, which change more often and may be thousands, all have from their own replica.
         if members_changed {
-            let links: Vec<NodeId> = self.links.iter().copied().collect();
+            let links: Vec<NodeId> = self.roster.linked().collect();
             links.into_iter().for_each(|node| self.tell_map(node));
         }
     }
@@ -90,9 +85,7 @@ impl Node {
 
     /// Links to those who were removed are closed when they had time to hear of it.
     pub(crate) fn part_from_removed(&mut self) {
-        let (now, before) = (self.core.now.mono, self.leaving.len());
-        self.leaving.retain(|_, (until, ..)| *until > now);
-        if self.leaving.len() < before {
+        if self.roster.end_farewells(self.core.now.mono) {
             self.tell_peers();
         }
     }
@@ -104,11 +97,8 @@ impl Node {
         for (node, address) in members {
             peers.insert(*node, (Incarnation::default(), address.clone()));
         }
-        for record in self.map.nodes.values() {
+        for record in self.map.nodes.values().chain(self.roster.leaving()) {
             peers.insert(record.node, (record.incarnation, record.peer_address.clone()));
-        }
-        for (node, (_, incarnation, address)) in &self.leaving {
-            peers.insert(*node, (*incarnation, address.clone()));
         }
         peers.remove(&self.core.me);
         let nodes = peers.keys().copied().collect();

@@ -38,9 +38,26 @@ pub(crate) struct Seen {
 
 /// How fresh the copy here is: with everything up to a stamp it has all that was acknowledged before then.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Fresh {
-    pub asked: Mono,
-    pub at: Stamp,
+struct Fresh {
+    asked: Mono,
+    at: Stamp,
+}
+
+/// What a node keeps for reads that need not be strong.
+#[derive(Debug, Default)]
+pub(crate) struct Levels {
+    fresh: Fresh,
+    /// Who waits for a token, and what they bring.
+    trades: Vec<(ConnId, u64, Option<Bytes>)>,
+}
+
+impl Levels {
+    /// The leader of the keys answered a request that went there then.
+    pub fn heard_from_leader(&mut self, asked: Mono, at: Stamp) {
+        if asked > self.fresh.asked && at > Stamp(0) {
+            self.fresh = Fresh { asked, at };
+        }
+    }
 }
 
 /// Whether a request sees keys of which no stamp tells.
@@ -70,7 +87,7 @@ impl Node {
             }
             Consistency::Within { ms } => {
                 let oldest = self.core.now.mono.0.saturating_sub(ms.saturating_mul(1_000_000));
-                let Fresh { asked, at } = self.fresh;
+                let Fresh { asked, at } = self.levels.fresh;
                 if asked.0 < oldest.max(1) {
                     return false;
                 }
@@ -81,16 +98,9 @@ impl Node {
         id == KV && applied >= needed && !self.clients.writes_before(request.conn, request.seq)
     }
 
-    /// The leader of the keys answered a request that went there then.
-    pub(crate) fn heard_from_leader(&mut self, asked: Mono, at: Stamp) {
-        if asked > self.fresh.asked && at > Stamp(0) {
-            self.fresh = Fresh { asked, at };
-        }
-    }
-
     /// Those who want a token and had to wait for earlier answers.
     pub(crate) fn trade_tokens(&mut self) {
-        for (conn, seq, token) in std::mem::take(&mut self.trades) {
+        for (conn, seq, token) in std::mem::take(&mut self.levels.trades) {
             if self.clients.wants(conn, seq) {
                 self.exchange_token(conn, seq, token.as_ref());
             }
@@ -101,7 +111,7 @@ impl Node {
     pub(crate) fn exchange_token(&mut self, conn: ConnId, seq: u64, token: Option<&Bytes>) {
         if self.clients.waits_before(conn, seq) {
             // What it is about to see is to be in it.
-            return self.trades.push((conn, seq, token.cloned()));
+            return self.levels.trades.push((conn, seq, token.cloned()));
         }
         let origin = Origin::Client(conn, seq);
         if let Some(token) = token {

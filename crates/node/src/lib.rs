@@ -35,6 +35,7 @@ mod peer;
 mod placement;
 mod recover;
 mod room;
+mod roster;
 mod scan;
 mod shard;
 mod shards;

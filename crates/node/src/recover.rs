@@ -57,7 +57,7 @@ impl Node {
 
     /// An operator says which copies go on without the others: how many of them did that here.
     pub(crate) fn take_over(&mut self, order: &TakeOver) -> u64 {
-        let heard = |node: &NodeId| self.hears(*node);
+        let heard = |node: &NodeId| self.core.hears(*node);
         if let Some(alive) = order.lost.iter().find(|node| heard(node)) {
             tracing::warn!(node = %self.core.me, "{alive} is said to be lost, and lives: nothing is done");
             return 0;
@@ -75,13 +75,9 @@ impl Node {
         if taken > 0 {
             let life =
                 |node: &NodeId| self.map.nodes.get(node).map(|record| (*node, record.incarnation));
-            self.given_up.extend(order.lost.iter().filter_map(life));
+            self.roster.give_up(order.lost.iter().filter_map(life));
         }
         taken
-    }
-
-    fn hears(&self, node: NodeId) -> bool {
-        node == self.core.me || self.core.liveness.supported_by(node, self.core.now.mono).is_some()
     }
 
     /// `None`: the copy is not here.
@@ -101,7 +97,7 @@ impl Node {
             return None;
         }
         let is_empty = shard.raft.membership().voters.is_empty();
-        let led = shard.leader.is_some_and(|leader| self.hears(leader));
+        let led = shard.leader.is_some_and(|leader| self.core.hears(leader));
         let left = |voter: &ReplicaId| voter == replica || others.contains(voter);
         let why = if led {
             "it has a leader"
@@ -131,7 +127,6 @@ impl Node {
 
     /// Whether a node's data directory is one that was replaced, or given up: it never comes back.
     pub fn is_over(&self, node: NodeId, incarnation: Incarnation) -> bool {
-        let life = (node, incarnation);
-        self.map.dead.contains(&life) || self.given_up.contains(&life)
+        self.map.dead.contains(&(node, incarnation)) || self.roster.is_given_up(node, incarnation)
     }
 }

@@ -75,7 +75,7 @@ impl Node {
         }
         self.rooms.full_since = self.core.disk_full().then_some(self.core.now.mono);
         self.rooms.flush_at = self.core.now.mono;
-        let links: Vec<NodeId> = self.links.iter().copied().collect();
+        let links: Vec<NodeId> = self.roster.linked().collect();
         for node in links {
             self.core.send(node, &Message::DiskFull(self.core.disk_full()));
         }
@@ -168,7 +168,7 @@ impl Node {
     fn roomy_voter(&self, id: ShardId) -> Option<ReplicaId> {
         let status = self.shards[&id].raft.status();
         let fit = status.membership.voters.iter().filter(|(_, node)| {
-            **node != self.core.me && self.links.contains(node) && !self.is_full(**node)
+            **node != self.core.me && self.roster.is_linked(**node) && !self.is_full(**node)
         });
         fit.map(|(replica, _)| *replica)
             .max_by_key(|replica| status.progress.get(replica).map(|progress| progress.matched))

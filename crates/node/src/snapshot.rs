@@ -181,7 +181,7 @@ impl Node {
             return;
         }
         let Some(shard) = self.shards.get_mut(&id) else { return };
-        let node = shard.node_of(to).filter(|node| self.links.contains(node));
+        let node = shard.node_of(to).filter(|node| self.roster.is_linked(*node));
         let Some(node) =
             node.filter(|_| shard.leads() && shard.loading.is_none() && !shard.is_half_way())
         else {

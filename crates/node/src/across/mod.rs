@@ -276,7 +276,7 @@ impl Node {
         let again = !is_leg(conn) && self.clients.undo(conn, seq, self.core.now.mono);
         if again {
             self.clients.may_try_any();
-            self.routes_changed = true;
+            self.parked.stir();
         }
         again
     }
@@ -297,7 +297,7 @@ impl Node {
 
     /// A number that no other transaction of this process has.
     pub(crate) fn new_name(&mut self) -> Name {
-        Name(self.life(), self.across.number())
+        Name(self.boot.life, self.across.number())
     }
 
     /// A request of this node for a shard, whose answer nobody waits for.

@@ -222,7 +222,7 @@ impl Node {
 
     /// It begins, for the first time or anew.
     fn try_again_now(&mut self, id: u64) {
-        let (number, life) = (self.across.number(), self.life());
+        let (number, life) = (self.across.number(), self.boot.life);
         let Some(transaction) = self.across.transactions.get_mut(&id) else { return };
         transaction.name = Name(life, number);
         transaction.again_at = None;

@@ -127,15 +127,15 @@ impl Node {
         let heard = self.ask_here(ask);
         let now = self.core.now.mono;
         let mut missing = BTreeSet::new();
-        for node in &self.links {
+        for node in self.roster.linked() {
             // What has no room on its way would cost the link, and Raft with it.
-            if !self.core.outbox.has_room(*node, false) {
+            if !self.core.outbox.has_room(node, false) {
                 continue;
             }
-            self.core.send_body(*node, false, body.clone());
+            self.core.send_body(node, false, body.clone());
             // Who was not heard of lately is told, and not waited for.
-            if self.core.liveness.supported_by(*node, now).is_some() {
-                missing.insert(*node);
+            if self.core.hears(node) {
+                missing.insert(node);
             }
         }
         if missing.is_empty() || origin == Origin::Own {

@@ -74,7 +74,7 @@ impl Node {
             let parts = self.copies.handover.holders.get(&Bucket(record.number));
             parts.is_none_or(|parts| parts.values().any(|holders| holders.contains(&node)))
         };
-        let lost = self.silent.get(&node).is_some_and(|at| *at + SILENCE <= self.core.now.mono);
+        let lost = self.roster.is_silent_for(node, SILENCE, self.core.now.mono);
         self.map.draining.contains(&node) && !lost && self.leaderless().any(holds)
     }
 

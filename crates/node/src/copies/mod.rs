@@ -197,7 +197,7 @@ impl Node {
     pub(crate) fn is_reachable(&self, node: NodeId) -> bool {
         let (now, me) = (self.core.now.mono, self.core.me);
         let heard = self.core.liveness.supported_by(node, now).is_some();
-        node == me || heard && self.links.contains(&node)
+        node == me || heard && self.roster.is_linked(node)
     }
 
     /// The nodes to ask for a part's keys, best first: those of them that can be reached, this one before others.

@@ -23,7 +23,7 @@ impl Node {
         let leader = if result.is_ok() { self.clients.went_to_leader(conn, seq) } else { None };
         let asked = leader.and_then(|(shard, asked)| (shard == KV).then_some(asked));
         if let Some(asked) = asked {
-            self.heard_from_leader(asked, at);
+            self.levels.heard_from_leader(asked, at);
         }
         self.clients.learn(conn, seq, at, asked.is_some());
         match result {

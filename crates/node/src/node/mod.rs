@@ -4,6 +4,9 @@
 
 mod answers;
 mod execute;
+mod gathered;
+mod journal;
+mod parked;
 mod peers;
 mod replicas;
 mod requests;
@@ -12,35 +15,40 @@ mod routing;
 use crate::across::Across;
 use crate::api::channel::Ask;
 use crate::api::trace::Span;
-use crate::api::{Call, Reply, Request, tree};
+use crate::api::{Call, Reply, tree};
 use crate::channels::{Asking, Channels};
 use crate::clients::Clients;
-use crate::copies::{self, Copies};
+use crate::control::Agenda;
+use crate::copies::Copies;
 use crate::core::{Asked, Core, Origin, Wish};
 use crate::descriptor::{self};
 use crate::effect::{Boot, Effect, FetchId, Fetched, Input, Room};
 use crate::flush::Flush;
 use crate::ids::Ids;
-use crate::levels::Fresh;
+use crate::levels::Levels;
 use crate::options::Options;
 use crate::outbox::Outbox;
 use crate::peer::Message;
 use crate::room::Rooms;
+use crate::roster::Roster;
 use crate::scan::{Found, Scans};
 use crate::shards::Shards;
 use crate::snapshot::Snapshots;
 use crate::spans::Spans;
 use crate::traces::Traces;
+use crate::tree::Touch;
 use crate::work::Work;
 use base::codec::Writer;
-use base::{Bytes, Failure, Incarnation, Index, Mono, NodeId};
-use base::{Random, ShardId, Stamp, Time};
+use base::{Failure, Index, Mono, Random, ShardId, Stamp, Time};
+use gathered::Gathered;
+use journal::Journal;
+use parked::Parked;
 use protocols::liveness::{self, Liveness};
 use protocols::raft::{self};
+use requests::Intake;
 use service::ShardKind;
 use service::meta::ClusterMap;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
 use storage::directory::Identity;
 use storage::engine::Engine;
 
@@ -54,73 +62,59 @@ pub const TREE: ShardId = ShardId(3);
 pub(crate) const FOUNDING: [(ShardId, ShardKind); 3] =
     [(META, ShardKind::Meta), (KV, ShardKind::Kv), (TREE, ShardKind::Tree)];
 
-/// How often requests are looked at for passed deadlines, and links for lost answers.
-const HOUSEKEEPING: Duration = Duration::from_millis(100);
-
 /// So many shards elect their leaders at once within the usual timeout, on a slow machine too.
 const AT_ONCE: usize = 200;
 
-/// One node.
+/// One node: its parts, each of which keeps its own state to itself.
 #[derive(Debug)]
 pub struct Node {
+    /// What every part needs: time, rows, and what is to go out.
     pub(crate) core: Core,
-    pub(crate) shards: Shards,
+    pub(crate) random: Random,
+
+    // Who is who.
+    pub(crate) identity: Identity,
+    pub(crate) boot: BootFacts,
+    pub(crate) map: ClusterMap,
+    /// The index of the meta shard's log at which the map was like that.
+    pub(crate) map_at: Index,
+    pub(crate) roster: Roster,
+
+    // Requests on their way.
     pub(crate) clients: Clients,
+    intake: Intake,
+    pub(crate) parked: Parked,
+    gathered: Gathered,
+    pub(crate) levels: Levels,
+    pub(crate) across: Across,
+
+    // Replicas and their disks.
+    pub(crate) shards: Shards,
+    pub(crate) journal: Journal,
     pub(crate) scans: Scans,
     pub(crate) snapshots: Snapshots,
     pub(crate) flush: Flush,
     pub(crate) rooms: Rooms,
+
+    // Services that have a part in the node itself.
     pub(crate) ids: Ids,
     pub(crate) channels: Channels,
     pub(crate) asking: Asking,
     pub(crate) copies: Copies,
-    pub(crate) across: Across,
+    pub(crate) touch: Touch,
+
+    // What it does on its own account.
     pub(crate) spans: Spans,
-    pub(crate) map: ClusterMap,
-    /// The index of the meta shard's log at which the map was like that.
-    pub(crate) map_at: Index,
-    pub(crate) identity: Identity,
-    pub(crate) boot: BootFacts,
-    pub(crate) random: Random,
-    pub(crate) links: BTreeSet<NodeId>,
-    /// Those who were removed a moment ago: until when they are spoken with, and where.
-    pub(crate) leaving: BTreeMap<NodeId, (Mono, Incarnation, String)>,
-    /// Those whom an operator gave up, until the map says so.
-    pub(crate) given_up: BTreeSet<(NodeId, Incarnation)>,
-    /// How old the copy of the keys here may be.
-    pub(crate) fresh: Fresh,
-    /// Who waits for a token, and what they bring.
-    pub(crate) trades: Vec<(base::ConnId, u64, Option<Bytes>)>,
-    /// Members that are not heard of, and since when.
-    pub(crate) silent: BTreeMap<NodeId, Mono>,
-    /// What other nodes know this process's connections by: their numbers with this taken into them.
-    /// Numbers come again when a node starts again, and so may an answer to its former life.
-    alias: u64,
-    pub(crate) control_at: Mono,
-    /// When this node was last in touch with who leads the tree.
-    pub(crate) tree_led_at: Mono,
-    /// When that was last looked at.
-    pub(crate) tree_watched_at: Mono,
-    pub(crate) stop_by: Option<Mono>,
-    ticket: u64,
-    owed: BTreeMap<u64, Vec<(ShardId, u64)>>,
-    housekeeping_at: Mono,
-    /// Requests that wait for a leader may have somewhere to go now.
-    pub(crate) routes_changed: bool,
-    /// Requests for shards without a leader that can be reached, oldest first.
-    parked: BTreeMap<ShardId, VecDeque<Request>>,
-    /// Shards of which too few voters are heard from to have a leader, and since when.
-    pub(crate) alone: BTreeMap<ShardId, Mono>,
-    /// Answers that come in parts, as far as they are here.
-    parts: BTreeMap<(NodeId, (base::ConnId, u64)), bytes::BytesMut>,
-    taken: Vec<Request>,
-    /// Requests that came before the nodes knew each other's versions.
-    early: Vec<Request>,
+    pub(crate) agenda: Agenda,
 }
 
-/// What is known from the start and shown in status.
+/// What is known from the start.
 #[derive(Debug)]
 pub(crate) struct BootFacts {
+    /// A number that no other process of this node has had. Other nodes know this one's connections and
+    /// transactions by it: their numbers come again when a node starts again, and so may an answer to its
+    /// former life.
+    pub life: u64,
     pub started: Mono,
     pub client_address: String,
     pub version: String,
@@ -185,30 +179,19 @@ impl Node {
             map: ClusterMap::default(),
             map_at: Index(0),
             boot: BootFacts {
+                life: boot.boot,
                 started: now.mono,
                 client_address: boot.client_address,
                 version: boot.version,
             },
-            links: BTreeSet::new(),
-            leaving: BTreeMap::new(),
-            given_up: BTreeSet::new(),
-            fresh: Fresh::default(),
-            trades: Vec::new(),
-            silent: BTreeMap::new(),
-            alias: boot.boot,
-            control_at: now.mono,
-            tree_led_at: now.mono,
-            tree_watched_at: now.mono,
-            stop_by: None,
-            ticket: 0,
-            owed: BTreeMap::new(),
-            housekeeping_at: now.mono + HOUSEKEEPING,
-            routes_changed: false,
-            parked: BTreeMap::new(),
-            alone: BTreeMap::new(),
-            parts: BTreeMap::new(),
-            taken: Vec::new(),
-            early: Vec::new(),
+            roster: Roster::default(),
+            intake: Intake::default(),
+            parked: Parked::default(),
+            gathered: Gathered::default(),
+            levels: Levels::default(),
+            journal: Journal::default(),
+            touch: Touch::new(now.mono),
+            agenda: Agenda::new(now.mono),
             identity: boot.identity,
             random: random.fork(),
         };
@@ -226,7 +209,7 @@ impl Node {
         let own = [
             self.core.liveness.deadline(),
             self.core.lapse_at,
-            Some(self.housekeeping_at),
+            Some(self.agenda.deadline()),
             self.ids.deadline(),
             self.tree_deadline(),
             self.tries_again_at(),
@@ -237,7 +220,7 @@ impl Node {
 
     fn busy(&self) -> bool {
         self.clients.has_queued()
-            || self.routes_changed
+            || self.parked.is_stirred()
             || self.scans.busy()
             || self.core.outbox.is_busy()
             || !self.core.effects.is_empty()
@@ -253,8 +236,8 @@ impl Node {
             Input::Tick => {}
             Input::Client(from) => self.client(from),
             Input::PeerUp(node) => {
-                self.links.insert(node);
-                self.routes_changed = true;
+                self.roster.link_up(node);
+                self.parked.stir();
                 self.snapshots.link_up(&mut self.core, node);
                 self.tell_room(node);
                 self.tell_map(node);
@@ -280,7 +263,9 @@ impl Node {
     /// Works off what has gathered, up to a budget.
     pub fn turn(&mut self, now: Time, effects: &mut Vec<Effect>) {
         self.core.now = now;
-        self.routes_changed |= self.core.outbox.may_go_on();
+        if self.core.outbox.may_go_on() {
+            self.parked.stir();
+        }
         self.tick();
         self.make_ids();
         self.take_requests();
@@ -356,14 +341,9 @@ impl Node {
                 });
             }
         });
-        if self.housekeeping_at <= now.mono {
-            self.housekeeping_at = now.mono + HOUSEKEEPING;
-            self.routes_changed = true;
-            let (clients, copies) = (&self.clients, &self.copies);
-            self.parts.retain(|(_, (conn, seq)), _| match *conn {
-                copies::CONN => copies.wants(*seq),
-                conn => clients.wants(conn, *seq),
-            });
+        if self.agenda.is_housekeeping_due(now.mono) {
+            self.parked.stir();
+            self.forget_unwanted_parts();
             // At once: whoever was told "not done" must not be sent on by this same turn.
             for (conn, seq, failure) in self.clients.overdue(now.mono) {
                 self.nobody_waits(conn, Some(seq));
@@ -379,11 +359,6 @@ impl Node {
         }
         self.tend_tree();
         self.try_again();
-    }
-
-    /// What no other process's transactions are called by.
-    pub(crate) fn life(&self) -> u64 {
-        self.alias
     }
 
     fn run_scans(&mut self) {
@@ -473,29 +448,15 @@ impl Node {
         if !new_routes.is_empty() {
             self.tell_leads(new_routes);
             self.fail_outlived();
-            self.routes_changed = true;
+            self.parked.stir();
         }
-        if std::mem::take(&mut self.routes_changed) {
-            self.unpark();
-        }
+        self.unpark();
     }
 
-    /// Everything that this turn must make durable goes out as one batch.
     fn write_log(&mut self) {
-        if self.core.records.is_empty() && self.core.owed.is_empty() {
-            return;
+        if let Some(ticket) = self.journal.write(&mut self.core) {
+            self.flush.logged_through(ticket);
         }
-        self.ticket += 1;
-        let records = std::mem::take(&mut self.core.records);
-        self.owed.insert(self.ticket, std::mem::take(&mut self.core.owed));
-        self.core.effects.push(Effect::Log { ticket: self.ticket, records });
-        self.flush.logged_through(self.ticket);
-    }
-
-    /// A replica is gone. That something of its log is durable says nothing about the next one's here.
-    pub(crate) fn forget_owed(&mut self, id: ShardId) {
-        let under_way = self.owed.values_mut().chain([&mut self.core.owed]);
-        under_way.for_each(|owed| owed.retain(|(shard, _)| *shard != id));
     }
 
     fn drop_garbage(&mut self) {
@@ -506,8 +467,7 @@ impl Node {
     }
 
     fn logged(&mut self, ticket: u64) {
-        let later = self.owed.split_off(&(ticket + 1));
-        for (id, ticket) in std::mem::replace(&mut self.owed, later).into_values().flatten() {
+        for (id, ticket) in self.journal.durable(ticket) {
             if let Some(shard) = self.shards.get_mut(&id) {
                 shard.drive(&mut self.core, |raft, context, effects| {
                     raft.step(context, raft::Input::Persisted { ticket }, effects);

@@ -2,14 +2,14 @@
 
 use super::{META, Node};
 use crate::api::Answer;
-use crate::copies::{self};
+use crate::clients::Clients;
+use crate::copies::{self, Copies};
 use crate::core::Origin;
 use crate::effect::Effect;
 use crate::peer::Message;
 use crate::snapshot::ChunkMessage;
 use crate::spans::is_given;
-use base::{Bytes, ClusterId, Incarnation, Membership, NodeId};
-use base::{ReplicaId, ShardId};
+use base::{ClusterId, ConnId, Incarnation, Membership, NodeId, ReplicaId, ShardId};
 use protocols::liveness::{self};
 use protocols::raft::{self};
 use service::ShardKind;
@@ -31,7 +31,7 @@ impl Node {
             return Err("still starting; try again".into());
         }
         match self.map.nodes.get(&node) {
-            Some(_) if self.given_up.contains(&(node, incarnation)) => Err(format!(
+            Some(_) if self.roster.is_given_up(node, incarnation) => Err(format!(
                 "{node} was given up by an operator: run \"underpin node replace\" on it"
             )),
             Some(_) if self.map.is_pinned(node, incarnation) => Ok(()),
@@ -66,7 +66,7 @@ impl Node {
                 self.answered(Answer { conn, ..answer }, at);
             }
             Message::Part { conn, seq, last, data } => {
-                self.part(from, (self.aliased(conn), seq), last, data);
+                self.part(from, (self.aliased(conn), seq), last, &data);
             }
             Message::Piece(piece) => self.take_piece(from, piece),
             Message::Chunk { shard, to, stream, number, data, .. } => {
@@ -127,26 +127,21 @@ impl Node {
     }
 
     /// Part of an answer that is larger than a frame.
-    fn part(&mut self, from: NodeId, request: (base::ConnId, u64), last: bool, data: Bytes) {
-        let wanted = match request {
-            (copies::CONN, seq) => self.copies.wants(seq),
-            (conn, seq) => self.clients.wants(conn, seq),
-        };
-        if !wanted {
-            self.parts.remove(&(from, request));
-            return;
+    fn part(&mut self, from: NodeId, (conn, seq): (ConnId, u64), last: bool, data: &[u8]) {
+        if !is_wanted(&self.clients, &self.copies, conn, seq) {
+            return self.forget_unwanted_parts();
         }
-        let gathered = self.parts.entry((from, request)).or_default();
-        gathered.extend_from_slice(&data);
-        if !last {
-            return;
-        }
-        let whole = self.parts.remove(&(from, request)).unwrap_or_default();
-        match Message::decode(whole.freeze()) {
+        let Some(whole) = self.gathered.add((from, conn, seq), last, data) else { return };
+        match Message::decode(whole) {
             Ok(message @ Message::Answered(..)) => self.message(from, message),
             Ok(_) => self.unreadable(from, "parts of something that is no answer".into()),
             Err(error) => self.unreadable(from, format!("parts of an answer: {error}")),
         }
+    }
+
+    pub(super) fn forget_unwanted_parts(&mut self) {
+        let Node { gathered, clients, copies, .. } = self;
+        gathered.retain(|_, conn, seq| is_wanted(clients, copies, conn, seq));
     }
 
     /// A peer of our version never sends this, so its links are not to be trusted further.
@@ -155,11 +150,11 @@ impl Node {
     }
 
     pub(super) fn link_down(&mut self, node: NodeId) {
-        self.links.remove(&node);
+        self.roster.link_down(node);
         self.core.outbox.forget(node);
         self.rooms.link_down(node);
         self.unheard(node);
-        self.parts.retain(|(from, _), _| *from != node);
+        self.gathered.retain(|from, _, _| from != node);
         self.forget_pieces(node);
         self.forget(|origin| matches!(origin, Origin::Peer(from, ..) if from == node));
         self.core.traces.forget(|it| matches!(it, Origin::Peer(from, ..) if from == node));
@@ -167,5 +162,13 @@ impl Node {
         self.fail_sent(lost);
         self.copies_lost(node);
         self.release_holds_of(node);
+    }
+}
+
+/// Whether somebody here waits for the answer to a request.
+fn is_wanted(clients: &Clients, copies: &Copies, conn: ConnId, seq: u64) -> bool {
+    match conn {
+        copies::CONN => copies.wants(seq),
+        conn => clients.wants(conn, seq),
     }
 }

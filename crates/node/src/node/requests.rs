@@ -20,6 +20,15 @@ use std::time::Duration;
 /// How long after its start a node waits for the others to say which version they are.
 const YOUTH: Duration = Duration::from_secs(5);
 
+/// Requests that were taken from their connections, and have gone nowhere yet.
+#[derive(Debug, Default)]
+pub(super) struct Intake {
+    /// Those of this turn; kept for its memory.
+    taken: Vec<Request>,
+    /// Those that came before the nodes knew each other's versions.
+    early: Vec<Request>,
+}
+
 impl Node {
     pub(super) fn client(&mut self, from: FromConn) {
         match from {
@@ -69,7 +78,7 @@ impl Node {
     pub(super) fn take_requests(&mut self) {
         self.take_early();
         let mut budget = self.core.share_of(self.core.options.turn_requests);
-        let mut taken = std::mem::take(&mut self.taken);
+        let mut taken = std::mem::take(&mut self.intake.taken);
         while budget > 0 && self.clients.take(budget.min(16), &mut taken) > 0 {
             self.core.work.requests += taken.len();
             for request in taken.drain(..) {
@@ -78,7 +87,7 @@ impl Node {
             }
         }
         self.core.work.full |= budget == 0;
-        self.taken = taken;
+        self.intake.taken = taken;
     }
 
     /// Sends a request of an own connection where it belongs, in its order.
@@ -90,8 +99,8 @@ impl Node {
 
     /// Sends a request where it belongs.
     pub(crate) fn dispatch_now(&mut self, mut request: Request) {
-        if !self.early.is_empty() && self.early.iter().any(|early| early.conn == request.conn) {
-            return self.early.push(request); // Behind what its connection asked before.
+        if self.intake.early.iter().any(|early| early.conn == request.conn) {
+            return self.intake.early.push(request); // Behind what its connection asked before.
         }
         let origin = Origin::Client(request.conn, request.seq);
         if let Call::Ids { name, count } = &request.call {
@@ -145,7 +154,7 @@ impl Node {
             _ => 0,
         };
         if self.map.apply_level < level && self.is_young() {
-            return self.early.push(request);
+            return self.intake.early.push(request);
         }
         if self.map.apply_level < level {
             // Some node was not heard of yet, or is of a version that could not read this.
@@ -190,8 +199,8 @@ impl Node {
 
     /// What had to wait for that goes on.
     fn take_early(&mut self) {
-        if !self.early.is_empty() && !self.is_young() {
-            for request in std::mem::take(&mut self.early) {
+        if !self.intake.early.is_empty() && !self.is_young() {
+            for request in std::mem::take(&mut self.intake.early) {
                 if self.clients.wants(request.conn, request.seq) {
                     self.dispatch(request);
                 }

@@ -12,14 +12,9 @@ use crate::peer::{Forwarded, Message};
 use base::ShardId;
 use base::{Failure, NodeId, NotDone};
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 /// The connection number of a node's own wishes; no client has it.
 const OWN_CONN: base::ConnId = base::ConnId(u64::MAX);
-
-/// How long requests wait for a shard's voters to be heard of again before they are told that there is
-/// no quorum: nodes that start, or hang for a moment, are back sooner.
-const QUORUM_PATIENCE: Duration = Duration::from_secs(1);
 
 impl Node {
     /// Whoever a request was sent to can't be heard any more.
@@ -48,7 +43,7 @@ impl Node {
         match self.clients.redo(conn, seq, self.core.now.mono) {
             Some(request) => {
                 let shard = self.only_shard_of(&request).unwrap_or(KV);
-                self.parked.entry(shard).or_default().push_back(request);
+                self.parked.push(shard, request);
             }
             None => self.answer_client(Origin::Client(conn, seq), false, Err(failure)),
         }
@@ -69,9 +64,9 @@ impl Node {
             let origin = Origin::Client(request.conn, request.seq);
             return self.core.reply(origin, Err(Failure::NotDone(NotDone::NoQuorum)));
         }
-        match self.parked.get_mut(&id) {
-            Some(parked) => parked.push_back(request),
-            None => self.route(id, request),
+        match self.parked.has(id) {
+            true => self.parked.push(id, request),
+            false => self.route(id, request),
         }
     }
 
@@ -83,13 +78,12 @@ impl Node {
         if !local && self.clients.follows(&request, id) {
             return;
         }
-        let links = &self.links;
         let leads = self.shards.get(&id).is_some_and(|shard| shard.raft.takes_proposals());
         let to = match self.leader_of(id).map(|(leader, _)| leader) {
             _ if local || leads => Some(self.core.me),
             Some(leader)
                 if leader != self.core.me
-                    && links.contains(&leader)
+                    && self.roster.is_linked(leader)
                     && self.core.outbox.takes_requests(leader) =>
             {
                 Some(leader)
@@ -97,7 +91,8 @@ impl Node {
             _ => None,
         };
         let led_here = to.is_none_or(|to| to == self.core.me);
-        if !local && led_here && self.has_no_quorum(id) && !matches!(request.call, Call::Tree(_)) {
+        let is_hopeless = !local && led_here && self.parked.is_hopeless(id, self.core.now.mono);
+        if is_hopeless && !matches!(request.call, Call::Tree(_)) {
             let origin = Origin::Client(request.conn, request.seq);
             return self.core.reply(origin, Err(Failure::NotDone(NotDone::NoQuorum)));
         }
@@ -106,7 +101,7 @@ impl Node {
             self.core.takes_step(origin, Some(Step::Leader));
         }
         match to {
-            None => self.parked.entry(id).or_default().push_back(request),
+            None => self.parked.push(id, request),
             Some(_)
                 if matches!(request.call, Call::Tree(_))
                     && !self.tree_goes(request.conn, request.seq) =>
@@ -153,22 +148,22 @@ impl Node {
 
     /// A connection as other nodes know it, and as they are answered for.
     pub(crate) fn aliased(&self, conn: base::ConnId) -> base::ConnId {
-        base::ConnId(conn.0 ^ self.alias)
+        base::ConnId(conn.0 ^ self.boot.life)
     }
 
-    /// Requests that waited for a leader go on.
+    /// Requests that waited for a leader go on, if there may be one.
     pub(super) fn unpark(&mut self) {
-        for (id, parked) in std::mem::take(&mut self.parked) {
+        for (id, parked) in self.parked.take_stirred() {
             let mut budget = self.core.share_of(self.core.options.turn_requests);
             for request in parked {
                 if !self.clients.wants(request.conn, request.seq) {
                     continue;
                 }
-                if let Some(parked) = self.parked.get_mut(&id) {
-                    parked.push_back(request); // There is nowhere to go yet.
+                if self.parked.has(id) {
+                    self.parked.push(id, request); // There is nowhere to go yet.
                 } else if budget == 0 {
-                    self.parked.entry(id).or_default().push_back(request);
-                    self.routes_changed = true; // The next turn goes on.
+                    self.parked.push(id, request);
+                    self.parked.stir(); // The next turn goes on.
                 } else {
                     budget = budget.saturating_sub(cost(&request.call));
                     self.send_to(id, request);
@@ -192,9 +187,11 @@ impl Node {
                 self.route_anew(request);
                 continue;
             };
-            self.parked.entry(shard).or_default().push_front(request);
+            self.parked.push_first(shard, request);
             let (leader, me) = (self.leader_of(shard), self.core.me);
-            self.routes_changed |= leader.is_some_and(|(it, _)| self.clients.may_try(it, me));
+            if leader.is_some_and(|(it, _)| self.clients.may_try(it, me)) {
+                self.parked.stir();
+            }
         }
         for (conn, seq) in late {
             let failure = Failure::NotDone(NotDone::LeaderChanged);
@@ -206,51 +203,32 @@ impl Node {
     /// when they are routed again, which is next.
     pub(super) fn look_for_quorums(&mut self) {
         let now = self.core.now.mono;
-        let Node { core, shards, alone, parked, .. } = self;
-        let heard =
-            |node: &NodeId| *node == core.me || core.liveness.supported_by(*node, now).is_some();
+        let Node { core, shards, parked, .. } = self;
         // Of those that nobody wants anything of, nobody needs to know.
         let awake = shards.awake().map(|shard| shard.id);
-        let wanted = parked.keys().chain(alone.keys()).copied().chain(awake);
+        let wanted = parked.wanted().chain(parked.alone()).chain(awake);
         let wanted = wanted.chain(FOUNDING.map(|(id, _)| id)).collect::<BTreeSet<_>>();
         for (id, shard) in wanted.iter().filter_map(|id| Some((id, shards.get(id)?))) {
             let membership = shard.raft.membership();
             let sets = [&membership.voters, &membership.outgoing].into_iter();
             let has_quorum = sets
                 .filter(|set| !set.is_empty())
-                .all(|set| 2 * set.values().filter(|node| heard(node)).count() > set.len());
-            match has_quorum {
-                true => drop(alone.remove(id)),
-                false => drop(alone.entry(*id).or_insert(now)),
-            }
+                .all(|set| 2 * set.values().filter(|node| core.hears(**node)).count() > set.len());
+            parked.note_quorum(*id, has_quorum, now);
         }
-        let far = self.parked.keys().filter(|id| !self.shards.contains_key(id));
-        for id in far.copied().collect::<Vec<_>>() {
+        let far = self.parked.wanted().filter(|id| !self.shards.contains_key(id));
+        for id in far.collect::<Vec<_>>() {
             let leader = self.leader_of(id).map(|(leader, _)| leader);
             let heard = |leader| self.core.liveness.supported_by(leader, now).is_some();
-            match leader.is_some_and(heard) {
-                true => drop(self.alone.remove(&id)),
-                false => drop(self.alone.entry(id).or_insert(now)),
-            }
+            self.parked.note_quorum(id, leader.is_some_and(heard), now);
         }
-    }
-
-    /// Whether a shard has been without a quorum for so long that nobody should wait for one.
-    fn has_no_quorum(&self, id: ShardId) -> bool {
-        let since = self.alone.get(&id);
-        since.is_some_and(|since| *since + QUORUM_PATIENCE <= self.core.now.mono)
     }
 
     /// A request's shard is chosen again, and that of those behind it which have gone nowhere yet.
     fn route_anew(&mut self, request: Request) {
-        let is_behind = |other: &Request| other.conn == request.conn && other.seq > request.seq;
-        let mut behind = Vec::new();
-        for parked in self.parked.values_mut() {
-            behind.extend(parked.iter().filter(|other| is_behind(other)).cloned());
-            parked.retain(|other| !is_behind(other));
-        }
+        let behind = self.parked.take_behind(&request);
         behind.into_iter().chain([request]).for_each(|request| self.begin_across(request));
-        self.routes_changed = true;
+        self.parked.stir();
     }
 
     /// A wish of this node itself for a shard that another one leads; nobody waits for the answer.

@@ -47,7 +47,7 @@ use parts::Parts;
 use protocols::raft::{self, Raft};
 use read::Reads;
 use rows::Fetches;
-use service::Machine;
+use service::{Machine, ShardKind};
 use std::collections::BTreeMap;
 use storage::wal::Record;
 use write::{Writes, not_done};
@@ -63,8 +63,8 @@ pub(crate) struct Shard {
     pub installing: Option<LogStart>,
     /// The machine's memory is being rebuilt by this scan; nothing is applied meanwhile.
     pub loading: Option<u64>,
-    /// Of a tree: who is connected to it here.
-    pub host: Host,
+    /// Only of a tree: who is connected to it here.
+    pub host: Option<Box<Host>>,
     committed: Index,
     /// An entry that is half applied.
     half: Option<Half>,
@@ -106,7 +106,7 @@ impl Shard {
             machine,
             installing: None,
             loading: None,
-            host: Host::default(),
+            host: (descriptor.kind == ShardKind::Tree).then(Box::default),
             committed: committed.max(flushed),
             half: None,
             parts: Parts::default(),

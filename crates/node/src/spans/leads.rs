@@ -66,8 +66,7 @@ impl Node {
         let given = shards.into_iter().filter(|id| super::is_given(*id));
         let news: Vec<Lead> = given.filter_map(|id| self.lead_here(id)).collect();
         if !news.is_empty() && self.map.apply_level >= SHARDS_LEVEL {
-            let message = Message::Leads(news);
-            self.links.iter().for_each(|node| self.core.send(*node, &message));
+            self.roster.tell_all(&mut self.core, &Message::Leads(news));
         }
     }
 
@@ -88,7 +87,7 @@ impl Node {
             }
         }
         self.fail_outlived();
-        self.routes_changed = true;
+        self.parked.stir();
         self.spans.unhosted = true;
     }
 }

@@ -175,11 +175,10 @@ impl Node {
             self.core.ids.bury(data);
         }
         self.core.records.push(Record::Drop { shard: id });
-        self.forget_owed(id);
+        self.journal.forget(&mut self.core, id);
         self.forget_flushes(id);
         self.spans.dropped.insert(id);
-        self.alone.remove(&id);
-        self.routes_changed = true;
+        self.parked.forget(id);
     }
 
     /// A replica that was dropped still stands in the tables.
@@ -254,7 +253,7 @@ impl Node {
             live: &|node| {
                 node == self.core.me || self.core.liveness.supported_by(node, now).is_some()
             },
-            lost: &|node| self.silent.get(&node).is_some_and(|since| *since + patience <= now),
+            lost: &|node| self.roster.is_silent_for(node, patience, now),
             caught_up: &|replica| shard.raft.is_caught_up(replica),
         };
         // A vote stays until the copy that is to have it is ready, also while that one's node is down.

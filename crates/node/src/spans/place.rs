@@ -83,7 +83,7 @@ impl Node {
         // Rather a copy on a node that is silent just now than too few votes: of two copies only one has one.
         let known = self.map.active().filter(|record| record.incarnation.0 != 0);
         let mut spare: Vec<NodeId> = known.map(|record| record.node).collect();
-        spare.sort_by_key(|node| self.silent.get(node).map(|since| Reverse(*since)));
+        spare.sort_by_key(|node| self.roster.silent_since(*node).map(Reverse));
         for (nodes, placed) in open.into_iter().zip(placed) {
             let more = spare.iter().filter(|node| !placed.contains(node));
             *nodes = placed.iter().chain(more).take(copies.into()).copied().collect();
@@ -94,7 +94,7 @@ impl Node {
         let now = self.core.now.mono;
         let patience = Duration::from_nanos(self.core.options.lost_ns * 3);
         let machine = |record: &meta::NodeRecord| {
-            let (node, silent) = (record.node, self.silent.get(&record.node));
+            let (node, silent) = (record.node, self.roster.silent_since(record.node));
             let draining = self.map.draining.contains(&node);
             let known = record.incarnation.0 != 0;
             Machine {
@@ -102,7 +102,7 @@ impl Node {
                 capacity: CAPACITY,
                 zone: self.map.zone_of(node).to_owned(),
                 takes: known && silent.is_none() && !draining,
-                leaving: draining || silent.is_some_and(|since| *since + patience <= now),
+                leaving: draining || silent.is_some_and(|since| since + patience <= now),
             }
         };
         let alike = |span: &&SpanRecord| {
@@ -230,8 +230,7 @@ impl Node {
         let news = sizes.into_iter().filter(|size| known.get(&size.shard) != Some(size));
         let news: Vec<Size> = news.collect();
         if !news.is_empty() {
-            let message = Message::Sizes(news.clone());
-            self.links.iter().for_each(|node| self.core.send(*node, &message));
+            self.roster.tell_all(&mut self.core, &Message::Sizes(news.clone()));
             self.hear_sizes(news);
         }
         let spans = &self.map.spans;

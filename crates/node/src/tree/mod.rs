@@ -35,6 +35,21 @@ const PATIENCE: Duration = Duration::from_secs(1);
 /// it.
 const COMMAND_BYTES_MAX: usize = 4608 << 10;
 
+/// How a node keeps in touch with who leads the tree.
+#[derive(Debug)]
+pub(crate) struct Touch {
+    /// When it last was.
+    led_at: Mono,
+    /// When that was last looked at.
+    watched_at: Mono,
+}
+
+impl Touch {
+    pub fn new(now: Mono) -> Touch {
+        Touch { led_at: now, watched_at: now }
+    }
+}
+
 impl Shard {
     /// Whether clients can be served from the tree here.
     fn serves(&self) -> bool {
@@ -48,7 +63,7 @@ impl Shard {
         work: impl FnOnce(&mut Host, &Tree, &mut Vec<Wanted>) -> T,
     ) -> Option<T> {
         let Machine::Tree(tree) = &self.machine else { return None };
-        Some(work(&mut self.host, tree, &mut core.wanted))
+        Some(work(self.host.as_mut()?, tree, &mut core.wanted))
     }
 
     /// A command of the tree's log was applied here, and is answered.
@@ -198,7 +213,7 @@ impl Node {
     pub(crate) fn tree_goes(&mut self, conn: ConnId, seq: u64) -> bool {
         let shard = self.shards.get_mut(&TREE).expect("the caller found it");
         let term = shard.raft.term();
-        shard.host.goes(conn, seq, term)
+        shard.host.as_mut().is_some_and(|host| host.goes(conn, seq, term))
     }
 
     /// Whether what became of a request is for the host to hear: the leader's word, or that there is
@@ -207,7 +222,10 @@ impl Node {
         match result {
             Ok(api::Reply::Tree(reply)) => matches!(**reply, Reply::Logged { .. }),
             Ok(_) => false,
-            Err(_) => self.shards.get(&TREE).is_some_and(|shard| shard.host.serves(conn)),
+            Err(_) => {
+                let host = self.shards.get(&TREE).and_then(|shard| shard.host.as_ref());
+                host.is_some_and(|host| host.serves(conn))
+            }
         }
     }
 
@@ -243,8 +261,8 @@ impl Node {
 
     /// A connection is gone.
     pub(crate) fn leave_tree(&mut self, conn: ConnId) {
-        if let Some(shard) = self.shards.get_mut(&TREE) {
-            shard.host.close(conn);
+        if let Some(host) = self.shards.get_mut(&TREE).and_then(|shard| shard.host.as_mut()) {
+            host.close(conn);
         }
     }
 
@@ -258,7 +276,7 @@ impl Node {
 
     /// When [`Node::tend_tree`] has something to do.
     pub(crate) fn tree_deadline(&self) -> Option<Mono> {
-        self.shards.get(&TREE).filter(|shard| shard.serves())?.host.deadline()
+        self.shards.get(&TREE).filter(|shard| shard.serves())?.host.as_ref()?.deadline()
     }
 
     /// Does what is due.
@@ -277,8 +295,8 @@ impl Node {
     /// session has ended.
     pub(crate) fn watch_tree(&mut self) {
         let now = self.core.now;
-        let stood_still = now.mono > self.tree_watched_at + PATIENCE;
-        self.tree_watched_at = now.mono;
+        let stood_still = now.mono > self.touch.watched_at + PATIENCE;
+        self.touch.watched_at = now.mono;
         let Some(shard) = self.shards.get_mut(&TREE) else { return };
         if stood_still && shard.leads() {
             // What was said meanwhile waits to be heard.
@@ -293,7 +311,7 @@ impl Node {
             leader => leader.is_some_and(live) && !stuck,
         };
         if in_touch {
-            self.tree_led_at = now.mono;
+            self.touch.led_at = now.mono;
         } else if self.tree_lost() {
             let shard = self.shards.get_mut(&TREE).expect("just seen");
             shard.with_host(&mut self.core, |host, _, out| host.part(out));
@@ -302,6 +320,6 @@ impl Node {
     }
 
     fn tree_lost(&self) -> bool {
-        self.core.now.mono > self.tree_led_at + PATIENCE
+        self.core.now.mono > self.touch.led_at + PATIENCE
     }
 }

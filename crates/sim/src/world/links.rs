@@ -175,7 +175,12 @@ impl World<'_> {
 
     /// For so long nothing but heartbeats goes from one node to another.
     pub(super) fn jam(&mut self, from: usize, to: usize, long: u64) {
-        self.say(format!("from n{} to n{} is a jam for {} ms", from + 1, to + 1, long / MILLISECOND));
+        self.say(format!(
+            "from n{} to n{} is a jam for {} ms",
+            from + 1,
+            to + 1,
+            long / MILLISECOND
+        ));
         let index = self.links.index(from, to, false);
         let link = &mut self.links.all[index];
         link.jammed_until = link.jammed_until.max(self.now + long);
