@@ -15,6 +15,7 @@ struct Cold<'a> {
     rows: &'a BTreeMap<RowKey, Bytes>,
     warm: &'a BTreeSet<RowKey>,
     missed: RefCell<Vec<RowKey>>,
+    first_run: Option<Stamp>,
 }
 
 impl Rows for Cold<'_> {
@@ -29,6 +30,14 @@ impl Rows for Cold<'_> {
     fn ask(&self, keys: &[RowKey]) {
         let cold = keys.iter().filter(|key| !self.warm.contains(key));
         self.missed.borrow_mut().extend(cold.cloned());
+    }
+
+    fn lacks_rows(&self) -> bool {
+        !self.missed.borrow().is_empty()
+    }
+
+    fn first_run(&self) -> Option<Stamp> {
+        self.first_run
     }
 }
 
@@ -51,7 +60,8 @@ impl Leader {
         let stamp = Stamp(self.shard.now.0.max(self.shard.applied.0 + 1));
         let mut warm = BTreeSet::new();
         loop {
-            let rows = Cold { rows: &self.shard.rows, warm: &warm, missed: RefCell::default() };
+            let (missed, first_run) = (RefCell::default(), (!warm.is_empty()).then_some(stamp));
+            let rows = Cold { rows: &self.shard.rows, warm: &warm, missed, first_run };
             let mut changes = Changes::new();
             let outcome = match batch.writes() {
                 true => kv::apply(stamp, &batch, &rows, &mut changes),
@@ -238,6 +248,48 @@ fn a_walk_over_a_large_hash_misses_nothing_that_stays() {
     }
     assert!(fields.iter().all(|field| seen.contains(field)));
     assert!((40..70).contains(&pages), "{pages} pages");
+}
+
+#[test]
+fn a_command_on_many_cold_elements_runs_a_few_times() {
+    /// The words, then members with these numbers, each with its number before it if they come in pairs.
+    fn ask(leader: &mut Leader, words: &str, numbers: impl Iterator<Item = u32>) -> Answer {
+        let pairs = words.starts_with("HSET") || words.starts_with("ZADD");
+        let member = |number| match words.starts_with("HSET") {
+            true => format!(" member-{number} {number}"),
+            false if pairs => format!(" {number} member-{number}"),
+            false => format!(" member-{number}"),
+        };
+        let line: String = [words.to_owned()].into_iter().chain(numbers.map(member)).collect();
+        leader.ask(&line.split(' ').collect::<Vec<_>>())
+    }
+    let mut leader = Leader::new();
+    for fills in ["HSET h", "SADD s", "ZADD z"] {
+        ask(&mut leader, fills, (0..40_000).step_by(2));
+    }
+    ask(&mut leader, "SADD few", (0..40_000).step_by(200));
+    let (there, new) = (|| (0..40_000).step_by(200), || (1..40_000).step_by(200));
+    let mut expect = |words: &str, numbers: &mut dyn Iterator<Item = u32>| {
+        let before = leader.again;
+        let count = match ask(&mut leader, words, numbers) {
+            Answer::Integer(count) => count as usize,
+            answer => answer.items().iter().filter(|item| **item != Answer::Nil).count(),
+        };
+        let runs = leader.again - before;
+        assert!(count == 200 && runs < 20, "{words}: {count} elements in {runs} runs");
+    };
+    for words in ["HSET h", "SADD s", "ZADD z"] {
+        expect(words, &mut new());
+    }
+    for words in ["SINTER s few", "SRANDMEMBER s 200", "HRANDFIELD h -200"] {
+        expect(words, &mut std::iter::empty());
+    }
+    for words in ["HMGET h", "SMISMEMBER s", "ZMSCORE z", "HDEL h", "SREM s", "ZREM z"] {
+        expect(words, &mut there());
+    }
+    for words in ["SPOP s 200", "ZREMRANGEBYRANK z 5000 5199"] {
+        expect(words, &mut std::iter::empty());
+    }
 }
 
 #[test]

@@ -44,6 +44,7 @@ struct Known<'a> {
     times: &'a BTreeMap<RowKey, Stamp>,
     missing: RefCell<BTreeSet<RowKey>>,
     events: Events,
+    now: Stamp,
 }
 
 impl Rows for Known<'_> {
@@ -63,6 +64,11 @@ impl Rows for Known<'_> {
 
     fn lacks_rows(&self) -> bool {
         !self.missing.borrow().is_empty()
+    }
+
+    /// No run begins with all its rows.
+    fn first_run(&self) -> Option<Stamp> {
+        Some(self.now)
     }
 
     fn time_of(&self, key: &RowKey) -> Option<Stamp> {
@@ -411,8 +417,8 @@ impl Node {
         let Some(transaction) = self.across.transactions.get_mut(&id) else { return };
         transaction.now = transaction.now.or_else(|| transaction.times.values().max().copied());
         let Transaction { rows, times, .. } = &*transaction;
-        let known = Known { rows, times, missing: RefCell::default(), events };
         let now = transaction.now.unwrap_or(Stamp(wall.0));
+        let known = Known { rows, times, missing: RefCell::default(), events, now };
         let (mut changes, batch) = (Changes::new(), &transaction.batch);
         let outcome = match batch.writes() {
             true => kv::apply(now, batch, &known, &mut changes),

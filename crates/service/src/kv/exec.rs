@@ -622,6 +622,11 @@ impl Turn<'_> {
         self.rows.lacks_rows()
     }
 
+    /// Whether it has run before, and lacked rows.
+    pub(crate) fn runs_again(&self) -> bool {
+        self.rows.first_run().is_some()
+    }
+
     /// The time in microseconds since the Unix epoch, as commands tell it.
     pub(crate) fn now_us(&self) -> u64 {
         self.rows.first_run().unwrap_or(self.now).0 / 1_000

@@ -78,7 +78,9 @@ pub(super) fn elements(
             }
         }
     } else {
-        for at in draw(on, of.len(), count)? {
+        let places = draw(on, of.len(), count)?;
+        of.foresee_places(on, &places)?;
+        for at in places {
             let entry = of.named(on, First, at, 1)?.swap_remove(0);
             answers.push(name(&entry));
             if with {

@@ -159,6 +159,7 @@ pub(super) fn geodist(on: &mut Call) -> Said {
 /// GEOHASH and GEOPOS: key [member ...]
 pub(super) fn geopos(on: &mut Call) -> Said {
     let mut set = on.sorted(&on.args[1])?;
+    set.foresee(on, &on.args[2..], |set, on, member| set.score(on, member))?;
     let mut answers = Vec::new();
     for member in &on.args[2..] {
         answers.push(match (place_of_member(&mut set, on, member)?, on.name) {

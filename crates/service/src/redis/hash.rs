@@ -54,6 +54,7 @@ pub(super) fn hset(on: &mut Call) -> Said {
         return Err(arity(on.name));
     }
     let (mut hash, mut new) = (on.hash(key)?, 0);
+    hash.foresee_names(on, First, pairs.iter().step_by(2))?;
     for pair in pairs.chunks_exact(2) {
         new += usize::from(hash.set(on, &pair[0], pair[1].clone())?);
     }
@@ -73,6 +74,7 @@ pub(super) fn hsetnx(on: &mut Call) -> Said {
 
 pub(super) fn hmget(on: &mut Call) -> Said {
     let mut hash = on.hash(&on.args[1])?;
+    hash.foresee_names(on, First, &on.args[2..])?;
     let values =
         on.args[2..].iter().map(|field| Ok(value_or_nil(hash.locate(on, First, field)?.1)));
     Ok(Answer::List(values.collect::<Result<_, Wrong>>()?))
@@ -80,6 +82,7 @@ pub(super) fn hmget(on: &mut Call) -> Said {
 
 pub(super) fn hdel(on: &mut Call) -> Said {
     let (mut hash, mut gone) = (on.hash(&on.args[1])?, 0);
+    hash.foresee_names(on, First, &on.args[2..])?;
     for field in &on.args[2..] {
         gone += usize::from(hash.forget(on, First, field)?.is_some());
     }

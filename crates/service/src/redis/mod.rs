@@ -31,6 +31,7 @@ mod bits;
 mod call;
 mod chance;
 mod channel;
+mod cold;
 pub(crate) mod collection;
 pub mod errors;
 mod function;

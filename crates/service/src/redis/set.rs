@@ -57,6 +57,7 @@ fn all(members: impl IntoIterator<Item = Bytes>) -> Vec<Answer> {
 
 pub(super) fn sadd(on: &mut Call) -> Said {
     let (mut set, mut new) = (on.set(&on.args[1])?, 0);
+    set.foresee_names(on, First, &on.args[2..])?;
     for member in &on.args[2..] {
         new += usize::from(set.add(on, member)?);
     }
@@ -66,6 +67,7 @@ pub(super) fn sadd(on: &mut Call) -> Said {
 
 pub(super) fn srem(on: &mut Call) -> Said {
     let (mut set, mut gone) = (on.set(&on.args[1])?, 0);
+    set.foresee_names(on, First, &on.args[2..])?;
     for member in &on.args[2..] {
         gone += usize::from(set.forget(on, First, member)?.is_some());
     }
@@ -103,6 +105,7 @@ pub(super) fn sismember(on: &mut Call) -> Said {
 
 pub(super) fn smismember(on: &mut Call) -> Said {
     let mut set = on.set(&on.args[1])?;
+    set.foresee_names(on, First, &on.args[2..])?;
     let has = on.args[2..].iter().map(|member| Ok(count(usize::from(set.has(on, member)?))));
     Ok(Answer::List(has.collect::<Result<_, Wrong>>()?))
 }
@@ -130,6 +133,7 @@ pub(super) fn spop(on: &mut Call) -> Said {
         gone = set.named(on, First, 0, u64::MAX)?.into_iter().map(|(member, _)| member).collect();
         set.remove_range(on, First, 0, u64::MAX)?;
     } else {
+        set.foresee_places(on, &places)?;
         for at in places.iter().rev() {
             gone.push(set.named(on, First, *at, 1)?.swap_remove(0).0);
             set.remove(on, First, *at)?;
@@ -199,8 +203,11 @@ fn together(
         sets.sort_by_key(Collection::len);
     }
     let (first, others) = sets.split_at_mut(1);
-    let mut found = Vec::new();
-    for (member, _) in first[0].named(on, First, 0, u64::MAX)? {
+    let (members, mut found) = (first[0].named(on, First, 0, u64::MAX)?, Vec::new());
+    for other in others.iter_mut() {
+        other.foresee_names(on, First, members.iter().map(|(member, _)| member).take(most))?;
+    }
+    for (member, _) in members {
         let mut fits = true;
         for other in others.iter_mut() {
             if other.has(on, &member)? != (how == Together::Inter) {

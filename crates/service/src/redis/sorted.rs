@@ -53,6 +53,15 @@ impl Collection {
         Ok(self.locate(on, Second, member)?.1.map(|score| score_of(&score)))
     }
 
+    /// Looks at the pages in which a member lies, and would with another score.
+    fn visit(&mut self, on: &mut Call, member: &[u8], score: Option<f64>) -> Result<(), Wrong> {
+        let new = score.map(|score| self.find(on, First, &name_of(score, member)));
+        if let Some(score) = self.score(on, member)? {
+            self.find(on, First, &name_of(score, member))?;
+        }
+        new.transpose().map(drop)
+    }
+
     /// Gives a member a score, in place of the one it has.
     pub(super) fn rate(
         &mut self,
@@ -103,6 +112,7 @@ impl Collection {
             match taken.len() as u64 == self.len() {
                 true => self.remove_range(on, Second, 0, u64::MAX)?,
                 false => {
+                    self.foresee_names(on, Second, taken.iter().map(|(member, _)| member))?;
                     for (member, _) in &taken {
                         self.forget(on, Second, member)?;
                     }
@@ -146,6 +156,8 @@ pub(super) fn zadd(on: &mut Call) -> Said {
     let scores = pairs.iter().step_by(2).map(|score| double(score));
     let scores = scores.collect::<Result<Vec<_>, _>>()?;
     let mut set = on.sorted(&on.args[1])?;
+    let rated = pairs.chunks_exact(2).zip(&scores);
+    set.foresee(on, rated, |set, on, (pair, score)| set.visit(on, &pair[1], Some(*score)))?;
     let (mut new, mut moved, mut last) = (0, 0, None);
     for (pair, score) in pairs.chunks_exact(2).zip(scores) {
         let (member, mut score) = (&pair[1], score);
@@ -180,6 +192,7 @@ pub(super) fn zadd(on: &mut Call) -> Said {
 
 pub(super) fn zrem(on: &mut Call) -> Said {
     let (mut set, mut gone) = (on.sorted(&on.args[1])?, 0);
+    set.foresee(on, &on.args[2..], |set, on, member| set.visit(on, member, None))?;
     for member in &on.args[2..] {
         if let Some(score) = set.score(on, member)? {
             set.unrate(on, member, score)?;
@@ -200,6 +213,7 @@ pub(super) fn zscore(on: &mut Call) -> Said {
 
 pub(super) fn zmscore(on: &mut Call) -> Said {
     let mut set = on.sorted(&on.args[1])?;
+    set.foresee_names(on, Second, &on.args[2..])?;
     let scores = on.args[2..].iter().map(|it| Ok(set.score(on, it)?.map_or(Answer::Nil, said)));
     Ok(Answer::List(scores.collect::<Result<_, Wrong>>()?))
 }
