@@ -50,6 +50,8 @@ pub struct Serial {
     era_ns: u64,
     /// The first era's number.
     first: u64,
+    /// It keeps to three keys: see [`Serial::narrow`].
+    narrow: bool,
     made: u64,
     /// What is left of the transaction under way, last first; on this connection only.
     left: Vec<Request>,
@@ -70,6 +72,7 @@ impl Serial {
             clients,
             era_ns,
             first: 0,
+            narrow: false,
             made: 0,
             left: Vec::new(),
             under_way: None,
@@ -87,6 +90,30 @@ impl Serial {
         Serial { first, ..Serial::new(number, clients, era_ns) }
     }
 
+    /// The same client, who does one thing again and again. The first of them reads a key and appends to two
+    /// others; the rest append to the key that it reads, then look at one of those. Wherever its transaction is
+    /// stopped half way, they meet it at once.
+    pub fn narrow(self) -> Serial {
+        Serial { narrow: true, ..self }
+    }
+
+    fn narrow_steps(&mut self, now: u64, keys: &[String], random: &mut Random) -> Vec<Request> {
+        let (read, written) = (&keys[..1], &keys[1..3]);
+        let (reads, appends) = match (self.number, self.made % 2) {
+            (0, _) => (read, written),
+            (_, 0) => (&[][..], read),
+            _ => (&written[random.below(2) as usize..][..1], &[][..]),
+        };
+        self.at_once(now, reads, appends)
+    }
+
+    /// Reads and appends in one MULTI.
+    fn at_once(&mut self, now: u64, reads: &[String], appends: &[String]) -> Vec<Request> {
+        let id = self.begin(now, appends);
+        let looks = reads.iter().map(|key| look(key));
+        multi(looks.chain(appends.iter().map(|key| append(key, &id))).collect(), reads)
+    }
+
     fn begin(&mut self, now: u64, appends: &[String]) -> String {
         self.made += 1;
         let id = self.first * 1_000 + self.made * self.clients + self.number;
@@ -100,6 +127,10 @@ impl Serial {
         let era = self.first + now / self.era_ns;
         self.eras.insert(era);
         let mut keys: Vec<String> = (0..HOT).map(|key| hot(era, key)).collect();
+        if self.narrow {
+            self.left = self.narrow_steps(now, &keys, random).into_iter().rev().collect();
+            return;
+        }
         for place in (1..keys.len()).rev() {
             keys.swap(place, random.below(place as u64 + 1) as usize);
         }
@@ -113,14 +144,9 @@ impl Serial {
             _ if self.first > 0 && random.chance(1, 3) => {
                 let last = self.done.last().and_then(|last| last.appends.first());
                 let key = last.unwrap_or(&reads[0]).clone();
-                self.begin(now, &[]);
-                multi(vec![look(&key)], &[key])
+                self.at_once(now, &[key], &[])
             }
-            0 => {
-                let id = self.begin(now, &appends);
-                let looks = reads.iter().map(|key| look(key));
-                multi(looks.chain(appends.iter().map(|key| append(key, &id))).collect(), &reads)
-            }
+            0 => self.at_once(now, &reads, &appends),
             1 => {
                 let id = self.begin(now, &appends);
                 let mut steps = vec![(joined("WATCH", &reads), Wants::Nothing)];

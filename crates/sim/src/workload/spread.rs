@@ -15,7 +15,7 @@ const FIRST: u64 = 2_000;
 /// The same of eras of transactions.
 const ERAS: u64 = 1_000_000;
 /// Clients of a world that is about shards.
-pub const CROWD: u64 = 12;
+pub const CROWD: u64 = 15;
 
 /// A client there.
 pub struct Spread {
@@ -44,7 +44,8 @@ impl Spread {
             _ if number == 4 => Box::new(Mover::default()),
             // In threes, each with keys of their own, or they would mostly wait for each other.
             _ if clients >= CROWD && number >= 6 => {
-                Box::new(Serial::from_era(number % 3, 3, ERAS * (number / 3)))
+                let serial = Serial::from_era(number % 3, 3, ERAS * (number / 3));
+                Box::new(if number >= 12 { serial.narrow() } else { serial })
             }
             0 => Box::new(Bank::default()),
             1 => Box::new(Register::among(FIRST + number, FIRST, 2)),
