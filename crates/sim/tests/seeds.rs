@@ -69,6 +69,17 @@ fn a_few_worlds_hold_and_do_what_they_are_for() {
     }
 }
 
+#[test]
+fn worlds_of_shards_hold_though_their_transactions_are_ambushed() {
+    let mut sum = underpin_sim::Totals::default();
+    for report in worlds(1_000_000_001..1_000_000_009, 10, None) {
+        let (violation, tail) = (&report.violation, report.tail.join("\n"));
+        assert_eq!(*violation, None, "seed {}\n{tail}", report.seed);
+        sum.add(&report.totals);
+    }
+    assert!(sum.marks.count(Mark::Ambushed) > 5 && sum.transactions > 1_000, "{sum:?}");
+}
+
 /// A world with clients of all levels, whose copies fall behind in one way after the other.
 fn of_levels(seed: u64) -> Script {
     let faults = [
