@@ -217,10 +217,7 @@ fn ci() -> ExitCode {
     check(&mut steps);
     // Whatever could not be brought is told of by the steps that need it.
     let _ = strangers.join();
-    let counts = beside(|steps| match counts::program() {
-        Ok(program) => drop(steps.run_beside("instruction counts", &program)),
-        Err(reason) => steps.fail("instruction counts", &reason),
-    });
+    let counts = beside(count_and_hunt);
     let trees = beside(|steps| match beside_zookeeper(&["--requests", "10000"]) {
         Ok(mut command) => drop(steps.run("tree beside ZooKeeper", &mut command)),
         Err(reason) => steps.fail("tree beside ZooKeeper", &reason),
@@ -228,7 +225,7 @@ fn ci() -> ExitCode {
     steps.run_own("chaos", chaos::quick);
     steps.join(trees());
     let strangers = e2e::prepare();
-    let computed = beside(compute);
+    let computed = beside(simulate_and_lint);
     match strangers {
         Ok(strangers) => {
             let mut command = tests("package(underpin-e2e)", &[]);
@@ -259,15 +256,23 @@ fn bring_strangers() {
     let _ = chaos::bring(&["--quick"]);
 }
 
-/// The steps of CI that take nothing but the processor, and in which no time but a simulated one counts.
-/// Those that build come last: they lock the target folder, which the end-to-end tests need to begin.
-fn compute(steps: &mut Steps) {
+/// Steps of CI that take nothing but the processor, and in which no time but a simulated one counts. Those
+/// that build come last: they lock the target folder, which the end-to-end tests need to begin.
+fn simulate_and_lint(steps: &mut Steps) {
     let mut sim = Command::new(target().join("debug/underpin-campaign"));
     steps.run_beside("simulation", sim.args(["--seeds", "250"]).current_dir(root()));
+    steps.run_beside("lints", &lints());
+}
+
+/// More of them, which use one core most of the time, and so run beside those.
+fn count_and_hunt(steps: &mut Steps) {
+    match counts::program() {
+        Ok(program) => drop(steps.run_beside("instruction counts", &program)),
+        Err(reason) => steps.fail("instruction counts", &reason),
+    }
     if let Ok(own) = std::env::current_exe() {
         steps.run_beside("zoo", Command::new(own).args(["zoo", "--quick"]).current_dir(root()));
     }
-    steps.run_beside("lints", &lints());
 }
 
 /// Formats, and lets script tests rewrite what they expect.

@@ -43,9 +43,9 @@ cargo xtask zoo [OPTIONS]
   --results            only show what is kept of earlier hunts
 ";
 
-/// Mutants that CI hunts: found within a few seeds, in each of the worlds, by assertions, by the observer
-/// and by clients.
-const QUICK: &[u32] = &[9, 11, 15, 19, 99, 103, 130];
+/// Mutants that CI hunts: in each of the worlds, by assertions, by the observer and by clients. Each with the
+/// seed that last found it: the hunt begins there, and goes on if that world has become another one.
+const QUICK: &[(u32, u64)] = &[(9, 266), (11, 1), (15, 15), (19, 1), (99, 6), (103, 1), (130, 3)];
 
 /// Where the simulator's worlds begin that are mostly about shards.
 const SHARDED_SEEDS: u64 = 1_000_000_000;
@@ -185,7 +185,8 @@ pub fn quick() -> Result<(), String> {
     if gone > 0 {
         println!("{gone} mutants have lost their place; cargo xtask zoo --check names them");
     }
-    let few = all.into_iter().filter(|mutant| QUICK.contains(&mutant.number)).collect();
+    let seeds: BTreeMap<u32, u64> = QUICK.iter().copied().collect();
+    let few = all.into_iter().filter(|mutant| seeds.contains_key(&mutant.number)).collect();
     let mutants = settle(few, copy::For::AFewWorlds)?;
     if mutants.is_empty() {
         return Err(
@@ -197,7 +198,7 @@ pub fn quick() -> Result<(), String> {
         return Err(format!("no mutant was chosen, and yet: {what}"));
     }
     for mutant in &mutants {
-        let hunt = hunt(mutant.number, mutant.world, false, 1, 600, None)?;
+        let hunt = hunt(mutant.number, mutant.world, false, seeds[&mutant.number], 600, None)?;
         let Some(what) = hunt.caught else {
             return Err(format!("mutant {} is not found: {}", mutant.number, mutant.name));
         };
