@@ -154,9 +154,10 @@ mod tests {
     #[test]
     fn a_turn_is_the_sum_of_its_parts_and_leaves_nothing_behind() {
         let mut tally = Tally::default();
-        let spin = Instant::now();
+        let (spin, had, long) = (Instant::now(), thread_cpu(), Duration::from_millis(2));
         tally.begin(spin, Duration::from_millis(1));
-        while spin.elapsed() < Duration::from_millis(2) {}
+        // By both clocks: on a busy machine the thread has the processor for only a part of the time.
+        while spin.elapsed() < long || thread_cpu() < had + long {}
         tally.over(Part::Node);
         assert!(tally.parts.0[Part::Node as usize] >= Duration::from_millis(2));
         let cpu = tally.turn_over(NodeId(1), Duration::ZERO, Work::default());
