@@ -16,6 +16,7 @@ use generate::{Generator, OPERATIONS};
 use pair::{Difference, Pair, Side};
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
+use std::time::{Duration, Instant};
 use wire::zookeeper::op;
 
 const CLIENTS: usize = 4;
@@ -48,8 +49,12 @@ fn main() -> ExitCode {
         }
     }
     let mut all = Counts::new();
-    for (seed, from) in (seed..).zip((0..requests).step_by(REQUESTS_MAX)) {
-        match compare((requests - from).min(REQUESTS_MAX as u64), seed) {
+    for seed in seed.. {
+        let left = requests - all.values().flatten().sum::<u64>();
+        if left == 0 {
+            break;
+        }
+        match compare(left.min(REQUESTS_MAX), seed) {
             Ok(counts) => counts.into_iter().for_each(|(code, more)| {
                 let sum = all.entry(code).or_default();
                 (sum[0], sum[1]) = (sum[0] + more[0], sum[1] + more[1]);
@@ -63,15 +68,17 @@ fn main() -> ExitCode {
     report(requests, &all)
 }
 
-/// So many go to the same servers. After a minute ours would delete containers and nodes whose time
-/// has come, and ZooKeeper at a moment of its own.
-const REQUESTS_MAX: usize = 10_000;
+/// So many go to the same servers, and for so long. After a minute ours would delete containers and nodes
+/// whose time has come, and ZooKeeper at a moment of its own.
+const REQUESTS_MAX: u64 = 10_000;
+const TIME_MAX: Duration = Duration::from_secs(45);
 
 /// How often each operation was done, and refused.
 type Counts = BTreeMap<i32, [u64; 2]>;
 
-/// Sends so many requests to both, or says where they differ.
+/// Sends so many requests to both, as far as there is time, or says where they differ.
 fn compare(requests: u64, seed: u64) -> Result<Counts, Difference> {
+    let begun = Instant::now();
     let theirs = Server::start(SUPER);
     let ours = Servers::formatted(NODES)
         .set(&format!("auth.zookeeper_super={SUPER}"))
@@ -90,7 +97,7 @@ fn compare(requests: u64, seed: u64) -> Result<Counts, Difference> {
         pair.ask(conn, op::CREATE, &generate::create(0, path, data))?;
     }
     let mut clients = vec![(conn, pair.newest_session())];
-    for xid in 1..=requests {
+    for xid in (1..=requests).take_while(|xid| *xid == 1 || begun.elapsed() < TIME_MAX) {
         while clients.len() < CLIENTS {
             clients.push((pair.connect(None)?, pair.newest_session()));
         }
