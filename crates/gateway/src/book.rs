@@ -12,7 +12,7 @@
 //! A password that was right is remembered as a digest under a key that this process alone has.
 
 use base::{Bytes, ConnId};
-use service::users::Users;
+use state::users::Users;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

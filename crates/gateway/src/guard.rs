@@ -4,7 +4,7 @@ use crate::book::{Book, Done, Task};
 use base::{Bytes, ConnId};
 use node::api::Call;
 use node::api::watch::{Watch, Watched};
-use service::users::{DEFAULT, User};
+use state::users::{DEFAULT, User};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use wire::visitor::{Beginning, Pass, Strangers, Visitor};
@@ -130,7 +130,7 @@ impl Guard {
 /// A call that is answered after so many milliseconds. Gateways have no timers, so it asks what becomes of
 /// a key where none can be.
 pub(crate) fn sleep(ms: u64) -> Call {
-    let (bucket, keys) = (service::channel::BUCKET, Watched::Key(Bytes::new()));
+    let (bucket, keys) = (state::channel::BUCKET, Watched::Key(Bytes::new()));
     Call::Watch(Box::new(Watch { bucket, keys, after: None, wait_ms: ms }))
 }
 

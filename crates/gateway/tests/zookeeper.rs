@@ -5,7 +5,7 @@
 use base::{ConnId, Failure, Mono, Time, Wall};
 use node::api::tree::{Call, Facts, Reply, Told};
 use node::api::{self, Answer, FromConn, Gateway, Push};
-use service::tree::{self, Command, Done, Op};
+use state::tree::{self, Command, Done, Op};
 use underpin_gateway::zookeeper::{Options, ZooKeeper};
 use wire::zookeeper::jute::{Reader, Writer};
 use wire::zookeeper::op;

@@ -22,7 +22,7 @@ use base::{
 };
 use base::{Term, Time};
 pub use protocols::snowflake::Run;
-use service::kv;
+use state::kv;
 
 /// Unanswered requests that one connection may have.
 pub const REQUESTS_IN_FLIGHT_MAX: usize = 1024;
@@ -91,7 +91,7 @@ pub enum Call {
         count: u64,
     },
     /// A command about ids, carried out in its place in the log.
-    Id(service::id::Command),
+    Id(state::id::Command),
     /// Opens a session that ends when it was not used for so long, in milliseconds.
     SessionOpen {
         /// Milliseconds without use after which it ends.
@@ -116,7 +116,7 @@ pub enum Call {
         to: Option<NodeId>,
     },
     /// A node tells the cluster who it is; no gateway makes this request.
-    Register(Box<service::meta::NodeRecord>),
+    Register(Box<state::meta::NodeRecord>),
     /// A node's data directory was replaced by a fresh one: pins the new incarnation and gives the
     /// node new replicas of its shards, first as learners.
     NodeReplace {
@@ -126,7 +126,7 @@ pub enum Call {
         incarnation: Incarnation,
     },
     /// Nodes come and go: a command to join, drain or remove one.
-    Members(Box<service::meta::Command>),
+    Members(Box<state::meta::Command>),
     /// Something about the coordination tree.
     Tree(Box<tree::Call>),
     /// What changed among some keys, once something did.
@@ -136,7 +136,7 @@ pub enum Call {
     /// Something about buckets without a leader.
     Copies(Box<copies::Ask>),
     /// A node's own copy of a key is to change; no gateway makes this request.
-    Copy(Box<service::copies::Step>),
+    Copy(Box<state::copies::Step>),
     /// How far a shard's log is: a place behind everything that was in it; no gateway makes this request.
     Mark {
         /// The shard.
@@ -147,7 +147,7 @@ pub enum Call {
         /// The shard.
         shard: ShardId,
         /// What it is to do.
-        step: Box<service::legs::Step>,
+        step: Box<state::legs::Step>,
     },
     /// What the connection has seen, for another one; and it has seen what this one of another has.
     Token(Option<Bytes>),
@@ -186,7 +186,7 @@ pub enum Reply {
     /// New ids, in order.
     Ids(Vec<Run>),
     /// Of a command about ids.
-    Id(Box<service::id::Answer>),
+    Id(Box<state::id::Answer>),
     /// About the coordination tree.
     Tree(Box<tree::Reply>),
     /// Of [`Call::Watch`].

@@ -582,7 +582,7 @@ fn goes_again(call: &Call) -> bool {
 mod tests {
     use super::*;
     use crate::api::Consistency;
-    use service::kv::{Batch, Bucket, Op};
+    use state::kv::{Batch, Bucket, Op};
 
     const CONN: ConnId = ConnId(1);
     const NOW: Mono = Mono(1);

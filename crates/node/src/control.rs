@@ -11,8 +11,8 @@ use crate::shard::Shard;
 use crate::spans::is_given;
 use base::{Incarnation, Mono, Refusal, ShardId};
 use protocols::raft::{Change, Role};
-use service::command::Command;
-use service::meta::{self, NodeRecord, ShardRecord};
+use state::command::Command;
+use state::meta::{self, NodeRecord, ShardRecord};
 use std::collections::BTreeSet;
 use std::time::Duration;
 

@@ -16,7 +16,7 @@ use base::codec::Writer;
 use base::{Bytes, ConnId, Failure, Index, Mono, NodeId, ReplicaId, ShardId, Stamp, Time};
 use protocols::liveness::{self, Liveness, SupportEpoch};
 use protocols::raft;
-use service::events::Events;
+use state::events::Events;
 use std::collections::BTreeMap;
 use storage::engine::{Engine, FetchId as RowFetch, ViewId};
 use storage::wal::Record;

@@ -11,7 +11,7 @@
 use base::codec::{DecodeError, Reader, Writer};
 use base::log::LogStart;
 use base::{Bytes, ReplicaId, ShardId};
-use service::{RowKey, ShardKind, Space};
+use state::{RowKey, ShardKind, Space};
 use std::collections::{BTreeMap, BTreeSet};
 use storage::engine::{Engine, Lookup};
 

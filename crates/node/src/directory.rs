@@ -24,8 +24,8 @@ use crate::node::{META, Node};
 use crate::peer::Message;
 use base::{Incarnation, Index, NodeId};
 use protocols::liveness;
-use service::Machine;
-use service::meta::ClusterMap;
+use state::Machine;
+use state::meta::ClusterMap;
 use std::collections::BTreeMap;
 
 impl Node {

@@ -2,7 +2,7 @@
 //!
 //! Of each namespace that is asked for, a node keeps a *stock*: a worker's window of time, or numbers
 //! of a range. From it a client is answered at once; before it runs out, more is asked of the shard,
-//! whose log gives nothing out twice (`service::id`). For that the node is a client of its own: its
+//! whose log gives nothing out twice (`state::id`). For that the node is a client of its own: its
 //! wishes have a connection, [`CONN`], and go the way of every request, to the leader wherever it is,
 //! with a deadline and an outcome. A wish whose outcome is unknown is forgotten; what it may have
 //! brought is lost, and nobody misses it.
@@ -16,7 +16,7 @@ use crate::core::Origin;
 use crate::node::Node;
 use base::{Bytes, ConnId, Failure, Mono, NotDone};
 use protocols::snowflake::{self, Recipe, Short, Stock, Supply, Wish};
-use service::id::{self, Answer};
+use state::id::{self, Answer};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 

@@ -26,7 +26,7 @@ use crate::api::{Call, Consistency, Reply, Request};
 use crate::core::Origin;
 use crate::node::{KV, Node};
 use base::{Bytes, ClusterId, ConnId, Failure, Mono, Refusal, ShardId, Stamp};
-use service::kv::sharded::is_sharded;
+use state::kv::sharded::is_sharded;
 use std::time::Duration;
 
 /// What a connection has seen of the keys: by its reads, and by its writes.

@@ -13,7 +13,7 @@ pub struct Options {
     /// Memtables and row cache.
     pub engine: storage::engine::EngineOptions,
     /// Bounds on keys, values and batches; may be set lower.
-    pub limits: service::kv::Limits,
+    pub limits: state::kv::Limits,
     /// Requests that may wait in this node over all connections. Default 65,536: at 20 us a request
     /// that is more than a second of work; beyond it "busy" is the better answer.
     pub requests_max: usize,
@@ -79,7 +79,7 @@ impl Default for Options {
                 ..liveness::Options::default()
             },
             engine: storage::engine::EngineOptions::default(),
-            limits: service::kv::Limits::default(),
+            limits: state::kv::Limits::default(),
             requests_max: 65_536,
             turn_requests: 256,
             turn_commands: 256,

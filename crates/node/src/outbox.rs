@@ -206,7 +206,7 @@ impl Outbox {
 mod tests {
     use super::*;
     use crate::api::Reply;
-    use service::kv::{self, Outcome};
+    use state::kv::{self, Outcome};
 
     const PEER: NodeId = NodeId(2);
     const VALUE: usize = 4 << 20;

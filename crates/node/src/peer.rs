@@ -15,13 +15,13 @@ use crate::spans::{Lead, Size, decode_leads, decode_sizes, encode_leads, encode_
 use base::codec::{DecodeError, Reader, Writer};
 use base::{Bytes, ConnId, Failure, Incarnation, Index, NodeId, ReplicaId, ShardId, Stamp, Term};
 use protocols::{liveness, raft};
-use service::ShardKind;
-use service::id;
-use service::kv::scan::{WalkReply, WalkRequest};
-use service::kv::{Batch, Outcome};
-use service::legs::Step;
-use service::meta::ClusterMap;
-use service::pack::{decode_failure, encode_failure};
+use state::ShardKind;
+use state::id;
+use state::kv::scan::{WalkReply, WalkRequest};
+use state::kv::{Batch, Outcome};
+use state::legs::Step;
+use state::meta::ClusterMap;
+use state::pack::{decode_failure, encode_failure};
 
 /// One message between nodes.
 #[derive(Clone, Debug, PartialEq)]
@@ -403,15 +403,13 @@ fn decode_call(r: &mut Reader) -> Result<Call, DecodeError> {
         7 => Call::HashMark,
         8 => Call::Transfer { shard: ShardId(r.u64()?), to: r.option(|r| Ok(NodeId(r.u64()?)))? },
         9 => Call::NodeReplace { node: NodeId(r.u64()?), incarnation: Incarnation(r.u64()?) },
-        10 => Call::Register(Box::new(service::meta::NodeRecord::decode(r)?)),
+        10 => Call::Register(Box::new(state::meta::NodeRecord::decode(r)?)),
         11 => Call::Id(id::Command::decode(r)?),
-        12 => Call::Tree(Box::new(tree::Call::Command(service::tree::Command::decode(r)?))),
+        12 => Call::Tree(Box::new(tree::Call::Command(state::tree::Command::decode(r)?))),
         13 => Call::Tree(Box::new(tree::Call::Sync)),
-        14 => Call::Members(Box::new(service::meta::Command::decode(r)?)),
-        15 => Call::Copy(Box::new(service::copies::Step::decode(r)?)),
-        16 => {
-            Call::Leg { shard: ShardId(r.u64()?), step: Box::new(service::legs::Step::decode(r)?) }
-        }
+        14 => Call::Members(Box::new(state::meta::Command::decode(r)?)),
+        15 => Call::Copy(Box::new(state::copies::Step::decode(r)?)),
+        16 => Call::Leg { shard: ShardId(r.u64()?), step: Box::new(state::legs::Step::decode(r)?) },
         17 => Call::Mark { shard: ShardId(r.u64()?) },
         18 => Call::Watch(Box::new(Watch::decode(r)?)),
         seen => return Err(DecodeError::unknown("call", seen)),
@@ -476,7 +474,7 @@ fn decode_result(r: &mut Reader) -> Result<Result<Reply, Failure>, DecodeError> 
         7 => Err(decode_failure(r)?),
         8 => Ok(Reply::Id(Box::new(id::Answer::decode(r)?))),
         9 => {
-            let (at, answer) = (r.u64()?, r.option(service::tree::Answer::decode)?);
+            let (at, answer) = (r.u64()?, r.option(state::tree::Answer::decode)?);
             Ok(Reply::Tree(Box::new(tree::Reply::Logged { at, answer })))
         }
         10 => Ok(Reply::Node(NodeId(r.u64()?))),

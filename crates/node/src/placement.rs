@@ -18,7 +18,7 @@
 
 use base::{Membership, NodeId, ReplicaId};
 use protocols::raft::Change;
-use service::meta::ClusterMap;
+use state::meta::ClusterMap;
 
 /// The most votes that a shard is given.
 const VOTERS_MAX: usize = 5;
@@ -151,7 +151,7 @@ impl View<'_> {
 mod tests {
     use super::*;
     use base::{ClusterId, Incarnation};
-    use service::meta::{Command, NodeRecord};
+    use state::meta::{Command, NodeRecord};
     use std::collections::BTreeSet;
 
     /// A cluster whose founders and newcomers have the incarnation 100 and their number, and one shard.

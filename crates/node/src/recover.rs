@@ -12,7 +12,7 @@ use crate::copies;
 use crate::node::Node;
 use crate::shard::Shard;
 use base::{Incarnation, Index, Membership, NodeId, ReplicaId, ShardId, Stamp, Term};
-use service::ShardKind;
+use state::ShardKind;
 
 impl Node {
     /// The copies that this node has, and those that it is to have and nobody has given it yet.

@@ -4,7 +4,7 @@
 use crate::core::Core;
 use crate::peer::Message;
 use base::{Incarnation, Mono, NodeId};
-use service::meta::{ClusterMap, NodeRecord};
+use state::meta::{ClusterMap, NodeRecord};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

@@ -24,10 +24,10 @@ use crate::effect::Fetch;
 use base::codec::DecodeError;
 use base::key::prefix_end;
 use base::{Bytes, Index, KeyRange, ReplicaId, ShardId, Stamp};
-use service::hash::StateHash;
-use service::kv::scan::{Cursor, Moment, Walk, WalkReply, WalkRequest};
-use service::kv::{Batch, Outcome, Pieces, Progress, Walker, read_piece};
-use service::{Loader, Machine, RowKey, Space};
+use state::hash::StateHash;
+use state::kv::scan::{Cursor, Moment, Walk, WalkReply, WalkRequest};
+use state::kv::{Batch, Outcome, Pieces, Progress, Walker, read_piece};
+use state::{Loader, Machine, RowKey, Space};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use storage::engine::{Limit, Lookup, ViewId};
 use storage::tables::DATA_ID_BYTES;
@@ -526,7 +526,7 @@ impl Scan {
             }
             Purpose::Sweep { found, .. } => {
                 found.extend(rows.map(|(key, _)| (space, key)));
-                if found.len() >= service::SWEEP_ROWS_MAX {
+                if found.len() >= state::SWEEP_ROWS_MAX {
                     self.left.clear();
                 }
             }
@@ -558,7 +558,7 @@ impl Reading {
             return (0, Next::Over);
         };
         let (mut rows, mut missing) = (Rows::default(), Vec::new());
-        for key in service::kv::reads(&piece) {
+        for key in state::kv::reads(&piece) {
             let data = spaces.iter().find(|(space, ..)| *space == key.space);
             let Some(full) = data.map(|(_, data, _)| engine_key(*data, &key.key)) else { continue };
             let row = match core.engine.get_at(view, &full) {
@@ -592,7 +592,7 @@ impl Reading {
 #[derive(Default)]
 struct Rows(BTreeMap<RowKey, Option<Bytes>>);
 
-impl service::Rows for Rows {
+impl state::Rows for Rows {
     fn get(&self, key: &RowKey) -> Option<Bytes> {
         self.0.get(key).cloned().flatten()
     }

@@ -28,8 +28,8 @@ use crate::peer::Message;
 use base::codec::{DecodeError, Reader, Writer};
 use base::log::LogStart;
 use base::{Bytes, Index, Mono, NodeId, ReplicaId, ShardId};
-use service::Space;
-use service::hash::StateHash;
+use state::Space;
+use state::hash::StateHash;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 

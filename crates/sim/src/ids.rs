@@ -9,8 +9,8 @@
 use base::time::MILLISECOND;
 use base::{Bytes, Random, Stamp};
 use protocols::snowflake::{Generator, Layout, Policy, Recipe, Refused, Window};
-use service::id::{AHEAD_MS, Answer, Command, Kind};
-use service::{Change, Machine, Reply, RowKey, Rows, ShardKind};
+use state::id::{AHEAD_MS, Answer, Command, Kind};
+use state::{Change, Machine, Reply, RowKey, Rows, ShardKind};
 use std::collections::BTreeMap;
 
 /// 2026-12-01T00:00:00Z in milliseconds, when every world begins.
@@ -158,7 +158,7 @@ impl World {
         let wall = (self.now_ms - self.lag_ms.min(self.now_ms)) * MILLISECOND;
         self.stamp = Stamp(wall.max(self.stamp.0 + 1));
         let mut changes = Vec::new();
-        let command = service::Command::Id(command);
+        let command = state::Command::Id(command);
         let reply = self.machine.apply(self.stamp, &command, &self.rows, &mut changes);
         for change in changes {
             match change {
@@ -213,7 +213,7 @@ impl World {
 
     /// The cluster comes back from an old backup, and an operator raises its epoch.
     fn restore(&mut self) {
-        let Some(backup) = self.backup.clone().filter(|_| self.epoch + 1 < service::id::EPOCHS)
+        let Some(backup) = self.backup.clone().filter(|_| self.epoch + 1 < state::id::EPOCHS)
         else {
             return;
         };

@@ -9,7 +9,7 @@ use crate::profile::{Fault, Profile};
 use base::{Bytes, ConnId};
 use node::Effect;
 use node::api::{Answer, Call, Consistency, FromConn, Reply};
-use service::kv::{self, Op, Outcome};
+use state::kv::{self, Op, Outcome};
 use std::collections::BTreeMap;
 use storage::wal::Record;
 

@@ -26,7 +26,7 @@ use axum::routing::any;
 use base::{Bytes, Failure, NotDone, Refusal};
 use node::api::{Call, Consistency, IDS_MAX, Reply};
 use node::snowflake::ulid;
-use service::id::Answer;
+use state::id::Answer;
 use std::fmt::Write;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -15,7 +15,7 @@ use crate::{Client, Site, arrival};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use base::Bytes;
-use service::users::DEFAULT;
+use state::users::DEFAULT;
 use std::sync::atomic::Ordering;
 use wire::visitor::{Strangers, Visitor};
 

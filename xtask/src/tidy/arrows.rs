@@ -16,27 +16,27 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     // A layer knows the handle and nothing else. The tests of each world run this one.
     ("layer", &["handle"]),
     ("lua", &["base"]),
-    ("service", &["base", "protocols", "lua"]),
-    ("node", &["base", "protocols", "storage", "wire", "service"]),
-    ("gateway", &["base", "wire", "service", "node"]),
-    ("runtime", &["base", "storage", "wire", "handle", "service", "node"]),
-    ("web", &["base", "wire", "service", "node", "runtime"]),
+    ("state", &["base", "protocols", "lua"]),
+    ("node", &["base", "protocols", "storage", "wire", "state"]),
+    ("gateway", &["base", "wire", "state", "node"]),
+    ("runtime", &["base", "storage", "wire", "handle", "state", "node"]),
+    ("web", &["base", "wire", "state", "node", "runtime"]),
     ("client", &["base", "protocols", "wire", "handle"]),
     ("lock", &["client"]),
     ("balance", &["base", "protocols"]),
     (
         "sim",
-        &["base", "protocols", "storage", "wire", "service", "node", "gateway", "handle", "layer"],
+        &["base", "protocols", "storage", "wire", "state", "node", "gateway", "handle", "layer"],
     ),
     (
         "underpin",
         &[
-            "base", "storage", "wire", "service", "node", "gateway", "runtime", "web", "client",
+            "base", "storage", "wire", "state", "node", "gateway", "runtime", "web", "client",
             "sim", "balance", "layer",
         ],
     ),
     // Bodies that feed bytes to every parser.
-    ("fuzz", &["base", "storage", "wire", "service", "node", "gateway"]),
+    ("fuzz", &["base", "storage", "wire", "state", "node", "gateway"]),
     // The same under libFuzzer; a workspace of its own.
     ("fuzz-targets", &["fuzz"]),
     // Beside the shipped crates: it explores two cores.
@@ -119,11 +119,11 @@ mod tests {
 
     #[test]
     fn an_arrow_upwards_is_a_problem() {
-        let found = check(&[&manifest("underpin-wire", "service.workspace = true\n")]);
+        let found = check(&[&manifest("underpin-wire", "state.workspace = true\n")]);
         assert_eq!(found.len(), 1);
         assert_eq!(
             found[0].to_string(),
-            "crates/x/Cargo.toml:6: wire must not know service; it may use: base"
+            "crates/x/Cargo.toml:6: wire must not know state; it may use: base"
         );
     }
 

@@ -10,7 +10,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Crates whose own assertions can be switched off.
-const CORES: &[&str] = &["protocols", "storage", "service", "node"];
+const CORES: &[&str] = &["protocols", "storage", "state", "node"];
 
 /// What is copied.
 const PARTS: &[&str] = &[

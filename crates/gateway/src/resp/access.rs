@@ -1,6 +1,6 @@
 //! Who a connection is, and whether it may do what it asks for.
 //!
-//! The rules are `service::users`'; this module applies them to everything that comes in, in one place:
+//! The rules are `state::users`'; this module applies them to everything that comes in, in one place:
 //! [`may`]. It is asked for each request, queued or not, for the command inside of UNDERPIN.ONCE and
 //! LOCK.FENCED, and once more when a transaction is executed. Scripts take the rules along ([`command`]).
 //!
@@ -13,10 +13,10 @@ use super::errors::Wrong;
 use super::table::{self, Spec};
 use crate::book::{Done, Task};
 use base::Bytes;
-use service::redis::args::is;
-use service::redis::table::{ADMIN, Group, LOADING, MOVABLE, NO_SCRIPT, PUBSUB};
-use service::redis::users::unfit;
-use service::users::{CATEGORIES, DEFAULT, Denied, Unfit, User, words};
+use state::redis::args::is;
+use state::redis::table::{ADMIN, Group, LOADING, MOVABLE, NO_SCRIPT, PUBSUB};
+use state::redis::users::unfit;
+use state::users::{CATEGORIES, DEFAULT, Denied, Unfit, User, words};
 use std::sync::Arc;
 
 /// Whether a request can be looked at now.
@@ -93,7 +93,7 @@ pub(super) fn may(conn: &Conn, resp: &Resp, spec: &Spec, args: &[Bytes]) -> Resu
 pub(super) fn command(state: &State, resp: &Resp, spec: &Spec, args: &[Bytes]) -> Vec<Bytes> {
     match resp.user(state) {
         Some(user) if spec.group == Group::Scripting && spec.has(MOVABLE) && !user.is_free() => {
-            service::redis::under(user, state.bucket(), args)
+            state::redis::under(user, state.bucket(), args)
         }
         _ => args.to_vec(),
     }

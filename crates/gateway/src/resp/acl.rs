@@ -1,4 +1,4 @@
-//! ACL: the users and what they may do. What changes them is `service::redis::users`; how a password gets
+//! ACL: the users and what they may do. What changes them is `state::redis::users`; how a password gets
 //! there, `access`.
 
 use super::Resp;
@@ -9,8 +9,8 @@ use super::table::{self, Spec};
 use base::time::MILLISECOND;
 use base::{Bytes, Time};
 use bytes::BytesMut;
-use service::redis::args::{integer, is};
-use service::users::{CATEGORIES, Denied, Rules};
+use state::redis::args::{integer, is};
+use state::users::{CATEGORIES, Denied, Rules};
 use wire::resp::Out;
 
 fn write_list<T: AsRef<[u8]>>(words: &[T], out: &mut Out) {
@@ -34,7 +34,7 @@ pub(super) fn list(conn: &mut Conn, resp: &mut Resp, _: Time, _: &[Bytes], buffe
     let closed = resp.options.password.is_some();
     let lines = resp.all_users().into_iter().map(|user| {
         let mut user = (*user).clone();
-        user.open &= !(closed && user.name == service::users::DEFAULT);
+        user.open &= !(closed && user.name == state::users::DEFAULT);
         user.line()
     });
     write_list(&lines.collect::<Vec<_>>(), &mut Out::new(buffer, conn.state.three));
@@ -88,7 +88,7 @@ pub(super) fn getuser(
 ) {
     let mut out = Out::new(buffer, conn.state.three);
     let Some(user) = resp.user_named(&args[2]) else { return out.null() };
-    let closed = resp.options.password.is_some() && user.name == service::users::DEFAULT;
+    let closed = resp.options.password.is_some() && user.name == state::users::DEFAULT;
     out.map(6);
     out.bulk(b"flags");
     let open = user.open && !closed;

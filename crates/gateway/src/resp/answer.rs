@@ -1,7 +1,7 @@
 //! Answers of commands to bytes, for both versions of the protocol.
 
-use service::kv::Answer;
-use service::redis::errors::refusal;
+use state::kv::Answer;
+use state::redis::errors::refusal;
 use wire::resp::Out;
 
 /// Writes the answer to a command.
@@ -17,7 +17,7 @@ pub(super) fn write(answer: &Answer, out: &mut Out) {
         Answer::Status(text) => out.status(text),
         Answer::Error(text) => out.error(text),
         Answer::Boolean(truth) => out.boolean(*truth),
-        Answer::Double(number) => out.double_text(&service::redis::number::text(number.get())),
+        Answer::Double(number) => out.double_text(&state::redis::number::text(number.get())),
         Answer::Decimal(text) => out.double_text(text),
         Answer::Verbatim(text) => out.verbatim(text),
         Answer::BigNumber(digits) => out.big_number(digits),

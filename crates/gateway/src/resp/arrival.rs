@@ -3,7 +3,7 @@
 use super::conn::Conn;
 use super::{Resp, access, audit};
 use base::{Bytes, Time};
-use service::users::DEFAULT;
+use state::users::DEFAULT;
 use wire::visitor::{Beginning, Strangers};
 
 /// What its introduction said; all is off for a connection without one.

@@ -6,7 +6,7 @@ use super::table::{self, Spec, WRITE};
 use super::{Resp, access};
 use crate::audit::{Entry, NAMES_MAX};
 use base::{Bytes, Time};
-use service::redis::table::{ADMIN, DANGEROUS, NO_AUTH};
+use state::redis::table::{ADMIN, DANGEROUS, NO_AUTH};
 
 /// Notes a request and the one inside of it, if they are to be noted.
 pub(super) fn tell(conn: &Conn, resp: &Resp, now: Time, args: &[Bytes]) {

@@ -10,19 +10,19 @@ use base::{Bytes, Time};
 use bytes::BytesMut;
 use node::api::copies::{Ask, Quorum};
 use node::api::{Call, FromConn, Reply};
-use service::copies::{agrees, is_leaderless};
-use service::kv::{Answer, BUCKETS, Bucket, Op, Outcome};
-use service::meta::{BucketRecord, COPIES_MAX, Command, Members};
-use service::redis::Shape;
-use service::redis::args::{is, natural};
-use service::redis::errors::{DB_RANGE, NOT_AN_INTEGER};
-use service::redis::table::{Group, KEYSPACE, PUBSUB, READ, WRITE};
+use state::copies::{agrees, is_leaderless};
+use state::kv::{Answer, BUCKETS, Bucket, Op, Outcome};
+use state::meta::{BucketRecord, COPIES_MAX, Command, Members};
+use state::redis::Shape;
+use state::redis::args::{is, natural};
+use state::redis::errors::{DB_RANGE, NOT_AN_INTEGER};
+use state::redis::table::{Group, KEYSPACE, PUBSUB, READ, WRITE};
 
 type Plan = Result<(Call, Want), Wrong>;
 
 /// Whether SELECT names a bucket that only the cluster knows.
 pub(super) fn is_made(name: &[u8]) -> bool {
-    match service::kv::number::parse_integer(name) {
+    match state::kv::number::parse_integer(name) {
         Some(number) => (i64::from(BUCKETS)..=i64::from(u16::MAX)).contains(&number),
         None => name.first().is_some_and(u8::is_ascii_alphabetic),
     }
@@ -30,7 +30,7 @@ pub(super) fn is_made(name: &[u8]) -> bool {
 
 /// SELECT name
 pub(super) fn find(name: &Bytes) -> (Call, Want) {
-    let number = service::kv::number::parse_integer(name).is_some();
+    let number = state::kv::number::parse_integer(name).is_some();
     let otherwise = if number { DB_RANGE } else { NOT_AN_INTEGER };
     (Call::Copies(Box::new(Ask::Find(name.clone()))), Want::Select { otherwise })
 }

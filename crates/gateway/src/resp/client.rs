@@ -6,7 +6,7 @@ use super::errors::{SYNTAX, Wrong};
 use super::local::{answer, positive, seconds_since, valid_name};
 use base::{Bytes, ConnId, Time};
 use bytes::BytesMut;
-use service::redis::args::is;
+use state::redis::args::is;
 use std::fmt::Write;
 use wire::resp::Out;
 

@@ -7,8 +7,8 @@ use super::local::answer;
 use super::table::{self, Spec};
 use base::{Bytes, Time};
 use bytes::BytesMut;
-use service::redis::args::is;
-use service::redis::args::matches;
+use state::redis::args::is;
+use state::redis::args::matches;
 use wire::resp::Out;
 
 fn write_info(spec: &Spec, out: &mut Out) {
@@ -154,7 +154,7 @@ pub(super) fn getkeys(
 
 fn keys(args: &[Bytes]) -> Result<Vec<&Bytes>, Wrong> {
     let spec = table::find(args).map_err(|_| "ERR Invalid command specified")?;
-    if spec.keys.0 == 0 && !spec.has(service::redis::table::MOVABLE) {
+    if spec.keys.0 == 0 && !spec.has(state::redis::table::MOVABLE) {
         return Err("ERR The command has no key arguments".into());
     }
     if !spec.takes(args.len()) {

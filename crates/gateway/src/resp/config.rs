@@ -13,9 +13,9 @@ use super::table::Context;
 use base::{Bytes, Time};
 use bytes::BytesMut;
 use node::api::{Call, channel};
-use service::events::Events;
-use service::kv::BUCKETS;
-use service::redis::args::{is, matches};
+use state::events::Events;
+use state::kv::BUCKETS;
+use state::redis::args::{is, matches};
 use std::time::Duration;
 use wire::resp::Out;
 

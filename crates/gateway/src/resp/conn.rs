@@ -22,12 +22,12 @@ use bytes::BytesMut;
 use node::api::copies::Quorum;
 use node::api::{Answer, BYTES_IN_FLIGHT_MAX, Call, Consistency, FromConn};
 use node::api::{REQUESTS_IN_FLIGHT_MAX, Reply, Request, channel};
-use service::kv::scan::WalkReply;
-use service::kv::{self, Batch, Bucket, Op, Outcome, PIECE_COST};
-use service::redis::Shape;
-use service::redis::args::is;
-use service::redis::table::ADMIN;
-use service::users::{DEFAULT, database_name};
+use state::kv::scan::WalkReply;
+use state::kv::{self, Batch, Bucket, Op, Outcome, PIECE_COST};
+use state::redis::Shape;
+use state::redis::args::is;
+use state::redis::table::ADMIN;
+use state::users::{DEFAULT, database_name};
 use std::collections::VecDeque;
 use std::time::Duration;
 use wire::resp::{Out, Parser, Step};
@@ -60,7 +60,7 @@ fn deadline(resp: &Resp, now: Time, spec: &Spec, call: &Call) -> Mono {
     };
     match &batch.ops[..] {
         [(_, Op::Command(args)), ..] if spec.has(table::BLOCKING) => {
-            match service::redis::patience_ms(args) {
+            match state::redis::patience_ms(args) {
                 Some(0) => Mono(u64::MAX),
                 Some(ms) => Mono(usual.0.saturating_add(ms.saturating_mul(MILLISECOND))),
                 None => usual,
@@ -503,7 +503,7 @@ impl Conn {
                 let command = access::command(&self.state, resp, spec, args);
                 let call = Call::Kv(Batch::one(context.db, Op::Command(command)));
                 let seq = self.send(resp, now, spec, call, Want::Kv(Shape::Plain), cost, out);
-                if service::redis::patience_ms(args).is_some() {
+                if state::redis::patience_ms(args).is_some() {
                     self.wait_for(seq); // As Redis does: what follows comes after it.
                 }
             }

@@ -27,10 +27,10 @@ use super::table::Context;
 use base::{Bytes, NodeId, ShardId};
 use node::api::Call;
 use node::api::copies::Ask;
-use service::kv::Bucket;
-use service::kv::scan::{Cursor, Moment, Walk, WalkReply, WalkRequest};
-use service::redis::Shape;
-use service::redis::args::{is, natural};
+use state::kv::Bucket;
+use state::kv::scan::{Cursor, Moment, Walk, WalkReply, WalkRequest};
+use state::redis::Shape;
+use state::redis::args::{is, natural};
 use wire::resp::Out;
 
 /// The kind of a key whose value is a string and stands as it is, and of one that DUMP has.

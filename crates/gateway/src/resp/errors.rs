@@ -1,6 +1,6 @@
 //! What went wrong, in the words that Redis clients know.
 //!
-//! Refusals read as Redis 7 words them (`service::redis::errors`). Failures that a single Redis server does not have get the words of a Redis Cluster
+//! Refusals read as Redis 7 words them (`state::redis::errors`). Failures that a single Redis server does not have get the words of a Redis Cluster
 //! where the meaning is the same, because clients already act rightly on them:
 //!
 //! | what happened | word | what clients do |
@@ -16,7 +16,7 @@
 
 use super::table::Spec;
 use base::{Failure, NotDone};
-pub(super) use service::redis::errors::{SYNTAX, Wrong, arity, quotable, too_large};
+pub(super) use state::redis::errors::{SYNTAX, Wrong, arity, quotable, too_large};
 
 pub(super) const NO_AUTH: Wrong = Wrong::of("NOAUTH Authentication required.");
 pub(super) const WRONG_PASS: Wrong =
@@ -66,7 +66,7 @@ pub(super) fn failure(spec: &Spec, failure: &Failure) -> Wrong {
             "UNKNOWN whether this was done can't be told; read before sending it again, or use \
              UNDERPIN.ONCE",
         ),
-        Failure::Refused(refused) => service::redis::errors::refusal(spec.name, refused),
+        Failure::Refused(refused) => state::redis::errors::refusal(spec.name, refused),
     }
 }
 

@@ -14,10 +14,10 @@ use super::slot::Want;
 use super::table::{self, Context, Run};
 use base::Bytes;
 use node::api::{Call, FromConn};
-use service::kv::{Batch, Condition, Op};
-use service::lock;
-use service::redis::Shape;
-use service::redis::args::natural;
+use state::kv::{Batch, Condition, Op};
+use state::lock;
+use state::redis::Shape;
+use state::redis::args::natural;
 
 /// LOCK.FENCED name fence command [argument ...]
 pub(super) fn fenced(

@@ -23,8 +23,8 @@ use base::Bytes;
 use base::time::MILLISECOND;
 use node::api::{Call, IDS_MAX, Reply};
 use node::snowflake::{Layout, Policy, Recipe};
-use service::id::{Answer, Command, Described, Kind, WORKERS_MAX};
-use service::redis::args::{is, natural};
+use state::id::{Answer, Command, Described, Kind, WORKERS_MAX};
+use state::redis::args::{is, natural};
 use wire::resp::Out;
 
 type Plan = Result<(Call, Want), Wrong>;

@@ -10,8 +10,8 @@ use super::table::{self, COMMANDS, Spec};
 use base::time::SECOND;
 use base::{Bytes, Time};
 use bytes::BytesMut;
-use service::redis::args::is;
-use service::redis::table::FAST;
+use state::redis::args::is;
+use state::redis::table::FAST;
 use std::collections::{BTreeMap, VecDeque};
 use wire::resp::Out;
 

@@ -10,7 +10,7 @@ use base::{Bytes, Time};
 use bytes::BytesMut;
 use node::WITHIN_MAX;
 use node::api::{Call, Consistency};
-use service::redis::args::{is, natural};
+use state::redis::args::{is, natural};
 
 /// The levels by name. Some promise different things where data lies on many shards or copies take
 /// writes; with one log the same way of reading keeps them all.

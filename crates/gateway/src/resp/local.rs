@@ -10,8 +10,8 @@ use base::time::{MILLISECOND, SECOND};
 use base::{Bytes, Time};
 use bytes::BytesMut;
 use node::api::FromConn;
-use service::redis::args::{database, integer, is};
-use service::users::DEFAULT;
+use state::redis::args::{database, integer, is};
+use state::users::DEFAULT;
 use wire::resp::Out;
 use wire::visitor::Strangers;
 

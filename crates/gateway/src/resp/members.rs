@@ -7,8 +7,8 @@ use super::slot::Want;
 use super::table::Context;
 use base::{Bytes, Incarnation, NodeId};
 use node::api::Call;
-use service::meta::Command;
-use service::redis::args::{is, natural};
+use state::meta::Command;
+use state::redis::args::{is, natural};
 
 type Plan = Result<(Call, Want), Wrong>;
 

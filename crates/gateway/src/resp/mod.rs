@@ -5,7 +5,7 @@
 //! 1. [`Gateway::receive`] hands the bytes to the connection's parser (`wire::resp`), which finds
 //!    `[GET, k]`.
 //! 2. `table` finds the command's [`Spec`](table::Spec): its arity, its flags, its function.
-//! 3. `service::redis` reads the arguments and makes `Op::Get(k)`; the connection takes a *slot* at the end of
+//! 3. `state::redis` reads the arguments and makes `Op::Get(k)`; the connection takes a *slot* at the end of
 //!    its queue and the request goes out with the slot's number.
 //! 4. [`Gateway::answer`] puts the answer into that slot. Slots are written out from the front, so
 //!    replies keep the order of requests, in whatever order answers come.

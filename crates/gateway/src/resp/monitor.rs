@@ -8,7 +8,7 @@ use base::time::{MILLISECOND, SECOND};
 use base::{Bytes, ConnId, Time};
 use bytes::BytesMut;
 use node::api::FromConn;
-use service::redis::table::ADMIN;
+use state::redis::table::ADMIN;
 
 /// MONITOR
 pub(super) fn monitor(

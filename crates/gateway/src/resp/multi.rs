@@ -30,9 +30,9 @@ use base::{Bytes, Failure, Key};
 use bytes::BytesMut;
 use node::api::watch::{self, Version, Watched};
 use node::api::{Call, FromConn, Reply};
-use service::kv::sharded::is_sharded;
-use service::kv::{self, Batch, Bucket, Condition, Op, Outcome};
-use service::redis::Shape;
+use state::kv::sharded::is_sharded;
+use state::kv::{self, Batch, Bucket, Condition, Op, Outcome};
+use state::redis::Shape;
 use std::ops::Range;
 use wire::resp::Out;
 

@@ -21,9 +21,9 @@ use super::table::Context;
 use super::table::{self, Run};
 use base::Bytes;
 use node::api::{Call, FromConn};
-use service::kv::{Batch, Op};
-use service::redis::Shape;
-use service::redis::args::{is, natural};
+use state::kv::{Batch, Op};
+use state::redis::Shape;
+use state::redis::args::{is, natural};
 
 /// UNDERPIN.SESSION OPEN ttl-ms | CLOSE session
 pub(super) fn session(

@@ -13,8 +13,8 @@ use crate::guard::sleep;
 use base::{Bytes, ConnId, Mono, Time};
 use bytes::BytesMut;
 use node::api::FromConn;
-use service::redis::args::{integer, is};
-use service::redis::table::{CONNECTION, PUBSUB};
+use state::redis::args::{integer, is};
+use state::redis::table::{CONNECTION, PUBSUB};
 use std::time::Duration;
 use wire::resp::Out;
 

@@ -20,7 +20,7 @@ use base::{Bytes, Index, NodeId, ReplicaId, ShardId, Term};
 use node::api::Call;
 use node::api::channel::{self, Ask};
 use node::api::recover::{Copy, Heir, Stranded, TakeOver, stranded};
-use service::redis::args::is;
+use state::redis::args::is;
 use std::collections::BTreeSet;
 use wire::resp::Out;
 

@@ -3,7 +3,7 @@
 use super::Resp;
 use super::conn::Conn;
 use base::{Bytes, Mono, Time};
-use service::users::Denied;
+use state::users::Denied;
 use std::collections::VecDeque;
 use std::time::Duration;
 

@@ -5,7 +5,7 @@ use super::{acl, channels, config, local, monitor, multi, pause, server, status,
 use super::{latency, slowlog, tracking, walk};
 use Group::{Connection, Generic, PubSub, Server, Underpin};
 use Run::{Call, Flow, Local};
-use service::redis::table::{
+use state::redis::table::{
     ADMIN, CONNECTION, DANGEROUS, FAST, Group, KEYSPACE, LOADING, NO_SCRIPT, PUBSUB, READ, STALE,
     WRITE,
 };

@@ -14,7 +14,7 @@ use base::time::SECOND;
 use base::{Bytes, Time};
 use bytes::BytesMut;
 use node::api::Call;
-use service::redis::args::is;
+use state::redis::args::is;
 use wire::resp::Out;
 
 /// Whatever was asked for is so already.

@@ -9,10 +9,10 @@ use base::key::KEY_BYTES_MAX;
 use base::{Bytes, KeyRange, NodeId, ShardId};
 use node::api::Call;
 use node::api::copies::Ask;
-use service::kv::scan::{Walk, WalkReply, WalkRequest};
-use service::meta::{COPIES_MAX, Command, SHARDS_MAX};
-use service::redis::Shape;
-use service::redis::args::{is, natural};
+use state::kv::scan::{Walk, WalkReply, WalkRequest};
+use state::meta::{COPIES_MAX, Command, SHARDS_MAX};
+use state::redis::Shape;
+use state::redis::args::{is, natural};
 use wire::resp::Out;
 
 type Plan = Result<(Call, Want), Wrong>;

@@ -10,8 +10,8 @@ use super::{Resp, answer, buckets, channels, copy, ids, memory, shards, walk, wa
 use base::{Bytes, Failure, Key, Mono};
 use bytes::BytesMut;
 use node::api::{Call, Reply};
-use service::kv::{Answer, Bucket, Outcome};
-use service::redis::Shape;
+use state::kv::{Answer, Bucket, Outcome};
+use state::redis::Shape;
 use wire::resp::Out;
 
 /// A reply that is still to be written.

@@ -15,7 +15,7 @@ use super::table::{NO_AUTH, Spec};
 use base::time::SECOND;
 use base::{Bytes, Time};
 use bytes::BytesMut;
-use service::redis::args::{integer, is};
+use state::redis::args::{integer, is};
 use std::collections::VecDeque;
 use wire::resp::Out;
 

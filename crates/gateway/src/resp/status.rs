@@ -8,7 +8,7 @@ use super::table::Context;
 use super::{Resp, info};
 use base::{Bytes, Index, NodeId, ReplicaId, ShardId};
 use node::api::{Call, NodeStatus, ShardStatus, Status};
-use service::redis::args::{integer, is, natural};
+use state::redis::args::{integer, is, natural};
 use wire::resp::Out;
 
 type Plan = Result<(Call, Want), Wrong>;

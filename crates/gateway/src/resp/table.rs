@@ -1,4 +1,4 @@
-//! The commands: those on keys, which `service::redis` has, and those about connections, the server
+//! The commands: those on keys, which `state::redis` has, and those about connections, the server
 //! and the cluster. COMMAND and its subcommands show the same table.
 
 use super::conn::Conn;
@@ -13,16 +13,16 @@ use base::time::MILLISECOND;
 use base::{Bytes, Time};
 use bytes::BytesMut;
 use node::api::{Call, FromConn};
-use service::kv::Bucket;
-use service::redis::table::{
+use state::kv::Bucket;
+use state::redis::table::{
     ADMIN, ALLOW_BUSY, COMMANDS as KEYED, CONNECTION, DANGEROUS, DENY_OOM, FAST, Group, KEYSPACE,
     LOADING, NO_SCRIPT, SKIP_SLOWLOG, STALE, place,
 };
-pub(super) use service::redis::table::{BLOCKING, NO_AUTH, PUBSUB, READ, WRITE};
-use service::redis::{self, Plan};
+pub(super) use state::redis::table::{BLOCKING, NO_AUTH, PUBSUB, READ, WRITE};
+use state::redis::{self, Plan};
 
 /// A command.
-pub(super) type Spec = service::redis::table::Spec<Run>;
+pub(super) type Spec = state::redis::table::Spec<Run>;
 
 /// What a command's meaning may depend on.
 pub(super) struct Context {

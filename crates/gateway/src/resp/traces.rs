@@ -56,7 +56,7 @@ pub(super) fn wish(
     };
     match context {
         Ok(context) => {
-            conn.traced = Some(Wish { context, all: service::redis::args::is(&args[1], "on") });
+            conn.traced = Some(Wish { context, all: state::redis::args::is(&args[1], "on") });
             let id = format!("{:032x}", context.trace);
             Out::new(buffer, conn.state.three).bulk(id.as_bytes());
         }

@@ -12,7 +12,7 @@ use base::{Bytes, ConnId, Time};
 use bytes::BytesMut;
 use node::api::Call;
 use node::api::channel::{self, Caching};
-use service::redis::args::{integer, is};
+use state::redis::args::{integer, is};
 use wire::resp::Out;
 
 /// What a connection said about keys that it keeps.

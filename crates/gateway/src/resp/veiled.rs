@@ -14,9 +14,9 @@ use super::{access, walk};
 use base::Bytes;
 use node::api::copies::Ask;
 use node::api::{Call, FromConn};
-use service::copies::is_leaderless;
-use service::kv::scan::{Cursor, Found, Walk, WalkReply, slot};
-use service::kv::sharded::is_ordered;
+use state::copies::is_leaderless;
+use state::kv::scan::{Cursor, Found, Walk, WalkReply, slot};
+use state::kv::sharded::is_ordered;
 use wire::resp::Out;
 
 /// Keys in one answer at most.

@@ -9,9 +9,9 @@ use super::table::Context;
 use base::Bytes;
 use bytes::BytesMut;
 use node::api::{Call, Reply};
-use service::kv::scan::{Cursor, Walk, WalkReply, WalkRequest};
-use service::redis::args::{integer, is};
-use service::row::Kind;
+use state::kv::scan::{Cursor, Walk, WalkReply, WalkRequest};
+use state::redis::args::{integer, is};
+use state::row::Kind;
 use std::collections::VecDeque;
 use wire::resp::Out;
 
@@ -45,7 +45,7 @@ pub(super) fn scan(_: &mut Conn, _: &mut Resp, context: &Context, args: &[Bytes]
 
 /// LOCK.SCAN cursor [MATCH pattern] [COUNT count]: names of locks that are held or were a while ago.
 pub(super) fn locks(conn: &mut Conn, resp: &mut Resp, context: &Context, args: &[Bytes]) -> Plan {
-    let context = Context { now: context.now, db: service::lock::BUCKET, spec: context.spec };
+    let context = Context { now: context.now, db: state::lock::BUCKET, spec: context.spec };
     scan(conn, resp, &context, args)
 }
 

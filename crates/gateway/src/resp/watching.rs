@@ -17,8 +17,8 @@ use super::table::Context;
 use base::Bytes;
 use node::api::Call;
 use node::api::watch::{KeyChange, Seen, Watch, Watched};
-use service::redis::args::{is, natural};
-use service::row::{Kind, Row};
+use state::redis::args::{is, natural};
+use state::row::{Kind, Row};
 use wire::resp::Out;
 
 /// How long a watcher may wait at a time, in milliseconds: an hour.

@@ -10,9 +10,9 @@ use super::request::Request;
 use crate::audit::{Entry, NAMES_MAX};
 use crate::guard::Guard;
 use base::{Bytes, ConnId};
-use service::tree::Op;
-use service::tree::query::Query;
-use service::users::{DEFAULT, Reach, User};
+use state::tree::Op;
+use state::tree::query::Query;
+use state::users::{DEFAULT, Reach, User};
 use std::sync::Arc;
 use wire::visitor::{Strangers, Visitor};
 

@@ -1,8 +1,8 @@
 //! Answers and events as bytes.
 
-use service::tree::acl::{Acl, Id};
-use service::tree::query::{Found, Notice};
-use service::tree::{Done, Error, Form, Op, Stat};
+use state::tree::acl::{Acl, Id};
+use state::tree::query::{Found, Notice};
+use state::tree::{Done, Error, Form, Op, Stat};
 use wire::zookeeper::jute::Writer;
 use wire::zookeeper::op;
 

@@ -1,9 +1,9 @@
 //! What a request's bytes ask for.
 
 use base::Bytes;
-use service::tree::acl::{Acl, Id};
-use service::tree::query::{Query, Rewatch, WatchKind};
-use service::tree::{Form, Op};
+use state::tree::acl::{Acl, Id};
+use state::tree::query::{Query, Rewatch, WatchKind};
+use state::tree::{Form, Op};
 use wire::zookeeper::jute::{Malformed, Reader};
 use wire::zookeeper::op;
 

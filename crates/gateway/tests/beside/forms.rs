@@ -250,7 +250,7 @@ impl Maker {
                 continue;
             }
             // A mistake may make it wait for long, or for ever.
-            if service::redis::patience_ms(&request).is_some_and(|ms| !(1..1_000).contains(&ms)) {
+            if state::redis::patience_ms(&request).is_some_and(|ms| !(1..1_000).contains(&ms)) {
                 continue;
             }
             return request;

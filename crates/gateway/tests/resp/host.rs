@@ -9,9 +9,9 @@ use node::api::{
     Answer, Call, FromConn, Gateway, IdCounts, NodeStatus, Push, Reply, Request, ShardStatus,
     Status, Told, channel,
 };
-use service::kv::{self, Batch, Outcome, Progress, ReadOutcome, Walker, scan::WalkRequest};
-use service::row::{self, Row};
-use service::{Change, Changes, Command, Machine, RowKey, Rows, ShardKind, Space};
+use state::kv::{self, Batch, Outcome, Progress, ReadOutcome, Walker, scan::WalkRequest};
+use state::row::{self, Row};
+use state::{Change, Changes, Command, Machine, RowKey, Rows, ShardKind, Space};
 use std::collections::BTreeMap;
 use underpin_gateway::resp::{Options, Resp};
 
@@ -285,9 +285,9 @@ impl Host {
             }
         }
         match reply {
-            service::Reply::Kv(outcome) => Ok(Reply::Kv(outcome)),
-            service::Reply::Session(session) => Ok(Reply::Session(session)),
-            service::Reply::Failed(failure) => Err(failure),
+            state::Reply::Kv(outcome) => Ok(Reply::Kv(outcome)),
+            state::Reply::Session(session) => Ok(Reply::Session(session)),
+            state::Reply::Failed(failure) => Err(failure),
             // As a node answers: the place in the log where it was done.
             _ => Ok(Reply::Index(Index(1))),
         }

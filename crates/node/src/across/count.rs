@@ -5,8 +5,8 @@ use crate::api::{Call, Reply};
 use crate::core::Origin;
 use crate::node::Node;
 use base::{Failure, Mono, ShardId};
-use service::kv::Bucket;
-use service::kv::scan::{Walk, WalkReply, WalkRequest};
+use state::kv::Bucket;
+use state::kv::scan::{Walk, WalkReply, WalkRequest};
 
 /// Shards that are counted at a time.
 const AT_ONCE: usize = 64;

@@ -13,10 +13,10 @@
 
 use crate::node::KV;
 use base::{Bytes, KeyRange, ShardId, Stamp};
-use service::kv::Batch;
-use service::kv::sharded::is_sharded;
-use service::legs::{Bounds, Prefix};
-use service::meta::ClusterMap;
+use state::kv::Batch;
+use state::kv::sharded::is_sharded;
+use state::legs::{Bounds, Prefix};
+use state::meta::ClusterMap;
 use std::collections::BTreeMap;
 
 /// Ranges, each with the versions that shards had before it was read.

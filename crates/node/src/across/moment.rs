@@ -23,8 +23,8 @@ use crate::core::Origin;
 use crate::node::{KV, META, Node};
 use crate::scan::new_name;
 use base::{Failure, Mono, NodeId, Refusal, ShardId};
-use service::kv::scan::{self, Walk, WalkReply, WalkRequest};
-use service::kv::{Answer, Bucket, Outcome};
+use state::kv::scan::{self, Walk, WalkReply, WalkRequest};
+use state::kv::{Answer, Bucket, Outcome};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

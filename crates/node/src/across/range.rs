@@ -13,9 +13,9 @@ use crate::control::RANGES_LEVEL;
 use crate::core::Origin;
 use crate::node::Node;
 use base::{Bytes, Failure, Key, KeyRange, Mono, NotDone, Refusal, Stamp};
-use service::kv::scan::{Cursor, Found, Walk, WalkReply, WalkRequest};
-use service::kv::sharded::{is_ordered, of_prefix};
-use service::kv::{Bucket, Walker, glob};
+use state::kv::scan::{Cursor, Found, Walk, WalkReply, WalkRequest};
+use state::kv::sharded::{is_ordered, of_prefix};
+use state::kv::{Bucket, Walker, glob};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 

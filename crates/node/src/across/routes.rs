@@ -3,10 +3,10 @@
 use crate::api::Call;
 use crate::node::{KV, META, Node, TREE};
 use base::{Bytes, Refusal, ShardId};
-use service::kv::scan::{Walk, WalkRequest};
-use service::kv::sharded::{at_position, is_ordered, is_sharded};
-use service::kv::{Batch, Bucket, Op};
-use service::meta::ClusterMap;
+use state::kv::scan::{Walk, WalkRequest};
+use state::kv::sharded::{at_position, is_ordered, is_sharded};
+use state::kv::{Batch, Bucket, Op};
+use state::meta::ClusterMap;
 use std::collections::BTreeMap;
 
 /// How far shards that are being given their keys have come, as others said; see [`Node::learn_moved`].
@@ -112,7 +112,7 @@ impl Node {
                     differs(self.shard_of_key(*bucket, from)?)
                         || differs(self.shard_of_key(*other, to)?)
                 }
-                Op::Command(args) if is_sharded(*bucket) && service::redis::roams(args) => true,
+                Op::Command(args) if is_sharded(*bucket) && state::redis::roams(args) => true,
                 _ => {
                     let mut differ = false;
                     for key in op.keys() {

@@ -8,8 +8,8 @@ use super::Purpose;
 use crate::api::Reply;
 use crate::node::Node;
 use base::{Failure, Mono, NodeId, ShardId};
-use service::kv::{Answer, Outcome};
-use service::legs::{Name, Step};
+use state::kv::{Answer, Outcome};
+use state::legs::{Name, Step};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

@@ -20,13 +20,13 @@ use crate::control::RANGES_LEVEL;
 use crate::core::{Origin, Wish};
 use crate::node::{KV, Node};
 use base::{Bytes, Failure, Mono, NotDone, Refusal, ShardId, Stamp};
-use service::computed::{self, RowChange};
-use service::events::Events;
-use service::kv::sharded::is_sharded;
-use service::kv::{self, Answer, BUCKETS, Batch, Bucket, Op, Outcome, ReadOutcome};
-use service::legs::{Bounds, Name, Prefix, Step, changed_key, is_bounds};
-use service::row::{self, Home, Owner};
-use service::{Change, Changes, RowKey, Rows};
+use state::computed::{self, RowChange};
+use state::events::Events;
+use state::kv::sharded::is_sharded;
+use state::kv::{self, Answer, BUCKETS, Batch, Bucket, Op, Outcome, ReadOutcome};
+use state::legs::{Bounds, Name, Prefix, Step, changed_key, is_bounds};
+use state::row::{self, Home, Owner};
+use state::{Change, Changes, RowKey, Rows};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -440,7 +440,7 @@ impl Node {
         let mut said = Vec::new();
         changes.retain(|change| {
             let Change::Put(place, text) = change else { return true };
-            let Some((sharded, channel)) = service::channel::of_place(place) else { return true };
+            let Some((sharded, channel)) = state::channel::of_place(place) else { return true };
             said.push(channel::Message { sharded, channel, text: text.clone() });
             false
         });

@@ -18,7 +18,7 @@ use crate::core::Origin;
 use crate::node::Node;
 use base::time::MILLISECOND;
 use base::{Bytes, ConnId, Failure, KeyRange, Mono, Refusal, ShardId};
-use service::kv::sharded::{at_position, of_prefix};
+use state::kv::sharded::{at_position, of_prefix};
 use std::collections::BTreeMap;
 use std::time::Duration;
 

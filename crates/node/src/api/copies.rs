@@ -1,8 +1,8 @@
 //! What clients want of buckets without a leader, and of all buckets at once.
 
 use base::{Bytes, NodeId};
-use service::kv::scan::WalkRequest;
-use service::kv::{Bucket, Op};
+use state::kv::scan::WalkRequest;
+use state::kv::{Bucket, Op};
 
 /// What a client wants of them. Answers are as those of [`Call::Kv`](super::Call::Kv).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,7 +31,7 @@ pub enum Ask {
     /// A view of all shards that have a leader, as of one moment. Answers its name; then of each shard its
     /// number, the node whose view it is, and its bucket, 0 for all databases.
     Moment,
-    /// What that node has of it: [`Moment`](service::kv::scan::Moment).
+    /// What that node has of it: [`Moment`](state::kv::scan::Moment).
     Of(NodeId, WalkRequest),
 }
 

@@ -4,7 +4,7 @@
 use crate::descriptor::{kind_byte, kind_of};
 use base::codec::{DecodeError, Reader, Writer};
 use base::{Index, Membership, NodeId, ReplicaId, ShardId, Stamp, Term};
-use service::ShardKind;
+use state::ShardKind;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A copy of a shard that a node has.

@@ -1,7 +1,7 @@
 //! What connections to a coordination tree ask, and what they are told.
 
-use service::tree::query::{Found, Notice, Query};
-use service::tree::{Answer, By, Command, Error};
+use state::tree::query::{Found, Notice, Query};
+use state::tree::{Answer, By, Command, Error};
 
 /// What is asked of this node's replica of the tree. A connection's first call joins a session or
 /// asks for [`Call::Facts`]; its calls are carried out in the order of their numbers.

@@ -10,7 +10,7 @@
 
 use base::codec::{DecodeError, Reader, Writer};
 use base::{Bytes, Key, ShardId};
-use service::kv::Bucket;
+use state::kv::Bucket;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
@@ -108,7 +108,7 @@ pub struct KeyChange {
     pub key: Key,
     /// The version that it got; for one that is gone, the version at which it went.
     pub version: u64,
-    /// Its row, as `service::row` reads it; `None`: it is gone.
+    /// Its row, as `state::row` reads it; `None`: it is gone.
     pub row: Option<Bytes>,
 }
 

@@ -9,8 +9,8 @@ use crate::api::channel::Caching;
 use crate::api::{Push, Told};
 use crate::effect::Effect;
 use base::{ConnId, Key};
-use service::kv::{BUCKETS, Batch, Op};
-use service::{Change, Changes, Space, row};
+use state::kv::{BUCKETS, Batch, Op};
+use state::{Change, Changes, Space, row};
 use std::collections::BTreeMap;
 
 /// Bytes of what is remembered. The first keys are told as changed for others beyond that.
@@ -140,7 +140,7 @@ impl Cached {
 }
 
 fn may_be_kept(op: &Op) -> bool {
-    !op.writes() || matches!(op, Op::Command(args) if service::redis::may_be_kept(args))
+    !op.writes() || matches!(op, Op::Command(args) if state::redis::may_be_kept(args))
 }
 
 fn is_bucket(space: Space) -> bool {
@@ -150,8 +150,8 @@ fn is_bucket(space: Space) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use service::RowKey;
-    use service::kv::Bucket;
+    use state::RowKey;
+    use state::kv::Bucket;
 
     const A: ConnId = ConnId(1);
     const B: ConnId = ConnId(2);

@@ -21,7 +21,7 @@ pub(crate) use pack::{decode_ask, decode_heard, encode_ask, encode_heard};
 
 use crate::api::channel::{Ask, Counts, Heard, Kind, Message, Subscribed, Told};
 use base::{Bytes, ConnId};
-use service::kv::glob;
+use state::kv::glob;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Bytes of names that one node lists.

@@ -5,7 +5,7 @@ use crate::api::recover::{Copy, TakeOver};
 use crate::api::trace::Span;
 use base::Bytes;
 use base::codec::{DecodeError, Reader, Writer};
-use service::events::Events;
+use state::events::Events;
 
 fn encode_kind(kind: Kind, out: &mut Writer) {
     out.u8(match kind {
@@ -139,7 +139,7 @@ mod tests {
     use super::*;
     use crate::api::recover::Heir;
     use base::{Index, Membership, NodeId, ReplicaId, ShardId, Stamp, Term};
-    use service::ShardKind;
+    use state::ShardKind;
 
     #[test]
     fn questions_and_answers_are_read_back() {

@@ -3,7 +3,7 @@
 //! Every second this node does a little of three things:
 //!
 //! - it compares its copies with those of one other node, by sums over ever smaller parts
-//!   ([`service::copies::sums`]), and each gives the other what it lacks;
+//!   ([`state::copies::sums`]), and each gives the other what it lacks;
 //! - copies that it holds for others (it stood in for a node, or nodes came and went) it gives to those
 //!   whose they are, and then forgets them; while one of those is away it keeps them, and compares with the others;
 //! - keys that were deleted are forgotten once every node of the cluster has said that it knows. One that
@@ -14,11 +14,11 @@ use crate::api::Call;
 use crate::node::Node;
 use base::{Bytes, Failure, Key, Mono, NodeId};
 use protocols::versions::Versions;
-use service::copies::sums::{self, LEAVES, PARTS, Sum};
-use service::copies::{Held, Step, graves};
-use service::kv::scan::{Cursor, Found, Walk, WalkReply, WalkRequest};
-use service::kv::{Answer, Batch, Bucket, Op};
-use service::meta::BucketRecord;
+use state::copies::sums::{self, LEAVES, PARTS, Sum};
+use state::copies::{Held, Step, graves};
+use state::kv::scan::{Cursor, Found, Walk, WalkReply, WalkRequest};
+use state::kv::{Answer, Batch, Bucket, Op};
+use state::meta::BucketRecord;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 

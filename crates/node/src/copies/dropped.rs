@@ -6,10 +6,10 @@ use crate::api::Call;
 use crate::core::Origin;
 use crate::node::Node;
 use base::Failure;
-use service::Command;
-use service::copies::{graves, sums};
-use service::kv::scan::{Cursor, Found, Walk, WalkReply, WalkRequest};
-use service::kv::{Batch, Bucket, Op};
+use state::Command;
+use state::copies::{graves, sums};
+use state::kv::scan::{Cursor, Found, Walk, WalkReply, WalkRequest};
+use state::kv::{Batch, Bucket, Op};
 use std::collections::BTreeSet;
 
 /// Rows that are looked at in a housekeeping period.

@@ -39,11 +39,11 @@ use protocols::paxos::Ballot;
 use protocols::ring::Ring;
 use protocols::versions::Versions;
 use registers::{Question, Registers};
-use service::copies::{Join, Parts, Step, sums};
-use service::kv::scan::{Moment, Walk, WalkReply, WalkRequest};
-use service::kv::{Answer, Batch, Bucket, Op, Outcome};
-use service::meta::BucketRecord;
 use sought::{About, Sought};
+use state::copies::{Join, Parts, Step, sums};
+use state::kv::scan::{Moment, Walk, WalkReply, WalkRequest};
+use state::kv::{Answer, Batch, Bucket, Op, Outcome};
+use state::meta::BucketRecord;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -253,7 +253,7 @@ impl Node {
             }
             Ask::Do { bucket, op, quorum } => {
                 let record = self.map.buckets.get(&bucket.0).filter(|it| !it.name.is_empty());
-                let agrees = service::copies::agrees(bucket);
+                let agrees = state::copies::agrees(bucket);
                 let parts = if agrees { Parts::agreed(op) } else { Parts::of(op) };
                 match (record.cloned(), parts.and_then(Parts::fitting)) {
                     (None, _) => Answer::Error(NO_BUCKET.into()),
@@ -551,7 +551,7 @@ impl Node {
         let mut all = work.inherited;
         copies.iter().for_each(|(_, versions)| all.merge(versions));
         let now_ms = self.core.now.wall.0 / base::time::MILLISECOND;
-        let answer = service::copies::read(&work.op, &all, now_ms);
+        let answer = state::copies::read(&work.op, &all, now_ms);
         // Whoever lacks something is given it: the next read may ask only there.
         for (node, _) in copies.iter().filter(|(_, versions)| *versions != all) {
             self.give(*node, work.bucket, &work.key, all.encode());
@@ -700,7 +700,7 @@ fn looks(stage: &Stage) -> bool {
 /// What a copy holds, by a node's answer; one that can't be read is as good as none.
 fn held(answer: Option<Answer>) -> Versions {
     let Some(Answer::Bytes(value)) = answer else { return Versions::default() };
-    let held = service::copies::Held::read(value);
+    let held = state::copies::Held::read(value);
     held.and_then(|held| Versions::decode(held.versions)).unwrap_or_default()
 }
 
@@ -712,7 +712,7 @@ fn refuses(answers: &[Answer]) -> bool {
 /// What a node answered.
 enum Heard {
     Answers(Vec<Answer>),
-    Walk(service::kv::scan::WalkReply),
+    Walk(state::kv::scan::WalkReply),
 }
 
 const NO_BUCKET: &str = "ERR there is no such bucket; `underpin bucket list` shows them";

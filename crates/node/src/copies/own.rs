@@ -9,9 +9,9 @@ use crate::shard::{Read, Waiter, Walk};
 use base::log::LogStart;
 use base::{Failure, Index, Membership, Mono, NodeId, NotDone, ReplicaId, ShardId};
 use protocols::raft;
-use service::kv::Bucket;
-use service::kv::scan::{self, WalkRequest};
-use service::{Command, ShardKind};
+use state::kv::Bucket;
+use state::kv::scan::{self, WalkRequest};
+use state::{Command, ShardKind};
 use std::collections::BTreeMap;
 
 /// Own shards have numbers from here on, far above all others.
@@ -68,7 +68,7 @@ impl Node {
             Call::Walk(request) => request.bucket,
             _ => Bucket(0),
         };
-        let foreign_places = service::copies::agrees(bucket) && !self.may_accept(bucket, epoch);
+        let foreign_places = state::copies::agrees(bucket) && !self.may_accept(bucket, epoch);
         let refusal = match &mut call {
             _ if !ready || foreign_places => Some(NotDone::LeaderChanged),
             Call::Copy(_) if self.copies.dropped.has(bucket) => Some(NotDone::NoQuorum),

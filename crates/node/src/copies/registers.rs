@@ -20,11 +20,11 @@ use crate::node::{META, Node};
 use base::{Failure, Incarnation, Key, Mono, NodeId, NotDone};
 use protocols::paxos::{self, Acceptor, Ballot, Fate};
 use protocols::ring::Ring;
-use service::Command as Logged;
-use service::copies::{Join, Step, register, sums};
-use service::kv::scan::{Cursor, Walk, WalkReply, WalkRequest};
-use service::kv::{Answer, Batch, Bucket, Op};
-use service::meta::{BucketRecord, Command, Members};
+use state::Command as Logged;
+use state::copies::{Join, Step, register, sums};
+use state::kv::scan::{Cursor, Walk, WalkReply, WalkRequest};
+use state::kv::{Answer, Batch, Bucket, Op};
+use state::meta::{BucketRecord, Command, Members};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -239,10 +239,10 @@ impl Node {
         let mut answers = answers.into_iter();
         let looks = question == Question::Look;
         let held = match (looks, answers.next(), answers.next()) {
-            (true, Some(Answer::Bytes(value)), _) => service::copies::acceptor(value),
+            (true, Some(Answer::Bytes(value)), _) => state::copies::acceptor(value),
             (true, ..) => Ok(Acceptor::default()),
             (false, Some(Answer::Integer(1)), Some(Answer::Bytes(value))) => {
-                service::copies::acceptor(value)
+                state::copies::acceptor(value)
             }
             (false, Some(Answer::Integer(0)), Some(Answer::Bytes(above))) => {
                 let above = Ballot::decode(&mut base::codec::Reader::new(above));

@@ -9,11 +9,11 @@ use crate::control::RANGES_LEVEL;
 use crate::core::Origin;
 use crate::node::{META, Node};
 use base::{Bytes, ConnId, Failure, Mono, Stamp};
-use service::copies::FIRST;
-use service::kv::number::parse_integer;
-use service::kv::sharded::is_ordered;
-use service::kv::{Answer, Bucket, Outcome};
-use service::meta::{BucketRecord, ShardedRecord};
+use state::copies::FIRST;
+use state::kv::number::parse_integer;
+use state::kv::sharded::is_ordered;
+use state::kv::{Answer, Bucket, Outcome};
+use state::meta::{BucketRecord, ShardedRecord};
 use std::time::Duration;
 
 /// How long a client waits for the map here to be the newest.

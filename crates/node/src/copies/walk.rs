@@ -14,12 +14,12 @@ use crate::core::Origin;
 use crate::node::Node;
 use base::{Bytes, Failure, Key, Mono, NodeId, NotDone, ShardId, Stamp};
 use protocols::versions::Versions;
-use service::copies::sums::{self, LEAVES, PARTS};
-use service::copies::{Held, Holds, acceptor, agrees};
-use service::kv::scan::{Cursor, Found, Walk, WalkReply, WalkRequest, slot};
-use service::kv::{self, Bucket, glob};
-use service::meta::BucketRecord;
-use service::row::Row;
+use state::copies::sums::{self, LEAVES, PARTS};
+use state::copies::{Held, Holds, acceptor, agrees};
+use state::kv::scan::{Cursor, Found, Walk, WalkReply, WalkRequest, slot};
+use state::kv::{self, Bucket, glob};
+use state::meta::BucketRecord;
+use state::row::Row;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Keys of one page of a copy.

@@ -12,9 +12,9 @@ use crate::shard::{Read, Waiter, Walk};
 use crate::spans::is_given;
 use base::ShardId;
 use base::{Failure, Mono, NodeId, NotDone};
-use service::command::Command;
-use service::kv::scan::{Moment, Walk as Sought, WalkRequest};
-use service::kv::{self};
+use state::command::Command;
+use state::kv::scan::{Moment, Walk as Sought, WalkRequest};
+use state::kv::{self};
 use std::time::Duration;
 
 impl Node {
@@ -135,11 +135,11 @@ impl Node {
             Call::HashMark => shard.propose(origin, Command::HashMark),
             Call::Mark { .. } => shard.propose(origin, Command::Stamp),
             Call::NodeReplace { node, incarnation } => {
-                let command = service::meta::Command::Replace { node, incarnation };
+                let command = state::meta::Command::Replace { node, incarnation };
                 shard.propose(origin, Command::Meta(Box::new(command)));
             }
             Call::Register(record) => {
-                let command = service::meta::Command::Register(*record);
+                let command = state::meta::Command::Register(*record);
                 shard.propose(origin, Command::Meta(Box::new(command)));
             }
             Call::Members(command) => shard.propose(origin, Command::Meta(command)),

@@ -12,7 +12,7 @@ use crate::spans::is_given;
 use base::{ClusterId, ConnId, Incarnation, Membership, NodeId, ReplicaId, ShardId};
 use protocols::liveness::{self};
 use protocols::raft::{self};
-use service::ShardKind;
+use state::ShardKind;
 
 impl Node {
     /// Whether a peer that proved to be this node of this cluster may speak. The error is shown to

@@ -10,7 +10,7 @@ use base::log::LogStart;
 use base::{Bytes, Index, Membership};
 use base::{Random, ReplicaId, ShardId};
 use protocols::raft::{self, Raft};
-use service::{Machine, ShardKind};
+use state::{Machine, ShardKind};
 use std::collections::BTreeMap;
 use storage::wal::Record;
 

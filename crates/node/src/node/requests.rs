@@ -13,8 +13,8 @@ use crate::peer::Message;
 use crate::spans::is_given;
 use base::Stamp;
 use base::{Failure, NotDone};
-use service::kv::sharded::is_sharded;
-use service::kv::{COST_MAX_BEFORE, WHOLE_BYTES_MAX};
+use state::kv::sharded::is_sharded;
+use state::kv::{COST_MAX_BEFORE, WHOLE_BYTES_MAX};
 use std::time::Duration;
 
 /// How long after its start a node waits for the others to say which version they are.
@@ -146,7 +146,7 @@ impl Node {
             Call::Kv(batch) | Call::Once { batch, .. } if batch.computed() => COMPUTED_LEVEL,
             Call::Members(command) if command.is_of_shards() => SHARDS_LEVEL,
             Call::Members(command) if command.is_of_buckets() => COPIES_LEVEL,
-            Call::Members(command) if matches!(**command, service::meta::Command::Zone { .. }) => {
+            Call::Members(command) if matches!(**command, state::meta::Command::Zone { .. }) => {
                 ZONES_LEVEL
             }
             Call::Members(_) => MEMBERS_LEVEL,
@@ -220,9 +220,9 @@ impl Node {
                 if small || matches!(call, Call::Once { .. }) {
                     limits.cost_max = limits.cost_max.min(COST_MAX_BEFORE);
                 }
-                service::kv::check(batch, &limits)
+                state::kv::check(batch, &limits)
             }
-            Call::SessionOpen { ttl_ms } => service::session::check_ttl(*ttl_ms),
+            Call::SessionOpen { ttl_ms } => state::session::check_ttl(*ttl_ms),
             _ => Ok(()),
         }
     }

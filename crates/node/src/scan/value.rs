@@ -5,9 +5,9 @@ use super::{Found, Next, engine_key};
 use crate::core::{Asked, Core, Origin};
 use crate::effect::Fetch;
 use base::{Bytes, Key, Stamp};
-use service::kv::Bucket;
-use service::kv::scan::{self, WalkReply};
-use service::{RowKey, Rows, Space};
+use state::kv::Bucket;
+use state::kv::scan::{self, WalkReply};
+use state::{RowKey, Rows, Space};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use storage::engine::{Engine, Lookup, ViewId};
@@ -55,7 +55,7 @@ impl Value {
         let spaces = spaces.iter().map(|(space, data, _)| (*space, *data)).collect();
         let (engine, missing) = (RefCell::new(&mut core.engine), RefCell::default());
         let then = Then { engine, view, spaces, known: &self.rows, missing };
-        let found = service::kv::dump((self.bucket, &self.key), self.slice, self.applied, &then);
+        let found = state::kv::dump((self.bucket, &self.key), self.slice, self.applied, &then);
         let missing = then.missing.into_inner();
         if !missing.is_empty() {
             self.asked = missing.into_iter().collect();

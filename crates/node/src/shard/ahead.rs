@@ -14,7 +14,7 @@
 //! out anew.
 
 use base::{Bytes, Index};
-use service::{Change, Changes, RowKey, Space, row};
+use state::{Change, Changes, RowKey, Space, row};
 use std::collections::{BTreeMap, VecDeque};
 
 /// Rows as they will be, where the log changes them.
@@ -105,7 +105,7 @@ impl Ahead {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use service::kv::Bucket;
+    use state::kv::Bucket;
 
     fn key(space: u32, key: &'static str) -> RowKey {
         RowKey { space: Space(space), key: Bytes::from_static(key.as_bytes()) }

@@ -12,8 +12,8 @@ use crate::descriptor::engine_key;
 use crate::options::Options;
 use base::codec::Reader;
 use base::{Bytes, Entry, EntryKind, Failure, Index, Membership, ShardId, Stamp};
-use service::command::Command;
-use service::{Change, Changes, ShardKind};
+use state::command::Command;
+use state::{Change, Changes, ShardKind};
 
 /// Keys that one question to the tables asks for, about.
 const KEYS_AHEAD: usize = 1_024;
@@ -197,7 +197,7 @@ impl Shard {
             }
             let origin = origins.get(position).copied();
             match (reply, origin) {
-                (service::Reply::Tree(answer, events), origin) => {
+                (state::Reply::Tree(answer, events), origin) => {
                     self.tree_applied(core, origin, (stamp, answer), &events);
                 }
                 (reply, Some(origin)) => core.reply(origin, api_reply(reply, entry.index)),
@@ -266,7 +266,7 @@ impl Shard {
         core.rows = rows;
     }
 
-    fn data_id(&mut self, core: &mut Core, space: service::Space) -> u64 {
+    fn data_id(&mut self, core: &mut Core, space: state::Space) -> u64 {
         *self.descriptor.spaces.entry(space).or_insert_with(|| core.ids.fresh())
     }
 }
@@ -276,7 +276,7 @@ impl Shard {
 fn say(core: &mut Core, changes: &mut Changes, ours: bool) {
     changes.retain(|change| {
         let Change::Put(place, text) = change else { return true };
-        let Some((sharded, channel)) = service::channel::of_place(place) else { return true };
+        let Some((sharded, channel)) = state::channel::of_place(place) else { return true };
         if ours {
             let message = channel::Message { sharded, channel, text: text.clone() };
             core.wishes.push(Wish::Say(message));
@@ -297,8 +297,8 @@ fn decode_commands(data: &Bytes) -> Result<Vec<Command>, base::codec::DecodeErro
     (0..count).map(|_| Command::decode(reader.bytes()?)).collect()
 }
 
-fn meta_failure(answer: &service::meta::Answer) -> Option<&'static str> {
-    use service::meta::Answer;
+fn meta_failure(answer: &state::meta::Answer) -> Option<&'static str> {
+    use state::meta::Answer;
     match answer {
         Answer::Done | Answer::Joined(_) | Answer::Bucket(_) => None,
         Answer::BucketTaken => Some("bucket: there is one of that name, with other settings"),
@@ -317,22 +317,22 @@ fn meta_failure(answer: &service::meta::Answer) -> Option<&'static str> {
     }
 }
 
-pub(super) fn api_reply(reply: service::Reply, index: Index) -> Result<Reply, Failure> {
+pub(super) fn api_reply(reply: state::Reply, index: Index) -> Result<Reply, Failure> {
     match reply {
-        service::Reply::Kv(outcome) => Ok(Reply::Kv(outcome)),
-        service::Reply::Session(session) => Ok(Reply::Session(session)),
-        service::Reply::Done => Ok(Reply::Index(index)),
-        service::Reply::Id(answer) => Ok(Reply::Id(answer)),
-        service::Reply::Meta(service::meta::Answer::Joined(node)) => Ok(Reply::Node(node)),
-        service::Reply::Meta(service::meta::Answer::Bucket(number)) => {
-            let answer = service::kv::Answer::Integer(i64::from(number));
-            Ok(Reply::Kv(service::kv::Outcome::Answers(vec![answer])))
+        state::Reply::Kv(outcome) => Ok(Reply::Kv(outcome)),
+        state::Reply::Session(session) => Ok(Reply::Session(session)),
+        state::Reply::Done => Ok(Reply::Index(index)),
+        state::Reply::Id(answer) => Ok(Reply::Id(answer)),
+        state::Reply::Meta(state::meta::Answer::Joined(node)) => Ok(Reply::Node(node)),
+        state::Reply::Meta(state::meta::Answer::Bucket(number)) => {
+            let answer = state::kv::Answer::Integer(i64::from(number));
+            Ok(Reply::Kv(state::kv::Outcome::Answers(vec![answer])))
         }
-        service::Reply::Meta(answer) => match meta_failure(&answer) {
+        state::Reply::Meta(answer) => match meta_failure(&answer) {
             None => Ok(Reply::Done),
             Some(why) => Err(Failure::Refused(base::Refusal::Invalid(why))),
         },
-        service::Reply::Tree(..) => unreachable!("its host hears of it"),
-        service::Reply::Failed(failure) => Err(failure),
+        state::Reply::Tree(..) => unreachable!("its host hears of it"),
+        state::Reply::Failed(failure) => Err(failure),
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! Scripts, collections and whatever else can't name its keys beforehand run here, once: over this
 //! leader's rows and the outcome of what is in its log already ([`Ahead`](super::ahead::Ahead)). The log
-//! gets the rows that changed (`service::computed`), in the command's own place. So the next command on
+//! gets the rows that changed (`state::computed`), in the command's own place. So the next command on
 //! the same key need not wait for any disk.
 //!
 //! ```text
@@ -24,10 +24,10 @@ use crate::api::{Call, Consistency, Request};
 use crate::core::{Core, Origin, Wish};
 use crate::descriptor::Descriptor;
 use base::{Bytes, Failure, Index, Mono, NotDone, Refusal, Stamp};
-use service::command::Command;
-use service::events::Events;
-use service::kv::{Op, Outcome, Wait};
-use service::{Change, Changes, Machine, RowKey, computed, row};
+use state::command::Command;
+use state::events::Events;
+use state::kv::{Op, Outcome, Wait};
+use state::{Change, Changes, Machine, RowKey, computed, row};
 use std::time::Duration;
 use storage::engine::Engine;
 
@@ -127,7 +127,7 @@ impl Shard {
             draft.has_steps |= !ran.changes.is_empty();
         }
         let waits = match &ran.reply {
-            service::Reply::Kv(Outcome::Wait(wait)) => Some((**wait).clone()),
+            state::Reply::Kv(Outcome::Wait(wait)) => Some((**wait).clone()),
             _ => None,
         };
         if ran.changes.is_empty()
@@ -321,7 +321,7 @@ impl Shard {
 
 /// What came of a command.
 pub(super) struct Ran {
-    pub reply: service::Reply,
+    pub reply: state::Reply,
     pub changes: Changes,
     /// The changes as a log gets them.
     pub logged: Vec<computed::RowChange>,

@@ -8,9 +8,9 @@ use crate::api::watch::{KeyChange, Seen, Version, Watch, Watched};
 use crate::api::{BYTES_IN_FLIGHT_MAX, Reply};
 use crate::core::{Core, Origin};
 use base::{Bytes, Key, Mono, ShardId, Stamp};
-use service::kv::BUCKETS;
-use service::kv::sharded::is_sharded;
-use service::{Change, Changes, Space, row};
+use state::kv::BUCKETS;
+use state::kv::sharded::is_sharded;
+use state::{Change, Changes, Space, row};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
@@ -72,7 +72,7 @@ impl History {
             };
             // Only buckets can be watched, not what lies beside them; but nodes must hear of users.
             let watched = row::bucket_of(space).is_some_and(|bucket| {
-                bucket.0 < BUCKETS || is_sharded(bucket) || bucket == service::users::BUCKET
+                bucket.0 < BUCKETS || is_sharded(bucket) || bucket == state::users::BUCKET
             });
             if !watched || key.is_none() && !matches!(change, Change::Reset(_)) {
                 continue;
@@ -301,8 +301,8 @@ impl Shard {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use service::RowKey;
-    use service::kv::Bucket;
+    use state::RowKey;
+    use state::kv::Bucket;
 
     fn place(key: &'static str) -> RowKey {
         row::place(Bucket(0), key.as_bytes())

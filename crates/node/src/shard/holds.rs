@@ -11,9 +11,9 @@
 use super::write::Proposal;
 use crate::core::Origin;
 use base::{Bytes, ConnId, KeyRange, Mono, NodeId, Stamp};
-use service::kv::Bucket;
-use service::legs::{Ledger, Name, Prefix, position};
-use service::{RowKey, row};
+use state::kv::Bucket;
+use state::legs::{Ledger, Name, Prefix, position};
+use state::{RowKey, row};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// What one transaction holds.
@@ -372,7 +372,7 @@ fn lies_in(key: &RowKey, range: &KeyRange) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use service::Command;
+    use state::Command;
 
     const NOW: Mono = Mono(1);
 

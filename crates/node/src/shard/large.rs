@@ -13,10 +13,10 @@ use super::Shard;
 use crate::core::{Core, Origin};
 use crate::options::Options;
 use base::{Bytes, Entry, Failure};
-use service::command::Command;
-use service::computed::{self, RowChange};
-use service::kv::{self, Batch, PIECE_BYTES, PIECE_COST, Pieces};
-use service::{Changes, Reply};
+use state::command::Command;
+use state::computed::{self, RowChange};
+use state::kv::{self, Batch, PIECE_BYTES, PIECE_COST, Pieces};
+use state::{Changes, Reply};
 use std::collections::VecDeque;
 
 /// An entry that is half applied.

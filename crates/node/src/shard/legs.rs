@@ -1,6 +1,6 @@
 //! This shard's part in transactions over several: which of their steps its leader takes.
 //!
-//! What a step does to rows is `service::legs`'; here is who may take it, and what is held afterwards.
+//! What a step does to rows is `state::legs`'; here is who may take it, and what is held afterwards.
 
 use super::Shard;
 use super::holds::Admission;
@@ -8,11 +8,11 @@ use super::write::Proposal;
 use crate::api::Reply;
 use crate::core::{Core, Origin};
 use base::{Bytes, Index, KeyRange, Mono, NodeId, Stamp};
-use service::computed::RowChange;
-use service::kv::sharded::is_sharded;
-use service::kv::{self, Answer, BUCKETS, Batch, Bucket, Op, Outcome};
-use service::legs::{self, Bounds, Ledger, Name, Step, changed_key, position};
-use service::{Change, Changes, Command, RowKey, row};
+use state::computed::RowChange;
+use state::kv::sharded::is_sharded;
+use state::kv::{self, Answer, BUCKETS, Batch, Bucket, Op, Outcome};
+use state::legs::{self, Bounds, Ledger, Name, Step, changed_key, position};
+use state::{Change, Changes, Command, RowKey, row};
 use std::sync::Arc;
 
 /// The answer to a step that can't be taken: the transaction has to begin anew.
@@ -179,10 +179,10 @@ impl Shard {
         origin: Origin,
         now: Mono,
         step: &Step,
-        reply: &service::Reply,
+        reply: &state::Reply,
     ) {
         let holds = &mut self.writes.holds;
-        let service::Reply::Kv(Outcome::Answers(answers)) = reply else { return };
+        let state::Reply::Kv(Outcome::Answers(answers)) = reply else { return };
         match step {
             Step::Hold { name, since, alone, rows } => {
                 let ends = rows.iter().zip(&answers[1..]).filter_map(|(at, answer)| match answer {

@@ -47,7 +47,7 @@ use parts::Parts;
 use protocols::raft::{self, Raft};
 use read::Reads;
 use rows::Fetches;
-use service::{Machine, ShardKind};
+use state::{Machine, ShardKind};
 use std::collections::BTreeMap;
 use storage::wal::Record;
 use write::{Writes, not_done};

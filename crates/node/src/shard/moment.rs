@@ -8,9 +8,9 @@ use crate::api::{Consistency, Reply};
 use crate::core::{Core, Origin};
 use crate::scan::{Scans, Wanted};
 use base::Index;
-use service::Machine;
-use service::kv::scan::{self, Moment, WalkReply, WalkRequest};
-use service::kv::{Answer, Outcome};
+use state::Machine;
+use state::kv::scan::{self, Moment, WalkReply, WalkRequest};
+use state::kv::{Answer, Outcome};
 use std::time::Duration;
 
 impl Walk {
@@ -41,7 +41,7 @@ impl Shard {
         if !self.writes.holds.end_moment(name) {
             return core.reply(origin, Ok(refused()));
         }
-        let reply = service::Reply::Kv(Outcome::Answers(vec![Answer::Integer(1)]));
+        let reply = state::Reply::Kv(Outcome::Answers(vec![Answer::Integer(1)]));
         let told = Told { origin, reply, after: Index(0), term: self.raft.term() };
         self.wait(Waiter::Told(Box::new(told)), Consistency::Strong);
     }

@@ -13,10 +13,10 @@ use crate::scan::Wanted;
 use crate::status::ReadCounts;
 use base::{ConnId, Failure, Index, Mono, NodeId, NotDone, Stamp, Term};
 use protocols::raft::ReadId;
-use service::command::Command;
-use service::kv::scan::Cursor;
-use service::kv::{self, Batch, ReadOutcome};
-use service::legs::Name;
+use state::command::Command;
+use state::kv::scan::Cursor;
+use state::kv::{self, Batch, ReadOutcome};
+use state::legs::Name;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// What reads and walks of a shard wait for.
@@ -66,7 +66,7 @@ pub(crate) enum Waiter {
 #[derive(Debug)]
 pub(crate) struct Told {
     pub origin: Origin,
-    pub reply: service::Reply,
+    pub reply: state::Reply,
     /// It has seen what everything up to here does.
     pub after: Index,
     /// The leadership under which it has.

@@ -7,8 +7,8 @@
 use super::write::Proposal;
 use crate::core::Origin;
 use base::Mono;
-use service::RowKey;
-use service::command::Command;
+use state::RowKey;
+use state::command::Command;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// One that waits, with its number: who came first goes first.
@@ -140,7 +140,7 @@ impl Sleepers {
 mod tests {
     use super::*;
     use base::{Bytes, ConnId};
-    use service::Space;
+    use state::Space;
 
     fn row(name: &'static str) -> RowKey {
         RowKey { space: Space(1), key: Bytes::from_static(name.as_bytes()) }

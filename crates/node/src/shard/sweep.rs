@@ -5,8 +5,8 @@ use super::rows::View;
 use super::write::{Draft, Halt, Proposal};
 use crate::core::{Core, Origin};
 use base::Bytes;
-use service::row::{self, Owner};
-use service::{Command, RowKey, Rows, Space};
+use state::row::{self, Owner};
+use state::{Command, RowKey, Rows, Space};
 
 fn place(due: &Bytes) -> RowKey {
     RowKey { space: Space::SHARD, key: due.clone() }

@@ -19,9 +19,9 @@ use super::write::{Draft, Halt, Proposal};
 use crate::api::Consistency;
 use crate::core::{Core, Origin};
 use base::Stamp;
-use service::command::Command;
-use service::kv::{Answer, Batch, Op, Outcome};
-use service::{Reply, redis};
+use state::command::Command;
+use state::kv::{Answer, Batch, Op, Outcome};
+use state::{Reply, redis};
 
 /// So many at most, so that one that goes wrong has few to do again.
 const TOGETHER_MAX: usize = 64;

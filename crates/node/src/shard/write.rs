@@ -21,8 +21,8 @@ use crate::options::Options;
 use base::codec::Writer;
 use base::{ConnId, Entry, Failure, Index, Mono, NodeId, NotDone, Stamp, Term};
 use protocols::raft;
-use service::command::Command;
-use service::events::Events;
+use state::command::Command;
+use state::events::Events;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
@@ -116,7 +116,7 @@ pub(super) struct Pending {
     /// What is in it, so that whoever wrote it need not read it back.
     pub commands: Vec<Command>,
     /// What those commands answer that were carried out already, by their places, in order.
-    pub answers: VecDeque<(usize, service::Reply)>,
+    pub answers: VecDeque<(usize, state::Reply)>,
 }
 
 /// An entry that is being put together.
@@ -124,7 +124,7 @@ pub(super) struct Pending {
 pub(super) struct Draft {
     pub origins: Vec<Origin>,
     pub commands: Vec<Command>,
-    pub answers: VecDeque<(usize, service::Reply)>,
+    pub answers: VecDeque<(usize, state::Reply)>,
     bytes: usize,
     /// It takes no more.
     pub closed: bool,

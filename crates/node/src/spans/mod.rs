@@ -28,11 +28,11 @@ use leads::Leads;
 pub(crate) use leads::{Lead, decode_leads, encode_leads};
 pub(crate) use place::{Size, decode_sizes, encode_sizes};
 use protocols::raft::Change;
-use service::ShardKind;
-use service::kv::sharded::is_ordered;
-use service::kv::{Answer, Bucket};
-use service::meta::{ClusterMap, GIVEN_FIRST, NodeRecord, SpanRecord};
 pub(crate) use split::{Asked, SplitLeg};
+use state::ShardKind;
+use state::kv::sharded::is_ordered;
+use state::kv::{Answer, Bucket};
+use state::meta::{ClusterMap, GIVEN_FIRST, NodeRecord, SpanRecord};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use storage::wal::Record;
@@ -274,7 +274,7 @@ impl Node {
         let memberships = [shard.raft.membership(), &shard.descriptor.applied.membership];
         let votes = |replica: &ReplicaId| memberships.iter().any(|it| it.votes(*replica));
         if shard.is_settled() && !span.leaving.is_empty() && !span.leaving.keys().any(votes) {
-            self.tell_meta(service::meta::Command::EndMove { shard: id, epoch: span.epoch });
+            self.tell_meta(state::meta::Command::EndMove { shard: id, epoch: span.epoch });
         }
     }
 
@@ -348,7 +348,7 @@ impl Node {
     }
 
     /// A command for whoever leads the cluster's own records; nobody waits for the answer.
-    fn tell_meta(&mut self, command: service::meta::Command) {
+    fn tell_meta(&mut self, command: state::meta::Command) {
         let until = self.core.now.mono + ASK;
         self.send_unheard(META, until, Call::Members(Box::new(command)));
     }

@@ -19,10 +19,10 @@
 use crate::api::tree::{Call, Facts, Reply};
 use base::time::{MILLISECOND, SECOND};
 use base::{ConnId, Failure, Mono, NotDone, Stamp, Term};
-use service::tree::acl::{self, Acls, Id};
-use service::tree::expiry::Expiry;
-use service::tree::query::{Notice, Watches};
-use service::tree::{Answer, Command, Done, Error, Event, Tree};
+use state::tree::acl::{self, Acls, Id};
+use state::tree::expiry::Expiry;
+use state::tree::query::{Notice, Watches};
+use state::tree::{Answer, Command, Done, Error, Event, Tree};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 

@@ -23,8 +23,8 @@ use crate::shard::Shard;
 use base::time::MILLISECOND;
 use base::{ConnId, Failure, Mono, NodeId, NotDone, Refusal, Stamp};
 pub(crate) use host::{Effect as Wanted, Host};
-use service::tree::{self, Event, Op, Tree};
-use service::{Command, Machine};
+use state::tree::{self, Event, Op, Tree};
+use state::{Command, Machine};
 use std::time::Duration;
 
 /// How long this node may be without a leader of the tree before it sends its clients away: whoever is
@@ -71,7 +71,7 @@ impl Shard {
         &mut self,
         core: &mut Core,
         origin: Option<Origin>,
-        (stamp, answer): (Stamp, service::tree::Answer),
+        (stamp, answer): (Stamp, state::tree::Answer),
         events: &[Event],
     ) {
         let now = core.now.mono;

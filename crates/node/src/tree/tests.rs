@@ -5,10 +5,10 @@ use super::host::{Effect, Host};
 use crate::api::tree::{Call, Reply};
 use base::time::{MILLISECOND, SECOND};
 use base::{ConnId, Failure, Mono, NotDone, Random, Stamp};
-use service::Changes;
-use service::tree::acl::{self, Acl, Id};
-use service::tree::query::{Found, Notice, Query, Rewatch, What};
-use service::tree::{Answer, By, Command, Done, Event, Form, Op, Tree};
+use state::Changes;
+use state::tree::acl::{self, Acl, Id};
+use state::tree::query::{Found, Notice, Query, Rewatch, What};
+use state::tree::{Answer, By, Command, Done, Event, Form, Op, Tree};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 const NODES: u64 = 3;

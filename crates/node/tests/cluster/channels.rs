@@ -3,8 +3,8 @@
 use crate::world::*;
 use base::NodeId;
 use base::time::MILLISECOND;
-use service::events::Events;
-use service::kv::{Answer, Batch, Bucket, Op, Outcome};
+use state::events::Events;
+use state::kv::{Answer, Batch, Bucket, Op, Outcome};
 use underpin_node::api::channel::{self, Ask, Heard, Kind, Message};
 use underpin_node::api::{Call, Reply, Told};
 use underpin_node::{Input, Options};
@@ -95,7 +95,7 @@ fn a_transaction_says_what_it_publishes_once_and_only_if_it_takes_place() {
     cluster.hears();
     let command = |line: &str| (Bucket(0), Op::Command(line.split(' ').map(text).collect()));
     let batch = |version| Batch {
-        conditions: vec![service::kv::Condition { bucket: Bucket(0), key: text("k"), version }],
+        conditions: vec![state::kv::Condition { bucket: Bucket(0), key: text("k"), version }],
         ops: vec![command("PUBLISH c first"), command("HSET k a 1"), command("PUBLISH c second")],
     };
     let answers = [Answer::Integer(0), Answer::Integer(1), Answer::Integer(0)];
@@ -144,8 +144,8 @@ fn every_node_says_what_happens_to_keys_once_if_that_is_asked_for() {
     assert_eq!(cluster.pushes.len(), 2);
     cluster.pushes.clear();
     // What nobody deletes ends by itself.
-    let soon = service::kv::Expiry::InMs(50);
-    let (key, value, when) = (text("e"), text("v"), service::kv::When::Always);
+    let soon = state::kv::Expiry::InMs(50);
+    let (key, value, when) = (text("e"), text("v"), state::kv::When::Always);
     cluster.kv(2, Op::Set { key, value, expiry: soon, when, old: false });
     cluster.run_until(cluster.now + 3_000 * MILLISECOND);
     let last = cluster.pushes.pop().expect("it ended").1;

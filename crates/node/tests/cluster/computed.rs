@@ -4,9 +4,9 @@
 use crate::world::*;
 use base::time::MILLISECOND;
 use base::{Bytes, ConnId, Mono, NodeId};
-use service::kv::scan::{Cursor, Walk, WalkReply, WalkRequest};
-use service::kv::{self, Answer, Batch, Bucket, Op, Outcome};
-use service::redis::rdb::Value;
+use state::kv::scan::{Cursor, Walk, WalkReply, WalkRequest};
+use state::kv::{self, Answer, Batch, Bucket, Op, Outcome};
+use state::redis::rdb::Value;
 use std::collections::BTreeMap;
 use underpin_node::api::watch::{Seen, Watch, Watched};
 use underpin_node::api::{Call, Consistency, FromConn, Reply, Request};
@@ -325,7 +325,7 @@ fn fence(answer: &Answer) -> i64 {
 /// A write that takes place only under a fence.
 fn fenced(lock: &str, fence: i64, op: Op) -> Call {
     let mut batch = Batch::one(Bucket(0), op);
-    let (bucket, key) = (service::lock::BUCKET, text(lock));
+    let (bucket, key) = (state::lock::BUCKET, text(lock));
     batch.conditions.push(kv::Condition { bucket, key, version: fence as u64 });
     Call::Kv(batch)
 }

@@ -2,9 +2,9 @@
 
 use super::*;
 use base::Random;
-use service::copies::{graves, sums};
-use service::kv::scan::{Cursor, Found, Walk, WalkReply, WalkRequest};
-use service::meta::{BucketRecord, Command, Members};
+use state::copies::{graves, sums};
+use state::kv::scan::{Cursor, Found, Walk, WalkReply, WalkRequest};
+use state::meta::{BucketRecord, Command, Members};
 use underpin_node::api::copies::{Ask, Quorum};
 
 const SECOND: u64 = 1_000 * MILLISECOND;

@@ -4,9 +4,9 @@ use super::sharded::{command, make, make_ordered, one, spans};
 use super::*;
 use base::time::SECOND;
 use base::{KeyRange, ShardId};
-use service::computed::RowChange;
-use service::legs::{Name, Step};
-use service::{meta, row};
+use state::computed::RowChange;
+use state::legs::{Name, Step};
+use state::{meta, row};
 use underpin_node::KV;
 
 const NAME: Name = Name(7, 7);

@@ -2,7 +2,7 @@
 
 use super::*;
 use base::ShardId;
-use service::meta::Command;
+use state::meta::Command;
 use underpin_node::KV;
 
 const WRITER: ConnId = ConnId(1);

@@ -19,9 +19,9 @@ mod world;
 
 use base::time::MILLISECOND;
 use base::{Bytes, ClusterId, ConnId, Failure, Incarnation, Mono, NodeId, NotDone};
-use service::id;
-use service::kv::{self, Batch, Bucket, Expiry, Op, Outcome, When};
-use service::tree;
+use state::id;
+use state::kv::{self, Batch, Bucket, Expiry, Op, Outcome, When};
+use state::tree;
 use std::collections::BTreeSet;
 use storage::tables::Tables;
 use underpin_node::api::{self, Answer, Call, Consistency, FromConn, Reply, Request};

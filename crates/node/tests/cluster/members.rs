@@ -1,7 +1,7 @@
 //! A cluster that grows from one node to five, and shrinks again.
 
 use super::*;
-use service::meta::Command;
+use state::meta::Command;
 
 /// A machine joins through a node: it is given a number, and starts.
 pub fn join(cluster: &mut Cluster, through: u64, options: &Options) -> NodeId {

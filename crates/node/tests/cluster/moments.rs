@@ -2,8 +2,8 @@
 
 use super::*;
 use base::Random;
-use service::kv::Answer;
-use service::kv::scan::{Moment, Walk, WalkReply, WalkRequest};
+use state::kv::Answer;
+use state::kv::scan::{Moment, Walk, WalkReply, WalkRequest};
 use std::collections::BTreeMap;
 use underpin_node::api::copies::Ask;
 

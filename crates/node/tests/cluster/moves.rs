@@ -4,7 +4,7 @@ use super::sharded::{make, make_ordered, one, range, spans};
 use super::*;
 use base::time::SECOND;
 use base::{Random, ShardId};
-use service::meta::Command;
+use state::meta::Command;
 
 fn tell(cluster: &mut Cluster, command: Command) {
     cluster.call(1, Call::Members(Box::new(command))).unwrap();

@@ -3,7 +3,7 @@
 use crate::world::*;
 use base::time::MILLISECOND;
 use base::{Bytes, ConnId, Mono, NodeId};
-use service::kv::{Answer, Batch, Bucket, Op, Outcome};
+use state::kv::{Answer, Batch, Bucket, Op, Outcome};
 use std::collections::BTreeSet;
 use underpin_node::api::{Call, Consistency, FromConn, Reply, Request};
 use underpin_node::{Input, Options};

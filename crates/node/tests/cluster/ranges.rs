@@ -3,7 +3,7 @@
 use super::sharded::{batch, make, make_ordered, one, spans, split};
 use super::*;
 use api::watch::{Seen, Version, Watch, Watched};
-use service::kv::Condition;
+use state::kv::Condition;
 
 fn watch(bucket: Bucket, after: Option<Version>, wait_ms: u64) -> Call {
     Call::Watch(Box::new(Watch { bucket, keys: Watched::Prefix(text("job:")), after, wait_ms }))

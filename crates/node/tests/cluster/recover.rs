@@ -127,7 +127,7 @@ fn a_shard_of_which_nothing_is_left_begins_again() {
         if field(&shard, "nodes") == on(4) {
             let kv::Answer::Integer(shard) = field(&shard, "shard") else { panic!("{shard:?}") };
             let (shard, nodes) = (base::ShardId(shard as u64), vec![NodeId(2)]);
-            let place = service::meta::Command::PlaceSpan { shard, nodes };
+            let place = state::meta::Command::PlaceSpan { shard, nodes };
             cluster.call(1, Call::Members(Box::new(place))).unwrap();
         }
     }

@@ -2,7 +2,7 @@
 
 use base::time::MILLISECOND;
 use base::{Bytes, ClusterId, ConnId, Incarnation, Mono, NodeId, Random, Time, Wall};
-use service::kv::{self, Batch, Bucket, Expiry, Op, Outcome, When};
+use state::kv::{self, Batch, Bucket, Expiry, Op, Outcome, When};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use storage::disk::SimDisk;
 use storage::tables::{ModelTables, RangeLimit, Tables};

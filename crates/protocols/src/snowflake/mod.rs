@@ -3,7 +3,7 @@
 //! An id is a time, the number of the worker that made it, and a sequence number (Twitter's Snowflake,
 //! 2010). Two workers with one number, or one whose clock went back, make the same id twice. Here
 //! neither can happen, whatever clocks do, because a [`Generator`] may use only a [`Window`]: this
-//! worker number, from this tick and before that one. Whoever hands out windows (`service::id`, in a
+//! worker number, from this tick and before that one. Whoever hands out windows (`state::id`, in a
 //! log) never gives out a tick of a worker twice. So clocks decide how an id looks, and never whether
 //! it is unique.
 //!

@@ -1,7 +1,7 @@
 //! What ids are made of, wherever that is: in a node for its clients, or in a program for itself.
 //!
 //! A *stock* is a worker's window of time, or numbers of a range. Whoever gives them out
-//! (`service::id`, in a log) never gives anything out twice, so two stocks never make the same id. A
+//! (`state::id`, in a log) never gives anything out twice, so two stocks never make the same id. A
 //! stock says what it needs next ([`Stock::wish`]) before it runs out, and is told what came of it
 //! ([`Stock::add`]); who asks whom in between is its owner's matter.
 //!

@@ -3,7 +3,7 @@
 use super::{Core, GATEWAYS_MAX, Shared, gateway_of};
 use base::{ConnId, Failure, Refusal, Time};
 use node::api::{Answer, Call, Consistency, FromConn, Push, Reply, Request};
-use service::kv::scan::{Found, WalkReply};
+use state::kv::scan::{Found, WalkReply};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -102,7 +102,7 @@ impl Core {
 mod tests {
     use super::*;
     use base::Bytes;
-    use service::kv::scan::Cursor;
+    use state::kv::scan::Cursor;
 
     fn keys(count: usize) -> Vec<Found> {
         vec![

@@ -7,7 +7,7 @@ use base::{Bytes, ClusterId, ConnId, Failure, Incarnation, NodeId, Time};
 use bytes::{BufMut, BytesMut};
 use node::Identity;
 use node::api::{Answer, Call, Consistency, FromConn, Gateway, Reply, Request};
-use service::kv::{self, Batch, Bucket, Expiry, Op, Outcome, When};
+use state::kv::{self, Batch, Bucket, Expiry, Op, Outcome, When};
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};

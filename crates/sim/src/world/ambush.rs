@@ -15,7 +15,7 @@ use super::{Event, World};
 use crate::marks::Mark;
 use base::time::MILLISECOND;
 use base::{Bytes, Random, ShardId};
-use service::legs::Step;
+use state::legs::Step;
 
 /// What an ambush waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

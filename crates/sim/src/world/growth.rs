@@ -10,7 +10,7 @@ use crate::marks::Mark;
 use base::time::{MILLISECOND, SECOND};
 use base::{NodeId, Random};
 use node::api::Call;
-use service::meta::Command;
+use state::meta::Command;
 
 /// Sets the generator of growth apart from all others.
 const GROWTH: u64 = 0x6772_6f77_7468;

@@ -3,7 +3,7 @@
 use base::{ConnId, Mono};
 use node::api::{Call, FromConn};
 use node::{Room, RoomCounts};
-use service::kv::Op;
+use state::kv::Op;
 use std::collections::{BTreeMap, VecDeque};
 use storage::engine::FlushJob;
 use storage::tables::upkeep::Upkeep;

@@ -10,11 +10,11 @@ use crate::report::{Exit, Failed, say};
 use crate::terminal::Progress;
 use base::Bytes;
 use client::{Client, Command, Error, Options, Value};
-use service::redis::rdb;
+use state::redis::rdb;
 use std::io;
 
 /// Databases that there are.
-pub const DATABASES: u8 = service::kv::BUCKETS as u8;
+pub const DATABASES: u8 = state::kv::BUCKETS as u8;
 /// A node may be lost under a copy, which then begins anew; not for ever.
 const RESTARTS_MAX: usize = 10;
 /// Keys of one block have about so many bytes.

@@ -6,7 +6,7 @@ use super::file::{DUMP, Key, STRING};
 use crate::report::{Exit, Failed};
 use base::Bytes;
 use client::{Client, Command, Error, Value};
-use service::redis::rdb;
+use state::redis::rdb;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 

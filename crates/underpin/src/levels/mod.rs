@@ -6,7 +6,7 @@ use crate::cli::Done;
 use crate::report::list;
 use base::{Bytes, NodeId};
 use node::api::{Call, Consistency};
-use service::kv::{Expiry, Op, When};
+use state::kv::{Expiry, Op, When};
 use world::World;
 
 /// Replay the classic examples of consistency: stale reads, quorums, concurrent writes, a cut network

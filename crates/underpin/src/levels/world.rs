@@ -6,8 +6,8 @@ use base::{Bytes, ClusterId, ConnId, Failure, Incarnation, Mono, NodeId, Time, W
 use node::api::copies::{Ask, Quorum};
 use node::api::{Answer, Call, Consistency, FromConn, Reply, Request};
 use node::{Boot, Effect, Fetch, Fetched, Identity, Input, Node, Options};
-use service::kv::{self, Batch, Bucket, Op, Outcome};
-use service::meta::{BucketRecord, Command, Members};
+use state::kv::{self, Batch, Bucket, Op, Outcome};
+use state::meta::{BucketRecord, Command, Members};
 use std::collections::{BTreeMap, BTreeSet};
 use storage::tables::{ModelTables, RangeLimit, Tables};
 

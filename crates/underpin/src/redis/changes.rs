@@ -4,7 +4,7 @@ use super::ends;
 use super::pieces::Words;
 use super::store::Store;
 use crate::report::{Exit, Failed};
-use service::redis::args::{is, natural};
+use state::redis::args::{is, natural};
 use std::time::{SystemTime, UNIX_EPOCH};
 use wire::resp::{Limits, Parser, Step};
 

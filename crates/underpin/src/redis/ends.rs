@@ -8,7 +8,7 @@ use super::pieces::Words;
 use crate::report::Failed;
 use base::Bytes;
 use client::{Client, Command, Error, Options, Value};
-use service::redis::args::{is, natural};
+use state::redis::args::{is, natural};
 
 /// Milliseconds that ends are put off. Scripts count exactly up to 2^53.
 const LATER_MS: u64 = 1 << 51;

@@ -18,7 +18,7 @@ use crate::report::{Exit, Failed, put, say};
 use crate::signals::{self, Hangups};
 use crate::terminal::Progress;
 use client::{Client, Command, Options};
-use service::redis::rdb::file::File as RedisFile;
+use state::redis::rdb::file::File as RedisFile;
 use std::fs::File;
 use std::io::Read;
 use std::path::Path;

@@ -1,7 +1,7 @@
 //! Bytes of any reader, as the reader of Redis' files wants them.
 
 use base::Bytes;
-use service::redis::rdb::{Broken, Source};
+use state::redis::rdb::{Broken, Source};
 use std::io::{Error, Read};
 
 /// Read at once.

@@ -9,7 +9,7 @@ use super::pieces::Words;
 use crate::report::{Exit, Failed};
 use base::Bytes;
 use client::{Client, Command, Error, Options, Value};
-use service::redis::table::{self, NO_SCRIPT};
+use state::redis::table::{self, NO_SCRIPT};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 

@@ -2,7 +2,7 @@
 //! programs that read commands.
 
 use base::Bytes;
-use service::redis::rdb::{Group, Id, Stream, Value};
+use state::redis::rdb::{Group, Id, Stream, Value};
 
 /// Bytes and words of one command, about.
 const PIECE_BYTES: usize = 512 << 10;

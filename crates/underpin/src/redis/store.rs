@@ -7,8 +7,8 @@ use crate::backup::DATABASES;
 use crate::report::Failed;
 use base::Bytes;
 use client::{Client, Command, Error, Options};
-use service::redis::rdb::Value;
-use service::redis::rdb::file::{Key, Part};
+use state::redis::rdb::Value;
+use state::redis::rdb::file::{Key, Part};
 use std::collections::BTreeMap;
 
 /// Values in a file come in slices of about so many bytes.
@@ -94,7 +94,7 @@ impl Store {
                 self.ordered.put(0, load, &mut self.complaints)
             }
             Part::About(name, number) if name == "repl-stream-db" => {
-                self.selected = service::redis::args::natural(&number).unwrap_or_default();
+                self.selected = state::redis::args::natural(&number).unwrap_or_default();
                 Ok(())
             }
             Part::About(..) => Ok(()),

@@ -7,8 +7,8 @@ use gateway::book::{Book, Done, Task};
 use node::api::watch::{Watch, Watched};
 use node::api::{Call, Consistency, Reply};
 use runtime::Cluster;
-use service::kv::{Answer, Batch, Bucket, Op, Outcome};
-use service::users::{BUCKET, KEY, Users};
+use state::kv::{Answer, Batch, Bucket, Op, Outcome};
+use state::users::{BUCKET, KEY, Users};
 use std::fs::File;
 use std::io::{self, Write};
 use std::sync::Arc;
@@ -73,7 +73,7 @@ async fn users(cluster: &Cluster, level: Consistency) -> Option<Users> {
     let batch = Batch::one(Bucket(0), ask);
     match cluster.call(Call::Kv(batch), level, PATIENCE).await {
         Ok(Reply::Kv(Outcome::Answers(answers))) => match answers.first() {
-            Some(Answer::Bytes(row)) => Some(service::users::decode(row)),
+            Some(Answer::Bytes(row)) => Some(state::users::decode(row)),
             _ => None,
         },
         _ => None,

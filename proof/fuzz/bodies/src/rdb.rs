@@ -2,8 +2,8 @@
 
 use crate::allocation::taken;
 use base::Bytes;
-use service::redis::rdb::file::{File, Key, Part};
-use service::redis::rdb::{Source, Value};
+use state::redis::rdb::file::{File, Key, Part};
+use state::redis::rdb::{Source, Value};
 
 /// Packed strings and small numbers become larger in memory than they were; each input may take so
 /// much for a byte of it, once what it unpacks to is in bounds.

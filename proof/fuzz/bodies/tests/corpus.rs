@@ -115,7 +115,7 @@ fn a_batch_of_as_many_parts_as_it_may_cost_is_read() {
         let start = [&[3][..], &[0; 40], &[0, 1, 0], head, &count].concat();
         Bytes::from([start, part.repeat(parts as usize)].concat())
     };
-    let most = service::kv::COST_MAX as u32;
+    let most = state::kv::COST_MAX as u32;
     let flushes = |parts| batch(&[], parts, &[0, 26]);
     let exists = |parts| batch(&[1, 0, 16], parts, &[0]);
     for (name, whole, longer) in

@@ -48,7 +48,7 @@ impl Shared {
     /// Gives the scripts of this thread their stopwatch.
     pub(in crate::driver) fn time_scripts(self: &Rc<Self>) {
         let (shared, heartbeats) = (Rc::downgrade(self), self.core.borrow().node.heartbeats());
-        service::redis::time_scripts_by(Box::new(move || {
+        state::redis::time_scripts_by(Box::new(move || {
             let Some(shared) = shared.upgrade() else { return Duration::ZERO };
             shared.beat(heartbeats);
             shared.pulse.worked.get()

@@ -5,12 +5,12 @@ mod common;
 use base::{Bytes, Random, Refusal, Stamp};
 use common::{MS, Shard};
 use std::collections::BTreeMap;
-use underpin_service::kv::scan::{Cursor, Walk, WalkReply, WalkRequest};
-use underpin_service::kv::{
+use underpin_state::kv::scan::{Cursor, Walk, WalkReply, WalkRequest};
+use underpin_state::kv::{
     self, Answer, Batch, Bucket, Condition, Expiry, ExpiryWhen, Op, Outcome, Pieces, Progress,
     Walker, When,
 };
-use underpin_service::{
+use underpin_state::{
     Change, Changes, Command, Machine, Reply, RowKey, Rows, ShardKind, Space, row,
 };
 

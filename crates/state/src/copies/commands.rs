@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 type Said = Result<Answer, Wrong>;
 
-/// The commands that `service::redis` has no operation of its own for.
+/// The commands that `state::redis` has no operation of its own for.
 const READS: [&str; 12] = [
     "smembers",
     "sismember",

@@ -7,8 +7,8 @@ use base::{Bytes, Random, Stamp};
 use common::{MS, Shard};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
-use underpin_service::kv::{self, Answer, Batch, Bucket, Op, Outcome};
-use underpin_service::{Change, Changes, Command, Machine, RowKey, Rows, ShardKind};
+use underpin_state::kv::{self, Answer, Batch, Bucket, Op, Outcome};
+use underpin_state::{Change, Changes, Command, Machine, RowKey, Rows, ShardKind};
 
 /// Rows of which only some are in memory.
 struct Cold<'a> {

@@ -3,10 +3,10 @@
 use base::codec::{Reader, Writer};
 use base::{ClusterId, Incarnation, NodeId, ReplicaId, ShardId};
 use std::collections::BTreeMap;
-use underpin_service::meta::{
+use underpin_state::meta::{
     Answer, ClusterMap, Command, NodeRecord, SPACE, ShardKind, ShardRecord,
 };
-use underpin_service::{Change, Machine};
+use underpin_state::{Change, Machine};
 
 /// A map and the rows that it wrote.
 #[derive(Default)]

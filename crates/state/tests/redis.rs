@@ -7,11 +7,11 @@ mod common;
 use base::{Bytes, Refusal};
 use common::Shard;
 use std::path::Path;
-use underpin_service::kv::number::parse_integer;
-use underpin_service::kv::{
+use underpin_state::kv::number::parse_integer;
+use underpin_state::kv::{
     Answer, Batch, Bucket, Expiry, ExpiryWhen, LcsWant, Op, Outcome, When, glob,
 };
-use underpin_service::{Machine, ShardKind};
+use underpin_state::{Machine, ShardKind};
 
 /// The lines of a table; `KV_TABLES` names another folder with larger ones.
 fn lines(name: &str) -> Vec<String> {
@@ -43,8 +43,8 @@ fn set(key: &'static str, value: &str) -> Op {
 fn last(ops: Vec<Op>) -> Answer {
     let batch =
         Batch { conditions: Vec::new(), ops: ops.into_iter().map(|op| (Bucket(0), op)).collect() };
-    match Shard::new(Machine::new(ShardKind::Kv)).log(&underpin_service::Command::Kv(batch)) {
-        underpin_service::Reply::Kv(Outcome::Answers(mut answers)) => {
+    match Shard::new(Machine::new(ShardKind::Kv)).log(&underpin_state::Command::Kv(batch)) {
+        underpin_state::Reply::Kv(Outcome::Answers(mut answers)) => {
             answers.pop().expect("an answer")
         }
         other => panic!("{other:?}"),
@@ -269,9 +269,9 @@ fn commands_in_order() {
     for line in lines("commands.txt") {
         let (command, reply) = line.split_once(" -> ").expect("a reply");
         let words: Vec<&str> = command.split(' ').collect();
-        let command = underpin_service::Command::Kv(Batch::one(Bucket(0), op_of(&words)));
+        let command = underpin_state::Command::Kv(Batch::one(Bucket(0), op_of(&words)));
         let answer = match shard.log(&command) {
-            underpin_service::Reply::Kv(Outcome::Answers(answers)) => say(&answers[0]),
+            underpin_state::Reply::Kv(Outcome::Answers(answers)) => say(&answers[0]),
             other => panic!("{other:?}"),
         };
         assert_eq!(answer, expected(reply), "{line}");

@@ -25,12 +25,12 @@ use common::{MS, Shard};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::Path;
-use underpin_service::kv::scan::{Cursor, Walk, WalkReply, WalkRequest};
-use underpin_service::kv::{
+use underpin_state::kv::scan::{Cursor, Walk, WalkReply, WalkRequest};
+use underpin_state::kv::{
     self, Answer, Batch, Bucket, Condition, Expiry, ExpiryWhen, LcsWant, Limits, Op, Outcome,
     Progress, Walker, When,
 };
-use underpin_service::{Command, Machine, Reply, ShardKind, Space, row};
+use underpin_state::{Command, Machine, Reply, ShardKind, Space, row};
 
 #[test]
 fn stories() {

@@ -3,8 +3,8 @@
 
 use base::{Bytes, KeyRange, Stamp};
 use std::collections::{BTreeMap, BTreeSet};
-use underpin_service::kv::{self, Batch, Outcome, ReadOutcome};
-use underpin_service::{Change, Changes, Command, Machine, Reply, RowKey, Rows, Space};
+use underpin_state::kv::{self, Batch, Outcome, ReadOutcome};
+use underpin_state::{Change, Changes, Command, Machine, Reply, RowKey, Rows, Space};
 
 /// Nanoseconds in a millisecond.
 pub const MS: u64 = 1_000_000;

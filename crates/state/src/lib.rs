@@ -1,12 +1,12 @@
-//! What a committed command does. A service is deterministic: the same rows, stamp and command give
-//! the same changes and the same answers on every replica, today and at every replay.
+//! What a committed command does. A state machine is deterministic: the same rows, stamp and command
+//! give the same changes and the same answers on every replica, today and at every replay.
 //!
-//! A service never reads a clock, never waits and never touches a disk. It is handed the rows that a
+//! It never reads a clock, never waits and never touches a disk. It is handed the rows that a
 //! command declared it would read ([`Rows`]) and pushes what must change onto [`Changes`]; whoever
 //! hosts it (the node) turns those into writes of its engine, in one step with the applied index.
 //!
 //! All state is rows. A shard's rows are divided into [`Space`]s, each of which can be emptied at
-//! once; space 0 belongs to the shard itself (sessions), the others to the service.
+//! once; space 0 belongs to the shard itself (sessions), the others to the state machine.
 
 pub mod channel;
 pub mod command;

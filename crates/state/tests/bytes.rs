@@ -2,12 +2,12 @@
 
 use base::codec::{Reader, Writer};
 use base::{Bytes, ClusterId, Failure, Incarnation, NodeId, NotDone, Random, Refusal, ShardId};
-use underpin_service::kv::scan::{Cursor, Found, Walk, WalkReply, WalkRequest};
-use underpin_service::kv::{
+use underpin_state::kv::scan::{Cursor, Found, Walk, WalkReply, WalkRequest};
+use underpin_state::kv::{
     Answer, Batch, Bucket, Condition, Expiry, ExpiryWhen, LcsWant, Op, Outcome, When,
 };
-use underpin_service::meta::{self, NodeRecord, ShardKind, ShardRecord};
-use underpin_service::{Command, pack};
+use underpin_state::meta::{self, NodeRecord, ShardKind, ShardRecord};
+use underpin_state::{Command, pack};
 
 fn b(text: &'static str) -> Bytes {
     Bytes::from_static(text.as_bytes())
@@ -265,7 +265,7 @@ fn an_unknown_word_of_a_refusal_becomes_other() {
 
 #[test]
 fn commands_and_answers_about_ids_are_read_back() {
-    use underpin_service::id::{Answer, Command as Id, Described, Kind};
+    use underpin_state::id::{Answer, Command as Id, Described, Kind};
     let name = Bytes::from_static(b"orders");
     let (ranges, workers) = (Kind::Ranges { first: 7, strict: true }, Kind::Workers { limit: 9 });
     let about = Bytes::from_static(b"recipe");

@@ -5,8 +5,8 @@ mod common;
 use base::{Bytes, Stamp};
 use common::MS;
 use std::collections::BTreeMap;
-use underpin_service::kv::{self, Answer, Batch, Bucket, Op, Outcome, ReadOutcome, Wait};
-use underpin_service::{Change, Changes, RowKey, Rows};
+use underpin_state::kv::{self, Answer, Batch, Bucket, Op, Outcome, ReadOutcome, Wait};
+use underpin_state::{Change, Changes, RowKey, Rows};
 
 /// A leader's rows, and how it runs batches on them.
 #[derive(Default)]
