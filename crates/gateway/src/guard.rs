@@ -1,9 +1,9 @@
 //! Who may come in: the users as a gateway knows them, and the proof of a password. All protocols ask here.
 
 use crate::book::{Book, Done, Task};
+use api::Call;
+use api::watch::{Watch, Watched};
 use base::{Bytes, ConnId};
-use node::api::Call;
-use node::api::watch::{Watch, Watched};
 use state::users::{DEFAULT, User};
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Requests that are traced though nobody asked for it.
 
+use api::trace::Context;
 use base::Random;
-use node::api::trace::Context;
 
 /// Draws them.
 #[derive(Debug)]

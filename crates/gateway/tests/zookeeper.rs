@@ -2,9 +2,9 @@
 
 #![allow(missing_docs)]
 
+use api::tree::{Call, Facts, Reply, Told};
+use api::{Answer, FromConn, Gateway, Push};
 use base::{ConnId, Failure, Mono, Time, Wall};
-use node::api::tree::{Call, Facts, Reply, Told};
-use node::api::{self, Answer, FromConn, Gateway, Push};
 use state::tree::{self, Command, Done, Op};
 use underpin_gateway::zookeeper::{Options, ZooKeeper};
 use wire::zookeeper::jute::{Reader, Writer};

@@ -19,9 +19,9 @@
 //! But a split changes which shard has a key: a request goes by new routes only when those before it that went by
 //! older ones are answered.
 
-use crate::api::{Call, Request};
 use crate::levels::Seen;
 use crate::node::{reads_only, sleeps};
+use api::{Call, Request};
 use base::{ConnId, Failure, Mono, NodeId, NotDone, ShardId, Stamp};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -581,7 +581,7 @@ fn goes_again(call: &Call) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::Consistency;
+    use api::Consistency;
     use state::kv::{Batch, Bucket, Op};
 
     const CONN: ConnId = ConnId(1);

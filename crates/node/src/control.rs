@@ -1,7 +1,6 @@
 //! What a node does on its own account: tells the cluster who it is, follows the cluster's map,
 //! replaces lost replicas where it leads, looks for what is due, and leaves in good order.
 
-use crate::api::Call;
 use crate::copies;
 use crate::core::Origin;
 use crate::effect::Effect;
@@ -9,6 +8,7 @@ use crate::node::{FOUNDING, META, Node};
 use crate::placement::View;
 use crate::shard::Shard;
 use crate::spans::is_given;
+use api::Call;
 use base::{Incarnation, Mono, Refusal, ShardId};
 use protocols::raft::{Change, Role};
 use state::command::Command;

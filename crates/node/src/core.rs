@@ -1,8 +1,6 @@
 //! What all shards of a node share: its engine, its support of other nodes, and the piles on which
 //! a turn gathers what is to be done.
 
-use crate::api::trace::{Context, Step};
-use crate::api::{Answer, Reply, Request, channel};
 use crate::channels::Cached;
 use crate::descriptor::DataIds;
 use crate::effect::{Effect, Fetch, FetchId, Room};
@@ -12,6 +10,8 @@ use crate::peer::Message;
 use crate::traces::Traces;
 use crate::tree::Wanted;
 use crate::work::Work;
+use api::trace::{Context, Step};
+use api::{Answer, Reply, Request, channel};
 use base::codec::Writer;
 use base::{Bytes, ConnId, Failure, Index, Mono, NodeId, ReplicaId, ShardId, Stamp, Time};
 use protocols::liveness::{self, Liveness, SupportEpoch};

@@ -8,6 +8,7 @@
 //! carries the applied index that its rows belong to. What happened since is in the log and is
 //! applied again after a crash, from that index.
 
+use api::recover::{kind_byte, kind_of};
 use base::codec::{DecodeError, Reader, Writer};
 use base::log::LogStart;
 use base::{Bytes, ReplicaId, ShardId};
@@ -95,25 +96,6 @@ impl Descriptor {
 /// What takes the place of the row of a replica that was dropped.
 pub(crate) fn no_row(shard: ShardId) -> (Bytes, Option<Bytes>) {
     (Descriptor::row_key(shard), None)
-}
-
-/// A shard's kind, as logs and messages between nodes have it.
-pub(crate) fn kind_byte(kind: ShardKind) -> u8 {
-    match kind {
-        ShardKind::Kv => 0,
-        ShardKind::Meta => 1,
-        ShardKind::Tree => 2,
-    }
-}
-
-/// The inverse of [`kind_byte`].
-pub(crate) fn kind_of(byte: u8) -> Result<ShardKind, DecodeError> {
-    match byte {
-        0 => Ok(ShardKind::Kv),
-        1 => Ok(ShardKind::Meta),
-        2 => Ok(ShardKind::Tree),
-        seen => Err(DecodeError::unknown("kind of a shard", seen)),
-    }
 }
 
 /// `data`, big-endian, then the key.

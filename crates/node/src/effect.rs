@@ -1,6 +1,6 @@
 //! What goes into a node and what comes out of it.
 
-use crate::api::{Answer, FromConn, Push};
+use api::{Answer, FromConn, Push};
 use base::{Bytes, Incarnation, KeyRange, NodeId};
 use std::collections::BTreeMap;
 use storage::directory::Identity;

@@ -10,10 +10,10 @@
 //! A namespace whose numbers are to come in one order for the whole cluster has no stock: each request
 //! takes its own range from the log.
 
-use crate::api::{Call, Consistency, IdCounts, Reply, Request, Run};
 use crate::control::TREE_LEVEL;
 use crate::core::Origin;
 use crate::node::Node;
+use api::{Call, Consistency, IdCounts, Reply, Request, Run};
 use base::{Bytes, ConnId, Failure, Mono, NotDone};
 use protocols::snowflake::{self, Recipe, Short, Stock, Supply, Wish};
 use state::id::{self, Answer};

@@ -22,12 +22,11 @@
 //! there may follow from any write to the databases, so the connection's next read of these goes to their leader
 //! too, and so does that of whoever is given its token.
 
-use crate::api::{Call, Consistency, Reply, Request};
 use crate::core::Origin;
 use crate::node::{KV, Node};
+use api::{Call, Consistency, Reply, Request};
 use base::{Bytes, ClusterId, ConnId, Failure, Mono, Refusal, ShardId, Stamp};
 use state::kv::sharded::is_sharded;
-use std::time::Duration;
 
 /// What a connection has seen of the keys: by its reads, and by its writes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -151,9 +150,6 @@ fn sum(stamp: Stamp, cluster: ClusterId) -> u64 {
         [stamp.0.to_be_bytes(), ((cluster.0 >> 64) as u64 ^ cluster.0 as u64).to_be_bytes()];
     u64::from(base::checksum::crc32c(&words.concat())) & 0xff_ffff
 }
-
-/// How long a copy may be behind at most, in a request: a day is as good as eventual.
-pub const WITHIN_MAX: Duration = Duration::from_secs(24 * 3600);
 
 #[cfg(test)]
 mod tests {

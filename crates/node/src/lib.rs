@@ -15,7 +15,6 @@
 //! [`Input::Logged`]) and rows that are not in memory ([`Effect::Fetch`] → [`Input::Fetched`]).
 
 mod across;
-pub mod api;
 mod channels;
 mod clients;
 mod control;
@@ -51,7 +50,6 @@ pub use channels::Channels;
 pub use copies::is_own;
 pub use effect::{Boot, Effect, Fetch, FetchId, Fetched, Input, Room};
 pub use heartbeats::Heartbeats;
-pub use levels::WITHIN_MAX;
 pub use node::{KV, META, Node, TREE};
 pub use options::Options;
 pub use peer::{describe_message, is_heartbeat, rewrite_message, step_in_message};

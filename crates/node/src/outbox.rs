@@ -18,9 +18,9 @@
 //! ```
 
 use crate::across::Piece;
-use crate::api::{Answer, weight};
 use crate::effect::Effect;
 use crate::peer::{Message, PART_BYTES};
+use api::{Answer, weight};
 use base::{Bytes, ConnId, Failure, NodeId, NotDone, Stamp};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -114,7 +114,7 @@ impl Outbox {
     pub fn answer(&mut self, to: NodeId, answer: Answer, at: Stamp, effects: &mut Vec<Effect>) {
         let (conn, seq) = (answer.conn, answer.seq);
         // The parts of a walk's answer stay in order on one link.
-        let walk = matches!(answer.result, Ok(crate::api::Reply::Walk(_)));
+        let walk = matches!(answer.result, Ok(api::Reply::Walk(_)));
         // Not encoded before it is known to go somewhere: copying it may take a millisecond.
         let bytes = weight(&answer.result);
         if !walk && bytes <= PART_BYTES && self.has_room(to, false) {
@@ -205,7 +205,7 @@ impl Outbox {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::Reply;
+    use api::Reply;
     use state::kv::{self, Outcome};
 
     const PEER: NodeId = NodeId(2);

@@ -5,13 +5,13 @@
 //! peers of one protocol version never send one.
 
 use crate::across::Piece;
-use crate::api::channel::{Ask, Heard};
-use crate::api::trace::Context;
-use crate::api::watch::{Seen, Watch};
-use crate::api::{Answer, Call, Consistency, Reply, tree};
 use crate::channels;
-use crate::descriptor::{kind_byte, kind_of};
 use crate::spans::{Lead, Size, decode_leads, decode_sizes, encode_leads, encode_sizes};
+use api::channel::{Ask, Heard};
+use api::recover::{kind_byte, kind_of};
+use api::trace::Context;
+use api::watch::{Seen, Watch};
+use api::{Answer, Call, Consistency, Reply, tree};
 use base::codec::{DecodeError, Reader, Writer};
 use base::{Bytes, ConnId, Failure, Incarnation, Index, NodeId, ReplicaId, ShardId, Stamp, Term};
 use protocols::{liveness, raft};

@@ -1,16 +1,16 @@
 //! The worst day: copies of shards are lost for good, and what is left goes on.
 //!
 //! Whoever asks hears from every node which copies it has, chooses for each shard without a majority the one
-//! that has most ([`crate::api::recover`]), and says so to all. The node that has it looks again: the copy must
+//! that has most ([`api::recover`]), and says so to all. The node that has it looks again: the copy must
 //! be as it was, know no leader, and be one of too few to elect one.
 //!
 //! Nodes that are lost are let in no more from that moment on. The operator has the cluster's map say the
 //! same, by which every node knows it and none forgets it.
 
-use crate::api::recover::{Copy, Heir, TakeOver, has_majority};
 use crate::copies;
 use crate::node::Node;
 use crate::shard::Shard;
+use api::recover::{Copy, Heir, TakeOver, has_majority};
 use base::{Incarnation, Index, Membership, NodeId, ReplicaId, ShardId, Stamp, Term};
 use state::ShardKind;
 

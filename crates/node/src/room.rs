@@ -15,10 +15,10 @@
 //! memtables hold other writes up: what refuses those is a disk that is too slow, and it has nothing
 //! to do now. How many deletes wait in memory is bounded by what is left of the log.
 
-use crate::api::{Call, tree};
 use crate::effect::Room;
 use crate::node::Node;
 use crate::peer::Message;
+use api::{Call, tree};
 use base::{Mono, NodeId, ReplicaId, ShardId};
 use protocols::raft;
 use std::collections::{BTreeMap, BTreeSet};

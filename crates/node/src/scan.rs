@@ -16,11 +16,11 @@
 mod value;
 mod views;
 
-use crate::api::Reply;
-use crate::api::watch::{Seen, Version};
 use crate::core::{Asked, Core, Origin};
 use crate::descriptor::{Descriptor, engine_key};
 use crate::effect::Fetch;
+use api::Reply;
+use api::watch::{Seen, Version};
 use base::codec::DecodeError;
 use base::key::prefix_end;
 use base::{Bytes, Index, KeyRange, ReplicaId, ShardId, Stamp};

@@ -1,7 +1,7 @@
 //! How the node is, for those who ask.
 
-use crate::api::{NodeStatus, Status};
 use crate::node::Node;
+use api::{NodeStatus, Status};
 use base::{Index, NodeId, ReplicaId, ShardId, Stamp, Term, Time};
 use protocols::raft::TimeSource;
 

@@ -7,8 +7,8 @@
 //! A turn knows only when it began. What it ended was over later, and the driver says when
 //! ([`Node::end_traces`](crate::Node::end_traces)).
 
-use crate::api::trace::{Begin, Context, Span, Step};
 use crate::core::Origin;
+use api::trace::{Begin, Context, Span, Step};
 use base::{Index, Mono, NodeId, Random, ReplicaId, ShardId, Time, Wall};
 use protocols::raft;
 use std::collections::{BTreeMap, VecDeque};

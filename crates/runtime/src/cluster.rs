@@ -7,10 +7,10 @@
 
 use crate::driver::Answered;
 use crate::metrics::Metrics;
+use api::trace::{Context, Span};
+use api::{Call, Consistency, Reply, Status};
 use base::{Bytes, ConnId, Failure, NodeId, NotDone};
 use bytes::BytesMut;
-use node::api::trace::{Context, Span};
-use node::api::{Call, Consistency, Reply, Status};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};

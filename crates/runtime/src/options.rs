@@ -3,8 +3,8 @@
 use crate::clock::ClockTest;
 use crate::open::DiskOptions;
 use crate::peer_tls::PeerTls;
+use api::trace::Span;
 use base::NodeId;
-use node::api::trace::Span;
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, TcpListener};
 use std::path::PathBuf;

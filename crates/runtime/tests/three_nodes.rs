@@ -4,9 +4,9 @@
 
 mod common;
 
+use api::{Call, Consistency, Reply};
 use base::NodeId;
 use common::{Trio, until};
-use node::api::{Call, Consistency, Reply};
 use std::time::Duration;
 use underpin_runtime::Exit;
 

@@ -6,9 +6,9 @@
 //! seeds.
 
 use crate::profile::{Fault, Profile};
+use api::{Answer, Call, Consistency, FromConn, Reply};
 use base::{Bytes, ConnId};
 use node::Effect;
-use node::api::{Answer, Call, Consistency, FromConn, Reply};
 use state::kv::{self, Op, Outcome};
 use std::collections::BTreeMap;
 use storage::wal::Record;

@@ -3,8 +3,8 @@
 use crate::cli::Done;
 use crate::connect::Connect;
 use crate::report::{Exit, Failed, put};
+use api::IDS_MAX;
 use client::{Client, Command, Value};
-use node::api::IDS_MAX;
 use node::snowflake::ulid;
 use std::fmt::Display;
 use std::io::{BufWriter, Write};

@@ -4,12 +4,12 @@ use crate::config::Config;
 use crate::descriptors;
 use crate::report::{Exit, Failed};
 use crate::users::{self, keeper, keeper::Keeper};
+use api::trace::Span;
 use base::time::MILLISECOND;
 use bytes::Bytes;
 use gateway::guard::Policy;
 use gateway::resp::{self, Resp};
 use gateway::zookeeper::{self, ZooKeeper};
-use node::api::trace::Span;
 use runtime::{Bind, ClockTest, DiskOptions, PeerTls, Secret, Server, ServerOptions};
 use std::collections::BTreeMap;
 use std::fs::OpenOptions;
@@ -143,7 +143,7 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
         opened.map_err(|error| Failed::file("write", path, &error))
     });
     let audit = audit.transpose()?;
-    let gateways = move |facts: runtime::GatewaySetup| -> Vec<Box<dyn node::api::Gateway>> {
+    let gateways = move |facts: runtime::GatewaySetup| -> Vec<Box<dyn api::Gateway>> {
         let port = |place: usize| facts.clients[place].port();
         let redis = Resp::new(resp::Options {
             password: password.clone(),

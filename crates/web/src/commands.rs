@@ -3,14 +3,14 @@
 
 use crate::Site;
 use crate::health::ANSWER_MAX;
+use api::tree::{self, Client, Facts};
+use api::{Call, Consistency, Reply};
 use axum::Router;
 use axum::extract::{Path, State};
 use axum::http::header;
 use axum::response::{Html, IntoResponse, Response};
 use axum::routing::get;
 use base::Failure;
-use node::api::tree::{self, Client, Facts};
-use node::api::{Call, Consistency, Reply};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;

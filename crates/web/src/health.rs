@@ -6,10 +6,10 @@
 //! metrics, and does not take the node out of rotation: its neighbours would get no better.
 
 use crate::Site;
+use api::Status;
 use axum::extract::State;
 use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
-use node::api::Status;
 use runtime::{Cluster, LinkStatus};
 use std::fmt::Write;
 use std::sync::Arc;
@@ -138,8 +138,8 @@ fn respond(what: &str, checks: &[Check], uri: &Uri) -> Response {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use api::ShardStatus;
     use base::{Index, NodeId, ShardId};
-    use node::api::ShardStatus;
     use runtime::LinkKind;
 
     fn status() -> Status {

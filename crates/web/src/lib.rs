@@ -46,6 +46,7 @@ mod traced;
 mod tree;
 mod watch;
 
+use api::trace::Context;
 use axum::extract::{Request, State};
 use axum::http::{StatusCode, header};
 use axum::middleware::{Next, from_fn_with_state};
@@ -55,7 +56,6 @@ use axum::{Extension, Router};
 use base::Bytes;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
-use node::api::trace::Context;
 use runtime::Cluster;
 use std::io;
 use std::net::{SocketAddr, TcpListener};

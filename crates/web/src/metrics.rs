@@ -3,10 +3,10 @@
 
 use crate::Site;
 use crate::health::ANSWER_MAX;
+use api::{IdCounts, Status};
 use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
-use node::api::{IdCounts, Status};
 use runtime::Metrics;
 use runtime::metrics::{BOUNDS_US, Histogram};
 use std::collections::BTreeMap;
@@ -421,8 +421,8 @@ fn escaped(value: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use api::{NodeStatus, ShardStatus};
     use base::{NodeId, ShardId, Term};
-    use node::api::{NodeStatus, ShardStatus};
     use std::time::Duration;
 
     #[test]

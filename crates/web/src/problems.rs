@@ -1,7 +1,7 @@
 //! What is wrong with the cluster, and what to do about it.
 
+use api::{NodeStatus, ShardStatus, Status};
 use base::{NodeId, NotDone};
-use node::api::{NodeStatus, ShardStatus, Status};
 use runtime::LinkStatus;
 use serde_json::{Value, json};
 

@@ -1,11 +1,11 @@
 //! Requests with a `traceparent` (W3C Trace Context): their steps here go on with that trace.
 
 use crate::{Client, Site};
+use api::trace::{Context, Door, Span, Step};
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
 use base::{Bytes, Wall};
-use node::api::trace::{Context, Door, Span, Step};
 use std::sync::Arc;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 

@@ -6,10 +6,10 @@
 //! load on a real machine.
 
 use crate::stage;
+use api::{FromConn, Gateway};
 use base::time::MILLISECOND;
 use base::{Bytes, ClusterId, ConnId, Incarnation, Mono, NodeId, Time, Wall};
 use gateway::resp::{self, Resp};
-use node::api::{FromConn, Gateway};
 use node::{Boot, Effect, Fetch, Fetched, Identity, Input, KV, Node, Options};
 use std::collections::BTreeMap;
 use storage::disk::SimDisk;

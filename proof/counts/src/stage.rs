@@ -1,10 +1,10 @@
 //! The stages of a request. Each is a function of its own and stays one, so that callgrind can say
 //! what was done in it.
 
+use api::{Answer, FromConn, Gateway};
 use base::{ConnId, Time};
 use bytes::BytesMut;
 use gateway::resp::Resp;
-use node::api::{Answer, FromConn, Gateway};
 use node::{Effect, Input, Node};
 use std::hint::black_box;
 use storage::wal::Wal;

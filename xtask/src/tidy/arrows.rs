@@ -17,26 +17,38 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     ("layer", &["handle"]),
     ("lua", &["base"]),
     ("state", &["base", "protocols", "lua"]),
-    ("node", &["base", "protocols", "storage", "wire", "state"]),
-    ("gateway", &["base", "wire", "state", "node"]),
-    ("runtime", &["base", "storage", "wire", "handle", "state", "node"]),
-    ("web", &["base", "wire", "state", "node", "runtime"]),
+    ("api", &["base", "protocols", "state"]),
+    ("node", &["base", "protocols", "storage", "wire", "state", "api"]),
+    ("gateway", &["base", "wire", "state", "api", "node"]),
+    ("runtime", &["base", "storage", "wire", "handle", "state", "api", "node"]),
+    ("web", &["base", "wire", "state", "api", "node", "runtime"]),
     ("client", &["base", "protocols", "wire", "handle"]),
     ("lock", &["client"]),
     ("balance", &["base", "protocols"]),
     (
         "sim",
-        &["base", "protocols", "storage", "wire", "state", "node", "gateway", "handle", "layer"],
+        &[
+            "base",
+            "protocols",
+            "storage",
+            "wire",
+            "state",
+            "api",
+            "node",
+            "gateway",
+            "handle",
+            "layer",
+        ],
     ),
     (
         "underpin",
         &[
-            "base", "storage", "wire", "state", "node", "gateway", "runtime", "web", "client",
-            "sim", "balance", "layer",
+            "base", "storage", "wire", "state", "api", "node", "gateway", "runtime", "web",
+            "client", "sim", "balance", "layer",
         ],
     ),
     // Bodies that feed bytes to every parser.
-    ("fuzz", &["base", "storage", "wire", "state", "node", "gateway"]),
+    ("fuzz", &["base", "storage", "wire", "state", "api", "node", "gateway"]),
     // The same under libFuzzer; a workspace of its own.
     ("fuzz-targets", &["fuzz"]),
     // Beside the shipped crates: it explores two cores.
@@ -46,7 +58,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     // Real tables for a few of the simulator's worlds come from here, since they are files.
     ("campaign", &["base", "storage", "sim"]),
     // The hot paths in one thread, to be counted.
-    ("counts", &["base", "storage", "node", "gateway"]),
+    ("counts", &["base", "storage", "api", "node", "gateway"]),
     // It says the same to a cluster and to a ZooKeeper.
     ("tree", &["base", "wire", "e2e"]),
     // Outside: they see processes and clients, not crates.

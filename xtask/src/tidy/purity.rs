@@ -7,8 +7,19 @@ use super::{Problem, Source};
 
 /// The crates that know no clock, thread, socket or file. `storage` is one of them but for the
 /// modules in [`EXEMPT`].
-pub const PURE: &[&str] =
-    &["base", "protocols", "storage", "wire", "lua", "state", "node", "gateway", "sim", "handle"];
+pub const PURE: &[&str] = &[
+    "base",
+    "protocols",
+    "storage",
+    "wire",
+    "lua",
+    "state",
+    "api",
+    "node",
+    "gateway",
+    "sim",
+    "handle",
+];
 
 /// Files of pure crates that may lift a rule, each for its reason.
 pub const EXEMPT: &[(&str, &str)] = &[

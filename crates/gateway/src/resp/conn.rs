@@ -15,13 +15,13 @@ use super::table::{self, Run, Spec};
 use super::traces::Wish;
 use super::tracking::Tracking;
 use super::veiled::{self, Gathered};
+use api::copies::Quorum;
+use api::{Answer, BYTES_IN_FLIGHT_MAX, Call, Consistency, FromConn};
+use api::{REQUESTS_IN_FLIGHT_MAX, Reply, Request, channel};
 use base::key::KEY_BYTES_MAX;
 use base::time::MILLISECOND;
 use base::{Bytes, ConnId, Mono, Time};
 use bytes::BytesMut;
-use node::api::copies::Quorum;
-use node::api::{Answer, BYTES_IN_FLIGHT_MAX, Call, Consistency, FromConn};
-use node::api::{REQUESTS_IN_FLIGHT_MAX, Reply, Request, channel};
 use state::kv::scan::WalkReply;
 use state::kv::{self, Batch, Bucket, Op, Outcome, PIECE_COST};
 use state::redis::Shape;
@@ -695,7 +695,7 @@ impl Conn {
             let found = !matches!(answers.first(), Some(kv::Answer::Nil));
             *(if found { &mut resp.stats.hits } else { &mut resp.stats.misses }) += 1;
         }
-        let full = resp.is_full(self, node::api::weight(&answer.result));
+        let full = resp.is_full(self, api::weight(&answer.result));
         let slot = &self.slots[at];
         // It was to wait for a moment, which a node without a copy of the keys refuses: so it would for ever.
         let lost = match (&slot.body, &answer.result) {

@@ -19,10 +19,10 @@ use super::conn::Conn;
 use super::errors::{SYNTAX, Wrong};
 use super::slot::Want;
 use super::table::Context;
+use api::snowflake::{Layout, Policy, Recipe};
+use api::{Call, IDS_MAX, Reply};
 use base::Bytes;
 use base::time::MILLISECOND;
-use node::api::{Call, IDS_MAX, Reply};
-use node::snowflake::{Layout, Policy, Recipe};
 use state::id::{Answer, Command, Described, Kind, WORKERS_MAX};
 use state::redis::args::{is, natural};
 use wire::resp::Out;
@@ -297,8 +297,8 @@ fn write_any(answer: &Answer, out: &mut Out) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use api::Run;
     use bytes::BytesMut;
-    use node::api::Run;
 
     fn shown(shown: Shown, reply: &Reply) -> String {
         let mut buffer = BytesMut::new();

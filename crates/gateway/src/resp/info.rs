@@ -5,8 +5,8 @@
 
 use super::Resp;
 use super::local::REDIS_VERSION;
+use api::Status;
 use base::Bytes;
-use node::api::Status;
 
 type Section = (&'static str, fn(&Status, &Resp, &mut Vec<u8>));
 

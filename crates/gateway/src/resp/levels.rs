@@ -6,10 +6,10 @@ use super::errors::Wrong;
 use super::local::answer;
 use super::slot::Want;
 use super::table::Context;
+use api::WITHIN_MAX;
+use api::{Call, Consistency};
 use base::{Bytes, Time};
 use bytes::BytesMut;
-use node::WITHIN_MAX;
-use node::api::{Call, Consistency};
 use state::redis::args::{is, natural};
 
 /// The levels by name. Some promise different things where data lies on many shards or copies take

@@ -5,8 +5,8 @@ use super::conn::Conn;
 use super::errors::{SYNTAX, Wrong};
 use super::slot::Want;
 use super::table::Context;
+use api::Call;
 use base::{Bytes, Incarnation, NodeId};
-use node::api::Call;
 use state::meta::Command;
 use state::redis::args::{is, natural};
 

@@ -60,8 +60,8 @@
 //! - `UNDERPIN.CONSISTENCY level`, `UNDERPIN.TOKEN [token]`: the level of this connection's reads; what
 //!   it has seen, or is to see.
 //!
-//! [`REQUESTS_IN_FLIGHT_MAX`]: node::api::REQUESTS_IN_FLIGHT_MAX
-//! [`BYTES_IN_FLIGHT_MAX`]: node::api::BYTES_IN_FLIGHT_MAX
+//! [`REQUESTS_IN_FLIGHT_MAX`]: api::REQUESTS_IN_FLIGHT_MAX
+//! [`BYTES_IN_FLIGHT_MAX`]: api::BYTES_IN_FLIGHT_MAX
 
 mod access;
 mod acl;
@@ -106,11 +106,11 @@ mod watching;
 
 use crate::guard::{Guard, Policy};
 use crate::sampler::Sampler;
+use api::trace::Context;
+use api::{Answer, FromConn, Gateway, Push, Told};
 use base::{Bytes, ConnId, Mono, Random, Time};
 use bytes::BytesMut;
 use conn::Conn;
-use node::api::trace::Context;
-use node::api::{Answer, FromConn, Gateway, Push, Told};
 use pause::Pause;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

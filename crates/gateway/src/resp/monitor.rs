@@ -4,10 +4,10 @@ use super::Resp;
 use super::conn::Conn;
 use super::local::answer;
 use super::table::{self, Context};
+use api::FromConn;
 use base::time::{MILLISECOND, SECOND};
 use base::{Bytes, ConnId, Time};
 use bytes::BytesMut;
-use node::api::FromConn;
 use state::redis::table::ADMIN;
 
 /// MONITOR

@@ -10,10 +10,10 @@ use super::errors::{SYNTAX, Wrong};
 use super::local::{REDIS_VERSION, answer};
 use super::slot::Want;
 use super::table::Context;
+use api::Call;
 use base::time::SECOND;
 use base::{Bytes, Time};
 use bytes::BytesMut;
-use node::api::Call;
 use state::redis::args::is;
 use wire::resp::Out;
 

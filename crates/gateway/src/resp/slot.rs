@@ -7,9 +7,9 @@ use super::output::Output;
 use super::status;
 use super::table::Spec;
 use super::{Resp, answer, buckets, channels, copy, ids, memory, shards, walk, watching};
+use api::{Call, Reply};
 use base::{Bytes, Failure, Key, Mono};
 use bytes::BytesMut;
-use node::api::{Call, Reply};
 use state::kv::{Answer, Bucket, Outcome};
 use state::redis::Shape;
 use wire::resp::Out;
@@ -171,7 +171,7 @@ impl Slot {
         match &self.body {
             Body::Written(reply) => reply.len(),
             Body::Waiting(want) => want.weight(),
-            Body::Answered(want, result) => want.weight() + node::api::weight(result),
+            Body::Answered(want, result) => want.weight() + api::weight(result),
         }
     }
 

@@ -6,8 +6,8 @@ use super::errors::{SYNTAX, Wrong};
 use super::slot::Want;
 use super::table::Context;
 use super::{Resp, info};
+use api::{Call, NodeStatus, ShardStatus, Status};
 use base::{Bytes, Index, NodeId, ReplicaId, ShardId};
-use node::api::{Call, NodeStatus, ShardStatus, Status};
 use state::redis::args::{integer, is, natural};
 use wire::resp::Out;
 

@@ -9,10 +9,10 @@ use super::{
     Resp, buckets, channels, client, command, config, copy, fenced, ids, levels, local, members,
     multi, once, recover, shards, status, walk, watching,
 };
+use api::{Call, FromConn};
 use base::time::MILLISECOND;
 use base::{Bytes, Time};
 use bytes::BytesMut;
-use node::api::{Call, FromConn};
 use state::kv::Bucket;
 use state::redis::table::{
     ADMIN, ALLOW_BUSY, COMMANDS as KEYED, CONNECTION, DANGEROUS, DENY_OOM, FAST, Group, KEYSPACE,

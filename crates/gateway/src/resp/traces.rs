@@ -18,12 +18,12 @@ use super::errors::{SYNTAX, Wrong};
 use super::local;
 use super::slot::Want;
 use super::table::{Context, Spec};
+use api::channel::{self, Ask};
+use api::trace::{self, Begin, Door, Span};
+use api::{Call, FromConn};
 use base::time::MILLISECOND;
 use base::{Bytes, Time};
 use bytes::BytesMut;
-use node::api::channel::{self, Ask};
-use node::api::trace::{self, Begin, Door, Span};
-use node::api::{Call, FromConn};
 use wire::resp::Out;
 
 /// What a connection wants to be traced.

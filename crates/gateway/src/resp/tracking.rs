@@ -8,10 +8,10 @@ use super::conn::Conn;
 use super::errors::{SYNTAX, Wrong};
 use super::slot::Want;
 use super::table::Context;
+use api::Call;
+use api::channel::{self, Caching};
 use base::{Bytes, ConnId, Time};
 use bytes::BytesMut;
-use node::api::Call;
-use node::api::channel::{self, Caching};
 use state::redis::args::{integer, is};
 use wire::resp::Out;
 

@@ -23,11 +23,11 @@ mod words;
 
 use crate::guard::{Guard, Policy};
 use crate::sampler::Sampler;
+use api::tree::{self, Clients, Told, Traffic};
+use api::{Answer, FromConn, Gateway, Push, Reply, Told as Pushed};
 use base::{Bytes, ConnId, Failure, Random, Time, Wall};
 use bytes::BytesMut;
 use conn::Conn;
-use node::api::tree::{self, Clients, Told, Traffic};
-use node::api::{Answer, FromConn, Gateway, Push, Reply, Told as Pushed};
 use std::collections::BTreeMap;
 pub use words::WORDS;
 

@@ -2,7 +2,7 @@
 //! server is (ZooKeeper administrator's guide, "the four letter words"). Most are about clients, and say
 //! so where none are served; `ruok` only asks whether the process is there.
 
-use node::api::tree::{Client, Facts};
+use api::tree::{Client, Facts};
 use std::fmt::Write;
 
 /// The words that are known here.

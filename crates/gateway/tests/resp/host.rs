@@ -1,14 +1,14 @@
 //! A node of one shard without a log: what the gateway asks for is done at once, or when told.
 
+use api::{
+    Answer, Call, FromConn, Gateway, IdCounts, NodeStatus, Push, Reply, Request, ShardStatus,
+    Status, Told, channel,
+};
 use base::{
     Bytes, ClusterId, ConnId, Failure, Incarnation, Index, Mono, NodeId, NotDone, ReplicaId,
     ShardId, Stamp, Term, Time, Wall,
 };
 use node::Channels;
-use node::api::{
-    Answer, Call, FromConn, Gateway, IdCounts, NodeStatus, Push, Reply, Request, ShardStatus,
-    Status, Told, channel,
-};
 use state::kv::{self, Batch, Outcome, Progress, ReadOutcome, Walker, scan::WalkRequest};
 use state::row::{self, Row};
 use state::{Change, Changes, Command, Machine, RowKey, Rows, ShardKind, Space};

@@ -1,9 +1,9 @@
 //! What a connection can't do to a node: take memory without bound, or hold up its own order.
 
 use crate::host::Host;
+use api::Consistency::{Eventual, Strong};
+use api::{BYTES_IN_FLIGHT_MAX, Gateway, REQUESTS_IN_FLIGHT_MAX};
 use base::{ConnId, Random};
-use node::api::Consistency::{Eventual, Strong};
-use node::api::{BYTES_IN_FLIGHT_MAX, Gateway, REQUESTS_IN_FLIGHT_MAX};
 use underpin_gateway::resp::Options;
 use wire::resp::Limits;
 

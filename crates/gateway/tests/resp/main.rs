@@ -21,9 +21,9 @@
 mod host;
 mod limits;
 
+use api::Gateway;
 use base::{ConnId, Failure, NotDone, Random, Refusal};
 use host::Host;
-use node::api::Gateway;
 use std::collections::BTreeSet;
 use std::path::Path;
 use underpin_gateway::resp::Options;

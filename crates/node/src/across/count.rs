@@ -1,9 +1,9 @@
 //! DBSIZE of a bucket with shards of its own: many of them are asked at a time, each as of its own moment.
 
 use super::{Purpose, gone};
-use crate::api::{Call, Reply};
 use crate::core::Origin;
 use crate::node::Node;
+use api::{Call, Reply};
 use base::{Failure, Mono, ShardId};
 use state::kv::Bucket;
 use state::kv::scan::{Walk, WalkReply, WalkRequest};

@@ -32,11 +32,11 @@ mod whole;
 pub(crate) use routes::Route;
 pub(crate) use whole::Piece;
 
-use crate::api::watch::{Watch, Watched};
-use crate::api::{Call, Consistency, Reply, Request};
 use crate::core::Origin;
 use crate::node::{META, Node};
 use crate::spans::SplitLeg;
+use api::watch::{Watch, Watched};
+use api::{Call, Consistency, Reply, Request};
 use base::{Bytes, ConnId, Failure, Mono, NotDone, ShardId, Stamp};
 use settle::Unsettled;
 use state::kv::scan::{Walk, WalkRequest};

@@ -17,11 +17,11 @@
 //! on and it all begins anew, with a little more patience.
 
 use super::{Purpose, late};
-use crate::api::{Call, Reply};
 use crate::control::MOMENTS_LEVEL;
 use crate::core::Origin;
 use crate::node::{KV, META, Node};
 use crate::scan::new_name;
+use api::{Call, Reply};
 use base::{Failure, Mono, NodeId, Refusal, ShardId};
 use state::kv::scan::{self, Walk, WalkReply, WalkRequest};
 use state::kv::{Answer, Bucket, Outcome};

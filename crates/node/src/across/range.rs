@@ -8,10 +8,10 @@
 //! or after thousands of other walks, has to begin again.
 
 use super::{Purpose, gone, late};
-use crate::api::{Call, Reply};
 use crate::control::RANGES_LEVEL;
 use crate::core::Origin;
 use crate::node::Node;
+use api::{Call, Reply};
 use base::{Bytes, Failure, Key, KeyRange, Mono, NotDone, Refusal, Stamp};
 use state::kv::scan::{Cursor, Found, Walk, WalkReply, WalkRequest};
 use state::kv::sharded::{is_ordered, of_prefix};

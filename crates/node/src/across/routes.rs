@@ -1,7 +1,7 @@
 //! Which shards a request concerns.
 
-use crate::api::Call;
 use crate::node::{KV, META, Node, TREE};
+use api::Call;
 use base::{Bytes, Refusal, ShardId};
 use state::kv::scan::{Walk, WalkRequest};
 use state::kv::sharded::{at_position, is_ordered, is_sharded};

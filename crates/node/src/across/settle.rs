@@ -5,8 +5,8 @@
 //! nobody forgets tells everybody concerned.
 
 use super::Purpose;
-use crate::api::Reply;
 use crate::node::Node;
+use api::Reply;
 use base::{Failure, Mono, NodeId, ShardId};
 use state::kv::{Answer, Outcome};
 use state::legs::{Name, Step};

@@ -15,10 +15,10 @@
 
 use super::guards::{Covered, Guards, Span, span_of};
 use super::{Purpose, gone, late};
-use crate::api::{Call, Reply, Request, channel, trace};
 use crate::control::RANGES_LEVEL;
 use crate::core::{Origin, Wish};
 use crate::node::{KV, Node};
+use api::{Call, Reply, Request, channel, trace};
 use base::{Bytes, Failure, Mono, NotDone, Refusal, ShardId, Stamp};
 use state::computed::{self, RowChange};
 use state::events::Events;

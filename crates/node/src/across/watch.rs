@@ -12,10 +12,10 @@
 //! Either way the watcher reads again; so all changes of a key that it is told come from one log, in order.
 
 use super::{Purpose, gone, late};
-use crate::api::watch::{KeyChange, Seen, Version, Watch, Watched};
-use crate::api::{self, BYTES_IN_FLIGHT_MAX, Call, Reply};
 use crate::core::Origin;
 use crate::node::Node;
+use api::watch::{KeyChange, Seen, Version, Watch, Watched};
+use api::{BYTES_IN_FLIGHT_MAX, Call, Reply};
 use base::time::MILLISECOND;
 use base::{Bytes, ConnId, Failure, KeyRange, Mono, Refusal, ShardId};
 use state::kv::sharded::{at_position, of_prefix};

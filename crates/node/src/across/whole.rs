@@ -6,9 +6,9 @@
 //! clients' large requests, and one does not keep the links from the others for long.
 
 use super::{Node, Purpose, Route};
-use crate::api::{Call, Reply, Request};
 use crate::core::Origin;
 use crate::peer::Message;
+use api::{Call, Reply, Request};
 use base::{ConnId, Failure, NodeId, NotDone, Stamp};
 use bytes::BytesMut;
 use std::collections::BTreeMap;

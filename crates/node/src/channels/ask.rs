@@ -1,12 +1,12 @@
 //! Questions to all nodes, and what has been answered so far.
 
-use crate::api::channel::{Ask, Call, Heard, Reply as Answered};
-use crate::api::{Push, Reply, Told};
 use crate::control::{COMPUTED_LEVEL, TRACES_LEVEL};
 use crate::core::{Core, Origin};
 use crate::effect::Effect;
 use crate::node::Node;
 use crate::peer::Message;
+use api::channel::{Ask, Call, Heard, Reply as Answered};
+use api::{Push, Reply, Told};
 use base::time::MILLISECOND;
 use base::{ConnId, Failure, Mono, NodeId, NotDone, Refusal};
 use std::collections::{BTreeMap, BTreeSet};

@@ -5,9 +5,9 @@
 //! of it comes after the answer to the newest read of it. So whoever keeps an old value is always told
 //! later; at worst somebody is told who has the new value already, and reads it once more.
 
-use crate::api::channel::Caching;
-use crate::api::{Push, Told};
 use crate::effect::Effect;
+use api::channel::Caching;
+use api::{Push, Told};
 use base::{ConnId, Key};
 use state::kv::{BUCKETS, Batch, Op};
 use state::{Change, Changes, Space, row};

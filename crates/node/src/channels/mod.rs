@@ -19,7 +19,7 @@ pub(crate) use ask::Asking;
 pub(crate) use cached::Cached;
 pub(crate) use pack::{decode_ask, decode_heard, encode_ask, encode_heard};
 
-use crate::api::channel::{Ask, Counts, Heard, Kind, Message, Subscribed, Told};
+use api::channel::{Ask, Counts, Heard, Kind, Message, Subscribed, Told};
 use base::{Bytes, ConnId};
 use state::kv::glob;
 use std::collections::{BTreeMap, BTreeSet};
@@ -41,24 +41,6 @@ struct Conn {
     counts: Counts,
     /// The request by which it subscribed last: what it hears comes after the answer to it.
     after: u64,
-}
-
-impl Counts {
-    fn of(&mut self, kind: Kind) -> &mut usize {
-        match kind {
-            Kind::Channel => &mut self.channels,
-            Kind::Pattern => &mut self.patterns,
-            Kind::Sharded => &mut self.sharded,
-        }
-    }
-
-    /// How many clients are told that there are, of a name of this kind.
-    fn told(&self, kind: Kind) -> usize {
-        match kind {
-            Kind::Channel | Kind::Pattern => self.channels + self.patterns,
-            Kind::Sharded => self.sharded,
-        }
-    }
 }
 
 impl Channels {

@@ -1,8 +1,8 @@
 //! What nodes ask each other about channels, as bytes.
 
-use crate::api::channel::{Ask, Heard, Kind, Message};
-use crate::api::recover::{Copy, TakeOver};
-use crate::api::trace::Span;
+use api::channel::{Ask, Heard, Kind, Message};
+use api::recover::{Copy, TakeOver};
+use api::trace::Span;
 use base::Bytes;
 use base::codec::{DecodeError, Reader, Writer};
 use state::events::Events;
@@ -137,7 +137,7 @@ pub(crate) fn decode_heard(r: &mut Reader) -> Result<Heard, DecodeError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::recover::Heir;
+    use api::recover::Heir;
     use base::{Index, Membership, NodeId, ReplicaId, ShardId, Stamp, Term};
     use state::ShardKind;
 

@@ -10,8 +10,8 @@
 //!   is away keeps them from being forgotten, since it may hold an old value.
 
 use super::{Heard, LEG, Purpose as Leg};
-use crate::api::Call;
 use crate::node::Node;
+use api::Call;
 use base::{Bytes, Failure, Key, Mono, NodeId};
 use protocols::versions::Versions;
 use state::copies::sums::{self, LEAVES, PARTS, Sum};

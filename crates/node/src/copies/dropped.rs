@@ -2,9 +2,9 @@
 //! since they lie among those of other buckets.
 
 use super::{Heard, LEG, Purpose, shard_of};
-use crate::api::Call;
 use crate::core::Origin;
 use crate::node::Node;
+use api::Call;
 use base::Failure;
 use state::Command;
 use state::copies::{graves, sums};

@@ -5,8 +5,8 @@
 //! hold alike and nobody else holds any, whoever holds some is asked before the homes are, and is not removed.
 
 use super::{Heard, LEG, Purpose, agree};
-use crate::api::Call;
 use crate::node::Node;
+use api::Call;
 use base::{Failure, Mono, NodeId};
 use state::copies::sums::{self, PARTS, Sum};
 use state::kv::{Batch, Bucket, Op};

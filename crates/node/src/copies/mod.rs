@@ -24,14 +24,14 @@ mod registers;
 mod sought;
 mod walk;
 
-use crate::api::copies::{Ask, Quorum};
-use crate::api::{Call, Consistency, Reply, Request};
 use crate::clients::Place;
 use crate::control::SLICES_LEVEL;
 use crate::core::Origin;
 use crate::node::Node;
 use crate::peer::{Forwarded, Message};
 use agree::Agree;
+use api::copies::{Ask, Quorum};
+use api::{Call, Consistency, Reply, Request};
 use base::{Bytes, ConnId, Failure, Index, Key, Mono, NodeId, NotDone, Refusal, Term};
 pub use own::is_own;
 pub(crate) use own::shard_of;

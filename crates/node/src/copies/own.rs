@@ -1,11 +1,11 @@
 //! A node's own shard, which holds its copies: it is the only member, so what its disk has is done.
 
 use super::{CONN, foreign};
-use crate::api::{Call, Consistency};
 use crate::core::Origin;
 use crate::descriptor::Descriptor;
 use crate::node::Node;
 use crate::shard::{Read, Waiter, Walk};
+use api::{Call, Consistency};
 use base::log::LogStart;
 use base::{Failure, Index, Membership, Mono, NodeId, NotDone, ReplicaId, ShardId};
 use protocols::raft;
@@ -102,7 +102,7 @@ impl Node {
         }
     }
 
-    fn answer_leg(&mut self, origin: Origin, result: Result<crate::api::Reply, Failure>) {
+    fn answer_leg(&mut self, origin: Origin, result: Result<api::Reply, Failure>) {
         match origin {
             // At once it would come before the leg is noted, or while others are looked at.
             Origin::Client(CONN, _) | Origin::Peer(..) => self.core.reply(origin, result),

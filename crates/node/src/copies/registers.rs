@@ -14,9 +14,9 @@
 //! the old ones are left out. No node accepts anything from one that knows another epoch of this.
 
 use super::{Heard, LEG, Purpose as Leg};
-use crate::api::Call;
 use crate::core::Origin;
 use crate::node::{META, Node};
+use api::Call;
 use base::{Failure, Incarnation, Key, Mono, NodeId, NotDone};
 use protocols::paxos::{self, Acceptor, Ballot, Fate};
 use protocols::ring::Ring;

@@ -4,10 +4,10 @@
 //! applied it. So these ask how far that log is, and wait for their map. One that is cut off says what it knows.
 
 use super::NO_BUCKET;
-use crate::api::{Reply, Request};
 use crate::control::RANGES_LEVEL;
 use crate::core::Origin;
 use crate::node::{META, Node};
+use api::{Reply, Request};
 use base::{Bytes, ConnId, Failure, Mono, Stamp};
 use state::copies::FIRST;
 use state::kv::number::parse_integer;

@@ -9,9 +9,9 @@
 
 use super::registers::GONE;
 use super::{CONN, Heard, LEG, Purpose, STARTING};
-use crate::api::{Call, Reply};
 use crate::core::Origin;
 use crate::node::Node;
+use api::{Call, Reply};
 use base::{Bytes, Failure, Key, Mono, NodeId, NotDone, ShardId, Stamp};
 use protocols::versions::Versions;
 use state::copies::sums::{self, LEAVES, PARTS};

@@ -2,11 +2,11 @@
 
 use super::{KV, Node};
 use crate::across::{self};
-use crate::api::{Answer, Reply};
 use crate::control::{MEMBERS_LEVEL, PARTS_LEVEL};
 use crate::copies::{self};
 use crate::core::Origin;
 use crate::ids::{self};
+use api::{Answer, Reply};
 use base::Stamp;
 use base::{Failure, NotDone};
 

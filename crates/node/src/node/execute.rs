@@ -1,8 +1,6 @@
 //! A request has come to the replica that is to carry it out.
 
 use super::{Node, reads_only};
-use crate::api::trace::Step;
-use crate::api::{Call, Consistency, Reply};
 use crate::copies::{self};
 use crate::core::Origin;
 use crate::peer::Forwarded;
@@ -10,6 +8,8 @@ use crate::room::{fills, grows};
 use crate::scan::Wanted;
 use crate::shard::{Read, Waiter, Walk};
 use crate::spans::is_given;
+use api::trace::Step;
+use api::{Call, Consistency, Reply};
 use base::ShardId;
 use base::{Failure, Mono, NodeId, NotDone};
 use state::command::Command;

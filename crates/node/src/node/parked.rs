@@ -1,6 +1,6 @@
 //! Requests for shards without a leader that can be reached, and which shards can have none.
 
-use crate::api::Request;
+use api::Request;
 use base::{Mono, ShardId};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;

@@ -1,7 +1,6 @@
 //! What other nodes say, who of them may, and links that break.
 
 use super::{META, Node};
-use crate::api::Answer;
 use crate::clients::Clients;
 use crate::copies::{self, Copies};
 use crate::core::Origin;
@@ -9,6 +8,7 @@ use crate::effect::Effect;
 use crate::peer::Message;
 use crate::snapshot::ChunkMessage;
 use crate::spans::is_given;
+use api::Answer;
 use base::{ClusterId, ConnId, Incarnation, Membership, NodeId, ReplicaId, ShardId};
 use protocols::liveness::{self};
 use protocols::raft::{self};

@@ -1,7 +1,7 @@
 //! Replicas that begin here: as a data directory left them, or new.
 
 use super::{FOUNDING, META, Node};
-use crate::descriptor::{self, Descriptor};
+use crate::descriptor::Descriptor;
 use crate::effect::Effect;
 use crate::shard::Shard;
 use crate::spans::is_given;
@@ -31,7 +31,7 @@ impl Node {
         for (shard, log) in &logs {
             let Some((replica, about)) = &log.replica else { continue };
             let kind = match about[..] {
-                [kind] => descriptor::kind_of(kind),
+                [kind] => api::recover::kind_of(kind),
                 _ => Err(DecodeError::Invalid("kind of a shard")),
             };
             let kind = kind.map_err(|error| format!("log of {shard}: {error}"))?;
@@ -111,7 +111,7 @@ impl Node {
     /// Notes in the log which replica lives here, and where its log starts.
     pub(crate) fn note_replica(&mut self, descriptor: &Descriptor, start: LogStart) {
         let (shard, replica) = (descriptor.shard, descriptor.replica);
-        let about = Bytes::copy_from_slice(&[descriptor::kind_byte(descriptor.kind)]);
+        let about = Bytes::copy_from_slice(&[api::recover::kind_byte(descriptor.kind)]);
         self.core.records.push(Record::Replica { shard, replica, about });
         self.core.records.push(Record::Reset { shard, start });
     }

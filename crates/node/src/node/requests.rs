@@ -2,7 +2,6 @@
 
 use super::{KV, Node};
 use crate::across::Route;
-use crate::api::{Call, FromConn, Reply, Request};
 use crate::control::{
     COMPUTED_LEVEL, COPIES_LEVEL, IDS_LEVEL, MEMBERS_LEVEL, PARTS_LEVEL, RANGES_LEVEL,
     SHARDS_LEVEL, ZONES_LEVEL,
@@ -11,6 +10,7 @@ use crate::core::{Core, Origin};
 use crate::ids::{self};
 use crate::peer::Message;
 use crate::spans::is_given;
+use api::{Call, FromConn, Reply, Request};
 use base::Stamp;
 use base::{Failure, NotDone};
 use state::kv::sharded::is_sharded;

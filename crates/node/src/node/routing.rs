@@ -3,12 +3,12 @@
 use super::requests::cost;
 use super::{FOUNDING, KV, Node, reads_only, sleeps};
 use crate::across::{self, Route};
-use crate::api::trace::Step;
-use crate::api::{Call, Consistency, Request};
 use crate::clients::Place;
 use crate::control::TRACES_LEVEL;
 use crate::core::Origin;
 use crate::peer::{Forwarded, Message};
+use api::trace::Step;
+use api::{Call, Consistency, Request};
 use base::ShardId;
 use base::{Failure, NodeId, NotDone};
 use std::collections::BTreeSet;

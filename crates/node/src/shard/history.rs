@@ -4,9 +4,9 @@
 //! them, with the version at which it stopped at another.
 
 use super::Shard;
-use crate::api::watch::{KeyChange, Seen, Version, Watch, Watched};
-use crate::api::{BYTES_IN_FLIGHT_MAX, Reply};
 use crate::core::{Core, Origin};
+use api::watch::{KeyChange, Seen, Version, Watch, Watched};
+use api::{BYTES_IN_FLIGHT_MAX, Reply};
 use base::{Bytes, Key, Mono, ShardId, Stamp};
 use state::kv::BUCKETS;
 use state::kv::sharded::is_sharded;

@@ -5,8 +5,8 @@
 use super::Shard;
 use super::holds::Admission;
 use super::write::Proposal;
-use crate::api::Reply;
 use crate::core::{Core, Origin};
+use api::Reply;
 use base::{Bytes, Index, KeyRange, Mono, NodeId, Stamp};
 use state::computed::RowChange;
 use state::kv::sharded::is_sharded;

@@ -32,13 +32,13 @@ mod write;
 
 pub(crate) use read::{Read, Waiter, Walk};
 
-use crate::api::ShardStatus;
 use crate::core::{Core, Wish};
 use crate::descriptor::Descriptor;
 use crate::peer::Message;
 use crate::status::Observed;
 use crate::timed::Timed;
 use crate::tree::Host;
+use api::ShardStatus;
 use base::log::LogStart;
 use base::{Entry, Failure, Index, Mono, NodeId, NotDone, ReplicaId, ShardId};
 use history::History;

@@ -4,9 +4,9 @@
 use super::Shard;
 use super::legs::refused;
 use super::read::{Told, Waiter, Walk};
-use crate::api::{Consistency, Reply};
 use crate::core::{Core, Origin};
 use crate::scan::{Scans, Wanted};
+use api::{Consistency, Reply};
 use base::Index;
 use state::Machine;
 use state::kv::scan::{self, Moment, WalkReply, WalkRequest};

@@ -7,10 +7,10 @@
 use super::Shard;
 use super::rows::View;
 use super::write::{Draft, not_done};
-use crate::api::{self, Consistency, Reply, tree};
 use crate::core::{Core, Origin};
 use crate::scan::Wanted;
 use crate::status::ReadCounts;
+use api::{Consistency, Reply, tree};
 use base::{ConnId, Failure, Index, Mono, NodeId, NotDone, Stamp, Term};
 use protocols::raft::ReadId;
 use state::command::Command;

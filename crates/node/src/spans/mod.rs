@@ -19,10 +19,10 @@ mod leads;
 mod place;
 mod split;
 
-use crate::api::Call;
 use crate::descriptor::Descriptor;
 use crate::node::{META, Node};
 use crate::placement::View;
+use api::Call;
 use base::{Bytes, Incarnation, Index, Membership, NodeId, ReplicaId, ShardId};
 use leads::Leads;
 pub(crate) use leads::{Lead, decode_leads, encode_leads};

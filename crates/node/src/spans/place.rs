@@ -4,10 +4,10 @@
 //! leads it, and what it has and does, which its leader tells everybody now and then ([`Size`]). What is planned
 //! becomes records (`PlaceSpan`), which the shards' leaders make true; leaderships are handed over at once.
 
-use crate::api::Call;
 use crate::core::Origin;
 use crate::node::{META, Node};
 use crate::peer::Message;
+use api::Call;
 use base::codec::{DecodeError, Reader, Writer};
 use base::{Incarnation, Mono, NodeId, ShardId};
 use protocols::placement::{self, Machine, Move, Piece, Planned, Planner, View};

@@ -23,10 +23,10 @@
 //! In a hashed bucket slots stand in the place of keys, and only bytes count.
 
 use super::{ASK, Size, is_given};
-use crate::api::{Call, Reply};
 use crate::node::{META, Node};
 use crate::shard::Shard;
 use crate::shards::Shards;
+use api::{Call, Reply};
 use base::{Bytes, Failure, Key, KeyRange, Mono, ShardId};
 use state::computed::RowChange;
 use state::kv::scan::{Cursor, Found, Walk, WalkReply, WalkRequest};

@@ -16,7 +16,7 @@
 //! A session's time runs at the leader ([`Expiry`]). Other nodes tell it from time to time whom they
 //! have heard of; that takes from a session's time as long as a message is on its way.
 
-use crate::api::tree::{Call, Facts, Reply};
+use api::tree::{Call, Facts, Reply};
 use base::time::{MILLISECOND, SECOND};
 use base::{ConnId, Failure, Mono, NotDone, Stamp, Term};
 use state::tree::acl::{self, Acls, Id};

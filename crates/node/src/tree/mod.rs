@@ -12,14 +12,14 @@ mod host;
 #[cfg(test)]
 mod tests;
 
-use crate::api::tree::{Call, Facts, Reply, Told};
-use crate::api::{self, Answer, Consistency, Push, Request};
 use crate::control::TREE_LEVEL;
 use crate::core::{Core, Origin};
 use crate::effect::Effect;
 use crate::node::{Node, TREE};
 use crate::peer::Message;
 use crate::shard::Shard;
+use api::tree::{Call, Facts, Reply, Told};
+use api::{Answer, Consistency, Push, Request};
 use base::time::MILLISECOND;
 use base::{ConnId, Failure, Mono, NodeId, NotDone, Refusal, Stamp};
 pub(crate) use host::{Effect as Wanted, Host};

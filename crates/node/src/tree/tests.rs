@@ -2,7 +2,7 @@
 //! take their time and whose leader changes; and clients who check what they are told.
 
 use super::host::{Effect, Host};
-use crate::api::tree::{Call, Reply};
+use api::tree::{Call, Reply};
 use base::time::{MILLISECOND, SECOND};
 use base::{ConnId, Failure, Mono, NotDone, Random, Stamp};
 use state::Changes;

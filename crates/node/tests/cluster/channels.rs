@@ -1,12 +1,12 @@
 //! What is published at one node is heard at all.
 
 use crate::world::*;
+use api::channel::{self, Ask, Heard, Kind, Message};
+use api::{Call, Reply, Told};
 use base::NodeId;
 use base::time::MILLISECOND;
 use state::events::Events;
 use state::kv::{Answer, Batch, Bucket, Op, Outcome};
-use underpin_node::api::channel::{self, Ask, Heard, Kind, Message};
-use underpin_node::api::{Call, Reply, Told};
 use underpin_node::{Input, Options};
 
 impl Cluster {

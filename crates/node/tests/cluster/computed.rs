@@ -2,14 +2,14 @@
 //! locks, watchers.
 
 use crate::world::*;
+use api::watch::{Seen, Watch, Watched};
+use api::{Call, Consistency, FromConn, Reply, Request};
 use base::time::MILLISECOND;
 use base::{Bytes, ConnId, Mono, NodeId};
 use state::kv::scan::{Cursor, Walk, WalkReply, WalkRequest};
 use state::kv::{self, Answer, Batch, Bucket, Op, Outcome};
 use state::redis::rdb::Value;
 use std::collections::BTreeMap;
-use underpin_node::api::watch::{Seen, Watch, Watched};
-use underpin_node::api::{Call, Consistency, FromConn, Reply, Request};
 use underpin_node::{Input, Options};
 
 /// A command as a client types it.
@@ -407,7 +407,7 @@ fn watch(prefix: &str, after: Option<u64>, wait_ms: u64) -> Call {
     Call::Watch(Box::new(Watch {
         bucket: Bucket(0),
         keys,
-        after: after.map(underpin_node::api::watch::Version::One),
+        after: after.map(api::watch::Version::One),
         wait_ms,
     }))
 }

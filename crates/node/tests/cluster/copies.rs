@@ -1,11 +1,11 @@
 //! Buckets without a leader: what each side of a cut network does, and what is left when it is whole again.
 
 use super::*;
+use api::copies::{Ask, Quorum};
 use base::Random;
 use state::copies::{graves, sums};
 use state::kv::scan::{Cursor, Found, Walk, WalkReply, WalkRequest};
 use state::meta::{BucketRecord, Command, Members};
-use underpin_node::api::copies::{Ask, Quorum};
 
 const SECOND: u64 = 1_000 * MILLISECOND;
 

@@ -17,6 +17,7 @@ mod sharded;
 mod traces;
 mod world;
 
+use api::{Answer, Call, Consistency, FromConn, Reply, Request};
 use base::time::MILLISECOND;
 use base::{Bytes, ClusterId, ConnId, Failure, Incarnation, Mono, NodeId, NotDone};
 use state::id;
@@ -24,7 +25,6 @@ use state::kv::{self, Batch, Bucket, Expiry, Op, Outcome, When};
 use state::tree;
 use std::collections::BTreeSet;
 use storage::tables::Tables;
-use underpin_node::api::{self, Answer, Call, Consistency, FromConn, Reply, Request};
 use underpin_node::snowflake::{Layout, Recipe};
 use underpin_node::{Effect, Fetch, Input, Options, Room};
 use world::*;

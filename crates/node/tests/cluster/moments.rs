@@ -1,11 +1,11 @@
 //! Views of all shards as of one moment, while clients write over shards and leaders are lost.
 
 use super::*;
+use api::copies::Ask;
 use base::Random;
 use state::kv::Answer;
 use state::kv::scan::{Moment, Walk, WalkReply, WalkRequest};
 use std::collections::BTreeMap;
-use underpin_node::api::copies::Ask;
 
 const ACCOUNTS: u64 = 12;
 const SLOTS: i64 = 10;

@@ -1,11 +1,11 @@
 //! Entries that are too large for the log, and requests that are too large for a frame.
 
 use crate::world::*;
+use api::{Call, Consistency, FromConn, Reply, Request};
 use base::time::MILLISECOND;
 use base::{Bytes, ConnId, Mono, NodeId};
 use state::kv::{Answer, Batch, Bucket, Op, Outcome};
 use std::collections::BTreeSet;
-use underpin_node::api::{Call, Consistency, FromConn, Reply, Request};
 use underpin_node::{Input, Options};
 
 /// A log that takes 2 KiB at once.

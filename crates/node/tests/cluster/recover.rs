@@ -2,8 +2,8 @@
 
 use super::sharded::{make, one};
 use super::*;
-use underpin_node::api::channel::{self, Ask, Heard};
-use underpin_node::api::recover::{Copy, Stranded, TakeOver, stranded};
+use api::channel::{self, Ask, Heard};
+use api::recover::{Copy, Stranded, TakeOver, stranded};
 
 fn ask(cluster: &mut Cluster, node: u64, ask: Ask) -> Heard {
     let call = Call::Channel(Box::new(channel::Call::Ask(ask)));

@@ -2,8 +2,8 @@
 
 use super::sharded::make;
 use super::*;
-use underpin_node::api::channel::{self, Ask, Heard};
-use underpin_node::api::trace::{Begin, Context, Door, Span, Step};
+use api::channel::{self, Ask, Heard};
+use api::trace::{Begin, Context, Door, Span, Step};
 
 const TRACE: u128 = 0x77;
 

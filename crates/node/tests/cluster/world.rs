@@ -1,5 +1,6 @@
 //! The nodes, their clients and what lies between them.
 
+use api::{Answer, Call, Consistency, FromConn, Push, Reply, Request};
 use base::time::MILLISECOND;
 use base::{Bytes, ClusterId, ConnId, Incarnation, Mono, NodeId, Random, Time, Wall};
 use state::kv::{self, Batch, Bucket, Expiry, Op, Outcome, When};
@@ -7,7 +8,6 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use storage::disk::SimDisk;
 use storage::tables::{ModelTables, RangeLimit, Tables};
 use storage::wal::{Wal, WalOptions};
-use underpin_node::api::{Answer, Call, Consistency, FromConn, Push, Reply, Request};
 use underpin_node::{Boot, Effect, Fetch, FetchId, Fetched, Identity, Input, Node, Options};
 
 pub const DELAY: u64 = MILLISECOND / 2;
@@ -322,7 +322,7 @@ impl Cluster {
         }
     }
 
-    pub fn status(&self, id: NodeId) -> underpin_node::api::Status {
+    pub fn status(&self, id: NodeId) -> api::Status {
         self.hosts[&id].node.status(time(self.now))
     }
 

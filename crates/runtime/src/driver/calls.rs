@@ -1,8 +1,8 @@
 //! Calls of the `Cluster` handle: each looks to the node like a connection with one request.
 
 use super::{Core, GATEWAYS_MAX, Shared, gateway_of};
+use api::{Answer, Call, Consistency, FromConn, Push, Reply, Request};
 use base::{ConnId, Failure, Refusal, Time};
-use node::api::{Answer, Call, Consistency, FromConn, Push, Reply, Request};
 use state::kv::scan::{Found, WalkReply};
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -9,9 +9,9 @@
 use super::accept::Trouble;
 use super::{Core, READ_BYTES, Shared, gateway_of};
 use crate::prepare_socket;
+use api::{Answer, FromConn, Reply};
 use base::{ConnId, Mono, Time};
 use bytes::{Buf, BytesMut};
-use node::api::{Answer, FromConn, Reply};
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::future::poll_fn;

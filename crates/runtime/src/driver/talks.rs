@@ -6,9 +6,9 @@
 //! the same place. A layer does so too, but hears each answer as it comes and may then say more.
 
 use super::{Core, Shared, gateway_of};
+use api::trace::Context;
 use base::{ConnId, Failure, Refusal, Time};
 use bytes::{Buf, Bytes, BytesMut};
-use node::api::trace::Context;
 use std::collections::BTreeMap;
 use tokio::sync::{mpsc, oneshot};
 

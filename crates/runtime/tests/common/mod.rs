@@ -3,10 +3,10 @@
 
 #![allow(dead_code, missing_docs)]
 
+use api::{Answer, Call, Consistency, FromConn, Gateway, Reply, Request};
 use base::{Bytes, ClusterId, ConnId, Failure, Incarnation, NodeId, Time};
 use bytes::{BufMut, BytesMut};
 use node::Identity;
-use node::api::{Answer, Call, Consistency, FromConn, Gateway, Reply, Request};
 use state::kv::{self, Batch, Bucket, Expiry, Op, Outcome, When};
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write};
@@ -235,7 +235,7 @@ impl Trio {
         until("a leader", || {
             seen = self.servers.values().find_map(|server| {
                 let status = server.status()?;
-                let leads = |s: &node::api::ShardStatus| s.kind == "kv" && s.role == "leader";
+                let leads = |s: &api::ShardStatus| s.kind == "kv" && s.role == "leader";
                 status.shards.iter().any(leads).then_some(status.node)
             });
             seen.is_some()

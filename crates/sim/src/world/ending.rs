@@ -5,10 +5,10 @@ use crate::check::{self, bank, counter, expiry, invented, linear, serial, tree};
 use crate::marks::Mark;
 use crate::workload::ids::NAMES;
 use crate::workload::{Client, Closer, Histories};
+use api::{Answer, Call, Reply};
 use base::time::{MILLISECOND, SECOND};
 use base::{Failure, Index};
 use node::KV;
-use node::api::{Answer, Call, Reply};
 use protocols::raft;
 use std::collections::BTreeMap;
 

@@ -5,9 +5,9 @@ use super::hosts::End;
 use super::{Event, World};
 use crate::marks::Mark;
 use crate::profile::Fault;
+use api::{Call, Consistency, FromConn, Request};
 use base::time::{MILLISECOND, SECOND};
 use base::{ConnId, ShardId};
-use node::api::{Call, Consistency, FromConn, Request};
 use node::{Input, KV, META};
 use std::collections::BTreeMap;
 

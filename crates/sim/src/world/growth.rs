@@ -7,9 +7,9 @@
 use super::atlas::Health;
 use super::{Event, Setup, World};
 use crate::marks::Mark;
+use api::Call;
 use base::time::{MILLISECOND, SECOND};
 use base::{NodeId, Random};
-use node::api::Call;
 use state::meta::Command;
 
 /// Sets the generator of growth apart from all others.

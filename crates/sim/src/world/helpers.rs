@@ -1,7 +1,7 @@
 //! What a process keeps beside its node where disks become full; `room` works with it.
 
+use api::{Call, FromConn};
 use base::{ConnId, Mono};
-use node::api::{Call, FromConn};
 use node::{Room, RoomCounts};
 use state::kv::Op;
 use std::collections::{BTreeMap, VecDeque};

@@ -7,9 +7,9 @@ use crate::marks::Mark;
 use crate::mutant::Mutant;
 use crate::trace::Line;
 use crate::workload::Outcome;
+use api::Gateway;
 use base::time::MILLISECOND;
 use base::{Bytes, ConnId};
-use node::api::Gateway;
 use std::collections::BTreeMap;
 use wire::resp::Value;
 

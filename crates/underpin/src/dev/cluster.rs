@@ -8,9 +8,9 @@ use super::ports::{self, Bound};
 use crate::descriptors;
 use crate::local::{self, Local, Setup, Tuning};
 use crate::report::{Exit, Failed};
+use api::Status;
 use base::NodeId;
 use gateway::zookeeper;
-use node::api::Status;
 use runtime::{Bind, ClockTest, Exit as End};
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, TcpListener};
@@ -142,7 +142,7 @@ impl Cluster {
         while started.elapsed() < READY_MAX {
             let statuses = self.statuses();
             drop(self.watch.look(Instant::now(), &statuses));
-            let led = |shard: &node::api::ShardStatus| self.watch.leader(shard.kind).is_some();
+            let led = |shard: &api::ShardStatus| self.watch.leader(shard.kind).is_some();
             let ready =
                 |status: &Status| !status.shards.is_empty() && status.shards.iter().all(led);
             if statuses.len() == self.members.len() && statuses.iter().all(ready) {

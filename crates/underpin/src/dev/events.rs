@@ -1,6 +1,6 @@
 //! What happened, told from two looks at the cluster.
 
-use node::api::Status;
+use api::Status;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -80,8 +80,8 @@ fn leads(statuses: &[Status]) -> BTreeMap<&'static str, Lead> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use api::ShardStatus;
     use base::{NodeId, Term};
-    use node::api::ShardStatus;
 
     fn leading(node: u64, term: u64) -> Status {
         let shard =

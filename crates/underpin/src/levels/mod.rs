@@ -4,8 +4,8 @@ mod world;
 
 use crate::cli::Done;
 use crate::report::list;
+use api::{Call, Consistency};
 use base::{Bytes, NodeId};
-use node::api::{Call, Consistency};
 use state::kv::{Expiry, Op, When};
 use world::World;
 
@@ -53,7 +53,7 @@ fn levels(tell: Tell) -> Done {
     tell(&format!("   n{leader} leads. Nothing that it says reaches n{behind} any more."))?;
     world.strong(other, writer, strong, set("bread"));
     let token = match world.ask(other, writer, strong, Call::Token(None)) {
-        Ok(node::api::Reply::Token(token)) => Some(token),
+        Ok(api::Reply::Token(token)) => Some(token),
         _ => None,
     };
     tell(&format!("   n{other}  SET cart bread            OK"))?;

@@ -1,10 +1,10 @@
 //! A few nodes in one thread, with wires and a clock of their own: the very nodes that `underpin server` runs,
 //! and nothing listens anywhere.
 
+use api::copies::{Ask, Quorum};
+use api::{Answer, Call, Consistency, FromConn, Reply, Request};
 use base::time::MILLISECOND;
 use base::{Bytes, ClusterId, ConnId, Failure, Incarnation, Mono, NodeId, Time, Wall};
-use node::api::copies::{Ask, Quorum};
-use node::api::{Answer, Call, Consistency, FromConn, Reply, Request};
 use node::{Boot, Effect, Fetch, Fetched, Identity, Input, Node, Options};
 use state::kv::{self, Batch, Bucket, Op, Outcome};
 use state::meta::{BucketRecord, Command, Members};

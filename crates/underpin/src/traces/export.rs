@@ -5,8 +5,8 @@
 
 use super::otlp;
 use crate::config::Address;
+use api::trace::Span;
 use base::NodeId;
-use node::api::trace::Span;
 use std::fmt;
 use std::io::{self, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};

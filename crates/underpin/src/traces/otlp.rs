@@ -1,7 +1,7 @@
 //! Steps as OpenTelemetry's protocol has them, in JSON (OTLP 1, `ExportTraceServiceRequest`).
 
+use api::trace::{Span, Step};
 use base::NodeId;
-use node::api::trace::{Span, Step};
 use serde_json::{Value, json};
 
 /// Kinds of spans in `opentelemetry.proto.trace.v1`.

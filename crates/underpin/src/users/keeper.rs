@@ -2,10 +2,10 @@
 //! one hashes passwords. None of them ever stands in the node's way.
 
 use super::seal;
+use api::watch::{Watch, Watched};
+use api::{Call, Consistency, Reply};
 use base::{Bytes, Failure};
 use gateway::book::{Book, Done, Task};
-use node::api::watch::{Watch, Watched};
-use node::api::{Call, Consistency, Reply};
 use runtime::Cluster;
 use state::kv::{Answer, Batch, Bucket, Op, Outcome};
 use state::users::{BUCKET, KEY, Users};

@@ -120,6 +120,26 @@ pub struct Counts {
     pub sharded: usize,
 }
 
+impl Counts {
+    /// The count for this kind of subscription.
+    pub fn of(&mut self, kind: Kind) -> &mut usize {
+        match kind {
+            Kind::Channel => &mut self.channels,
+            Kind::Pattern => &mut self.patterns,
+            Kind::Sharded => &mut self.sharded,
+        }
+    }
+
+    /// How many clients are told that there are, of a name of this kind.
+    /// The count that a client is told after a change of this kind.
+    pub fn told(&self, kind: Kind) -> usize {
+        match kind {
+            Kind::Channel | Kind::Pattern => self.channels + self.patterns,
+            Kind::Sharded => self.sharded,
+        }
+    }
+}
+
 /// What nodes answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Heard {

@@ -1,7 +1,6 @@
 //! What nodes are asked on the worst day: which copies of shards are left, and that some go on without the
 //! rest; and what follows from the answers.
 
-use crate::descriptor::{kind_byte, kind_of};
 use base::codec::{DecodeError, Reader, Writer};
 use base::{Index, Membership, NodeId, ReplicaId, ShardId, Stamp, Term};
 use state::ShardKind;
@@ -33,14 +32,15 @@ pub struct Copy {
 
 impl Copy {
     /// The shortest takes so many bytes.
-    pub(crate) const BYTES_MIN: usize = 66;
+    pub const BYTES_MIN: usize = 66;
 
     /// Whether the node has it, or is only to have it.
     pub fn is_there(&self) -> bool {
         !self.membership.voters.is_empty()
     }
 
-    pub(crate) fn encode(&self, out: &mut Writer) {
+    /// Appends it to `out`, as nodes send it to each other.
+    pub fn encode(&self, out: &mut Writer) {
         out.u64(self.shard.0);
         out.u8(kind_byte(self.kind));
         out.u64(self.node.0);
@@ -52,7 +52,8 @@ impl Copy {
         self.membership.encode(out);
     }
 
-    pub(crate) fn decode(r: &mut Reader) -> Result<Copy, DecodeError> {
+    /// Reads what `encode` wrote.
+    pub fn decode(r: &mut Reader) -> Result<Copy, DecodeError> {
         Ok(Copy {
             shard: ShardId(r.u64()?),
             kind: kind_of(r.u8()?)?,
@@ -121,7 +122,7 @@ fn strands(copies: &[&Copy]) -> Option<Stranded> {
 }
 
 /// Whether those who are left can elect a leader.
-pub(crate) fn has_majority(members: &Membership, left: impl Fn(&ReplicaId) -> bool) -> bool {
+pub fn has_majority(members: &Membership, left: impl Fn(&ReplicaId) -> bool) -> bool {
     let sets = [&members.voters, &members.outgoing].into_iter().filter(|set| !set.is_empty());
     sets.into_iter().all(|set| 2 * set.keys().filter(|voter| left(voter)).count() > set.len())
 }
@@ -151,7 +152,8 @@ pub struct Heir {
 }
 
 impl TakeOver {
-    pub(crate) fn encode(&self, out: &mut Writer) {
+    /// Appends it to `out`, as nodes send it to each other.
+    pub fn encode(&self, out: &mut Writer) {
         out.u32(self.lost.len() as u32);
         self.lost.iter().for_each(|node| out.u64(node.0));
         out.u32(self.heirs.len() as u32);
@@ -162,7 +164,8 @@ impl TakeOver {
         }
     }
 
-    pub(crate) fn decode(r: &mut Reader) -> Result<TakeOver, DecodeError> {
+    /// Reads what `encode` wrote.
+    pub fn decode(r: &mut Reader) -> Result<TakeOver, DecodeError> {
         let count = r.count(8)?;
         let lost = (0..count).map(|_| Ok(NodeId(r.u64()?))).collect::<Result<_, DecodeError>>()?;
         let count = r.count(36)?;
@@ -174,5 +177,24 @@ impl TakeOver {
             Ok(Heir { shard, replica, term, last, others: others.collect::<Result<_, _>>()? })
         };
         Ok(TakeOver { lost, heirs: (0..count).map(heir).collect::<Result<_, DecodeError>>()? })
+    }
+}
+
+/// A shard's kind, as logs and messages between nodes have it.
+pub fn kind_byte(kind: ShardKind) -> u8 {
+    match kind {
+        ShardKind::Kv => 0,
+        ShardKind::Meta => 1,
+        ShardKind::Tree => 2,
+    }
+}
+
+/// The inverse of [`kind_byte`].
+pub fn kind_of(byte: u8) -> Result<ShardKind, DecodeError> {
+    match byte {
+        0 => Ok(ShardKind::Kv),
+        1 => Ok(ShardKind::Meta),
+        2 => Ok(ShardKind::Tree),
+        seen => Err(DecodeError::unknown("kind of a shard", seen)),
     }
 }

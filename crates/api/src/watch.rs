@@ -114,7 +114,7 @@ pub struct KeyChange {
 
 impl Watch {
     /// Appends what one shard is asked to `out`.
-    pub(crate) fn encode(&self, out: &mut Writer) {
+    pub fn encode(&self, out: &mut Writer) {
         let (Watched::Key(name) | Watched::Prefix(name)) = &self.keys;
         out.u16(self.bucket.0);
         out.bool(matches!(self.keys, Watched::Prefix(_)));
@@ -123,7 +123,8 @@ impl Watch {
         out.u32(self.wait_ms as u32);
     }
 
-    pub(crate) fn decode(reader: &mut Reader) -> Result<Watch, DecodeError> {
+    /// Reads what `encode` wrote.
+    pub fn decode(reader: &mut Reader) -> Result<Watch, DecodeError> {
         let bucket = Bucket(reader.u16()?);
         let keys = if reader.bool()? { Watched::Prefix } else { Watched::Key };
         let (keys, after) = (keys(reader.blob()?), reader.option(Reader::u64)?.map(Version::One));
@@ -138,7 +139,7 @@ impl Seen {
     }
 
     /// Appends what one shard answers to `out`.
-    pub(crate) fn encode(&self, out: &mut Writer) {
+    pub fn encode(&self, out: &mut Writer) {
         out.u64(self.version.number());
         out.bool(self.read_again);
         out.u32(self.changes.len() as u32);
@@ -149,7 +150,8 @@ impl Seen {
         }
     }
 
-    pub(crate) fn decode(reader: &mut Reader) -> Result<Seen, DecodeError> {
+    /// Reads what `encode` wrote.
+    pub fn decode(reader: &mut Reader) -> Result<Seen, DecodeError> {
         let (version, read_again) = (Version::One(reader.u64()?), reader.bool()?);
         let count = reader.count(10)?;
         let change = |_| {

@@ -21,8 +21,11 @@ use base::{
     Bytes, ClusterId, ConnId, Failure, Incarnation, Index, Mono, NodeId, ReplicaId, ShardId,
 };
 use base::{Term, Time};
+/// How ids are made, for protocols that let their clients choose.
+pub use protocols::snowflake;
 pub use protocols::snowflake::Run;
 use state::kv;
+use std::time::Duration;
 
 /// Unanswered requests that one connection may have.
 pub const REQUESTS_IN_FLIGHT_MAX: usize = 1024;
@@ -30,6 +33,8 @@ pub const REQUESTS_IN_FLIGHT_MAX: usize = 1024;
 pub const IDS_MAX: u64 = 10_000;
 /// Unanswered request bytes that one connection may have.
 pub const BYTES_IN_FLIGHT_MAX: usize = 16 << 20;
+/// The greatest staleness that a request may allow. A longer one is as good as eventual.
+pub const WITHIN_MAX: Duration = Duration::from_secs(24 * 3600);
 
 /// What a read must see.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]

@@ -184,7 +184,7 @@ pub struct Span {
 
 impl Span {
     /// Bytes that one takes at least.
-    pub(crate) const BYTES_MIN: usize = 51;
+    pub const BYTES_MIN: usize = 51;
 
     /// Writes it.
     pub fn encode(&self, out: &mut Writer) {
