@@ -14,12 +14,14 @@
 //! * [`versions`]: what a key holds where any node may write it.
 //! * [`placement`]: which machines hold which shards, and what moves next.
 //! * [`balance`]: which of a service's servers gets the next request.
+//! * [`multicast`]: one message to all nodes, over a tree that repairs itself.
 //! * [`byzantine`]: agreement among parties of which some lie.
 
 pub mod balance;
 pub mod byzantine;
 pub mod clock;
 pub mod liveness;
+pub mod multicast;
 pub mod paxos;
 pub mod placement;
 pub mod raft;
