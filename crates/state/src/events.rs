@@ -9,6 +9,7 @@
 //! Whoever proposed a command says its events once it is applied, by the way of
 //! [messages](crate::channel) in transactions.
 
+use crate::kv::sharded::is_system;
 use crate::kv::{Bucket, Expiry, Op};
 use crate::redis::args::is;
 use crate::redis::table::Group;
@@ -60,7 +61,7 @@ impl Events {
         name: &str,
         (bucket, key): (Bucket, &Bytes),
     ) -> impl Iterator<Item = (Bytes, Bytes)> {
-        let (class, db) = (self.has(letter), bucket.0);
+        let (class, db) = (self.has(letter) && !is_system(bucket), bucket.0);
         let of_key = (class && self.has(b'K')).then(|| {
             let channel = [format!("__keyspace@{db}__:").as_bytes(), key].concat();
             (channel.into(), Bytes::copy_from_slice(name.as_bytes()))

@@ -11,6 +11,7 @@ use api::{Call, FromConn, Reply};
 use base::{Bytes, Time};
 use bytes::BytesMut;
 use state::copies::{agrees, is_leaderless};
+use state::kv::sharded::is_system;
 use state::kv::{Answer, BUCKETS, Bucket, Op, Outcome};
 use state::meta::{BucketRecord, COPIES_MAX, Command, Members};
 use state::redis::Shape;
@@ -23,7 +24,8 @@ type Plan = Result<(Call, Want), Wrong>;
 /// Whether SELECT names a bucket that only the cluster knows.
 pub(super) fn is_made(name: &[u8]) -> bool {
     match state::kv::number::parse_integer(name) {
-        Some(number) => (i64::from(BUCKETS)..=i64::from(u16::MAX)).contains(&number),
+        Some(number) => u16::try_from(number)
+            .is_ok_and(|number| number >= BUCKETS && !is_system(Bucket(number))),
         None => name.first().is_some_and(u8::is_ascii_alphabetic),
     }
 }

@@ -27,6 +27,9 @@ pub(super) fn are_wanted(options: &[Bytes]) -> bool {
 
 /// UNDERPIN.BUCKET CREATE name SHARDS n|ORDERED [SPLIT bytes] [COPIES n]
 pub(super) fn create(name: String, options: &[Bytes]) -> Plan {
+    if name.starts_with('_') {
+        return Err("ERR names that begin with '_' are reserved for system buckets".into());
+    }
     let (mut copies, mut shards, mut ordered, mut split_bytes) = (3, 1, false, SPLIT_BYTES);
     let mut options = options.iter();
     while let Some(option) = options.next() {

@@ -2,6 +2,10 @@
 //!
 //! A bucket's number says in which order its keys lie, so no replica needs to be told: by a hash, which
 //! spreads any keys evenly, or by the keys themselves, so that neighbours stay together.
+//!
+//! *System buckets* are ordered buckets that hold the state of services. Their names begin with `_`, and
+//! they have a range of numbers of their own, so they never shift the numbers that users' buckets get.
+//! Clients cannot create, list, select or drop them.
 
 use super::Bucket;
 use super::scan::{Cursor, slot};
@@ -11,8 +15,10 @@ use base::{Bytes, KeyRange};
 pub const HASHED: u16 = 5_000;
 /// The first bucket that is spread in the order of its keys.
 pub const ORDERED: u16 = 10_000;
+/// The first system bucket.
+pub const SYSTEM: u16 = 15_000;
 /// The first bucket after them.
-pub const END: u16 = 15_000;
+pub const END: u16 = 16_000;
 
 /// Whether a bucket has shards of its own.
 pub fn is_sharded(bucket: Bucket) -> bool {
@@ -22,6 +28,11 @@ pub fn is_sharded(bucket: Bucket) -> bool {
 /// Whether a bucket's keys lie in their own order.
 pub fn is_ordered(bucket: Bucket) -> bool {
     (ORDERED..END).contains(&bucket.0)
+}
+
+/// Whether a bucket holds the state of a service.
+pub fn is_system(bucket: Bucket) -> bool {
+    (SYSTEM..END).contains(&bucket.0)
 }
 
 /// Calls `with` with a key's position among all of its bucket: positions are compared as bytes.

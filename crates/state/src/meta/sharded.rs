@@ -11,7 +11,8 @@ use super::{Answer, ClusterMap, TAG_GIVEN, TAG_SHARDED, TAG_SPAN, place};
 use crate::kv::Bucket;
 use crate::kv::scan::Cursor;
 use crate::kv::sharded::{
-    END, HASHED, ORDERED, at_position, boundary, even_start, even_starts, is_ordered,
+    END, HASHED, ORDERED, SYSTEM, at_position, boundary, even_start, even_starts, is_ordered,
+    is_system,
 };
 use crate::{Change, Changes};
 use base::checksum::hash64;
@@ -27,6 +28,8 @@ pub const GIVEN_FIRST: u64 = 1 << 16;
 const SLOTS_LEVEL: u32 = 8;
 /// The apply level from which on replicas that leave stay on record.
 const LEAVING_LEVEL: u32 = 9;
+/// The apply level from which on there are system buckets.
+const SYSTEM_LEVEL: u32 = 10;
 
 /// What the cluster knows of a sharded bucket.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -163,14 +166,22 @@ impl ClusterMap {
         nodes: &[Vec<NodeId>],
         changes: &mut Changes,
     ) -> Result<u16, Answer> {
-        super::buckets::check_name(name)?;
+        let system_name = name.strip_prefix('_').filter(|_| ordered);
+        if system_name.is_some() && self.apply_level < SYSTEM_LEVEL {
+            return Err(Answer::Invalid("apply level: the cluster needs a newer version"));
+        }
+        super::buckets::check_name(system_name.unwrap_or(name))?;
         if !(1..=super::COPIES_MAX).contains(&copies) {
             return Err(Answer::Invalid("copies: there are 1 to 9 of a shard"));
         }
         if !(1..=SHARDS_MAX).contains(&nodes.len()) {
             return Err(Answer::Invalid("shards: a bucket is made with 1 to 4096"));
         }
-        let range = if ordered { ORDERED..END } else { HASHED..ORDERED };
+        let range = match (system_name, ordered) {
+            (Some(_), _) => SYSTEM..END,
+            (None, true) => ORDERED..SYSTEM,
+            (None, false) => HASHED..ORDERED,
+        };
         if let Some(known) = self.sharded_bucket(name.as_bytes()) {
             let same = known.copies == copies
                 && range.contains(&known.number)
@@ -316,7 +327,8 @@ impl ClusterMap {
     }
 
     pub(super) fn drop_sharded(&mut self, name: &str, changes: &mut Changes) -> Option<u16> {
-        let known = self.sharded_bucket(name.as_bytes())?.clone();
+        let known = self.sharded_bucket(name.as_bytes());
+        let known = known.filter(|known| !is_system(Bucket(known.number)))?.clone();
         let spans = self.spans.values().filter(|span| span.bucket == known.number);
         for span in spans.cloned().collect::<Vec<_>>() {
             self.moving.remove(&span.shard);
