@@ -37,6 +37,7 @@
 
 mod cluster;
 mod command;
+pub mod db;
 pub mod error;
 mod pool;
 mod range;

@@ -71,7 +71,17 @@ pub(crate) struct Tries<'a> {
     pause: Duration,
 }
 
-impl Tries<'_> {
+impl<'a> Tries<'a> {
+    /// For a call that begins now.
+    pub fn new(world: &'a dyn World, timeout: Duration) -> Tries<'a> {
+        Tries { world, deadline: world.now().saturating_add(timeout), pause: PAUSE_FIRST }
+    }
+
+    /// The time until the deadline.
+    pub fn time_left(&self) -> Duration {
+        self.deadline.saturating_sub(self.world.now())
+    }
+
     /// Waits before the next try, if there is time for one. The pause is drawn, so that those who were in
     /// each other's way do not meet again.
     pub async fn again(&mut self) -> bool {
@@ -97,8 +107,7 @@ impl Pool {
 
     /// For a call that begins now.
     pub fn tries(&self, timeout: Duration) -> Tries<'_> {
-        let deadline = self.world.now().saturating_add(timeout);
-        Tries { world: &*self.world, deadline, pause: PAUSE_FIRST }
+        Tries::new(&*self.world, timeout)
     }
 
     /// Sends `command` until it is answered, may not be sent again, or the time is over.

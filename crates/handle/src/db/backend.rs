@@ -1,0 +1,157 @@
+//! The requests that a [`Database`](super::Database) is made of.
+//!
+//! Each is tried once and answered within its `timeout`. Retries and transactions are built on top,
+//! so they are the same code on every backend.
+
+use super::{Bucket, Change, Error, Version, Versioned};
+use crate::command::Word;
+use crate::world::Later;
+use base::KeyRange;
+use bytes::Bytes;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// A store that answers the requests: a node of the cluster, or [`Memory`](super::Memory).
+pub trait Backend: Send + Sync + 'static {
+    /// Reads keys as of one instant.
+    fn get(
+        &self,
+        bucket: Bucket,
+        keys: Vec<Bytes>,
+        timeout: Duration,
+    ) -> Later<Result<Vec<Option<Versioned>>, Error>>;
+
+    /// Reads the first entries of a range, about `limit` of them.
+    fn scan(
+        &self,
+        bucket: Bucket,
+        keys: KeyRange,
+        limit: usize,
+        timeout: Duration,
+    ) -> Later<Result<Page, Error>>;
+
+    /// How far the logs are that hold a range.
+    fn position(
+        &self,
+        bucket: Bucket,
+        keys: KeyRange,
+        timeout: Duration,
+    ) -> Later<Result<Position, Error>>;
+
+    /// The changes after a position, as soon as there are any or `wait` has passed.
+    fn changes(
+        &self,
+        bucket: Bucket,
+        prefix: Bytes,
+        after: Position,
+        wait: Duration,
+        timeout: Duration,
+    ) -> Later<Result<Changes, Error>>;
+
+    /// Applies all writes if all reads still hold, and answers [`Error::Conflict`] otherwise.
+    fn commit(&self, commit: Commit, timeout: Duration) -> Later<Result<(), Error>>;
+
+    /// Writes a key that has the expected version, and returns its new version.
+    fn compare_and_set(
+        &self,
+        bucket: Bucket,
+        key: Bytes,
+        expected: Version,
+        write: Write,
+        timeout: Duration,
+    ) -> Later<Result<Version, Error>>;
+
+    /// Adds to a counter, and returns its new value.
+    fn add(
+        &self,
+        bucket: Bucket,
+        key: Bytes,
+        amount: i64,
+        timeout: Duration,
+    ) -> Later<Result<i64, Error>>;
+
+    /// The cluster's time since the Unix epoch.
+    fn time(&self, timeout: Duration) -> Later<Result<Duration, Error>>;
+}
+
+/// What happens to a key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Write {
+    /// The key gets a value.
+    Set {
+        /// The value.
+        value: Bytes,
+        /// After this time the key is deleted. Use it to collect garbage: a range may show an
+        /// expired key for a few more seconds.
+        ttl: Option<Duration>,
+    },
+    /// The key is deleted.
+    Delete,
+}
+
+impl Write {
+    /// Sets a value that does not expire.
+    pub fn set(value: impl Word) -> Write {
+        Write::Set { value: value.into_bytes(), ttl: None }
+    }
+
+    /// Sets a value that expires after `ttl`.
+    pub fn set_with_ttl(value: impl Word, ttl: Duration) -> Write {
+        Write::Set { value: value.into_bytes(), ttl: Some(ttl) }
+    }
+
+    /// What the key holds afterwards.
+    pub fn value(&self) -> Option<Bytes> {
+        match self {
+            Write::Set { value, .. } => Some(value.clone()),
+            Write::Delete => None,
+        }
+    }
+}
+
+/// The end of a transaction.
+#[derive(Clone, Debug, Default)]
+pub struct Commit {
+    /// Keys that must still have these versions.
+    pub keys: Vec<(Bucket, Bytes, Version)>,
+    /// Ranges in which nothing may have changed.
+    pub ranges: Vec<RangeRead>,
+    /// The writes. No key appears twice.
+    pub writes: Vec<(Bucket, Bytes, Write)>,
+}
+
+/// A range that a transaction has read.
+#[derive(Clone, Debug)]
+pub struct RangeRead {
+    /// Its bucket.
+    pub bucket: Bucket,
+    /// Its keys.
+    pub keys: KeyRange,
+    /// How far the logs were before it was read.
+    pub before: Position,
+}
+
+/// A place in the logs of a bucket: the last stamp of each shard, by the shard's number. It is empty
+/// while the bucket does not exist.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Position(pub BTreeMap<u64, u64>);
+
+/// The first entries of a range.
+#[derive(Clone, Debug, Default)]
+pub struct Page {
+    /// Keys and values, in order.
+    pub entries: Vec<(Bytes, Bytes)>,
+    /// Where the rest of the range begins, if anything may be left.
+    pub next: Option<Bytes>,
+}
+
+/// What a watch is told.
+#[derive(Clone, Debug, Default)]
+pub struct Changes {
+    /// The changes. Those of one key are in order.
+    pub changes: Vec<Change>,
+    /// Earlier changes are no longer known, so the caller must read the keys again.
+    pub missed: bool,
+    /// Where the next request continues.
+    pub position: Position,
+}

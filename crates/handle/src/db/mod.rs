@@ -1,0 +1,353 @@
+//! The cluster as a transactional database: what a service keeps its state in.
+//!
+//! A [`Database`] speaks typed requests to a [`Backend`], and takes time, tasks and randomness from
+//! a [`World`]. A service that uses nothing else therefore runs unchanged in three places:
+//!
+//! | where | who makes the `Database` |
+//! | --- | --- |
+//! | in a node's process | `kit::Context::database` |
+//! | in a unit test, on [`Memory`] | `kit::testing::database` |
+//! | in the simulator, under a seed and its faults | `sim::run_service` |
+//!
+//! ```
+//! use underpin_handle::db::{Bucket, Database, Error, Range};
+//!
+//! const SEATS: Bucket = Bucket::system("_seats");
+//!
+//! /// Takes one of ten seats, if one is free.
+//! async fn sit(db: &Database, guest: &str) -> Result<bool, Error> {
+//!     db.transact(|txn| async move {
+//!         let free = txn.range(&SEATS, &Range::prefix("seat/")).await?.len() < 10;
+//!         if free {
+//!             txn.set(&SEATS, format!("seat/{guest}"), "taken");
+//!         }
+//!         Ok(free)
+//!     })
+//!     .await
+//! }
+//! ```
+//!
+//! Every read is linearizable. A request that was not done is retried until the timeout, so callers
+//! need no retry loop of their own. A write whose outcome is [unknown](Error::Unknown) is never
+//! retried: read it back. Dropping a future that writes leaves its outcome unknown too.
+//!
+//! The database checks no permissions. A service asks the kit before it acts for a user.
+
+mod backend;
+mod memory;
+mod transaction;
+mod watch;
+
+pub use crate::range::Range;
+pub use backend::{Backend, Changes, Commit, Page, Position, RangeRead, Write};
+pub use memory::Memory;
+pub use transaction::Transaction;
+pub use watch::{Change, Watch};
+
+use crate::command::Word;
+use crate::pool::Tries;
+use crate::task::{Task, locked};
+use crate::world::{Later, World, until};
+use bytes::Bytes;
+use std::borrow::Cow;
+use std::fmt;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+/// How long a call may take with all its retries: several elections.
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a reading of the cluster's clock is continued on the local monotonic clock.
+const CLOCK_READING_LASTS: Duration = Duration::from_secs(5);
+/// The most entries that one request of a range read asks for.
+const PAGE_ENTRIES: usize = 1_000;
+
+/// A bucket, by its name.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Bucket(Cow<'static, str>);
+
+impl Bucket {
+    /// A system bucket. Its name begins with `_`. It is ordered and sharded, created by the first
+    /// write, hidden from clients, untouched by `FLUSHALL` and part of backups.
+    pub const fn system(name: &'static str) -> Bucket {
+        assert!(matches!(name.as_bytes(), [b'_', _, ..]), "a system bucket is named `_name`");
+        Bucket(Cow::Borrowed(name))
+    }
+
+    /// A bucket of the users that has a leader: a database (`"0"` to `"15"`) or a sharded bucket.
+    /// Returns `None` for the name of a system bucket, so the name may come from a client.
+    pub fn named(name: &str) -> Option<Bucket> {
+        (!name.starts_with('_')).then(|| Bucket(Cow::Owned(name.to_owned())))
+    }
+
+    /// Its name.
+    pub fn name(&self) -> &str {
+        &self.0
+    }
+
+    /// Whether it is a system bucket.
+    pub fn is_system(&self) -> bool {
+        self.0.starts_with('_')
+    }
+}
+
+/// The version of a key. Every write gives the key a greater one, so it can serve as a fence.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Version(pub u64);
+
+impl Version {
+    /// The version of a key that does not exist.
+    pub const ABSENT: Version = Version(0);
+}
+
+/// A value with its version.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Versioned {
+    /// The value.
+    pub value: Bytes,
+    /// The version that its last write gave it.
+    pub version: Version,
+}
+
+/// Why a call did not succeed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Error {
+    /// Nothing happened before the timeout. Trying again is safe.
+    NotDone(String),
+    /// The write may have happened, or may still happen.
+    Unknown(String),
+    /// The request cannot succeed as it is. Nothing happened.
+    Refused(String),
+    /// A key had another version than expected, or a transaction met conflicts until its timeout.
+    /// Nothing happened.
+    Conflict,
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Error::NotDone(why) => write!(f, "the request was not done: {why}"),
+            Error::Unknown(why) => write!(f, "the outcome of the request is unknown: {why}"),
+            Error::Refused(why) => write!(f, "the request was refused: {why}"),
+            Error::Conflict => f.write_str("another writer changed the same keys"),
+        }
+    }
+}
+
+impl std::error::Error for Error {}
+
+/// A handle on all buckets of a cluster. It is cheap to clone, and any number of tasks may use it.
+#[derive(Clone)]
+pub struct Database {
+    world: Arc<dyn World>,
+    backend: Arc<dyn Backend>,
+    timeout: Duration,
+    /// The last reading of the cluster's clock, and the monotonic time at which it was taken.
+    clock: Arc<Mutex<Option<(Duration, Duration)>>>,
+}
+
+impl Database {
+    /// A handle that sends its requests to `backend`.
+    pub fn new(world: Arc<dyn World>, backend: Arc<dyn Backend>) -> Database {
+        Database { world, backend, timeout: TIMEOUT, clock: Arc::default() }
+    }
+
+    /// The same handle with another timeout for each call. The default is ten seconds.
+    #[must_use]
+    pub fn with_timeout(&self, timeout: Duration) -> Database {
+        Database { timeout, ..self.clone() }
+    }
+
+    /// The value of a key, if it exists.
+    pub async fn get(&self, bucket: &Bucket, key: impl Word) -> Result<Option<Versioned>, Error> {
+        Ok(self.get_many(bucket, [key.into_bytes()]).await?.pop().flatten())
+    }
+
+    /// The values of several keys, all as of one instant.
+    pub fn get_many<K: Word>(
+        &self,
+        bucket: &Bucket,
+        keys: impl IntoIterator<Item = K>,
+    ) -> Later<Result<Vec<Option<Versioned>>, Error>> {
+        let keys: Vec<Bytes> = keys.into_iter().map(Word::into_bytes).collect();
+        let (db, bucket) = (self.clone(), bucket.clone());
+        Box::pin(async move {
+            db.read(|time_left| db.backend.get(bucket.clone(), keys.clone(), time_left)).await
+        })
+    }
+
+    /// The keys and values in a range of an ordered bucket, in order. Each is as it was at some
+    /// instant of the call; [`Transaction::range`] reads them all as of one instant.
+    pub async fn range(
+        &self,
+        bucket: &Bucket,
+        range: &Range,
+    ) -> Result<Vec<(Bytes, Bytes)>, Error> {
+        let (mut entries, mut keys) = (Vec::new(), range.keys.clone());
+        while entries.len() < range.limit && !keys.is_empty() {
+            let limit = (range.limit - entries.len()).min(PAGE_ENTRIES);
+            let scan =
+                |time_left| self.backend.scan(bucket.clone(), keys.clone(), limit, time_left);
+            let page = self.read(scan).await?;
+            entries.extend(page.entries);
+            let Some(next) = page.next else { break };
+            keys.start = next;
+        }
+        entries.truncate(range.limit);
+        Ok(entries)
+    }
+
+    /// Sets a key, whatever it holds.
+    pub async fn set(
+        &self,
+        bucket: &Bucket,
+        key: impl Word,
+        value: impl Word,
+    ) -> Result<(), Error> {
+        self.write_one(bucket, key.into_bytes(), Write::set(value)).await
+    }
+
+    /// Deletes a key, if it exists.
+    pub async fn delete(&self, bucket: &Bucket, key: impl Word) -> Result<(), Error> {
+        self.write_one(bucket, key.into_bytes(), Write::Delete).await
+    }
+
+    /// Writes a key if it has the `expected` version, and returns its new version. This is one
+    /// request and one log entry.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Conflict`] if the key has another version.
+    pub async fn compare_and_set(
+        &self,
+        bucket: &Bucket,
+        key: impl Word,
+        expected: Version,
+        write: Write,
+    ) -> Result<Version, Error> {
+        let key = key.into_bytes();
+        self.write(|time_left| {
+            let (bucket, key, write) = (bucket.clone(), key.clone(), write.clone());
+            self.backend.compare_and_set(bucket, key, expected, write, time_left)
+        })
+        .await
+    }
+
+    /// Adds to a counter without conflicting with other additions, and returns its new value. A
+    /// counter is a decimal number as text, and a missing one counts as 0.
+    pub async fn add(&self, bucket: &Bucket, key: impl Word, amount: i64) -> Result<i64, Error> {
+        let key = key.into_bytes();
+        self.write(|time_left| self.backend.add(bucket.clone(), key.clone(), amount, time_left))
+            .await
+    }
+
+    /// Runs `work` as a serializable transaction over any buckets. Its writes take effect together,
+    /// and only if nothing that it read has changed. Otherwise `work` runs again, so it must have
+    /// no other effects. A run that will be repeated may see values that were never true together,
+    /// but the result that is returned, an error too, rests on values that were.
+    pub async fn transact<T, E, F>(&self, work: impl FnMut(Transaction) -> F) -> Result<T, E>
+    where
+        F: Future<Output = Result<T, E>>,
+        E: From<Error>,
+    {
+        transaction::run(self, work).await
+    }
+
+    /// Watches the keys with a prefix. No change after this returns is left out without notice, so
+    /// watch first and then read what is there.
+    pub async fn watch(&self, bucket: &Bucket, prefix: impl Word) -> Result<Watch, Error> {
+        Watch::begin(self, bucket, prefix.into_bytes()).await
+    }
+
+    /// The time since the Unix epoch by the median of the nodes' clocks, so that one wrong clock
+    /// does not matter. It can step back a little: use it for deadlines and ages, never for safety.
+    pub async fn time(&self) -> Result<Duration, Error> {
+        let last = *locked(&self.clock);
+        if let Some((time, read_at)) = last {
+            let passed = self.now().saturating_sub(read_at);
+            if passed < CLOCK_READING_LASTS {
+                return Ok(time + passed);
+            }
+        }
+        let time = self.read(|time_left| self.backend.time(time_left)).await?;
+        *locked(&self.clock) = Some((time, self.now()));
+        Ok(time)
+    }
+
+    /// Monotonic time. It never goes back, and it means nothing in another process.
+    pub fn now(&self) -> Duration {
+        self.world.now()
+    }
+
+    /// Waits for `time`.
+    pub async fn sleep(&self, time: Duration) {
+        self.world.sleep(time).await;
+    }
+
+    /// The result of `work` if it ends within `time`. Otherwise `work` is dropped.
+    pub async fn within<T>(&self, time: Duration, work: impl Future<Output = T>) -> Option<T> {
+        until(&*self.world, self.now().saturating_add(time), work).await
+    }
+
+    /// Runs `work` as a task of its own. It ends at the latest when the node stops.
+    pub fn spawn<T: Send + 'static>(
+        &self,
+        work: impl Future<Output = T> + Send + 'static,
+    ) -> Task<T> {
+        Task::spawn(&*self.world, work)
+    }
+
+    /// A random number. It is not fit for secrets.
+    pub fn random(&self) -> u64 {
+        self.world.random()
+    }
+
+    async fn write_one(&self, bucket: &Bucket, key: Bytes, write: Write) -> Result<(), Error> {
+        let commit = Commit { writes: vec![(bucket.clone(), key, write)], ..Commit::default() };
+        self.commit(&commit).await
+    }
+
+    async fn commit(&self, commit: &Commit) -> Result<(), Error> {
+        let send = |time_left| self.backend.commit(commit.clone(), time_left);
+        if commit.writes.is_empty() { self.read(send).await } else { self.write(send).await }
+    }
+
+    /// Sends a request that changes nothing, so an unknown outcome is as good as "not done".
+    async fn read<T>(
+        &self,
+        send: impl Fn(Duration) -> Later<Result<T, Error>>,
+    ) -> Result<T, Error> {
+        let mut tries = Tries::new(&*self.world, self.timeout);
+        loop {
+            let why = match send(tries.time_left()).await {
+                Err(Error::NotDone(why) | Error::Unknown(why)) => why,
+                result => return result,
+            };
+            if !tries.again().await {
+                return Err(Error::NotDone(why));
+            }
+        }
+    }
+
+    /// Sends a write, and sends it again for as long as it is known not to have happened.
+    async fn write<T>(
+        &self,
+        send: impl Fn(Duration) -> Later<Result<T, Error>>,
+    ) -> Result<T, Error> {
+        let mut tries = Tries::new(&*self.world, self.timeout);
+        loop {
+            let why = match send(tries.time_left()).await {
+                Err(Error::NotDone(why)) => why,
+                result => return result,
+            };
+            if !tries.again().await {
+                return Err(Error::NotDone(why));
+            }
+        }
+    }
+}
+
+impl fmt::Debug for Database {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Database").field("timeout", &self.timeout).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,196 @@
+//! Optimistic transactions.
+//!
+//! Reads go to the cluster at once and are remembered with their versions. Writes are buffered. The
+//! commit sends both, and the store applies the writes only if every read still holds. A
+//! read-modify-write of one key is therefore one read request and one commit.
+
+use super::{Bucket, Commit, Database, Error, Range, RangeRead, Version, Versioned, Write};
+use crate::command::Word;
+use crate::pool::Tries;
+use crate::task::locked;
+use bytes::Bytes;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+/// One run of a [transaction](Database::transact). Its reads see its own writes.
+#[derive(Clone, Debug)]
+pub struct Transaction {
+    db: Database,
+    state: Arc<Mutex<State>>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    keys: BTreeMap<(Bucket, Bytes), Option<Versioned>>,
+    ranges: Vec<RangeRead>,
+    writes: BTreeMap<(Bucket, Bytes), Write>,
+    /// How many requests read `keys`. What a single request read was true together.
+    key_requests: usize,
+}
+
+impl Transaction {
+    /// The value of a key.
+    pub async fn get(&self, bucket: &Bucket, key: impl Word) -> Result<Option<Bytes>, Error> {
+        Ok(self.get_many(bucket, vec![key.into_bytes()]).await?.pop().flatten())
+    }
+
+    /// The values of several keys, fetched with one request.
+    pub async fn get_many(
+        &self,
+        bucket: &Bucket,
+        keys: Vec<Bytes>,
+    ) -> Result<Vec<Option<Bytes>>, Error> {
+        let unread: Vec<Bytes> = {
+            let state = locked(&self.state);
+            keys.iter().filter(|key| state.value(bucket, key).is_none()).cloned().collect()
+        };
+        if !unread.is_empty() {
+            let found = self.db.get_many(bucket, unread.clone()).await?;
+            let mut state = locked(&self.state);
+            state.key_requests += 1;
+            for (key, found) in unread.into_iter().zip(found) {
+                state.keys.entry((bucket.clone(), key)).or_insert(found);
+            }
+        }
+        let state = locked(&self.state);
+        Ok(keys.iter().map(|key| state.value(bucket, key).flatten()).collect())
+    }
+
+    /// The keys and values in a range of an ordered bucket, in order. The transaction also depends
+    /// on no other key appearing among them.
+    pub async fn range(
+        &self,
+        bucket: &Bucket,
+        range: &Range,
+    ) -> Result<Vec<(Bytes, Bytes)>, Error> {
+        if range.limit == 0 || range.keys.is_empty() {
+            return Ok(Vec::new());
+        }
+        let own = locked(&self.state).writes_in(bucket, range);
+        // Each of its own deletes may hide one stored entry.
+        let wider = range.clone().limit(range.limit.saturating_add(own.len()));
+        let ask =
+            |time_left| self.db.backend.position(bucket.clone(), range.keys.clone(), time_left);
+        let before = self.db.read(ask).await?;
+        let stored = self.db.range(bucket, &wider).await?;
+
+        let mut keys = range.keys.clone();
+        if let Some((last, _)) = stored.last().filter(|_| stored.len() == wider.limit) {
+            keys.end = Some([&last[..], &[0]].concat().into());
+        }
+        locked(&self.state).ranges.push(RangeRead { bucket: bucket.clone(), keys, before });
+
+        let mut entries = BTreeMap::from_iter(stored);
+        for (key, value) in own {
+            match value {
+                Some(value) => entries.insert(key, value),
+                None => entries.remove(&key),
+            };
+        }
+        Ok(entries.into_iter().take(range.limit).collect())
+    }
+
+    /// Sets a key at the commit.
+    pub fn set(&self, bucket: &Bucket, key: impl Word, value: impl Word) {
+        self.write(bucket, key, Write::set(value));
+    }
+
+    /// Deletes a key at the commit.
+    pub fn delete(&self, bucket: &Bucket, key: impl Word) {
+        self.write(bucket, key, Write::Delete);
+    }
+
+    /// Applies any write at the commit, such as one with a TTL.
+    pub fn write(&self, bucket: &Bucket, key: impl Word, write: Write) {
+        locked(&self.state).writes.insert((bucket.clone(), key.into_bytes()), write);
+    }
+
+    /// Deletes the keys of a range at the commit, and returns how many there are. It reads them, so
+    /// delete a large range in several transactions, each with a limit.
+    pub async fn delete_range(&self, bucket: &Bucket, range: &Range) -> Result<usize, Error> {
+        let entries = self.range(bucket, range).await?;
+        entries.iter().for_each(|(key, _)| self.delete(bucket, key));
+        Ok(entries.len())
+    }
+
+    /// Makes the transaction depend on a key having this version, as a fence. It involves no shard
+    /// but the key's own.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Conflict`] if the key has another version.
+    pub async fn require(
+        &self,
+        bucket: &Bucket,
+        key: impl Word,
+        version: Version,
+    ) -> Result<(), Error> {
+        let place = (bucket.clone(), key.into_bytes());
+        let found = self.db.get(bucket, &place.1).await?;
+        let mut state = locked(&self.state);
+        state.key_requests += 1;
+        let found = state.keys.entry(place).or_insert(found);
+        if version_of(found.as_ref()) == version { Ok(()) } else { Err(Error::Conflict) }
+    }
+}
+
+impl State {
+    /// What a key holds for this transaction, or `None` if that is not known yet.
+    fn value(&self, bucket: &Bucket, key: &Bytes) -> Option<Option<Bytes>> {
+        let place = (bucket.clone(), key.clone());
+        let read = |found: &Option<Versioned>| found.as_ref().map(|found| found.value.clone());
+        self.writes.get(&place).map(Write::value).or_else(|| self.keys.get(&place).map(read))
+    }
+
+    fn writes_in(&self, bucket: &Bucket, range: &Range) -> Vec<(Bytes, Option<Bytes>)> {
+        let from = self.writes.range((bucket.clone(), range.keys.start.clone())..);
+        let inside = from.take_while(|((of, key), _)| of == bucket && range.keys.contains(key));
+        inside.map(|((_, key), write)| (key.clone(), write.value())).collect()
+    }
+
+    /// The request that ends the transaction, unless there is nothing to write or to check.
+    fn into_commit(self) -> Option<Commit> {
+        if self.writes.is_empty() && self.ranges.is_empty() && self.key_requests <= 1 {
+            return None;
+        }
+        let keys = self.keys.into_iter();
+        let keys = keys.map(|((bucket, key), found)| (bucket, key, version_of(found.as_ref())));
+        let writes = self.writes.into_iter().map(|((bucket, key), write)| (bucket, key, write));
+        Some(Commit { keys: keys.collect(), ranges: self.ranges, writes: writes.collect() })
+    }
+}
+
+fn version_of(found: Option<&Versioned>) -> Version {
+    found.map_or(Version::ABSENT, |found| found.version)
+}
+
+/// Runs `work` until it commits, fails, or the time is over.
+pub(super) async fn run<T, E, F>(
+    db: &Database,
+    mut work: impl FnMut(Transaction) -> F,
+) -> Result<T, E>
+where
+    F: Future<Output = Result<T, E>>,
+    E: From<Error>,
+{
+    let mut tries = Tries::new(&*db.world, db.timeout);
+    loop {
+        let txn = Transaction { db: db.with_timeout(tries.time_left()), state: Arc::default() };
+        let result = work(txn.clone()).await;
+        let mut state = std::mem::take(&mut *locked(&txn.state));
+        // An error may rest on reads that were never true together, so its reads are checked too.
+        if result.is_err() {
+            state.writes.clear();
+        }
+        let Some(commit) = state.into_commit() else { return result };
+        // The commit gets a whole timeout: cut short, its outcome would be unknown.
+        match db.commit(&commit).await {
+            Ok(()) => return result,
+            Err(Error::Conflict) => {}
+            Err(error) => return Err(error.into()),
+        }
+        if !tries.again().await {
+            return Err(Error::Conflict.into());
+        }
+    }
+}
