@@ -26,19 +26,19 @@ mod node_command;
 mod rebalance;
 mod recover;
 mod redis;
-mod report;
 mod ring;
 mod server;
 mod shard;
 mod signals;
 mod status;
-mod table;
 mod terminal;
 mod text;
 mod tls;
 mod traces;
 mod tree;
 mod users;
+
+use kit::cli::{report, table};
 
 fn main() -> std::process::ExitCode {
     // A huge page is cleared whole when it is first touched, 2 MiB in the middle of a turn. A system

@@ -18,6 +18,8 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     ("lua", &["base"]),
     ("state", &["base", "protocols", "lua"]),
     ("api", &["base", "protocols", "state"]),
+    ("adapter", &["base", "handle", "state", "api"]),
+    ("kit", &["base", "handle"]),
     ("node", &["base", "protocols", "storage", "wire", "state", "api"]),
     ("gateway", &["base", "wire", "state", "api", "node"]),
     ("runtime", &["base", "storage", "wire", "handle", "state", "api", "node"]),
@@ -44,7 +46,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
         "underpin",
         &[
             "base", "storage", "wire", "state", "api", "node", "gateway", "runtime", "web",
-            "client", "sim", "balance", "layer",
+            "client", "sim", "balance", "layer", "handle", "adapter", "kit",
         ],
     ),
     // Bodies that feed bytes to every parser.

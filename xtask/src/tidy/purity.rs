@@ -19,6 +19,7 @@ pub const PURE: &[&str] = &[
     "gateway",
     "sim",
     "handle",
+    "adapter",
 ];
 
 /// Files of pure crates that may lift a rule, each for its reason.

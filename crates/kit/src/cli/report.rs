@@ -7,8 +7,7 @@
 //!   help   is a node running there? `underpin dev` starts a cluster on this machine
 //! ```
 
-use crate::config::Problem;
-use client::Attempt;
+use handle::Attempt;
 use std::io::{IsTerminal, Write};
 
 /// Exit codes; `underpin --help` explains them.
@@ -84,14 +83,14 @@ impl Failed {
     }
 
     /// A wrong configuration: all of its problems, the last line of each without its own "error".
-    pub fn config(problems: &[Problem]) -> Failed {
+    pub fn config(problems: &[impl std::fmt::Display]) -> Failed {
         let texts: Vec<_> = problems.iter().map(|problem| problem.to_string()).collect();
         Failed::new(Exit::Usage, texts.join("\nerror: "))
     }
 
     /// What a client's call came to.
-    pub fn call(error: client::Error) -> Failed {
-        use client::Error;
+    pub fn call(error: handle::Error) -> Failed {
+        use handle::Error;
         match error {
             Error::NotDone { tried, timeout } => not_done(&tried, timeout),
             Error::Unknown { sent_to, reason, tried } => {

@@ -1,0 +1,204 @@
+//! Turns the requests of the typed handle into calls to a node.
+//!
+//! A node's process and the simulator both give services a [`handle::db::Database`] on this
+//! adapter, so the simulator runs the code that ships. It is a crate of its own so that services and
+//! the SDK do not depend on the state machines.
+//!
+//! | file | what it is about |
+//! | --- | --- |
+//! | `buckets` | the numbers of buckets, and the creation of system buckets by their first write |
+//! | `reads` | keys, ranges, watches and the cluster's time |
+//! | `writes` | commits, compare-and-set and counters |
+
+mod buckets;
+mod reads;
+mod writes;
+
+use api::{Call, Reply};
+use base::{Bytes, Failure, KeyRange, Refusal};
+use handle::db::{
+    Backend, Bucket, Changes, Commit, Database, Error, Page, Position, Version, Versioned, Write,
+};
+use handle::{Later, World};
+use state::kv::{Answer, Batch, Outcome};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The node that a service runs on.
+pub trait Node: Send + Sync + 'static {
+    /// Sends a call with strong consistency. It is answered within the timeout.
+    fn call(&self, call: Call, timeout: Duration) -> Later<Result<Reply, Failure>>;
+
+    /// The time since the Unix epoch by this node's own clock.
+    fn wall_clock(&self) -> Duration;
+}
+
+/// A database whose requests go to `node`.
+pub fn database(world: Arc<dyn World>, node: Arc<dyn Node>) -> Database {
+    let link = Link { node, world: Arc::clone(&world), numbers: Arc::default() };
+    Database::new(world, Arc::new(link))
+}
+
+/// The way to a node, and what is cached about its cluster.
+#[derive(Clone)]
+struct Link {
+    node: Arc<dyn Node>,
+    world: Arc<dyn World>,
+    numbers: Arc<buckets::Numbers>,
+}
+
+impl Link {
+    async fn call(&self, call: Call, timeout: Duration) -> Result<Reply, Error> {
+        self.node.call(call, timeout).await.map_err(|failure| match failure {
+            Failure::NotDone(why) => Error::NotDone(why.to_string()),
+            Failure::Unknown => Error::Unknown("no answer came in time".into()),
+            Failure::Refused(refusal) => {
+                // A user's bucket may have been dropped and created again under another number.
+                self.numbers.forget_user_buckets();
+                refused(&refusal)
+            }
+        })
+    }
+
+    /// Runs a batch and returns one answer for each of its operations.
+    async fn batch(&self, batch: Batch, timeout: Duration) -> Result<Vec<Answer>, Error> {
+        match self.call(Call::Kv(batch), timeout).await? {
+            Reply::Kv(Outcome::Answers(answers)) => Ok(answers),
+            Reply::Kv(Outcome::Aborted) => Err(Error::Conflict),
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    fn later<T, F>(&self, work: impl FnOnce(Link) -> F) -> Later<Result<T, Error>>
+    where
+        F: Future<Output = Result<T, Error>> + Send + 'static,
+    {
+        Box::pin(work(self.clone()))
+    }
+}
+
+impl Backend for Link {
+    fn get(
+        &self,
+        bucket: Bucket,
+        keys: Vec<Bytes>,
+        timeout: Duration,
+    ) -> Later<Result<Vec<Option<Versioned>>, Error>> {
+        self.later(|link| reads::get(link, bucket, keys, timeout))
+    }
+
+    fn scan(
+        &self,
+        bucket: Bucket,
+        keys: KeyRange,
+        limit: usize,
+        timeout: Duration,
+    ) -> Later<Result<Page, Error>> {
+        self.later(|link| reads::scan(link, bucket, keys, limit, timeout))
+    }
+
+    fn position(
+        &self,
+        bucket: Bucket,
+        keys: KeyRange,
+        timeout: Duration,
+    ) -> Later<Result<Position, Error>> {
+        self.later(|link| reads::position(link, bucket, keys, timeout))
+    }
+
+    fn changes(
+        &self,
+        bucket: Bucket,
+        prefix: Bytes,
+        after: Position,
+        wait: Duration,
+        timeout: Duration,
+    ) -> Later<Result<Changes, Error>> {
+        self.later(|link| reads::changes(link, bucket, prefix, after, wait, timeout))
+    }
+
+    fn commit(&self, commit: Commit, timeout: Duration) -> Later<Result<(), Error>> {
+        self.later(|link| writes::commit(link, commit, timeout))
+    }
+
+    fn compare_and_set(
+        &self,
+        bucket: Bucket,
+        key: Bytes,
+        expected: Version,
+        write: Write,
+        timeout: Duration,
+    ) -> Later<Result<Version, Error>> {
+        self.later(|link| writes::compare_and_set(link, bucket, key, expected, write, timeout))
+    }
+
+    fn add(
+        &self,
+        bucket: Bucket,
+        key: Bytes,
+        amount: i64,
+        timeout: Duration,
+    ) -> Later<Result<i64, Error>> {
+        self.later(|link| writes::add(link, bucket, key, amount, timeout))
+    }
+
+    fn time(&self, timeout: Duration) -> Later<Result<Duration, Error>> {
+        self.later(|link| reads::time(link, timeout))
+    }
+}
+
+fn refused(refusal: &Refusal) -> Error {
+    Error::Refused(match refusal {
+        Refusal::TooLarge { what, seen, allowed } => {
+            format!("the {what} has {seen} bytes, and at most {allowed} are allowed")
+        }
+        Refusal::TooCostly { seen, allowed } => {
+            format!("the request has {seen} keys and operations, and at most {allowed} are allowed")
+        }
+        Refusal::NotAnInteger | Refusal::Overflow => "the result is no 64-bit integer".into(),
+        Refusal::WrongType => "the key holds another type than a string".into(),
+        Refusal::Invalid(why) | Refusal::Unsupported(why) => (*why).into(),
+        other => format!("{other:?}"),
+    })
+}
+
+/// The error for an operation whose answer is not the one that success has.
+fn failed(answer: Option<&Answer>) -> Error {
+    match answer {
+        Some(Answer::Refused(refusal)) => refused(refusal),
+        Some(Answer::Error(text)) => Error::Refused(String::from_utf8_lossy(text).into_owned()),
+        Some(Answer::Conflict(_)) => Error::Conflict,
+        other => unexpected(&other),
+    }
+}
+
+fn unexpected(reply: &impl std::fmt::Debug) -> Error {
+    Error::Unknown(format!("the node gave an unexpected answer: {reply:?}"))
+}
+
+/// The longest prefix that all keys of a range have. The store tracks conflicts on ranges by prefix.
+fn covering_prefix(keys: &KeyRange) -> Bytes {
+    let covers = |length: &usize| KeyRange::of_prefix(&keys.start[..*length]).and(keys) == *keys;
+    let length = (1..=keys.start.len()).take_while(covers).last().unwrap_or(0);
+    keys.start.slice(..length)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_range_is_covered_by_the_longest_prefix_of_all_its_keys() {
+        for (start, end, prefix) in [
+            ("job/", Some("job0"), "job/"),
+            ("job/17", Some("job/42"), "job/"),
+            ("job/17", Some("job/17\0"), "job/17"),
+            ("job/17", Some("job/2"), "job/1"),
+            ("a", Some("c"), ""),
+            ("a", None, ""),
+        ] {
+            let keys = KeyRange { start: start.into(), end: end.map(Bytes::from) };
+            assert_eq!(covering_prefix(&keys), prefix, "{keys:?}");
+        }
+    }
+}

@@ -1,0 +1,132 @@
+//! Requests that change nothing.
+
+use crate::buckets::find;
+use crate::{Link, covering_prefix, failed, unexpected};
+use api::watch::{self, KeyChange, Seen, Watch, Watched};
+use api::{Call, Reply};
+use base::{Bytes, KeyRange, ShardId};
+use handle::db::{Bucket, Change, Changes, Error, Page, Position, Version, Versioned};
+use state::kv::scan::{Walk, WalkReply, WalkRequest};
+use state::kv::sharded::is_sharded;
+use state::kv::{self, Answer, Batch, Op};
+use state::row::{Kind, Row};
+use std::time::Duration;
+
+/// How often a watch looks whether its system bucket has been created.
+const CREATION_POLL: Duration = Duration::from_secs(1);
+/// Stands for the shard of the sixteen databases in a [`Position`].
+const DEFAULT_SHARD: u64 = 0;
+
+pub async fn get(
+    link: Link,
+    bucket: Bucket,
+    keys: Vec<Bytes>,
+    timeout: Duration,
+) -> Result<Vec<Option<Versioned>>, Error> {
+    let Some(number) = find(&link, &bucket, timeout).await?.filter(|_| !keys.is_empty()) else {
+        return Ok(vec![None; keys.len()]);
+    };
+    let ops = keys.into_iter().map(|key| (number, Op::GetVersioned(key))).collect();
+    let answers = link.batch(Batch { conditions: Vec::new(), ops }, timeout).await?;
+    let versioned = |answer: &Answer| match (answer, answer.items()) {
+        (Answer::Nil, _) => Ok(None),
+        (_, [Answer::Integer(version), _, Answer::Bytes(value)]) => {
+            Ok(Some(Versioned { value: value.clone(), version: Version(*version as u64) }))
+        }
+        _ => Err(failed(Some(answer))),
+    };
+    answers.iter().map(versioned).collect()
+}
+
+pub async fn scan(
+    link: Link,
+    bucket: Bucket,
+    range: KeyRange,
+    limit: usize,
+    timeout: Duration,
+) -> Result<Page, Error> {
+    let Some(bucket) = find(&link, &bucket, timeout).await? else { return Ok(Page::default()) };
+    let count = limit as u64;
+    let walk =
+        Walk::Range { range, count, values: true, matching: None, goes_on: false, kind: None };
+    match link.call(Call::Walk(WalkRequest { bucket, walk }), timeout).await? {
+        Reply::Walk(WalkReply::Range { next, found }) => {
+            let strings = found.into_iter().filter_map(|found| Some((found.key, found.value?)));
+            Ok(Page { entries: strings.collect(), next })
+        }
+        other => Err(unexpected(&other)),
+    }
+}
+
+pub async fn position(
+    link: Link,
+    bucket: Bucket,
+    keys: KeyRange,
+    timeout: Duration,
+) -> Result<Position, Error> {
+    let Some(bucket) = find(&link, &bucket, timeout).await? else { return Ok(Position::default()) };
+    let keys = Watched::Prefix(covering_prefix(&keys));
+    let seen = ask(&link, Watch { bucket, keys, after: None, wait_ms: 0 }, timeout).await?;
+    Ok(position_of(seen.version))
+}
+
+pub async fn changes(
+    link: Link,
+    bucket: Bucket,
+    prefix: Bytes,
+    after: Position,
+    wait: Duration,
+    timeout: Duration,
+) -> Result<Changes, Error> {
+    let Some(bucket) = find(&link, &bucket, timeout - wait).await? else {
+        link.world.sleep(wait.min(CREATION_POLL)).await;
+        return Ok(Changes::default());
+    };
+    // If the bucket was created after the watch began, the node reports that changes were missed.
+    let (keys, after) = (Watched::Prefix(prefix), Some(version_of(bucket, &after)));
+    let wait_ms = wait.as_millis() as u64;
+    let seen = ask(&link, Watch { bucket, keys, after, wait_ms }, timeout).await?;
+    let changes = seen.changes.into_iter().map(change).collect();
+    Ok(Changes { changes, missed: seen.read_again, position: position_of(seen.version) })
+}
+
+/// This node's clock, corrected by the median of the offsets of all live nodes' clocks.
+pub async fn time(link: Link, timeout: Duration) -> Result<Duration, Error> {
+    let status = match link.call(Call::Status, timeout).await? {
+        Reply::Status(status) => status,
+        other => return Err(unexpected(&other)),
+    };
+    let peers = status.nodes.iter().filter(|peer| peer.live && peer.node != status.node);
+    let mut offsets: Vec<i64> = peers.filter_map(|peer| peer.clock_offset_ms).chain([0]).collect();
+    offsets.sort_unstable();
+    let own_ms = link.node.wall_clock().as_millis() as u64;
+    // Of an even number, the earlier of the two in the middle: nothing then expires early.
+    Ok(Duration::from_millis(own_ms.saturating_add_signed(offsets[(offsets.len() - 1) / 2])))
+}
+
+async fn ask(link: &Link, watch: Watch, timeout: Duration) -> Result<Seen, Error> {
+    match link.call(Call::Watch(Box::new(watch)), timeout).await? {
+        Reply::Watch(seen) => Ok(*seen),
+        other => Err(unexpected(&other)),
+    }
+}
+
+fn change(KeyChange { key, version, row }: KeyChange) -> Change {
+    let row = row.and_then(|row| Row::decode(row).ok()).filter(|row| row.kind == Kind::String);
+    Change { key, version: Version(version), value: row.map(|row| row.value) }
+}
+
+fn position_of(version: watch::Version) -> Position {
+    Position(match version {
+        watch::Version::One(stamp) => [(DEFAULT_SHARD, stamp)].into(),
+        watch::Version::Each(shards) => shards.into_iter().map(|(id, at)| (id.0, at)).collect(),
+    })
+}
+
+fn version_of(bucket: kv::Bucket, position: &Position) -> watch::Version {
+    if is_sharded(bucket) {
+        watch::Version::Each(position.0.iter().map(|(id, at)| (ShardId(*id), *at)).collect())
+    } else {
+        watch::Version::One(position.0.get(&DEFAULT_SHARD).copied().unwrap_or(0))
+    }
+}

@@ -1,0 +1,115 @@
+//! Requests that change keys. Each is one batch: one log entry on a single shard, and a two-phase
+//! commit over several.
+
+use crate::buckets::{find, find_or_create};
+use crate::{Link, covering_prefix, failed};
+use base::{Bytes, ShardId};
+use handle::db::{Bucket, Commit, Error, Version, Write};
+use state::kv::{self, Answer, Batch, Condition, Expiry, Op, When};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+pub async fn commit(link: Link, commit: Commit, timeout: Duration) -> Result<(), Error> {
+    let read = commit.keys.iter().map(|(bucket, ..)| bucket);
+    let scanned = commit.ranges.iter().map(|range| &range.bucket);
+    let written = commit.writes.iter().map(|(bucket, ..)| bucket);
+    let buckets: BTreeSet<Bucket> = read.chain(scanned).chain(written).cloned().collect();
+    let (mut numbers, mut missing) = (BTreeMap::new(), Vec::new());
+    for bucket in buckets {
+        let number = match commit.writes.is_empty() {
+            true => find(&link, &bucket, timeout).await?,
+            false => Some(find_or_create(&link, &bucket, timeout).await?),
+        };
+        match number {
+            Some(number) => drop(numbers.insert(bucket, number)),
+            None => missing.push(bucket),
+        }
+    }
+    let batch = batch(commit, &numbers)?;
+    if !batch.ops.is_empty() {
+        link.batch(batch, timeout).await?;
+    }
+    // A system bucket that still does not exist was empty while the other reads were checked.
+    for bucket in missing {
+        if find(&link, &bucket, timeout).await?.is_some() {
+            return Err(Error::Conflict);
+        }
+    }
+    Ok(())
+}
+
+fn batch(commit: Commit, numbers: &BTreeMap<Bucket, kv::Bucket>) -> Result<Batch, Error> {
+    let mut batch = Batch::default();
+    for (bucket, key, Version(version)) in commit.keys {
+        let condition = |bucket: &kv::Bucket| Condition { bucket: *bucket, key, version };
+        batch.conditions.extend(numbers.get(&bucket).map(condition));
+    }
+    for range in commit.ranges {
+        let Some(bucket) = numbers.get(&range.bucket) else { continue };
+        if range.before.0.is_empty() {
+            // The bucket was created after the range was read, and others may have written it.
+            return Err(Error::Conflict);
+        }
+        let prefix = covering_prefix(&range.keys);
+        for (shard, stamp) in range.before.0 {
+            batch.conditions.push(Condition::on_shard(*bucket, &prefix, ShardId(shard), stamp));
+        }
+    }
+    for (bucket, key, write) in commit.writes {
+        let op = match write {
+            Write::Set { value, ttl } => {
+                Op::Set { key, value, expiry: expiry(ttl), when: When::Always, old: false }
+            }
+            Write::Delete => Op::Delete(vec![key]),
+        };
+        batch.ops.push((numbers[&bucket], op));
+    }
+    if batch.ops.is_empty() && !batch.conditions.is_empty() {
+        batch.ops.push((kv::Bucket(0), Op::Say(Box::new(Answer::Done))));
+    }
+    Ok(batch)
+}
+
+pub async fn compare_and_set(
+    link: Link,
+    bucket: Bucket,
+    key: Bytes,
+    Version(version): Version,
+    write: Write,
+    timeout: Duration,
+) -> Result<Version, Error> {
+    let (value, ttl) = match write {
+        Write::Set { value, ttl } => (Some(value), ttl),
+        Write::Delete => (None, None),
+    };
+    let deletes = value.is_none();
+    let op = Op::CompareAndSet { key, version, value, expiry: expiry(ttl) };
+    let version = integer(&link, &bucket, op, timeout).await?;
+    Ok(if deletes { Version::ABSENT } else { Version(version as u64) })
+}
+
+pub async fn add(
+    link: Link,
+    bucket: Bucket,
+    key: Bytes,
+    amount: i64,
+    timeout: Duration,
+) -> Result<i64, Error> {
+    integer(&link, &bucket, Op::Add(key, amount), timeout).await
+}
+
+/// Runs one write that answers an integer.
+async fn integer(link: &Link, bucket: &Bucket, op: Op, timeout: Duration) -> Result<i64, Error> {
+    let bucket = find_or_create(link, bucket, timeout).await?;
+    match link.batch(Batch::one(bucket, op), timeout).await?.first() {
+        Some(Answer::Integer(number)) => Ok(*number),
+        other => Err(failed(other)),
+    }
+}
+
+/// The store refuses a single write whose TTL is out of range and applies the rest of its batch. A
+/// transaction must apply whole, so the TTL is brought into range: 1 ms to a thousand years.
+fn expiry(ttl: Option<Duration>) -> Expiry {
+    const MS_MAX: u128 = 1_000 * 365 * 86_400_000;
+    ttl.map_or(Expiry::Never, |ttl| Expiry::InMs(ttl.as_millis().clamp(1, MS_MAX) as i64))
+}

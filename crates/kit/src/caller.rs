@@ -1,0 +1,132 @@
+//! Who is at the other end of a connection.
+
+use axum::http::{HeaderMap, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use base::Bytes;
+use std::fmt;
+use std::net::SocketAddr;
+
+/// What is known of a client before it logs in. Every HTTP and gRPC request has it as an extension.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Connection {
+    /// The client's address.
+    pub address: SocketAddr,
+    /// The user that its TLS certificate names, if certificates name users.
+    pub certified_user: Option<Bytes>,
+    /// Whether other machines can reach the listener. Users without a password are refused then.
+    pub exposed: bool,
+}
+
+/// What a client presents to log in.
+#[derive(Clone, PartialEq, Eq)]
+pub enum Credentials {
+    /// Nothing. It is the user of its certificate, or else `default` if that needs no password.
+    None,
+    /// A user's name and password. An empty name means `default`.
+    Password {
+        /// The name.
+        user: Bytes,
+        /// The password.
+        password: Bytes,
+    },
+    /// The cluster's password, or `USER:PASSWORD`.
+    Token(Bytes),
+}
+
+impl Credentials {
+    /// Reads the `Authorization` header of an HTTP or gRPC request: `Basic` or `Bearer`.
+    pub fn of_headers(headers: &HeaderMap) -> Result<Credentials, Denied> {
+        let Some(value) = headers.get(header::AUTHORIZATION) else { return Ok(Credentials::None) };
+        let read = |value: &str| match value.split_once(' ')? {
+            (scheme, token) if scheme.eq_ignore_ascii_case("bearer") => {
+                Some(Credentials::Token(Bytes::copy_from_slice(token.as_bytes())))
+            }
+            (scheme, pair) if scheme.eq_ignore_ascii_case("basic") => {
+                Credentials::of_pair(&base::base64::decode(pair)?.into())
+            }
+            _ => None,
+        };
+        value.to_str().ok().and_then(read).ok_or(Denied::Login)
+    }
+
+    /// Reads `USER:PASSWORD`.
+    pub fn of_pair(pair: &Bytes) -> Option<Credentials> {
+        let colon = pair.iter().position(|byte| *byte == b':')?;
+        Some(Credentials::Password { user: pair.slice(..colon), password: pair.slice(colon + 1..) })
+    }
+}
+
+impl fmt::Debug for Credentials {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Credentials(..)")
+    }
+}
+
+/// A client that has logged in. Its rights are looked up at each use, so a revocation applies at once.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Caller {
+    /// The user's name.
+    pub user: Bytes,
+    /// The client's address.
+    pub address: SocketAddr,
+}
+
+/// Why a client may not go on.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Denied {
+    /// The login is missing or wrong.
+    Login,
+    /// The user lacks a permission.
+    Permission {
+        /// The user's name.
+        user: String,
+        /// `SERVICE:ACTION:RESOURCE`.
+        permission: String,
+    },
+    /// The node has just started and does not know the users yet.
+    Unavailable,
+}
+
+impl Denied {
+    /// The HTTP status for it.
+    pub fn status(&self) -> StatusCode {
+        match self {
+            Denied::Login => StatusCode::UNAUTHORIZED,
+            Denied::Permission { .. } => StatusCode::FORBIDDEN,
+            Denied::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
+        }
+    }
+}
+
+impl fmt::Display for Denied {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Denied::Login => f.write_str(
+                "the login is missing or wrong: give the name and password of a user of the cluster",
+            ),
+            Denied::Permission { user, permission } => write!(
+                f,
+                "the user {user} lacks the permission {permission}; an administrator can grant it \
+                 with the rule %S~{permission}"
+            ),
+            Denied::Unavailable => {
+                f.write_str("the node has not read the users yet; try again or use another node")
+            }
+        }
+    }
+}
+
+impl std::error::Error for Denied {}
+
+impl IntoResponse for Denied {
+    fn into_response(self) -> Response {
+        let body = (self.status(), format!("{self}\n"));
+        match self {
+            // Not Basic: a browser would prompt, and then send the password for other sites too.
+            Denied::Login => {
+                ([(header::WWW_AUTHENTICATE, "Bearer realm=\"underpin\"")], body).into_response()
+            }
+            Denied::Permission { .. } | Denied::Unavailable => body.into_response(),
+        }
+    }
+}

@@ -1,0 +1,175 @@
+//! What a running service can ask of its node.
+
+use crate::caller::{Caller, Connection, Credentials, Denied};
+use crate::metrics::Registry;
+use crate::service::{Action, Service};
+use axum::http::{Extensions, HeaderMap};
+use handle::db::Database;
+use handle::{Later, World};
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+/// The node as the kit sees it. The binary implements it, and so does [`testing`](crate::testing).
+pub trait Host: Send + Sync + 'static {
+    /// The node's number.
+    fn node(&self) -> u64;
+    /// All services of the binary.
+    fn services(&self) -> &'static [Service];
+    /// The typed handle.
+    fn database(&self) -> &Database;
+    /// Where the services' metrics are registered.
+    fn metrics(&self) -> &Registry;
+    /// Finds out which user a client is.
+    fn login(&self, connection: &Connection, with: Credentials) -> Later<Result<Caller, Denied>>;
+    /// Whether the user's rules match `SERVICE:ACTION:RESOURCE`.
+    fn may(&self, caller: &Caller, permission: &str) -> bool;
+    /// Writes a line to the audit log, if there is one.
+    fn audit(
+        &self,
+        caller: &Caller,
+        service: &'static str,
+        action: &Action,
+        on: &str,
+        allowed: bool,
+    );
+    /// See [`Context::redis`].
+    fn redis(&self, caller: &Caller) -> Arc<dyn World>;
+    /// See [`Context::listeners`].
+    fn listeners(&self) -> &[SocketAddr];
+    /// See [`Context::node_addresses`].
+    fn node_addresses(&self) -> Later<Vec<String>>;
+}
+
+/// One service's view of its node. It is cheap to clone.
+#[derive(Clone)]
+pub struct Context {
+    host: Arc<dyn Host>,
+    service: &'static str,
+    settings: Arc<Settings>,
+}
+
+impl Context {
+    /// The context in which `service` starts.
+    pub fn new(host: Arc<dyn Host>, service: &Service, settings: Settings) -> Context {
+        Context { host, service: service.name, settings: Arc::new(settings) }
+    }
+
+    /// The node's number.
+    pub fn node(&self) -> u64 {
+        self.host.node()
+    }
+
+    /// The cluster as a database, with time, tasks and randomness.
+    pub fn database(&self) -> &Database {
+        self.host.database()
+    }
+
+    /// The values of this service's settings.
+    pub fn settings(&self) -> &Settings {
+        &self.settings
+    }
+
+    /// Where to register metrics. Their names begin with `underpin_` and the service's name.
+    pub fn metrics(&self) -> &Registry {
+        self.host.metrics()
+    }
+
+    /// The declarations of all services.
+    pub fn services(&self) -> &'static [Service] {
+        self.host.services()
+    }
+
+    /// Logs a client in. A password costs a slow hash only the first time that the node sees it, so
+    /// a protocol without sessions may call this for every request.
+    pub async fn login(
+        &self,
+        connection: &Connection,
+        with: Credentials,
+    ) -> Result<Caller, Denied> {
+        self.host.login(connection, with).await
+    }
+
+    /// Logs the client of an HTTP or gRPC request in.
+    pub async fn login_request(
+        &self,
+        headers: &HeaderMap,
+        extensions: &Extensions,
+    ) -> Result<Caller, Denied> {
+        let connection = extensions.get::<Connection>().ok_or(Denied::Login)?;
+        self.login(connection, Credentials::of_headers(headers)?).await
+    }
+
+    /// Whether the caller may take an action on a resource. Use it to filter lists.
+    pub fn may(&self, caller: &Caller, action: &Action, resource: &str) -> bool {
+        self.host.may(caller, &self.permission(action, resource))
+    }
+
+    /// Checks a permission before the action is taken, and tells the audit log.
+    pub fn authorize(
+        &self,
+        caller: &Caller,
+        action: &Action,
+        resource: &str,
+    ) -> Result<(), Denied> {
+        let permission = self.permission(action, resource);
+        let allowed = self.host.may(caller, &permission);
+        if action.audited || !allowed {
+            self.host.audit(caller, self.service, action, resource, allowed);
+        }
+        let user = || String::from_utf8_lossy(&caller.user).into_owned();
+        if allowed { Ok(()) } else { Err(Denied::Permission { user: user(), permission }) }
+    }
+
+    /// Connections to this node's Redis gateway that are logged in as the caller and pass no socket.
+    /// The user's rules and the audit log apply to them as to any Redis client.
+    ///
+    /// `handle::Cluster::new(world, settings)` pools them, and `world.connect(0)` opens one. Replies
+    /// and messages queue up without a limit until they are read, so keep reading a subscription.
+    pub fn redis(&self, caller: &Caller) -> Arc<dyn World> {
+        self.host.redis(caller)
+    }
+
+    /// Every address on which this node listens.
+    pub fn listeners(&self) -> &[SocketAddr] {
+        self.host.listeners()
+    }
+
+    /// The peer and Redis addresses of all nodes, as `host:port`, as far as this node knows them.
+    pub async fn node_addresses(&self) -> Vec<String> {
+        self.host.node_addresses().await
+    }
+
+    fn permission(&self, action: &Action, resource: &str) -> String {
+        format!("{}:{}:{resource}", self.service, action.name)
+    }
+}
+
+/// The values of a service's [settings](crate::Setting), by key. They have been checked. Asking for a
+/// key that the service has not declared with that kind is a bug, and panics.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Settings {
+    /// Numbers and sizes.
+    pub numbers: BTreeMap<&'static str, u64>,
+    /// Choices.
+    pub choices: BTreeMap<&'static str, String>,
+    /// Lists.
+    pub lists: BTreeMap<&'static str, Vec<String>>,
+}
+
+impl Settings {
+    /// A number or a size.
+    pub fn number(&self, key: &str) -> u64 {
+        self.numbers[key]
+    }
+
+    /// The word that was chosen.
+    pub fn choice(&self, key: &str) -> &str {
+        &self.choices[key]
+    }
+
+    /// A list.
+    pub fn list(&self, key: &str) -> &[String] {
+        &self.lists[key]
+    }
+}

@@ -1,0 +1,33 @@
+//! What a service declares, and what it gets from the node that runs it.
+//!
+//! A service is a leaf crate with one [`Service`] value. The binary holds a list of these values.
+//! From that list it builds the configuration, the command line, the listeners and the web page, and
+//! every node calls each service's [`start`](Service::start) function with a [`Context`].
+//!
+//! The node owns the sockets, TLS, the users and a multi-threaded runtime. A service keeps its state
+//! in the [`Database`](handle::db::Database), so any node can serve any of its requests.
+//!
+//! | module | what it is about |
+//! | --- | --- |
+//! | `service` | the declaration: settings, listeners, permissions, page tab, commands |
+//! | `context` | what a running service can ask of its node |
+//! | `caller` | who is at the other end of a connection |
+//! | [`metrics`] | counters, gauges and histograms for `/metrics` |
+//! | [`cli`] | commands of the `underpin` binary: errors, exit codes, tables, HTTP requests |
+//! | [`testing`] | a node in memory, for a service's own tests |
+//!
+//! `docs/writing-a-service.md` walks through a complete example.
+
+mod caller;
+pub mod cli;
+mod context;
+pub mod metrics;
+mod service;
+pub mod testing;
+
+pub use caller::{Caller, Connection, Credentials, Denied};
+pub use context::{Context, Host, Settings};
+pub use handle;
+pub use service::{
+    Action, GRPC, Listener, Service, Setting, SettingKind, Started, Stream, StreamHandler, Tab,
+};

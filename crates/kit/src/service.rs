@@ -1,0 +1,138 @@
+//! The declaration of a service.
+
+use crate::caller::Connection;
+use crate::cli;
+use crate::context::Context;
+use axum::Router;
+use handle::Later;
+use std::sync::Arc;
+use tokio::io::{AsyncRead, AsyncWrite};
+
+/// Everything that a service adds to the binary. Begin with `..Service::EMPTY`.
+#[derive(Clone, Copy, Debug)]
+pub struct Service {
+    /// Its name: the first part of its permissions, and the section of its settings.
+    pub name: &'static str,
+    /// Its settings.
+    pub settings: &'static [Setting],
+    /// The listeners that it serves besides HTTP. Several services may name [`GRPC`].
+    pub listeners: &'static [Listener],
+    /// What users can be allowed to do.
+    pub actions: &'static [Action],
+    /// Its tab on the web page.
+    pub tab: Option<Tab>,
+    /// An OpenAPI document in JSON that describes its HTTP routes, or an empty text.
+    pub openapi: &'static str,
+    /// An encoded `FileDescriptorSet` of its gRPC services, for reflection, or no bytes.
+    pub descriptors: &'static [u8],
+    /// Its commands of the `underpin` binary.
+    pub commands: &'static [cli::Command],
+    /// Starts it on a node, inside the services' runtime. The cluster may have no quorum yet, so this
+    /// must not wait: spawn a task for that. An error stops the node from starting.
+    pub start: fn(&Context) -> Result<Started, String>,
+}
+
+impl Service {
+    /// A service that declares nothing.
+    pub const EMPTY: Service = Service {
+        name: "",
+        settings: &[],
+        listeners: &[],
+        actions: &[],
+        tab: None,
+        openapi: "",
+        descriptors: &[],
+        commands: &[],
+        start: |_| Ok(Started::default()),
+    };
+}
+
+/// What a started service serves.
+#[derive(Default)]
+pub struct Started {
+    /// Its routes on the HTTP port, without a fallback. The node refuses requests that a browser
+    /// makes for another site.
+    pub http: Router,
+    /// Its routes on the [`GRPC`] listener, without a fallback.
+    pub grpc: Router,
+    /// For each of its other listeners, by name: what serves one connection.
+    pub streams: Vec<(&'static str, StreamHandler)>,
+}
+
+/// Serves one accepted connection until it ends. TLS has already been taken care of.
+pub type StreamHandler = Arc<dyn Fn(Box<dyn Stream>, Connection) -> Later<()> + Send + Sync>;
+
+/// A client's connection, with or without TLS.
+pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
+
+/// A port for one protocol. It becomes the settings `listen.NAME` and `tls.NAME`, the flag
+/// `underpin dev --NAME-port` and an entry of the card. A server opens it only if it is configured.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Listener {
+    /// Its name, such as `thrift`.
+    pub name: &'static str,
+    /// The protocol as people write it, such as `Thrift`.
+    pub protocol: &'static str,
+    /// The port that `underpin dev` gives its first node.
+    pub default_port: u16,
+}
+
+/// The listener that all gRPC services share.
+pub const GRPC: Listener = Listener { name: "grpc", protocol: "gRPC", default_port: 8081 };
+
+/// A setting in the service's section of the configuration file.
+#[derive(Clone, Copy, Debug)]
+pub struct Setting {
+    /// Its key, such as `allowed_hosts`.
+    pub key: &'static str,
+    /// What it takes.
+    pub kind: SettingKind,
+    /// Its default, written as for `--set`.
+    pub default: &'static str,
+    /// Its value in `underpin dev`, where that differs.
+    pub dev: Option<&'static str>,
+    /// What it is for, in lines of at most 98 characters.
+    pub about: &'static [&'static str],
+}
+
+/// What a setting takes.
+#[derive(Clone, Copy, Debug)]
+pub enum SettingKind {
+    /// A whole number from the first to the second.
+    Number(u64, u64),
+    /// A size from the first to the second. `"4 MiB"` is understood too.
+    Bytes(u64, u64),
+    /// One of these words.
+    Choice(&'static [&'static str]),
+    /// A list of texts, separated by commas outside of a file. The function checks one of them, and
+    /// says what is wrong with it.
+    List(fn(&str) -> Result<(), String>),
+}
+
+/// Something that a user can be allowed to do. The rule `%S~schemas:write:orders-*` allows the action
+/// `write` of the service `schemas` on the resources that begin with `orders-`. A user with
+/// `+@all ~*` may do everything.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Action {
+    /// Its name, such as `write`.
+    pub name: &'static str,
+    /// What it allows, and what its resources are.
+    pub about: &'static str,
+    /// Whether the audit log records it when it is allowed. Refusals are always recorded.
+    pub audited: bool,
+}
+
+/// A tab of the web page, at `#/ID`.
+#[derive(Clone, Copy, Debug)]
+pub struct Tab {
+    /// Its name in the address.
+    pub id: &'static str,
+    /// Its name in the navigation.
+    pub title: &'static str,
+    /// Its `.js` and `.css` files by name, served below `/page/`. `ID.js` is a module whose default
+    /// export takes the address's `URLSearchParams` and returns an element. It may import the page's
+    /// own modules (`./api.js`, `./dom.js`, `./view.js`). `ID.css` is loaded if it is there.
+    pub files: &'static [(&'static str, &'static str)],
+}
