@@ -10,6 +10,18 @@
 //! [`Balance`] runs it all in one process, without a cluster. Nobody but the registry knows which
 //! servers there are and how they are, so that draining one drains it everywhere, at once. The
 //! algorithms are `protocols::balance`; [`config`] is what users write.
+//!
+//! # Where things are
+//!
+//! | topic | files |
+//! | --- | --- |
+//! | the servers, their health checks, and the choice of one | `registry/` |
+//! | the configuration, and reloading it | `config/`, `run.rs` |
+//! | an HTTP request through hyper, and the fast path without it | `http/proxy.rs`, `http/plain/` |
+//! | where a request ends, which prevents smuggling | `net/framing.rs` |
+//! | WebSockets, and TLS to servers | `http/upgrade.rs`, `net/dial.rs` |
+//! | the floating IP, and state shared between balancers | `address/`, `shared.rs` |
+//! | DNS, nftables rules and Consul's API | `dns.rs`, `packets/plan.rs`, `api/consul.rs` |
 
 mod address;
 mod api;

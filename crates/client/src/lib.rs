@@ -49,6 +49,15 @@
 //! let order = ids.next_id()?;
 //! # Ok::<(), underpin_client::Error>(())
 //! ```
+//!
+//! # Where things are
+//!
+//! | topic | files |
+//! | --- | --- |
+//! | the async handle over sockets | `sockets.rs` |
+//! | blocking transactions | `client/transaction.rs` |
+//! | watching keys | `watch.rs` |
+//! | generating IDs locally | `ids.rs` |
 
 mod channel;
 mod claim;

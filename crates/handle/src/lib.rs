@@ -34,6 +34,13 @@
 //!
 //! A call was done (`Ok`), may have been ([`Error::Unknown`]), or was not (every other [`Error`]). A
 //! future may be dropped at any time; if it was to write, its outcome is unknown.
+//!
+//! # Where things are
+//!
+//! | topic | files |
+//! | --- | --- |
+//! | the trait that supplies sockets, time and tasks | `world.rs` |
+//! | transactions, and the steps shared with the blocking client | `transaction.rs`, `steps.rs` |
 
 mod cluster;
 mod command;

@@ -28,6 +28,13 @@
 //! | [`redlock`] | a key on most of several servers | no | the same, with random pauses |
 //! | [`zookeeper`] | a node that lives as long as its session | yes | watches the one before it |
 //! | [`underpin`] | the cluster's own | yes | stands in line in the cluster |
+//!
+//! # Where things are
+//!
+//! | topic | files |
+//! | --- | --- |
+//! | what all locks share | `handle.rs` |
+//! | the lock for each kind of server | `sql/`, `redis.rs`, `zookeeper.rs` |
 
 mod error;
 mod handle;

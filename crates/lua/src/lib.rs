@@ -56,6 +56,13 @@
 //! | `item`, `number` | Lua's values and numbers in Rust |
 //! | `pattern` | what matching a pattern costs, before Lua does it |
 //! | `api`, `json`, `msgpack`, `pack`, `bit` | `redis`, `cjson`, `cmsgpack`, `struct`, `bit` |
+//!
+//! # Where things are
+//!
+//! | topic | files |
+//! | --- | --- |
+//! | running a script, and its limits | `engine.rs` |
+//! | the boundary to Lua's C code | `native/` |
 
 mod api;
 mod bit;

@@ -13,6 +13,24 @@
 //!
 //! Waiting happens at three seams: peer messages, log syncs ([`Effect::Log`] →
 //! [`Input::Logged`]) and rows that are not in memory ([`Effect::Fetch`] → [`Input::Fetched`]).
+//!
+//! # Where things are
+//!
+//! | topic | files |
+//! | --- | --- |
+//! | the inputs and effects of a node | `effect.rs` |
+//! | the node's parts, and what it knows about other nodes | `node/`, `roster.rs` |
+//! | a replica: writes, computed commands, key locks, change history | `shard/` |
+//! | idle shards and their deadlines | `shards.rs`, `timed.rs` |
+//! | requests across shards: routing, transactions, ranges, watches, snapshots | `across/` |
+//! | splitting and placing shards | `spans/` |
+//! | leaderless and Paxos buckets | `copies/` |
+//! | the coordination tree's clients | `tree/` |
+//! | pub/sub and client-side caching | `channels/` |
+//! | reads at weaker consistency levels, and long scans | `levels.rs`, `scan.rs` |
+//! | which replicas vote, and disaster recovery | `placement.rs`, `recover.rs` |
+//! | sending snapshots, flushing memtables, full disks | `snapshot.rs`, `flush.rs`, `room.rs` |
+//! | the node's supply of IDs, and request traces | `ids.rs`, `traces.rs` |
 
 mod across;
 mod channels;

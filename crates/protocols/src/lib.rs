@@ -16,6 +16,22 @@
 //! * [`balance`]: which of a service's servers gets the next request.
 //! * [`multicast`]: one message to all nodes, over a tree that repairs itself.
 //! * [`byzantine`]: agreement among parties of which some lie.
+//!
+//! # Where things are
+//!
+//! | topic | files |
+//! | --- | --- |
+//! | elections, votes and pre-votes | `raft/election.rs` |
+//! | leader leases, and the node heartbeats behind them | `raft/lease.rs`, `liveness.rs` |
+//! | changing a shard's members | `raft/membership.rs` |
+//! | when a lagging follower needs a snapshot | `raft/snapshot.rs` |
+//! | shard time | `clock.rs` |
+//! | CASPaxos | `paxos.rs` |
+//! | version vectors | `versions.rs` |
+//! | hash rings | `ring.rs` |
+//! | which nodes hold which shards, and what moves when that changes | `placement/` |
+//! | generating IDs, and the supply that a node or a program keeps | `snowflake/` |
+//! | load-balancing algorithms, and their comparison | `balance/` |
 
 pub mod balance;
 pub mod byzantine;

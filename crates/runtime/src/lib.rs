@@ -19,6 +19,16 @@
 //!
 //! The runtime knows no client protocol: whoever starts a node brings the gateway. HTTP and other
 //! async code reach the node through a [`Cluster`], layers through [`Cluster::handle`].
+//!
+//! # Where things are
+//!
+//! | topic | files |
+//! | --- | --- |
+//! | TLS between nodes | `driver/links/line.rs` |
+//! | heartbeats that continue while a long script runs | `driver/links/pulse.rs` |
+//! | how HTTP requests reach a gateway | `driver/talks.rs` |
+//! | the handle inside a node's process | `inside.rs` |
+//! | supported file systems | `filesystem.rs` |
 
 pub mod clock;
 mod cluster;

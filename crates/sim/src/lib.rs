@@ -35,6 +35,19 @@
 //! kept beside the model's: [`run_beside`]. Disks are damaged and lost, and their nodes replaced, within
 //! what is promised or beyond it: see `world::atlas`; they become full, see `world::room`. [`marks`]
 //! says what a run has seen of all that.
+//!
+//! # Where things are
+//!
+//! | topic | files |
+//! | --- | --- |
+//! | Raft alone, with its history checker | `raft/` |
+//! | checkers for serializability and consistency levels | `check/serial.rs`, `check/levels.rs` |
+//! | pipelining clients, and connections that break | `workload/pipeline.rs`, `world/wires.rs` |
+//! | clusters that grow | `world/growth.rs` |
+//! | faults aimed at one step of a transaction or a split | `world/ambush.rs` |
+//! | the real LSM tree compared with the simulated one | `world/beside.rs` |
+//! | the handle inside the simulator | `stage.rs` |
+//! | shrinking a failing seed to a script | `shrink.rs`, `script/` |
 
 pub mod check;
 mod clock;

@@ -7,6 +7,25 @@
 //!
 //! All state is rows. A shard's rows are divided into [`Space`]s, each of which can be emptied at
 //! once; space 0 belongs to the shard itself (sessions), the others to the state machine.
+//!
+//! # Where things are
+//!
+//! | topic | files |
+//! | --- | --- |
+//! | operations on strings, and their execution | `kv/op.rs`, `kv/exec.rs` |
+//! | scans, and batches of many keys | `kv/walk.rs`, `kv/pieces.rs` |
+//! | the format of a row, and the removal of expired keys | `row.rs`, `sweep.rs` |
+//! | the Redis commands on keys, for clients and scripts | `redis/table.rs` |
+//! | large collections as pages | `redis/collection.rs`, `redis/tree.rs`, `redis/cold.rs` |
+//! | what scripts may call; `DUMP`, `RESTORE` and RDB files | `redis/script.rs`, `redis/rdb/` |
+//! | deduplication of retried requests | `session.rs` |
+//! | keyspace notifications, and messages published by a transaction | `events.rs`, `channel.rs` |
+//! | a shard's part in two-phase commit | `legs.rs` |
+//! | commands and checksums of leaderless buckets | `copies/` |
+//! | the coordination tree: writes, rows, reads and watches | `tree/` |
+//! | locks, and the supply of IDs | `lock.rs`, `id.rs` |
+//! | users and their permissions | `users/` |
+//! | the cluster's members and the map of shards | `meta/` |
 
 pub mod channel;
 pub mod command;

@@ -11,6 +11,16 @@
 //!
 //! All files but the tables' go through [`disk::Disk`], so that the simulator can break them. The
 //! [`directory`] module says whose files they are.
+//!
+//! # Where things are
+//!
+//! | topic | files |
+//! | --- | --- |
+//! | the log's format, torn writes and corruption | `wal/format.rs`, `wal/recover.rs` |
+//! | memtables, read views and the row cache | `engine/` |
+//! | what happens on a full disk | `wal/line.rs`, `tables/upkeep.rs`, `tables/squeeze.rs` |
+//! | what a disk guarantees, and the worst disk that complies | `disk/mod.rs`, `disk/sim.rs` |
+//! | recovery from every state that a crash can leave | `../tests/crash/` |
 
 pub mod directory;
 pub mod disk;

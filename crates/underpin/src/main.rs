@@ -1,4 +1,15 @@
 //! The binary: flags, config and wiring. A noun of the command line is a file here.
+//!
+//! # Where things are
+//!
+//! | topic | files |
+//! | --- | --- |
+//! | the list of commands | `cli.rs` |
+//! | the table of settings | `config/settings.rs` |
+//! | users and TLS in a running node | `users/`, `tls/` |
+//! | adding, removing and replacing nodes | `node_command/`, `recover.rs` |
+//! | sending traces to a collector | `traces/export.rs` |
+//! | a balancer's link to a cluster | `balance/cluster.rs` |
 
 mod backup;
 mod balance;
