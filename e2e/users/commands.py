@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass
 
+from categories import Expected
 from clients import Resp
 
 # Arguments of commands that need more than keys in their places and 1 elsewhere. K is the key.
@@ -55,11 +56,12 @@ class Command:
         return self.name.split("|") + [word.replace("K", key) for word in self.form]
 
 
-def table(server: Resp) -> list[Command]:
+def table(server: Resp, expected: Expected | None = None) -> list[Command]:
     forms = {name: form.split() for form, names in FORMS.items() for name in names.split()}
     found = []
     for family in server("COMMAND"):
         for name, arity, flags, first, last, step, categories, *_ in family[9] or [family]:
+            categories = [f"@{of}" for of in expected.of(name)] if expected else categories
             places = range(name.count("|") + 1, abs(arity))
             keys = range(first, last % abs(arity) + 1, step) if first else places
             form = forms.get(name, ["K" if place in keys else "1" for place in places])

@@ -6,6 +6,7 @@ The stages are lives of one node, in this order.
 """
 
 import http.client
+import socket
 import sys
 
 from clients import AUTH_FAILED, HOST, NO_AUTH, Node, Resp, Tree, basic, is_error, password, until
@@ -133,6 +134,10 @@ def required(node: Node) -> None:
     assert Tree(node.zookeeper).get("/before") == NO_AUTH
     assert Tree(node.zookeeper).digest("default:anything") == AUTH_FAILED
     assert node.ask(IDS, {}).status == 401
+    for word in (b"dump", b"wchc", b"wchp", b"cons"):
+        with socket.create_connection((HOST, node.zookeeper)) as asking:
+            asking.sendall(word)
+            assert b"needs a login" in asking.makefile("rb").read(), word
     stays_outside(node, {})
 
 

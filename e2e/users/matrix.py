@@ -11,6 +11,7 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import Any
 
+from categories import Expected
 from clients import FOR_ANYONE, NO_AUTH, Error, Node, Resp, Tree, Words, basic, is_error, jute
 from commands import LASTING, Command, table
 from roles import ALL, ROLES, Role, allowed
@@ -163,7 +164,7 @@ def corners(node: Node, theirs: int) -> None:
 
 def main(node: Node, redis: Resp) -> None:
     server = Resp(node.resp)
-    commands = table(server)
+    commands = table(server, Expected(redis))
     server.make_bucket("carts", "COPIES 1")
     theirs = server.make_bucket("theirs", "ORDERED COPIES 1")
     server.must(*(f"ID.CREATE {start}ids RANGES" for start in ALL))

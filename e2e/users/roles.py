@@ -42,6 +42,7 @@ ROLES = [
     Role("admin", "@all", "~*", ALL, ALL, ALL, ALL, ALL, ALL),
     Role("pinger", "@connection", "~*", ALL, ALL, ALL, ALL, ALL, ALL),
     Role("reader", "@read", "~*", ALL, ALL, ALL, ALL, ALL, ALL),
+    Role("writer", "@write", "~*", ALL, ALL, ALL, ALL, ALL, ALL),
     Role("app", "@all", "~app:* %T~/app:*", MINE, MINE, views=MINE, edits=MINE),
     Role("viewer", "@all", "%R~app:* %V~/app:*", reads=MINE, views=MINE),
     Role("feeder", "@all", "%W~app:* %I~app:*", writes=MINE, ids=MINE),

@@ -399,6 +399,9 @@ pub trait Gateway {
     /// to be closed.
     fn tend(&mut self, _now: Time) {}
 
+    /// The users may have changed: ends whatever connections are doing that they no longer may.
+    fn review_rights(&mut self, _now: Time, _out: &mut Vec<FromConn>) {}
+
     /// Consumes bytes that `conn` sent, as many as its credits allow, and pushes what they ask for
     /// onto `out`. Returns how many were consumed; the caller keeps the rest and offers it again,
     /// with or without more, after the connection's next answer and whenever its output was drained.

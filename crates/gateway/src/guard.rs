@@ -59,6 +59,17 @@ impl Guard {
         true
     }
 
+    /// Whether [`Guard::look_up`] would find nothing new.
+    #[inline]
+    pub(crate) fn is_current(&self) -> bool {
+        self.policy.book.as_ref().is_none_or(|book| book.generation() == self.generation)
+    }
+
+    /// The users as they are now.
+    pub(crate) fn snapshot(&self) -> BTreeMap<Bytes, Arc<User>> {
+        self.users.clone()
+    }
+
     /// Whether the users have been read since the node started.
     pub(crate) fn knows(&self) -> bool {
         self.generation > 0 || self.policy.book.is_none()

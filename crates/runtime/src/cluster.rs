@@ -38,6 +38,8 @@ pub(crate) enum Command {
     Span(Span),
     /// How are you?
     Status(oneshot::Sender<Status>),
+    /// The users have changed.
+    ReviewRights,
     /// Leave, in order.
     Stop,
     /// Leave, as if the power went.
@@ -82,6 +84,12 @@ impl Cluster {
     pub fn note_span(&self, span: Span) {
         // Nobody waits for it.
         let _ = self.commands.try_send(Command::Span(span));
+    }
+
+    /// Tells the gateways that the users have changed. If the node is too busy to take this, they
+    /// notice it with their next request or within half a second.
+    pub fn review_rights(&self) {
+        let _ = self.commands.try_send(Command::ReviewRights);
     }
 
     /// The node that it reaches.

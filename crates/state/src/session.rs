@@ -144,7 +144,7 @@ fn place(tag: u8, numbers: &[u64]) -> RowKey {
     RowKey { space: Space::SHARD, key: out.finish() }
 }
 
-fn session_place(session: u64) -> RowKey {
+pub(crate) fn session_place(session: u64) -> RowKey {
     place(TAG_SESSION, &[session])
 }
 
@@ -171,10 +171,14 @@ pub(crate) fn open(stamp: Stamp, ttl_ms: u64, changes: &mut Changes) -> Reply {
     if let Err(refusal) = check_ttl(ttl_ms) {
         return refused(refusal);
     }
-    let session = Session { ttl_ms, floor: 0, highest: 0, used: stamp };
-    changes.push(Change::Put(session_place(stamp.0), session.encode()));
-    changes.push(Change::Put(due_place(session.due_ms(), stamp.0), Bytes::new()));
+    changes.extend(new_rows(stamp.0, stamp, ttl_ms).map(|(place, row)| Change::Put(place, row)));
     Reply::Session(stamp.0)
+}
+
+/// The rows of a session that is opened at `stamp`.
+pub(crate) fn new_rows(id: u64, stamp: Stamp, ttl_ms: u64) -> [(RowKey, Bytes); 2] {
+    let session = Session { ttl_ms, floor: 0, highest: 0, used: stamp };
+    [(session_place(id), session.encode()), (due_place(session.due_ms(), id), Bytes::new())]
 }
 
 /// The rows that [`close`] reads.

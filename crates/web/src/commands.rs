@@ -82,7 +82,10 @@ fn judge(name: &str, facts: &Facts) -> Result<Map<String, Value>, String> {
         return Err(NOT_SERVING.to_owned());
     }
     if names && !facts.clients.shown {
-        return Err(format!("{name} shows names: set zookeeper.words = \"all\" to allow that"));
+        return Err(format!(
+            "{name} shows names: set zookeeper.words = \"all\" to allow that, and let clients \
+             without a login read the tree"
+        ));
     }
     Ok(tell(name, facts))
 }

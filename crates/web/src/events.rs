@@ -3,7 +3,7 @@
 use crate::Site;
 use crate::redis::Words;
 use crate::talk::Talk;
-use crate::watch::{ask, json_of};
+use crate::watch::{ask_while_allowed, json_of};
 use api::watch::{Seen, Watch};
 use axum::body::HttpBody;
 use base::Bytes;
@@ -15,7 +15,7 @@ use std::task::{Context, Poll};
 
 type Asked = Pin<Box<dyn Future<Output = Option<Seen>> + Send>>;
 /// Who watches, and the command that it must still be allowed whenever there is something to tell.
-type Watcher = (Talk, Words);
+pub(crate) type Watcher = (Talk, Words);
 
 /// Asks again and again; ends when no node answers, and the client comes again.
 pub(crate) struct Events {
@@ -29,14 +29,8 @@ fn next(site: &Arc<Site>, watch: &Watch, watcher: &Watcher) -> Asked {
     // A new client is told at once where it begins, so that it can go on elsewhere.
     let wait_ms = if watch.after.is_some() { watch.wait_ms } else { 0 };
     let (site, watch) = (Arc::clone(site), Watch { wait_ms, ..watch.clone() });
-    let (talk, command) = watcher.clone();
-    Box::pin(async move {
-        let seen = ask(&site, watch).await.ok()?;
-        if !seen.changes.is_empty() {
-            talk.rehearse(&site, command).await.ok()?;
-        }
-        Some(seen)
-    })
+    let watcher = watcher.clone();
+    Box::pin(async move { ask_while_allowed(&site, watch, watcher).await.ok() })
 }
 
 impl Events {

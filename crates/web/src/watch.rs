@@ -15,6 +15,7 @@
 //! where it was. `key=NAME` watches one key, `bucket=N` another bucket than 0. Versions are strings, since
 //! numbers in JSON lose what lies beyond 53 bits; what is not UTF-8 comes as `{"base64": "…"}`.
 
+use crate::events::Watcher;
 use crate::password::{Barred, Denied, admit};
 use crate::redis::words;
 use crate::talk::Talk;
@@ -40,6 +41,8 @@ use std::time::Duration;
 const WAIT_S_MAX: u64 = 240;
 /// How long a stream is silent at most: proxies end what they take for dead.
 const SILENCE_S: u64 = 15;
+/// How often the rights of a watcher are checked while nothing happens.
+const RECHECK: Duration = Duration::from_secs(5);
 
 pub(crate) fn routes() -> Router<Arc<Site>> {
     Router::new().route("/v1/watch", get(watch))
@@ -112,7 +115,7 @@ async fn watch(
     })?;
     let said = |name: header::HeaderName| headers.get(name).and_then(|value| value.to_str().ok());
     if !said(header::ACCEPT).is_some_and(|kinds| kinds.contains("text/event-stream")) {
-        let seen = ask(&site, watch).await.map_err(IntoResponse::into_response)?;
+        let seen = ask_while_allowed(&site, watch, (talk, like_it)).await?;
         let kind = [(header::CONTENT_TYPE, "application/json")];
         return Ok((kind, format!("{}\n", json_of(&seen))).into_response());
     }
@@ -122,6 +125,22 @@ async fn watch(
     watch.wait_ms = SILENCE_S * 1_000;
     let kinds = [(header::CONTENT_TYPE, "text/event-stream"), (header::CACHE_CONTROL, "no-store")];
     Ok((kinds, Body::new(crate::events::Events::new(site, watch, (talk, like_it)))).into_response())
+}
+
+/// Waits for changes for as long as the watcher is allowed to see them.
+pub(crate) async fn ask_while_allowed(
+    site: &Site,
+    watch: Watch,
+    (talk, command): Watcher,
+) -> Result<Seen, Response> {
+    let mut asked = std::pin::pin!(ask(site, watch));
+    loop {
+        let seen = tokio::time::timeout(RECHECK, &mut asked).await;
+        talk.clone().rehearse(site, command.clone()).await.map_err(IntoResponse::into_response)?;
+        if let Ok(seen) = seen {
+            return seen.map_err(IntoResponse::into_response);
+        }
+    }
 }
 
 /// Asks the first node of this process that answers.

@@ -50,6 +50,19 @@ fn every_role_is_answered_as_its_rules_say_on_every_door() {
 }
 
 #[test]
+fn commands_are_in_the_categories_that_redis_has_them_in() {
+    let (servers, redis) = (Servers::start(1), Redis::start(&[]));
+    run("categories.py", &[node(&servers, 0), redis.address.port().to_string()]);
+}
+
+#[test]
+fn no_right_is_gained_and_a_revoked_one_ends_what_is_running() {
+    let servers = Servers::start(3);
+    underpin_e2e::cluster::registered(&servers);
+    run("rights.py", &[0, 1, 2].map(|at| node(&servers, at)));
+}
+
+#[test]
 fn hidden_keys_change_no_byte_of_an_answer() {
     let servers = Servers::start(1);
     run("hidden.py", &[node(&servers, 0)]);
@@ -64,7 +77,7 @@ fn only_a_right_login_opens_a_door_and_the_audit_log_tells_of_it() {
     run("logins.py", &[node(&servers, 0), "exposed".into()]);
     let resp = format!("listen.resp=0.0.0.0:{}", servers.address(0).port());
     let tree = format!("listen.zookeeper=0.0.0.0:{}", servers.zookeeper(0).port());
-    let servers = restarted(servers, &[&resp, &tree, "auth.login=required"]);
+    let servers = restarted(servers, &[&resp, &tree, "auth.login=required", "zookeeper.words=all"]);
     run("logins.py", &[node(&servers, 0), "required".into()]);
     let loopback = format!("listen.zookeeper={}", servers.zookeeper(0));
     let servers = restarted(servers, &[&loopback, "auth.login=optional", "auth.password=sesame"]);

@@ -16,7 +16,7 @@ use base::Bytes;
 use state::redis::args::is;
 use state::redis::table::{ADMIN, Group, LOADING, MOVABLE, NO_SCRIPT, PUBSUB};
 use state::redis::users::unfit;
-use state::users::{CATEGORIES, DEFAULT, Denied, Unfit, User, words};
+use state::users::{Category, DEFAULT, Denied, Unfit, User, words};
 use std::sync::Arc;
 
 /// Whether a request can be looked at now.
@@ -31,10 +31,11 @@ pub(super) enum Ready {
 impl Resp {
     /// Takes over what has changed about the users.
     pub(super) fn look_up(&mut self) {
-        let first = !self.guard.knows();
-        if !self.guard.look_up() {
+        if self.guard.is_current() {
             return;
         }
+        let (first, before) = (!self.guard.knows(), self.guard.snapshot());
+        self.guard.look_up();
         let mut gone = Vec::new();
         for conn in self.conns.values_mut().filter_map(|conn| conn.as_deref_mut()) {
             if first {
@@ -44,9 +45,18 @@ impl Resp {
                     false => self.guard.is_open(DEFAULT, conn.arrival.strangers),
                 };
             }
-            if self.guard.user(&conn.state.user).is_none() {
-                gone.push(conn.id);
+            match (before.get(&conn.state.user), self.guard.user(&conn.state.user)) {
+                (_, None) => gone.push(conn.id),
+                (Some(before), Some(user)) if before != user => {
+                    self.unreviewed.entry(conn.id).or_insert_with(|| Arc::clone(before));
+                }
+                _ => {}
             }
+        }
+        // A connection that is being worked on is not in its place, so its user is not known here.
+        // It is reviewed as if its user could have done anything before.
+        for (id, _) in self.conns.iter().filter(|(_, conn)| conn.is_none()) {
+            self.unreviewed.entry(*id).or_insert_with(|| Arc::new(User::anybody()));
         }
         gone.into_iter().for_each(|conn| self.kill(conn));
     }
@@ -243,7 +253,7 @@ fn check(word: &[u8]) -> Result<(), Unfit> {
     match word {
         [b'(', inside @ .., b')'] => words(inside).into_iter().try_for_each(check),
         [b'+' | b'-', b'@', name @ ..] => {
-            let known = is(name, "all") || CATEGORIES.iter().any(|category| is(name, category));
+            let known = is(name, "all") || Category::named(name).is_some();
             if known { Ok(()) } else { Err(Unfit::Unknown) }
         }
         [sign @ (b'+' | b'-'), name @ ..] => {

@@ -10,7 +10,7 @@ use base::time::MILLISECOND;
 use base::{Bytes, Time};
 use bytes::BytesMut;
 use state::redis::args::{integer, is};
-use state::users::{CATEGORIES, Denied, Rules};
+use state::users::{Category, Denied, Rules};
 use wire::resp::Out;
 
 fn write_list<T: AsRef<[u8]>>(words: &[T], out: &mut Out) {
@@ -43,12 +43,15 @@ pub(super) fn list(conn: &mut Conn, resp: &mut Resp, _: Time, _: &[Bytes], buffe
 /// ACL CAT [category]
 pub(super) fn cat(conn: &mut Conn, _: &mut Resp, _: Time, args: &[Bytes], buffer: &mut BytesMut) {
     let Some(asked) = args.get(2) else {
-        return write_list(&CATEGORIES, &mut Out::new(buffer, conn.state.three));
+        return write_list(
+            &Category::ALL.map(Category::name),
+            &mut Out::new(buffer, conn.state.three),
+        );
     };
-    let Some(category) = CATEGORIES.into_iter().find(|category| is(asked, category)) else {
+    let Some(category) = Category::named(asked) else {
         return answer(conn, buffer, Err(Wrong::quoting("ERR Unknown category '", asked, "'")));
     };
-    let belongs = |spec: &&Spec| spec.categories().any(|of| &of[1..] == category);
+    let belongs = |spec: &&Spec| Category::of(spec.name).contains(&category);
     let names: Vec<&str> = table::COMMANDS.iter().filter(belongs).map(|spec| spec.name).collect();
     write_list(&names, &mut Out::new(buffer, conn.state.three));
 }

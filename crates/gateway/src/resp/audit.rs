@@ -6,7 +6,8 @@ use super::table::{self, Spec, WRITE};
 use super::{Resp, access};
 use crate::audit::{Entry, NAMES_MAX};
 use base::{Bytes, Time};
-use state::redis::table::{ADMIN, DANGEROUS, NO_AUTH};
+use state::redis::table::NO_AUTH;
+use state::users::Category;
 
 /// Notes a request and the one inside of it, if they are to be noted.
 pub(super) fn tell(conn: &Conn, resp: &Resp, now: Time, args: &[Bytes]) {
@@ -25,7 +26,7 @@ pub(super) fn command(conn: &Conn, resp: &Resp, now: Time, spec: &Spec, args: &[
         return false; // Logins are noted once it is known how they went.
     }
     let allowed = conn.state.known && access::may(conn, resp, spec, args).is_ok();
-    if !allowed || spec.has(WRITE | ADMIN | DANGEROUS) {
+    if !allowed || spec.has(WRITE) || Category::of(spec.name).contains(&Category::Dangerous) {
         let about = about(spec, args);
         Entry { about, ..entry(conn, now, spec.name, allowed) }.note(&resp.options.policy);
     }

@@ -17,7 +17,7 @@ use state::meta::{BucketRecord, COPIES_MAX, Command, Members};
 use state::redis::Shape;
 use state::redis::args::{is, natural};
 use state::redis::errors::{DB_RANGE, NOT_AN_INTEGER};
-use state::redis::table::{Group, KEYSPACE, PUBSUB, READ, WRITE};
+use state::redis::table::{Group, PUBSUB, READ, WRITE};
 
 type Plan = Result<(Call, Want), Wrong>;
 
@@ -85,7 +85,7 @@ pub(super) fn plan(
 const WALKS: [&str; 5] = ["scan", "keys", "dbsize", "randomkey", "underpin.copy"];
 
 fn needs_leader(spec: &Spec) -> bool {
-    spec.has(READ | WRITE | KEYSPACE) || spec.group == Group::Transactions
+    spec.has(READ | WRITE) || spec.group == Group::Transactions
 }
 
 fn refused(spec: &Spec) -> Wrong {

@@ -180,13 +180,20 @@ fn kind(name: &str) -> Kind {
 }
 
 /// SUBSCRIBE channel [channel ...], PSUBSCRIBE pattern [...], SSUBSCRIBE channel [...]
-pub(super) fn subscribe(_: &mut Conn, _: &mut Resp, context: &Context, args: &[Bytes]) -> Plan {
+pub(super) fn subscribe(conn: &mut Conn, _: &mut Resp, context: &Context, args: &[Bytes]) -> Plan {
+    conn.running.subscribe(kind(context.spec.name), &args[1..]);
     let names = args[1..].to_vec();
     plan(channel::Call::Subscribe(kind(context.spec.name), names), Shown::Steps)
 }
 
 /// UNSUBSCRIBE [channel ...], PUNSUBSCRIBE [pattern ...], SUNSUBSCRIBE [channel ...]
-pub(super) fn unsubscribe(_: &mut Conn, _: &mut Resp, context: &Context, args: &[Bytes]) -> Plan {
+pub(super) fn unsubscribe(
+    conn: &mut Conn,
+    _: &mut Resp,
+    context: &Context,
+    args: &[Bytes],
+) -> Plan {
+    conn.running.unsubscribe(kind(context.spec.name), &args[1..]);
     let names = args[1..].to_vec();
     plan(channel::Call::Unsubscribe(kind(context.spec.name), names), Shown::Steps)
 }

@@ -9,6 +9,7 @@ use base::{Bytes, Time};
 use bytes::BytesMut;
 use state::redis::args::is;
 use state::redis::args::matches;
+use state::users::Category;
 use wire::resp::Out;
 
 fn write_info(spec: &Spec, out: &mut Out) {
@@ -22,9 +23,9 @@ fn write_info(spec: &Spec, out: &mut Out) {
     out.integer(i64::from(first));
     out.integer(i64::from(last));
     out.integer(i64::from(step));
-    let categories: Vec<&str> = spec.categories().collect();
+    let categories = Category::of(spec.name);
     out.set(categories.len());
-    categories.iter().for_each(|category| out.simple(category));
+    categories.iter().for_each(|category| out.simple(&format!("@{}", category.name())));
     // Tips and key specifications, which clients of clusters of Redis use.
     out.array(0);
     out.array(0);
@@ -119,11 +120,8 @@ fn listed(filter: &[Bytes]) -> Result<Vec<&'static str>, Wrong> {
         [] => Box::new(|_| true),
         [word, kind, _] if is(word, "filterby") && is(kind, "module") => Box::new(|_| false),
         [word, kind, wanted] if is(word, "filterby") && is(kind, "aclcat") => {
-            let wanted = wanted.clone();
-            Box::new(move |spec| {
-                spec.categories()
-                    .any(|category| wanted.eq_ignore_ascii_case(&category.as_bytes()[1..]))
-            })
+            let wanted = Category::named(wanted);
+            Box::new(move |spec| wanted.is_some_and(|it| Category::of(spec.name).contains(&it)))
         }
         [word, kind, pattern] if is(word, "filterby") && is(kind, "pattern") => {
             let pattern = pattern.clone();

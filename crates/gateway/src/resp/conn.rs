@@ -8,7 +8,9 @@ use super::channels::{self, Ears};
 use super::errors::{self, NO_AUTH, Wrong};
 use super::local::seconds_since;
 use super::multi::{Multi, Watch};
+use super::once;
 use super::output::Output;
+use super::revocation::{self, Running};
 use super::slot::{Body, Order, Rest, Slot, Want};
 use super::table::Context;
 use super::table::{self, Run, Spec};
@@ -91,6 +93,9 @@ pub(super) struct Conn {
     pub(super) watch: Watch,
     pub(super) replies: Replies,
     pub(super) ears: Ears,
+    pub(super) running: Running,
+    /// The leader could not open a session for a user, so the request is repeated without one.
+    pub(super) opens_shared_session: bool,
     pub(super) tracking: Option<Tracking>,
     /// What of its requests is to be traced.
     pub(super) traced: Option<Wish>,
@@ -197,6 +202,8 @@ impl Conn {
             watch: Watch::default(),
             replies: Replies::All,
             ears: Ears::default(),
+            running: Running::default(),
+            opens_shared_session: false,
             tracking: None,
             traced: None,
             parser: Parser::default(),
@@ -330,6 +337,9 @@ impl Conn {
         resp.stats.count_errors(&mut self.out);
         // One that is kept comes here again.
         let Some(spec) = self.accepted.take().filter(|_| self.stalled.is_none()) else { return };
+        if let Some(slot) = self.slots.back().filter(|slot| slot.seq >= seq && !slot.ready()) {
+            self.running.sent(slot.seq, slot.spec, args, self.state.bucket());
+        }
         let words = resp.slowlog.keep(args);
         let blocked = self.is_blocked();
         let works =
@@ -380,6 +390,10 @@ impl Conn {
         if now.mono < resp.users_due && !super::pause::has_users(resp) {
             let context = Context { now, db: self.state.db, spec };
             return super::pause::wait_ms(self, resp, &context, args, cost, 1, out);
+        }
+        if !resp.unreviewed.is_empty() {
+            // Before this request can wake a blocked client that has just lost its right.
+            revocation::review(resp, now, None, out);
         }
         if let Err(wrong) = self.admit(resp, now, spec, args) {
             if spec.name == "exec" {
@@ -509,7 +523,10 @@ impl Conn {
             }
             Run::Call(plan) => match plan(self, resp, &context, args) {
                 Ok((call, want)) => {
-                    let changes = matches!(&want, Want::Channel(shown) if shown.changes_mode());
+                    let changes = match &want {
+                        Want::Channel(shown) => shown.changes_mode(),
+                        want => matches!(want, Want::Session { .. }),
+                    };
                     let seq = self.send(resp, now, spec, call, want, cost, out);
                     if changes {
                         self.wait_for(seq);
@@ -747,6 +764,10 @@ impl Conn {
                             gathered.add(*next, found);
                         }
                     }
+                    Want::Session { ttl_ms } if once::is_unknown_to_leader(&answer.result) => {
+                        self.stalled = Some((once::open_request(*ttl_ms), slot.cost));
+                        (self.opens_shared_session, slot.silent) = (true, true);
+                    }
                     Want::Exec(exec) => {
                         if let Some(state) = exec.undone(&answer.result) {
                             self.state = state;
@@ -819,6 +840,7 @@ impl Conn {
 
     /// A request waits no more.
     fn settle(&mut self, seq: u64, cost: usize, order: Order) {
+        self.running.answered(seq);
         self.waiting -= 1;
         self.bytes_in_flight -= cost;
         match order {

@@ -226,6 +226,7 @@ pub(super) fn reset(
 /// Forgets what a client said about its connection.
 pub(super) fn renew(conn: &mut Conn, resp: &mut Resp) {
     resp.monitors.remove(&conn.id);
+    conn.running.unsubscribe_all();
     conn.tracking = None;
     conn.multi = None;
     conn.watch.clear();

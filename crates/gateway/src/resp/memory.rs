@@ -116,6 +116,7 @@ pub(super) fn may_be_taken_back(spec: &Spec, want: &Want) -> bool {
         Want::Copy | Want::Seen | Want::Status(_) => true,
         Want::Exec(_)
         | Want::Watch { .. }
+        | Want::Session { .. }
         | Want::Plain
         | Want::Done
         | Want::Select { .. }

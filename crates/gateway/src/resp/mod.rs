@@ -91,6 +91,7 @@ mod output;
 mod pause;
 mod recover;
 mod refusals;
+mod revocation;
 mod rows;
 mod server;
 mod shards;
@@ -218,6 +219,7 @@ pub struct Resp {
     guard: Guard,
     /// What was written of the users from here must be read before anybody looks at them.
     users_ticket: u64,
+    unreviewed: revocation::Unreviewed,
     refusals: refusals::Refusals,
     sampler: Sampler,
 }
@@ -273,6 +275,7 @@ impl Resp {
             users_due: Mono(0),
             monitors: BTreeSet::new(),
             users_ticket: 0,
+            unreviewed: BTreeMap::new(),
             refusals: refusals::Refusals::default(),
         }
     }
@@ -343,15 +346,28 @@ impl Gateway for Resp {
         silent.into_iter().for_each(|conn| self.kill(conn));
     }
 
+    fn review_rights(&mut self, now: Time, out: &mut Vec<FromConn>) {
+        revocation::review(self, now, None, out);
+    }
+
     fn receive(&mut self, now: Time, conn: ConnId, bytes: &[u8], out: &mut Vec<FromConn>) -> usize {
+        revocation::review(self, now, None, out);
         self.with(conn, |resp, conn| conn.receive(resp, now, bytes, out)).unwrap_or(bytes.len())
     }
 
     fn answer(&mut self, now: Time, answer: Answer, out: &mut Vec<FromConn>) {
+        revocation::review(self, now, Some((answer.conn, answer.seq)), out);
         self.with(answer.conn, |resp, conn| conn.answer(resp, now, answer, out));
     }
 
     fn push(&mut self, now: Time, push: Push) {
+        self.look_up();
+        if let Some(before) = self.unreviewed.get(&push.conn)
+            && let Some(Some(conn)) = self.conns.get(&push.conn)
+            && revocation::must_close(conn, self, before)
+        {
+            return self.kill(push.conn);
+        }
         match &push.told {
             Told::Channel(told) => {
                 self.with(push.conn, |_, conn| conn.hear(now, push.position, told));
@@ -394,6 +410,7 @@ impl Gateway for Resp {
             self.partial_bytes -= gone.partial_bytes();
             self.held -= gone.counted;
             self.monitors.remove(&conn);
+            self.unreviewed.remove(&conn);
             if let Some(book) = &self.options.policy.book {
                 book.forget(conn);
             }

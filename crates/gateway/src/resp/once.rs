@@ -10,6 +10,8 @@
 //! UNDERPIN.ONCE 7 1 INCRBY balance -5    -> 95        (nothing is taken twice)
 //! MULTI, ..., UNDERPIN.ONCE 7 2 EXEC                  (a whole transaction)
 //! ```
+//!
+//! Once the cluster has users, a session belongs to the user who opened it.
 
 use super::Resp;
 use super::access;
@@ -19,27 +21,52 @@ use super::multi;
 use super::slot::Want;
 use super::table::Context;
 use super::table::{self, Run};
-use api::{Call, FromConn};
-use base::Bytes;
-use state::kv::{Batch, Op};
+use api::{Call, FromConn, Reply};
+use base::{Bytes, Failure, Refusal};
+use state::kv::{Answer, Batch, Bucket, Op, Outcome};
 use state::redis::Shape;
 use state::redis::args::{is, natural};
+use state::redis::session as owner;
 
 /// UNDERPIN.SESSION OPEN ttl-ms | CLOSE session
 pub(super) fn session(
-    _: &mut Conn,
-    _: &mut Resp,
+    conn: &mut Conn,
+    resp: &mut Resp,
     _: &Context,
     args: &[Bytes],
 ) -> Result<(Call, Want), Wrong> {
     let number = natural(&args[2])?;
-    if is(&args[1], "open") {
+    let shared = std::mem::take(&mut conn.opens_shared_session) || !resp.guard.is_ruled();
+    if is(&args[1], "open") && shared {
         return Ok((Call::SessionOpen { ttl_ms: number }, Want::Plain));
     }
+    if is(&args[1], "open") {
+        let open = Op::Command(owner::open_command(number, &conn.state.user));
+        return Ok((Call::Kv(Batch::one(Bucket(0), open)), Want::Session { ttl_ms: number }));
+    }
     if is(&args[1], "close") {
-        return Ok((Call::SessionClose { session: number }, Want::Done));
+        return Ok((Call::SessionClose { session: own(conn, number)? }, Want::Done));
     }
     Err(SYNTAX)
+}
+
+/// The session, unless it is another user's: that one is treated as if it did not exist.
+fn own(conn: &Conn, session: u64) -> Result<u64, Wrong> {
+    match owner::may_use(&conn.state.user, session) {
+        true => Ok(session),
+        false => Err(Refusal::NoSuchSession.into()),
+    }
+}
+
+/// Whether the leader is of a version whose sessions have no owners, as during a rolling upgrade.
+pub(super) fn is_unknown_to_leader(result: &Result<Reply, Failure>) -> bool {
+    matches!(result, Ok(Reply::Kv(Outcome::Answers(answers)))
+        if matches!(answers.first(), Some(Answer::Error(text)) if text == "ERR unknown command"))
+}
+
+/// The request that opens a session.
+pub(super) fn open_request(ttl_ms: u64) -> Vec<Bytes> {
+    vec!["UNDERPIN.SESSION".into(), "OPEN".into(), ttl_ms.to_string().into()]
 }
 
 /// UNDERPIN.ONCE session number command [argument ...]
@@ -68,6 +95,7 @@ fn try_once(
     let inner = &args[3..];
     let spec = table::find(inner)?;
     conn.admit(resp, context.now, spec, inner)?;
+    let session = own(conn, session)?;
     if spec.name == "exec" {
         multi::run(conn, resp, context, Some((session, number)), args, cost, out);
         return Ok(());

@@ -6,8 +6,7 @@ use super::{latency, slowlog, tracking, walk};
 use Group::{Connection, Generic, PubSub, Server, Underpin};
 use Run::{Call, Flow, Local};
 use state::redis::table::{
-    ADMIN, CONNECTION, DANGEROUS, FAST, Group, KEYSPACE, LOADING, NO_SCRIPT, PUBSUB, READ, STALE,
-    WRITE,
+    ADMIN, CONNECTION, FAST, Group, LOADING, NO_SCRIPT, PUBSUB, READ, STALE, WRITE,
 };
 
 const NO_KEYS: (i8, i8, i8) = (0, 0, 0);
@@ -82,7 +81,7 @@ pub(super) const MORE: &[Spec] = &[
     row(Server, "debug|set-active-expire", 3, OPERATES | ANYTIME, NO_KEYS, "3.0.0", Local(server::done), "Accepted; keys end at their time in any case."),
     row(Server, "debug|sleep", 3, OPERATES | ANYTIME, NO_KEYS, "1.0.0", Flow(pause::debug_sleep), "Lets this connection wait."),
     row(Server, "failover", -1, OPERATES | STALE, NO_KEYS, "6.2.0", Local(server::failover), "Refused: there is no single master."),
-    row(Server, "lastsave", 1, LOADING | STALE | FAST | DANGEROUS, NO_KEYS, "1.0.0", Local(server::lastsave), "Now: what was answered is saved."),
+    row(Server, "lastsave", 1, LOADING | STALE | FAST, NO_KEYS, "1.0.0", Local(server::lastsave), "Now: what was answered is saved."),
     row(Server, "latency", -2, 0, NO_KEYS, "2.8.13", Local(local::help), "About slow events."),
     row(Server, "latency|doctor", 2, OPERATES | ANYTIME, NO_KEYS, "2.8.13", Local(latency::doctor), "The events in words."),
     row(Server, "latency|graph", 3, OPERATES | ANYTIME, NO_KEYS, "2.8.13", Local(latency::graph), "An event's samples as bars."),
@@ -102,7 +101,7 @@ pub(super) const MORE: &[Spec] = &[
     row(Server, "module|load", -3, OPERATES, NO_KEYS, "4.0.0", Local(server::no_modules), "Refused: there are none."),
     row(Server, "monitor", 1, OPERATES | ANYTIME, NO_KEYS, "1.0.0", Flow(monitor::monitor), "Shows every request of this node's clients."),
     row(Server, "replicaof", 3, OPERATES | STALE, NO_KEYS, "5.0.0", Local(server::replicaof), "Accepted if it is NO ONE."),
-    row(Server, "role", 1, QUIET | FAST | DANGEROUS, NO_KEYS, "2.8.12", Local(server::role), "A master: every node takes writes."),
+    row(Server, "role", 1, QUIET | FAST, NO_KEYS, "2.8.12", Local(server::role), "A master: every node takes writes."),
     row(Server, "save", 1, OPERATES, NO_KEYS, "1.0.0", Local(server::done), "Accepted; what was answered is saved."),
     row(Server, "shutdown", -1, OPERATES | ANYTIME, NO_KEYS, "1.0.0", Local(server::shutdown), "Refused: whoever runs a node stops it."),
     row(Server, "slaveof", 3, OPERATES | STALE, NO_KEYS, "1.0.0", Local(server::replicaof), "Accepted if it is NO ONE."),
@@ -111,7 +110,7 @@ pub(super) const MORE: &[Spec] = &[
     row(Server, "slowlog|help", 2, ANYTIME, NO_KEYS, "6.2.0", Local(local::help), "Shows this."),
     row(Server, "slowlog|len", 2, ADMIN | ANYTIME, NO_KEYS, "2.2.12", Local(slowlog::len), "How many are kept."),
     row(Server, "slowlog|reset", 2, ADMIN | ANYTIME, NO_KEYS, "2.2.12", Local(slowlog::reset), "Forgets them."),
-    row(Server, "swapdb", 3, WRITE | FAST | KEYSPACE | DANGEROUS, NO_KEYS, "4.0.0", Call(server::swapdb), "Refused: keys are stored under their database's number."),
+    row(Server, "swapdb", 3, WRITE | FAST, NO_KEYS, "4.0.0", Call(server::swapdb), "Refused: keys are stored under their database's number."),
     // Locks
     row(Underpin, "lock.scan", -2, READ, NO_KEYS, "0.2.0", Call(walk::locks), "Walks over the names of locks."),
     // Transactions

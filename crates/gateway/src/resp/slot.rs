@@ -90,6 +90,8 @@ pub(super) enum Body {
 /// How an answer becomes a reply.
 #[derive(Debug)]
 pub(super) enum Want {
+    /// The id of a session that a user opened with this TTL.
+    Session { ttl_ms: u64 },
     /// One operation's answer.
     Kv(Shape),
     /// The same, if a lock is held.
@@ -250,6 +252,11 @@ fn write(want: Want, reply: Reply, spec: &Spec, resp: &Resp, out: &mut Out) {
         }
         (Want::Fenced(shape), Reply::Kv(Outcome::Answers(mut answers))) if !answers.is_empty() => {
             answer::write(&shape.say(answers.swap_remove(0), spec.name), out);
+        }
+        (Want::Session { .. } | Want::Seen, Reply::Kv(Outcome::Answers(answers)))
+            if !answers.is_empty() =>
+        {
+            answer::write(&answers[0], out);
         }
         (Want::Fenced(_), Reply::Kv(Outcome::Aborted)) => out.error(errors::FENCED.as_bytes()),
         (Want::Exec(exec), Reply::Kv(outcome)) => exec.write(outcome, out),

@@ -15,8 +15,8 @@ use base::{Bytes, Time};
 use bytes::BytesMut;
 use state::kv::Bucket;
 use state::redis::table::{
-    ADMIN, ALLOW_BUSY, COMMANDS as KEYED, CONNECTION, DANGEROUS, DENY_OOM, FAST, Group, KEYSPACE,
-    LOADING, NO_SCRIPT, SKIP_SLOWLOG, STALE, place,
+    ADMIN, ALLOW_BUSY, COMMANDS as KEYED, CONNECTION, DENY_OOM, FAST, Group, LOADING, NO_SCRIPT,
+    SKIP_SLOWLOG, STALE, place,
 };
 pub(super) use state::redis::table::{BLOCKING, NO_AUTH, PUBSUB, READ, WRITE};
 use state::redis::{self, Plan};
@@ -457,7 +457,7 @@ const OWN: &[Spec] = &[
     spec(
         "dbsize",
         1,
-        READ | FAST | KEYSPACE,
+        READ | FAST,
         NO_KEYS,
         Server,
         "1.0.0",
@@ -588,7 +588,7 @@ const OWN: &[Spec] = &[
     spec(
         "info",
         -1,
-        ANYTIME | DANGEROUS,
+        ANYTIME,
         NO_KEYS,
         Server,
         "1.0.0",
@@ -598,7 +598,7 @@ const OWN: &[Spec] = &[
     spec(
         "keys",
         2,
-        READ | KEYSPACE | DANGEROUS,
+        READ,
         NO_KEYS,
         Generic,
         "1.0.0",
@@ -647,16 +647,7 @@ const OWN: &[Spec] = &[
         "About how a value is kept.",
         Local(local::help),
     ),
-    spec(
-        "object|help",
-        2,
-        ANYTIME | KEYSPACE,
-        NO_KEYS,
-        Generic,
-        "6.2.0",
-        "Shows this.",
-        Local(local::help),
-    ),
+    spec("object|help", 2, ANYTIME, NO_KEYS, Generic, "6.2.0", "Shows this.", Local(local::help)),
     spec(
         "ping",
         -1,
@@ -677,16 +668,7 @@ const OWN: &[Spec] = &[
         "Ends the connection.",
         Flow(local::quit),
     ),
-    spec(
-        "randomkey",
-        1,
-        READ | KEYSPACE,
-        NO_KEYS,
-        Generic,
-        "1.0.0",
-        "Some key.",
-        Run::Call(walk::randomkey),
-    ),
+    spec("randomkey", 1, READ, NO_KEYS, Generic, "1.0.0", "Some key.", Run::Call(walk::randomkey)),
     spec(
         "reset",
         1,
@@ -700,7 +682,7 @@ const OWN: &[Spec] = &[
     spec(
         "scan",
         -2,
-        READ | KEYSPACE,
+        READ,
         NO_KEYS,
         Generic,
         "2.8.0",
@@ -770,7 +752,7 @@ const OWN: &[Spec] = &[
     spec(
         "underpin.copy",
         3,
-        READ | KEYSPACE,
+        READ,
         NO_KEYS,
         Underpin,
         "0.1.0",
@@ -800,7 +782,7 @@ const OWN: &[Spec] = &[
     spec(
         "underpin.range",
         -3,
-        READ | KEYSPACE,
+        READ,
         NO_KEYS,
         Underpin,
         "0.3.0",
@@ -987,6 +969,13 @@ mod tests {
             }
         }
         assert!(command(b"").is_none() && command(&[b'x'; 1000]).is_none());
+    }
+
+    #[test]
+    fn every_command_declares_its_acl_categories() {
+        let is_missing = |name: &&str| state::users::Category::declared_for(name).is_none();
+        let missing: Vec<&str> = COMMANDS.iter().map(|spec| spec.name).filter(is_missing).collect();
+        assert!(missing.is_empty(), "add {missing:?} to state/src/users/category.rs");
     }
 
     #[test]

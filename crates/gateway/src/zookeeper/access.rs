@@ -9,6 +9,7 @@ use super::Shared;
 use super::request::Request;
 use crate::audit::{Entry, NAMES_MAX};
 use crate::guard::Guard;
+use api::tree::Facts;
 use base::{Bytes, ConnId};
 use state::tree::Op;
 use state::tree::query::Query;
@@ -45,9 +46,7 @@ impl Who {
         if !shared.guard.knows() {
             return matches!(asked, Request::Ping | Request::Close);
         }
-        if let Some(name) = self.vouched.take() {
-            self.enter(shared, &name, shared.guard.is_on(&name));
-        }
+        self.take_certificate(shared);
         match asked {
             Request::Auth { scheme, proof } if scheme == "digest" => login(shared, proof)
                 .is_none_or(|(name, password)| {
@@ -95,6 +94,25 @@ impl Who {
                 guard.user(DEFAULT)
             }
             None => None,
+        }
+    }
+
+    /// Whether it is some user, if only `default` without a login.
+    pub(super) fn is_admitted(&self, guard: &Guard) -> bool {
+        guard.knows() && self.user(guard).is_some()
+    }
+
+    /// Removes the paths that it may not read.
+    pub(super) fn hide_paths(&self, guard: &Guard, facts: &mut Facts) {
+        let is_shown = |path: &str| guard.knows() && self.may_see(guard, path);
+        facts.ephemerals.retain(|(_, path)| is_shown(path));
+        facts.watches.retain(|(_, path)| is_shown(path));
+    }
+
+    /// Takes the user that its certificate names, once the users are known.
+    pub(super) fn take_certificate(&mut self, shared: &Shared) {
+        if let Some(name) = self.vouched.take_if(|_| shared.guard.knows()) {
+            self.enter(shared, &name, shared.guard.is_on(&name));
         }
     }
 

@@ -23,6 +23,7 @@ mod words;
 
 use crate::guard::{Guard, Policy};
 use crate::sampler::Sampler;
+use access::Who;
 use api::tree::{self, Clients, Told, Traffic};
 use api::{Answer, FromConn, Gateway, Push, Reply, Told as Pushed};
 use base::{Bytes, ConnId, Failure, Random, Time, Wall};
@@ -139,6 +140,33 @@ impl ZooKeeper {
         }
     }
 
+    /// The answer to a four letter word. Such a connection has no way to log in but a certificate.
+    fn answer_word(&mut self, id: ConnId, word: &str, mut facts: tree::Facts) -> String {
+        self.look_up();
+        let Some(Conn { who, .. }) = self.conns.get_mut(&id) else { return String::new() };
+        who.take_certificate(&self.shared);
+        let is_admitted = who.is_admitted(&self.shared.guard);
+        if words::lists_paths(word) {
+            who.hide_paths(&self.shared.guard, &mut facts);
+        }
+        let word = match word {
+            _ if is_admitted => word,
+            // Health checks use it, so it answers, but without the list of clients.
+            "stat" => "srvr",
+            _ if words::needs_login(word) => {
+                return format!("{word} is not executed because it needs a login.\n");
+            }
+            _ => word,
+        };
+        match word {
+            "crst" => self.conns.values_mut().for_each(Conn::count_anew),
+            "srst" => self.shared.traffic = Traffic::default(),
+            _ => {}
+        }
+        facts.clients = self.clients();
+        words::answer(word, &facts)
+    }
+
     /// Takes over what has changed about the users: connections of those who are deleted end.
     fn look_up(&mut self) {
         if !self.shared.guard.look_up() {
@@ -177,6 +205,10 @@ impl Gateway for ZooKeeper {
         }
     }
 
+    fn review_rights(&mut self, _now: Time, _out: &mut Vec<FromConn>) {
+        self.look_up();
+    }
+
     fn receive(&mut self, now: Time, conn: ConnId, bytes: &[u8], out: &mut Vec<FromConn>) -> usize {
         self.shared.wall = now.wall;
         let receive = |conn: &mut Conn, shared: &mut _| conn.receive(shared, now.mono, bytes, out);
@@ -196,14 +228,8 @@ impl Gateway for ZooKeeper {
         });
         let word = self.conns.get(&id).and_then(|conn| conn.word(seq));
         match (word, result) {
-            (Some(word), Ok(tree::Reply::Facts(mut facts))) => {
-                match word {
-                    "crst" => self.conns.values_mut().for_each(Conn::count_anew),
-                    "srst" => self.shared.traffic = Traffic::default(),
-                    _ => {}
-                }
-                facts.clients = self.clients();
-                let text = words::answer(word, &facts).into_bytes();
+            (Some(word), Ok(tree::Reply::Facts(facts))) => {
+                let text = self.answer_word(id, word, *facts).into_bytes();
                 self.with(id, |conn, shared| conn.say(shared, now.mono, seq, text));
             }
             (_, result) => {
@@ -253,7 +279,13 @@ impl Gateway for ZooKeeper {
         if let Reply::Tree(reply) = reply
             && let tree::Reply::Facts(facts) = &mut **reply
         {
+            // HTTP's admin commands take no login.
+            let (anybody, guard) = (Who::at(String::new()), &self.shared.guard);
+            let ephemerals = facts.ephemerals.iter().map(|(_, path)| path);
+            let mut paths = ephemerals.chain(facts.watches.iter().map(|(_, path)| path));
+            let sees_all = anybody.is_admitted(guard) && paths.all(|it| anybody.may_see(guard, it));
             facts.clients = self.clients();
+            facts.clients.shown &= sees_all;
         }
     }
 }

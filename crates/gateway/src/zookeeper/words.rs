@@ -14,6 +14,16 @@ pub const WORDS: [&str; 14] = [
 /// What ZooKeeper says while it serves nobody; scripts look for it.
 const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving requests";
 
+/// Whether the answer has paths of the tree in it.
+pub(super) fn lists_paths(word: &str) -> bool {
+    matches!(word, "dump" | "wchc" | "wchp")
+}
+
+/// Whether a word names paths or clients, or changes something.
+pub(super) fn needs_login(word: &str) -> bool {
+    lists_paths(word) || matches!(word, "cons" | "crst" | "srst")
+}
+
 /// What `word` is answered with.
 pub(super) fn answer(word: &str, facts: &Facts) -> String {
     let mut out = String::new();

@@ -485,6 +485,7 @@ impl Shared {
                 self.core.borrow_mut().node.note_span(span);
                 self.wake.notify_one();
             }
+            Command::ReviewRights => self.review_rights(self.now()),
             Command::Status(reply) => {
                 // Nobody waiting any more is fine.
                 let _ = reply.send(self.core.borrow().node.status(self.now()));
@@ -492,11 +493,22 @@ impl Shared {
         }
     }
 
+    fn review_rights(&self, now: Time) {
+        let core = &mut *self.core.borrow_mut();
+        let from = core.inputs.clients.len();
+        for gateway in &mut core.gateways {
+            gateway.review_rights(now, &mut core.inputs.clients);
+        }
+        self.note_requests(core, now, from);
+        self.wake.notify_one();
+    }
+
     /// Looks after what no event tells of.
     fn sweep(self: &Rc<Self>) {
         let now = self.now();
         self.sweep_conns(now);
         self.sweep_talks(now);
+        self.review_rights(now);
         let core = &mut *self.core.borrow_mut();
         core.gateways.iter_mut().for_each(|gateway| gateway.tend(now));
         core.count_elections(&self.world.metrics);

@@ -651,6 +651,11 @@ impl Turn<'_> {
         })
     }
 
+    /// The stamp that writes carry.
+    pub(crate) fn stamp(&self) -> Stamp {
+        self.stamp
+    }
+
     /// The time in milliseconds since the Unix epoch.
     pub(crate) fn now_ms(&self) -> u64 {
         self.now.millis()

@@ -47,6 +47,7 @@ mod plain;
 pub mod rdb;
 mod scan;
 mod script;
+pub mod session;
 mod set;
 pub mod shape;
 mod sort;

@@ -1,12 +1,13 @@
 //! The commands that work on keys: their names, arities, flags, keys, and functions.
 //!
 //! One table serves clients (the gateway adds the commands about connections and servers to it),
-//! scripts, and COMMAND. A new command is one row here and one function.
+//! scripts, and COMMAND. A new command is one row here, one function, and its ACL categories in
+//! [`Category`](crate::users::Category).
 
 use super::{Call, Context, Plan, Said};
 use super::{
-    bits, channel, function, geo, hash, hll, keys, list, lock, plain, script, set, sort, sorted,
-    stream, users,
+    bits, channel, function, geo, hash, hll, keys, list, lock, plain, script, session, set, sort,
+    sorted, stream, users,
 };
 use base::Bytes;
 
@@ -134,15 +135,8 @@ pub const PUBSUB: u32 = 1 << 13;
 pub const NO_MANDATORY_KEYS: u32 = 1 << 14;
 /// Not shown by MONITOR.
 pub const SKIP_MONITOR: u32 = 1 << 15;
-// From here on flags that show as categories only.
-/// About keys of any type.
-pub const KEYSPACE: u32 = 1 << 16;
-/// It may do harm.
-pub const DANGEROUS: u32 = 1 << 17;
-/// About connections.
+/// It is about the connection itself. COMMAND does not show this flag.
 pub const CONNECTION: u32 = 1 << 18;
-/// It works on lists, sets and sorted sets.
-pub const SORTS: u32 = 1 << 19;
 
 const FLAG_NAMES: [(u32, &str); 16] = [
     (WRITE, "write"),
@@ -191,37 +185,6 @@ impl<R> Spec<R> {
     pub fn flag_names(&self) -> impl Iterator<Item = &'static str> {
         let flags = self.flags;
         FLAG_NAMES.into_iter().filter(move |(flag, _)| flags & flag != 0).map(|(_, name)| name)
-    }
-
-    /// The categories' names, in Redis' order.
-    pub fn categories(&self) -> impl Iterator<Item = &'static str> {
-        let fast = self.has(FAST);
-        let group = |group| self.group == group;
-        [
-            (self.has(KEYSPACE), "@keyspace"),
-            (self.has(READ), "@read"),
-            (self.has(WRITE), "@write"),
-            (group(Group::Sets) || self.has(SORTS), "@set"),
-            (group(Group::SortedSets) || self.has(SORTS), "@sortedset"),
-            (group(Group::Lists) || self.has(SORTS), "@list"),
-            (group(Group::Hashes), "@hash"),
-            (group(Group::Strings), "@string"),
-            (group(Group::Bitmaps), "@bitmap"),
-            (group(Group::HyperLogLog), "@hyperloglog"),
-            (group(Group::Geo), "@geo"),
-            (group(Group::Streams), "@stream"),
-            (self.has(PUBSUB), "@pubsub"),
-            (self.has(ADMIN), "@admin"),
-            (fast, "@fast"),
-            (!fast, "@slow"),
-            (self.has(BLOCKING), "@blocking"),
-            (self.has(DANGEROUS | ADMIN), "@dangerous"),
-            (self.has(CONNECTION), "@connection"),
-            (group(Group::Transactions), "@transaction"),
-            (group(Group::Scripting), "@scripting"),
-        ]
-        .into_iter()
-        .filter_map(|(has, name)| has.then_some(name))
     }
 }
 
@@ -349,30 +312,30 @@ pub static COMMANDS: &[Spec<Run>] = &[
     row(Strings, "strlen", 2, READ | FAST, KEY, "2.2.0", Plain(plain::strlen), "A value's length."),
     row(Strings, "substr", 4, READ, KEY, "1.0.0", Plain(plain::getrange), "A part of a value; the old name of GETRANGE."),
     // Keys of any type
-    row(Generic, "copy", -3, WRITE | DENY_OOM | KEYSPACE, TWO_KEYS, "6.2.0", Data(keys::copy), "Copies a key."),
-    row(Generic, "del", -2, WRITE | KEYSPACE, ALL_KEYS, "1.0.0", Plain(plain::del), "Deletes keys."),
-    row(Generic, "exists", -2, READ | FAST | KEYSPACE, ALL_KEYS, "1.0.0", Plain(plain::exists), "How many of the keys exist."),
-    row(Generic, "expire", -3, WRITE | FAST | KEYSPACE, KEY, "1.0.0", Plain(plain::expire), "Lets a key end after seconds."),
-    row(Generic, "expireat", -3, WRITE | FAST | KEYSPACE, KEY, "1.2.0", Plain(plain::expireat), "Lets a key end at a second."),
-    row(Generic, "expiretime", 2, READ | FAST | KEYSPACE, KEY, "7.0.0", Plain(plain::expiretime), "The second at which a key ends."),
-    row(Generic, "object|encoding", 3, READ | KEYSPACE, SECOND_KEY, "2.2.3", Plain(plain::object_encoding), "How Redis would keep the value."),
-    row(Generic, "object|freq", 3, READ | KEYSPACE, SECOND_KEY, "4.0.0", Plain(plain::object_freq), "Answers that frequencies are not counted."),
-    row(Generic, "object|idletime", 3, READ | KEYSPACE, SECOND_KEY, "2.2.3", Plain(plain::object_idletime), "Seconds since the key was last written."),
-    row(Generic, "object|refcount", 3, READ | KEYSPACE, SECOND_KEY, "2.2.3", Plain(plain::object_refcount), "1 if the key exists."),
-    row(Generic, "persist", 2, WRITE | FAST | KEYSPACE, KEY, "2.2.0", Plain(plain::persist), "Lets a key never end."),
-    row(Generic, "pexpire", -3, WRITE | FAST | KEYSPACE, KEY, "2.6.0", Plain(plain::pexpire), "Lets a key end after milliseconds."),
-    row(Generic, "pexpireat", -3, WRITE | FAST | KEYSPACE, KEY, "2.6.0", Plain(plain::pexpireat), "Lets a key end at a millisecond."),
-    row(Generic, "pexpiretime", 2, READ | FAST | KEYSPACE, KEY, "7.0.0", Plain(plain::pexpiretime), "The millisecond at which a key ends."),
-    row(Generic, "pttl", 2, READ | FAST | KEYSPACE, KEY, "2.6.0", Plain(plain::pttl), "Milliseconds until a key ends."),
-    row(Generic, "rename", 3, WRITE | KEYSPACE, TWO_KEYS, "1.0.0", Plain(plain::rename), "Gives a key another name."),
-    row(Generic, "renamenx", 3, WRITE | FAST | KEYSPACE, TWO_KEYS, "1.0.0", Plain(plain::rename), "Gives a key another name that is free."),
-    row(Generic, "touch", -2, READ | FAST | KEYSPACE, ALL_KEYS, "3.2.1", Plain(plain::exists), "How many of the keys exist."),
-    row(Generic, "ttl", 2, READ | FAST | KEYSPACE, KEY, "1.0.0", Plain(plain::ttl), "Seconds until a key ends."),
-    row(Generic, "type", 2, READ | FAST | KEYSPACE, KEY, "1.0.0", Plain(plain::kind), "What kind of value a key has."),
-    row(Generic, "unlink", -2, WRITE | FAST | KEYSPACE, ALL_KEYS, "4.0.0", Plain(plain::del), "Deletes keys."),
+    row(Generic, "copy", -3, WRITE | DENY_OOM, TWO_KEYS, "6.2.0", Data(keys::copy), "Copies a key."),
+    row(Generic, "del", -2, WRITE, ALL_KEYS, "1.0.0", Plain(plain::del), "Deletes keys."),
+    row(Generic, "exists", -2, READ | FAST, ALL_KEYS, "1.0.0", Plain(plain::exists), "How many of the keys exist."),
+    row(Generic, "expire", -3, WRITE | FAST, KEY, "1.0.0", Plain(plain::expire), "Lets a key end after seconds."),
+    row(Generic, "expireat", -3, WRITE | FAST, KEY, "1.2.0", Plain(plain::expireat), "Lets a key end at a second."),
+    row(Generic, "expiretime", 2, READ | FAST, KEY, "7.0.0", Plain(plain::expiretime), "The second at which a key ends."),
+    row(Generic, "object|encoding", 3, READ, SECOND_KEY, "2.2.3", Plain(plain::object_encoding), "How Redis would keep the value."),
+    row(Generic, "object|freq", 3, READ, SECOND_KEY, "4.0.0", Plain(plain::object_freq), "Answers that frequencies are not counted."),
+    row(Generic, "object|idletime", 3, READ, SECOND_KEY, "2.2.3", Plain(plain::object_idletime), "Seconds since the key was last written."),
+    row(Generic, "object|refcount", 3, READ, SECOND_KEY, "2.2.3", Plain(plain::object_refcount), "1 if the key exists."),
+    row(Generic, "persist", 2, WRITE | FAST, KEY, "2.2.0", Plain(plain::persist), "Lets a key never end."),
+    row(Generic, "pexpire", -3, WRITE | FAST, KEY, "2.6.0", Plain(plain::pexpire), "Lets a key end after milliseconds."),
+    row(Generic, "pexpireat", -3, WRITE | FAST, KEY, "2.6.0", Plain(plain::pexpireat), "Lets a key end at a millisecond."),
+    row(Generic, "pexpiretime", 2, READ | FAST, KEY, "7.0.0", Plain(plain::pexpiretime), "The millisecond at which a key ends."),
+    row(Generic, "pttl", 2, READ | FAST, KEY, "2.6.0", Plain(plain::pttl), "Milliseconds until a key ends."),
+    row(Generic, "rename", 3, WRITE, TWO_KEYS, "1.0.0", Plain(plain::rename), "Gives a key another name."),
+    row(Generic, "renamenx", 3, WRITE | FAST, TWO_KEYS, "1.0.0", Plain(plain::rename), "Gives a key another name that is free."),
+    row(Generic, "touch", -2, READ | FAST, ALL_KEYS, "3.2.1", Plain(plain::exists), "How many of the keys exist."),
+    row(Generic, "ttl", 2, READ | FAST, KEY, "1.0.0", Plain(plain::ttl), "Seconds until a key ends."),
+    row(Generic, "type", 2, READ | FAST, KEY, "1.0.0", Plain(plain::kind), "What kind of value a key has."),
+    row(Generic, "unlink", -2, WRITE | FAST, ALL_KEYS, "4.0.0", Plain(plain::del), "Deletes keys."),
     // All keys
-    row(Server, "flushall", -1, WRITE | KEYSPACE | DANGEROUS, NO_KEYS, "1.0.0", Plain(plain::flush), "Empties all databases."),
-    row(Server, "flushdb", -1, WRITE | KEYSPACE | DANGEROUS, NO_KEYS, "1.0.0", Plain(plain::flush), "Empties the database."),
+    row(Server, "flushall", -1, WRITE, NO_KEYS, "1.0.0", Plain(plain::flush), "Empties all databases."),
+    row(Server, "flushdb", -1, WRITE, NO_KEYS, "1.0.0", Plain(plain::flush), "Empties the database."),
     // Users
     row(Server, "acl|deluser", -3, WRITE | ADMIN | NO_SCRIPT | LOADING | STALE, NO_KEYS, "6.0.0", Data(users::delete), "Deletes users."),
     row(Server, "acl|setuser", -3, WRITE | ADMIN | NO_SCRIPT | LOADING | STALE, NO_KEYS, "6.0.0", Data(users::set), "Makes a user, or changes what it may do."),
@@ -431,12 +394,12 @@ pub static COMMANDS: &[Spec<Run>] = &[
     row(Scripting, "script|kill", 2, READ | NO_SCRIPT, NO_KEYS, "2.6.0", Data(script::kill), "Answers that no script runs."),
     row(Scripting, "script|load", 3, WRITE | DENY_OOM | NO_SCRIPT, NO_KEYS, "2.6.0", Data(script::load), "Keeps a script, to be run by its SHA1."),
     // Keys
-    row(Generic, "dump", 2, READ | KEYSPACE, KEY, "2.6.0", Data(keys::dump), "A value as Redis writes it."),
+    row(Generic, "dump", 2, READ, KEY, "2.6.0", Data(keys::dump), "A value as Redis writes it."),
     row(Server, "memory|usage", -3, READ, SECOND_KEY, "4.0.0", Data(keys::memory_usage), "About how many bytes a key takes."),
-    row(Generic, "restore", -4, WRITE | DENY_OOM | KEYSPACE | DANGEROUS, KEY, "2.6.0", Data(keys::restore), "Makes a key of what DUMP answered."),
-    row(Generic, "move", 3, WRITE | FAST | KEYSPACE, KEY, "1.0.0", Data(keys::move_key), "Moves a key to another database."),
-    row(Generic, "sort", -2, WRITE | DENY_OOM | MOVABLE | DANGEROUS | SORTS, KEY, "1.0.0", Data(sort::sort), "Elements in order."),
-    row(Generic, "sort_ro", -2, READ | MOVABLE | DANGEROUS | SORTS, KEY, "7.0.0", Data(sort::sort), "Elements in order."),
+    row(Generic, "restore", -4, WRITE | DENY_OOM, KEY, "2.6.0", Data(keys::restore), "Makes a key of what DUMP answered."),
+    row(Generic, "move", 3, WRITE | FAST, KEY, "1.0.0", Data(keys::move_key), "Moves a key to another database."),
+    row(Generic, "sort", -2, WRITE | DENY_OOM | MOVABLE, KEY, "1.0.0", Data(sort::sort), "Elements in order."),
+    row(Generic, "sort_ro", -2, READ | MOVABLE, KEY, "7.0.0", Data(sort::sort), "Elements in order."),
     // Hashes
     row(Hashes, "hdel", -3, WRITE | FAST, KEY, "2.0.0", Data(hash::hdel), "Deletes fields."),
     row(Hashes, "hexists", 3, READ | FAST, KEY, "2.0.0", Data(hash::hexists), "Whether there is a field."),
@@ -558,6 +521,11 @@ pub static COMMANDS: &[Spec<Run>] = &[
     row(PubSub, "spublish", 3, PUBSUB | LOADING | STALE | FAST, KEY, "7.0.0", Data(channel::publish), "Says something on a sharded channel."),
 ];
 
+/// Gateways send this one. It is not among [`COMMANDS`], so clients cannot.
+#[rustfmt::skip]
+static OPEN_SESSION: Spec<Run> =
+    row(Underpin, session::OPEN, 3, WRITE | DENY_OOM | NO_SCRIPT, NO_KEYS, "", Data(session::open), "");
+
 /// The command of that name, in letters of any case.
 pub fn command(name: &[u8]) -> Option<&'static Spec<Run>> {
     let mut at = place(name);
@@ -576,6 +544,7 @@ pub fn find(args: &[Bytes]) -> Option<&'static Spec<Run>> {
     let name = args.first()?;
     match command(name) {
         Some(spec) => Some(spec),
+        None if name == OPEN_SESSION.name => Some(&OPEN_SESSION),
         None => command(&[&name[..], b"|", args.get(1)?].concat()),
     }
 }

@@ -1,8 +1,8 @@
 //! The one place where it is decided whether a user may do something.
 
-use super::User;
 use super::keyless::needs_no_key;
 use super::rule::{EVERYTHING, IDS, LOCKS, READ, Rules, TREE, VIEW, WRITE};
+use super::{Category, User};
 use crate::kv::glob::{self, literal};
 use crate::redis::args::is;
 use crate::redis::table::{self, Spec};
@@ -74,7 +74,7 @@ fn key(allowed: bool, name: &[u8]) -> Result<(), Denied> {
 
 impl Rules {
     fn may<R>(&self, spec: &Spec<R>, args: &[Bytes], bucket: &[u8]) -> Result<(), Denied> {
-        if !self.allows(spec, args) {
+        if !self.allows(spec.name, Category::of(spec.name), args) {
             return Err(Denied::Command(spec.name));
         }
         let arg = |at: usize| args.get(at).map_or(&b""[..], |arg| arg);
@@ -158,22 +158,22 @@ impl Rules {
     fn may_in_tree(&self, reach: Reach, path: &[u8]) -> Result<(), Denied> {
         let reads = || self.has(TREE, path) || self.has(VIEW, path);
         let (category, allowed) = match reach {
-            Reach::Read => (table::READ, reads()),
+            Reach::Read => (Category::Read, reads()),
             Reach::Below => {
                 let below = [path.strip_suffix(b"/").unwrap_or(path), b"/"].concat();
                 let all = self.covers_prefix(TREE, &below) || self.covers_prefix(VIEW, &below);
-                (table::READ, all && reads())
+                (Category::Read, all && reads())
             }
-            Reach::Write => (table::WRITE, self.has(TREE, path)),
+            Reach::Write => (Category::Write, self.has(TREE, path)),
             Reach::Numbered => {
                 let ends = [b"0000000000", b"9999999999"];
-                (table::WRITE, ends.iter().all(|end| self.has(TREE, &[path, &end[..]].concat())))
+                (Category::Write, ends.iter().all(|end| self.has(TREE, &[path, &end[..]].concat())))
             }
         };
-        let (name, flags, group) = (TREE_COMMAND, category | table::FAST, table::Group::Underpin);
-        let keys = (0, 0, 0);
-        let spec = Spec { name, arity: -2, flags, keys, group, since: "", summary: "", run: () };
-        if self.allows(&spec, &[]) { key(allowed, path) } else { Err(Denied::Command(name)) }
+        match self.allows(TREE_COMMAND, &[category, Category::Fast], &[]) {
+            true => key(allowed, path),
+            false => Err(Denied::Command(TREE_COMMAND)),
+        }
     }
 
     /// Whether the rules about keys hold in the bucket of this name.
@@ -357,6 +357,20 @@ mod tests {
         assert_eq!(may("~* +@all -object +object|freq", "OBJECT FREQ a"), Ok(()));
         let refused = Err(Denied::Command("object|encoding"));
         assert_eq!(may("~* +@all -object +object|freq", "OBJECT ENCODING a"), refused);
+    }
+
+    #[test]
+    fn reading_and_writing_keys_is_no_right_to_administer() {
+        for (command, name) in [
+            ("ACL SETUSER x +@all", "acl|setuser"),
+            ("ACL DELUSER y", "acl|deluser"),
+            ("UNDERPIN.USERS", "underpin.users"),
+        ] {
+            for rules in ["~* +@read +@write", "~* +@all -@admin", "~* +@all -@dangerous"] {
+                assert_eq!(may(rules, command), Err(Denied::Command(name)), "{rules}");
+            }
+            assert_eq!(may("+@admin", command), Ok(()));
+        }
     }
 
     #[test]

@@ -20,12 +20,14 @@
 //! What a rule forbids is decided by [`User::may`] alone: on the command with its arguments, before it is
 //! carried out, whoever asks for it and by whatever way.
 
+mod category;
 mod check;
 mod keyless;
 mod rule;
 
+pub use category::Category;
 pub use check::{Denied, Reach};
-pub use rule::{CATEGORIES, Permission, Rules, Unfit};
+pub use rule::{Permission, Rules, Unfit};
 
 use crate::kv::{BUCKETS, Bucket};
 use crate::lock;
@@ -82,6 +84,15 @@ impl User {
     /// Whether nothing is forbidden to it.
     pub fn is_free(&self) -> bool {
         self.root.is_free()
+    }
+
+    /// Whether this user can read every key that it could read when its rules were `earlier`. A
+    /// change that is hard to judge counts as a loss.
+    pub fn reads_all_that(&self, earlier: &User) -> bool {
+        let keeps = |old: &Rules| {
+            std::iter::once(&self.root).chain(&self.selectors).any(|new| new.reads_all_that(old))
+        };
+        std::iter::once(&earlier.root).chain(&earlier.selectors).all(keeps)
     }
 
     /// Takes one rule. It is as it was if that is none.

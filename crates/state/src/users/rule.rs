@@ -1,6 +1,6 @@
 //! Rules: which commands, on which keys and channels.
 
-use crate::redis::table::Spec;
+use super::Category;
 use base::Bytes;
 
 /// Reading keys.
@@ -21,31 +21,6 @@ pub const VIEW: u8 = 1 << 5;
 
 const LETTERS: [(u8, u8); 6] =
     [(READ, b'R'), (WRITE, b'W'), (LOCKS, b'L'), (IDS, b'I'), (TREE, b'T'), (VIEW, b'V')];
-
-/// Redis' categories, in its order.
-pub const CATEGORIES: [&str; 21] = [
-    "keyspace",
-    "read",
-    "write",
-    "set",
-    "sortedset",
-    "list",
-    "hash",
-    "string",
-    "bitmap",
-    "hyperloglog",
-    "geo",
-    "stream",
-    "pubsub",
-    "admin",
-    "fast",
-    "slow",
-    "blocking",
-    "dangerous",
-    "connection",
-    "transaction",
-    "scripting",
-];
 
 /// What may be done with what a pattern matches.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -132,6 +107,21 @@ impl Rules {
         self.channels.iter().any(|channel| channel == "*")
     }
 
+    /// Whether every pattern that `earlier` had for reading keys is still there, in all its buckets.
+    pub(super) fn reads_all_that(&self, earlier: &Rules) -> bool {
+        let reads = |key: &&Permission| key.kinds & READ != 0;
+        let stays = |old: &Permission| {
+            self.keys
+                .iter()
+                .filter(reads)
+                .any(|new| new.pattern == old.pattern || new.pattern == "*")
+        };
+        let same_buckets = self.buckets.is_empty()
+            || !earlier.buckets.is_empty()
+                && earlier.buckets.iter().all(|bucket| self.buckets.contains(bucket));
+        earlier.keys.iter().filter(reads).all(|old| same_buckets && stays(old))
+    }
+
     /// The commands and categories that are named.
     pub fn named(&self) -> impl Iterator<Item = &str> {
         self.commands.iter().map(|(_, name)| name.as_str())
@@ -211,17 +201,17 @@ impl Rules {
         Ok(())
     }
 
-    /// Whether a command may be run at all.
-    pub(super) fn allows<R>(&self, spec: &Spec<R>, args: &[Bytes]) -> bool {
+    /// Whether a command that belongs to these categories may be run at all.
+    pub(super) fn allows(&self, command: &str, categories: &[Category], args: &[Bytes]) -> bool {
         let about = |allowed: bool, name: &str| match name.strip_prefix('@') {
-            Some(category) => spec.categories().any(|of| &of[1..] == category),
+            Some(category) => categories.iter().any(|of| of.name() == category),
             None => match name.split_once('|') {
-                _ if name == spec.name => true,
-                None => spec.name.strip_prefix(name).is_some_and(|rest| rest.starts_with('|')),
+                _ if name == command => true,
+                None => command.strip_prefix(name).is_some_and(|rest| rest.starts_with('|')),
                 // Of commands without subcommands: allowed with this first argument.
                 Some((name, first)) => {
                     allowed
-                        && name == spec.name
+                        && name == command
                         && args.get(1).is_some_and(|arg| arg.eq_ignore_ascii_case(first.as_bytes()))
                 }
             },

@@ -62,7 +62,10 @@ fn read(book: &Book, cluster: &Cluster, runtime: &Runtime) {
             false => Consistency::Strong,
         };
         match runtime.block_on(users(cluster, level)) {
-            Some(users) => book.publish(ticket, users),
+            Some(users) => {
+                book.publish(ticket, users);
+                cluster.review_rights();
+            }
             None => std::thread::sleep(PAUSE),
         }
     }
