@@ -3,9 +3,7 @@
 use crate::cli::Done;
 use crate::report::{Failed, put};
 use crate::table::Table;
-use base::NodeId;
-use node::ring::{Modulo, Placing, Ring, mix, moved};
-use std::collections::BTreeMap;
+use lab::placement::Method;
 use std::fmt::Write;
 use std::path::PathBuf;
 
@@ -34,13 +32,12 @@ pub fn run(args: &Args) -> Done {
     let mut table = Table::new(["placing", "least / most", "one joins", "one leaves"]);
     let keys = args.keys;
     for way in ways() {
-        let [fewer, now, more] = [args.nodes - 1, args.nodes, args.nodes + 1].map(|n| way.place(n));
-        let (least, most) = spread(&*now, args.nodes, keys);
+        let (least, most) = way.spread(args.nodes, keys);
         table.row([
             way.name(),
             format!("{} / {} %", percent(least, keys), percent(most, keys)),
-            format!("{} %", percent(moved(&*now, &*more, hashes(keys)), keys)),
-            format!("{} %", percent(moved(&*now, &*fewer, hashes(keys)), keys)),
+            format!("{} %", percent(way.moved(args.nodes, args.nodes + 1, keys), keys)),
+            format!("{} %", percent(way.moved(args.nodes, args.nodes - 1, keys), keys)),
         ]);
     }
     put(table.text().trim_end())?;
@@ -58,45 +55,8 @@ pub fn run(args: &Args) -> Done {
     Ok(())
 }
 
-/// A way to place keys.
-#[derive(Clone, Copy)]
-enum Way {
-    Modulo,
-    Ring(u32),
-}
-
-fn ways() -> impl Iterator<Item = Way> {
-    [Way::Modulo].into_iter().chain(POINTS.map(Way::Ring))
-}
-
-impl Way {
-    fn name(self) -> String {
-        match self {
-            Way::Modulo => "hash modulo N".to_owned(),
-            Way::Ring(1) => "ring, 1 point a machine".to_owned(),
-            Way::Ring(points) => format!("ring, {points} points"),
-        }
-    }
-
-    fn place(self, nodes: u64) -> Box<dyn Placing> {
-        let nodes = (1..=nodes).map(NodeId);
-        match self {
-            Way::Modulo => Box::new(Modulo::new(nodes)),
-            Way::Ring(points) => Box::new(Ring::new(nodes, points)),
-        }
-    }
-}
-
-fn hashes(keys: u64) -> impl Iterator<Item = u64> {
-    (0..keys).map(mix)
-}
-
-/// Keys of the emptiest and of the fullest node.
-fn spread(placing: &dyn Placing, nodes: u64, keys: u64) -> (u64, u64) {
-    let mut counts: BTreeMap<NodeId, u64> = (1..=nodes).map(|node| (NodeId(node), 0)).collect();
-    hashes(keys).for_each(|hash| *counts.entry(placing.home(hash)).or_default() += 1);
-    let all = || counts.values().copied();
-    (all().min().unwrap_or_default(), all().max().unwrap_or_default())
+fn ways() -> impl Iterator<Item = Method> {
+    [Method::Modulo].into_iter().chain(POINTS.map(Method::Ring))
 }
 
 fn percent(part: u64, of: u64) -> String {
@@ -139,7 +99,7 @@ fn picture(keys: u64) -> String {
     }
     for (way, colour) in ways().zip(COLOURS) {
         let share = |nodes: u64| {
-            let moved = moved(&*way.place(nodes), &*way.place(nodes + 1), hashes(keys));
+            let moved = way.moved(nodes, nodes + 1, keys);
             moved as f64 / keys as f64
         };
         let points = sizes.clone().map(|nodes| format!("{:.1},{:.1}", x(nodes), y(share(nodes))));
@@ -150,9 +110,9 @@ fn picture(keys: u64) -> String {
         ));
         let last = y(share(16));
         let at = match way {
-            Way::Modulo => last + 4.0,
+            Method::Modulo => last + 4.0,
             // These lie close together.
-            Way::Ring(points) => TOP + HEIGHT - 110.0 + 18.0 * f64::from(points.ilog2() / 4),
+            Method::Ring(points) => TOP + HEIGHT - 110.0 + 18.0 * f64::from(points.ilog2() / 4),
         };
         add(format!(
             "<text x=\"{:.1}\" y=\"{at:.1}\" fill=\"{colour}\">{}</text>",

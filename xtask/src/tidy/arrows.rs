@@ -27,6 +27,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     ("client", &["base", "protocols", "wire", "handle"]),
     ("lock", &["client"]),
     ("balance", &["base", "protocols"]),
+    ("lab", &["base", "protocols", "kit"]),
     (
         "sim",
         &[
@@ -46,7 +47,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
         "underpin",
         &[
             "base", "storage", "wire", "state", "api", "node", "gateway", "runtime", "web",
-            "client", "sim", "balance", "layer", "handle", "adapter", "kit",
+            "client", "sim", "balance", "layer", "handle", "adapter", "kit", "lab",
         ],
     ),
     // Bodies that feed bytes to every parser.

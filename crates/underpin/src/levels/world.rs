@@ -5,6 +5,7 @@ use api::copies::{Ask, Quorum};
 use api::{Answer, Call, Consistency, FromConn, Reply, Request};
 use base::time::MILLISECOND;
 use base::{Bytes, ClusterId, ConnId, Failure, Incarnation, Mono, NodeId, Time, Wall};
+use lab::agenda::{Agenda, Ticket};
 use node::{Boot, Effect, Fetch, Fetched, Identity, Input, Node, Options};
 use state::kv::{self, Batch, Bucket, Op, Outcome};
 use state::meta::{BucketRecord, Command, Members};
@@ -23,9 +24,8 @@ pub struct World {
     now: u64,
     nodes: BTreeMap<NodeId, (Node, ModelTables)>,
     /// What arrives when, in order.
-    events: BTreeMap<(u64, u64), (NodeId, Input)>,
-    numbered: u64,
-    ticks: BTreeMap<NodeId, (u64, u64)>,
+    events: Agenda<(NodeId, Input)>,
+    ticks: BTreeMap<NodeId, Ticket>,
     answers: Vec<Answer>,
     seq: u64,
     /// Nodes that reach each other and nobody else.
@@ -46,8 +46,7 @@ impl World {
         let mut world = World {
             now: 0,
             nodes: BTreeMap::new(),
-            events: BTreeMap::new(),
-            numbered: 0,
+            events: Agenda::default(),
             ticks: BTreeMap::new(),
             answers: Vec::new(),
             seq: 0,
@@ -101,8 +100,7 @@ impl World {
     }
 
     fn send(&mut self, at: u64, to: NodeId, input: Input) {
-        self.numbered += 1;
-        self.events.insert((at, self.numbered), (to, input));
+        self.events.schedule(at, (to, input));
     }
 
     /// Lets so many milliseconds pass.
@@ -111,8 +109,7 @@ impl World {
     }
 
     fn run_until(&mut self, end: u64) {
-        while let Some(entry) = self.events.first_entry().filter(|entry| entry.key().0 <= end) {
-            let ((at, _), (id, input)) = entry.remove_entry();
+        while let Some((at, (id, input))) = self.events.next_until(end) {
             self.now = at;
             let Some((node, _)) = self.nodes.get_mut(&id) else { continue };
             let mut effects = Vec::new();
@@ -121,11 +118,10 @@ impl World {
             let deadline = node.deadline();
             if let Some(deadline) = deadline {
                 if let Some(former) = self.ticks.remove(&id) {
-                    self.events.remove(&former);
+                    self.events.cancel(former);
                 }
                 let at = deadline.0.max(at + 10_000);
-                self.send(at, id, Input::Tick);
-                self.ticks.insert(id, (at, self.numbered));
+                self.ticks.insert(id, self.events.schedule(at, (id, Input::Tick)));
             }
             effects.into_iter().for_each(|effect| self.carry_out(id, effect));
         }
