@@ -18,7 +18,7 @@ export function set(element, attributes) {
 }
 
 function fill(element, attributes, children) {
-  element.append(...children.flat(2).filter((child) => child || child === 0));
+  element.append(...children.flat(Infinity).filter((child) => child || child === 0));
   return set(element, attributes);
 }
 
@@ -37,7 +37,7 @@ export const svg = (tag, attributes = {}, ...children) =>
  */
 export function redraw(container, ...children) {
   const focused = container.contains(document.activeElement) ? document.activeElement : null;
-  container.replaceChildren(...children.flat(2).filter(Boolean));
+  container.replaceChildren(...children.flat(Infinity).filter(Boolean));
   if (!focused) return;
   const keyed = [...container.querySelectorAll("[data-key]")];
   const same = keyed.find((element) => element.dataset.key === focused.dataset.key);
