@@ -1,22 +1,26 @@
 //! DNS answers made of the registry: the algorithm of the service chooses who comes first.
 //!
 //! Names are Consul's, so that what its users configured works: `web.service.underpin`, with a tag
-//! `green.web.service.underpin`, for SRV also `_web._tcp.service.underpin`. Only servers with IP
-//! addresses can be told. It is a coarse kind of balancing, since resolvers and programs keep answers
-//! for as long as they like; the TTL says how long they should.
+//! `green.web.service.underpin`, for SRV also `_web._tcp.service.underpin`. It is a coarse kind of
+//! balancing, since resolvers and programs keep answers for as long as they like; the TTL says how
+//! long they should.
 
 mod datagrams;
 mod plain;
+mod targets;
+
+pub use targets::{Resolved, keep_resolving};
 
 use crate::config;
 use crate::net::listen::{About, Serve, Served};
-use crate::registry::{Registry, Server, Service, Wish};
-use hickory_proto::op::{Edns, Message, MessageType, OpCode, ResponseCode};
-use hickory_proto::rr::rdata::{A, AAAA, SOA, SRV};
+use crate::registry::{Registry, Service};
+use hickory_proto::op::{Edns, Message, MessageType, OpCode, Query, ResponseCode};
+use hickory_proto::rr::rdata::{A, AAAA, CNAME, SOA, SRV};
 use hickory_proto::rr::{DNSClass, Name, RData, Record, RecordType};
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 use std::time::Duration;
+use targets::{Selection, Target};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -125,22 +129,14 @@ impl Responder {
         let any = wanted == RecordType::ANY;
         let exists = match asked(query.name(), domain) {
             Asked::Service { name, tag } => {
-                let service = self.service(&name);
-                let fits =
-                    |address| wanted == RecordType::SRV || record(address, wanted, any).is_some();
-                let found = service.map(|it| choose(&it, tag.as_deref(), fits, self.about.answers));
-                for (server, address) in found.iter().flatten() {
-                    if wanted == RecordType::SRV {
-                        self.add_srv(answer, server, *address, query.name(), domain, ttl);
-                    } else if let Some(data) = record(address.ip(), wanted, any) {
-                        // Servers on one machine share its address.
-                        let record = Record::from_rdata(query.name().clone(), ttl, data);
-                        if !answer.answers.contains(&record) {
-                            answer.add_answer(record);
-                        }
-                    }
-                }
-                found.is_some()
+                let selection = self.selection(domain, tag.as_deref());
+                self.service(&name).is_some_and(|service| {
+                    self.add_service(answer, query, domain, &service, selection);
+                    // To Consul, a service without a healthy instance does not exist.
+                    !selection.is_consul
+                        || !answer.answers.is_empty()
+                        || service.view().iter().any(|view| selection.admits(view))
+                })
             }
             Asked::Address(address) => {
                 if let Some(data) = record(address, wanted, any) {
@@ -160,36 +156,76 @@ impl Responder {
         if exists { ResponseCode::NoError } else { ResponseCode::NXDomain }
     }
 
-    fn add_srv(
+    fn selection<'a>(&self, domain: &Name, tag: Option<&'a str>) -> Selection<'a> {
+        Selection { tag, is_consul: domain.iter().eq([b"consul"]), max: self.about.answers }
+    }
+
+    /// Adds the records of a service's servers.
+    fn add_service(
         &self,
         answer: &mut Message,
-        server: &Server,
-        address: SocketAddr,
-        name: &Name,
+        query: &Query,
         domain: &Name,
-        ttl: u32,
+        service: &Arc<Service>,
+        selection: Selection<'_>,
     ) {
-        let label = match address.ip() {
-            IpAddr::V4(address) => format!("{:08x}", address.to_bits()),
-            IpAddr::V6(address) => format!("{:032x}", address.to_bits()),
-        };
-        let target = Name::from_labels([label.as_bytes(), b"addr"]);
-        let Ok(target) = target.and_then(|target| target.append_domain(domain)) else { return };
-        let weight = server.about.weight.min(u32::from(u16::MAX)) as u16;
-        let srv = SRV::new(1, weight, address.port(), target.clone());
-        answer.add_answer(Record::from_rdata(name.clone(), ttl, RData::SRV(srv)));
-        if let Some(data) = record(address.ip(), RecordType::ANY, true) {
-            let record = Record::from_rdata(target, ttl, data);
-            if !answer.additionals.contains(&record) {
-                answer.add_additional(record);
+        let (wanted, ttl) = (query.query_type(), self.ttl());
+        let any = wanted == RecordType::ANY;
+        let of = |data| Record::from_rdata(query.name().clone(), ttl, data);
+        if wanted == RecordType::SRV {
+            for target in selection.choose(service, |_| true) {
+                let Some(host) = host_name(&target, domain) else { continue };
+                let weight = u16::try_from(target.weight).unwrap_or(u16::MAX);
+                let srv = SRV::new(1, weight, target.server.about.host_and_port().1, host.clone());
+                add_once(&mut answer.answers, of(RData::SRV(srv)));
+                if let Some(data) = target.address.and_then(|it| record(it, wanted, true)) {
+                    add_once(&mut answer.additionals, Record::from_rdata(host, ttl, data));
+                }
             }
+            return;
         }
+        let data = |address: Option<IpAddr>| record(address?, wanted, any);
+        for target in selection.choose(service, |address| data(address).is_some()) {
+            // Servers on one machine share its address.
+            data(target.address).into_iter().for_each(|it| add_once(&mut answer.answers, of(it)));
+        }
+        // A name that we cannot resolve may still mean something to the client's resolver. A CNAME
+        // must stand alone (RFC 1034, 3.6.2).
+        if answer.answers.is_empty() && matches!(wanted, RecordType::A | RecordType::AAAA) {
+            let unresolved = selection.choose(service, |address| address.is_none());
+            let host = unresolved.first().and_then(|target| host_name(target, domain));
+            answer.add_answers(host.map(|host| of(RData::CNAME(CNAME(host)))));
+        }
+    }
+}
+
+/// The name that an SRV or CNAME record points to: one for the address, or else the host's own.
+fn host_name(target: &Target, domain: &Name) -> Option<Name> {
+    let label = match target.address {
+        Some(IpAddr::V4(address)) => format!("{:08x}", address.to_bits()),
+        Some(IpAddr::V6(address)) => format!("{:032x}", address.to_bits()),
+        None => {
+            let mut name = Name::from_ascii(target.server.about.host_and_port().0).ok()?;
+            name.set_fqdn(true);
+            return Some(name);
+        }
+    };
+    Name::from_labels([label.as_bytes(), b"addr"]).ok()?.append_domain(domain).ok()
+}
+
+fn add_once(records: &mut Vec<Record>, record: Record) {
+    if !records.contains(&record) {
+        records.push(record);
     }
 }
 
 impl Serve for Responder {
     fn connections_max(&self) -> usize {
         TCP_CONNECTIONS
+    }
+
+    fn terms(&self) -> String {
+        format!("{:?}", self.about)
     }
 
     /// Over TCP, each message comes with its length.
@@ -206,7 +242,10 @@ impl Serve for Responder {
                 stream.write_all(&[&length.to_be_bytes()[..], &answer].concat()).await
             };
             // The client left, or sent nothing for too long: both end the connection.
-            while let Ok(Ok(())) = tokio::time::timeout(TCP_IDLE, exchange(&mut stream)).await {}
+            while !*about.stop.borrow()
+                && let Ok(Ok(())) = tokio::time::timeout(TCP_IDLE, exchange(&mut stream)).await
+            {
+            }
         })
     }
 }
@@ -252,35 +291,6 @@ fn hexadecimal(address: &str) -> Option<IpAddr> {
         32 => Some(Ipv6Addr::from_bits(u128::from_str_radix(address, 16).ok()?).into()),
         _ => None,
     }
-}
-
-/// Servers of a service that can be told: first whom its algorithm chooses, since many clients take
-/// the first, then the others.
-fn choose(
-    service: &Arc<Service>,
-    tag: Option<&str>,
-    fits: impl Fn(IpAddr) -> bool,
-    max: usize,
-) -> Vec<(Arc<Server>, SocketAddr)> {
-    let mut fit = Vec::new();
-    let mut others = Vec::new();
-    for view in service.view() {
-        let tagged = tag.is_none_or(|tag| {
-            view.server.about.tags.iter().any(|known| known.eq_ignore_ascii_case(tag))
-        });
-        match view.server.about.address.parse::<SocketAddr>() {
-            Ok(address) if tagged && view.open > 0 && fits(address.ip()) => {
-                fit.push((view.server, address));
-            }
-            _ => others.push(view.server.key),
-        }
-    }
-    if let Some(first) = service.pick(Wish { tried: &others, ..Wish::default() }) {
-        let first = fit.iter().position(|(server, _)| server.key == first.server.key);
-        fit.rotate_left(first.unwrap_or_default());
-    }
-    fit.truncate(max);
-    fit
 }
 
 /// The record of an address, if it is of the wanted type.

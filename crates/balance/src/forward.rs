@@ -5,14 +5,14 @@
 //! those of the local link, where clouds keep their secrets) are refused unless they are listed.
 
 use crate::config::{self, Network};
-use crate::http::{Body, Flow, settle, strip_hop_by_hop, text};
+use crate::http::{Body, Flow, Source, announce_body, settle, strip_hop_by_hop, text};
 use crate::net::io::{Io, Stream};
-use crate::net::listen::{About, Open, Serve, Served};
+use crate::net::listen::{About, Open, Serve, Served, stopped};
 use crate::net::relay::relay;
 use crate::net::tls::covers;
 use bytes::Bytes;
 use hyper::body::{Body as _, Incoming};
-use hyper::header::{HOST, HeaderValue};
+use hyper::header::{HOST, HeaderValue, PROXY_AUTHENTICATE, PROXY_AUTHORIZATION};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode, Uri};
@@ -111,6 +111,8 @@ impl Gateway {
         };
         let server = self.connect(authority.host(), authority.port_u16().unwrap_or(80)).await?;
         strip_hop_by_hop(&mut parts.headers);
+        // These credentials are meant for us, and must not reach the site.
+        parts.headers.remove(PROXY_AUTHORIZATION);
         let host = authority.as_str().rsplit('@').next().unwrap_or_default();
         if let Ok(host) = HeaderValue::try_from(host) {
             // RFC 9112, 3.2.2: the URL counts, whatever the header says.
@@ -119,7 +121,10 @@ impl Gateway {
         parts.uri = parts.uri.path_and_query().cloned().map_or_else(Uri::default, Uri::from);
         let body = match body.is_end_stream() {
             true => Body::Full(Bytes::new()),
-            false => Body::Upload(Flow::new(body, u64::MAX, IDLE)),
+            false => {
+                announce_body(&mut parts.headers);
+                Body::Upload(Box::new(Flow::new(Source::Http1(body), IDLE)))
+            }
         };
         let failed =
             |error: hyper::Error| (StatusCode::BAD_GATEWAY, format!("{authority}: {error}\n"));
@@ -132,7 +137,11 @@ impl Gateway {
         let settled = settle(&mut parts.headers);
         settled.map_err(|why| (StatusCode::BAD_GATEWAY, format!("{authority}: {why}\n")))?;
         strip_hop_by_hop(&mut parts.headers);
-        Ok(Response::from_parts(parts, Body::Upload(Flow::new(body, u64::MAX, IDLE))))
+        parts.headers.remove(PROXY_AUTHENTICATE);
+        Ok(Response::from_parts(
+            parts,
+            Body::Upload(Box::new(Flow::new(Source::Http1(body), IDLE))),
+        ))
     }
 
     async fn answer(
@@ -151,6 +160,10 @@ impl Gateway {
 impl Serve for Gateway {
     fn connections_max(&self) -> usize {
         self.about.connections
+    }
+
+    fn terms(&self) -> String {
+        format!("{:?}", self.about)
     }
 
     fn serve(self: Arc<Self>, stream: TcpStream, about: About) -> Served {
@@ -172,7 +185,12 @@ impl Serve for Gateway {
                 .header_read_timeout(HEAD_TIMEOUT)
                 .serve_connection(TokioIo::new(io), service)
                 .with_upgrades();
+            let mut connection = std::pin::pin!(connection);
             // A client that breaks off needs no answer.
+            tokio::select! {
+                _ = connection.as_mut() => return,
+                () = stopped(about.stop) => connection.as_mut().graceful_shutdown(),
+            }
             drop(connection.await);
         })
     }

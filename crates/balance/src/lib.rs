@@ -42,4 +42,4 @@ mod tcp;
 pub use address::plan as address_plan;
 pub use packets::{Accepting, rules as packet_rules};
 pub use protocols::balance as algorithms;
-pub use run::Balance;
+pub use run::{Balance, check};

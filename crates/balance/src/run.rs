@@ -2,17 +2,18 @@
 //!
 //! A change is applied in two steps. First whatever can fail: ports are opened and certificates read;
 //! if anything does fail, all stays as it was. Then services, ports and rules are replaced one by one.
-//! No connection is cut: each is served to its end as the configuration said when it came.
+//! No request is cut. The next request on an open HTTP connection follows the new routes.
 
 use crate::address::{Keeper, prepare};
 use crate::api::Api;
 use crate::cluster::Cluster;
 use crate::config::{Config, ServerTls};
-use crate::dns::Responder;
+use crate::dns::{Responder, keep_resolving};
 use crate::forward::Gateway;
-use crate::http::{AccessLog, Limiter, Site};
-use crate::net::dial::dialers;
+use crate::http::{AccessLog, Limiter, Listener, Site};
+use crate::net::dial::{Dialers, dialers};
 use crate::net::listen::{Port, Serve, open_tcp, open_udp};
+use crate::net::task::Task;
 use crate::net::tls;
 use crate::packets::Kernel;
 use crate::registry::{Registry, keep_checking};
@@ -21,21 +22,28 @@ use crate::source::Source;
 use crate::tcp::Pipe;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::{Duration, SystemTime};
 use tokio::net::{TcpListener, UdpSocket};
-use tokio::sync::{Mutex, watch};
-use tokio::task::JoinHandle;
+use tokio::sync::{Mutex, Notify, watch};
 
 /// How often the configuration's source is looked at.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// How long a changed text must stay the same before it is applied.
+const SETTLE: Duration = Duration::from_millis(100);
+
+const SERVES_NOTHING: &str =
+    "the configuration has no listener; add a table such as [[http]] or [[tcp]]";
 
 /// A running balancer.
 pub struct Balance {
     registry: Arc<Registry>,
     config: Config,
     ports: BTreeMap<SocketAddr, Port>,
+    /// The current site of each HTTP port, which its open connections watch.
+    sites: BTreeMap<SocketAddr, watch::Sender<Arc<Site>>>,
     limiters: BTreeMap<SocketAddr, Arc<Limiter>>,
     log: AccessLog,
     /// The socket for DNS over UDP, and the task that answers there.
@@ -47,17 +55,50 @@ pub struct Balance {
     sharing: Option<Task>,
     keepers: Vec<Keeper>,
     _checks: Task,
-    stop: watch::Sender<bool>,
     open: Arc<AtomicUsize>,
 }
 
-/// A task that ends with its owner.
-struct Task(JoinHandle<()>);
+/// What a configuration names outside itself, read and checked.
+struct Resources {
+    dialers: Dialers,
+    token: Option<String>,
+}
 
-impl Drop for Task {
-    fn drop(&mut self) {
-        self.0.abort();
+/// Checks all that starting `config` needs except its ports: certificates, keys, the API's token
+/// and the place of the access log. It creates and changes nothing.
+pub fn check(config: &Config) -> Result<(), String> {
+    if config.serves_nothing() {
+        return Err(SERVES_NOTHING.to_owned());
     }
+    load(config)?;
+    let Some(log) = config.access_log.as_deref().filter(|path| *path != Path::new("-")) else {
+        return Ok(());
+    };
+    let folder = log.parent().filter(|folder| !folder.as_os_str().is_empty());
+    if log.is_dir() || folder.is_some_and(|folder| !folder.is_dir()) {
+        let log = log.display();
+        return Err(format!("cannot open the access log {log}; name a file in an existing folder"));
+    }
+    Ok(())
+}
+
+fn load(config: &Config) -> Result<Resources, String> {
+    let http = config.http.iter().map(|http| &http.tls);
+    for certificates in http.chain(config.tcp.iter().map(|tcp| &tcp.tls)) {
+        tls::acceptor(certificates, &[])?;
+    }
+    if let Some(dns) = &config.dns {
+        Responder::new(dns, &Arc::default())?;
+    }
+    let token = config.api_token_file.as_ref().map(|path| {
+        match std::fs::read_to_string(path).map(|token| token.trim().to_owned()) {
+            Ok(token) if token.is_empty() => {
+                Err(format!("the API's token is empty; write one into {}", path.display()))
+            }
+            read => read.map_err(|error| format!("cannot read {}: {error}", path.display())),
+        }
+    });
+    Ok(Resources { dialers: dialers(&config.service)?, token: token.transpose()? })
 }
 
 impl Balance {
@@ -72,11 +113,12 @@ impl Balance {
         cluster: Option<Arc<dyn Cluster>>,
     ) -> Result<Balance, String> {
         let registry = Arc::new(Registry::default());
-        let checks = Task(tokio::spawn(keep_checking(Arc::clone(&registry))));
+        let checks = Task::spawn(keep_checking(Arc::clone(&registry)));
         let mut balance = Balance {
             registry,
             config: Config::default(),
             ports: BTreeMap::new(),
+            sites: BTreeMap::new(),
             limiters: BTreeMap::new(),
             log: AccessLog::default(),
             datagrams: None,
@@ -85,7 +127,6 @@ impl Balance {
             sharing: None,
             keepers: Vec::new(),
             _checks: checks,
-            stop: watch::Sender::new(false),
             open: Arc::default(),
         };
         balance.apply(config).await?;
@@ -121,20 +162,7 @@ impl Balance {
                 Some(Arc::new(socket.map_err(|error| cannot_listen(dns.listen, &error))?))
             }
         };
-        for certificates in
-            config.http.iter().map(|it| &it.tls).chain(config.tcp.iter().map(|it| &it.tls))
-        {
-            tls::acceptor(certificates, &[])?;
-        }
-        let dialers = dialers(&config.service)?;
-        let token = config.api_token_file.as_ref().map(|path| {
-            let read = std::fs::read_to_string(path).map(|token| token.trim().to_owned());
-            read.map_err(|error| format!("cannot read {}: {error}", path.display()))
-        });
-        let token = token.transpose()?;
-        if token.as_ref().is_some_and(String::is_empty) {
-            return Err("the API's token is empty".to_owned());
-        }
+        let Resources { dialers, token } = load(&config)?;
         if self.config.access_log != config.access_log {
             let log = config.access_log.as_deref().map(AccessLog::open).transpose()?;
             self.log = log.unwrap_or_default();
@@ -149,9 +177,13 @@ impl Balance {
             });
             self.limiters.remove(&http.listen);
             self.limiters.extend(limiter.clone().map(|limiter| (http.listen, limiter)));
-            let site = Site::new(http, &self.registry, limiter, self.log.clone())?;
-            serves.insert(http.listen, Arc::new(site));
+            let site = Arc::new(Site::new(http, &self.registry, limiter, self.log.clone())?);
+            let current = self.sites.entry(http.listen);
+            let current = current.or_insert_with(|| watch::Sender::new(Arc::clone(&site)));
+            current.send_replace(site);
+            serves.insert(http.listen, Arc::new(Listener(current.subscribe())));
         }
+        self.sites.retain(|address, _| config.http.iter().any(|http| http.listen == *address));
         for tcp in &config.tcp {
             serves.insert(tcp.listen, Arc::new(Pipe::new(tcp, &self.registry)?));
         }
@@ -166,7 +198,7 @@ impl Balance {
         self.ports.retain(|address, _| serves.contains_key(address));
         for (address, serves) in serves {
             if let Some(listener) = opened.remove(&address) {
-                let port = Port::open(listener, serves, &self.stop.subscribe(), &self.open);
+                let port = Port::open(listener, serves, &self.open);
                 self.ports.insert(address, port);
             } else if let Some(port) = self.ports.get(&address) {
                 port.serve(serves);
@@ -179,7 +211,7 @@ impl Balance {
             None => {
                 let kernel = Kernel::start(&config.packets, &self.registry).await?;
                 let kernel = Arc::new(Mutex::new(kernel));
-                let following = Task(tokio::spawn(Kernel::follow(Arc::clone(&kernel))));
+                let following = Task::spawn(Kernel::follow(Arc::clone(&kernel)));
                 self.kernel = Some((kernel, following));
             }
         }
@@ -196,7 +228,7 @@ impl Balance {
             self.registry.share(config.share.is_some());
             let sharing = config.share.as_ref();
             let sharing = sharing.map(|name| Sharing::new(&self.registry, cluster, name));
-            self.sharing = sharing.map(|sharing| Task(tokio::spawn(sharing.keep())));
+            self.sharing = sharing.map(|sharing| Task::spawn(sharing.keep()));
         }
         // Addresses that stay don't move because of others.
         self.keepers.retain(|keeper| config.address.contains(keeper.about()));
@@ -210,13 +242,8 @@ impl Balance {
 
     /// Opens the ports that are new.
     fn open_ports(&self, config: &Config) -> Result<BTreeMap<SocketAddr, TcpListener>, String> {
-        let wanted = (config.http.iter().map(|http| http.listen))
-            .chain(config.tcp.iter().map(|tcp| tcp.listen))
-            .chain(config.forward.iter().map(|forward| forward.listen))
-            .chain(config.dns.iter().map(|dns| dns.listen))
-            .chain(config.api);
         let mut opened = BTreeMap::new();
-        for address in wanted.filter(|address| !self.ports.contains_key(address)) {
+        for address in config.listen_addresses().filter(|it| !self.ports.contains_key(it)) {
             let listener = open_tcp(address, config.is_movable(address));
             opened.insert(address, listener.map_err(|error| cannot_listen(address, &error))?);
         }
@@ -234,16 +261,26 @@ impl Balance {
         let responder = Arc::new(Responder::new(dns, &self.registry)?);
         serves.insert(dns.listen, Arc::clone(&responder) as Arc<dyn Serve>);
         let answering = Arc::clone(&socket);
-        let task = tokio::spawn(async move { responder.answer_udp(&answering).await });
-        self.datagrams = Some((dns.listen, socket, Task(task)));
+        let registry = Arc::clone(&self.registry);
+        let task = Task::spawn(async move {
+            tokio::join!(responder.answer_udp(&answering), keep_resolving(&registry));
+        });
+        self.datagrams = Some((dns.listen, socket, task));
         Ok(())
     }
 
-    /// Follows a source whose text is `text` now. Mistakes are told and change nothing.
-    pub async fn follow(&mut self, source: &impl Source, mut text: String) {
+    /// Follows a source whose text is `text` now. Mistakes are logged and change nothing. When
+    /// `reload` is notified, the access log is reopened and the configuration is applied at once,
+    /// whether or not it has changed.
+    pub async fn follow(&mut self, source: &impl Source, mut text: String, reload: &Notify) {
         let mut certificates = changed_at(&self.config);
         loop {
-            tokio::time::sleep(LOOK_EVERY).await;
+            let is_forced = tokio::time::timeout(LOOK_EVERY, reload.notified()).await.is_ok();
+            if let Some(path) = self.config.access_log.as_deref().filter(|_| is_forced)
+                && let Err(problem) = self.log.reopen(path)
+            {
+                tracing::error!("{problem}; the access log stays in its old file");
+            }
             let now = match source.read().await {
                 Ok(now) => now,
                 Err(problem) => {
@@ -252,17 +289,27 @@ impl Balance {
                 }
             };
             let touched = changed_at(&self.config);
-            if now == text && touched == certificates {
-                continue;
+            if !is_forced {
+                if now == text && touched == certificates {
+                    continue;
+                }
+                // A file that is still being written may be valid and yet incomplete.
+                tokio::time::sleep(SETTLE).await;
+                if source.read().await.as_ref() != Ok(&now) {
+                    continue;
+                }
             }
             (text, certificates) = (now, touched);
             let applied = match Config::parse(&text) {
+                Ok(config) if config.serves_nothing() => Err(SERVES_NOTHING.to_owned()),
                 Ok(config) => self.apply(config).await,
                 Err(problem) => Err(problem),
             };
+            let name = source.name();
             match applied {
-                Ok(()) => tracing::info!("{} has changed, and so have we", source.name()),
-                Err(problem) => tracing::error!("{}: {problem}", source.name()),
+                Ok(()) if is_forced => tracing::info!("{name} was reloaded"),
+                Ok(()) => tracing::info!("{name} has changed and was reloaded"),
+                Err(problem) => tracing::error!("{name} was not applied: {problem}"),
             }
         }
     }
@@ -272,7 +319,6 @@ impl Balance {
         // Another balancer can have our addresses at once.
         self.keepers.clear();
         self.ports.clear();
-        self.stop.send_replace(true);
         let until = tokio::time::Instant::now() + patience;
         while self.open.load(Relaxed) > 0 && tokio::time::Instant::now() < until {
             tokio::time::sleep(Duration::from_millis(20)).await;

@@ -1,7 +1,7 @@
 //! Connections passed on byte for byte, whatever is spoken on them.
 
 use crate::config;
-use crate::net::dial::dial;
+use crate::net::dial::{ProxyHeader, dial};
 use crate::net::io::{Io, Stream};
 use crate::net::listen::{About, Serve, Served};
 use crate::net::relay::relay;
@@ -51,8 +51,8 @@ impl Pipe {
         let greeted = tokio::time::timeout(GREETING_MAX, greeted).await;
         let (io, client) = greeted.map_err(|_| Error::from(ErrorKind::TimedOut))??;
         let hash = hash::of(client.ip().to_canonical().to_string().as_bytes());
-        let greeting = rules.proxy_protocol.map(|it| proxy_protocol::write(it, client, local));
-        let greeting = greeting.unwrap_or_default();
+        let header = |version| ProxyHeader::Client { version, from: client, to: local };
+        let header = rules.proxy_protocol.map(header);
         let mut tried = Vec::new();
         // Nothing was sent yet, so any server will do.
         while let Some(mut ticket) =
@@ -60,7 +60,7 @@ impl Pipe {
         {
             tried.push(ticket.server.key);
             let server = &ticket.server;
-            let dialing = dial(&server.about.address, server.dialer.as_deref(), None, &greeting);
+            let dialing = dial(&server.about.address, server.dialer.as_deref(), None, header);
             let connected = tokio::time::timeout(rules.timeout.connect.0, dialing).await;
             let Ok(Ok(server)) = connected else {
                 ticket.failed();
@@ -77,6 +77,10 @@ impl Pipe {
 impl Serve for Pipe {
     fn connections_max(&self) -> usize {
         self.about.connections
+    }
+
+    fn terms(&self) -> String {
+        "tcp".to_owned()
     }
 
     fn serve(self: Arc<Self>, stream: TcpStream, about: About) -> Served {

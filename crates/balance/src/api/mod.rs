@@ -67,7 +67,12 @@ struct Call {
 impl Call {
     /// The value of a query's name; empty if it has none.
     fn query(&self, name: &str) -> Option<&str> {
-        self.query.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str())
+        self.queries(name).next()
+    }
+
+    /// All values of a name that may be repeated.
+    fn queries<'a>(&'a self, name: &str) -> impl Iterator<Item = &'a str> {
+        self.query.iter().filter(move |(known, _)| known == name).map(|(_, value)| value.as_str())
     }
 }
 
@@ -167,7 +172,7 @@ fn registration(id: &str, body: &[u8]) -> Result<Registration, Refused> {
     }
     let server = config::Server::deserialize(&about).map_err(|error| wrong(error.to_string()))?;
     server.check().map_err(wrong)?;
-    Ok(Registration { server, lease: lease.map(|lease| lease.0), ttl: None, check: None })
+    Ok(Registration { server, lease: lease.map(|lease| lease.0), ttl: None, instance: None })
 }
 
 /// A service with all its servers.
@@ -234,7 +239,7 @@ async fn take_apart(request: Request<Incoming>) -> Result<Call, Refused> {
     let query = parts.uri.query().unwrap_or_default().split('&').filter(|pair| !pair.is_empty());
     let query = query.map(|pair| {
         let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-        (decode(name), decode(value))
+        (decode(name), decode(&value.replace('+', " ")))
     });
     Ok(Call { method: parts.method, path: path.collect(), query: query.collect(), body: bytes })
 }
@@ -271,6 +276,10 @@ fn is_same(shown: &str, token: &str) -> bool {
 impl Serve for Api {
     fn connections_max(&self) -> usize {
         CONNECTIONS_MAX
+    }
+
+    fn terms(&self) -> String {
+        format!("api, token: {:?}", self.token)
     }
 
     fn serve(self: Arc<Self>, stream: TcpStream, about: About) -> Served {

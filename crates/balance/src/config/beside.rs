@@ -4,16 +4,17 @@ use super::{Config, Span};
 use serde::Deserialize;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-/// An address that the balancers stand ready for, and one of them has. Listeners at it can be opened by
-/// all.
+/// A floating IP address that exactly one of the balancers holds at a time. All of them can open
+/// listeners on it.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct Address {
-    /// The address.
+    /// The IPv4 address.
     pub address: Ipv4Addr,
-    /// The network interface that gets it.
+    /// The network interface that gets the address.
     pub interface: String,
-    /// After so long another balancer has it, if this one died: 6 s, and no less than 5 s.
+    /// The time after which another balancer takes over from one that died. It must be at least
+    /// `5s`. Default: `6s`.
     #[serde(default = "six_seconds")]
     pub lease: Span,
 }

@@ -1,6 +1,7 @@
 //! What can only be judged when all of a configuration is read. Every message says what to do.
 
-use super::{Config, PacketMode, Server, Service};
+use super::{Answer, Config, Http, PacketMode, Route, Server, Service};
+use hyper::http::uri::PathAndQuery;
 use std::collections::BTreeSet;
 
 /// Weights beyond this say nothing that smaller ones could not, and make hashes large.
@@ -55,6 +56,7 @@ impl Config {
             if http.service.is_none() && http.route.is_empty() {
                 return Err(format!("http at {} has no servers, service or route", http.listen));
             }
+            http.check_rules().map_err(|problem| format!("http at {}: {problem}", http.listen))?;
             if http.head_max < 8_192 {
                 let (at, seen) = (http.listen, http.head_max);
                 return Err(format!("http at {at}: head-max is {seen}, but must be at least 8192"));
@@ -64,15 +66,41 @@ impl Config {
             return Err(format!("tcp at {} has neither servers nor a service", tcp.listen));
         }
         let mut seen = BTreeSet::new();
-        let all = (self.http.iter().map(|http| http.listen))
-            .chain(self.tcp.iter().map(|tcp| tcp.listen))
-            .chain(self.forward.iter().map(|forward| forward.listen))
-            .chain(self.dns.iter().map(|dns| dns.listen))
-            .chain(self.api);
-        for listen in all.filter(|listen| listen.port() != 0) {
+        for listen in self.listen_addresses().filter(|listen| listen.port() != 0) {
             if !seen.insert(listen) {
                 return Err(format!("two listeners want {listen}; give one another port"));
             }
+        }
+        Ok(())
+    }
+}
+
+impl Http {
+    fn check_rules(&self) -> Result<(), String> {
+        self.request_headers.check()?;
+        self.response_headers.check()?;
+        self.route.iter().try_for_each(|route| {
+            route.check().map_err(|problem| format!("route \"{}\": {problem}", route.path))
+        })
+    }
+}
+
+impl Route {
+    fn check(&self) -> Result<(), String> {
+        self.request_headers.check()?;
+        self.response_headers.check()?;
+        if self.answer != Answer::Proxy && (self.strip_prefix || self.rewrite_prefix.is_some()) {
+            return Err("only a route with answer = \"proxy\" can change the path".to_owned());
+        }
+        let Some(prefix) = &self.rewrite_prefix else { return Ok(()) };
+        if self.strip_prefix {
+            return Err("it has both strip-prefix and rewrite-prefix; keep one".to_owned());
+        }
+        let parsed = PathAndQuery::try_from(prefix.as_str());
+        if !prefix.starts_with('/') || !parsed.is_ok_and(|parsed| parsed.path() == prefix) {
+            return Err(format!(
+                "rewrite-prefix is {prefix:?}; write a path without a query, such as \"/v1\""
+            ));
         }
         Ok(())
     }
@@ -89,6 +117,11 @@ impl Service {
         }
         if let Some(tls) = &self.tls {
             tls.check().map_err(|problem| format!("service \"{name}\": {problem}"))?;
+        }
+        if self.check.as_ref().is_some_and(|check| {
+            check.grpc.is_some() && (check.http.is_some() || !check.command.is_empty())
+        }) {
+            return Err(format!("service \"{name}\": a check with grpc has no http or command"));
         }
         if !matches!(self.proxy_protocol, None | Some(1 | 2)) {
             return Err(format!("service \"{name}\": proxy-protocol has the versions 1 and 2"));
@@ -167,6 +200,11 @@ mod tests {
             ("[[address]]\naddress = \"10.0.0.1\"\ninterface = \"a;b\"", "write eth0, say"),
             ("[[http]]\nlisten = \"127.0.0.1:1\"\nservice = \"web\"", "add [service.web]"),
             ("[[http]]\nlisten = \"127.0.0.1:1\"", "no servers"),
+            (
+                "[[http]]\nlisten = \"127.0.0.1:1\"\nservers = [\"a:1\"]\n\
+                 request-headers = { set = { Content-Length = \"1\" } }",
+                "manages the header Content-Length itself",
+            ),
             ("api = \"0.0.0.0:8500\"", "api-token-file"),
             (
                 "[[tcp]]\nlisten = \"127.0.0.1:1\"\nservers = [\"a:1\"]\n\

@@ -3,18 +3,19 @@
 use serde::Deserialize;
 use std::path::PathBuf;
 
-/// Servers are reached by TLS, and must prove who they are. `tls = {}` is enough for those whose
-/// certificate the system trusts and whose address is their name.
+/// TLS with the servers, whose certificates are always verified. `tls = {}` is enough if the system
+/// trusts the certificates and the servers are listed by the names in them.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 pub struct ServerTls {
-    /// Authorities in place of the system's: a PEM file.
+    /// A PEM file with the certificate authorities to trust. Default: those of the system.
     pub ca: Option<PathBuf>,
-    /// The name in the servers' certificates; the host of each one's address by default.
+    /// The name that the servers' certificates must have. Default: the host of each server's
+    /// address.
     pub name: Option<String>,
-    /// Our own certificate, for servers that ask who we are, and those between it and its root.
+    /// A PEM file with the balancer's client certificate, for mutual TLS. Default: none.
     pub certificate: Option<PathBuf>,
-    /// Its private key.
+    /// A PEM file with the private key of that certificate. Default: none.
     pub key: Option<PathBuf>,
 }
 

@@ -23,26 +23,7 @@ impl Span {
 
     /// What `text` says, if it is a time.
     pub fn read(text: &str) -> Option<Span> {
-        let unit_at = text.find(|c: char| !c.is_ascii_digit())?;
-        let (number, unit) = text.split_at(unit_at);
-        let number: u64 = number.parse().ok()?;
-        let ms = match unit {
-            "ms" => 1,
-            "s" => 1_000,
-            "m" => 60_000,
-            "h" => 3_600_000,
-            _ => return None,
-        };
-        Some(Span(Duration::from_millis(number.checked_mul(ms)?)))
-    }
-}
-
-impl<'de> Deserialize<'de> for Span {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Span, D::Error> {
-        let text = String::deserialize(from)?;
-        Span::read(&text).ok_or_else(|| {
-            D::Error::custom(format!("\"{text}\" is no time; write 250ms, 5s, 2m or 1h"))
-        })
+        super::units::duration(text).map(Span)
     }
 }
 

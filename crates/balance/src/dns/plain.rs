@@ -2,7 +2,8 @@
 //! answer is the question's own bytes with records behind them (RFC 1035, 4.1). Anything else is
 //! hickory's, and a test holds the two against each other.
 
-use super::{Responder, UDP_MAX, UDP_PLAIN, choose};
+use super::{Responder, UDP_MAX, UDP_PLAIN};
+use hickory_proto::rr::Name;
 use std::net::IpAddr;
 
 const HEADER_BYTES: usize = 12;
@@ -17,6 +18,7 @@ const TYPE_AAAA: u8 = 28;
 const TYPE_OPT: u8 = 41;
 
 struct Question<'a> {
+    domain: &'a Name,
     service: &'a str,
     kind: u8,
     /// The message up to the question's end.
@@ -27,24 +29,25 @@ struct Question<'a> {
 impl Responder {
     /// The answer, if this is the usual question and there are servers to tell.
     pub(super) fn answer_plain(&self, request: &[u8]) -> Option<Vec<u8>> {
-        let Question { service, kind, bytes, has_edns } = self.question(request)?;
+        let Question { domain, service, kind, bytes, has_edns } = self.question(request)?;
         let room = usize::from(UDP_PLAIN);
         if self.about.answers > (room - bytes.len() - OPT_BYTES) / RECORD_MAX {
             return None;
         }
-        let fits = |address: IpAddr| address.is_ipv4() == (kind == TYPE_A);
-        let found = choose(&self.service(service)?, None, fits, self.about.answers);
+        let fits =
+            |address: Option<IpAddr>| address.is_some_and(|it| it.is_ipv4() == (kind == TYPE_A));
+        let found = self.selection(domain, None).choose(&self.service(service)?, fits);
         let mut answer = Vec::with_capacity(room);
         answer.extend_from_slice(bytes);
         let mut count = 0;
-        for (at, (_, address)) in found.iter().enumerate() {
-            if found[..at].iter().any(|(_, told)| told.ip() == address.ip()) {
+        for (at, target) in found.iter().enumerate() {
+            if found[..at].iter().any(|told| told.address == target.address) {
                 continue;
             }
             // The name is a pointer to the question's.
             answer.extend_from_slice(&[0xc0, HEADER_BYTES as u8, 0, kind, 0, 1]);
             answer.extend_from_slice(&self.ttl().to_be_bytes());
-            let octets: &[u8] = match address.ip() {
+            let octets: &[u8] = match target.address? {
                 IpAddr::V4(address) => &address.octets(),
                 IpAddr::V6(address) => &address.octets(),
             };
@@ -61,14 +64,16 @@ impl Responder {
         (count > 0).then_some(answer)
     }
 
-    fn question<'a>(&self, request: &'a [u8]) -> Option<Question<'a>> {
+    fn question<'a>(&'a self, request: &'a [u8]) -> Option<Question<'a>> {
         // A query, with or without the wish for recursion, of one question.
         let [_, _, 0 | 1, _, 0, 1, 0, 0, 0, 0, 0, additionals, name @ ..] = request else {
             return None;
         };
         let (service, rest) = label(name)?;
         let rest = behind(rest, b"service")?;
-        let rest = self.domains.iter().find_map(|domain| domain.iter().try_fold(rest, behind))?;
+        let mut domains = self.domains.iter();
+        let (domain, rest) =
+            domains.find_map(|domain| Some((domain, domain.iter().try_fold(rest, behind)?)))?;
         let [0, 0, kind @ (TYPE_A | TYPE_AAAA), 0, 1, more @ ..] = rest else { return None };
         let has_edns = match (additionals, more) {
             (0, []) => false,
@@ -81,6 +86,7 @@ impl Responder {
             && name.len() - rest.len() < NAME_MAX;
         let service = std::str::from_utf8(service).ok().filter(|_| is_usual)?;
         Some(Question {
+            domain,
             service,
             kind: *kind,
             bytes: &request[..request.len() - more.len()],

@@ -1,6 +1,5 @@
 use super::*;
 use crate::config::Config;
-use hickory_proto::op::Query;
 
 fn responder(services: &str) -> Responder {
     let text = format!("[dns]\nlisten = \"127.0.0.1:8600\"\n{services}");
@@ -57,8 +56,9 @@ fn srv_records_have_ports_and_weights_and_their_targets_resolve() {
     let answer = ask(&responder, "_web._tcp.service.underpin.", RecordType::SRV);
     let mut records = data(&answer.answers);
     records.sort();
-    assert_eq!(records[0], "1 1 81 c0000202.addr.underpin.");
-    assert_eq!(records[2], "1 2 80 c0000201.addr.underpin.");
+    assert_eq!(records[..2], ["1 1 80 a.example.", "1 1 81 c0000202.addr.underpin."]);
+    assert_eq!(records[2], "1 1 82 20010db8000000000000000000000001.addr.underpin.");
+    assert_eq!(records[3], "1 2 80 c0000201.addr.underpin.");
     assert_eq!(answer.additionals.len(), 3);
     let target = ask(&responder, "c0000201.addr.underpin.", RecordType::A);
     assert_eq!(data(&target.answers), ["192.0.2.1"]);
@@ -87,6 +87,23 @@ fn drained_servers_are_not_told() {
     web.drain("192.0.2.1:80", true);
     let answer = ask(&responder, "web.service.underpin.", RecordType::A);
     assert_eq!(data(&answer.answers), ["192.0.2.2"]);
+}
+
+#[test]
+fn consuls_domain_has_no_panic_mode() {
+    let responder = responder("[service.web]\nservers = [\"192.0.2.1:80\"]");
+    responder.registry.service("web").expect("configured").tell("192.0.2.1:80", false, "down");
+    let answer = ask(&responder, "web.service.consul.", RecordType::A);
+    assert_eq!((answer.metadata.response_code, answer.answers.len()), (ResponseCode::NXDomain, 0));
+    assert_eq!(ask(&responder, "web.service.underpin.", RecordType::A).answers.len(), 1);
+}
+
+#[test]
+fn a_host_name_that_is_not_resolved_is_a_cname() {
+    let responder = responder("[service.web]\nservers = [\"a.example:80\"]");
+    let answer = ask(&responder, "web.service.consul.", RecordType::A);
+    assert_eq!(answer.answers[0].record_type(), RecordType::CNAME);
+    assert_eq!(data(&answer.answers), ["a.example."]);
 }
 
 #[test]

@@ -69,6 +69,25 @@ pub fn settle(headers: &mut HeaderMap) -> Result<(), &'static str> {
     Ok(())
 }
 
+/// The length that a request declares, which is left in one header. HTTP/2 frames a body without
+/// that header, so a false one must not reach an HTTP/1 server.
+pub fn request_length(
+    headers: &mut HeaderMap,
+    has_body: bool,
+) -> Result<Option<u64>, &'static str> {
+    const WRONG: &str = "the Content-Length does not match the body\n";
+    let mut declared = Declared::default();
+    for value in headers.get_all(CONTENT_LENGTH) {
+        declared.add_length(value.as_bytes()).map_err(|_| WRONG)?;
+    }
+    match declared.length {
+        Some(1..) if !has_body => return Err(WRONG),
+        Some(length) => drop(headers.insert(CONTENT_LENGTH, length.into())),
+        None => {}
+    }
+    Ok(declared.length)
+}
+
 /// Digits and nothing else: no sign, no space.
 pub fn number(digits: &[u8], radix: u32) -> Option<u64> {
     let next = |sum: u64, digit: &u8| {

@@ -1,15 +1,11 @@
-//! Headers that belong to a connection stay on it (RFC 9110, 7.6.1); servers are told who asks.
+//! Headers that belong to a connection stay on it (RFC 9110, 7.6.1).
 
 use bytes::Bytes;
 use hyper::HeaderMap;
 use hyper::header::{
-    CONNECTION, CONTENT_LENGTH, HOST, HeaderName, HeaderValue, PROXY_AUTHENTICATE,
-    PROXY_AUTHORIZATION, TE, TRAILER, TRANSFER_ENCODING, UPGRADE,
+    AUTHORIZATION, CONNECTION, CONTENT_LENGTH, COOKIE, HOST, HeaderName, HeaderValue,
+    PROXY_AUTHENTICATE, PROXY_AUTHORIZATION, TE, TRANSFER_ENCODING, UPGRADE, WWW_AUTHENTICATE,
 };
-
-const FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
-const FORWARDED_PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
-const FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
 
 /// Takes out what is meant for this connection only, and returns the protocol that it asks to change
 /// to, if it does.
@@ -35,9 +31,7 @@ pub fn strip_hop_by_hop(headers: &mut HeaderMap) -> Option<HeaderValue> {
     let trailers =
         headers.get(TE).is_some_and(|te| te.as_bytes().eq_ignore_ascii_case(b"trailers"));
     let upgrade = headers.remove(UPGRADE).filter(|_| upgrades);
-    for name in
-        [CONNECTION, TE, TRAILER, TRANSFER_ENCODING, PROXY_AUTHENTICATE, PROXY_AUTHORIZATION]
-    {
+    for name in [CONNECTION, TE, TRANSFER_ENCODING] {
         headers.remove(name);
     }
     headers.remove("keep-alive");
@@ -48,34 +42,59 @@ pub fn strip_hop_by_hop(headers: &mut HeaderMap) -> Option<HeaderValue> {
     upgrade
 }
 
-/// Adds who asks, how, and for which host.
-pub fn add_forwarded(
-    headers: &mut HeaderMap,
-    client: &HeaderValue,
-    secure: bool,
-    host: Option<HeaderValue>,
-) {
-    let mut way = Vec::new();
-    for known in headers.get_all(&FORWARDED_FOR) {
-        way.extend_from_slice(known.as_bytes());
-        way.extend_from_slice(b", ");
+/// Joins the `cookie` fields of an HTTP/2 request, since HTTP/1.1 allows one (RFC 9113, 8.2.3).
+pub fn join_cookies(headers: &mut HeaderMap) {
+    if headers.get_all(COOKIE).iter().nth(1).is_none() {
+        return;
     }
-    let client = match way.is_empty() {
-        true => Some(client.clone()),
-        false => {
-            way.extend_from_slice(client.as_bytes());
-            HeaderValue::from_maybe_shared(Bytes::from(way)).ok()
-        }
-    };
-    let proto = HeaderValue::from_static(if secure { "https" } else { "http" });
-    let all = [(FORWARDED_FOR, client), (FORWARDED_PROTO, Some(proto)), (FORWARDED_HOST, host)];
-    for (name, value) in all {
-        // What we can't say, the client must not say in our place.
-        match value {
-            Some(value) => drop(headers.insert(name, value)),
-            None => drop(headers.remove(name)),
-        }
+    let all: Vec<&[u8]> = headers.get_all(COOKIE).iter().map(HeaderValue::as_bytes).collect();
+    if let Ok(joined) = HeaderValue::from_maybe_shared(Bytes::from(all.join(&b"; "[..]))) {
+        headers.insert(COOKIE, joined);
     }
+}
+
+/// Announces a request body of unknown length as chunked. Left to itself, hyper would drop such a
+/// body from a GET or a HEAD.
+pub fn announce_body(headers: &mut HeaderMap) {
+    if !headers.contains_key(CONTENT_LENGTH) {
+        headers.insert(TRANSFER_ENCODING, HeaderValue::from_static("chunked"));
+    }
+}
+
+/// Whether a request or a response takes part in NTLM or Negotiate authentication. These schemes
+/// authenticate the connection, not the request (RFC 4559, 6).
+pub fn authenticates_connection(headers: &HeaderMap) -> bool {
+    let names = [AUTHORIZATION, PROXY_AUTHORIZATION, WWW_AUTHENTICATE, PROXY_AUTHENTICATE];
+    let mut values = names.iter().flat_map(|name| headers.get_all(name));
+    values.any(|value| is_connection_scheme(value.as_bytes()))
+}
+
+/// Whether the value of an `Authorization` header starts with such a scheme.
+pub fn is_connection_scheme(value: &[u8]) -> bool {
+    [&b"ntlm"[..], b"negotiate", b"nego2", b"kerberos"].iter().any(|scheme| {
+        value.get(..scheme.len()).is_some_and(|start| start.eq_ignore_ascii_case(scheme))
+    })
+}
+
+/// Whether a field may follow a body. Those that frame, route or authenticate a message may not,
+/// since a recipient might merge them into the head (RFC 9110, 6.5.1).
+pub fn may_be_trailer(name: &str) -> bool {
+    const FORBIDDEN: [&str; 13] = [
+        "authorization",
+        "connection",
+        "content-encoding",
+        "content-length",
+        "content-type",
+        "host",
+        "keep-alive",
+        "proxy-connection",
+        "set-cookie",
+        "te",
+        "trailer",
+        "transfer-encoding",
+        "upgrade",
+    ];
+    !FORBIDDEN.iter().any(|forbidden| forbidden.eq_ignore_ascii_case(name))
 }
 
 #[cfg(test)]
@@ -107,15 +126,5 @@ mod tests {
     fn an_upgrade_is_told() {
         let mut map = headers(&[("connection", "keep-alive, Upgrade"), ("upgrade", "websocket")]);
         assert_eq!(strip_hop_by_hop(&mut map), Some(HeaderValue::from_static("websocket")));
-    }
-
-    #[test]
-    fn the_client_is_added_behind_those_before_us() {
-        let mut map = headers(&[("x-forwarded-for", "192.0.2.1"), ("x-forwarded-proto", "gopher")]);
-        let client = HeaderValue::from_static("192.0.2.2");
-        add_forwarded(&mut map, &client, true, Some(HeaderValue::from_static("a.example")));
-        assert_eq!(map["x-forwarded-for"], "192.0.2.1, 192.0.2.2");
-        assert_eq!(map["x-forwarded-proto"], "https");
-        assert_eq!(map["x-forwarded-host"], "a.example");
     }
 }

@@ -1,79 +1,76 @@
 //! A port that speaks HTTP: which service a request is for, and how it gets there.
+//!
+//! ```text
+//! client ─▶ plain ──────────────────────────────────────────▶ server     simple HTTP/1.1 requests
+//!        ├▶ hyper (HTTP/1) ─┬▶ answer ─▶ proxy ─▶ link ─────▶ server     everything else
+//!        └▶ http2::server ──┘          └▶ redirect, pac
+//! ```
 
 mod access;
 mod body;
+mod client;
 mod declared;
+mod flow;
+mod forwarded;
 mod headers;
+mod http2;
+mod interim;
 mod limit;
+mod link;
 mod pac;
 mod plain;
 mod pool;
+mod prepare;
 mod proxy;
 mod redirect;
-mod streams;
+mod retry;
+mod route;
 mod upgrade;
 
 pub use access::{AccessLog, Entry};
-pub use body::{Body, Flow};
+pub use body::Body;
+pub use client::Listener;
 pub(crate) use declared::settle;
-pub(crate) use headers::strip_hop_by_hop;
+pub use flow::{Flow, Source};
+pub(crate) use headers::{announce_body, strip_hop_by_hop};
 pub use limit::Limiter;
 pub use pool::Pool;
 
 use crate::config::{self, Answer};
-use crate::net::alarm::after;
-use crate::net::io::{Io, Stream};
-use crate::net::listen::{About, Open, Serve, Served};
-use crate::net::{proxy_protocol, tls};
-use crate::registry::{Registry, Service};
+use crate::net::tls;
+use crate::registry::Registry;
 use bytes::Bytes;
-use hyper::body::{Body as _, Incoming};
-use hyper::ext::Protocol;
+use client::Client;
+use forwarded::Origin;
+use h2::ext::Protocol;
+use hyper::body::Body as _;
 use hyper::header::{CONNECTION, CONTENT_TYPE, HOST, HeaderValue, RETRY_AFTER};
-use hyper::server::conn::{http1, http2};
-use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode, Version};
-use hyper_util::rt::{TokioIo, TokioTimer};
-use std::convert::Infallible;
-use std::io::{Error, ErrorKind, Result};
-use std::net::{IpAddr, SocketAddr};
+use interim::Interims;
+use route::{HeaderEdits, Route};
+use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::time::Duration;
-use streams::Streams;
-use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
+use upgrade::Tunnel;
 
-/// Requests at a time on an HTTP/2 connection.
-const STREAMS_MAX: u32 = 200;
-/// How often a silent HTTP/2 client is asked whether it is still there.
-const PING_EVERY: Duration = Duration::from_secs(30);
-
-/// What a port serves, made from its configuration once. Connections keep the one they began with.
+/// What a port serves, made from its configuration. A reload replaces it.
 pub struct Site {
     about: config::Http,
+    /// The most specific ones come first.
     routes: Vec<Route>,
+    /// For responses to requests that have no route.
+    response_headers: HeaderEdits,
     tls: Option<TlsAcceptor>,
     limiter: Option<Arc<Limiter>>,
     log: AccessLog,
 }
 
-struct Route {
-    host: Option<String>,
-    path: String,
-    answer: Answer,
-    service: Arc<Service>,
-}
-
-/// A client's connection, as its requests see it.
-struct Client {
-    site: Arc<Site>,
-    address: SocketAddr,
-    /// Its IP address, as servers are told it.
-    forwarded: HeaderValue,
-    /// Lets everything through once HTTP ends on it; HTTP/2 needs no such gate.
-    gate: Option<Arc<AtomicBool>>,
-    _open: Open,
+/// A client's request in any version of HTTP.
+struct Inbound {
+    request: Request<Source>,
+    interims: Interims,
+    /// The client's side of the tunnel, if it asks to change the protocol.
+    tunnel: Option<Tunnel>,
 }
 
 impl Site {
@@ -83,199 +80,123 @@ impl Site {
         registry: &Registry,
         limiter: Option<Arc<Limiter>>,
         log: AccessLog,
-    ) -> std::result::Result<Site, String> {
+    ) -> Result<Site, String> {
         let tls = tls::acceptor(&about.tls, &[b"h2", b"http/1.1"])?;
-        let route = |host: &Option<String>, path: &str, answer, service: &str| {
+        let listed = about.route.iter().map(|route| (Some(route), &route.service));
+        let mut routes = Vec::new();
+        for (route, service) in listed.chain(about.service.iter().map(|name| (None, name))) {
             let service = registry.service(service);
             let service = service.ok_or_else(|| format!("{}: no such service", about.listen))?;
-            Ok::<_, String>(Route { host: host.clone(), path: path.to_owned(), answer, service })
-        };
-        let mut routes = Vec::new();
-        for it in &about.route {
-            routes.push(route(&it.host, &it.path, it.answer, &it.service)?);
+            routes.push(Route::new(about, route, service));
         }
-        if let Some(service) = &about.service {
-            routes.push(route(&None, "/", Answer::Proxy, service)?);
-        }
-        // What says more comes first: a host before none, a whole one before a star, longer paths.
-        routes.sort_by_key(|route| {
-            let host = route.host.as_ref().map(|host| (!host.starts_with("*."), host.len()));
-            std::cmp::Reverse((host, route.path.len()))
-        });
-        Ok(Site { about: about.clone(), routes, tls, limiter, log })
+        routes.sort_by_key(|route| std::cmp::Reverse(route.specificity()));
+        let response_headers = HeaderEdits::new([&about.response_headers]);
+        Ok(Site { about: about.clone(), routes, response_headers, tls, limiter, log })
     }
 
     fn route(&self, host: &str, path: &str) -> Option<&Route> {
         let host = without_port(host);
-        let fits = |route: &&Route| {
-            let host_fits = route.host.as_ref().is_none_or(|pattern| tls::covers(pattern, host));
-            host_fits && is_below(path, &route.path)
-        };
-        self.routes.iter().find(fits)
+        self.routes.iter().find(|route| route.matches(host, path))
     }
 
-    async fn connection(self: Arc<Self>, mut stream: TcpStream, about: About) -> Result<()> {
-        let (head_timeout, send_timeout) = (self.about.head_timeout.0, self.about.send_timeout.0);
-        let head_until = after(head_timeout);
-        let greeted = async {
-            let mut address = about.client;
-            // Small answers should not wait for more to come. A socket that can't do it still works.
-            let _ = stream.set_nodelay(true);
-            if self.about.proxy_protocol {
-                address = proxy_protocol::read(&mut stream).await?.unwrap_or(address);
-            }
-            let Some(tls) = &self.tls else {
-                let mut io = Io::new(Stream::Plain(stream));
-                let http2 = io.speaks_http2().await?;
-                return Ok::<_, Error>((io, http2, address));
-            };
-            let stream = tls.accept(stream).await?;
-            let http2 = stream.get_ref().1.alpn_protocol() == Some(b"h2");
-            Ok((Io::new(Stream::Tls(Box::new(stream.into()))), http2, address))
-        };
-        let greeted = tokio::time::timeout_at(head_until, greeted).await;
-        let (mut io, http2, address) = greeted.map_err(|_| Error::from(ErrorKind::TimedOut))??;
-        io.limit_sending(send_timeout);
-        let gate = (!http2).then(Arc::<AtomicBool>::default);
-        let mut stop = about.stop;
-        let forwarded = HeaderValue::try_from(address.ip().to_canonical().to_string());
-        let forwarded = forwarded.map_err(Error::other)?;
-        let (site, _open) = (Arc::clone(&self), about.open);
-        let client = Arc::new(Client { site, address, forwarded, gate, _open });
-        if let Some(gate) = &client.gate {
-            if plain::serve(&client, &mut io, &stop, head_until).await? == plain::Next::Ended {
-                return Ok(());
-            }
-            io.guard(Arc::clone(gate));
+    /// Where a request goes, or the response that refuses it.
+    fn admit(
+        &self,
+        request: &mut Request<Source>,
+        origin: &Origin,
+    ) -> Result<&Route, Box<Response<Body>>> {
+        let refuse = |status, what: &'static str| Box::new(text(status, what));
+        let bad = |what| refuse(StatusCode::BAD_REQUEST, what);
+        check_target(request).map_err(bad)?;
+        let has_body = !request.body().has_ended();
+        let length = declared::request_length(request.headers_mut(), has_body).map_err(bad)?;
+        if request.method() == Method::CONNECT
+            && request.extensions().get::<Protocol>().is_none_or(|it| it.as_str() == "h2c")
+        {
+            let what = "this is no forward proxy; it can't CONNECT elsewhere\n";
+            let mut response = refuse(StatusCode::METHOD_NOT_ALLOWED, what);
+            // What an HTTP/1 client sends next need not be HTTP.
+            response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+            return Err(response);
         }
-        let service = service_fn(move |request| answer(Arc::clone(&client), request));
-        let head_max = self.about.head_max;
-        let stopping = async move {
-            // The sender lives as long as the whole balancer.
-            let _ = stop.wait_for(|stop| *stop).await;
-        };
-        // Errors of a connection are its client's business: it went away, or sent what was refused.
-        if http2 {
-            let connection = http2::Builder::new(Streams { send_timeout })
-                .timer(TokioTimer::new())
-                .max_header_list_size(head_max as u32)
-                .max_concurrent_streams(STREAMS_MAX)
-                .enable_connect_protocol()
-                .keep_alive_interval(PING_EVERY)
-                .serve_connection(TokioIo::new(io), service);
-            let mut connection = std::pin::pin!(connection);
-            tokio::select! {
-                _ = connection.as_mut() => return Ok(()),
-                () = stopping => connection.as_mut().graceful_shutdown(),
-            }
-            let _ = connection.await;
-        } else {
-            let connection = http1::Builder::new()
-                .timer(TokioTimer::new())
-                .header_read_timeout(head_timeout)
-                .max_header_size(head_max)
-                .max_buf_size(head_max + 8_192)
-                .serve_connection(TokioIo::new(io), service)
-                .with_upgrades();
-            let mut connection = std::pin::pin!(connection);
-            tokio::select! {
-                // The request that was handed over is read before the connection may count as idle.
-                biased;
-                _ = connection.as_mut() => return Ok(()),
-                () = stopping => connection.as_mut().graceful_shutdown(),
-            }
-            let _ = connection.await;
+        if let Some(limiter) = &self.limiter
+            && let Err(wait) = limiter.request(origin.client)
+        {
+            let what = "too many requests; slow down\n";
+            let mut response = refuse(StatusCode::TOO_MANY_REQUESTS, what);
+            response.headers_mut().insert(RETRY_AFTER, wait.as_secs().max(1).into());
+            return Err(response);
         }
-        Ok(())
+        if length.zip(self.about.body_max).is_some_and(|(length, max)| length > max) {
+            let (status, what) = proxy::TOO_LARGE;
+            return Err(refuse(status, what));
+        }
+        let path = if request.uri().path() == "*" { "/" } else { request.uri().path() };
+        let route = self.route(&host(request), path);
+        route.ok_or_else(|| refuse(StatusCode::NOT_FOUND, "no service has this host and path\n"))
     }
 }
 
-impl Serve for Site {
-    fn connections_max(&self) -> usize {
-        self.about.connections
-    }
-
-    fn serve(self: Arc<Self>, stream: TcpStream, about: About) -> Served {
-        Box::pin(async move {
-            let client = about.client;
-            if let Err(error) = self.connection(stream, about).await {
-                tracing::debug!(%client, %error, "a connection came to nothing");
-            }
-        })
-    }
-}
-
-async fn answer(
-    client: Arc<Client>,
-    request: Request<Incoming>,
-) -> std::result::Result<Response<Body>, Infallible> {
-    let site = Arc::clone(&client.site);
-    let mut entry = Entry::new(&site.log, client.address, &request);
-    let response = match judge(&client, &request) {
-        Err(refusal) => *refusal,
+/// Answers a request that the plain relay did not take.
+async fn answer(client: &Arc<Client>, mut inbound: Inbound) -> Response<Body> {
+    let site = client.site();
+    let request = &mut inbound.request;
+    let asked = HeaderValue::try_from(host(request)).ok().filter(|host| !host.is_empty());
+    let trusted = &site.about.trusted_proxies;
+    let origin = Origin::new(client.ip(), client.secure, asked, request.headers(), trusted);
+    let address = match origin.client == client.ip() {
+        true => client.address,
+        false => SocketAddr::new(origin.client, 0),
+    };
+    let mut entry = Entry::new(&site.log, address, request);
+    let (mut response, edits) = match site.admit(request, &origin) {
+        Err(refusal) => (*refusal, &site.response_headers),
         Ok(route) => {
             entry.service = Some(Arc::clone(&route.service));
-            match route.answer {
-                Answer::Proxy => return Ok(proxy::forward(&client, route, request, entry).await),
+            let response = match route.answer {
+                Answer::Proxy => {
+                    let context = proxy::Context { client, site: &site, route, origin: &origin };
+                    let mut response = context.forward(inbound, entry).await;
+                    route.response_headers.apply(response.headers_mut(), &origin);
+                    return response;
+                }
                 Answer::Redirect => {
-                    redirect::answer(route, &request, StatusCode::TEMPORARY_REDIRECT)
+                    redirect::answer(route, request, StatusCode::TEMPORARY_REDIRECT)
                 }
                 Answer::PermanentRedirect => {
-                    redirect::answer(route, &request, StatusCode::PERMANENT_REDIRECT)
+                    redirect::answer(route, request, StatusCode::PERMANENT_REDIRECT)
                 }
-                Answer::Pac => pac::answer(&route.service, &request),
-            }
+                Answer::Pac => pac::answer(&route.service, request),
+            };
+            (response, &route.response_headers)
         }
     };
+    edits.apply(response.headers_mut(), &origin);
     entry.answered(response.status(), response.body().size_hint().lower());
-    Ok(response)
+    response
 }
 
-/// Where a request goes, or why it goes nowhere.
-fn judge<'a>(
-    client: &'a Client,
-    request: &Request<Incoming>,
-) -> std::result::Result<&'a Route, Box<Response<Body>>> {
-    let site = &client.site;
-    let body_max = site.about.body_max.unwrap_or(u64::MAX);
+/// Checks that a request names one host and a target that every server reads in the same way.
+fn check_target(request: &Request<Source>) -> Result<(), &'static str> {
     let mut hosts = request.headers().get_all(HOST).iter();
     let (first, second) = (hosts.next(), hosts.next());
     if second.is_some() || (first.is_none() && request.version() == Version::HTTP_11) {
-        return Err(Box::new(text(StatusCode::BAD_REQUEST, "a request must name one host\n")));
+        return Err("a request must name one host\n");
     }
     if first.is_some_and(|host| !host.as_bytes().is_ascii()) {
-        let what = "the host is not in ASCII; write an international name as xn--...\n";
-        return Err(Box::new(text(StatusCode::BAD_REQUEST, what)));
+        return Err("the host is not in ASCII; write an international name as xn--...\n");
     }
-    if request.method() == Method::CONNECT && request.extensions().get::<Protocol>().is_none() {
-        let what = "this is no forward proxy; it can't CONNECT elsewhere\n";
-        let mut response = text(StatusCode::METHOD_NOT_ALLOWED, what);
-        if request.version() != Version::HTTP_2 {
-            // What the client sends next need not be HTTP.
-            response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
-        }
-        return Err(Box::new(response));
+    if request.uri().authority().is_some_and(|authority| authority.as_str().contains('@')) {
+        return Err("the target must not contain a user name\n");
     }
-    if let Some(limiter) = &site.limiter
-        && let Err(wait) = limiter.request(client.address.ip())
-    {
-        let mut response = text(StatusCode::TOO_MANY_REQUESTS, "too many requests; slow down\n");
-        response.headers_mut().insert(RETRY_AFTER, wait.as_secs().max(1).into());
-        return Err(Box::new(response));
+    if request.uri().path() == "*" && request.method() != Method::OPTIONS {
+        return Err("only OPTIONS can have the target *\n");
     }
-    if request.body().size_hint().lower() > body_max {
-        return Err(Box::new(text(
-            StatusCode::PAYLOAD_TOO_LARGE,
-            "the body is larger than allowed here\n",
-        )));
-    }
-    let route = site.route(&host(request), request.uri().path());
-    route
-        .ok_or_else(|| Box::new(text(StatusCode::NOT_FOUND, "no service has this host and path\n")))
+    Ok(())
 }
 
 /// The host that a request is for, with its port if it has one.
-fn host(request: &Request<Incoming>) -> String {
+fn host(request: &Request<Source>) -> String {
     let header = || request.headers().get(HOST)?.to_str().ok();
     let authority = request.uri().authority().map(|authority| authority.as_str());
     authority.or_else(header).unwrap_or_default().to_owned()
@@ -288,12 +209,6 @@ fn without_port(host: &str) -> &str {
     }
 }
 
-/// Whether `path` is `parent` or lies below it, by whole segments.
-fn is_below(path: &str, parent: &str) -> bool {
-    let parent = parent.strip_suffix('/').unwrap_or(parent);
-    path.strip_prefix(parent).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-}
-
 /// A short answer of our own.
 pub(crate) fn text(status: StatusCode, text: impl Into<Bytes>) -> Response<Body> {
     let mut response = Response::new(Body::Full(text.into()));
@@ -303,31 +218,9 @@ pub(crate) fn text(status: StatusCode, text: impl Into<Bytes>) -> Response<Body>
     response
 }
 
-impl Client {
-    fn ip(&self) -> IpAddr {
-        self.address.ip().to_canonical()
-    }
-
-    /// HTTP ends here; what follows is passed on as it is.
-    fn open_gate(&self) {
-        if let Some(gate) = &self.gate {
-            gate.store(true, Relaxed);
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn paths_match_by_whole_segments() {
-        assert!(is_below("/", "/") && is_below("/a", "/"));
-        assert!(
-            is_below("/api", "/api") && is_below("/api/x", "/api") && is_below("/api/x", "/api/")
-        );
-        assert!(!is_below("/apis", "/api") && !is_below("/", "/api"));
-    }
 
     #[test]
     fn a_port_is_no_part_of_a_host() {

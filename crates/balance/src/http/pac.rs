@@ -2,9 +2,8 @@
 //! its own, so that its connections and caches stay in one place, and the others behind it in an order
 //! of their own, should it be gone: rendezvous hashing (Thaler and Ravishankar, 1998) by weight.
 
-use super::{Body, text};
+use super::{Body, Source, text};
 use crate::registry::Service;
-use hyper::body::Incoming;
 use hyper::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderValue};
 use hyper::{Request, Response, StatusCode};
 use protocols::balance::hash;
@@ -37,7 +36,7 @@ function FindProxyForURL(url, host) {
 "#;
 
 /// The script for a service of proxies.
-pub fn answer(service: &Service, _request: &Request<Incoming>) -> Response<Body> {
+pub fn answer(service: &Service, _request: &Request<Source>) -> Response<Body> {
     let mut response = text(StatusCode::OK, script(service));
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/x-ns-proxy-autoconfig"));

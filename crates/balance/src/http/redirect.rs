@@ -1,15 +1,14 @@
 //! Sending clients to a server themselves: the answer is a line, and the body, however large, never
 //! passes here.
 
-use super::{Body, Route, host, text};
+use super::{Body, Route, Source, host, text};
 use crate::registry::Wish;
-use hyper::body::Incoming;
 use hyper::header::{CACHE_CONTROL, HeaderValue, LOCATION};
 use hyper::{Request, Response, StatusCode, Uri};
 use protocols::balance::hash;
 
 /// Tells the client which server to ask. 307 and 308 keep the method and the body.
-pub fn answer(route: &Route, request: &Request<Incoming>, status: StatusCode) -> Response<Body> {
+pub fn answer(route: &Route, request: &Request<Source>, status: StatusCode) -> Response<Body> {
     let client = hash::of(request.uri().path().as_bytes());
     let Some(ticket) = route.service.pick(Wish { client, ..Wish::default() }) else {
         return text(StatusCode::SERVICE_UNAVAILABLE, "no server of this service is available\n");

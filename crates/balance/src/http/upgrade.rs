@@ -8,21 +8,38 @@ use super::{Body, text};
 use crate::config::Protocol;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use h2::ext;
 use hyper::header::{CONNECTION, HeaderValue, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_KEY, UPGRADE};
 use hyper::http::{request, response};
 use hyper::upgrade::OnUpgrade;
-use hyper::{Method, Response, StatusCode, ext};
+use hyper::{Method, Response, StatusCode};
+use hyper_util::rt::TokioIo;
 use std::hash::{BuildHasher, Hasher, RandomState};
+use std::pin::Pin;
+use tokio::io::{AsyncRead, AsyncWrite};
 
 /// What a WebSocket's server adds to the key to show that it has understood (RFC 6455, 1.3).
 const MARK: &[u8] = b"258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
+
+/// A connection or an HTTP/2 stream that no longer carries HTTP messages.
+pub trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
+
+/// One side of a tunnel. It becomes available once the response that agrees to it has passed.
+pub type Tunnel = Pin<Box<dyn Future<Output = Option<Box<dyn Duplex>>> + Send>>;
+
+/// The tunnel that an HTTP/1 connection becomes.
+pub fn http1_tunnel(upgrade: OnUpgrade) -> Tunnel {
+    Box::pin(async { Some(Box::new(TokioIo::new(upgrade.await.ok()?)) as Box<dyn Duplex>) })
+}
 
 /// A client that asks to change the protocol.
 pub struct Change {
     /// To which.
     protocol: HeaderValue,
     /// Its side, once the protocol has changed.
-    pub client: OnUpgrade,
+    pub client: Tunnel,
     /// Whether it asked by an extended CONNECT.
     by_connect: bool,
     key: Option<HeaderValue>,
@@ -33,14 +50,11 @@ impl Change {
     pub fn asked(
         parts: &mut request::Parts,
         upgrade: Option<HeaderValue>,
-        client: Option<OnUpgrade>,
+        client: Option<Tunnel>,
     ) -> Option<Change> {
         let by_connect = parts.extensions.remove::<ext::Protocol>();
         let named = by_connect.as_ref().and_then(|it| HeaderValue::from_str(it.as_str()).ok());
-        // Speaking HTTP/2 without TLS is a matter between neighbours, and a server that did it would
-        // get requests that nobody here has judged.
-        let protocol =
-            named.or(upgrade).filter(|it| !it.as_bytes().eq_ignore_ascii_case(b"h2c"))?;
+        let protocol = named.or(upgrade).filter(|it| !offers_h2c(it))?;
         let key = parts.headers.get(SEC_WEBSOCKET_KEY).cloned();
         Some(Change { protocol, client: client?, by_connect: by_connect.is_some(), key })
     }
@@ -49,7 +63,9 @@ impl Change {
     pub fn ask(&self, parts: &mut request::Parts, http: Protocol) {
         match http {
             Protocol::Http1 => {
-                parts.method = Method::GET;
+                if self.by_connect {
+                    parts.method = Method::GET;
+                }
                 parts.headers.insert(CONNECTION, HeaderValue::from_static("upgrade"));
                 parts.headers.insert(UPGRADE, self.protocol.clone());
                 if self.by_connect && self.is_websocket() {
@@ -65,8 +81,8 @@ impl Change {
         }
     }
 
-    /// Tells the client that the server agreed.
-    pub fn agree(&self, parts: &mut response::Parts) {
+    /// Tells the client that the server agreed, to the protocol `chosen` if it named one.
+    pub fn agree(&self, parts: &mut response::Parts, chosen: Option<HeaderValue>) {
         if self.by_connect {
             parts.status = StatusCode::OK;
             parts.headers.remove(SEC_WEBSOCKET_ACCEPT);
@@ -74,7 +90,7 @@ impl Change {
         }
         parts.status = StatusCode::SWITCHING_PROTOCOLS;
         parts.headers.insert(CONNECTION, HeaderValue::from_static("upgrade"));
-        parts.headers.insert(UPGRADE, self.protocol.clone());
+        parts.headers.insert(UPGRADE, chosen.unwrap_or_else(|| self.protocol.clone()));
         if self.is_websocket()
             && !parts.headers.contains_key(SEC_WEBSOCKET_ACCEPT)
             && let Some(key) = &self.key
@@ -93,6 +109,12 @@ impl Change {
     fn is_websocket(&self) -> bool {
         self.protocol.as_bytes().eq_ignore_ascii_case(b"websocket")
     }
+}
+
+/// An upgrade to HTTP/2 is never passed on: the requests that followed would bypass the routes.
+fn offers_h2c(protocols: &HeaderValue) -> bool {
+    let mut offered = protocols.as_bytes().split(|byte| *byte == b',');
+    offered.any(|protocol| protocol.trim_ascii().eq_ignore_ascii_case(b"h2c"))
 }
 
 /// 16 bytes that nothing cached can have been an answer to.

@@ -1,11 +1,12 @@
 //! The way to servers: TCP, and where the service says so, TLS with a server that proves who it is.
 
 use super::io::Stream;
-use super::tls;
+use super::{proxy_protocol, tls};
 use crate::config::{Protocol, ServerTls, Service};
 use protocols::balance::hash;
 use std::collections::BTreeMap;
 use std::io::{Error, Result};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::net::TcpStream;
@@ -51,7 +52,8 @@ pub fn dialers(services: &BTreeMap<String, Service>) -> std::result::Result<Dial
 }
 
 impl Dialer {
-    fn new(about: &ServerTls) -> std::result::Result<Dialer, String> {
+    /// Reads the certificates that `about` names.
+    pub fn new(about: &ServerTls) -> std::result::Result<Dialer, String> {
         let mut made_of = format!("{about:?}").into_bytes();
         let mut read = |path: &Path| {
             let bytes = std::fs::read(path);
@@ -114,17 +116,34 @@ impl Dialer {
     }
 }
 
-/// Opens a connection to the server at `address`, which first gets `greeting` as it is.
+/// The PROXY protocol header that a server gets before anything else.
+#[derive(Clone, Copy, Debug)]
+pub enum ProxyHeader {
+    /// For a client's traffic: the client's address, and the one that it connected to.
+    Client { version: u8, from: SocketAddr, to: SocketAddr },
+    /// For a health check, which is the balancer's own connection.
+    Local { version: u8 },
+}
+
+/// Opens a connection to the server at `address`.
 pub async fn dial(
     address: &str,
     dialer: Option<&Dialer>,
     http: Option<Protocol>,
-    greeting: &[u8],
+    header: Option<ProxyHeader>,
 ) -> Result<Stream> {
     let mut stream = TcpStream::connect(address).await?;
     let _ = stream.set_nodelay(true);
-    if !greeting.is_empty() {
-        tokio::io::AsyncWriteExt::write_all(&mut stream, greeting).await?;
+    if let Some(header) = header {
+        let bytes = match header {
+            ProxyHeader::Client { version, from, to } => proxy_protocol::write(version, from, to),
+            // Like HAProxy, we name the connection's own addresses, since version 1 has no LOCAL.
+            ProxyHeader::Local { version: 1 } => {
+                proxy_protocol::write(1, stream.local_addr()?, stream.peer_addr()?)
+            }
+            ProxyHeader::Local { .. } => proxy_protocol::local(),
+        };
+        tokio::io::AsyncWriteExt::write_all(&mut stream, &bytes).await?;
     }
     match dialer {
         Some(dialer) => dialer.secure(stream, address, http).await,

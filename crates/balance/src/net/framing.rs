@@ -96,6 +96,11 @@ impl Framing {
         self.clear
     }
 
+    /// Whether the body of a request is incomplete.
+    pub fn is_in_body(&self) -> bool {
+        matches!(self.state, State::Body(_) | State::ChunkSize | State::Chunk(_) | State::Trailers)
+    }
+
     /// A whole line, its end included.
     fn read(&mut self, line: &[u8]) -> Result<(), Unclear> {
         let Some(line) = line.strip_suffix(b"\r\n") else {

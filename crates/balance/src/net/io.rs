@@ -3,9 +3,11 @@
 
 use super::alarm::{Alarm, after};
 use super::framing::Framing;
+use super::interim::Outbox;
 use bytes::{Buf, Bytes};
 use std::future::poll_fn;
 use std::io::{ErrorKind, IoSlice};
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -24,7 +26,12 @@ const PREFACE: &[u8] = b"PRI * HTTP/2.0";
 /// answers 400 and closes.
 const REFUSED: &[u8] = b"\0\r\n\r\n";
 
-/// A client's connection.
+/// How long the rest of an unread request body is discarded before the connection closes, and how
+/// long the client may pause meanwhile. nginx has the same limits.
+const LINGER_MAX: Duration = Duration::from_secs(30);
+const LINGER_SILENCE: Duration = Duration::from_secs(5);
+
+/// A connection to a client or a server.
 #[derive(Debug)]
 pub struct Io {
     stream: Stream,
@@ -35,6 +42,18 @@ pub struct Io {
     /// When that time is over, while a write waits.
     send_until: Option<Instant>,
     alarm: Alarm,
+    /// Interim responses to write between hyper's messages.
+    outbox: Option<Arc<Outbox>>,
+    /// Whether bytes are discarded without an error once the peer has stopped to read.
+    ignores_broken_pipe: bool,
+    linger: Option<Linger>,
+}
+
+/// The deadlines of a connection that is half closed.
+#[derive(Clone, Copy, Debug)]
+struct Linger {
+    until: Instant,
+    silent_until: Instant,
 }
 
 /// What is below HTTP.
@@ -64,6 +83,32 @@ impl Io {
             send_timeout: None,
             send_until: None,
             alarm: Alarm::default(),
+            outbox: None,
+            ignores_broken_pipe: false,
+            linger: None,
+        }
+    }
+
+    /// A connection to an HTTP/1 server. Such a server may answer before it has read the request
+    /// and then close. A failed write must not hide that answer, so only reads report the end.
+    pub fn to_server(stream: Stream, send_timeout: Duration) -> Io {
+        Io { send_timeout: Some(send_timeout), ignores_broken_pipe: true, ..Io::new(stream) }
+    }
+
+    /// Also writes the interim responses that are put into `outbox`.
+    pub fn send_interims(&mut self, outbox: Arc<Outbox>) {
+        self.outbox = Some(outbox);
+    }
+
+    /// The address that the client connected to.
+    pub fn local_addr(&self) -> std::io::Result<SocketAddr> {
+        self.tcp().local_addr()
+    }
+
+    fn tcp(&self) -> &TcpStream {
+        match &self.stream {
+            Stream::Plain(stream) => stream,
+            Stream::Tls(stream) => stream.get_ref().0,
         }
     }
 
@@ -104,10 +149,7 @@ impl Io {
 
     /// Waits until the client has closed the connection. One that has sent more by then may stay unnoticed.
     pub async fn hung_up(&self) {
-        let tcp = match &self.stream {
-            Stream::Plain(stream) => stream,
-            Stream::Tls(stream) => stream.get_ref().0,
-        };
+        let tcp = self.tcp();
         // The cheaper way to wait, but it does not tell what happened.
         let _ = poll_fn(|cx| tcp.poll_read_ready(cx)).await;
         let ready = tcp.ready(Interest::READABLE).await;
@@ -131,6 +173,55 @@ impl Io {
         let Some(timeout) = self.send_timeout.filter(|_| !is_tunnel) else { return written };
         let until = *self.send_until.get_or_insert_with(|| after(timeout));
         self.alarm.poll(cx, until).map(|()| Err(ErrorKind::TimedOut.into()))
+    }
+
+    /// Replaces the error of a write to a peer that has closed with `success`, if that is wanted.
+    fn forgive<T>(&self, result: std::io::Result<T>, success: T) -> std::io::Result<T> {
+        match result.as_ref().map_err(std::io::Error::kind) {
+            Err(ErrorKind::BrokenPipe | ErrorKind::ConnectionReset) if self.ignores_broken_pipe => {
+                Ok(success)
+            }
+            _ => result,
+        }
+    }
+
+    /// Writes waiting interim responses. Unless the stream is `between_messages`, it only finishes
+    /// those of which a part is already written.
+    fn poll_interims(
+        &mut self,
+        cx: &mut Context<'_>,
+        between_messages: bool,
+    ) -> Poll<std::io::Result<()>> {
+        let Some(outbox) = self.outbox.clone() else { return Poll::Ready(Ok(())) };
+        outbox.poll_drain(cx, between_messages, |cx, bytes| {
+            self.send(cx, |stream, cx| stream.poll_write(cx, bytes))
+        })
+    }
+
+    fn is_in_body(&self) -> bool {
+        let is_http = |gate: &&Gate| !gate.closed && !gate.opened.load(Relaxed);
+        self.gate.as_ref().filter(is_http).is_some_and(|gate| gate.framing.is_in_body())
+    }
+
+    /// Discards the rest of a request body. If the socket were closed with unread bytes, the kernel
+    /// would reset the connection, and a client that is still writing would never see its response
+    /// (RFC 9112, 9.6).
+    fn poll_linger(&mut self, cx: &mut Context<'_>, mut linger: Linger) -> Poll<()> {
+        let mut discarded = [0; 16 << 10];
+        while self.is_in_body() && Instant::now() < linger.until {
+            let mut buffer = ReadBuf::new(&mut discarded);
+            match Pin::new(&mut *self).poll_read(cx, &mut buffer) {
+                Poll::Ready(Ok(())) if !buffer.filled().is_empty() => {
+                    linger.silent_until = after(LINGER_SILENCE);
+                }
+                Poll::Ready(_) => break,
+                Poll::Pending => {
+                    self.linger = Some(linger);
+                    return self.alarm.poll(cx, linger.silent_until.min(linger.until));
+                }
+            }
+        }
+        Poll::Ready(())
     }
 }
 
@@ -186,7 +277,10 @@ impl AsyncWrite for Io {
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<std::io::Result<usize>> {
-        self.get_mut().send(cx, |stream, cx| stream.poll_write(cx, bytes))
+        let this = self.get_mut();
+        ready!(this.poll_interims(cx, false))?;
+        let written = ready!(this.send(cx, |stream, cx| stream.poll_write(cx, bytes)));
+        Poll::Ready(this.forgive(written, bytes.len()))
     }
 
     fn poll_write_vectored(
@@ -194,7 +288,10 @@ impl AsyncWrite for Io {
         cx: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<std::io::Result<usize>> {
-        self.get_mut().send(cx, |stream, cx| stream.poll_write_vectored(cx, slices))
+        let this = self.get_mut();
+        ready!(this.poll_interims(cx, false))?;
+        let written = ready!(this.send(cx, |stream, cx| stream.poll_write_vectored(cx, slices)));
+        Poll::Ready(this.forgive(written, slices.iter().map(|slice| slice.len()).sum()))
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -202,15 +299,27 @@ impl AsyncWrite for Io {
     }
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<std::io::Result<()>> {
-        match self.stream {
+        let this = self.get_mut();
+        // hyper flushes only after it has written all that it had buffered.
+        ready!(this.poll_interims(cx, true))?;
+        match this.stream {
             // Nothing is held back, so this says nothing about whether the client reads.
             Stream::Plain(_) => Poll::Ready(Ok(())),
-            Stream::Tls(_) => self.get_mut().send(cx, Stream::poll_flush),
+            Stream::Tls(_) => this.send(cx, Stream::poll_flush).map(|sent| this.forgive(sent, ())),
         }
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<std::io::Result<()>> {
-        self.get_mut().send(cx, Stream::poll_shutdown)
+        let this = self.get_mut();
+        if this.linger.is_none() {
+            ready!(this.send(cx, Stream::poll_shutdown))?;
+            if !this.is_in_body() {
+                return Poll::Ready(Ok(()));
+            }
+        }
+        let new = || Linger { until: after(LINGER_MAX), silent_until: after(LINGER_SILENCE) };
+        let linger = this.linger.unwrap_or_else(new);
+        this.poll_linger(cx, linger).map(Ok)
     }
 }
 

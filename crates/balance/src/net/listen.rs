@@ -1,6 +1,7 @@
-//! Accepting connections. What is served may change at any time: each connection is served as the
-//! configuration said when it came, to its end.
+//! Accepts connections. What a port serves may change at any time. If the change affects open
+//! connections, or the port is closed, they are asked to end after their current requests.
 
+use super::task::Task;
 use rustix::net::sockopt::set_ip_freebind;
 use rustix::net::{AddressFamily, SocketFlags, SocketType, bind, socket_with};
 use std::future::Future;
@@ -11,7 +12,6 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpSocket, TcpStream, UdpSocket};
 use tokio::sync::watch;
-use tokio::task::JoinHandle;
 
 /// Connections that wait to be accepted.
 const WAITING_MAX: u32 = 1_024;
@@ -43,6 +43,9 @@ pub fn open_udp(address: SocketAddr, anywhere: bool) -> std::io::Result<UdpSocke
 pub trait Serve: Send + Sync {
     /// Connections at a time.
     fn connections_max(&self) -> usize;
+    /// The settings that a connection is bound to once it is accepted. When a reload changes them,
+    /// open connections are asked to stop.
+    fn terms(&self) -> String;
     /// Serves one to its end.
     fn serve(self: Arc<Self>, stream: TcpStream, about: About) -> Served;
 }
@@ -59,6 +62,12 @@ pub struct About {
     pub stop: watch::Receiver<bool>,
     /// While this lives, the connection counts.
     pub open: Open,
+}
+
+/// Waits until a connection should take no new requests.
+pub async fn stopped(mut stop: watch::Receiver<bool>) {
+    // The sender is dropped only after it has sent true.
+    let _ = stop.wait_for(|stop| *stop).await;
 }
 
 /// Counts open connections.
@@ -79,43 +88,44 @@ impl Drop for Open {
     }
 }
 
-/// A port and what it serves. Dropping it closes the port and no connection.
+/// A port and what it serves. Dropping it closes the port and asks its connections to stop.
 pub struct Port {
-    serves: watch::Sender<Arc<dyn Serve>>,
-    accepting: JoinHandle<()>,
+    serving: watch::Sender<Serving>,
+    _accepting: Task,
+}
+
+struct Serving {
+    serves: Arc<dyn Serve>,
+    /// Shared by all connections that were accepted under the same terms.
+    stop: watch::Sender<bool>,
 }
 
 impl Port {
     /// Serves new connections to `listener`.
-    pub fn open(
-        listener: TcpListener,
-        serves: Arc<dyn Serve>,
-        stop: &watch::Receiver<bool>,
-        all: &Arc<AtomicUsize>,
-    ) -> Port {
-        let (serves, serving) = watch::channel(serves);
-        let accepting = tokio::spawn(accept(listener, serving, stop.clone(), Arc::clone(all)));
-        Port { serves, accepting }
+    pub fn open(listener: TcpListener, serves: Arc<dyn Serve>, all: &Arc<AtomicUsize>) -> Port {
+        let serving = watch::Sender::new(Serving { serves, stop: watch::Sender::new(false) });
+        let accepting = Task::spawn(accept(listener, serving.subscribe(), Arc::clone(all)));
+        Port { serving, _accepting: accepting }
     }
 
     /// Serves new connections in another way.
     pub fn serve(&self, serves: Arc<dyn Serve>) {
-        self.serves.send_replace(serves);
+        self.serving.send_modify(|serving| {
+            if serving.serves.terms() != serves.terms() {
+                std::mem::replace(&mut serving.stop, watch::Sender::new(false)).send_replace(true);
+            }
+            serving.serves = serves;
+        });
     }
 }
 
 impl Drop for Port {
     fn drop(&mut self) {
-        self.accepting.abort();
+        self.serving.borrow().stop.send_replace(true);
     }
 }
 
-async fn accept(
-    listener: TcpListener,
-    serving: watch::Receiver<Arc<dyn Serve>>,
-    stop: watch::Receiver<bool>,
-    all: Arc<AtomicUsize>,
-) {
+async fn accept(listener: TcpListener, serving: watch::Receiver<Serving>, all: Arc<AtomicUsize>) {
     let here = Arc::new(AtomicUsize::new(0));
     loop {
         let (stream, client) = match listener.accept().await {
@@ -127,13 +137,16 @@ async fn accept(
                 continue;
             }
         };
-        let serves = Arc::clone(&serving.borrow());
+        let (serves, stop) = {
+            let serving = serving.borrow();
+            (Arc::clone(&serving.serves), serving.stop.subscribe())
+        };
         if here.load(Relaxed) >= serves.connections_max() {
             // Closing at once tells the client more than a queue that never moves.
             continue;
         }
         let (here, all) = (Open::new(&here), Open::new(&all));
-        let about = About { client, stop: stop.clone(), open: here };
+        let about = About { client, stop, open: here };
         tokio::spawn(async move {
             serves.serve(stream, about).await;
             drop(all);

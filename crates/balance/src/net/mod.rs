@@ -3,8 +3,10 @@
 pub mod alarm;
 pub mod dial;
 pub mod framing;
+pub mod interim;
 pub mod io;
 pub mod listen;
 pub mod proxy_protocol;
 pub mod relay;
+pub mod task;
 pub mod tls;

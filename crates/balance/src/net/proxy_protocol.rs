@@ -90,15 +90,17 @@ pub fn write(version: u8, client: SocketAddr, to: SocketAddr) -> Vec<u8> {
             header.extend([0x21, 0x21, 0, 36]);
             [from.octets(), to.octets()].concat()
         }
-        _ => {
-            header.extend([0x20, 0, 0, 0]);
-            return header;
-        }
+        _ => return local(),
     };
     header.extend(addresses);
     header.extend(client.port().to_be_bytes());
     header.extend(to.port().to_be_bytes());
     header
+}
+
+/// The version 2 header for a connection that has no client behind it.
+pub fn local() -> Vec<u8> {
+    [&SIGNATURE[..], &[0x20, 0, 0, 0]].concat()
 }
 
 fn wrong(what: &str) -> Error {

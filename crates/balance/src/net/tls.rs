@@ -1,12 +1,11 @@
 //! TLS by rustls: certificates from files, chosen by the name that the client asks for.
 
 use crate::config::Certificate;
-use std::fmt::Debug;
 use std::path::Path;
 use std::sync::Arc;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
-use tokio_rustls::rustls::pki_types::pem::PemObject;
+use tokio_rustls::rustls::pki_types::pem::{self, PemObject};
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::server::{ClientHello, ResolvesServerCert};
 use tokio_rustls::rustls::sign::CertifiedKey;
@@ -55,8 +54,10 @@ pub fn read(
     certificate: &Path,
     key: &Path,
 ) -> Result<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>), String> {
-    let failed = |path: &Path, what: &dyn Debug| {
-        format!("{}: no PEM file that can be used: {what:?}", path.display())
+    let failed = |path: &Path, error: &pem::Error| match error {
+        pem::Error::Io(error) => format!("cannot read {}: {error}", path.display()),
+        pem::Error::NoItemsFound => format!("{}: holds no private key in PEM", path.display()),
+        _ => format!("{}: not a valid PEM file: {error}", path.display()),
     };
     let chain: Vec<CertificateDer<'static>> = CertificateDer::pem_file_iter(certificate)
         .and_then(Iterator::collect)

@@ -3,8 +3,9 @@
 //! A server that registered is a *record*; that it is drained is a *mark* of its own, so that the
 //! server's next renewal elsewhere can't undo it.
 
-use super::{Lease, Registration, Registry, Service};
-use crate::config::{self, Check, Span};
+use super::{CheckSpec, HttpRequest, Instance, Lease, Probe, Question};
+use super::{Registration, Registry, Schedule, Service, Status};
+use crate::config::{self, Check};
 use protocols::balance::Micros;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -31,8 +32,44 @@ pub struct Record {
     pub forget: bool,
     /// What somebody told of its health, and why.
     told: Option<(bool, String)>,
-    /// A path to ask, or none for a connection; how often and how long, in milliseconds.
-    check: Option<(Option<String>, u64, u64)>,
+    /// Whether a good report was a warning.
+    #[serde(default)]
+    warns: bool,
+    /// One check in the form that balancers without `instance` read and write.
+    check: Option<SimpleCheck>,
+    #[serde(default)]
+    instance: Option<Instance>,
+}
+
+/// A path to ask, or none for a connection; how often and how long, in milliseconds.
+type SimpleCheck = (Option<String>, u64, u64);
+
+/// The first check of `instance` that has a simple form.
+fn to_simple(instance: &Instance) -> Option<SimpleCheck> {
+    let schedules = instance.checks.iter().filter_map(|check| check.schedule.as_ref());
+    schedules.filter(|it| it.probe.port.is_none()).find_map(|schedule| {
+        let path = match &schedule.probe.question {
+            Question::Tcp => None,
+            Question::Http(request) => Some(request.path.clone()),
+            Question::Grpc(_) => return None,
+        };
+        Some((path, schedule.every.as_millis() as u64, schedule.timeout.as_millis() as u64))
+    })
+}
+
+fn from_simple(id: &str, (path, every, timeout): &SimpleCheck) -> Instance {
+    let question = path.as_deref().map_or(Question::Tcp, |it| Question::Http(HttpRequest::get(it)));
+    let [every, timeout] = [*every, *timeout].map(Duration::from_millis);
+    let Check { rise, fall, .. } = Check::default();
+    let check = CheckSpec {
+        id: format!("service:{id}:1"),
+        name: format!("service:{id}"),
+        notes: String::new(),
+        initial: Status::Passing,
+        deregister_after: None,
+        schedule: Some(Schedule { probe: Probe::new(question), every, timeout, rise, fall }),
+    };
+    Instance { checks: vec![check], ..Instance::default() }
 }
 
 impl Registry {
@@ -56,17 +93,15 @@ impl Registry {
 
     /// Another balancer was told of a server. `is_new` unless it was taken over before.
     pub(crate) fn adopt(&self, service: &str, record: &Record, is_new: bool) {
-        let Record { server, lease, forget, told, check } = record;
+        let Record { server, lease, forget, told, warns, check, instance } = record;
         let id = &server.id;
         let known = self.service(service).is_some_and(|it| it.has(id));
         if !is_new && known {
             return;
         }
-        let check = check.clone().map(|(http, every, timeout)| {
-            let [every, timeout] = [every, timeout].map(|ms| Span(Duration::from_millis(ms)));
-            Check { http, every, timeout, ..Check::default() }
-        });
-        let registration = Registration { server: server.clone(), lease: None, ttl: None, check };
+        let instance = instance.clone().or_else(|| Some(from_simple(id, check.as_ref()?)));
+        let registration =
+            Registration { server: server.clone(), lease: None, ttl: None, instance };
         self.enter(service, registration);
         let Some(service) = self.service(service) else { return };
         service.change(id, |member, now| {
@@ -74,8 +109,11 @@ impl Registry {
             member.lease =
                 lease.map(|ms| Lease { time: ms * 1_000, until: Micros::MAX, forget: *forget });
             if let Some((good, remark)) = told {
-                member.health.tell(now, *good);
-                member.remark.clone_from(remark);
+                member.report(
+                    now,
+                    if *warns { Status::Warning } else { Status::of(*good) },
+                    remark,
+                );
             }
         });
     }
@@ -102,10 +140,7 @@ impl Registry {
     /// Nobody has heard of a server in time that should say how it is.
     pub(crate) fn miss(&self, service: &str, id: &str) {
         if let Some(service) = self.service(service) {
-            service.change(id, |member, now| {
-                member.health.tell(now, false);
-                member.remark = "nobody said in time that it is well".to_owned();
-            });
+            service.change(id, |member, now| member.miss(now));
         }
     }
 
@@ -134,18 +169,15 @@ impl Service {
     fn record(&self, id: &str) -> Option<Record> {
         let state = self.lock();
         let member = state.members.iter().find(|member| member.server.about.id == id)?;
-        let ms = |span: Span| span.0.as_millis() as u64;
-        let told = member.lease.filter(|lease| !lease.forget).and(member.health.checked());
+        let told = member.reported();
         member.registered.then(|| Record {
             server: member.server.about.clone(),
             lease: member.lease.map(|lease| lease.time / 1_000),
             forget: member.lease.is_some_and(|lease| lease.forget),
-            told: told.map(|good| (good, member.remark.clone())),
-            check: member
-                .check
-                .as_ref()
-                .filter(|check| check.command.is_empty())
-                .map(|check| (check.http.clone(), ms(check.every), ms(check.timeout))),
+            told: told.map(|status| (status != Status::Critical, member.remark.clone())),
+            warns: told == Some(Status::Warning),
+            check: member.instance.as_deref().and_then(to_simple),
+            instance: member.instance.as_deref().cloned(),
         })
     }
 }

@@ -1,23 +1,17 @@
 //! Asking servers whether they are well.
 
-use super::{Member, Registry, Server, Service, micros};
-use crate::config::{Check, Protocol};
-use crate::http::Body;
-use crate::net::dial::dial;
-use bytes::Bytes;
-use hyper::Request;
-use hyper::client::conn::http2::handshake;
-use hyper::header::USER_AGENT;
-use hyper_util::rt::{TokioExecutor, TokioIo};
+use super::{CheckSpec, HttpRequest, Member, Probe, Question, Registry, Server, Service};
+use super::{Status, micros};
+use crate::config::Check;
 use protocols::balance::hash;
 use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::Command;
 
 /// How often we look for what is due.
 const TICK: Duration = Duration::from_millis(100);
+const LATE: &str = "no answer in time";
 
 /// Checks all servers that want it, and lets time pass for the others, as long as it is polled.
 pub async fn keep_checking(registry: Arc<Registry>) {
@@ -29,6 +23,9 @@ pub async fn keep_checking(registry: Arc<Registry>) {
         for service in registry.services() {
             for (server, check) in service.due_checks() {
                 tokio::spawn(ask(Arc::clone(&service), server, check));
+            }
+            for (server, spec) in service.due_own_checks() {
+                tokio::spawn(ask_own(Arc::clone(&service), server, spec));
             }
         }
     }
@@ -42,7 +39,8 @@ impl Service {
         let rules = Arc::clone(&state.rules);
         let due = state.members.iter_mut().filter(|member| member.check_at <= now);
         let due = due.filter_map(|member: &mut Member| {
-            let check = member.check.as_ref().or(rules.check.as_ref())?.clone();
+            let check =
+                rules.check.clone().filter(|_| member.checks.iter().all(|it| it.is_ttl()))?;
             // The first checks run at once, later ones of many servers not all together.
             let every = micros(check.every.0).max(1);
             let apart = if member.health.checked().is_none() { every } else { 0 };
@@ -51,6 +49,22 @@ impl Service {
             Some((Arc::clone(&member.server), check))
         });
         due.collect()
+    }
+
+    /// The servers' own checks that are due now.
+    fn due_own_checks(&self) -> Vec<(Arc<Server>, CheckSpec)> {
+        let (now, mut due) = (self.shared.now(), Vec::new());
+        for member in &mut self.lock().members {
+            for index in 0..member.checks.len() {
+                let check = &member.checks[index];
+                if let Some(schedule) = check.spec.schedule.as_ref().filter(|_| check.due <= now) {
+                    let next = now + micros(schedule.every);
+                    due.push((Arc::clone(&member.server), check.spec.clone()));
+                    Arc::make_mut(&mut member.checks)[index].due = next;
+                }
+            }
+        }
+        due
     }
 
     fn checked(&self, id: &str, check: &Check, result: Result<String, String>) {
@@ -68,72 +82,38 @@ impl Service {
     }
 }
 
+/// Runs the service's check on one server.
 async fn ask(service: Arc<Service>, server: Arc<Server>, check: Check) {
-    let address = &server.about.address;
     let asked = async {
-        match (&check.http, check.command.split_first()) {
-            (Some(path), _) if service.rules().protocol == Protocol::Http2 => {
-                http2(&server, path).await
+        let question = match (&check.http, &check.grpc, check.command.split_first()) {
+            (Some(path), ..) => Question::Http(HttpRequest::get(path)),
+            (None, Some(name), _) => Question::Grpc(name.clone()),
+            (None, None, None) => Question::Tcp,
+            (None, None, Some((program, arguments))) => {
+                return command(&server.about.address, program, arguments).await;
             }
-            (Some(path), _) => http(&server, path).await,
-            (None, Some((program, arguments))) => command(address, program, arguments).await,
-            (None, None) => dial(address, server.dialer.as_deref(), None, &[])
-                .await
-                .map(|_| "it accepts connections".to_owned())
-                .map_err(|error| error.to_string()),
+        };
+        match Probe::new(question).ask(&server, &service.rules()).await {
+            (Status::Passing, remark) => Ok(remark),
+            (Status::Warning | Status::Critical, remark) => Err(remark),
         }
     };
     let result = tokio::time::timeout(check.timeout.0, asked).await;
-    let result = result.unwrap_or_else(|_| Err("no answer in time".to_owned()));
+    let result = result.unwrap_or_else(|_| Err(LATE.to_owned()));
     service.checked(&server.about.id, &check, result);
 }
 
-/// A request by hand: all that matters is the first line of the answer.
-async fn http(server: &Server, path: &str) -> Result<String, String> {
-    let address = &server.about.address;
-    let asked = async {
-        let mut stream =
-            dial(address, server.dialer.as_deref(), Some(Protocol::Http1), &[]).await?;
-        let request = format!(
-            "GET {path} HTTP/1.1\r\nHost: {address}\r\nUser-Agent: underpin-check\r\n\
-             Connection: close\r\n\r\n"
-        );
-        stream.write_all(request.as_bytes()).await?;
-        let mut line = Vec::with_capacity(64);
-        let mut rest = stream.take(64);
-        while !line.contains(&b'\n') && rest.read_buf(&mut line).await? > 0 {}
-        Ok::<_, std::io::Error>(line)
-    };
-    let line = asked.await.map_err(|error| error.to_string())?;
-    let line = String::from_utf8_lossy(&line);
-    let line = line.lines().next().unwrap_or_default().trim_end();
-    let status = line.strip_prefix("HTTP/1.").and_then(|rest| rest.get(2..5));
-    match status.and_then(|status| status.parse::<u16>().ok()) {
-        Some(200..=399) => Ok(format!("{path}: {line}")),
-        Some(_) => Err(format!("{path}: {line}")),
-        None => Err(format!("{path}: no HTTP answer")),
-    }
-}
-
-/// The same in HTTP/2, on a connection of its own: a server that takes no new ones is not well.
-async fn http2(server: &Server, path: &str) -> Result<String, String> {
-    let (address, dialer) = (&server.about.address, server.dialer.as_deref());
-    let scheme = if dialer.is_some() { "https" } else { "http" };
-    let asked = async {
-        let request = Request::get(format!("{scheme}://{address}{path}"))
-            .header(USER_AGENT, "underpin-check")
-            .body(Body::Full(Bytes::new()))?;
-        let stream = dial(address, dialer, Some(Protocol::Http2), &[]).await?;
-        let (mut sender, connection) =
-            handshake(TokioExecutor::new(), TokioIo::new(stream)).await?;
-        // It ends with its sender, who is told of errors.
-        tokio::spawn(async move { drop(connection.await) });
-        let status = sender.send_request(request).await?.status();
-        Ok::<_, Box<dyn std::error::Error + Send + Sync>>(status)
-    };
-    let status = asked.await.map_err(|error| format!("{path}: {error}"))?;
-    let said = format!("{path}: HTTP/2 {status}");
-    if status.is_success() || status.is_redirection() { Ok(said) } else { Err(said) }
+/// Runs one of a server's own checks.
+async fn ask_own(service: Arc<Service>, server: Arc<Server>, spec: CheckSpec) {
+    let (Some(schedule), rules) = (&spec.schedule, service.rules()) else { return };
+    let result = tokio::time::timeout(schedule.timeout, schedule.probe.ask(&server, &rules)).await;
+    let (status, output) = result.unwrap_or_else(|_| (Status::Critical, LATE.to_owned()));
+    service.change(&server.about.id, |member, now| {
+        // The server may have registered again with other checks meanwhile.
+        if let Some(index) = member.checks.iter().position(|check| check.spec == spec) {
+            member.record(index, now, status, &output);
+        }
+    });
 }
 
 async fn command(address: &str, program: &str, arguments: &[String]) -> Result<String, String> {

@@ -18,6 +18,8 @@ pub struct Health {
     checked: Option<bool>,
     /// Checks in a row that said otherwise.
     against: u32,
+    /// Whether one of the server's own checks is critical.
+    is_critical: bool,
     /// Failed requests in a row.
     failures: u32,
     ejected_until: Micros,
@@ -35,7 +37,7 @@ impl Health {
 
     /// Whether nothing speaks against it.
     pub fn is_well(&self, now: Micros) -> bool {
-        self.checked != Some(false) && !self.is_ejected(now)
+        self.checked != Some(false) && !self.is_critical && !self.is_ejected(now)
     }
 
     /// What the checks concluded.
@@ -72,6 +74,15 @@ impl Health {
         }
         self.checked = Some(good);
         self.against = 0;
+    }
+
+    /// Notes whether one of the server's own checks is critical.
+    pub fn set_critical(&mut self, now: Micros, is_critical: bool) {
+        if self.is_critical && !is_critical {
+            self.back_since = Some(now);
+            self.failures = 0;
+        }
+        self.is_critical = is_critical;
     }
 
     /// A request ended. Returns whether the server should be left out now; [`Health::eject`] does it,

@@ -9,7 +9,9 @@ mod beside;
 mod checks;
 mod counts;
 mod health;
+mod instance;
 mod member;
+mod probe;
 mod retry;
 mod ticket;
 
@@ -17,10 +19,12 @@ pub(crate) use beside::{Record, Topic};
 pub use checks::keep_checking;
 pub use counts::{Counts, LATENCY_BOUNDS_MS, ServerCounts};
 pub use health::micros;
+pub use instance::{CheckSpec, CheckState, Instance, Schedule, Status};
 pub use member::Server;
+pub use probe::{HttpRequest, Probe, Question};
 pub use ticket::{Ticket, Wish};
 
-use crate::config::{self, Check};
+use crate::config;
 use crate::net::dial::{Dialer, Dialers};
 use health::{Health, openings};
 use member::{Lease, Member};
@@ -76,8 +80,9 @@ struct State {
     balancer: Balancer,
     /// What the balancer was told last.
     known: Vec<balance::Server>,
-    /// Who was drained and who was well then. In panic mode the balancer need not care, but others do.
-    seen: Vec<(bool, bool)>,
+    /// Whether each member was drained and well then, and its revision. The balancer need not care,
+    /// but those who watch the registry do.
+    seen: Vec<(bool, bool, u64)>,
     budget: Budget,
 }
 
@@ -98,6 +103,17 @@ pub struct View {
     pub in_flight: u32,
     /// What the last check said.
     pub remark: String,
+    /// What it registered through Consul's API.
+    pub instance: Option<Arc<Instance>>,
+    /// Its own checks.
+    pub checks: Arc<Vec<CheckState>>,
+}
+
+impl View {
+    /// Its health in Consul's terms.
+    pub fn status(&self) -> Status {
+        self.checks.iter().map(|check| check.status).fold(Status::of(self.well), Status::max)
+    }
 }
 
 /// A server that registers itself.
@@ -109,8 +125,8 @@ pub struct Registration {
     pub lease: Option<Duration>,
     /// When it counts as ill unless somebody says that it is well.
     pub ttl: Option<Duration>,
-    /// Its own check.
-    pub check: Option<Check>,
+    /// Its metadata and its own checks, if it registers through Consul's API.
+    pub instance: Option<Instance>,
 }
 
 impl Default for Registry {
@@ -263,6 +279,8 @@ impl Service {
             drained: member.is_drained(),
             in_flight: state.balancer.in_flight(known.key),
             remark: member.remark.clone(),
+            instance: member.instance.clone(),
+            checks: Arc::clone(&member.checks),
         });
         views.collect()
     }
@@ -276,9 +294,13 @@ impl Service {
 
     /// Somebody knows how the server is: `remark` says why.
     pub fn tell(&self, id: &str, good: bool, remark: &str) -> bool {
+        self.report(id, Status::of(good), remark)
+    }
+
+    /// The same with one of Consul's three statuses. Returns whether there is such a server.
+    pub fn report(&self, id: &str, status: Status, remark: &str) -> bool {
         let found = self.change(id, |member, now| {
-            member.health.tell(now, good);
-            member.remark = remark.to_owned();
+            member.report(now, status, remark);
             if let Some(lease) = &mut member.lease {
                 lease.until = now + lease.time;
             }
@@ -311,7 +333,7 @@ impl Service {
     fn register(&self, registration: Registration) {
         let now = self.shared.now();
         let mut state = self.lock();
-        let Registration { server, lease, ttl, check } = registration;
+        let Registration { server, lease, ttl, instance } = registration;
         let lease = match (lease, ttl) {
             (Some(time), _) => Some((micros(time), true)),
             (None, Some(time)) => Some((micros(time), false)),
@@ -322,15 +344,15 @@ impl Service {
         let known = state.members.iter_mut().find(|member| member.server.about.id == server.id);
         match known {
             Some(member) => {
-                member.server = member.server.renewed(&server, &dialer);
+                member.describe(member.server.renewed(&server, &dialer), instance, now);
                 member.lease = lease;
-                member.check = check;
             }
             None => {
                 let health =
                     if state.members.is_empty() { Health::default() } else { Health::joined(now) };
-                let member = Member::new(&server, &dialer, health, now);
-                state.members.push(Member { registered: true, lease, check, ..member });
+                let mut member = Member::new(&server, &dialer, health, now);
+                member.describe(Arc::clone(&member.server), instance, now);
+                state.members.push(Member { registered: true, lease, ..member });
             }
         }
         let changed = state.refresh(now);
@@ -378,14 +400,16 @@ impl Service {
         let mut state = self.lock();
         let late = |member: &Member| member.lease.is_some_and(|lease| lease.until < now);
         state.members.retain(|member| !(late(member) && member.lease.is_some_and(|l| l.forget)));
-        for member in state.members.iter_mut().filter(|member| late(member)) {
-            if member.health.checked() != Some(false) {
-                member.health.tell(now, false);
-                member.remark = "nobody said in time that it is well".to_owned();
-            }
-        }
+        state.members.iter_mut().filter(|member| late(member)).for_each(|member| member.miss(now));
+        let is_expired = |member: &&Member| member.checks.iter().any(|it| it.is_expired(now));
+        let expired = state.members.iter().filter(is_expired);
+        let expired: Vec<String> = expired.map(|member| member.server.about.id.clone()).collect();
         let changed = state.refresh(now);
         drop(state);
+        for id in expired {
+            tracing::info!(service = %self.name, server = %id, "deregistered: a check stayed critical");
+            self.remove(&id);
+        }
         if changed {
             self.shared.changed();
         }
@@ -479,7 +503,9 @@ impl State {
                 balance::Server { key: *key, weight: about.weight, open }
             })
             .collect();
-        let seen = seen.iter().map(|&(drained, well, _)| (drained, well)).collect();
+        let seen = (seen.iter().zip(&self.members))
+            .map(|(&(drained, well, _), member)| (drained, well, member.revision))
+            .collect();
         let news = servers != self.known || seen != self.seen;
         self.seen = seen;
         if servers != self.known {

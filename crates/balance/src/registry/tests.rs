@@ -64,7 +64,7 @@ fn a_new_configuration_keeps_servers_that_stay_and_those_that_registered() {
     let (registry, web) = registry("servers = [\"a:1\", \"b:1\"]");
     let held = web.pick(Wish::default()).expect("both are there");
     let server = config::Server::at("c:1");
-    let registration = Registration { server, lease: None, ttl: None, check: None };
+    let registration = Registration { server, lease: None, ttl: None, instance: None };
     registry.register("web", registration);
     registry.define(&services("servers = [\"b:1\", \"a:1\"]\nalgorithm = \"least-connections\""));
     let ids: Vec<_> = web.view().iter().map(|view| view.server.about.id.clone()).collect();
@@ -81,7 +81,7 @@ fn a_lease_that_ran_out_is_the_end_of_its_server() {
     let mut version = registry.version();
     let lease = Some(Duration::from_millis(20));
     let server = config::Server::at("c:1");
-    registry.register("web", Registration { server, lease, ttl: None, check: None });
+    registry.register("web", Registration { server, lease, ttl: None, instance: None });
     assert_eq!(web.view().len(), 2);
     assert!(version.has_changed().expect("the registry lives"));
     version.mark_unchanged();
@@ -96,7 +96,7 @@ fn a_server_that_must_call_is_ill_when_it_does_not() {
     let (registry, web) = registry("servers = [\"a:1\"]");
     let ttl = Some(Duration::from_millis(20));
     let server = config::Server::at("c:1");
-    registry.register("web", Registration { server, lease: None, ttl, check: None });
+    registry.register("web", Registration { server, lease: None, ttl, instance: None });
     std::thread::sleep(Duration::from_millis(30));
     registry.tick();
     assert!(!web.view()[1].well);

@@ -54,7 +54,7 @@ fn two() -> (Arc<Table>, [(Arc<Registry>, Sharing); 2]) {
 
 fn register(registry: &Registry, address: &str, lease_ms: u64) {
     let (server, lease) = (config::Server::at(address), Some(Duration::from_millis(lease_ms)));
-    registry.register("web", Registration { server, lease, ttl: None, check: None });
+    registry.register("web", Registration { server, lease, ttl: None, instance: None });
 }
 
 fn rounds(sides: &mut [(Arc<Registry>, Sharing); 2]) {

@@ -1,7 +1,7 @@
 //! What must hold whether the relay or hyper has the request.
 
 use crate::support::{
-    BY_HYPER, Server, Whole, body, free, get_with, header, raw, read_head, start, until,
+    BY_HYPER, NEVER, Server, Whole, body, free, get_with, header, raw, read_head, start, until,
 };
 use hyper::Request;
 use hyper::client::conn::http2;
@@ -16,8 +16,6 @@ use underpin_balance::Balance;
 const WAYS: [&str; 2] = ["", BY_HYPER];
 const GET: &[u8] = b"GET / HTTP/1.1\r\nHost: test\r\n\r\n";
 const FINE: &[u8] = b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n";
-/// What should take a moment does not take so long on any machine.
-const NEVER: Duration = Duration::from_secs(20);
 
 async fn before(servers: &[SocketAddr], settings: &[&str]) -> (Balance, SocketAddr) {
     let (at, settings) = (free(), settings.join("\n"));

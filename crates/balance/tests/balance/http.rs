@@ -128,7 +128,7 @@ async fn a_long_upload_is_not_taken_for_a_silent_server_nor_a_broken_one_for_a_b
         format!("{post}Transfer-Encoding: chunked\r\n\r\n65\r\n{}\r\n0\r\n\r\n", "x".repeat(101));
     for _ in 0..6 {
         let answer = raw(at, long.as_bytes()).await;
-        assert!(answer.starts_with("HTTP/1.1 400"), "{answer}");
+        assert!(answer.starts_with("HTTP/1.1 413"), "{answer}");
     }
     assert!(!balance.registry().service("web").expect("configured").view()[0].ejected);
 }

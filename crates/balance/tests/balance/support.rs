@@ -244,3 +244,72 @@ pub fn header<'a>(answer: &'a str, name: &str) -> Option<&'a str> {
         known.eq_ignore_ascii_case(name).then_some(value)
     })
 }
+
+/// What should take a moment does not take so long on any machine.
+pub const NEVER: Duration = Duration::from_secs(60);
+
+/// Waits for something that must happen.
+pub async fn soon<T>(what: &str, work: impl Future<Output = T>) -> T {
+    tokio::time::timeout(NEVER, work).await.unwrap_or_else(|_| panic!("waited in vain for {what}"))
+}
+
+/// A balancer in front of one server, which the test plays on `listener`.
+pub struct Stage {
+    _balance: Balance,
+    pub at: SocketAddr,
+    pub listener: TcpListener,
+}
+
+impl Stage {
+    /// `service` and `http` are more lines for the tables of the service and of the listener.
+    pub async fn start(service: &str, http: &str) -> Stage {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let (server, at) = (listener.local_addr().expect("it is bound"), free());
+        let balance = start(&format!(
+            "[service.web]\nservers = [\"{server}\"]\n{service}\n\
+             [[http]]\nlisten = \"{at}\"\nservice = \"web\"\n{http}"
+        ))
+        .await;
+        Stage { _balance: balance, at, listener }
+    }
+
+    /// A new client that has sent `bytes`.
+    pub async fn client(&self, bytes: &str) -> TcpStream {
+        let mut client = TcpStream::connect(self.at).await.expect("somebody listens");
+        say(&mut client, bytes).await;
+        client
+    }
+
+    /// A new HTTP/2 client.
+    pub async fn http2_client(&self) -> h2::client::SendRequest<Bytes> {
+        let stream = TcpStream::connect(self.at).await.expect("somebody listens");
+        let (sender, connection) = h2::client::handshake(stream).await.expect("HTTP/2");
+        tokio::spawn(connection);
+        sender
+    }
+
+    /// The server's side of the next new connection.
+    pub async fn accept(&self) -> TcpStream {
+        soon("a connection to the server", self.listener.accept()).await.expect("a connection").0
+    }
+}
+
+/// Writes `text`.
+pub async fn say(stream: &mut TcpStream, text: &str) {
+    stream.write_all(text.as_bytes()).await.expect("it is open");
+}
+
+/// Reads up to and including `end`.
+pub async fn hear(stream: &mut TcpStream, end: &str) -> String {
+    let mut heard = Vec::new();
+    while !heard.ends_with(end.as_bytes()) {
+        let byte = soon(end, stream.read_u8()).await;
+        heard.push(byte.unwrap_or_else(|_| panic!("no {end:?} after {}", heard.escape_ascii())));
+    }
+    String::from_utf8_lossy(&heard).into_owned()
+}
+
+/// The end of a head.
+pub const HEAD: &str = "\r\n\r\n";
+/// A response without a body.
+pub const OK: &str = "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n";

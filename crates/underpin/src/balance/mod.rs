@@ -1,6 +1,7 @@
 //! `underpin balance`: a load balancer in the foreground, and what its algorithms do.
 
 mod cluster;
+mod file;
 pub mod service;
 mod spread;
 mod stored;
@@ -15,15 +16,18 @@ use crate::tree;
 use balance::cluster::Cluster;
 use balance::config::Config;
 use balance::registry::Registry;
-use balance::source::{File, Source};
+use balance::source::Source;
 use balance::{Accepting, Balance};
 use cluster::Shared;
+use file::File;
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::mpsc::channel;
 use std::time::Duration;
 use stored::Stored;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::Notify;
 use tracing::Level;
 
 /// Connections that are open when we are asked to stop have so long to end.
@@ -32,6 +36,7 @@ const PATIENCE: Duration = Duration::from_secs(10);
 /// Spread requests over servers: HTTP, TCP, DNS, packets
 ///
 /// Runs what a file says, without a cluster; changes of the file apply at once and cut no connection.
+/// SIGHUP reloads the configuration and reopens the access log.
 /// `underpin balance spread` compares the algorithms.
 #[derive(Debug, clap::Args)]
 #[command(args_conflicts_with_subcommands = true)]
@@ -73,7 +78,7 @@ struct Run {
     /// For --path: prove to be somebody, digest:USER:PASSWORD
     #[arg(long, value_name = "PROOF", requires = "path")]
     auth: Vec<String>,
-    /// Only say whether the configuration is right
+    /// Check the configuration and the files that it names, then exit
     #[arg(long)]
     check: bool,
     /// Only print what the kernel would be told: rules for packets, addresses
@@ -133,6 +138,7 @@ impl Run {
         let wrong = |why: String| Failed::new(Exit::Usage, format!("{}: {why}", source.name()));
         let config = Config::parse(&text).map_err(wrong)?;
         if self.check {
+            balance::check(&config).map_err(wrong)?;
             return put("the configuration is right");
         }
         if self.dry_run {
@@ -154,12 +160,20 @@ impl Run {
         let (stop, stopped) = channel();
         signals::watch(stop, Hangups::AsInherited, || ())?;
         runtime.block_on(async {
+            let mut hangups = signal(SignalKind::hangup()).map_err(failed)?;
+            let reload = Notify::new();
+            let reloading = async {
+                while hangups.recv().await.is_some() {
+                    reload.notify_one();
+                }
+            };
             let started = Balance::start_beside(config, cluster).await;
             let mut balance = started.map_err(|why| Failed::new(Exit::No, why))?;
             tracing::info!("{} is up", source.name());
             let asked = tokio::task::spawn_blocking(move || stopped.recv());
             tokio::select! {
-                () = balance.follow(source, text) => {}
+                () = balance.follow(source, text, &reload) => {}
+                () = reloading => {}
                 _ = asked => {}
             }
             tracing::info!("asked to stop: open connections have {} s", PATIENCE.as_secs());

@@ -2,6 +2,7 @@
 
 use super::request::put;
 use crate::http::declared::{Coding, Declared, number};
+use crate::http::headers::may_be_trailer;
 use httparse::{EMPTY_HEADER, ParserConfig, Response, Status};
 use std::mem::MaybeUninit;
 use std::time::SystemTime;
@@ -11,17 +12,8 @@ const HEADERS_MAX: usize = 100;
 /// Bytes of a line between chunks.
 const LINE_MAX: usize = 4_096;
 /// What belongs to the server's connection.
-const OF_CONNECTION: [&str; 9] = [
-    "connection",
-    "keep-alive",
-    "te",
-    "trailer",
-    "transfer-encoding",
-    "upgrade",
-    "proxy-authenticate",
-    "proxy-authorization",
-    "proxy-connection",
-];
+const OF_CONNECTION: [&str; 6] =
+    ["connection", "keep-alive", "te", "transfer-encoding", "upgrade", "proxy-connection"];
 
 /// How long a body is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,7 +63,7 @@ pub fn read(bytes: &[u8], asked: Asked, out: &mut Vec<u8>) -> Result<Option<Head
     match status {
         ..100 => return Err("its answer has a status below 100"),
         101 => return Err("it changed the protocol unasked"),
-        100 | 102..200 => return Ok(Some(empty)),
+        100 => return Ok(Some(empty)),
         _ => {}
     }
     let is_old = response.version != Some(1);
@@ -90,6 +82,10 @@ pub fn read(bytes: &[u8], asked: Asked, out: &mut Vec<u8>) -> Result<Option<Head
         } else if header.name.eq_ignore_ascii_case("content-length") {
             declared.add_length(header.value)?;
         }
+    }
+    if status < 200 {
+        write(&response, Head { closes: false, ..empty }, None, &named, out);
+        return Ok(Some(empty));
     }
     let body = match (declared.coding, declared.length()) {
         _ if asked.head_only || status == 204 || status == 304 => Length::Known(0),
@@ -133,7 +129,7 @@ fn write(
     if matches!(head.body, Length::Chunked | Length::UntilClosed) {
         put(out, "transfer-encoding", b"chunked");
     }
-    if !dated {
+    if !dated && head.status >= 200 {
         put(out, "date", httpdate::fmt_http_date(SystemTime::now()).as_bytes());
     }
     if head.closes {
@@ -157,7 +153,7 @@ pub fn put_chunk(out: &mut Vec<u8>, bytes: &[u8]) {
     }
 }
 
-/// A body in chunks on its way. Its trailers stay here.
+/// A body in chunks on its way.
 #[derive(Debug, Default)]
 pub struct Chunks {
     at: At,
@@ -240,15 +236,25 @@ impl Chunks {
                 out.extend_from_slice(b"\r\n");
                 At::End
             }
-            At::Trailers if is_header(line) => At::Trailers,
+            At::Trailers => {
+                put_trailer(out, line)?;
+                At::Trailers
+            }
             _ => return Err("its chunks are broken"),
         };
         Ok(())
     }
 }
 
-fn is_header(line: &[u8]) -> bool {
-    httparse::parse_headers(&[line, b"\r\n\r\n"].concat(), &mut [EMPTY_HEADER]).is_ok()
+fn put_trailer(out: &mut Vec<u8>, line: &[u8]) -> Result<(), &'static str> {
+    let (block, mut fields) = ([line, b"\r\n\r\n"].concat(), [EMPTY_HEADER]);
+    let Ok(Status::Complete((_, [field]))) = httparse::parse_headers(&block, &mut fields) else {
+        return Err("its chunks are broken");
+    };
+    if may_be_trailer(field.name) {
+        put(out, field.name, field.value);
+    }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -293,15 +299,16 @@ mod tests {
     }
 
     #[test]
-    fn chunks_pass_in_any_pieces_without_their_trailers() {
-        let text = b"3;x=y\r\na\nb\r\n0010\r\n0123456789abcdef\r\n0\r\nSecret: 1\r\n\r\nHTTP/1.1";
+    fn chunks_pass_in_any_pieces_with_their_trailers() {
+        let text =
+            b"3;x=y\r\na\nb\r\n0010\r\n0123456789abcdef\r\n0\r\nSum: 1\r\nHost: a\r\n\r\nHTTP/1.1";
         for piece in 1..text.len() {
             let (mut chunks, mut out, mut passed) = (Chunks::default(), Vec::new(), 0);
             for part in text.chunks(piece) {
                 passed += chunks.pass(part, &mut out).expect("clear chunks");
             }
             assert!(chunks.have_ended() && passed == text.len() - 8, "pieces of {piece}");
-            let wanted = "3\r\na\nb\r\n10\r\n0123456789abcdef\r\n0\r\n\r\n";
+            let wanted = "3\r\na\nb\r\n10\r\n0123456789abcdef\r\n0\r\nSum: 1\r\n\r\n";
             assert_eq!(String::from_utf8(out).expect("text"), wanted);
         }
         for broken in ["x\r\n", "\r\n", "3\r\nabcd\r\n", "3\nabc\r\n"] {

@@ -16,12 +16,13 @@ mod answer;
 mod buffer;
 mod request;
 
-use super::proxy::{self, may_repeat, may_retry};
-use super::{Client, Entry};
-use crate::config::{self, Answer, HashBy, Protocol};
+use super::retry::{self, Attempts};
+use super::{Client, Entry, Site};
+use crate::config::{self, HashBy, Protocol};
 use crate::net::alarm::{Alarm, after};
 use crate::net::io::{Io, REQUEST_BYTES};
-use crate::registry::{Server, Service, Wish};
+use crate::net::listen::stopped;
+use crate::registry::{Server, Service};
 use answer::{Asked, Chunks, Head, Length};
 use buffer::{Buffer, ROOM};
 use bytes::{Buf, BytesMut};
@@ -72,6 +73,10 @@ struct Going {
 enum Failed {
     /// It was not reached.
     Unreached(String),
+    /// A connection from the pool was closed before any of an answer came.
+    Stale {
+        was_sent: bool,
+    },
     /// It may have been: what the client is told, and the log.
     Lost(&'static str, String),
     Silent,
@@ -96,14 +101,17 @@ pub async fn serve(
     stop: &watch::Receiver<bool>,
     mut head_until: Instant,
 ) -> Result<Next> {
-    let about = &client.site.about;
+    let mut sites = client.sites.clone();
+    let mut site = Arc::clone(&sites.borrow_and_update());
     let mut read = BytesMut::from(io.take_ahead());
     let mut relay = Relay { client, io, stop, alarm: Alarm::default() };
-    let mut stopping = stop.clone();
-    // The sender lives as long as the whole balancer.
-    let mut stopping = std::pin::pin!(async { drop(stopping.wait_for(|stop| *stop).await) });
+    let mut stopping = std::pin::pin!(stopped(stop.clone()));
     loop {
-        match look(client, &read) {
+        if sites.has_changed().unwrap_or(false) {
+            site = Arc::clone(&sites.borrow_and_update());
+        }
+        let about = &site.about;
+        match look(client, &site, &read) {
             Look::Part if read.len() <= about.head_max => {
                 let is_idle = read.is_empty();
                 read.reserve(REQUEST_BYTES);
@@ -142,12 +150,11 @@ enum Look {
     Going(Going, usize),
 }
 
-fn look(client: &Client, read: &[u8]) -> Look {
+fn look(client: &Client, site: &Site, read: &[u8]) -> Look {
     if read.is_empty() {
         return Look::Part;
     }
-    let site = &client.site;
-    let asker = Asker { address: client.forwarded.as_bytes(), secure: site.tls.is_some() };
+    let asker = Asker { address: client.forwarded.as_bytes(), secure: client.secure };
     let mut bytes = Buffer::empty();
     let plain = match request::read(read, asker, &mut bytes) {
         Seen::Part => return Look::Part,
@@ -155,13 +162,17 @@ fn look(client: &Client, read: &[u8]) -> Look {
         Seen::Other | Seen::Plain(_) => return Look::Other,
     };
     let path = plain.target.split('?').next().unwrap_or_default();
-    let route = site.route(plain.host, path).filter(|route| route.answer == Answer::Proxy);
+    let route = site.route(plain.host, path).filter(|route| route.is_transparent());
     let Some(route) = route else { return Look::Other };
     let (service, rules) = (Arc::clone(&route.service), route.service.rules());
     let by_address = !rules.algorithm.keeps_clients() || rules.hash == HashBy::Address;
-    let is_plain = rules.protocol == Protocol::Http1 && rules.tls.is_none() && by_address;
+    let is_plain = rules.protocol == Protocol::Http1
+        && rules.tls.is_none()
+        && rules.proxy_protocol.is_none()
+        && by_address;
     let fits = plain.body as u64 <= site.about.body_max.unwrap_or(u64::MAX);
-    if !is_plain || !fits || rules.sticky.is_some() || site.limiter.is_some() {
+    let needs_client = site.limiter.is_some() || !site.about.trusted_proxies.is_empty();
+    if !is_plain || !fits || rules.sticky.is_some() || needs_client {
         return Look::Other;
     }
     let length = plain.head + plain.body;
@@ -184,45 +195,36 @@ impl Relay<'_> {
             true => hash::of(self.client.forwarded.as_bytes()),
             false => 0,
         };
-        let (mut tried, mut busy) = (Vec::new(), None);
+        let (mut attempts, mut busy) = (Attempts::new(service, rules, going.can_repeat), None);
         let outcome = loop {
-            let Some(mut ticket) = service.pick(Wish { client: hash, server: None, tried: &tried })
-            else {
-                break Err(proxy::without_server(service, &tried));
+            let mut ticket = match attempts.pick(hash, None) {
+                Ok(ticket) => ticket,
+                Err(refusal) => break Err(refusal),
             };
             going.entry.server = Some(Arc::clone(&ticket.server));
             going.entry.tries += 1;
             match self.attempt(&ticket.server, going).await {
                 Ok(answered) => {
-                    if !proxy::note(&mut ticket, answered.head.status) {
-                        break Ok((ticket, answered));
-                    }
-                    tried.push(ticket.server.key);
-                    if !(going.can_repeat && may_repeat(service, rules, &tried)) {
+                    if !attempts.answered(&mut ticket, answered.head.status) {
                         break Ok((ticket, answered));
                     }
                     busy = Some((ticket, answered));
                 }
                 Err(Failed::Gone) => return Ok(false),
-                Err(Failed::Unreached(why)) => {
-                    ticket.failed();
-                    tracing::debug!(server = %ticket.server.about.id, %why, "not reached");
-                    tried.push(ticket.server.key);
-                    if !may_retry(service, rules, &tried) {
-                        break Err((StatusCode::BAD_GATEWAY, proxy::UNREACHED));
+                Err(Failed::Unreached(why)) => attempts.unreached(&mut ticket, &why),
+                Err(Failed::Stale { .. }) => {
+                    if let Err(refusal) = attempts.lost(&mut ticket, retry::LOST, "it hung up") {
+                        break Err(refusal);
                     }
                 }
                 Err(Failed::Lost(what, why)) => {
-                    ticket.failed();
-                    tracing::debug!(server = %ticket.server.about.id, %why, "no answer");
-                    tried.push(ticket.server.key);
-                    if !(going.can_repeat && may_repeat(service, rules, &tried)) {
-                        break Err((StatusCode::BAD_GATEWAY, what));
+                    if let Err(refusal) = attempts.lost(&mut ticket, what, &why) {
+                        break Err(refusal);
                     }
                 }
                 Err(Failed::Silent) => {
                     ticket.failed();
-                    break Err((StatusCode::GATEWAY_TIMEOUT, proxy::SILENT));
+                    break Err(retry::SILENT);
                 }
             }
         };
@@ -247,8 +249,7 @@ impl Relay<'_> {
         if let Some(kept) = server.pool.take_plain() {
             match self.exchange(kept, going, true).await {
                 // Closed before it came, or on the way: who can't tell must not send it again.
-                Err(Failed::Unreached(_)) if going.can_repeat => {}
-                Err(Failed::Unreached(why)) => return Err(Failed::Lost(proxy::LOST, why)),
+                Err(Failed::Stale { was_sent }) if going.can_repeat || !was_sent => {}
                 answered => return answered,
             }
         }
@@ -260,45 +261,60 @@ impl Relay<'_> {
         self.exchange(opened, going, false).await
     }
 
-    /// Sends the request and reads the head of the answer. A connection that was kept and says nothing at
-    /// all counts as not reached.
+    /// Sends the request and reads the head of the answer. Interim responses go to the client.
     async fn exchange(
         &mut self,
         mut server: TcpStream,
         going: &Going,
         kept: bool,
     ) -> std::result::Result<Answered, Failed> {
-        let lost = |error: Error, silent: bool| match kept && silent {
-            true => Failed::Unreached(error.to_string()),
-            false => Failed::Lost(proxy::LOST, error.to_string()),
+        let lost = |error: Error, silent: bool, was_sent: bool| match kept && silent {
+            true => Failed::Stale { was_sent },
+            false => Failed::Lost(retry::LOST, error.to_string()),
         };
-        let unreadable = |why: &str| Failed::Lost(proxy::UNREADABLE, why.to_owned());
+        let unreadable = |why: &str| Failed::Lost(retry::UNREADABLE, why.to_owned());
         let (mut behind, mut out) = (Buffer::empty(), Buffer::empty());
-        let answer = async {
-            server.write_all(&going.bytes).await.map_err(|error| lost(error, true))?;
-            while behind.len() <= ANSWER_HEAD_MAX {
-                behind.reserve(ROOM / 2);
-                let came = server.read_buf(&mut *behind).await;
-                if came.map_err(|error| lost(error, behind.is_empty()))? == 0 {
-                    return Err(lost(ErrorKind::UnexpectedEof.into(), behind.is_empty()));
+        let (until, mut is_first) = (after(going.rules.timeout.answer.0), true);
+        loop {
+            let answer = async {
+                if is_first {
+                    server.write_all(&going.bytes).await.map_err(|it| lost(it, true, false))?;
                 }
-                let asked = going.asked_now(self.stop);
-                while let Some(head) = answer::read(&behind, asked, &mut out).map_err(unreadable)? {
-                    behind.drain(..head.bytes);
-                    if head.status >= 200 {
-                        return Ok(head);
+                loop {
+                    if !behind.is_empty() {
+                        let read = answer::read(&behind, going.asked_now(self.stop), &mut out);
+                        if let Some(head) = read.map_err(unreadable)? {
+                            behind.drain(..head.bytes);
+                            return Ok(head);
+                        }
+                    }
+                    if behind.len() > ANSWER_HEAD_MAX {
+                        return Err(unreadable("its answer's head has no end"));
+                    }
+                    let silent = is_first && behind.is_empty();
+                    behind.reserve(ROOM / 2);
+                    let came = server.read_buf(&mut *behind).await;
+                    if came.map_err(|error| lost(error, silent, true))? == 0 {
+                        return Err(lost(ErrorKind::UnexpectedEof.into(), silent, true));
                     }
                 }
+            };
+            let head = tokio::select! {
+                biased;
+                answer = self.alarm.until(until, answer) => answer.unwrap_or(Err(Failed::Silent))?,
+                () = self.io.hung_up() => return Err(Failed::Gone),
+            };
+            if head.status >= 200 {
+                return Ok(Answered { server, head, out, behind });
             }
-            Err(unreadable("its answer's head has no end"))
-        };
-        let until = after(going.rules.timeout.answer.0);
-        let head = tokio::select! {
-            biased;
-            answer = self.alarm.until(until, answer) => answer.unwrap_or(Err(Failed::Silent))?,
-            () = self.io.hung_up() => return Err(Failed::Gone),
-        };
-        Ok(Answered { server, head, out, behind })
+            // A server that sends interim responses without a pause never lets the alarm ring.
+            if Instant::now() >= until {
+                return Err(Failed::Silent);
+            }
+            self.write(&out).await.map_err(|_| Failed::Gone)?;
+            out.clear();
+            is_first = false;
+        }
     }
 
     /// Sends an answer to the client as it comes. Whether the connection can take another request.

@@ -1,5 +1,6 @@
 //! Requests that can be read in one way only, and ask for nothing but an answer.
 
+use crate::http::headers::is_connection_scheme;
 use httparse::{Request, Status};
 use hyper::Method;
 use std::mem::MaybeUninit;
@@ -58,6 +59,7 @@ enum Meaning {
     Host,
     Length,
     Connection,
+    Authorization,
     ForwardedFor,
     /// We say this ourselves.
     Forwarded,
@@ -72,21 +74,22 @@ fn meaning(name: &str) -> Meaning {
         6 => &[("expect", Meaning::Asks)],
         7 => &[("upgrade", Meaning::Asks), ("trailer", Meaning::Asks)],
         10 => &[("connection", Meaning::Connection), ("keep-alive", Meaning::Asks)],
+        13 => &[("authorization", Meaning::Authorization)],
         14 => &[("content-length", Meaning::Length)],
         15 => &[("x-forwarded-for", Meaning::ForwardedFor)],
         16 => &[("x-forwarded-host", Meaning::Forwarded), ("proxy-connection", Meaning::Asks)],
         17 => &[("x-forwarded-proto", Meaning::Forwarded), ("transfer-encoding", Meaning::Asks)],
-        18 => &[("proxy-authenticate", Meaning::Asks)],
-        19 => &[("proxy-authorization", Meaning::Asks)],
+        19 => &[("proxy-authorization", Meaning::Authorization)],
         _ => &[],
     };
     let found = known.iter().find(|(known, _)| known.eq_ignore_ascii_case(name));
     found.map_or(Meaning::Passes, |(_, meaning)| *meaning)
 }
 
-/// Whether a target means the same to everybody.
+/// Whether a target can be passed on as it is. Like nginx and HAProxy, this accepts `"`, `<` and
+/// `>`, which scripts send unencoded and hyper refuses.
 fn is_clear(target: &str) -> bool {
-    let clear = |byte: u8| byte.is_ascii_alphanumeric() || b"/?&=%+-_.~!$'()*,;:@".contains(&byte);
+    let clear = |byte: u8| byte.is_ascii_graphic() && byte != b'#';
     target.len() <= TARGET_MAX
         && target.starts_with('/')
         && !target.starts_with("//")
@@ -136,7 +139,9 @@ fn plain<'a>(
     for header in request.headers.iter() {
         let value = header.value.trim_ascii();
         match meaning(header.name) {
-            Meaning::Passes => {}
+            // Such a request needs a server connection that no other client will use.
+            Meaning::Authorization if is_connection_scheme(value) => return None,
+            Meaning::Passes | Meaning::Authorization => {}
             Meaning::Host => {
                 let value = std::str::from_utf8(value).ok().filter(|host| !host.is_empty())?;
                 if !value.is_ascii() || host.replace(value).is_some() {

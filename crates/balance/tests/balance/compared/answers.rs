@@ -136,7 +136,7 @@ async fn clients_get_the_same_answers_from_the_relay_as_from_hyper() {
             };
             ways.balance
                 .registry()
-                .register(name, Registration { server, lease: None, ttl: None, check: None });
+                .register(name, Registration { server, lease: None, ttl: None, instance: None });
         }
         let ours = outcome(&ways.relay, &listener, &script, seed).await;
         let mut theirs = outcome(&ways.hyper, &listener, &script, seed).await;

@@ -1,7 +1,7 @@
 //! Answers as a strict client reads them, without what may differ: the time, the case of headers' names
-//! and their order, how a body was framed.
+//! and their order, how a body was framed, and its trailers, which hyper sends only on request.
 
-use httparse::{EMPTY_HEADER, Response, Status, parse_chunk_size};
+use httparse::{EMPTY_HEADER, Response, Status, parse_chunk_size, parse_headers};
 use std::collections::BTreeMap;
 
 /// A whole answer.
@@ -22,7 +22,7 @@ pub fn next(bytes: &mut &[u8], head_only: bool) -> Option<Heard> {
     let Status::Complete(head) = parsed else { return None };
     bytes.split_off(..head)?;
     let (status, reason) = (response.code?, response.reason?.to_owned());
-    if status == 100 {
+    if status < 200 {
         return next(bytes, head_only);
     }
     let mut headers = BTreeMap::<_, Vec<String>>::new();
@@ -30,6 +30,7 @@ pub fn next(bytes: &mut &[u8], head_only: bool) -> Option<Heard> {
         let values = headers.entry(header.name.to_ascii_lowercase()).or_default();
         values.push(header.value.escape_ascii().to_string());
     }
+    headers.remove("trailer");
     headers.entry("date".to_owned()).and_modify(Vec::clear);
     let (length, coding) = (headers.remove("content-length"), headers.remove("transfer-encoding"));
     let body = match (length.as_deref(), coding.as_deref()) {
@@ -50,10 +51,13 @@ fn chunks(bytes: &mut &[u8]) -> Option<Vec<u8>> {
     while let Status::Complete((line, size)) = parse_chunk_size(bytes).expect("a chunk's size") {
         bytes.split_off(..line)?;
         body.extend_from_slice(bytes.split_off(..size as usize)?);
-        assert_eq!(bytes.split_off(..2)?, b"\r\n");
         if size == 0 {
-            return Some(body);
+            let mut fields = [EMPTY_HEADER; 100];
+            let trailers = parse_headers(bytes, &mut fields).expect("trailers");
+            let Status::Complete((length, _)) = trailers else { return None };
+            return bytes.split_off(..length).map(|_| body);
         }
+        assert_eq!(bytes.split_off(..2)?, b"\r\n");
     }
     None
 }

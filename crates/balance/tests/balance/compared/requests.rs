@@ -72,6 +72,8 @@ async fn servers_get_the_same_requests_from_the_relay_as_from_hyper() {
     for seed in seeds() {
         let mut random = Random::new(seed);
         let mut bytes: Vec<u8> = (0..=random.below(4)).flat_map(|_| request(&mut random)).collect();
+        // The one difference that is meant: only the relay accepts a raw quote in a query.
+        bytes.retain(|byte| *byte != b'"');
         // This completes any body that is allowed, and is refused wherever else it stands.
         bytes.extend(b"\0\r\n\r\n".repeat(BODY_MAX / 4));
         let (ours, theirs) =
