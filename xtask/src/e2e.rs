@@ -14,12 +14,15 @@ pub const FULL_COUNTS: &[(&str, &str)] =
     &[("UNDERPIN_KILLS", "20"), ("UNDERPIN_STOPS", "10"), ("UNDERPIN_POWER_CUTS", "10")];
 
 /// The client libraries, pinned: a newer one is a change to look at, not a surprise.
-const CLIENTS: [&str; 8] = [
+const CLIENTS: [&str; 11] = [
     "redis==5.2.1",
     "redlock-py==1.0.8",
     "kazoo==2.11.0",
     "pure-sasl==0.6.2",
     "grpcio==1.86.1",
+    "grpcio-health-checking==1.86.0",
+    "py-consul==1.8.0",
+    "h2==4.4.1",
     "websockets==17.4",
     "Flask==3.1.3",
     "Flask-Session==0.8.0",
@@ -70,6 +73,8 @@ pub fn prepare() -> Result<Strangers, String> {
     need("ip", &["-V"], "iproute2")?;
     need("nft", &["--version"], "nftables")?;
     need("dig", &["-v"], "bind9-dnsutils")?;
+    need("nginx", &["-v"], "nginx-light")?;
+    need("haproxy", &["-v"], "haproxy")?;
     need("h2load", &["--version"], "nghttp2-client")?;
     need("sh", &["-c", "command -v wrk"], "wrk")?;
     need("test", &["-e", "/usr/share/zookeeper/bin/zkCli.sh"], "zookeeper")?;

@@ -1,6 +1,8 @@
 //! `underpin balance` before servers and clients that nobody adapted to it.
 
 mod clients;
+mod discovery;
+mod operation;
 mod packets;
 
 use std::path::Path;
@@ -89,6 +91,24 @@ fn a_browsers_websocket_passes_over_http2() {
     let log = std::fs::read_to_string(folder.join("access.log")).expect("a log");
     let connects = log.lines().any(|it| it.contains("\"CONNECT\"") && it.contains("/echo"));
     assert!(connects, "the WebSocket was no stream of an HTTP/2 connection:\n{log}");
+}
+
+#[test]
+fn a_browser_logs_in_with_two_cookies_over_http2() {
+    let (folder, port) = (Folder::new("cookies"), place::ports(2));
+    let (server, at) = (port.to_string(), (port + 1).to_string());
+    let listener = format!("listen = \"127.0.0.1:{at}\"\nservers = [\"127.0.0.1:{server}\"]");
+    let _balance = balance(&folder, &format!("[[http]]\n{listener}\n{}", certificate(&folder)));
+    script("browser/cookies_behind_proxy.py", &[&server, &at]);
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_the_proxy_agrees_with_nginx_or_haproxy_except_where_the_docs_say_why() {
+    let (folder, port) = (Folder::new("differential"), place::ports(40).to_string());
+    let [program, folder_path] = [place::underpin(), folder.path()].map(Path::to_string_lossy);
+    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/compat/http-proxy.md");
+    script("balance/differential/compare.py", &[&program, &folder_path, &port, page]);
 }
 
 #[test]
