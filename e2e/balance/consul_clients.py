@@ -49,6 +49,7 @@ def is_refused(call: Callable[[], object]) -> bool:
 
 
 def metadata_and_filters() -> None:
+    assert client.agent.self()["Config"]["Datacenter"] == "dc1"
     register("web", "w1", "192.0.2.1", 80, tags=["a", "b"], meta={"env": "prod"})
     register("web", "w2", "192.0.2.2", 80, tags=["a"], weights={"Passing": 3, "Warning": 1})
     assert client.catalog.service("web")[1][0]["ServiceMeta"] == {"env": "prod"}

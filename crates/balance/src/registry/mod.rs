@@ -407,7 +407,7 @@ impl Service {
         let changed = state.refresh(now);
         drop(state);
         for id in expired {
-            tracing::info!(service = %self.name, server = %id, "deregistered: a check stayed critical");
+            tracing::info!(service = %self.name, server = %id, "deregistered while critical");
             self.remove(&id);
         }
         if changed {

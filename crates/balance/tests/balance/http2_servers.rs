@@ -1,4 +1,4 @@
-//! Servers that speak HTTP/2: their GOAWAY, their stream limit, and streams that share a connection.
+//! Servers that speak HTTP/2: their GOAWAY, their stream limit, and paused streams.
 
 use crate::support::{HEAD, Stage, hear, soon};
 use bytes::Bytes;

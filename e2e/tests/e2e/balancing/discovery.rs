@@ -17,8 +17,20 @@ fn py_consul_registers_checks_and_watches_services() {
     script("balance/consul_clients.py", &[&api, &dns]);
 }
 
+/// Prometheus from conda-forge, because Debian builds it without Consul's service discovery.
+fn prometheus() -> Command {
+    let folder = place::target().join("deep-prometheus");
+    let program = folder.join("bin/prometheus");
+    if !program.exists() {
+        let words = ["create", "-y", "-c", "conda-forge", "prometheus", "-p"];
+        said(Command::new("micromamba").args(words).arg(&folder));
+    }
+    Command::new(program)
+}
+
 #[test]
-fn prometheus_discovers_a_service_with_its_metadata() {
+#[ignore = "deep tier"]
+fn deep_prometheus_discovers_a_service_with_its_metadata() {
     let (folder, port) = (Folder::new("consul-sd"), place::ports(2));
     let [api, web] = [port, port + 1].map(|port| SocketAddr::from(([127, 0, 0, 1], port)));
     let _balance = balance(&folder, &format!("api = \"{api}\""));
@@ -26,7 +38,7 @@ fn prometheus_discovers_a_service_with_its_metadata() {
     http::send(api, "PUT", "/v1/agent/service/register", &service).expect("a registration");
     let jobs = format!("scrape_configs: [{{ job_name: a, consul_sd_configs: [server: '{api}'] }}]");
     std::fs::write(folder.join("prometheus.yml"), jobs).expect("a file");
-    let mut command = Command::new("prometheus");
+    let mut command = prometheus();
     command.current_dir(folder.path()).arg("--config.file=prometheus.yml");
     command.args(["--storage.tsdb.path=data", &format!("--web.listen-address={web}")]);
     let _prometheus = Process::start(&mut command, &folder.join("prometheus.log"));
