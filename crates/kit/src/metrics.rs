@@ -57,6 +57,11 @@ impl Counter {
     pub fn add(&self, amount: u64) {
         self.0.fetch_add(amount, Relaxed);
     }
+
+    /// The count so far.
+    pub fn get(&self) -> u64 {
+        self.0.load(Relaxed)
+    }
 }
 
 impl Gauge {
