@@ -26,6 +26,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     ("web", &["base", "wire", "state", "api", "node", "runtime"]),
     ("client", &["base", "protocols", "wire", "handle"]),
     ("lock", &["client"]),
+    ("rpc", &["base", "wire", "handle", "kit"]),
     ("balance", &["base", "protocols"]),
     ("lab", &["base", "protocols", "kit"]),
     (
