@@ -1,0 +1,1 @@
+"""The messages of the RPC API, generated from `api/underpin/v1/underpin.proto`."""
