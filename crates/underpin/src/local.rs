@@ -143,6 +143,7 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
         opened.map_err(|error| Failed::file("write", path, &error))
     });
     let audit = audit.transpose()?;
+    let http_port = http.local_addr().map_or(0, |address| address.port());
     let gateways = move |facts: runtime::GatewaySetup| -> Vec<Box<dyn api::Gateway>> {
         let port = |place: usize| facts.clients[place].port();
         let redis = Resp::new(resp::Options {
@@ -156,6 +157,7 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
             keepalive,
             version: env!("CARGO_PKG_VERSION").to_owned(),
             port: port(0),
+            other_ports: vec![("zookeeper", port(1)), ("http", http_port)],
             traced_one_in,
             seed: facts.seed,
             ..resp::Options::default()
@@ -164,6 +166,7 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
             password,
             policy,
             port: port(1),
+            cluster: facts.cluster,
             traced_one_in,
             seed: facts.seed ^ 1,
             ..setup.tree

@@ -62,6 +62,9 @@ fn server(status: &Status, resp: &Resp, text: &mut Vec<u8>) {
     line(text, format_args!("arch_bits:{}", usize::BITS));
     line(text, format_args!("run_id:{:016x}{:024x}", status.incarnation.0, status.node.0));
     line(text, format_args!("tcp_port:{}", resp.options.port));
+    for (listener, port) in &resp.options.other_ports {
+        line(text, format_args!("{listener}_port:{port}"));
+    }
     line(text, format_args!("uptime_in_seconds:{seconds}"));
     line(text, format_args!("uptime_in_days:{}", seconds / 86_400));
     line(text, format_args!("hz:10"));

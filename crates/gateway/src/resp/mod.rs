@@ -156,6 +156,8 @@ pub struct Options {
     pub version: String,
     /// The port, for INFO and CONFIG GET.
     pub port: u16,
+    /// The node's other listeners and their ports, for INFO. Default: none.
+    pub other_ports: Vec<(&'static str, u16)>,
     /// How many connections the node takes, for INFO and CONFIG GET. Default: 10,000.
     pub connections_max: usize,
     /// One request in so many is traced though nobody asked for it. Default: 0, none.
@@ -184,6 +186,7 @@ impl Default for Options {
             config: Vec::new(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             port: 0,
+            other_ports: Vec::new(),
             connections_max: 10_000,
             traced_one_in: 0,
             seed: 0,

@@ -190,6 +190,12 @@ impl Conn {
                 self.ask_word(shared, now, word, out);
                 break;
             }
+            // Our own word, with which `backup` and `restore` check whose port this is.
+            if self.stage == Stage::New && head == b"clid" {
+                self.stage = Stage::Ending;
+                self.output.extend_from_slice(format!("{}\n", shared.options.cluster).as_bytes());
+                break;
+            }
             let length = u32::from_be_bytes(*head) as usize;
             if length > shared.options.frame_bytes_max {
                 self.end();

@@ -71,6 +71,8 @@ pub struct Options {
     pub version: String,
     /// Where clients connect.
     pub port: u16,
+    /// The cluster, which the four letter word `clid` names.
+    pub cluster: base::ClusterId,
     /// One request in so many is traced though nobody asked for it. Default: 0, none.
     pub traced_one_in: u64,
     /// For the passwords of sessions, and ids of traces.
@@ -93,6 +95,7 @@ impl Default for Options {
             // Clients compare the beginning with what they can do.
             version: "3.8.0-underpin, built on 2026-12-17 00:00 UTC".into(),
             port: 2181,
+            cluster: base::ClusterId(0),
             traced_one_in: 0,
             seed: 0,
         }
