@@ -55,6 +55,9 @@ impl Connection {
                 greeted => greeted?,
             }
         }
+        if let (Some(user), None) = (&options.user, options.login()) {
+            connection.confirm_user(user, deadline)?;
+        }
         let number = (bucket != 0).then(|| bucket.to_string());
         if let Some(bucket) = options.made.as_ref().or(number.as_ref()) {
             connection.greet(&Command::read(["SELECT", bucket]), deadline)?;
@@ -67,6 +70,19 @@ impl Connection {
             connection.greet(&Command::read(words), deadline)?;
         }
         Ok(connection)
+    }
+
+    /// Logs in as `user` unless the client certificate has already done so.
+    fn confirm_user(&mut self, user: &str, deadline: Instant) -> Result<(), Unusable> {
+        let mut bytes = Vec::new();
+        Command::read(["ACL", "WHOAMI"]).encode(&[], &mut bytes);
+        match self.send(&bytes, deadline).and_then(|()| self.receive(deadline)) {
+            // The connection is logged in, but its user may not ask for its own name.
+            Ok(Value::Error(text)) if text.starts_with("NOPERM") => Ok(()),
+            Ok(name) if name.text() == Some(user) => Ok(()),
+            Ok(_) => self.greet(&Command::read(["AUTH", user, ""]), deadline),
+            Err(Lost::BeforeSent(why) | Lost::AfterSent(why)) => Err(Unusable::Unreachable(why)),
+        }
     }
 
     fn greet(&mut self, command: &Command, deadline: Instant) -> Result<(), Unusable> {

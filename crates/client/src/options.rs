@@ -55,12 +55,17 @@ impl Options {
         }
     }
 
-    /// What a connection says first, if it has to say who it is.
+    /// The command with which a connection logs in, if it has to. A named user without a password
+    /// logs in with an empty one, so that the connection never acts as `default` in its place.
+    /// With a client certificate the server may already know the user, and nothing is sent.
     pub(crate) fn login(&self) -> Option<Command> {
-        let password = self.password.as_deref()?;
-        Some(match self.user.as_deref() {
-            Some(user) => Command::read(["AUTH", user, password]),
-            None => Command::read(["AUTH", password]),
-        })
+        match (self.user.as_deref(), self.password.as_deref()) {
+            (Some(user), Some(password)) => Some(Command::read(["AUTH", user, password])),
+            (None, Some(password)) => Some(Command::read(["AUTH", password])),
+            (Some(user), None) if self.certificate.is_none() => {
+                Some(Command::read(["AUTH", user, ""]))
+            }
+            (_, None) => None,
+        }
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::cli::Done;
 use crate::connect::Connect;
-use crate::report::{Failed, put};
+use crate::report::{Failed, put, say};
 use crate::table::Table;
 use client::{Client, Command, Value};
 
@@ -95,7 +95,28 @@ fn create(args: &Create) -> Done {
     words.extend(args.paxos.then(|| "PAXOS".to_owned()));
     words.extend(args.ordered.then(|| "ORDERED".to_owned()));
     words.extend(args.split_at.iter().flat_map(|size| ["SPLIT".to_owned(), size.to_string()]));
-    let answer = args.connect.client(0)?.call(&Command::repeatable(words)).map_err(Failed::call)?;
+    let mut client = args.connect.client(0)?;
+    let answer = client.call(&Command::repeatable(words)).map_err(Failed::call)?;
+    if !(args.leaderless || args.paxos || args.ordered || args.shards.is_some()) {
+        say(&format!(
+            "`{}` is a leaderless bucket: any node accepts writes, but it has no transactions or \
+             conditional writes.\nFor all commands and transactions, create a bucket with --shards \
+             N or --ordered. --leaderless selects this kind without this message.",
+            args.name
+        ));
+    }
+    // The bucket exists, so a user who may not read the status only misses the warning.
+    let status = crate::status::ask(&mut client).ok();
+    let nodes = status.and_then(|status| status["nodes"].as_array().map(Vec::len));
+    if let Some(nodes) = nodes.filter(|nodes| *nodes < usize::from(args.copies)) {
+        say(&format!(
+            "warning: `{}` asks for {} copies, but the cluster has {nodes} node{}, and a node \
+             holds at most one copy",
+            args.name,
+            args.copies,
+            if nodes == 1 { "" } else { "s" },
+        ));
+    }
     put(&answer.integer().unwrap_or_default().to_string())
 }
 

@@ -90,7 +90,11 @@ pub fn main() -> ExitCode {
         Ok(cli) => cli,
         Err(error) => {
             // Help and version arrive here too; a reader that went away early is no failure.
-            drop(error.print());
+            let text = error.to_string();
+            match report::without_passwords(&text) {
+                safe if error.use_stderr() && safe != text => report::say(safe.trim_end()),
+                _ => drop(error.print()),
+            }
             return ExitCode::from(if error.use_stderr() { Exit::Usage.code() } else { 0 });
         }
     };

@@ -1,7 +1,8 @@
 //! Flags of the commands that talk to a cluster.
 
-use crate::report::{Exit, Failed};
-use client::{Client, Options};
+use crate::redis::Address;
+use crate::report::{Exit, Failed, shell_word};
+use client::{Client, Command, Options};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -9,7 +10,8 @@ use std::time::Duration;
 #[derive(Clone, Debug, clap::Args)]
 #[command(next_help_heading = "Connection")]
 pub struct Connect {
-    /// A node's address for Redis clients, by TLS with rediss:// in front; several may follow each other or be split by commas
+    /// A node's address for Redis clients: HOST:PORT, redis://[USER:PASSWORD@]HOST:PORT, or
+    /// rediss://… for TLS. Repeat the flag or use commas for several nodes
     /// [default: UNDERPIN_ENDPOINT, or 127.0.0.1:6379]
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
     endpoint: Vec<String>,
@@ -33,16 +35,22 @@ pub struct Connect {
 impl Connect {
     /// The client's options.
     pub fn options(&self, bucket: u8) -> Result<Options, Failed> {
+        let addresses = self.addresses()?;
+        let login = addresses.iter().find(|address| address.password.is_some());
         let password = match &self.password_file {
             Some(path) => {
                 let text = crate::text::read(path);
                 let text = text.map_err(|error| Failed::file("read", path, &error))?;
                 Some(text.trim_end_matches(['\r', '\n']).to_owned())
             }
-            None => std::env::var("UNDERPIN_PASSWORD").ok(),
+            None => login
+                .and_then(|login| login.password.clone())
+                .or_else(|| std::env::var("UNDERPIN_PASSWORD").ok()),
         };
         let timeout = self.timeout;
-        let user = self.user.clone().or_else(|| std::env::var("UNDERPIN_USER").ok());
+        let user = self.user.clone().or_else(|| login.and_then(|login| login.user.clone()));
+        let user = user.or_else(|| std::env::var("UNDERPIN_USER").ok());
+        let user = user.filter(|user| !user.is_empty());
         let ca_file = self.ca_file.clone();
         let ca_file = ca_file.or_else(|| std::env::var_os("UNDERPIN_CA_FILE").map(PathBuf::from));
         let certificate =
@@ -54,7 +62,7 @@ impl Connect {
             password,
             bucket,
             timeout,
-            ..Options::new(self.endpoints()?)
+            ..Options::new(addresses.iter().map(Address::client_endpoint))
         })
     }
 
@@ -63,24 +71,81 @@ impl Connect {
         Ok(Client::new(self.options(bucket)?))
     }
 
-    /// The endpoints.
-    pub fn endpoints(&self) -> Result<Vec<String>, Failed> {
-        let mut endpoints = self.endpoint.clone();
-        if endpoints.is_empty() {
-            let variable = std::env::var("UNDERPIN_ENDPOINT").unwrap_or_default();
-            endpoints = variable.split(',').map(str::trim).map(str::to_owned).collect();
-            endpoints.retain(|endpoint| !endpoint.is_empty());
+    /// How long a request may take.
+    pub fn timeout(&self) -> Duration {
+        self.timeout
+    }
+
+    /// Whether `--endpoint` was given.
+    pub fn has_endpoint_flag(&self) -> bool {
+        !self.endpoint.is_empty()
+    }
+
+    /// The endpoints in `--endpoint` or `UNDERPIN_ENDPOINT`, as they were written.
+    pub fn named_endpoints(&self) -> Vec<String> {
+        if self.has_endpoint_flag() {
+            return self.endpoint.clone();
         }
+        let variable = std::env::var("UNDERPIN_ENDPOINT").unwrap_or_default();
+        let named = variable.split(',').map(str::trim).filter(|endpoint| !endpoint.is_empty());
+        named.map(str::to_owned).collect()
+    }
+
+    /// The connection flags that were given, each after a space and without any password. Advice
+    /// ends with them, so that a pasted command reaches the same cluster.
+    pub fn flags(&self) -> String {
+        let addresses = self.addresses().ok().filter(|_| self.has_endpoint_flag());
+        let addresses = addresses.unwrap_or_default();
+        let endpoints: Vec<String> = addresses.iter().map(Address::client_endpoint).collect();
+        let user = self.user.clone().or_else(|| addresses.iter().find_map(|it| it.user.clone()));
+        let path = |path: &Option<PathBuf>| path.as_ref().map(|path| path.display().to_string());
+        let flags = [
+            ("endpoint", Some(endpoints.join(",")).filter(|all| !all.is_empty())),
+            ("user", user),
+            ("password-file", path(&self.password_file)),
+            ("ca-file", path(&self.ca_file)),
+            ("certificate", path(&self.certificate)),
+        ];
+        let given = flags.into_iter().filter_map(|(name, value)| Some((name, value?)));
+        given.map(|(name, value)| format!(" --{name} {}", shell_word(&value))).collect()
+    }
+
+    fn addresses(&self) -> Result<Vec<Address>, Failed> {
+        let mut endpoints = self.named_endpoints();
         if endpoints.is_empty() {
             endpoints.push("127.0.0.1:6379".to_owned());
         }
-        for endpoint in &endpoints {
-            let address = endpoint.strip_prefix("rediss://").unwrap_or(endpoint);
-            crate::config::Address::parse(address).map_err(|why| {
-                Failed::new(Exit::Usage, why).help("an endpoint is, for example, db1:6379")
-            })?;
+        endpoints.iter().map(|endpoint| address(endpoint)).collect()
+    }
+}
+
+/// The port of another listener ("http", "zookeeper") of the node that `client` reaches. Nodes of
+/// earlier versions do not report it.
+pub fn listener_port(client: &mut Client, listener: &str) -> Result<Option<u16>, Failed> {
+    let info = client.call(&Command::read(["INFO", "server"])).map_err(Failed::call)?;
+    let field = format!("{listener}_port:");
+    let mut lines = info.text().unwrap_or_default().lines();
+    Ok(lines.find_map(|line| line.strip_prefix(&field)?.parse().ok()))
+}
+
+/// Parses one endpoint. An error never repeats text that may hold a password.
+fn address(text: &str) -> Result<Address, Failed> {
+    let wrong =
+        |why: String| Failed::new(Exit::Usage, why).help("an endpoint is, for example, db1:6379");
+    if !text.contains("://") {
+        if text.contains('@') {
+            return Err(wrong("an endpoint with a password must begin with redis://".into()));
         }
-        Ok(endpoints)
+        crate::config::Address::parse(text).map_err(wrong)?;
+        return Address::parse(&format!("redis://{text}"));
+    }
+    let address = Address::parse(text)?;
+    match address.database {
+        None | Some(0) => Ok(address),
+        Some(database) => {
+            Err(Failed::new(Exit::Usage, format!("the endpoint selects database {database}"))
+                .help("remove it from the URL; commands on keys select one with --bucket"))
+        }
     }
 }
 

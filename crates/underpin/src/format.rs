@@ -6,7 +6,7 @@ use crate::config_command::From;
 use crate::init::random;
 use crate::local::Tuning;
 use crate::node_command::read_identity;
-use crate::report::{Exit, Failed, put};
+use crate::report::{Exit, Failed, put, shell_word};
 use base::{ClusterId, Incarnation, NodeId};
 use node::Identity;
 use runtime::DiskOptions;
@@ -38,7 +38,8 @@ pub fn run(args: &Args) -> Done {
     put(&format!("formatted {} for {}", config.data.display(), config.node))?;
     put(&format!("  cluster      {}", config.cluster))?;
     put(&format!("  incarnation  {incarnation}"))?;
-    put(&format!("\nNext:  underpin server --config {}", args.from.config.display()))
+    let file = shell_word(&args.from.config.display().to_string());
+    put(&format!("\nNext:  underpin server --config {file}"))
 }
 
 /// What a founding member is told.

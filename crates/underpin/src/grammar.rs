@@ -3,11 +3,12 @@
 //!
 //! ```text
 //! underpin --endpoint db1:6379 kv get hello     underpin kv get --endpoint db1:6379 hello
+//! underpin trace get k --endpoint db1:6379      underpin trace --endpoint db1:6379 get k
 //! underpin kv set balance -5                    underpin kv put balance -- -5
 //! ```
 
 use crate::cli::Cli;
-use clap::{Arg, Command, CommandFactory};
+use clap::{Arg, ArgAction, Command, CommandFactory};
 use std::ffi::OsString;
 
 /// The names under which verbs are known elsewhere: noun, verb, others.
@@ -80,7 +81,41 @@ fn sorted(words: Vec<OsString>, grammar: &Command) -> (Vec<OsString>, &Command) 
             flags.extend(rest.next().cloned());
         }
     }
-    (path.into_iter().chain(flags).chain(rest.cloned()).collect(), command)
+    let rest = flags_first(rest.as_slice(), command);
+    (path.into_iter().chain(flags).chain(rest).collect(), command)
+}
+
+/// Moves a verb's own flags in front of a list that accepts any word, such as the command of
+/// `trace`. The parser would otherwise take `--endpoint` for data and use the default cluster.
+/// Words after `--` stay data.
+fn flags_first(words: &[OsString], verb: &Command) -> Vec<OsString> {
+    let takes_any_words = |arg: &Arg| {
+        arg.is_allow_hyphen_values_set() && matches!(arg.get_action(), ArgAction::Append)
+    };
+    if !verb.get_positionals().any(takes_any_words) {
+        return words.to_vec();
+    }
+    let (mut flags, mut data) = (Vec::new(), Vec::new());
+    let mut words = words.iter().cloned();
+    while let Some(word) = words.next() {
+        let text = word.to_string_lossy().into_owned();
+        let name = text.strip_prefix("--").and_then(|name| name.split('=').next());
+        match verb.get_arguments().find(|arg| name.is_some() && arg.get_long() == name) {
+            Some(flag) if flag.get_action().takes_values() && !text.contains('=') => {
+                // Without a value it must not take a word of the data.
+                let Some(value) = words.next() else { return vec![word] };
+                flags.extend([word, value]);
+            }
+            Some(_) => flags.push(word),
+            None => {
+                data.push(word);
+                if text == "--" {
+                    data.extend(words.by_ref());
+                }
+            }
+        }
+    }
+    [flags, data].concat()
 }
 
 /// The flag of some command below this one; `name` is what follows the first minus.
@@ -120,6 +155,22 @@ mod tests {
             ("underpin --version", "underpin --version"),
             ("underpin --nonsense kv get k", "underpin --nonsense kv get k"),
             ("underpin --endpoint a:1", "underpin --endpoint a:1"),
+        ] {
+            assert_eq!(ordered(typed), meant);
+        }
+    }
+
+    #[test]
+    fn flags_after_a_list_of_any_words_are_still_flags() {
+        for (typed, meant) in [
+            ("u trace rpush q job --endpoint a:1", "u trace --endpoint a:1 rpush q job"),
+            ("u trace incrby --user=ann k -5", "u trace --user=ann incrby k -5"),
+            ("u trace -- rpush q --endpoint a:1", "u trace -- rpush q --endpoint a:1"),
+            ("u trace get k --endpoint", "u trace --endpoint"),
+            (
+                "u user set ann -@all +get --generate --endpoint a:1",
+                "u user set --generate --endpoint a:1 ann -@all +get",
+            ),
         ] {
             assert_eq!(ordered(typed), meant);
         }

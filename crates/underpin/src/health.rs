@@ -2,8 +2,9 @@
 
 use crate::cli::Done;
 use crate::config::{Address, Loaded, Sources};
-use crate::connect::duration;
-use crate::report::{Exit, Failed, put};
+use crate::connect::{Connect, listener_port};
+use crate::report::{Exit, Failed, put, say};
+use client::Client;
 use std::io::{Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::path::PathBuf;
@@ -15,26 +16,25 @@ use std::time::Duration;
 /// `HEALTHCHECK CMD ["underpin", "health"]`.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// The node's address for HTTP [default: that of --config, UNDERPIN_LISTEN__HTTP, or
-    /// 127.0.0.1:7480]
-    #[arg(long, value_name = "HOST:PORT")]
+    /// The node's address for HTTP [default: that of --config or --endpoint,
+    /// UNDERPIN_LISTEN__HTTP, that of UNDERPIN_ENDPOINT, or 127.0.0.1:7480]
+    #[arg(long, value_name = "HOST:PORT", conflicts_with = "endpoint")]
     http: Option<String>,
     /// The node's configuration file, to take the address from
-    #[arg(long, value_name = "FILE", conflicts_with = "http")]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["http", "endpoint"])]
     config: Option<PathBuf>,
     /// Ask only whether the node is alive: if it is not, restart it
     #[arg(long)]
     live: bool,
-    /// How long an answer may take
-    #[arg(long, value_name = "TIME", default_value = "5s", value_parser = duration)]
-    timeout: Duration,
+    #[command(flatten)]
+    connect: Connect,
 }
 
 /// Carries it out.
 pub fn run(args: &Args) -> Done {
     let address = address(args)?;
     let (path, good) = if args.live { ("/livez", "alive") } else { ("/readyz", "ready") };
-    let answer = ask(&address, path, args.timeout).map_err(|why| {
+    let answer = ask(&address, path, args.connect.timeout()).map_err(|why| {
         Failed::new(Exit::Unavailable, format!("{address} does not answer: {why}"))
     })?;
     match judge(&answer) {
@@ -52,6 +52,10 @@ fn address(args: &Args) -> Result<Address, Failed> {
             let loaded = Loaded::read(&Sources::of_process(file, &[]));
             loaded.map_err(|problems| Failed::config(&problems))?.address("listen.http")
         }
+        (None, None) if args.connect.has_endpoint_flag() => of_endpoint(&args.connect)?,
+        (None, None) if variable.is_none() && !args.connect.named_endpoints().is_empty() => {
+            of_endpoint(&args.connect)?
+        }
         (None, None) => {
             Address::parse(variable.as_deref().unwrap_or("127.0.0.1:7480")).map_err(wrong)?
         }
@@ -60,6 +64,22 @@ fn address(args: &Args) -> Result<Address, Failed> {
         address.host = if address.host.contains(':') { "::1" } else { "127.0.0.1" }.to_owned();
     }
     Ok(address)
+}
+
+/// Asks the first endpoint that answers for its HTTP port.
+fn of_endpoint(connect: &Connect) -> Result<Address, Failed> {
+    let mut client = Client::new(connect.options(0)?);
+    let port = match listener_port(&mut client, "http") {
+        // A container's health check has the variable, but often no password.
+        Err(Failed { exit: Exit::Denied, .. }) if !connect.has_endpoint_flag() => None,
+        port => port?,
+    };
+    let endpoint = client.endpoint().trim_start_matches("rediss://");
+    let address = Address::parse(endpoint).map_err(|why| Failed::new(Exit::Usage, why))?;
+    if port.is_none() {
+        say(&format!("{address} did not tell its HTTP port; trying 7480 (--http names another)"));
+    }
+    Ok(Address { port: port.unwrap_or(7480), ..address })
 }
 
 /// The whole answer to a GET.

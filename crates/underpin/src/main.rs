@@ -30,6 +30,7 @@ mod kv;
 mod levels;
 mod local;
 mod lock;
+mod lockout;
 mod logs;
 mod manual;
 mod memory;

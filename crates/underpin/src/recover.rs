@@ -60,7 +60,7 @@ pub fn run(args: &Args) -> Done {
     let silent = check(&mut client, &lost)?;
     let (stranded, _) = look(&mut client)?;
     if !args.yes {
-        return tell(&stranded, &silent);
+        return tell(&stranded, &silent, &args.connect);
     }
     if let Some(more) = silent.difference(&lost).next() {
         let what = format!("n{more} is silent, and not among those that are lost");
@@ -178,7 +178,7 @@ fn stranded(
 }
 
 /// Says how it is, and changes nothing.
-fn tell(stranded: &[Stranded], silent: &BTreeSet<u64>) -> Done {
+fn tell(stranded: &[Stranded], silent: &BTreeSet<u64>, connect: &Connect) -> Done {
     if stranded.is_empty() {
         put("a majority of every shard's copies is left: there is nothing to recover")?;
         return match silent.is_empty() {
@@ -210,7 +210,7 @@ fn tell(stranded: &[Stranded], silent: &BTreeSet<u64>) -> Done {
     put(
         "Otherwise they can go on with the best copy. What was written after its time may be lost.",
     )?;
-    put(&format!("\nNext:  underpin recover{lost} --yes"))
+    put(&format!("\nNext:  underpin recover{lost} --yes{}", connect.flags()))
 }
 
 fn words(nodes: &BTreeSet<u64>, between: &str, before: &str) -> String {

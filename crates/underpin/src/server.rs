@@ -59,6 +59,7 @@ pub fn run(args: &Args) -> Done {
     signals::watch(events_in.clone(), Hangups::AsInherited, || Event::Signal)?;
     let local = local::start(setup(&config, clock)?)?;
     let server = Arc::clone(&local.server);
+    crate::lockout::warn_if_locked_out(&config, server.cluster());
     let _front = match &config.tls {
         None => None,
         Some(tls) => Some(front(tls, &local, &config)?),

@@ -28,3 +28,8 @@ fn unreachable() {
 fn completions() {
     script("completions.txt", &[]);
 }
+
+#[test]
+fn init_and_check() {
+    script("init.txt", &[]);
+}

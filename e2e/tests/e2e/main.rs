@@ -7,6 +7,7 @@ mod backups;
 mod balancing;
 mod buckets;
 mod careless;
+mod command_line;
 mod connections;
 mod copies;
 mod damage;

@@ -167,7 +167,7 @@ pub fn print(failed: &Failed) {
     }
     let coloured = std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none();
     let error = if coloured { "\x1b[1;31merror\x1b[0m" } else { "error" };
-    say(&format!("{error}: {}", failed.what));
+    say(&format!("{error}: {}", without_passwords(&failed.what)));
     for (label, text) in &failed.lines {
         say(&format!("  {label:6} {text}"));
     }
@@ -189,4 +189,22 @@ pub fn put(line: &str) -> Result<(), Failed> {
 /// One line of many to stdout: they end when nobody reads them.
 pub fn list(line: &str) -> Result<(), Failed> {
     writeln!(std::io::stdout(), "{line}").map_err(|error| Failed::stdout(&error))
+}
+
+/// Quotes a word for a POSIX shell if it needs quoting, so that advice can be pasted.
+pub fn shell_word(word: &str) -> String {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "_-./:,=@+".contains(c);
+    match !word.is_empty() && word.chars().all(is_plain) {
+        true => word.to_owned(),
+        false => format!("'{}'", word.replace('\'', "'\\''")),
+    }
+}
+
+/// Replaces the user and password of every URL in a message with `***`.
+pub fn without_passwords(text: &str) -> String {
+    let redact = |word: &str| match word.split_once("://").zip(word.rsplit_once('@')) {
+        Some(((scheme, rest), (_, host))) if rest.contains('@') => format!("{scheme}://***@{host}"),
+        _ => word.to_owned(),
+    };
+    text.split_inclusive(char::is_whitespace).map(redact).collect()
 }

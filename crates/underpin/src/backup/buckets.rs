@@ -81,9 +81,8 @@ pub fn check_free(options: &Options, buckets: &[Bucket]) -> Result<(), Failed> {
             && client.call(&Command::read(["RANDOMKEY"])).map_err(Failed::call)? != Value::Null
         {
             let what = format!("the cluster has a bucket `{}` already, with keys", known.name);
-            let drop =
-                format!("`underpin bucket drop {}`, or store over what is there", known.name);
-            return Err(Failed::new(Exit::Conflict, what).help(format!("{drop}: --merge")));
+            let help = "restore into a new cluster, or add --merge to overwrite its keys";
+            return Err(Failed::new(Exit::Conflict, what).help(help));
         }
     }
     Ok(())
@@ -98,8 +97,8 @@ pub fn make(client: &mut Client, bucket: &Bucket) -> Result<u32, Failed> {
             return Ok(known.number);
         }
         let what = format!("bucket `{name}` is {} here, and {kind} in the backup", known.kind);
-        let drop = format!("if it is not needed: underpin bucket drop {name}");
-        return Err(Failed::new(Exit::Conflict, what).help(drop));
+        let help = "restore into a new cluster, or drop that bucket from this cluster first";
+        return Err(Failed::new(Exit::Conflict, what).help(help));
     }
     let wanted: &[&str] = match &kind[..] {
         "sharded" => &["copies", "shards"],

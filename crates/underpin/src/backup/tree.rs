@@ -55,7 +55,7 @@ impl Door {
         }
         for proof in &self.proofs {
             let parts = proof.split_once(':').ok_or_else(|| {
-                Failed::new(Exit::Usage, format!("`{proof}` proves nothing"))
+                Failed::new(Exit::Usage, "--auth must have the form SCHEME:CREDENTIALS")
                     .help("write, for example, digest:super:secret")
             })?;
             client.add_auth(parts.0, parts.1).map_err(|error| failed("/", error))?;

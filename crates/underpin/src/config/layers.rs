@@ -1,6 +1,6 @@
 //! From four sources to one valid configuration, with the origin of every value.
 
-use super::problem::{Place, Problem, suggest_key, suggest_section};
+use super::problem::{Place, Problem, lookalike, suggest_key, suggest_section};
 use super::settings::{Kind, SETTINGS, Setting, find, sections};
 use super::{Address, Config, PeerTls, Tls, Value};
 use crate::text;
@@ -106,6 +106,10 @@ impl Loaded {
         let tables = match DeTable::parse(&source) {
             Ok(tables) => tables,
             Err(error) => {
+                let at = error.span().map_or(0, |span| span.start);
+                if let Some(problem) = lookalike(&file, &source, at) {
+                    return problems.push(problem);
+                }
                 let place = Place::new(&file, &source, error.span().unwrap_or(0..0), "");
                 let what = format!("{file} is not valid TOML: {}", error.message());
                 return problems.push(Problem::new(what).at(place));

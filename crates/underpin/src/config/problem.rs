@@ -87,6 +87,39 @@ impl fmt::Display for Problem {
     }
 }
 
+/// Explains a syntax error at byte `at` if its line has a character that only looks like TOML's
+/// space or quote. Web pages and word processors put these into text that people paste.
+pub fn lookalike(file: &str, source: &str, at: usize) -> Option<Problem> {
+    let start = source.get(..at)?.rfind('\n').map_or(0, |end| end + 1);
+    let mut quote = None;
+    for (offset, c) in source[start..].lines().next()?.char_indices() {
+        let (name, remedy) = match (c, quote) {
+            ('"' | '\'', None) => {
+                quote = Some(c);
+                continue;
+            }
+            (_, Some(open)) => {
+                quote = (c != open).then_some(open);
+                continue;
+            }
+            ('#', _) => return None,
+            ('\u{a0}' | '\u{202f}', _) => ("a no-break space", "replace it with an ordinary space"),
+            ('\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}', _) => {
+                ("an invisible character", "delete it")
+            }
+            ('\u{2018}'..='\u{201f}', _) => ("a typographic quote", "replace it with \""),
+            _ if c.is_whitespace() && !c.is_ascii() => {
+                ("a typographic space", "replace it with an ordinary space")
+            }
+            _ => continue,
+        };
+        let what = format!("{file} is not valid TOML: it has {name} (U+{:04X})", u32::from(c));
+        let span = start + offset..start + offset + c.len_utf8();
+        return Some(Problem::new(what).at(Place::new(file, source, span, remedy)));
+    }
+    None
+}
+
 /// What an unknown section was probably meant to be.
 pub fn suggest_section(section: &str) -> String {
     match nearest(section, sections().into_iter()) {

@@ -113,8 +113,9 @@ pub fn drain(args: &OneArgs) -> Done {
     empty(&mut client, args.node)?;
     let node = args.node;
     put(&format!("n{node} has no votes and leads nothing: it can be stopped"))?;
-    put(&format!("\nNext:  underpin node undrain {node}   to give it votes again"))?;
-    put(&format!("       underpin node remove {node}    to take it out for good"))
+    let flags = args.connect.flags();
+    put(&format!("\nNext:  underpin node undrain {node}{flags}   # to give it votes again"))?;
+    put(&format!("       underpin node remove {node}{flags}    # to take it out for good"))
 }
 
 fn empty(client: &mut Client, node: u64) -> Done {

@@ -1,4 +1,4 @@
-//! Where a Redis is: `redis://[user:password@]host[:port][/database]`.
+//! Redis URLs: `redis://[user:password@]host[:port][/database]`, or `rediss://…` for TLS.
 
 use crate::report::{Exit, Failed};
 
@@ -7,6 +7,8 @@ use crate::report::{Exit, Failed};
 pub struct Address {
     /// `host:port`.
     pub endpoint: String,
+    /// Whether the connection uses TLS.
+    pub tls: bool,
     /// Whom to be.
     pub user: Option<String>,
     /// The password.
@@ -22,11 +24,11 @@ impl Address {
             Failed::new(Exit::Usage, why)
                 .help("write redis://host:port, or redis://user:password@host:port/database")
         };
-        if text.starts_with("rediss://") {
-            return Err(Failed::new(Exit::Usage, "a Redis behind TLS can't be read directly")
-                .help("open a tunnel (stunnel, ssh -L) and name its near end with redis://"));
-        }
-        let rest = text.strip_prefix("redis://").ok_or_else(|| wrong("this is no redis://…"))?;
+        let (tls, rest) = match text.split_once("://") {
+            Some(("redis" | "valkey", rest)) => (false, rest),
+            Some(("rediss" | "valkeys", rest)) => (true, rest),
+            _ => return Err(wrong("the URL must begin with redis:// or rediss://")),
+        };
         if rest.contains(['?', '#']) {
             return Err(wrong("options behind the address mean nothing here"));
         }
@@ -36,9 +38,15 @@ impl Address {
             "" => None,
             text => Some(text.parse().map_err(|_| wrong("the database is no number"))?),
         };
-        let has_port = endpoint.rsplit_once(':').is_some_and(|(_, port)| !port.ends_with(']'));
+        let port = endpoint.rsplit_once(':').filter(|(_, port)| !port.ends_with(']'));
+        let has_port = port.is_some();
+        if port.is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_err()) {
+            return Err(wrong("the port is not a number from 0 to 65535"));
+        }
         let endpoint = match endpoint {
-            "" | ":" => return Err(wrong("the address has no host")),
+            _ if endpoint.is_empty() || endpoint.starts_with(':') => {
+                return Err(wrong("the address has no host"));
+            }
             _ if has_port => endpoint.to_owned(),
             _ => format!("{endpoint}:6379"),
         };
@@ -52,7 +60,12 @@ impl Address {
             Some(None) => Err(wrong("a % must be followed by two hexadecimal digits")),
             text => Ok(text.flatten()),
         };
-        Ok(Address { endpoint, user: plain(user)?, password: plain(password)?, database })
+        Ok(Address { endpoint, tls, user: plain(user)?, password: plain(password)?, database })
+    }
+
+    /// The address as [`client::Options::endpoints`] takes it.
+    pub fn client_endpoint(&self) -> String {
+        format!("{}{}", if self.tls { "rediss://" } else { "" }, self.endpoint)
     }
 }
 
@@ -75,7 +88,9 @@ mod tests {
 
     fn told(text: &str) -> String {
         match Address::parse(text) {
-            Ok(Address { endpoint, user, password, database }) => {
+            Ok(address) => {
+                let endpoint = address.client_endpoint();
+                let Address { user, password, database, .. } = address;
                 let or = |part: Option<String>| part.unwrap_or_else(|| "-".into());
                 format!("{endpoint} {} {} {database:?}", or(user), or(password))
             }
@@ -94,7 +109,8 @@ mod tests {
             ("redis://:%4@db1", "a % must be followed by two hexadecimal digits"),
             ("redis://db1/x", "the database is no number"),
             ("redis://", "the address has no host"),
-            ("rediss://db1", "a Redis behind TLS can't be read directly"),
+            ("rediss://db1", "rediss://db1:6379 - - None"),
+            ("redis://ann:secret", "the port is not a number from 0 to 65535"),
         ] {
             assert_eq!(told(text), meant, "{text}");
         }

@@ -21,7 +21,7 @@ use wire::resp::write_request;
 /// Write the keys of databases 0 to 15 to a file that a Redis loads
 ///
 /// `--rdb`: start a Redis 7 with it (redis-server --dbfilename FILE). `--resp`: commands for a running one
-/// (redis-cli --pipe < FILE).
+/// (redis-cli -h HOST -p PORT --pipe < FILE).
 #[derive(Debug, clap::Args)]
 pub struct Export {
     /// As a file of Redis
@@ -58,7 +58,7 @@ fn open(path: &Path) -> Result<(File, bool), Failed> {
     if path == Path::new("-") {
         if io::stdout().is_terminal() {
             return Err(Failed::new(Exit::Usage, "this is nothing to look at")
-                .help("name a file, or send it on: underpin export --resp - | redis-cli --pipe"));
+                .help("name a file, or pipe the output into `redis-cli -h HOST -p PORT --pipe`"));
         }
         let stdout = io::stdout().as_fd().try_clone_to_owned();
         return Ok((File::from(stdout.map_err(|error| Failed::stdout(&error))?), false));

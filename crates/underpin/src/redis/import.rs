@@ -71,9 +71,12 @@ pub fn run(args: &Import) -> Done {
         }
         false => None,
     };
+    if address.as_ref().is_some_and(|address| address.tls) {
+        return Err(Failed::new(Exit::Usage, "a Redis behind TLS can't be read directly"));
+    }
     if !args.merge && backup::has_keys(&args.connect.options(0)?)? {
         return Err(Failed::new(Exit::Conflict, "the cluster has keys already")
-            .help("empty it (redis-cli FLUSHALL), or copy over what is there: --merge"));
+            .help("import into a new cluster, or add --merge to overwrite keys of the same name"));
     }
     match address {
         Some(address) => running(args, &options, &address),

@@ -12,5 +12,6 @@ mod primary;
 mod spool;
 mod store;
 
+pub use address::Address;
 pub use export::{Export, run as export};
 pub use import::{Import, run as import};

@@ -11,7 +11,8 @@ use std::time::{Duration, Instant};
 
 /// Carry out a Redis command, and show the steps it took on every node
 ///
-/// `underpin trace set k v` sets k. A step contains those below it.
+/// `underpin trace set k v` sets k. A step contains those below it. If a word of the command
+/// looks like one of the flags below, write `--` before the command.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// The command
