@@ -2,7 +2,10 @@
 
 use crate::level::Level;
 use handle::Command;
+use rustls::ClientConfig;
+use rustls::pki_types::ServerName;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// How a client behaves.
@@ -53,6 +56,11 @@ impl Options {
             connect_timeout: Duration::from_secs(1),
             rounds_max: 2,
         }
+    }
+
+    /// The TLS configuration for another port of the node `host`, and the name to expect there.
+    pub fn tls_for(&self, host: &str) -> Result<(Arc<ClientConfig>, ServerName<'static>), String> {
+        crate::stream::terms(host, self.ca_file.as_deref(), self.certificate.as_ref())
     }
 
     /// The command with which a connection logs in, if it has to. A named user without a password

@@ -22,7 +22,7 @@ pub(crate) struct Entry<'a> {
     pub(crate) at: Wall,
     pub(crate) user: &'a [u8],
     pub(crate) client: &'a str,
-    /// `resp`, `http` or `zookeeper`.
+    /// `resp`, `http`, `zookeeper`, or the name of a service.
     pub(crate) door: &'static str,
     pub(crate) command: &'static str,
     /// The one that is selected, where there are buckets.

@@ -20,6 +20,7 @@
 //! | permission checks | `resp/access.rs`, `zookeeper/access.rs` |
 //! | passwords, users and the audit log | `guard.rs`, `book.rs`, `audit.rs` |
 
+pub mod accounts;
 mod audit;
 pub mod book;
 pub mod guard;

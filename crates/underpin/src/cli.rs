@@ -86,8 +86,8 @@ pub fn main() -> ExitCode {
     let grammar = grammar();
     let words = in_order(std::env::args_os().collect(), &grammar);
     let matches = grammar.try_get_matches_from(words);
-    let cli = match matches.and_then(|matches| Cli::from_arg_matches(&matches)) {
-        Ok(cli) => cli,
+    let done = match matches.and_then(|matches| dispatch(&matches)) {
+        Ok(done) => done,
         Err(error) => {
             // Help and version arrive here too; a reader that went away early is no failure.
             let text = error.to_string();
@@ -98,12 +98,19 @@ pub fn main() -> ExitCode {
             return ExitCode::from(if error.use_stderr() { Exit::Usage.code() } else { 0 });
         }
     };
-    match run(cli.noun) {
+    match done {
         Ok(()) => ExitCode::SUCCESS,
         Err(failed) => {
             report::print(&failed);
             ExitCode::from(failed.exit.code())
         }
+    }
+}
+
+fn dispatch(matches: &clap::ArgMatches) -> Result<Done, clap::Error> {
+    match crate::services::commands::run(matches) {
+        Some(done) => Ok(done),
+        None => Cli::from_arg_matches(matches).map(|cli| run(cli.noun)),
     }
 }
 

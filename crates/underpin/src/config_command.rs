@@ -71,7 +71,7 @@ fn file_problems(config: &Config) -> Vec<Problem> {
     let peer_tls = config.peer_tls.as_ref().map(|tls| ("peer_tls", &tls.files));
     let mut problems = Vec::new();
     for (section, files) in tls.into_iter().chain(peer_tls) {
-        if let Err(why) = files.acceptor() {
+        if let Err(why) = files.acceptors() {
             let problem = Problem::new(format!("the files in [{section}] cannot be used: {why}"));
             problems
                 .push(problem.help("correct the path; `underpin cert create` makes such files"));

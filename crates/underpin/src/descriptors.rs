@@ -43,6 +43,13 @@ pub fn connections(wanted: usize, descriptors: u64, nodes: u64) -> usize {
     granted
 }
 
+/// How many connections HTTP and the services can have: `wanted` too, as far as descriptors are left
+/// after the Redis and ZooKeeper clients', and at least half of what each node keeps.
+pub fn service_connections(wanted: usize, descriptors: u64, nodes: u64) -> usize {
+    let left = (descriptors / nodes.max(1)).saturating_sub(wanted as u64 + KEPT / 2);
+    left.min(wanted as u64).max(KEPT / 2) as usize
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -52,6 +59,8 @@ mod tests {
         assert_eq!(connections(10_000, 1 << 20, 1), 10_000);
         assert_eq!(connections(10_000, 1_024, 1), 512);
         assert_eq!(connections(10_000, 20_000, 3), 6_154);
+        assert_eq!(service_connections(10_000, 1 << 20, 1), 10_000);
+        assert_eq!(service_connections(10_000, 1_024, 1), 256);
         assert_eq!(connections(100, 60, 1), 30);
         assert_eq!(connections(10_000, u64::MAX, 3), 10_000);
     }

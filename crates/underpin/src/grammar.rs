@@ -28,7 +28,7 @@ const ANYTHING: [&str; 2] = ["value", "data"];
 
 /// The whole grammar.
 pub fn grammar() -> Command {
-    let mut grammar = Cli::command();
+    let mut grammar = Cli::command().subcommands(crate::services::commands::grammars());
     for (noun, verb, others) in ALIASES {
         grammar = grammar.mut_subcommand(noun, |noun| {
             noun.mut_subcommand(verb, |verb| verb.visible_aliases(others.iter().copied()))

@@ -3,6 +3,8 @@
 use crate::config::Config;
 use crate::descriptors;
 use crate::report::{Exit, Failed};
+use crate::services::{self, Access, Running, Sockets};
+use crate::tls;
 use crate::users::{self, keeper, keeper::Keeper};
 use api::trace::Span;
 use base::time::MILLISECOND;
@@ -13,14 +15,12 @@ use gateway::zookeeper::{self, ZooKeeper};
 use runtime::{Bind, ClockTest, DiskOptions, PeerTls, Secret, Server, ServerOptions};
 use std::collections::BTreeMap;
 use std::fs::OpenOptions;
-use std::net::TcpListener;
+use std::net::{SocketAddr, TcpListener};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::mpsc::SyncSender;
 use std::time::Duration;
-use web::Web;
-use wire::visitor::Pass;
 
 /// What a node is started with.
 #[derive(Debug)]
@@ -33,8 +33,12 @@ pub struct Setup {
     pub zookeeper: Bind,
     /// Where the other nodes connect.
     pub peer: Bind,
-    /// Health and metrics.
-    pub http: Bind,
+    /// HTTP and the services' listeners, by name.
+    pub listeners: BTreeMap<&'static str, Bind>,
+    /// The listeners with TLS.
+    pub tls: Option<tls::Setup>,
+    /// The values of each service's settings.
+    pub services: BTreeMap<&'static str, kit::Settings>,
     /// Peer addresses that the cluster may not know.
     pub peers: BTreeMap<base::NodeId, String>,
     /// Where clients reach it, to be told to others.
@@ -51,8 +55,6 @@ pub struct Setup {
     pub audit: Option<PathBuf>,
     /// Who takes the steps of traced requests.
     pub traces: Option<SyncSender<Vec<Span>>>,
-    /// Whether HTTP is also reached through a door with TLS, by others than this machine.
-    pub https: bool,
     /// How ZooKeeper's clients are served; port and seed are the node's.
     pub tree: zookeeper::Options,
     /// Everything else that can be set.
@@ -74,37 +76,27 @@ pub struct Tuning {
     pub timeout: Duration,
     /// One request in so many is traced; 0: none that does not ask for it.
     pub traced_one_in: u64,
+    /// How many clients HTTP and the services take together.
+    pub service_connections_max: usize,
 }
 
-/// A running node with its HTTP.
+/// A running node with its services.
 #[derive(Debug)]
 pub struct Local {
     /// The node.
     pub server: Arc<Server>,
-    /// What its doors want to see of whoever introduces a client.
-    pub pass: Pass,
-    /// Health and metrics; ends when this is dropped.
-    web: Web,
+    _services: Running,
     _keeper: Keeper,
-}
-
-impl Local {
-    /// Where HTTP is served.
-    pub fn http(&self) -> std::net::SocketAddr {
-        self.web.address()
-    }
 }
 
 /// Starts it.
 pub fn start(setup: Setup) -> Result<Local, Failed> {
-    let http = match setup.http {
-        Bind::Listener(listener) => listener,
-        Bind::Address(address) => TcpListener::bind(address).map_err(|error| {
-            Failed::new(Exit::No, format!("listening for HTTP on {address}: {error}"))
-                .help("give another address, or end the process that has this one")
-        })?,
-    };
-    let Tuning { node, limits, disk, timeout, traced_one_in } = setup.tuning;
+    let sockets = bind(setup.listeners)?;
+    let plain = sockets.iter().filter_map(|(name, it)| Some((*name, it.local_addr().ok()?)));
+    let plain: BTreeMap<&str, SocketAddr> = plain.collect();
+    let https = setup.tls.as_ref().and_then(|tls| tls.listeners.get("http")).copied();
+    let Tuning { node, limits, disk, timeout, traced_one_in, service_connections_max } =
+        setup.tuning;
     let (value_bytes_max, connections_max) = (node.limits.value_bytes_max, limits.connections_max);
     let client_bytes_max = limits.client_bytes_max;
     let keepalive = Duration::from_secs(limits.keepalive_s);
@@ -131,11 +123,12 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
         required: setup.login_required,
         pass: Some(pass),
     };
+    let access = Access { policy: policy.clone(), password: password.clone(), pass };
     let web_options = web::Options {
         password: password.clone(),
         pass: Some(pass),
         ids_open: if policy.audit || policy.required { Arc::default() } else { book.blank() },
-        behind: setup.https,
+        exposed: https.iter().chain(plain.get("http")).any(|at| !at.ip().is_loopback()),
         ..web::Options::default()
     };
     let audit = setup.audit.as_ref().map(|path| {
@@ -143,9 +136,11 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
         opened.map_err(|error| Failed::file("write", path, &error))
     });
     let audit = audit.transpose()?;
-    let http_port = http.local_addr().map_or(0, |address| address.port());
+    let ports = plain.iter().map(|(name, at)| (*name, at.port()));
+    let mut other_ports: Vec<_> = ports.chain(https.map(|at| ("tls_http", at.port()))).collect();
     let gateways = move |facts: runtime::GatewaySetup| -> Vec<Box<dyn api::Gateway>> {
         let port = |place: usize| facts.clients[place].port();
+        other_ports.insert(0, ("zookeeper", port(1)));
         let redis = Resp::new(resp::Options {
             password: password.clone(),
             policy: policy.clone(),
@@ -157,7 +152,7 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
             keepalive,
             version: env!("CARGO_PKG_VERSION").to_owned(),
             port: port(0),
-            other_ports: vec![("zookeeper", port(1)), ("http", http_port)],
+            other_ports,
             traced_one_in,
             seed: facts.seed,
             ..resp::Options::default()
@@ -178,9 +173,31 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
     let server = Arc::new(server);
     let keeper = keeper::start(&book, &server.cluster(), audit)
         .map_err(|error| Failed::new(Exit::No, format!("starting a thread: {error}")))?;
-    let web = web::start(http, vec![server.cluster()], web_options);
-    let web = web.map_err(|error| Failed::new(Exit::No, format!("serving HTTP: {error}")))?;
-    Ok(Local { server, pass, web, _keeper: keeper })
+    let services = Running::start(services::Start {
+        server: &server,
+        access,
+        sockets,
+        tls: setup.tls,
+        settings: setup.services,
+        web: web_options,
+        connections_max: service_connections_max,
+        keepalive_s: keepalive.as_secs(),
+    })?;
+    Ok(Local { server, _services: services, _keeper: keeper })
+}
+
+fn bind(listeners: BTreeMap<&'static str, Bind>) -> Result<Sockets, Failed> {
+    let one = |(name, bind): (&'static str, Bind)| match bind {
+        Bind::Listener(listener) => Ok((name, listener)),
+        Bind::Address(address) => {
+            TcpListener::bind(address).map(|it| (name, it)).map_err(|error| {
+                let protocol = name.to_uppercase();
+                Failed::new(Exit::No, format!("listening for {protocol} on {address}: {error}"))
+                    .help("give another address, or end the process that has this one")
+            })
+        }
+    };
+    listeners.into_iter().map(one).collect()
 }
 
 impl Tuning {
@@ -189,7 +206,7 @@ impl Tuning {
         let size = |name| usize::try_from(config.number(name)).unwrap_or(usize::MAX);
         let ns = |name| config.number(name) * MILLISECOND;
         let mut tuning = Tuning::default();
-        let Tuning { node, limits, disk, timeout, traced_one_in } = &mut tuning;
+        let Tuning { node, limits, disk, timeout, traced_one_in, .. } = &mut tuning;
         *traced_one_in = config.number("traces.one_in");
         node.limits.value_bytes_max = size("limits.value_bytes_max");
         node.requests_max = size("limits.requests_max");
@@ -220,6 +237,7 @@ impl Tuning {
     pub fn within(mut self, descriptors: u64, nodes: u64) -> Tuning {
         let wanted = self.limits.connections_max;
         self.limits.connections_max = descriptors::connections(wanted, descriptors, nodes);
+        self.service_connections_max = descriptors::service_connections(wanted, descriptors, nodes);
         self
     }
 }

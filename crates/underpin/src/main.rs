@@ -40,6 +40,7 @@ mod recover;
 mod redis;
 mod ring;
 mod server;
+mod services;
 mod shard;
 mod signals;
 mod status;

@@ -4,12 +4,12 @@ use crate::cli::Done;
 use crate::config::{Address, Config, Tls};
 use crate::config_command::From;
 use crate::descriptors;
-use crate::local::{self, Local, Setup, Tuning};
+use crate::local::{self, Setup, Tuning};
 use crate::logs::Tape;
 use crate::memory;
 use crate::report::{Exit, Failed};
 use crate::signals::{self, Hangups};
-use crate::tls::{self, Door, Front, Speaks, peers};
+use crate::tls::{self, peers};
 use crate::traces;
 use gateway::zookeeper;
 use runtime::{Bind, ClockTest, Exit as End};
@@ -60,10 +60,6 @@ pub fn run(args: &Args) -> Done {
     let local = local::start(setup(&config, clock)?)?;
     let server = Arc::clone(&local.server);
     crate::lockout::warn_if_locked_out(&config, server.cluster());
-    let _front = match &config.tls {
-        None => None,
-        Some(tls) => Some(front(tls, &local, &config)?),
-    };
     tracing::info!(
         node = %config.node,
         resp = %config.resp,
@@ -90,29 +86,17 @@ pub fn run(args: &Args) -> Done {
     }
 }
 
-/// Opens the doors with TLS.
-fn front(tls: &Tls, local: &Local, config: &Config) -> Result<Front, Failed> {
-    let clients = local.server.client_addresses();
-    let plain = [
-        (Speaks::Redis, clients[0]),
-        (Speaks::ZooKeeper, clients[1]),
-        (Speaks::Http, local.http()),
-    ];
-    let mut doors = Vec::new();
-    for ((speaks, mut to), listen) in plain.into_iter().zip(&tls.doors) {
-        let Some(listen) = listen else { continue };
-        if to.ip().is_unspecified() {
-            to.set_ip(std::net::Ipv4Addr::LOCALHOST.into());
-        }
-        doors.push(Door { speaks, listen: resolve(listen)?, to });
-    }
+fn tls_setup(tls: &Tls, config: &Config) -> Result<tls::Setup, Failed> {
+    // Unusable files should stop the server before it joins its cluster.
+    tls.files.acceptors().map_err(no_tls)?;
     let options = tls::Options {
         connections_max: config.number("limits.connections_max").min(1 << 20) as usize,
         keepalive_s: config.number("limits.keepalive_s"),
         names_users: tls.names_users,
-        pass: local.pass,
     };
-    tls::start(tls.files.clone(), &doors, options).map_err(no_tls)
+    let listeners = tls.listeners.iter().map(|(name, at)| Ok((*name, resolve(at)?)));
+    let listeners = listeners.collect::<Result<_, Failed>>()?;
+    Ok(tls::Setup { files: tls.files.clone(), listeners, options })
 }
 
 fn no_tls(why: String) -> Failed {
@@ -125,12 +109,16 @@ fn setup(config: &Config, clock: ClockTest) -> Result<Setup, Failed> {
     let traces = traces.transpose();
     let traces =
         traces.map_err(|error| Failed::new(Exit::No, format!("starting a thread: {error}")))?;
+    let listeners = config.listeners.iter().chain([(&"http", &config.http)]);
+    let listeners = listeners.map(|(name, at)| Ok((*name, Bind::Address(resolve(at)?))));
     Ok(Setup {
         data: config.data.clone(),
         resp: Bind::Address(resolve(&config.resp)?),
         zookeeper: Bind::Address(resolve(&config.zookeeper)?),
         peer: Bind::Address(resolve(&config.peer)?),
-        http: Bind::Address(resolve(&config.http)?),
+        listeners: listeners.collect::<Result<_, Failed>>()?,
+        tls: config.tls.as_ref().map(|tls| tls_setup(tls, config)).transpose()?,
+        services: config.services.clone(),
         peers: config.peers.iter().map(|(node, peer)| (*node, peer.to_string())).collect(),
         client_address: config.resp_advertised.as_ref().map(Address::to_string).unwrap_or_default(),
         secret: config.secret.clone(),
@@ -139,10 +127,6 @@ fn setup(config: &Config, clock: ClockTest) -> Result<Setup, Failed> {
         login_required: config.login_required,
         audit: config.audit.clone(),
         traces,
-        https: config
-            .tls
-            .as_ref()
-            .is_some_and(|tls| tls.doors[2].as_ref().is_some_and(|door| !door.is_loopback())),
         tree: zookeeper(config),
         tuning: Tuning::of(config).within(descriptors::raise(), 1),
         clock,

@@ -18,13 +18,13 @@ export const logout = () => sessionStorage.removeItem(KEPT);
 /** Who is logged in, or null. */
 export const user = () => kept()?.[0] ?? null;
 
-async function ask(path, body) {
+export async function ask(path, body, method = body === undefined ? "GET" : "POST") {
   const headers = {};
   if (kept()) headers.Authorization = `Basic ${btoa(String.fromCharCode(...new TextEncoder().encode(kept().join(":"))))}`;
   if (body !== undefined) headers["Content-Type"] = "application/json";
   let answer;
   try {
-    answer = await fetch(path, { method: body === undefined ? "GET" : "POST", headers, body: JSON.stringify(body) });
+    answer = await fetch(path, { method, headers, body: JSON.stringify(body) });
   } catch {
     throw new Refused(0, "this node does not answer: see another one, or its log");
   }

@@ -1,7 +1,7 @@
 //! HTTP beside the client protocols: health, metrics, data, and a page to look at them.
 //!
-//! It runs on a thread and a runtime of its own, so that a scrape never stands in a node's way, and
-//! reaches the nodes through [`runtime::Cluster`] handles.
+//! It runs on the services' runtime, so that a scrape never stands in a node's way, and reaches the node
+//! through a [`runtime::Cluster`] handle. Services add their routes, tabs and metrics ([`Services`]).
 //!
 //! | path | answers |
 //! | --- | --- |
@@ -40,6 +40,7 @@ mod password;
 mod problems;
 mod process;
 mod redis;
+pub mod serve;
 mod status;
 mod talk;
 mod traced;
@@ -47,61 +48,45 @@ mod tree;
 mod watch;
 
 use api::trace::Context;
+use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::{StatusCode, header};
-use axum::middleware::{Next, from_fn_with_state};
+use axum::middleware::{Next, from_fn, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use axum::{Extension, Router};
 use base::Bytes;
-use hyper_util::rt::{TokioIo, TokioTimer};
-use hyper_util::service::TowerToHyperService;
+use kit::Connection;
 use runtime::Cluster;
-use std::io;
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::thread::JoinHandle;
-use std::time::Duration;
-use tokio::sync::{Semaphore, oneshot};
 use wire::visitor::{Pass, Visitor};
 
-/// How long a client may take to send its request's head.
-const HEAD_MAX: Duration = Duration::from_secs(5);
-/// How long a connection may live: health checks and scrapes are short.
-const CONNECTION_MAX: Duration = Duration::from_secs(300);
-/// Bytes of a request's head.
-const HEAD_BYTES_MAX: usize = 16 << 10;
-
 /// How HTTP is served.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Options {
     /// Names besides localhost under which a loopback port may be asked. Default none.
     pub hosts: Vec<String>,
     /// What clients must say before they see what is stored. Default: none, everybody may.
     pub password: Option<Bytes>,
-    /// What this server, the doors with TLS and the nodes' gateways know each other by. Default: none, for
+    /// What this server and the nodes' gateways know each other by. Default: none, for
     /// gateways that know no users.
     pub pass: Option<Pass>,
     /// While this is true ids are for everybody, and no gateway is asked about them. Default: false.
     pub ids_open: Arc<AtomicBool>,
-    /// Whether others reach a loopback port all the same, through a proxy. Default: no.
-    pub behind: bool,
-    /// Connections at a time. Default 256; further ones wait to be accepted.
-    pub connections_max: usize,
+    /// Whether other machines can reach one of the ports that serve HTTP. Default: no.
+    pub exposed: bool,
 }
 
-impl Default for Options {
-    fn default() -> Options {
-        Options {
-            hosts: Vec::new(),
-            password: None,
-            pass: None,
-            ids_open: Arc::default(),
-            behind: false,
-            connections_max: 256,
-        }
-    }
+/// What the services add.
+#[derive(Debug, Default)]
+pub struct Services {
+    /// Their declarations, for the tabs of the page.
+    pub all: &'static [kit::Service],
+    /// Their routes.
+    pub routes: Router,
+    /// Their metrics.
+    pub metrics: kit::metrics::Registry,
 }
 
 /// What every request handler has.
@@ -118,6 +103,8 @@ pub(crate) struct Site {
     history: history::History,
     /// When this process began to serve, in milliseconds since the Unix epoch.
     since_ms: u64,
+    files: page::Files,
+    service_metrics: kit::metrics::Registry,
 }
 
 impl Site {
@@ -135,21 +122,12 @@ pub(crate) struct Client {
     trace: Option<Context>,
 }
 
-/// A running HTTP server. Dropping it ends it.
-#[derive(Debug)]
-pub struct Web {
-    address: SocketAddr,
-    stop: Option<oneshot::Sender<()>>,
-    thread: Option<JoinHandle<()>>,
-}
-
-/// Serves HTTP on `listener` about these nodes, which run in this process.
-pub fn start(listener: TcpListener, nodes: Vec<Cluster>, options: Options) -> io::Result<Web> {
-    listener.set_nonblocking(true)?;
-    let address = listener.local_addr()?;
+/// All routes of a node's HTTP port, for [`serve::handler`]. Call it inside a tokio runtime: it spawns
+/// the task that samples the page's charts.
+pub fn site(node: Cluster, options: Options, services: Services) -> Router {
     let site = Arc::new(Site {
-        nodes,
-        guarded: address.ip().is_loopback() && !options.behind,
+        nodes: vec![node],
+        guarded: !options.exposed,
         hosts: options.hosts,
         password: options.password,
         pass: options.pass,
@@ -157,42 +135,10 @@ pub fn start(listener: TcpListener, nodes: Vec<Cluster>, options: Options) -> io
         started: AtomicBool::new(false),
         history: history::History::default(),
         since_ms: status::now_ms(),
+        files: page::Files::new(services.all),
+        service_metrics: services.metrics,
     });
-    let router = router(Arc::clone(&site));
-    let (stop, stopped) = oneshot::channel();
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let thread = std::thread::Builder::new().name("web".into()).spawn(move || {
-        let served = runtime.block_on(async {
-            tokio::select! {
-                served = serve(listener, router, options.pass, options.connections_max) => served,
-                () = history::keep(site) => Ok(()),
-                _ = stopped => Ok(()),
-            }
-        });
-        if let Err(error) = served {
-            tracing::error!(%error, "HTTP is not served any more");
-        }
-    })?;
-    Ok(Web { address, stop: Some(stop), thread: Some(thread) })
-}
-
-impl Web {
-    /// Where it listens.
-    pub fn address(&self) -> SocketAddr {
-        self.address
-    }
-}
-
-impl Drop for Web {
-    fn drop(&mut self) {
-        drop(self.stop.take());
-        if let Some(thread) = self.thread.take() {
-            let _ = thread.join();
-        }
-    }
-}
-
-fn router(site: Arc<Site>) -> Router {
+    tokio::spawn(history::keep(Arc::clone(&site)));
     Router::new()
         .route("/v1/status", get(status::status))
         .route("/livez", get(health::live))
@@ -207,58 +153,26 @@ fn router(site: Arc<Site>) -> Router {
         .merge(k2v::routes())
         .merge(commands::routes())
         .merge(watch::routes())
+        .with_state(Arc::clone(&site))
+        .merge(services.routes.layer(from_fn(password::refuse_other_sites)))
         .fallback(page::nothing)
         .layer(from_fn_with_state(Arc::clone(&site), traced::trace))
-        .layer(from_fn_with_state(Arc::clone(&site), guard))
-        .with_state(site)
+        .layer(from_fn_with_state(site, guard))
 }
 
-/// Refuses requests under names that a loopback port does not have.
+/// Notes who a request comes from, and refuses it under a name that a loopback port does not have.
 async fn guard(State(site): State<Arc<Site>>, mut request: Request, next: Next) -> Response {
+    let connection = request.extensions_mut().get_mut::<Connection>().expect("`serve` adds it");
+    // Without the check of the Host header, a page of another site could reach a loopback port too.
+    connection.exposed |= !site.guarded;
+    let client = Client { from: connection.address, trace: None };
+    request.extensions_mut().insert(client);
     arrival::mark(&mut request);
     let host = request.headers().get(header::HOST).and_then(|host| host.to_str().ok());
-    let host = host.or(request.uri().host()).unwrap_or_default();
-    if site.guarded && !host::is_local(host, &site.hosts) {
+    if site.guarded && !host::is_local(host.unwrap_or_default(), &site.hosts) {
         let text = "this port is for local programs: ask it as localhost or by its address, or \
                     add the name to the hosts of the HTTP options\n";
         return (StatusCode::MISDIRECTED_REQUEST, text).into_response();
     }
     next.run(request).await
-}
-
-async fn serve(
-    listener: TcpListener,
-    router: Router,
-    pass: Option<Pass>,
-    connections_max: usize,
-) -> io::Result<()> {
-    let listener = tokio::net::TcpListener::from_std(listener)?;
-    let room = Arc::new(Semaphore::new(connections_max));
-    loop {
-        let Ok(place) = Arc::clone(&room).acquire_owned().await else { return Ok(()) };
-        let (mut stream, address) = match listener.accept().await {
-            Ok(accepted) => accepted,
-            Err(error) => {
-                tracing::warn!(%error, "an HTTP client could not be accepted");
-                tokio::time::sleep(Duration::from_millis(100)).await;
-                continue;
-            }
-        };
-        let router = router.clone();
-        tokio::spawn(async move {
-            let visitor = arrival::visitor(&mut stream, address, pass);
-            let Ok(Some(visitor)) = tokio::time::timeout(HEAD_MAX, visitor).await else { return };
-            let client = Client { from: visitor.address, trace: None };
-            let service =
-                TowerToHyperService::new(router.layer((Extension(client), Extension(visitor))));
-            let connection = hyper::server::conn::http1::Builder::new()
-                .timer(TokioTimer::new())
-                .header_read_timeout(HEAD_MAX)
-                .max_buf_size(HEAD_BYTES_MAX)
-                .serve_connection(TokioIo::new(stream), service);
-            // A client that breaks off or takes for ever is its own trouble.
-            let _ = tokio::time::timeout(CONNECTION_MAX, connection).await;
-            drop(place);
-        });
-    }
 }

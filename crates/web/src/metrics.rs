@@ -34,7 +34,8 @@ pub(crate) async fn all(State(site): State<Arc<Site>>) -> Response {
             page.status(&node, &status);
         }
     }
-    ([(header::CONTENT_TYPE, FORMAT)], page.finish()).into_response()
+    let services = site.service_metrics.text(site.nodes[0].node().0);
+    ([(header::CONTENT_TYPE, FORMAT)], page.finish() + &services).into_response()
 }
 
 /// The page as it grows: per metric its description and its samples, since those of all nodes must

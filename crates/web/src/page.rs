@@ -8,11 +8,14 @@
 
 use crate::Site;
 use axum::Router;
-use axum::extract::Path;
+use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use std::sync::{Arc, LazyLock};
+use base::Bytes;
+use kit::Tab;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 const INDEX: &str = include_str!("../page/index.html");
 
@@ -42,12 +45,43 @@ const FILES: [(&str, &str); 19] = [
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
                       connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
-/// Changes with the files, so that a browser asks for them again after an upgrade, and only then.
-static TAG: LazyLock<String> = LazyLock::new(|| {
-    let texts = FILES.iter().map(|(_, text)| *text).chain([INDEX]);
-    let hash = texts.fold(0, |hash, text| base::checksum::hash64(text.as_bytes(), hash));
-    format!("\"{hash:016x}\"")
-});
+/// The page's own files, and those of the services' tabs.
+pub(crate) struct Files {
+    index: Bytes,
+    by_name: BTreeMap<&'static str, Bytes>,
+    /// Changes with the files, so that a browser asks for them again after an upgrade, and only then.
+    tag: String,
+}
+
+impl Files {
+    pub(crate) fn new(services: &[kit::Service]) -> Files {
+        let tabs: Vec<&Tab> = services.iter().filter_map(|service| service.tab.as_ref()).collect();
+        let mut by_name = BTreeMap::from([("tabs.js", Bytes::from(tabs_module(&tabs)))]);
+        for (name, text) in FILES.iter().chain(tabs.iter().flat_map(|tab| tab.files)) {
+            let earlier = by_name.insert(*name, Bytes::from_static(text.as_bytes()));
+            assert!(earlier.is_none(), "two files of the page are called {name}");
+        }
+        let (mut links, mut styles) = (String::new(), String::new());
+        for Tab { id, title, .. } in tabs {
+            links += &format!("  <a href=\"#/{id}\">{title}</a>\n  ");
+            if by_name.contains_key(format!("{id}.css").as_str()) {
+                styles += &format!("<link rel=\"stylesheet\" href=\"/page/{id}.css\">\n");
+            }
+        }
+        let index = INDEX.replacen("</nav>", &(links + "</nav>"), 1);
+        let index = Bytes::from(index.replacen("<script", &(styles + "<script"), 1));
+        let texts = by_name.values().chain([&index]);
+        let hash = texts.fold(0, |hash, text| base::checksum::hash64(text, hash));
+        Files { index, by_name, tag: format!("\"{hash:016x}\"") }
+    }
+}
+
+/// A module that exports each tab's function under its id.
+fn tabs_module(tabs: &[&Tab]) -> String {
+    let export =
+        |Tab { id, .. }: &&Tab| format!("export {{ default as \"{id}\" }} from \"./{id}.js\";\n");
+    tabs.iter().map(export).collect()
+}
 
 pub(crate) fn routes() -> Router<Arc<Site>> {
     Router::new()
@@ -56,34 +90,39 @@ pub(crate) fn routes() -> Router<Arc<Site>> {
         .route("/favicon.ico", get(no_icon))
 }
 
-async fn index(headers: HeaderMap) -> Response {
-    serve(&headers, "text/html; charset=utf-8", INDEX)
+async fn index(State(site): State<Arc<Site>>, headers: HeaderMap) -> Response {
+    serve(&site.files, &headers, "text/html; charset=utf-8", &site.files.index)
 }
 
-async fn file(headers: HeaderMap, Path(name): Path<String>, uri: Uri) -> Response {
-    let Some((_, text)) = FILES.iter().find(|(known, _)| *known == name) else {
+async fn file(
+    State(site): State<Arc<Site>>,
+    headers: HeaderMap,
+    Path(name): Path<String>,
+    uri: Uri,
+) -> Response {
+    let Some(text) = site.files.by_name.get(name.as_str()) else {
         return nothing(uri).await;
     };
     let kind = match name.ends_with(".css") {
         true => "text/css; charset=utf-8",
         false => "text/javascript; charset=utf-8",
     };
-    serve(&headers, kind, text)
+    serve(&site.files, &headers, kind, text)
 }
 
-fn serve(headers: &HeaderMap, kind: &'static str, text: &'static str) -> Response {
+fn serve(files: &Files, headers: &HeaderMap, kind: &'static str, text: &Bytes) -> Response {
     let how = [
         (header::CONTENT_TYPE, kind),
-        (header::ETAG, TAG.as_str()),
+        (header::ETAG, files.tag.as_str()),
         (header::CACHE_CONTROL, "no-cache"),
         (header::CONTENT_SECURITY_POLICY, POLICY),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
         (header::REFERRER_POLICY, "no-referrer"),
     ];
-    let known = headers.get(header::IF_NONE_MATCH).is_some_and(|tag| tag == TAG.as_str());
+    let known = headers.get(header::IF_NONE_MATCH).is_some_and(|tag| tag == files.tag.as_str());
     match known {
         true => (StatusCode::NOT_MODIFIED, how).into_response(),
-        false => (how, text).into_response(),
+        false => (how, text.clone()).into_response(),
     }
 }
 

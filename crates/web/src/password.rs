@@ -12,7 +12,9 @@
 
 use crate::talk::Talk;
 use crate::{Client, Site, arrival};
+use axum::extract::Request;
 use axum::http::{HeaderMap, StatusCode, header};
+use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use base::Bytes;
 use state::users::DEFAULT;
@@ -183,8 +185,27 @@ pub(crate) fn own_page(headers: &HeaderMap) -> Result<(), Barred> {
     if kind.split(';').next().is_none_or(|kind| kind.trim() != "application/json") {
         return Err(Barred::Kind(kind.to_owned()));
     }
+    own_origin(headers)
+}
+
+/// Refuses what a browser sends to a service's routes for a page of another site. Their clients are
+/// not ours, so the type of the content cannot be prescribed.
+pub(crate) async fn refuse_other_sites(request: Request, next: Next) -> Response {
+    let headers = request.headers();
+    // Browsers name no origin for a plain GET, and some protocols change things with one.
+    let site = headers.get("sec-fetch-site");
+    let foreign = site.is_some_and(|site| site == "cross-site" || site == "same-site");
+    let opens_page = headers.get("sec-fetch-user").is_some();
+    match own_origin(headers) {
+        Ok(()) if foreign && !opens_page => Barred::Foreign("another site".into()).into_response(),
+        Ok(()) => next.run(request).await,
+        Err(barred) => barred.into_response(),
+    }
+}
+
+fn own_origin(headers: &HeaderMap) -> Result<(), Barred> {
     // The scheme may differ, where a proxy in front speaks TLS.
-    let host = said(header::HOST).unwrap_or_default();
+    let host = headers.get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
     let own = |origin: &str| origin.split_once("://").is_some_and(|(_, name)| name == host);
     match headers.get(header::ORIGIN).map(|origin| origin.to_str().unwrap_or_default()) {
         Some(origin) if !own(origin) => Err(Barred::Foreign(origin.to_owned())),

@@ -10,7 +10,33 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
-use underpin_web::{Options, Web};
+use underpin_web::{Options, Services, serve};
+
+/// The routes of a node, served on a port.
+struct Web {
+    address: SocketAddr,
+    _runtime: tokio::runtime::Runtime,
+}
+
+impl Web {
+    fn start(listener: TcpListener, node: runtime::Cluster, options: Options) -> Web {
+        let (address, runtime) =
+            (listener.local_addr().unwrap(), tokio::runtime::Runtime::new().unwrap());
+        let exposed = !address.ip().is_loopback();
+        listener.set_nonblocking(true).unwrap();
+        runtime.spawn(async move {
+            let site =
+                underpin_web::site(node, Options { exposed, ..options }, Services::default());
+            let (listener, handler) =
+                (tokio::net::TcpListener::from_std(listener).unwrap(), serve::handler(site));
+            while let Ok((stream, address)) = listener.accept().await {
+                let connection = kit::Connection { address, certified_user: None, exposed };
+                tokio::spawn(handler(Box::new(stream), connection));
+            }
+        });
+        Web { address, _runtime: runtime }
+    }
+}
 
 struct Site {
     web: Web,
@@ -53,8 +79,8 @@ impl Site {
         };
         let server = runtime::start(options, |_| Vec::new()).unwrap();
         let listener = TcpListener::bind(http).unwrap();
-        let web = underpin_web::start(listener, vec![server.cluster()], web);
-        Site { web: web.unwrap(), server, directory }
+        let web = Web::start(listener, server.cluster(), web);
+        Site { web, server, directory }
     }
 
     fn get(&self, path: &str, host: &str) -> (u16, String) {
@@ -68,7 +94,7 @@ impl Site {
     }
 
     fn ask(&self, request: &str) -> (u16, String) {
-        let mut stream = connect(self.web.address());
+        let mut stream = connect(self.web.address);
         stream.write_all(request.as_bytes()).unwrap();
         let mut answer = String::new();
         stream.read_to_string(&mut answer).unwrap();
@@ -215,9 +241,9 @@ fn without_a_password_data_is_for_this_machine_alone() {
 #[test]
 fn a_client_that_never_finishes_its_request_is_let_go() {
     let site = Site::new("slow", 1);
-    let mut slow = connect(site.web.address());
+    let mut slow = connect(site.web.address);
     slow.write_all(b"GET /livez HTTP/1.1\r\nHost: local").unwrap();
-    let mut large = connect(site.web.address());
+    let mut large = connect(site.web.address);
     let _ = large.write_all(&[b'x'; 100_000]);
     site.until("/livez", 200);
     let mut rest = Vec::new();

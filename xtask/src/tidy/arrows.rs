@@ -23,7 +23,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     ("node", &["base", "protocols", "storage", "wire", "state", "api"]),
     ("gateway", &["base", "wire", "state", "api", "node"]),
     ("runtime", &["base", "storage", "wire", "handle", "state", "api", "node"]),
-    ("web", &["base", "wire", "state", "api", "node", "runtime"]),
+    ("web", &["base", "wire", "state", "api", "node", "runtime", "kit"]),
     ("client", &["base", "protocols", "wire", "handle"]),
     ("lock", &["client"]),
     ("rpc", &["base", "wire", "handle", "kit"]),

@@ -17,6 +17,9 @@
 //! **Buckets.** With `%B~pattern` the rules about keys hold only in buckets whose names match; a database's
 //! name is its number. `allbuckets` takes that back. Selectors in brackets have buckets of their own.
 //!
+//! **Services.** `%S~pattern` allows the actions whose `SERVICE:ACTION:RESOURCE` matches, and
+//! `resetservices` takes these rules back. Without such a rule only `+@all ~*` opens a service.
+//!
 //! What a rule forbids is decided by [`User::may`] alone: on the command with its arguments, before it is
 //! carried out, whoever asks for it and by whatever way.
 
@@ -93,6 +96,12 @@ impl User {
             std::iter::once(&self.root).chain(&self.selectors).any(|new| new.reads_all_that(old))
         };
         std::iter::once(&earlier.root).chain(&earlier.selectors).all(keeps)
+    }
+
+    /// Whether it has a permission of the form `SERVICE:ACTION:RESOURCE`.
+    pub fn may_in_service(&self, permission: &str) -> bool {
+        let mut rules = std::iter::once(&self.root).chain(&self.selectors);
+        rules.any(|rules| rules.allows_in_service(permission))
     }
 
     /// Takes one rule. It is as it was if that is none.
@@ -233,6 +242,25 @@ mod tests {
             }
             assert_eq!(String::from_utf8_lossy(&user.line()), line);
             assert_eq!(User::of_line(line.as_bytes()), Some(user));
+        }
+    }
+
+    #[test]
+    fn services_are_open_only_by_a_rule_of_their_own_or_to_administrators() {
+        for (rules, allowed) in [
+            ("+@all ~*", true),
+            ("%S~schemas:*", true),
+            ("(%S~schemas:write:orders-*)", true),
+            ("%S~schemas:read:*", false),
+            ("%S~* resetservices", false),
+            ("+@all -@admin ~*", false),
+            ("+@read +@write ~*", false),
+            ("+@all %RW~*", false),
+            ("+@all ~* %B~3", false),
+        ] {
+            let user = User::of_line(format!("user x {rules}").as_bytes()).unwrap();
+            assert_eq!(user.may_in_service("schemas:write:orders-value"), allowed, "{rules}");
+            assert_eq!(User::of_line(&user.line()), Some(user));
         }
     }
 

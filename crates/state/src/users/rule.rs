@@ -1,6 +1,7 @@
 //! Rules: which commands, on which keys and channels.
 
 use super::Category;
+use crate::kv::glob;
 use base::Bytes;
 
 /// Reading keys.
@@ -80,6 +81,8 @@ pub struct Rules {
     pub buckets: Vec<Bytes>,
     /// Channels.
     pub channels: Vec<Bytes>,
+    /// Permissions in services, as patterns over `SERVICE:ACTION:RESOURCE`.
+    pub services: Vec<Bytes>,
 }
 
 impl Rules {
@@ -87,7 +90,7 @@ impl Rules {
     pub fn all() -> Rules {
         let keys = vec![Permission { kinds: EVERYTHING, pattern: Bytes::from_static(b"*") }];
         let channels = vec![Bytes::from_static(b"*")];
-        Rules { every: true, commands: Vec::new(), keys, buckets: Vec::new(), channels }
+        Rules { every: true, keys, channels, ..Rules::default() }
     }
 
     /// Whether nothing is forbidden.
@@ -97,6 +100,13 @@ impl Rules {
             && self.has_all_keys()
             && self.has_all_channels()
             && self.buckets.is_empty()
+    }
+
+    /// Whether an action in a service is allowed: by a `%S~` rule, or by `+@all ~*`.
+    pub(super) fn allows_in_service(&self, permission: &str) -> bool {
+        let all_commands = self.every && self.commands.iter().all(|(allowed, _)| *allowed);
+        all_commands && self.has_all_keys() && self.buckets.is_empty()
+            || self.services.iter().any(|pattern| glob::matches(pattern, permission.as_bytes()))
     }
 
     fn has_all_keys(&self) -> bool {
@@ -141,6 +151,12 @@ impl Rules {
             [b'%', b'B' | b'b', b'~', pattern @ ..] => {
                 if !self.buckets.iter().any(|known| known == pattern) {
                     self.buckets.push(Bytes::copy_from_slice(pattern));
+                }
+            }
+            _ if is("resetservices") => self.services.clear(),
+            [b'%', b'S' | b's', b'~', pattern @ ..] => {
+                if !self.services.iter().any(|known| known == pattern) {
+                    self.services.push(Bytes::copy_from_slice(pattern));
                 }
             }
             [b'+', name @ ..] => self.command(true, name)?,
@@ -260,6 +276,10 @@ impl Rules {
         for bucket in &self.buckets {
             text.extend_from_slice(if text.is_empty() { b"%B~" } else { b" %B~" });
             text.extend_from_slice(bucket);
+        }
+        for permission in &self.services {
+            text.extend_from_slice(if text.is_empty() { b"%S~" } else { b" %S~" });
+            text.extend_from_slice(permission);
         }
         text
     }

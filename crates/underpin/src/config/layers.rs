@@ -3,6 +3,7 @@
 use super::problem::{Place, Problem, lookalike, suggest_key, suggest_section};
 use super::settings::{Kind, SETTINGS, Setting, find, sections};
 use super::{Address, Config, PeerTls, Tls, Value};
+use crate::services;
 use crate::text;
 use crate::traces::Collector;
 use base::{ClusterId, NodeId};
@@ -73,7 +74,7 @@ impl Loaded {
         let file = sources.file.display().to_string();
         let mut loaded = Loaded { values: BTreeMap::new(), directory, file };
         let mut problems = Vec::new();
-        for setting in SETTINGS {
+        for setting in SETTINGS.iter() {
             if let Some(value) = setting.default_value() {
                 loaded.values.insert(setting.full_name, (value, Origin::Default));
             }
@@ -224,7 +225,7 @@ impl Loaded {
                 self.values.insert(setting.full_name, (value, origin));
             }
             // A secret's text is not repeated, not even a wrong one's.
-            Err(_) if setting.kind == Kind::Secret => {
+            Err(_) if matches!(setting.kind, Kind::Secret) => {
                 problems.push(Problem::new(format!("{whose}: not a valid secret")));
             }
             Err(why) => problems.push(Problem::new(format!("{whose}: {why}"))),
@@ -237,7 +238,8 @@ impl Loaded {
         for (setting, value) in self.settings() {
             let optional =
                 matches!(setting.section, "auth" | "tls" | "peer_tls" | "audit" | "traces")
-                    || setting.full_name == "listen.resp_advertised";
+                    || setting.section == "listen"
+                    || matches!(setting.kind, Kind::List(_));
             if value.is_none() && !optional {
                 problems.push(self.missing(setting));
             }
@@ -276,6 +278,8 @@ impl Loaded {
             peer: self.address("listen.peer"),
             zookeeper: self.address("listen.zookeeper"),
             http: self.address("listen.http"),
+            listeners: self.addresses("listen", services::listeners().iter().map(|it| it.name)),
+            services: super::services::values(|name| Some(self.values.get(name)?.0.clone())),
             cluster: ClusterId(self.cluster()),
             peers,
             secret,
@@ -345,14 +349,34 @@ impl Loaded {
                 problems.push(self.about(name, what, help.to_owned()));
             }
         }
-        let first = names.iter().zip(&doors).find(|(_, door)| door.is_some())?.0;
+        let of_services = services::listeners().into_iter().map(|listener| listener.name);
+        let listeners =
+            self.addresses("tls", ["resp", "zookeeper", "http"].into_iter().chain(of_services));
+        let first = &format!("tls.{}", listeners.keys().next()?);
         let (Some(certificate), Some(key)) = (self.path("tls.certificate"), self.path("tls.key"))
         else {
             let what = format!("`{first}` needs `tls.certificate` and `tls.key`");
             problems.push(self.about(first, what, "`underpin cert create` makes them".to_owned()));
             return None;
         };
-        Some(Tls { files: crate::tls::Files { certificate, key, client_ca }, names_users, doors })
+        Some(Tls {
+            files: crate::tls::Files { certificate, key, client_ca },
+            names_users,
+            listeners,
+        })
+    }
+
+    /// Those of these keys that are set to an address in a section.
+    fn addresses(
+        &self,
+        section: &str,
+        keys: impl Iterator<Item = &'static str>,
+    ) -> BTreeMap<&'static str, Address> {
+        let address = |key| match self.values.get(format!("{section}.{key}").as_str()) {
+            Some((Value::Address(address), _)) => Some((key, address.clone())),
+            _ => None,
+        };
+        keys.filter_map(address).collect()
     }
 
     /// TLS between nodes.
@@ -469,7 +493,10 @@ impl Loaded {
 
     /// Two sockets can't listen on one port.
     fn check_ports(&self, problems: &mut Vec<Problem>) {
-        let names = ["listen.resp", "listen.zookeeper", "listen.peer", "listen.http"];
+        let listens = self.settings().filter(|(setting, value)| {
+            matches!(value, Some((Value::Address(_), _))) && setting.key != "resp_advertised"
+        });
+        let names: Vec<&str> = listens.map(|(setting, _)| setting.full_name).collect();
         for (at, name) in names.iter().enumerate() {
             let address = self.address(name);
             if let Some(other) =

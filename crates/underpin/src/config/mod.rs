@@ -17,6 +17,7 @@
 
 mod layers;
 mod problem;
+pub mod services;
 mod settings;
 mod template;
 mod value;
@@ -59,6 +60,10 @@ pub struct Config {
     pub peer: Address,
     /// Health and metrics.
     pub http: Address,
+    /// The services' listeners without TLS, by name.
+    pub listeners: BTreeMap<&'static str, Address>,
+    /// The values of each service's settings.
+    pub services: BTreeMap<&'static str, kit::Settings>,
     /// The cluster.
     pub cluster: ClusterId,
     /// Every node's peer address, this one's included.
@@ -104,8 +109,8 @@ pub struct Tls {
     pub files: crate::tls::Files,
     /// Whether a client is the user that its certificate names.
     pub names_users: bool,
-    /// Where each door listens: Redis', ZooKeeper's, HTTP's.
-    pub doors: [Option<Address>; 3],
+    /// The listeners by name: `resp`, `zookeeper`, `http` and those of services.
+    pub listeners: BTreeMap<&'static str, Address>,
 }
 
 /// TLS between nodes.
@@ -129,18 +134,18 @@ impl Config {
 
     /// What is allowed and yet worth a word.
     pub fn warnings(&self) -> Vec<String> {
-        let names = [
-            ("listen.resp", &self.resp),
-            ("listen.zookeeper", &self.zookeeper),
-            ("listen.peer", &self.peer),
-            ("listen.http", &self.http),
+        let mut names = vec![
+            ("resp", &self.resp),
+            ("zookeeper", &self.zookeeper),
+            ("peer", &self.peer),
+            ("http", &self.http),
         ];
-        let secured = |name: &str| {
-            name == "listen.peer" && self.peer_tls.as_ref().is_some_and(|tls| tls.required)
-        };
+        names.extend(self.listeners.iter().map(|(name, address)| (*name, address)));
+        let secured =
+            |name: &str| name == "peer" && self.peer_tls.as_ref().is_some_and(|tls| tls.required);
         let open = names.iter().filter(|(name, at)| !at.is_loopback() && !secured(name));
         let mut warnings: Vec<String> = open.map(|(name, address)| {
-            format!("`{name}` is {address}, which other machines reach, and without TLS whoever is in between can read and change what passes")
+            format!("`listen.{name}` is {address}, which other machines reach, and without TLS whoever is in between can read and change what passes")
         })
         .collect();
         if self.resp_advertised.is_none() {

@@ -1,9 +1,10 @@
 //! The table of all settings.
 
 use super::value::Value;
+use std::sync::LazyLock;
 
 /// What a setting takes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug)]
 pub enum Kind {
     /// A whole number from the first to the second.
     Number(u64, u64),
@@ -23,6 +24,8 @@ pub enum Kind {
     Collector,
     /// One of these words.
     Choice(&'static [&'static str]),
+    /// A list of texts. The function checks one of them.
+    List(fn(&str) -> Result<(), String>),
 }
 
 /// One setting.
@@ -78,7 +81,17 @@ const MIB: u64 = 1 << 20;
 const LOG_SEGMENT_BYTES_MIN: u64 = 10 * MIB;
 
 /// All settings, by section.
-pub const SETTINGS: &[Setting] = &[
+pub static SETTINGS: LazyLock<Vec<Setting>> = LazyLock::new(|| {
+    let mut all = BUILT_IN.to_vec();
+    for setting in super::services::settings() {
+        let section_end = all.iter().rposition(|known| known.section == setting.section);
+        all.insert(section_end.map_or(all.len(), |last| last + 1), setting);
+    }
+    all
+});
+
+/// The settings that no service declares.
+const BUILT_IN: &[Setting] = &[
     Setting {
         full_name: "node.id",
         section: "node",

@@ -71,6 +71,8 @@ pub enum Value {
     Address(Address),
     /// Of [`Kind::Path`], [`Kind::Collector`] and [`Kind::Choice`].
     Text(String),
+    /// Of [`Kind::List`].
+    List(Vec<String>),
     /// Of [`Kind::Secret`].
     Secret(String),
     /// Of [`Kind::Cluster`].
@@ -86,6 +88,10 @@ impl fmt::Display for Value {
             Value::Number(number) => write!(f, "{number}"),
             Value::Address(address) => write!(f, "\"{address}\""),
             Value::Text(text) => f.write_str(&quoted(text)),
+            Value::List(items) => {
+                let items: Vec<_> = items.iter().map(|item| quoted(item)).collect();
+                write!(f, "[{}]", items.join(", "))
+            }
             Value::Secret(_) => f.write_str("\"***\""),
             Value::Cluster(id) => write!(f, "\"{id:032x}\""),
             Value::Peers(peers) => {
@@ -133,6 +139,10 @@ impl Value {
                 pair.split_once('=')
                     .ok_or_else(|| format!("`{pair}` is not of the form 1=host:port"))
             })),
+            Kind::List(check) => Value::list(
+                check,
+                text.split(',').map(str::trim).filter(|it| !it.is_empty()).map(Ok),
+            ),
             Kind::Choice(words) => {
                 let known = words.iter().find(|word| word.eq_ignore_ascii_case(text.trim()));
                 let known =
@@ -157,8 +167,17 @@ impl Value {
                     }
                 }))
             }
+            (Kind::List(check), DeValue::Array(items)) => Value::list(
+                check,
+                items.iter().map(|item| match item.get_ref() {
+                    DeValue::String(text) => Ok(text.as_ref()),
+                    other => Err(mismatch(kind, other)),
+                }),
+            ),
             (Kind::Number(..), other) => Err(mismatch(kind, other)),
-            (kind, DeValue::String(text)) if kind != Kind::Peers => Value::from_text(kind, text),
+            (kind, DeValue::String(text)) if !matches!(kind, Kind::Peers) => {
+                Value::from_text(kind, text)
+            }
             (kind, other) => Err(mismatch(kind, other)),
         }
     }
@@ -169,6 +188,14 @@ impl Value {
             Some(number) => Err(format!("{number} is not between {min} and {max}")),
             None => Err(format!("`{text}` is not a number between {min} and {max}")),
         }
+    }
+
+    fn list<'a>(
+        check: fn(&str) -> Result<(), String>,
+        items: impl Iterator<Item = Result<&'a str, String>>,
+    ) -> Result<Value, String> {
+        let checked = items.map(|item| item.and_then(|item| check(item).map(|()| item.to_owned())));
+        checked.collect::<Result<_, _>>().map(Value::List)
     }
 
     fn cluster(text: &str) -> Result<Value, String> {
@@ -221,6 +248,7 @@ fn mismatch(kind: Kind, found: &DeValue<'_>) -> String {
         Kind::Path => "a path in quotes",
         Kind::Collector => "an address such as \"http://127.0.0.1:4318\"",
         Kind::Secret | Kind::Choice(_) => "text in quotes",
+        Kind::List(_) => "a list of texts, such as [\"a\", \"b\"]",
         Kind::Cluster => "32 hexadecimal digits in quotes",
         Kind::Peers => "a table such as { 1 = \"db1:7400\", 2 = \"db2:7400\" }",
     };

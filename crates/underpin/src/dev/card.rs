@@ -29,7 +29,7 @@ pub struct Card {
 }
 
 /// Where a node is reached.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct Addresses {
     /// The node.
     pub node: u64,
@@ -39,6 +39,8 @@ pub struct Addresses {
     pub zookeeper: SocketAddr,
     /// By HTTP.
     pub http: SocketAddr,
+    /// By the clients of services.
+    pub services: Vec<(kit::Listener, SocketAddr)>,
 }
 
 /// What each key does.
@@ -106,6 +108,12 @@ impl Card {
         line(out, "");
         let zookeeper: Vec<_> = self.nodes.iter().map(|node| node.zookeeper.to_string()).collect();
         line(out, &format!("  ZooKeeper clients   {}", zookeeper.join(",")));
+        for (place, (listener, _)) in self.nodes[0].services.iter().enumerate() {
+            let all: Vec<_> =
+                self.nodes.iter().map(|it| it.services[place].1.to_string()).collect();
+            let clients = format!("{} clients", listener.protocol);
+            line(out, &format!("  {clients:19} {}", all.join(",")));
+        }
         line(out, "");
         let endpoints: Vec<_> = self.nodes.iter().map(|node| node.resp.to_string()).collect();
         line(out, &format!("  export UNDERPIN_ENDPOINT={}", endpoints.join(",")));
@@ -122,13 +130,17 @@ impl Card {
         let nodes: Vec<_> = self
             .nodes
             .iter()
-            .map(|Addresses { node, resp, zookeeper, http }| {
-                json!({
+            .map(|Addresses { node, resp, zookeeper, http, services }| {
+                let mut json = json!({
                     "node": node,
                     "resp": resp.to_string(),
                     "zookeeper": zookeeper.to_string(),
                     "http": http.to_string(),
-                })
+                });
+                for (listener, address) in services {
+                    json[listener.name] = address.to_string().into();
+                }
+                json
             })
             .collect();
         json!({
@@ -164,6 +176,7 @@ mod tests {
                     resp: at(6378 + n),
                     zookeeper: at(2180 + n),
                     http: at(7479 + n),
+                    services: vec![(kit::GRPC, at(8080 + n))],
                 })
                 .collect(),
             data: "/tmp/underpin-dev-1".into(),
@@ -190,6 +203,7 @@ underpin 0.1.0 · dev cluster · 3 nodes in one process                    ready
   n3     127.0.0.1:6381      redis-cli -p 6381 incr visits
 
   ZooKeeper clients   127.0.0.1:2181,127.0.0.1:2182,127.0.0.1:2183
+  gRPC clients        127.0.0.1:8081,127.0.0.1:8082,127.0.0.1:8083
 
   export UNDERPIN_ENDPOINT=127.0.0.1:6379,127.0.0.1:6380,127.0.0.1:6381
   export UNDERPIN_ZOOKEEPER=127.0.0.1:2181,127.0.0.1:2182,127.0.0.1:2183
@@ -216,6 +230,7 @@ underpin 0.1.0 · dev cluster · 3 nodes in one process                    ready
     fn as_json_it_is_one_object() {
         let json = card().json();
         assert_eq!(json["nodes"][2]["resp"], "127.0.0.1:6381");
+        assert_eq!(json["nodes"][1]["grpc"], "127.0.0.1:8082");
         assert_eq!(json["leader"], 2);
     }
 }

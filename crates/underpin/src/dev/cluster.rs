@@ -11,6 +11,7 @@ use crate::report::{Exit, Failed};
 use api::Status;
 use base::NodeId;
 use gateway::zookeeper;
+use kit::Listener;
 use runtime::{Bind, ClockTest, Exit as End};
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, TcpListener};
@@ -22,6 +23,7 @@ struct Member {
     zookeeper: SocketAddr,
     peer: SocketAddr,
     http: SocketAddr,
+    services: Vec<(Listener, SocketAddr)>,
     /// `None` while it is dead.
     local: Option<Local>,
 }
@@ -68,20 +70,29 @@ impl Cluster {
                 "--zookeeper-port",
             )?;
             let http = cluster.bind(args.http_port, offset, id, "HTTP", "--http-port")?;
+            let mut named = BTreeMap::from([("http", Bind::Listener(http.listener))]);
+            let mut services = Vec::new();
+            for (listener, first) in &args.service_ports.0 {
+                let flag = format!("--{}-port", listener.name);
+                let bound = cluster.bind(*first, offset, id, listener.protocol, &flag)?;
+                services.push((*listener, bound.address));
+                named.insert(listener.name, Bind::Listener(bound.listener));
+            }
             let peer_address = peers.addresses[&id];
             let member = Member {
                 resp: resp.address,
                 zookeeper: zookeeper.address,
                 peer: peer_address,
                 http: http.address,
+                services,
                 local: None,
             };
             cluster.members.insert(id, member);
-            let own = [resp.listener, zookeeper.listener, peer, http.listener];
-            listeners.push((id, own.map(Bind::Listener)));
+            let own = [resp.listener, zookeeper.listener, peer];
+            listeners.push((id, own.map(Bind::Listener), named));
         }
-        for (id, binds) in listeners {
-            cluster.start_node(id, binds)?;
+        for (id, binds, named) in listeners {
+            cluster.start_node(id, binds, named)?;
         }
         Ok(cluster)
     }
@@ -104,7 +115,8 @@ impl Cluster {
     fn start_node(
         &mut self,
         id: NodeId,
-        [resp, zookeeper, peer, http]: [Bind; 4],
+        [resp, zookeeper, peer]: [Bind; 3],
+        listeners: BTreeMap<&'static str, Bind>,
     ) -> Result<(), Failed> {
         let peers = self.members.iter().map(|(id, member)| (*id, member.peer.to_string()));
         let setup = Setup {
@@ -112,7 +124,9 @@ impl Cluster {
             resp,
             zookeeper,
             peer,
-            http,
+            listeners,
+            tls: None,
+            services: crate::config::services::dev_values(),
             peers: peers.collect(),
             client_address: self.members[&id].resp.to_string(),
             secret: self.place.secret.clone(),
@@ -121,7 +135,6 @@ impl Cluster {
             login_required: false,
             audit: None,
             traces: None,
-            https: false,
             // Only this machine can ask.
             tree: zookeeper::Options {
                 words: vec!["*".into()],
@@ -169,6 +182,7 @@ impl Cluster {
                     resp: member.resp,
                     zookeeper: member.zookeeper,
                     http: member.http,
+                    services: member.services.clone(),
                 })
                 .collect(),
             data: self.place.path.clone(),
@@ -206,8 +220,10 @@ impl Cluster {
         }
         let mut lines = Vec::new();
         for id in dead {
-            let Member { resp, zookeeper, peer, http, .. } = self.members[&id];
-            match self.start_node(id, [resp, zookeeper, peer, http].map(Bind::Address)) {
+            let Member { resp, zookeeper, peer, http, ref services, .. } = self.members[&id];
+            let named = services.iter().map(|(listener, at)| (listener.name, *at));
+            let named = named.chain([("http", http)]).map(|(name, at)| (name, Bind::Address(at)));
+            match self.start_node(id, [resp, zookeeper, peer].map(Bind::Address), named.collect()) {
                 Ok(()) => lines.push(format!("{id} started again")),
                 Err(failed) => lines.push(format!("{id} does not start: {}", failed.what)),
             }

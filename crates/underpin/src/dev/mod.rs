@@ -46,6 +46,8 @@ pub struct Args {
     /// Health and metrics, the first node's here and the others' on the next ports
     #[arg(long, value_name = "PORT", default_value_t = 7480)]
     http_port: u16,
+    #[command(flatten)]
+    service_ports: ports::ServicePorts,
     /// What clients must say [default: nothing]
     #[arg(long)]
     password: Option<String>,

@@ -2,9 +2,47 @@
 //! a word on who has them.
 
 use crate::report::{Exit, Failed};
+use crate::services;
+use clap::{Arg, ArgMatches, Command};
+use kit::Listener;
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::Path;
+
+/// The first port of each listener that services declare: the flags `--NAME-port`.
+#[derive(Debug)]
+pub struct ServicePorts(pub Vec<(Listener, u16)>);
+
+impl clap::Args for ServicePorts {
+    fn augment_args(command: Command) -> Command {
+        let flag = |Listener { name, protocol, default_port }| {
+            Arg::new(name)
+                .long(format!("{name}-port"))
+                .value_name("PORT")
+                .value_parser(clap::value_parser!(u16))
+                .default_value(default_port.to_string())
+                .help(format!("{protocol} clients connect here and on the next ports"))
+        };
+        command.args(services::listeners().into_iter().map(flag))
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        Self::augment_args(command)
+    }
+}
+
+impl clap::FromArgMatches for ServicePorts {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let port =
+            |it: Listener| (it, matches.get_one(it.name).copied().unwrap_or(it.default_port));
+        Ok(ServicePorts(services::listeners().into_iter().map(port).collect()))
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        *self = Self::from_arg_matches(matches)?;
+        Ok(())
+    }
+}
 
 /// A bound port, and why it is not the wanted one.
 #[derive(Debug)]

@@ -21,6 +21,14 @@ pub struct Files {
     pub client_ca: Option<PathBuf>,
 }
 
+/// What does the handshakes.
+pub struct Acceptors {
+    /// For HTTP and gRPC, whose clients choose the version of HTTP in the handshake.
+    pub http: TlsAcceptor,
+    /// For all other protocols.
+    pub other: TlsAcceptor,
+}
+
 impl Files {
     /// When each was last written.
     pub fn stamps(&self) -> Vec<Option<SystemTime>> {
@@ -30,8 +38,11 @@ impl Files {
     }
 
     /// What accepts clients by these.
-    pub fn acceptor(&self) -> Result<TlsAcceptor, String> {
-        Ok(Arc::new(self.server(&[&version::TLS13, &version::TLS12])?).into())
+    pub fn acceptors(&self) -> Result<Acceptors, String> {
+        let other = self.server(&[&version::TLS13, &version::TLS12])?;
+        let mut http = other.clone();
+        http.alpn_protocols = ["h2", "http/1.1", "http/1.0"].map(Vec::from).into();
+        Ok(Acceptors { http: Arc::new(http).into(), other: Arc::new(other).into() })
     }
 
     /// How those who connect are served.

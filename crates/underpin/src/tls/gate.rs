@@ -1,11 +1,13 @@
-//! One door with TLS: shakes hands, introduces the client to the plain door, and moves their bytes.
+//! One listener with TLS: does the handshake, and hands the client to a service or relays it to a gateway.
 
+use super::files::Acceptors;
 use super::lobby::{Lobby, Place};
 use super::name::common_name;
-use super::{Door, HANDSHAKE_MAX, HANDSHAKES_MAX, Options};
+use super::{Behind, Door, HANDSHAKE_MAX, HANDSHAKES_MAX, Options, Speaks};
 use base::Bytes;
+use kit::Connection;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -13,7 +15,6 @@ use tokio::io::{AsyncWriteExt, copy, sink, split};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
-use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use wire::visitor::{Strangers, Visitor};
 
@@ -27,7 +28,7 @@ const LINGER: Duration = Duration::from_secs(2);
 pub(super) struct Gate {
     pub(super) door: Door,
     pub(super) options: Options,
-    pub(super) acceptor: Arc<Mutex<TlsAcceptor>>,
+    pub(super) acceptors: Arc<Mutex<Acceptors>>,
     /// For those who have shaken hands.
     pub(super) room: Arc<Semaphore>,
 }
@@ -62,9 +63,20 @@ impl Gate {
         let Ok(_inside) = self.room.try_acquire() else {
             return timeout(LINGER, outside.write_all(self.door.speaks.full())).await?;
         };
-        let mut inside = TcpStream::connect(self.door.to).await?;
+        let visitor = self.visitor(&outside, from);
+        let (to, pass) = match &self.door.behind {
+            Behind::Gateway(to, pass) => (*to, pass),
+            Behind::Service(handler) => {
+                let exposed = !self.door.listen.ip().is_loopback();
+                let Visitor { address, user: certified_user, .. } = visitor;
+                handler(Box::new(outside), Connection { address, certified_user, exposed }).await;
+                return Ok(());
+            }
+        };
+        let ip = if to.ip().is_unspecified() { Ipv4Addr::LOCALHOST.into() } else { to.ip() };
+        let mut inside = TcpStream::connect((ip, to.port())).await?;
         inside.set_nodelay(true)?;
-        inside.write_all(&self.visitor(&outside, from).write(&self.options.pass)).await?;
+        inside.write_all(&visitor.write(pass)).await?;
         relay(outside, inside).await
     }
 
@@ -78,7 +90,11 @@ impl Gate {
             timeout(LINGER, copy(&mut stream, &mut sink())).await??;
             return Err(io::Error::other("the client does not speak TLS"));
         }
-        let acceptor = self.acceptor.lock().expect("nobody panics with it").clone();
+        let acceptor = {
+            let acceptors = self.acceptors.lock().expect("nobody panics with it");
+            if self.door.speaks == Speaks::Http { &acceptors.http } else { &acceptors.other }
+                .clone()
+        };
         acceptor.accept(stream).await
     }
 

@@ -1,10 +1,12 @@
-//! TLS in front of a node's doors.
+//! TLS for a node's clients.
 //!
-//! A door that speaks TLS is an address of its own. Behind it bytes go on to the plain door, which may then
-//! stay on loopback: so all protocols have the same TLS, and each is [told](wire::visitor) where the
-//! client is and whom its certificate names.
+//! Each protocol has an address of its own for TLS. HTTP and the services get the decrypted stream
+//! directly. Redis and ZooKeeper are served on the node's thread, which must not spend time on
+//! encryption: their bytes go on to the plain port, which is [told](wire::visitor) where the client is
+//! and whom its certificate names.
 //!
 //! ```text
+//! https://db1:7443  ── TLS ──▶ [tls] http
 //! rediss://db1:6380 ── TLS ──▶ [tls] resp ── loopback ──▶ [listen] resp
 //! ```
 //!
@@ -25,11 +27,12 @@ pub mod peers;
 pub use files::Files;
 
 use gate::Gate;
+use kit::StreamHandler;
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpSocket};
-use tokio::runtime::{Builder, Runtime};
 use tokio::sync::Semaphore;
 use tokio::time::sleep;
 use wire::visitor::Pass;
@@ -43,6 +46,17 @@ const LOOK: Duration = Duration::from_secs(1);
 /// Connections that the system keeps until they are accepted.
 const BACKLOG: u32 = 1024;
 
+/// A node's listeners with TLS.
+#[derive(Clone, Debug)]
+pub struct Setup {
+    /// Certificates and keys.
+    pub files: Files,
+    /// Their addresses, by the name of the protocol's listener.
+    pub listeners: BTreeMap<&'static str, SocketAddr>,
+    /// What they share.
+    pub options: Options,
+}
+
 /// What all doors share.
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
@@ -52,19 +66,24 @@ pub struct Options {
     pub keepalive_s: u64,
     /// Whether a client is the user that its certificate names.
     pub names_users: bool,
-    /// What the plain doors know these by.
-    pub pass: Pass,
 }
 
 /// A door with TLS.
-#[derive(Clone, Copy, Debug)]
 pub struct Door {
     /// What speaks behind it.
     pub speaks: Speaks,
     /// Where it listens.
     pub listen: SocketAddr,
-    /// The plain door.
-    pub to: SocketAddr,
+    /// Who serves its clients.
+    pub behind: Behind,
+}
+
+/// Who serves a client after the handshake.
+pub enum Behind {
+    /// The gateway at this plain port, which trusts an introduction that shows the pass.
+    Gateway(SocketAddr, Pass),
+    /// HTTP or a service.
+    Service(StreamHandler),
 }
 
 /// A protocol, for those who come without TLS.
@@ -72,10 +91,12 @@ pub struct Door {
 pub enum Speaks {
     /// Redis'.
     Redis,
-    /// HTTP.
+    /// HTTP, and gRPC on top of it.
     Http,
     /// ZooKeeper's.
     ZooKeeper,
+    /// That of a service.
+    Other,
 }
 
 impl Speaks {
@@ -84,7 +105,7 @@ impl Speaks {
         match self {
             Speaks::Redis => b"-ERR max number of clients reached\r\n",
             Speaks::Http => b"HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\n\r\n",
-            Speaks::ZooKeeper => b"",
+            Speaks::ZooKeeper | Speaks::Other => b"",
         }
     }
 
@@ -98,42 +119,25 @@ impl Speaks {
                 b"HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nConnection: close\r\n\
                   Content-Length: 35\r\n\r\nthis port speaks TLS: use https://\n"
             }
-            Speaks::ZooKeeper => b"",
+            Speaks::ZooKeeper | Speaks::Other => b"",
         }
     }
 }
 
-/// Running doors. Dropping it closes them.
-#[derive(Debug)]
-pub struct Front {
-    runtime: Option<Runtime>,
-}
-
-impl Drop for Front {
-    fn drop(&mut self) {
-        if let Some(runtime) = self.runtime.take() {
-            runtime.shutdown_background();
-        }
-    }
-}
-
-/// Opens the doors.
-pub fn start(files: Files, doors: &[Door], options: Options) -> Result<Front, String> {
-    let acceptor = Arc::new(Mutex::new(files.acceptor()?));
-    let mut runtime = Builder::new_multi_thread();
-    let runtime = runtime.worker_threads(2).thread_name("tls").enable_all().build();
-    let runtime = runtime.map_err(|error| format!("no threads for TLS: {error}"))?;
+/// Opens the listeners. They are served by the tokio runtime in which this is called.
+pub fn start(files: Files, doors: Vec<Door>, options: Options) -> Result<(), String> {
+    let acceptors = Arc::new(Mutex::new(files.acceptors()?));
     let room = Arc::new(Semaphore::new(options.connections_max));
     for door in doors {
-        let listener = runtime.block_on(async { listen(door.listen) });
+        let listener = listen(door.listen);
         let listener =
             listener.map_err(|error| format!("listening on {}: {error}", door.listen))?;
         let gate =
-            Gate { door: *door, acceptor: Arc::clone(&acceptor), room: Arc::clone(&room), options };
-        runtime.spawn(Arc::new(gate).serve(listener));
+            Gate { door, acceptors: Arc::clone(&acceptors), room: Arc::clone(&room), options };
+        tokio::spawn(Arc::new(gate).serve(listener));
     }
-    runtime.spawn(renew(files, acceptor, Files::acceptor));
-    Ok(Front { runtime: Some(runtime) })
+    tokio::spawn(renew(files, acceptors, Files::acceptors));
+    Ok(())
 }
 
 /// Reads the certificates again whenever their files change, and has them used.

@@ -41,6 +41,9 @@ pub enum Verb {
     /// `%B~orders` has the rules about keys hold only in such buckets, `%B~3` in that database, `allbuckets`
     /// everywhere again. Rules in brackets stand by themselves: `(%B~logs %R~* +@read)`.
     ///
+    /// `%S~SERVICE:ACTION:RESOURCE` allows actions in a service, for example `%S~schemas:read:*`.
+    /// `resetservices` removes these rules. A user with `+@all ~*` may use every service.
+    ///
     /// Whoever may see only some keys walks over these: `SCAN 0 MATCH app:*`.
     Set(Set),
     /// Draw a token for HTTP's `Authorization: Bearer`, and show it this once

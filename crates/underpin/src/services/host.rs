@@ -1,0 +1,235 @@
+//! The node as services see it.
+
+use api::{Call, Consistency, Reply};
+use base::{Bytes, ConnId, Failure, Wall};
+use gateway::accounts::{Accounts, Audited, Login, Proof};
+use gateway::guard::Policy;
+use handle::db::Database;
+use handle::{Later, World};
+use kit::metrics::Registry;
+use kit::{Action, Caller, Connection, Credentials, Denied, Service};
+use state::users::DEFAULT;
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use wire::visitor::{Pass, Strangers, Visitor};
+
+/// The place of the Redis gateway among a node's gateways.
+const REDIS_GATEWAY: usize = 0;
+/// How long a login waits for the users to be read and for its password to be hashed.
+const LOGIN_MAX: Duration = Duration::from_secs(10);
+/// How often it looks whether that has happened.
+const LOGIN_POLL: Duration = Duration::from_millis(5);
+/// How long the node may take to report its status.
+const STATUS_MAX: Duration = Duration::from_secs(5);
+
+/// Who may connect to a node.
+#[derive(Clone, Debug)]
+pub struct Access {
+    /// The users, and whether a login is required.
+    pub policy: Policy,
+    /// The password that the configuration gives the user `default`.
+    pub password: Option<Bytes>,
+    /// What shows the gateways that an introduction comes from this process.
+    pub pass: Pass,
+}
+
+/// One node's side of the kit.
+pub struct NodeHost {
+    node: runtime::Cluster,
+    database: Database,
+    metrics: Registry,
+    accounts: SharedAccounts,
+    access: Access,
+    listeners: Vec<SocketAddr>,
+    /// Numbers logins downwards from the top, far from the gateways' connections.
+    next_attempt: AtomicU64,
+}
+
+impl NodeHost {
+    /// Call it inside the runtime that is to run the services' tasks.
+    pub fn new(node: runtime::Cluster, access: Access, listeners: Vec<SocketAddr>) -> NodeHost {
+        let world = node.world(REDIS_GATEWAY, Bytes::new());
+        let accounts = Accounts::new(access.policy.clone(), access.password.clone());
+        NodeHost {
+            database: adapter::database(world, Arc::new(LocalNode(node.clone()))),
+            node,
+            metrics: Registry::default(),
+            accounts: SharedAccounts(Arc::new(Mutex::new(accounts))),
+            access,
+            listeners,
+            next_attempt: AtomicU64::new(u64::MAX),
+        }
+    }
+
+    /// The user that a client claims to be, and its proof.
+    fn claim(&self, connection: &Connection, credentials: Credentials) -> (Bytes, Proof) {
+        let default = Bytes::from_static(DEFAULT);
+        match credentials {
+            Credentials::None => match &connection.certified_user {
+                Some(user) => (user.clone(), Proof::Certificate),
+                None => (default, Proof::None),
+            },
+            Credentials::Password { user, password } => {
+                (if user.is_empty() { default } else { user }, Proof::Password(password))
+            }
+            // The cluster's password may itself hold a colon.
+            Credentials::Token(token) => match Credentials::of_pair(&token) {
+                Some(pair) if !self.is_cluster_password(&token) => self.claim(connection, pair),
+                _ => (default, Proof::Password(token)),
+            },
+        }
+    }
+
+    /// Compares digests, so that the time it takes says nothing about the password.
+    fn is_cluster_password(&self, token: &[u8]) -> bool {
+        let digest = |text: &[u8]| ring::digest::digest(&ring::digest::SHA256, text);
+        self.access
+            .password
+            .as_ref()
+            .is_some_and(|own| digest(own).as_ref() == digest(token).as_ref())
+    }
+}
+
+impl kit::Host for NodeHost {
+    fn node(&self) -> u64 {
+        self.node.node().0
+    }
+
+    fn services(&self) -> &'static [Service] {
+        super::ALL
+    }
+
+    fn database(&self) -> &Database {
+        &self.database
+    }
+
+    fn metrics(&self) -> &Registry {
+        &self.metrics
+    }
+
+    fn login(&self, connection: &Connection, with: Credentials) -> Later<Result<Caller, Denied>> {
+        let (user, proof) = self.claim(connection, with);
+        // With a certificate, a client must not shed its rules by naming a user without a password.
+        let barred = connection.exposed || connection.certified_user.is_some();
+        let strangers = if barred { Strangers::Barred } else { Strangers::Usual };
+        let id = ConnId(self.next_attempt.fetch_sub(1, Ordering::Relaxed));
+        let mut attempt = Attempt { accounts: self.accounts.clone(), id, waited: false };
+        let caller = Caller { user, address: connection.address };
+        Box::pin(async move {
+            let began = tokio::time::Instant::now();
+            loop {
+                let login = attempt.accounts.locked().login(id, &caller.user, &proof, strangers);
+                match login {
+                    Login::Accepted => return Ok(caller),
+                    Login::Refused => {
+                        attempt.accounts.audit(&caller, "service", "auth", "", false);
+                        return Err(Denied::Login);
+                    }
+                    Login::Pending if began.elapsed() > LOGIN_MAX => {
+                        return Err(Denied::Unavailable);
+                    }
+                    Login::Pending => attempt.wait().await,
+                }
+            }
+        })
+    }
+
+    fn may(&self, caller: &Caller, permission: &str) -> bool {
+        self.accounts.locked().may(&caller.user, permission)
+    }
+
+    fn audit(
+        &self,
+        caller: &Caller,
+        service: &'static str,
+        action: &Action,
+        on: &str,
+        allowed: bool,
+    ) {
+        self.accounts.audit(caller, service, action.name, on, allowed);
+    }
+
+    fn redis(&self, caller: &Caller) -> Arc<dyn World> {
+        let user = Some(caller.user.clone());
+        let visitor = Visitor { user, strangers: Strangers::Barred, ..Visitor::at(caller.address) };
+        self.node.world(REDIS_GATEWAY, visitor.write(&self.access.pass).into())
+    }
+
+    fn listeners(&self) -> &[SocketAddr] {
+        &self.listeners
+    }
+
+    fn node_addresses(&self) -> Later<Vec<String>> {
+        let node = self.node.clone();
+        Box::pin(async move {
+            let nodes =
+                node.status(STATUS_MAX).await.map(|status| status.nodes).unwrap_or_default();
+            let addresses = nodes.into_iter().flat_map(|node| [node.address, node.client_address]);
+            addresses.filter(|address| !address.is_empty()).collect()
+        })
+    }
+}
+
+#[derive(Clone)]
+struct SharedAccounts(Arc<Mutex<Accounts>>);
+
+impl SharedAccounts {
+    fn locked(&self) -> MutexGuard<'_, Accounts> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn audit(
+        &self,
+        caller: &Caller,
+        service: &'static str,
+        action: &'static str,
+        resource: &str,
+        allowed: bool,
+    ) {
+        let (user, client) = (&caller.user[..], &caller.address.to_string());
+        let request = Audited { user, client, service, action, resource, allowed };
+        self.locked().audit(Wall(wall_clock().as_nanos() as u64), request);
+    }
+}
+
+/// A login under way. Dropping it withdraws its password from the queue for hashing.
+struct Attempt {
+    accounts: SharedAccounts,
+    id: ConnId,
+    waited: bool,
+}
+
+impl Attempt {
+    async fn wait(&mut self) {
+        self.waited = true;
+        tokio::time::sleep(LOGIN_POLL).await;
+    }
+}
+
+impl Drop for Attempt {
+    fn drop(&mut self) {
+        if self.waited {
+            self.accounts.locked().forget(self.id);
+        }
+    }
+}
+
+/// The node in this process.
+struct LocalNode(runtime::Cluster);
+
+impl adapter::Node for LocalNode {
+    fn call(&self, call: Call, timeout: Duration) -> Later<Result<Reply, Failure>> {
+        let node = self.0.clone();
+        Box::pin(async move { node.call(call, Consistency::Strong, timeout).await })
+    }
+
+    fn wall_clock(&self) -> Duration {
+        wall_clock()
+    }
+}
+
+fn wall_clock() -> Duration {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
+}

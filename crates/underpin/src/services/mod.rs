@@ -1,0 +1,32 @@
+//! The services of this binary, and what runs them (`kit` is their side of it).
+//!
+//! | file | what it is about |
+//! | --- | --- |
+//! | `host` | the node as services see it: database, logins, permissions |
+//! | `running` | their runtime, and the listeners that it serves |
+//! | `commands` | their commands on the command line |
+//! | `remote` | how those commands reach a node's HTTP port |
+
+pub mod commands;
+mod host;
+mod remote;
+mod running;
+
+pub use host::Access;
+pub use running::{Running, Sockets, Start};
+
+use kit::{Listener, Service};
+
+/// Every service. A new one is added here and to this crate's dependencies.
+pub const ALL: &[Service] = &[];
+
+/// The listeners that services declare, each once.
+pub fn listeners() -> Vec<Listener> {
+    let mut listeners: Vec<Listener> = Vec::new();
+    for listener in ALL.iter().flat_map(|service| service.listeners) {
+        if !listeners.contains(listener) {
+            listeners.push(*listener);
+        }
+    }
+    listeners
+}

@@ -1,0 +1,150 @@
+//! The services' runtime, and the listeners that it serves: HTTP, gRPC and those of single services.
+
+use super::ALL;
+use super::host::{Access, NodeHost};
+use crate::report::{Exit, Failed};
+use crate::tls::{self, Behind, Door, Speaks};
+use axum::Router;
+use kit::{Connection, Context, GRPC, Host, Settings, StreamHandler};
+use std::collections::BTreeMap;
+use std::net::{SocketAddr, TcpListener};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::runtime::{Builder, Runtime};
+use tokio::sync::Semaphore;
+
+/// The name of the HTTP listener.
+const HTTP: &str = "http";
+/// How long a node that stops waits for its services' threads, and so for their ports to close.
+const STOP_MAX: Duration = Duration::from_secs(2);
+
+/// The bound ports without TLS, by the name of their listener. `http` is among them.
+pub type Sockets = BTreeMap<&'static str, TcpListener>;
+
+/// What the services of a node are started with.
+pub struct Start<'a> {
+    /// The node.
+    pub server: &'a runtime::Server,
+    /// Who may connect.
+    pub access: Access,
+    /// The ports without TLS.
+    pub sockets: Sockets,
+    /// The ports with TLS.
+    pub tls: Option<tls::Setup>,
+    /// The values of the services' settings, by service.
+    pub settings: BTreeMap<&'static str, Settings>,
+    /// How HTTP is served.
+    pub web: web::Options,
+    /// How many clients all ports without TLS take together. Further ones wait to be accepted.
+    pub connections_max: usize,
+    /// Seconds of silence after which TCP asks whether a client is still there; 0 means never.
+    pub keepalive_s: u64,
+}
+
+/// The running services of a node. Dropping it stops them and closes their ports.
+#[derive(Debug)]
+pub struct Running(Option<Runtime>);
+
+impl Running {
+    /// Starts every service, and serves the ports.
+    pub fn start(start: Start) -> Result<Running, Failed> {
+        let runtime = Builder::new_multi_thread().thread_name("services").enable_all().build();
+        let runtime =
+            runtime.map_err(|error| failed("cannot start the services' threads", error))?;
+        let entered = runtime.enter();
+        serve(start)?;
+        drop(entered);
+        Ok(Running(Some(runtime)))
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        if let Some(runtime) = self.0.take() {
+            runtime.shutdown_timeout(STOP_MAX);
+        }
+    }
+}
+
+fn serve(start: Start) -> Result<(), Failed> {
+    let Start { server, access, sockets, tls, mut settings, web, connections_max, keepalive_s } =
+        start;
+    let mut addresses = server.client_addresses().to_vec();
+    addresses.push(server.peer_address());
+    addresses.extend(sockets.values().filter_map(|socket| socket.local_addr().ok()));
+    addresses.extend(tls.iter().flat_map(|tls| tls.listeners.values()));
+    let pass = access.pass;
+    let host = Arc::new(NodeHost::new(server.cluster(), access, addresses));
+
+    let (mut http, mut grpc, mut handlers) = (Router::new(), Router::new(), BTreeMap::new());
+    for service in ALL {
+        let settings = settings.remove(service.name).unwrap_or_default();
+        let context = Context::new(Arc::clone(&host) as Arc<dyn Host>, service, settings);
+        let started = (service.start)(&context)
+            .map_err(|why| failed(&format!("the service {} cannot start", service.name), why))?;
+        http = http.merge(started.http);
+        grpc = grpc.merge(started.grpc);
+        handlers.extend(started.streams);
+    }
+    let services = web::Services { all: ALL, routes: http, metrics: host.metrics().clone() };
+    handlers.insert(HTTP, web::serve::handler(web::site(server.cluster(), web, services)));
+    handlers.insert(GRPC.name, web::serve::grpc_handler(grpc));
+
+    let room = Arc::new(Semaphore::new(connections_max));
+    for (name, socket) in sockets {
+        let listener = socket.set_nonblocking(true).and_then(|()| socket.try_into());
+        let listener = listener.map_err(|error| failed(&format!("cannot serve {name}"), error))?;
+        let handler = Arc::clone(&handlers[name]);
+        tokio::spawn(accept(listener, handler, Arc::clone(&room), keepalive_s));
+    }
+    let Some(tls) = tls else { return Ok(()) };
+    let door = |(name, listen): (&&str, &SocketAddr)| {
+        let gateway = |place: usize| Behind::Gateway(server.client_addresses()[place], pass);
+        let service = || Behind::Service(Arc::clone(&handlers[name]));
+        let (speaks, behind) = match *name {
+            "resp" => (Speaks::Redis, gateway(0)),
+            "zookeeper" => (Speaks::ZooKeeper, gateway(1)),
+            name if name == HTTP || name == GRPC.name => (Speaks::Http, service()),
+            _ => (Speaks::Other, service()),
+        };
+        Door { speaks, listen: *listen, behind }
+    };
+    let doors = tls.listeners.iter().map(door).collect();
+    tls::start(tls.files, doors, tls.options)
+        .map_err(|why| Failed::new(Exit::Usage, format!("TLS: {why}")))
+}
+
+/// Accepts the clients of a port without TLS.
+async fn accept(
+    listener: tokio::net::TcpListener,
+    handler: StreamHandler,
+    room: Arc<Semaphore>,
+    keepalive_s: u64,
+) {
+    let exposed = !listener.local_addr().is_ok_and(|address| address.ip().is_loopback());
+    loop {
+        let (stream, address) = match listener.accept().await {
+            Ok(accepted) => accepted,
+            Err(error) => {
+                tracing::warn!(%error, "a client could not be accepted");
+                tokio::time::sleep(Duration::from_millis(100)).await;
+                continue;
+            }
+        };
+        let Ok(place) = Arc::clone(&room).acquire_owned().await else { return };
+        if runtime::prepare_socket(&stream, keepalive_s).is_err() {
+            continue; // The client has already gone.
+        }
+        let address = SocketAddr::new(address.ip().to_canonical(), address.port());
+        let served =
+            handler(Box::new(stream), Connection { address, certified_user: None, exposed });
+        tokio::spawn(async move {
+            served.await;
+            drop(place);
+        });
+    }
+}
+
+fn failed(what: &str, why: impl std::fmt::Display) -> Failed {
+    Failed::new(Exit::No, format!("{what}: {why}"))
+}

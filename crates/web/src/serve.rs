@@ -1,0 +1,93 @@
+//! Serves a router on accepted connections, by HTTP/1.1 or HTTP/2.
+//!
+//! A connection lives for as long as its client uses it. One that sends no request is closed.
+
+use axum::Router;
+use axum::extract::Request;
+use axum::http::{HeaderValue, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use hyper::body::Incoming;
+use hyper::server::conn::{http1, http2};
+use hyper::service::{Service, service_fn};
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::service::TowerToHyperService;
+use kit::{Connection, Stream, StreamHandler};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use tokio::io::{AsyncBufReadExt, BufReader};
+use tokio::time::{sleep, timeout};
+
+/// How long an HTTP/1.1 client may take to send the head of its next request.
+const HEAD_MAX: Duration = Duration::from_secs(5);
+/// Bytes of a request's head.
+const HEAD_BYTES_MAX: u32 = 16 << 10;
+/// How long an HTTP/2 client may take to send its first request. gRPC clients connect ahead of time.
+const FIRST_REQUEST_MAX: Duration = Duration::from_secs(60);
+/// A silent HTTP/2 client is pinged after this time, and has as long again to answer.
+const PING_AFTER: Duration = Duration::from_secs(30);
+/// Requests that one HTTP/2 connection may have under way.
+const STREAMS_MAX: u32 = 1_024;
+/// How every HTTP/2 connection begins, and no HTTP/1.1 request.
+const HTTP2_PREFACE: &[u8] = b"PRI";
+/// gRPC's status for a method that the server does not have.
+const UNIMPLEMENTED: &str = "12";
+
+/// Serves each connection with `router`. Every request has the [`Connection`] as an extension.
+pub fn handler(router: Router) -> StreamHandler {
+    // This turns handlers into routes once, in place of once for each request.
+    let router = router.with_state(());
+    Arc::new(move |stream, connection| Box::pin(serve(stream, connection, router.clone())))
+}
+
+/// The same for gRPC services.
+pub fn grpc_handler(router: Router) -> StreamHandler {
+    handler(router.fallback(unknown_method))
+}
+
+async fn unknown_method(request: Request) -> Response {
+    let kind = request.headers().get(header::CONTENT_TYPE);
+    if !kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc")) {
+        let text = "this port speaks gRPC; the web page and the HTTP API have another port\n";
+        return (StatusCode::UNSUPPORTED_MEDIA_TYPE, text).into_response();
+    }
+    [("content-type", "application/grpc"), ("grpc-status", UNIMPLEMENTED)].into_response()
+}
+
+async fn serve(stream: Box<dyn Stream>, connection: Connection, router: Router) {
+    let mut stream = BufReader::with_capacity(HTTP2_PREFACE.len(), stream);
+    let Ok(Ok(first)) = timeout(HEAD_MAX, stream.fill_buf()).await else { return };
+    let is_http2 = first == HTTP2_PREFACE;
+
+    let (router, used) = (TowerToHyperService::new(router), AtomicBool::new(false));
+    let service = service_fn(|mut request: Request<Incoming>| {
+        used.store(true, Ordering::Relaxed);
+        // HTTP/2 names the host in the target. Handlers find it in the header for both versions.
+        let host = request.uri().authority().and_then(|at| HeaderValue::from_str(at.as_str()).ok());
+        if let Some(host) = host {
+            request.headers_mut().entry(header::HOST).or_insert(host);
+        }
+        request.extensions_mut().insert(connection.clone());
+        router.call(request)
+    });
+    // An error here is the client's: it broke off, or does not speak HTTP.
+    if !is_http2 {
+        let mut builder = http1::Builder::new();
+        builder.timer(TokioTimer::new()).header_read_timeout(HEAD_MAX);
+        builder.max_header_size(HEAD_BYTES_MAX as usize);
+        return drop(builder.serve_connection(TokioIo::new(stream), service).await);
+    }
+    let mut builder = http2::Builder::new(TokioExecutor::new());
+    builder.timer(TokioTimer::new()).keep_alive_interval(PING_AFTER).keep_alive_timeout(PING_AFTER);
+    builder.max_concurrent_streams(STREAMS_MAX).max_header_list_size(HEAD_BYTES_MAX);
+    let unused = async {
+        sleep(FIRST_REQUEST_MAX).await;
+        if used.load(Ordering::Relaxed) {
+            std::future::pending().await
+        }
+    };
+    tokio::select! {
+        _ = builder.serve_connection(TokioIo::new(stream), service) => {}
+        () = unused => {}
+    }
+}
