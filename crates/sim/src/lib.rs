@@ -67,7 +67,8 @@ mod trace;
 pub mod workload;
 mod world;
 
-pub use stage::Layer;
+use stage::Program;
+pub use stage::{Layer, Service};
 pub use world::{RealTables, Totals, has_trees};
 
 use judge::{Judge, Violation, panicked};
@@ -151,7 +152,14 @@ pub fn run_beside(
 /// connections are the world's. It begins at time 0 and must end soon after the faults do; an error or a
 /// panic of it is a violation. The usual clients work beside it in database 0.
 pub fn run_layer(run: Run, layer: Layer<'_>, reader: Option<&mut dyn FnMut(&str)>) -> Report {
-    play(&Setup { layer: Some(layer), ..setup(run, None) }, reader)
+    play(&Setup { layer: Some(Program::Layer(layer)), ..setup(run, None) }, reader)
+}
+
+/// Runs one world with a service in it, in the same way. The service gets one typed handle for each node.
+/// Its tasks outlive a node's crash and only see their calls fail, so a test that wants them to die with
+/// the node drops them itself.
+pub fn run_service(run: Run, service: Service<'_>, reader: Option<&mut dyn FnMut(&str)>) -> Report {
+    play(&Setup { layer: Some(Program::Service(service)), ..setup(run, None) }, reader)
 }
 
 /// Runs the script of such a world, which does not hold the layer.
@@ -160,7 +168,7 @@ pub fn replay_layer(
     layer: Layer<'_>,
     reader: Option<&mut dyn FnMut(&str)>,
 ) -> Report {
-    play(&Setup { layer: Some(layer), ..scripted(script, true) }, reader)
+    play(&Setup { layer: Some(Program::Layer(layer)), ..scripted(script, true) }, reader)
 }
 
 fn setup(run: Run, real: Option<Rc<dyn RealTables>>) -> Setup<'static> {

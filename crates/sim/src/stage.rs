@@ -1,8 +1,10 @@
 //! The world as a layer sees it in the simulator: tasks that take turns in an order drawn from the
 //! seed, and a desk on which they leave what they wish of time and of the network.
 
-use base::{Bytes, ConnId, Random};
-use handle::{Cluster, Later, Line, Settings};
+use api::{Call, Reply};
+use base::{Bytes, ConnId, Failure, NotDone, Random};
+use handle::db::Database;
+use handle::{Cluster, Later, Line, Settings, World};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::future::{poll_fn, ready};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -12,6 +14,20 @@ use std::time::Duration;
 /// A layer with those who use and judge it: it ends with what is wrong, if anything is.
 pub type Layer<'a> = &'a dyn Fn(Cluster) -> Later<Result<(), String>>;
 
+/// The same for a service on the typed handle. It gets one database for each node.
+pub type Service<'a> = &'a dyn Fn(Vec<Database>) -> Later<Result<(), String>>;
+
+/// What runs on the stage.
+#[derive(Clone, Copy)]
+pub enum Program<'a> {
+    Layer(Layer<'a>),
+    Service(Service<'a>),
+}
+
+/// A service's calls are connections with numbers from here on.
+pub const SERVICE_CONNS: u64 = 3 << 59;
+/// How much longer than its timeout a call waits for a node that may have died, as in the runtime.
+const GRACE: Duration = Duration::from_millis(500);
 /// Connections of a layer have numbers from here on.
 const LAYER_CONNS: u64 = 1 << 58;
 
@@ -22,6 +38,8 @@ pub enum Wish {
     Connect(ConnId, usize),
     Send(ConnId, Bytes),
     Close(ConnId),
+    /// A service calls this node, with a timeout.
+    Call(ConnId, usize, Box<Call>, Duration),
 }
 
 /// A layer's tasks.
@@ -39,12 +57,22 @@ struct Desk {
     random: Random,
     /// Which nodes take connections.
     up: Vec<bool>,
+    /// What their wall clocks show.
+    walls: Vec<Duration>,
     wishes: Vec<Wish>,
+    calls: BTreeMap<ConnId, Pending>,
     spawned: Vec<(u64, Later<()>)>,
     /// By their moment and number.
     sleepers: BTreeMap<(u64, u64), Waker>,
     inboxes: BTreeMap<ConnId, Inbox>,
     verdict: Option<Result<(), String>>,
+}
+
+/// A call that waits for its answer.
+#[derive(Default)]
+struct Pending {
+    result: Option<Result<Reply, Failure>>,
+    caller: Option<Waker>,
 }
 
 #[derive(Default)]
@@ -63,24 +91,33 @@ impl Desk {
 
 impl Stage {
     /// With the layer's first task, which has not run yet.
-    pub fn new(layer: Layer<'_>, nodes: usize, mut random: Random) -> Stage {
+    pub fn new(program: Program<'_>, nodes: usize, mut random: Random) -> Stage {
         let seeded = Seeded(Arc::new(Mutex::new(Desk {
             now: 0,
             numbered: 0,
             random: random.fork(),
             up: vec![false; nodes],
+            walls: vec![Duration::ZERO; nodes],
             wishes: Vec::new(),
+            calls: BTreeMap::new(),
             spawned: Vec::new(),
             sleepers: BTreeMap::new(),
             inboxes: BTreeMap::new(),
             verdict: None,
         })));
-        let cluster = Cluster::new(Arc::new(seeded.clone()), Settings::default());
-        let (first, told) = (layer(cluster.clone()), seeded.clone());
-        cluster.spawn(async move {
+        let world: Arc<dyn World> = Arc::new(seeded.clone());
+        let database = |host| {
+            adapter::database(Arc::clone(&world), Arc::new(Host { seeded: seeded.clone(), host }))
+        };
+        let first = match program {
+            Program::Layer(layer) => layer(Cluster::new(Arc::clone(&world), Settings::default())),
+            Program::Service(service) => service((0..nodes).map(database).collect()),
+        };
+        let told = seeded.clone();
+        world.spawn(Box::pin(async move {
             let verdict = first.await;
             told.desk().verdict = Some(verdict);
-        });
+        }));
         Stage { seeded, tasks: BTreeMap::new(), woken: Arc::default(), order: random }
     }
 
@@ -98,10 +135,18 @@ impl Stage {
         }
     }
 
+    /// A node answered a service's call.
+    pub fn answer(&mut self, conn: ConnId, result: Result<Reply, Failure>) {
+        if let Some(pending) = self.seeded.desk().calls.get_mut(&conn) {
+            pending.result = Some(result);
+            pending.caller.take().into_iter().for_each(Waker::wake);
+        }
+    }
+
     /// Runs tasks until all wait; what they wish. All end with the first one.
-    pub fn play(&mut self, now: u64, up: Vec<bool>) -> Vec<Wish> {
+    pub fn play(&mut self, now: u64, up: Vec<bool>, walls: Vec<Duration>) -> Vec<Wish> {
         let mut desk = self.seeded.desk();
-        (desk.now, desk.up) = (now, up);
+        (desk.now, desk.up, desk.walls) = (now, up, walls);
         let later = desk.sleepers.split_off(&(now + 1, 0));
         std::mem::replace(&mut desk.sleepers, later).into_values().for_each(Waker::wake);
         drop(desk);
@@ -151,7 +196,7 @@ impl Seeded {
     }
 }
 
-impl handle::World for Seeded {
+impl World for Seeded {
     fn now(&self) -> Duration {
         Duration::from_nanos(self.desk().now)
     }
@@ -196,6 +241,41 @@ impl handle::World for Seeded {
         desk.inboxes.insert(conn, Inbox::default());
         desk.wishes.push(Wish::Connect(conn, host));
         Box::pin(ready(Ok(Box::new(Plug { conn, seeded: self.clone() }) as Box<dyn Line>)))
+    }
+}
+
+/// The node that one of a service's databases calls.
+struct Host {
+    seeded: Seeded,
+    host: usize,
+}
+
+impl adapter::Node for Host {
+    fn call(&self, call: Call, timeout: Duration) -> Later<Result<Reply, Failure>> {
+        let mut late = self.seeded.sleep(timeout + GRACE);
+        let (seeded, mut desk) = (self.seeded.clone(), self.seeded.desk());
+        if !desk.up[self.host] {
+            return Box::pin(ready(Err(Failure::NotDone(NotDone::Stopping))));
+        }
+        let conn = ConnId(SERVICE_CONNS + desk.number());
+        desk.calls.insert(conn, Pending::default());
+        desk.wishes.push(Wish::Call(conn, self.host, Box::new(call), timeout));
+        Box::pin(poll_fn(move |context| {
+            let is_late = late.as_mut().poll(context).is_ready();
+            let mut desk = seeded.desk();
+            let pending = desk.calls.get_mut(&conn).expect("it stays until the call has ended");
+            pending.caller = Some(context.waker().clone());
+            let Some(result) = pending.result.take().or(is_late.then_some(Err(Failure::Unknown)))
+            else {
+                return Poll::Pending;
+            };
+            desk.calls.remove(&conn);
+            Poll::Ready(result)
+        }))
+    }
+
+    fn wall_clock(&self) -> Duration {
+        self.seeded.desk().walls[self.host]
     }
 }
 

@@ -41,6 +41,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
             "node",
             "gateway",
             "handle",
+            "adapter",
             "layer",
         ],
     ),

@@ -13,6 +13,7 @@ use crate::judge::Judge;
 use crate::marks::Mark;
 use crate::mutant::Mutant;
 use crate::profile::Profile;
+use crate::stage::SERVICE_CONNS;
 use crate::trace::Line;
 use api::{FromConn, Gateway};
 use base::time::{MILLISECOND, SECOND};
@@ -401,6 +402,9 @@ impl World<'_> {
         match effect {
             Effect::Log { ticket, records } => self.log(number, ticket, records),
             Effect::Peer { to, bulk, body } => self.send(number, to.0 as usize - 1, bulk, body),
+            Effect::Answer(answer) if answer.conn.0 >= SERVICE_CONNS => {
+                self.answer_service(number, answer);
+            }
             Effect::Answer(answer) => {
                 self.watch.answered(number, &answer);
                 let answer = self.answered_on_full_disks(number, answer);

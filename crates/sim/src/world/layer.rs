@@ -1,9 +1,13 @@
 //! A layer in the world: its tasks run when their time or their bytes have come, and its connections
 //! suffer what those of all clients do.
 
+use super::hosts::HostInput;
 use super::{Event, World};
 use crate::stage::Wish;
+use api::{Answer, Consistency, FromConn, Request};
 use base::{Bytes, ConnId};
+use node::Input;
+use std::time::Duration;
 
 /// The client that a layer's connections belong to, also in what a run tells.
 pub const LAYER: usize = 1_000;
@@ -12,7 +16,10 @@ impl World<'_> {
     /// Lets the layer's tasks run, and does what they wish.
     pub(super) fn play_layer(&mut self) {
         let Some(stage) = &mut self.stage else { return };
-        let wishes = stage.play(self.now, self.hosts.iter().map(|host| host.up()).collect());
+        let up = self.hosts.iter().map(|host| host.up()).collect();
+        let walls =
+            self.hosts.iter().map(|host| Duration::from_nanos(host.clock.at(self.now).wall.0));
+        let wishes = stage.play(self.now, up, walls.collect());
         if let Some(Err(wrong)) = stage.verdict() {
             return self.violated(format!("layer: {wrong}"));
         }
@@ -21,6 +28,12 @@ impl World<'_> {
                 Wish::Alarm(at) => self.at(at, Event::Layer),
                 Wish::Connect(conn, host) => self.plug(conn, LAYER, host),
                 Wish::Send(conn, bytes) => self.transmit(conn, &[bytes]),
+                Wish::Call(conn, host, call, timeout) => {
+                    let deadline = self.hosts[host].clock.at(self.now).mono + timeout;
+                    let consistency = Consistency::Strong;
+                    let request = Request { conn, seq: 1, deadline, consistency, call: *call };
+                    self.give(host, HostInput::Node(Input::Client(FromConn::Request(request))));
+                }
                 // Behind what it has sent, which may so take effect after it gave up.
                 Wish::Close(conn) => {
                     if let Some(at) = self.sockets.of(conn).map(|socket| socket.to_host_at) {
@@ -37,6 +50,15 @@ impl World<'_> {
             stage.hear(conn, bytes);
         }
         self.play_layer();
+    }
+
+    /// A node answers a service's call, which ends the call's connection.
+    pub(super) fn answer_service(&mut self, host: usize, answer: Answer) {
+        self.give(host, HostInput::Node(Input::Client(FromConn::Close(answer.conn))));
+        if let Some(stage) = &mut self.stage {
+            stage.answer(answer.conn, answer.result);
+            self.at(self.now, Event::Layer);
+        }
     }
 
     /// The layer, if there is one, must come to its end by then.

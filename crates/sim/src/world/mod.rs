@@ -35,7 +35,7 @@ use crate::marks::{Mark, Marks};
 use crate::mutant::Mutant;
 use crate::profile::Profile;
 use crate::script::{Kind, Script};
-use crate::stage::{Layer, Stage};
+use crate::stage::{Program, Stage};
 use crate::trace::{Line, Trace};
 use crate::workload::{Client, Histories, levels};
 use ambush::Blow;
@@ -292,7 +292,7 @@ pub(crate) struct Setup<'a> {
     /// Real tables to be kept beside the model's.
     pub real: Option<Rc<dyn RealTables>>,
     /// What runs on the handle beside the clients.
-    pub layer: Option<Layer<'a>>,
+    pub layer: Option<Program<'a>>,
 }
 
 /// One simulated cluster with its clients.
