@@ -1,4 +1,4 @@
-//! Makes a Debian package of the release build: the binary, its manual and completions, the unit that runs
+//! Makes a Debian package of the dist build: the binary, its manual and completions, the unit that runs
 //! nodes, alerts and a dashboard. `dpkg-deb` does the rest.
 
 mod trial;
@@ -79,10 +79,10 @@ fn build(binary: &Path, suffix: &str, compressor: &str, into: &Path) -> Result<P
 }
 
 fn release() -> Result<PathBuf, String> {
-    let built = cargo(&["build", "--release", "--locked", "--package", "underpin"]).status();
+    let built = cargo(&["build", "--profile=dist", "--locked", "--package", "underpin"]).status();
     match built.is_ok_and(|status| status.success()) {
-        true => Ok(target().join("release/underpin")),
-        false => Err("the release build failed".into()),
+        true => Ok(target().join("dist/underpin")),
+        false => Err("the dist build failed".into()),
     }
 }
 
