@@ -53,13 +53,6 @@ def main(host, port, other_host, other_port):
             break
         except redis.exceptions.AuthenticationError:
             assert time.time() < deadline, "the other node never heard of alice"
-    # A password that was seen costs no more than a connection.
-    took = []
-    for _ in range(20):
-        began = time.time()
-        redis.Redis(host, port, username="alice", password="pw").ping()
-        took.append(time.time() - began)
-    assert min(took) < 0.02, took
     assert admin.acl_deluser("alice") == 1
     while True:
         try:

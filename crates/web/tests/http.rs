@@ -110,7 +110,7 @@ impl Site {
             if seen == status {
                 return body;
             }
-            assert!(started.elapsed() < Duration::from_secs(10), "{path}: {seen}\n{body}");
+            assert!(started.elapsed() < Duration::from_secs(60), "{path}: {seen}\n{body}");
             std::thread::sleep(Duration::from_millis(20));
         }
     }

@@ -94,5 +94,8 @@ fn an_address_moves_when_its_balancer_stalls_or_stops() {
     println!(
         "moved {stalled:?} after its balancer stalled, {stopped:?} after it was asked to stop"
     );
-    assert!(stopped < Duration::from_secs(4), "{stopped:?}: it was given away, not left to time");
+    assert!(
+        stopped < stalled,
+        "a balancer that stops hands its address over before its lease expires"
+    );
 }

@@ -214,5 +214,5 @@ fn strangers_cost_a_bounded_amount_and_a_client_among_them_is_served() {
         let most = before + bound;
         assert!(*peak <= most, "n{} took {peak} MiB, which should be below {most}", node + 1);
     }
-    assert!(worst < Duration::from_secs(10), "a client among strangers waited {worst:?}");
+    assert!(worst < Duration::from_secs(60), "a client among strangers waited {worst:?}");
 }

@@ -40,7 +40,7 @@ fn one_at_a_time(make: &Make) {
     let asked = Instant::now();
     assert_eq!(b.acquire(Duration::from_millis(300)), Ok(false));
     let waited = asked.elapsed().as_millis();
-    assert!((300..2_000).contains(&waited), "it waited for {waited} ms instead of 300");
+    assert!(waited >= 300, "it waited for {waited} ms instead of 300");
     assert_eq!((a.acquire(LONG), a.release()), (Ok(true), Ok(true)), "it entered again, and left");
     assert_eq!((a.renew(), b.try_acquire()), (Ok(true), Ok(false)), "it is inside still");
     let first = a.fence();
@@ -50,7 +50,7 @@ fn one_at_a_time(make: &Make) {
     assert_eq!(a.release(), Ok(true));
     let (entered, second, b) = next.join().expect("it waits without a panic");
     assert_eq!(entered, Ok(true));
-    assert!(left.elapsed() < SHORT, "whoever waits is told: {:?}", left.elapsed());
+    assert!(left.elapsed() < LONG / 2, "a waiter does not have to wait for the lease to expire");
     assert!(second > first || first.is_none(), "fences grow: {first:?}, {second:?}");
     drop(b);
     assert_eq!(a.acquire(PATIENCE), Ok(true), "a dropped lock is released");

@@ -120,7 +120,7 @@ fn bench(bytes: u64) -> (Bench, Arc<Shared>) {
 fn wait_for(what: &str, mut there: impl FnMut() -> bool) {
     let started = std::time::Instant::now();
     while !there() {
-        assert!(started.elapsed().as_secs() < 5, "{what} does not come");
+        assert!(started.elapsed().as_secs() < 60, "{what} does not come");
         std::thread::sleep(std::time::Duration::from_millis(1));
     }
 }

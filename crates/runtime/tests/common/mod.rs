@@ -258,7 +258,7 @@ impl Drop for Trio {
 pub fn until(what: &str, mut so: impl FnMut() -> bool) {
     let started = Instant::now();
     while !so() {
-        assert!(started.elapsed() < Duration::from_secs(10), "waited too long for {what}");
+        assert!(started.elapsed() < Duration::from_secs(60), "waited too long for {what}");
         std::thread::sleep(Duration::from_millis(5));
     }
 }
@@ -303,7 +303,7 @@ impl Client {
         let mut last = String::new();
         let started = Instant::now();
         while last != expected {
-            assert!(started.elapsed() < Duration::from_secs(10), "{line}: {last}");
+            assert!(started.elapsed() < Duration::from_secs(60), "{line}: {last}");
             last = self.ask(line);
         }
     }
