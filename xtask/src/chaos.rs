@@ -22,7 +22,7 @@ pub fn run(words: &[&str]) -> ExitCode {
     }
 }
 
-/// What CI runs, of binaries that are built. A machine that can't do it says so, and is let pass.
+/// What the deep tier runs, of binaries that are built. A machine that can't do it says so, and is let pass.
 pub fn quick() -> Result<(), String> {
     match start(&["--quick"])? {
         0 => Ok(()),

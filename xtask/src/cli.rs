@@ -1,8 +1,9 @@
 //! The commands, their help, and what each runs.
 
-use crate::steps::{Steps, has_nextest, tests};
+use crate::deep::{beside_zookeeper, opponent};
+use crate::steps::{END_TO_END, Steps, has_nextest, tests};
 use crate::{
-    bench, cargo, chaos, counts, e2e, exit, fuzz, package, redis, root, target, tidy, upgrade, zoo,
+    bench, cargo, chaos, counts, deep, e2e, exit, fuzz, lints, package, redis, tidy, upgrade, zoo,
 };
 use std::process::{Command, ExitCode};
 use std::thread;
@@ -13,9 +14,12 @@ cargo xtask COMMAND
 
   check            format, lints, tidy rules, and every test that needs no server. Changes nothing
   fix              format, and rewrite the expected outputs of script tests: read the diff
-  ci               check, then 250 simulated clusters, a few bugs of the zoo, our Raft beside
-                   another, our coordination tree beside ZooKeeper, instruction counts, two short
-                   storms over real servers, and the end-to-end tests: what .ci/run runs
+  lint             only the linters and type checkers: clippy, ruff, mypy and ESLint
+  ci               the gate, which .ci/run runs: check, 48 simulated clusters, and the end-to-end
+                   tests with real processes and clients
+  deep [AREA…]     the deep tier, or some of its areas: simulation (250 clusters), zoo, raft (beside
+                   raft-rs), chaos, counts, zookeeper (beside a real one), and tests (the long tests
+                   and comparisons, named deep_…; `deep tests FILTER` runs some of them)
   tidy             only the repository's own rules: arrows between crates, map, status, leftovers
   sizes            lines by crate, and the long files
   sim ARGS…        the simulator; `cargo xtask sim --help` for its own options
@@ -57,7 +61,7 @@ cargo xtask COMMAND
                    everything that has a goal, and says which are met
   bench recovery ARGS…  time without acknowledged writes after the leader is killed, beside etcd
                    and ZooKeeper
-  package [BINARY] a Debian package, target/underpin_VERSION_ARCHITECTURE.deb, of the release build or
+  package [BINARY] a Debian package, target/underpin_VERSION_ARCHITECTURE.deb, of the dist build or
                    of a binary that is there
   package --try [BINARY [EARLIER]]
                    as root: boots a fresh Debian, installs the package (of EARLIER, if given), forms three
@@ -66,8 +70,8 @@ cargo xtask COMMAND
 
 ci and e2e install what they test with by apt-get when it is missing and they may (redis-server,
 mariadb-server, postgresql, zookeeper, chromium-driver, prometheus, python3-venv), and redis-py and others
-into a virtual environment below target/; ci and counts install valgrind, ci and chaos nftables and
-iproute2, and chaos and bench the servers that they are told to compare with.
+into a virtual environment below target/; counts installs valgrind, chaos nftables and iproute2, and
+chaos and bench the servers that they are told to compare with. Some deep tests need micromamba.
 ";
 
 /// Runs what the words of a command line ask for.
@@ -80,10 +84,16 @@ pub fn run(words: &[String]) -> ExitCode {
         }
         ["check"] => {
             let mut steps = Steps::default();
-            steps.run("lints", &mut lints());
+            lint(&mut steps);
             check(&mut steps);
             steps.finish()
         }
+        ["lint"] => {
+            let mut steps = Steps::default();
+            lint(&mut steps);
+            steps.finish()
+        }
+        ["deep", ref areas @ ..] => deep::run(areas),
         ["fix"] => fix(),
         ["ci"] => ci(),
         ["tidy"] => tidy_only(),
@@ -131,18 +141,10 @@ pub fn run(words: &[String]) -> ExitCode {
     }
 }
 
-/// The linter, over everything.
-fn lints() -> Command {
-    cargo(&[
-        "clippy",
-        "--workspace",
-        "--all-targets",
-        "--locked",
-        "--quiet",
-        "--",
-        "-D",
-        "warnings",
-    ])
+/// All linters and type checkers.
+fn lint(steps: &mut Steps) {
+    steps.run("clippy", &mut lints::clippy());
+    lints::scripts(steps);
 }
 
 /// What every change passes, besides the linter.
@@ -159,8 +161,7 @@ fn check(steps: &mut Steps) {
 }
 
 /// Programs that steps run.
-const PROGRAMS: [&str; 5] =
-    ["underpin", "underpin-campaign", "underpin-chaos", "underpin-counts", "underpin-tree"];
+const PROGRAMS: [&str; 2] = ["underpin", "underpin-campaign"];
 
 /// Builds every library and test, and of the programs those that steps run: the linter reads all.
 fn build() -> Command {
@@ -172,23 +173,6 @@ fn build() -> Command {
 /// The examples in doc comments.
 fn doc_tests() -> Command {
     cargo(&["test", "--doc", "--workspace", "--locked", "--quiet"])
-}
-
-/// Our Raft beside raft-rs; a workspace of its own, so that nothing else sees what that brings.
-fn opponent(words: &[&str]) -> Command {
-    let mut run = cargo(&["run", "--quiet", "--locked", "--"]);
-    run.args(words).current_dir(root().join("proof/opponent"));
-    run.env("CARGO_TARGET_DIR", target().join("opponent"));
-    run
-}
-
-/// The coordination tree beside Debian's ZooKeeper, by binaries that are built.
-fn beside_zookeeper(words: &[&str]) -> Result<Command, String> {
-    bench::bring("zookeeper")?;
-    let binaries = target().join("debug");
-    let mut run = Command::new(binaries.join("underpin-tree"));
-    run.args(words).env("UNDERPIN_BIN", binaries.join("underpin")).current_dir(root());
-    Ok(run)
 }
 
 /// Builds both, and compares them.
@@ -207,72 +191,22 @@ fn tree(words: &[&str]) -> ExitCode {
     }
 }
 
-/// Everything. What waits for others' machines goes on while ours compiles; what only computes, while
-/// tests with real processes wait for their timers and disks.
+/// The gate. Test clients are installed while the workspace compiles.
 fn ci() -> ExitCode {
     let mut steps = Steps::default();
-    let strangers = thread::spawn(bring_strangers);
-    let rafts =
-        beside(|steps| _ = steps.run_beside("opponent", &opponent(&["--schedules", "200"])));
+    let clients = thread::spawn(e2e::prepare);
     check(&mut steps);
-    // Whatever could not be brought is told of by the steps that need it.
-    let _ = strangers.join();
-    let counts = beside(count_and_hunt);
-    let trees = beside(|steps| match beside_zookeeper(&["--requests", "10000"]) {
-        Ok(mut command) => drop(steps.run("tree beside ZooKeeper", &mut command)),
-        Err(reason) => steps.fail("tree beside ZooKeeper", &reason),
-    });
-    steps.run_own("chaos", chaos::quick);
-    steps.join(trees());
-    let strangers = e2e::prepare();
-    let computed = beside(simulate_and_lint);
-    match strangers {
-        Ok(strangers) => {
+    steps.run("simulation", &mut deep::simulator("48"));
+    match clients.join().expect("installing fails without a panic") {
+        Ok(clients) => {
             let mut command = tests("package(underpin-e2e)", &[]);
-            strangers.tell(&mut command);
+            clients.tell(&mut command);
             steps.run_tests("end to end", &mut command);
         }
         Err(reason) => steps.fail("end to end", &reason),
     }
-    [rafts, counts, computed].into_iter().for_each(|ended| steps.join(ended()));
+    lint(&mut steps);
     steps.finish()
-}
-
-/// Begins steps on a thread of their own; what is returned waits for them.
-fn beside(work: fn(&mut Steps)) -> impl FnOnce() -> Steps {
-    let thread = thread::spawn(move || {
-        let mut steps = Steps::default();
-        work(&mut steps);
-        steps
-    });
-    || thread.join().expect("steps fail without a panic")
-}
-
-/// Installs what later steps need.
-fn bring_strangers() {
-    let _ = e2e::prepare();
-    let _ = bench::bring("zookeeper");
-    let _ = counts::program();
-    let _ = chaos::bring(&["--quick"]);
-}
-
-/// Steps of CI that take nothing but the processor, and in which no time but a simulated one counts. Those
-/// that build come last: they lock the target folder, which the end-to-end tests need to begin.
-fn simulate_and_lint(steps: &mut Steps) {
-    let mut sim = Command::new(target().join("debug/underpin-campaign"));
-    steps.run_beside("simulation", sim.args(["--seeds", "250"]).current_dir(root()));
-    steps.run_beside("lints", &lints());
-}
-
-/// More of them, which use one core most of the time, and so run beside those.
-fn count_and_hunt(steps: &mut Steps) {
-    match counts::program() {
-        Ok(program) => drop(steps.run_beside("instruction counts", &program)),
-        Err(reason) => steps.fail("instruction counts", &reason),
-    }
-    if let Ok(own) = std::env::current_exe() {
-        steps.run_beside("zoo", Command::new(own).args(["zoo", "--quick"]).current_dir(root()));
-    }
 }
 
 /// Formats, and lets script tests rewrite what they expect.
@@ -297,14 +231,17 @@ fn tidy_only() -> ExitCode {
 /// Only the end-to-end tests whose names contain `filter`.
 fn end_to_end(filter: &str, variables: &[(&str, &str)]) -> ExitCode {
     let mut steps = Steps::default();
-    if !steps.run("build", &mut build()) {
+    if !steps.run("build", cargo(&["build", "--quiet"]).args(END_TO_END)) {
         return steps.finish();
     }
     match e2e::prepare() {
         Ok(strangers) => {
             let mut command = if has_nextest() {
-                let mut command = tests("package(underpin-e2e)", &[]);
-                command.args(["--no-capture", filter].iter().filter(|word| !word.is_empty()));
+                let mut command = cargo(&["nextest", "run"]);
+                command.args(&END_TO_END[..4]);
+                if !filter.is_empty() {
+                    command.args(["--no-capture", filter]);
+                }
                 command
             } else {
                 let mut command = cargo(&["test", "--locked", "--package", "underpin-e2e"]);

@@ -13,8 +13,12 @@ use std::process::{Command, Stdio};
 pub const FULL_COUNTS: &[(&str, &str)] =
     &[("UNDERPIN_KILLS", "20"), ("UNDERPIN_STOPS", "10"), ("UNDERPIN_POWER_CUTS", "10")];
 
-/// The client libraries, pinned: a newer one is a change to look at, not a surprise.
-const CLIENTS: [&str; 11] = [
+/// The linters and client libraries, pinned: a newer one is a change to look at, not a surprise.
+const CLIENTS: &[&str] = &[
+    "ruff==0.17.8",
+    "mypy==2.5.0",
+    "types-grpcio==1.85.0.20261028",
+    "types-protobuf==7.37.0.20261218",
     "redis==5.2.1",
     "redlock-py==1.0.8",
     "kazoo==2.11.0",
@@ -29,7 +33,10 @@ const CLIENTS: [&str; 11] = [
 ];
 
 /// Those for Node.js. node-redis 4 is the one that reads cursors as numbers.
-const NODE_CLIENTS: [&str; 5] = [
+const NODE_CLIENTS: &[&str] = &[
+    "eslint@9.39.1",
+    "@eslint/js@9.39.1",
+    "globals@17.15.1",
     "redis@4.7.1",
     "ioredis@5.11.1",
     "connect-redis@8.1.0",
@@ -128,7 +135,7 @@ pub fn python() -> Result<PathBuf, String> {
     let python = folder.join("bin/python");
     let script = "import sys, importlib.metadata as have\n\
                   for one in sys.argv[1:]: assert have.version(one.split('==')[0]) == one.split('==')[1]";
-    if works(&python.to_string_lossy(), &[&["-c", script][..], &CLIENTS].concat()) {
+    if works(&python.to_string_lossy(), &[&["-c", script][..], CLIENTS].concat()) {
         return Ok(python);
     }
     if !works("python3", &["-c", "import venv, ensurepip"]) {
@@ -138,7 +145,7 @@ pub fn python() -> Result<PathBuf, String> {
     let made = works("python3", &["-m", "venv", "--clear", &place])
         && shown(
             &python.to_string_lossy(),
-            &[&["-m", "pip", "install", "--quiet"][..], &CLIENTS].concat(),
+            &[&["-m", "pip", "install", "--quiet"][..], CLIENTS].concat(),
         );
     if made {
         Ok(python)
@@ -152,12 +159,12 @@ pub fn python() -> Result<PathBuf, String> {
 }
 
 /// The client libraries for Node.js, installed on first use.
-fn node_modules() -> Result<PathBuf, String> {
+pub fn node_modules() -> Result<PathBuf, String> {
     need("npm", &["--version"], "npm")?;
     let folder = target().join("e2e-node");
     let place = folder.to_string_lossy();
     let words = ["install", "--prefer-offline", "--no-audit", "--save-exact", "--prefix", &place];
-    if shown("npm", &[&words[..], &NODE_CLIENTS].concat()) {
+    if shown("npm", &[&words[..], NODE_CLIENTS].concat()) {
         return Ok(folder.join("node_modules"));
     }
     Err(format!("cannot install {} into {place}; is npm reachable?", NODE_CLIENTS.join(" ")))

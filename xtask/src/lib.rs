@@ -1,10 +1,10 @@
 //! The project's own commands. `cargo xtask` lists them.
 //!
-//! `check` is what every change passes and alters nothing; `ci` is `check`, simulation and
-//! end-to-end tests, and is all that `.ci/run` calls. Everything is built once, in one profile
-//! (the workspace's `dev`), and then run: [`steps`] runs things and counts, [`e2e`] brings the
-//! strangers that end-to-end tests need (Redis, redis-py), [`bench`] the peers of benchmarks, [`tidy`] holds the rules of the
-//! repository that no compiler checks; [`zoo`] builds known bugs in and lets them be found.
+//! `check` is what every change passes, and alters nothing. `ci` is the gate: `check`, some simulation
+//! and the end-to-end tests. [`deep`] has what takes longer. Everything is built once, in the `dev`
+//! profile. [`steps`] runs programs and counts their results, [`e2e`] installs the clients and peers of
+//! the tests, [`tidy`] holds the rules of the repository that no compiler checks, and [`zoo`] builds
+//! known bugs in so that the simulator must find them.
 
 #![allow(clippy::print_stdout, clippy::print_stderr)]
 
@@ -12,8 +12,10 @@ pub mod bench;
 pub mod chaos;
 pub mod cli;
 pub mod counts;
+pub mod deep;
 pub mod e2e;
 pub mod fuzz;
+pub mod lints;
 pub mod package;
 pub mod redis;
 pub mod steps;

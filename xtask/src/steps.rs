@@ -37,29 +37,6 @@ impl Steps {
         succeeded
     }
 
-    /// The same beside other steps: it takes what they leave of the processor, and what it says is
-    /// shown whole when it has ended.
-    pub fn run_beside(&mut self, name: &str, command: &Command) -> bool {
-        let started = Instant::now();
-        let (succeeded, said) = match yielding(command).output() {
-            Ok(output) => {
-                (output.status.success(), [&output.stdout[..], &output.stderr[..]].concat())
-            }
-            Err(error) => (false, format!("{command:?} does not start: {error}\n").into_bytes()),
-        };
-        self.count(name, Counts { passed: succeeded.into(), failed: (!succeeded).into() });
-        let (said, seconds) = (String::from_utf8_lossy(&said), started.elapsed().as_secs_f64());
-        eprint!("── {name}, beside\n{said}   {name}: {seconds:.1} s\n");
-        succeeded
-    }
-
-    /// Takes over what ran beside.
-    pub fn join(&mut self, other: Steps) {
-        self.passed += other.passed;
-        self.failed += other.failed;
-        self.failures.extend(other.failures);
-    }
-
     /// Runs something of this program that counts as one.
     pub fn run_own(&mut self, name: &str, own: impl FnOnce() -> Result<(), String>) {
         let started = begin(name);
@@ -111,26 +88,6 @@ impl Steps {
             self.failures.push(name.to_string());
         }
     }
-}
-
-/// The same program, which runs only while nobody else wants the processor. Where that can't be said,
-/// it is at least the last in turn.
-fn yielding(command: &Command) -> Command {
-    const SCRIPT: &str =
-        "chrt --idle --pid 0 $$ >/dev/null 2>&1 || renice -n 19 -p $$ >/dev/null 2>&1
-                          exec \"$0\" \"$@\"";
-    let mut shell = Command::new("sh");
-    shell.args(["-c", SCRIPT]).arg(command.get_program()).args(command.get_args());
-    for (name, value) in command.get_envs() {
-        match value {
-            Some(value) => shell.env(name, value),
-            None => shell.env_remove(name),
-        };
-    }
-    if let Some(folder) = command.get_current_dir() {
-        shell.current_dir(folder);
-    }
-    shell
 }
 
 /// Announces a step.
@@ -187,6 +144,23 @@ pub fn end_to_end(names: &str) -> Command {
         "--test-threads=1",
         names,
     ]);
+    command
+}
+
+/// The command that runs, one at a time, the ignored tests of the workspace whose own names begin with
+/// `prefix` and whose paths contain `filter`.
+pub fn ignored_tests(prefix: &str, filter: &str) -> Command {
+    if has_nextest() {
+        let mut command = cargo(&["nextest", "run", "--workspace", "--locked", "--no-capture"]);
+        let chosen = format!("test(/(^|::){prefix}/) & test(/.*{filter}/)");
+        command.args(["--run-ignored=only", "-E", &chosen]);
+        return command;
+    }
+    // The standard harness takes one filter.
+    let mut command =
+        cargo(&["test", "--workspace", "--locked", "--tests", "--no-fail-fast", "--"]);
+    let filter = if filter.is_empty() { prefix } else { filter };
+    command.args(["--ignored", "--nocapture", "--test-threads=1", filter]);
     command
 }
 
@@ -332,20 +306,5 @@ mod tests {
         steps.run_tests("breaks before its tests", &mut Command::new("false"));
         assert_eq!((steps.passed, steps.failed), (1, 2));
         assert_eq!(steps.failures, ["fails", "breaks before its tests"]);
-    }
-
-    #[test]
-    fn what_runs_beside_is_the_same_program_and_counts() {
-        let mut beside = Steps::default();
-        let mut command = Command::new("sh");
-        command.args(["-c", "test \"$PWD:$X:$1\" = '/:a b:*'", "sh", "*"]);
-        assert!(beside.run_beside("as it was said", command.current_dir("/").env("X", "a b")));
-        assert!(!beside.run_beside("fails", &Command::new("false")));
-        let mut steps = Steps { passed: 1, ..Steps::default() };
-        steps.join(beside);
-        assert_eq!(
-            (steps.passed, steps.failed, &steps.failures[..]),
-            (2, 1, &["fails".into()][..])
-        );
     }
 }

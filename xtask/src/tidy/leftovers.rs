@@ -21,8 +21,9 @@ pub fn check(sources: &[Source]) -> Vec<Problem> {
         for (index, line) in source.text.lines().enumerate() {
             for (head, tail) in LEFTOVERS {
                 let leftover = format!("{head}{tail}");
-                // A test that names the command which runs it is not switched off.
-                let run_elsewhere = *tail == "ignore" && line.contains(": cargo xtask ");
+                // A test that names its command or the deep tier is not switched off.
+                let run_elsewhere = *tail == "ignore"
+                    && (line.contains(": cargo xtask ") || line.contains("\"deep tier\""));
                 if line.contains(&leftover) && !run_elsewhere {
                     let message = format!("{leftover} stayed behind; finish it or take it out");
                     problems.push(Problem::in_line(&source.path, index + 1, message));
