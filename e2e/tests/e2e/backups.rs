@@ -4,6 +4,7 @@
 use client::tree::{Acl, Mode, TreeClient};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -277,4 +278,39 @@ fn the_tree_comes_back_with_its_numbers_and_lists_however_long_the_keys_take() {
     assert_eq!(open().acls("/zookeepers").unwrap(), acls);
     let next = open().create("/zookeepers/", b"", &acls, Mode::EphemeralSequential);
     assert_eq!(next.unwrap(), "/zookeepers/0000050000");
+}
+
+/// Runs `underpin` against the first node, and returns its exit code and messages.
+fn attempt(servers: &Servers, line: &str) -> (Option<i32>, String) {
+    let mut command = Command::new(place::underpin());
+    command.args(line.split(' ')).env("UNDERPIN_ENDPOINT", servers.address(0).to_string());
+    let output = command.output().unwrap();
+    (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
+}
+
+#[test]
+fn users_and_bucket_numbers_survive_a_restore() {
+    let (old, new) = (Servers::start(3), Servers::start(1));
+    let tell = |line: &str| old.tell(0, &line.split(' ').collect::<Vec<_>>());
+    for (kind, how) in ["--leaderless", "--paxos", "--shards=2", "--ordered"].iter().enumerate() {
+        (0..3).for_each(|n| drop(tell(&format!("bucket create b{kind}{n} {how}"))));
+        (0..2).for_each(|n| drop(tell(&format!("bucket drop b{kind}{n}"))));
+    }
+    old.tell(0, &["user", "set", "ann", "on", ">pw", "~ann:*", "+@read", "(~shared +set)"]);
+    tell("user set guest on nopass ~* +@all -@admin");
+    let file = old.home(0).join("all.backup").display().to_string();
+    tell(&format!("backup {file}"));
+    assert_eq!(std::fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o600);
+
+    let mut conn = Conn::open(new.address(0), wait::READY).unwrap();
+    conn.accepted(&["FLUSHALL"]);
+    for verb in ["backup", "restore"] {
+        let (code, said) =
+            attempt(&new, &format!("{verb} {file} --zookeeper {}", old.zookeeper(0)));
+        assert!(code == Some(5) && said.contains("belongs to cluster"), "{verb}: {said}");
+    }
+    new.tell(0, &["restore", &file]);
+    assert_eq!(new.tell(0, &["bucket", "list"]), tell("bucket list"));
+    assert_eq!(new.tell(0, &["user", "list"]), tell("user list"));
+    conn.accepted(&["AUTH", "ann", "pw"]);
 }

@@ -7,7 +7,7 @@ use super::file::{Bucket, DUMP, Key, Output, Part, VERSIONS};
 use super::{keys, moment, written};
 use crate::report::{Exit, Failed, say};
 use crate::terminal::Progress;
-use client::{Client, Command, Options, Value};
+use client::{Client, Command, Error, Options, Value};
 
 const SETTINGS: [&str; 5] = ["copies", "read", "write", "shards", "split"];
 
@@ -69,7 +69,9 @@ pub fn save(
 }
 
 /// Writes the settings of those that were not written yet.
-pub fn put(output: &mut Output, buckets: Vec<Bucket>) -> Result<(), Failed> {
+pub fn put(output: &mut Output, mut buckets: Vec<Bucket>) -> Result<(), Failed> {
+    // A restore can give buckets their numbers only in ascending order.
+    buckets.sort_by_key(|bucket| bucket.number);
     buckets.into_iter().try_for_each(|it| output.put(&Part::Bucket(it)).map_err(written))
 }
 
@@ -116,10 +118,43 @@ pub fn make(client: &mut Client, bucket: &Bucket) -> Result<u32, Failed> {
     for (name, value) in settings.iter().filter(|(name, _)| wanted.contains(&&name[..])) {
         words.extend([name.clone(), value.to_string()]);
     }
-    let made = client.call(&Command::repeatable(words)).map_err(Failed::call)?;
-    let made = made.integer().and_then(|made| made.try_into().ok()).unwrap_or_default();
+    let made = create_with_number(client, &words, *number)?;
     if made != *number {
-        say(&format!("bucket {name} has the number {made} here, and had {number}"));
+        say(&format!(
+            "warning: bucket {name} had the number {number}, which this cluster has used before; \
+             it now has {made}"
+        ));
+    }
+    Ok(made)
+}
+
+/// Runs `UNDERPIN.BUCKET CREATE`, and returns the bucket's number: `wanted` if that is still free.
+///
+/// A cluster counts numbers up and never reuses one. The numbers of buckets that were dropped
+/// before the backup are therefore skipped by creating and dropping an empty bucket for each.
+fn create_with_number(client: &mut Client, words: &[String], wanted: u32) -> Result<u32, Failed> {
+    let create = |client: &mut Client, words: &[String]| {
+        let made = client.call(&Command::repeatable(words.to_vec())).map_err(Failed::call)?;
+        Ok::<u32, Failed>(made.integer().and_then(|it| it.try_into().ok()).unwrap_or(u32::MAX))
+    };
+    let mut smallest = words.to_vec();
+    if let Some(at) = words.iter().skip(3).position(|word| word == "shards") {
+        smallest[3 + at + 1] = "1".to_owned();
+    }
+    let mut made = create(client, words)?;
+    while made < wanted {
+        let drop = ["UNDERPIN.BUCKET", "DROP", &made.to_string()].map(str::to_owned);
+        match client.call(&Command::repeatable(drop)) {
+            // A repeat after a lost answer finds no such bucket. Any other refusal is noticed below.
+            Ok(_) | Err(Error::Refused { .. }) => {}
+            Err(error) => return Err(Failed::call(error)),
+        }
+        let next = create(client, if made + 1 == wanted { words } else { &smallest })?;
+        if next != made + 1 {
+            let what = "buckets were created or dropped by someone else during the restore";
+            return Err(Failed::new(Exit::Conflict, what).help("restore into a new cluster"));
+        }
+        made = next;
     }
     Ok(made)
 }

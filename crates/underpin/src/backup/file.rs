@@ -1,7 +1,7 @@
 //! The file of a backup.
 //!
 //! ```text
-//! file     "UNDERPIN BACKUP 3\n" | block …
+//! file     "UNDERPIN BACKUP 4\n" | block …
 //! block    length u32 | checksum u32 | body; the checksum covers the block's number, from 0, and the body
 //! body     kind u8 | content                                          see `Part`
 //!          255 | a piece of a long body; 254 | its last piece
@@ -21,7 +21,7 @@ use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
 
 const MAGIC: &str = "UNDERPIN BACKUP ";
-const FORMAT: u8 = 3;
+const FORMAT: u8 = 4;
 /// No block of any format is longer.
 const BLOCK_BYTES_MAX: u32 = 160 << 20;
 /// Longer bodies are written in pieces.
@@ -56,6 +56,8 @@ pub enum Part {
     Namespace(Namespace),
     /// Nodes of the tree, parents first.
     Nodes(Vec<Node>),
+    /// Users, each as its line of ACL rules with the hashes of its passwords.
+    Users(Vec<Bytes>),
     /// How much there was of everything. The last block.
     End(Totals),
 }
@@ -155,7 +157,7 @@ impl Totals {
             Part::Keys { keys, .. } => self.keys += keys.len() as u64,
             Part::Namespace(_) => self.namespaces += 1,
             Part::Nodes(nodes) => self.nodes += nodes.len() as u64,
-            Part::Head { .. } | Part::Library(_) | Part::End(_) => {}
+            Part::Head { .. } | Part::Library(_) | Part::Users(_) | Part::End(_) => {}
         }
     }
 }
@@ -225,6 +227,11 @@ impl Part {
                 out.u8(6);
                 out.blob(source);
             }
+            Part::Users(lines) => {
+                out.u8(7);
+                out.varint(lines.len() as u64);
+                lines.iter().for_each(|line| out.blob(line));
+            }
             Part::End(totals) => {
                 out.u8(4);
                 let Totals { buckets, keys, namespaces, nodes } = totals;
@@ -285,6 +292,7 @@ impl Part {
                 settings: many(&mut from, |from| Ok((read_text(from)?, from.u64()?)))?,
             }),
             6 => Part::Library(from.blob()?),
+            7 => Part::Users(many(&mut from, Reader::blob)?),
             seen => return Err(DecodeError::unknown("block", seen)),
         };
         from.end()?;
@@ -424,7 +432,7 @@ impl<R: Read> Input<R> {
         let read = from.read_exact(&mut line);
         let number = line.strip_prefix(MAGIC.as_bytes()).filter(|_| read.is_ok());
         match number {
-            Some([b'1'..=b'3', b'\n']) => {}
+            Some([b'1'..=b'4', b'\n']) => {}
             Some(number) => {
                 let number = String::from_utf8_lossy(number).trim().to_owned();
                 return Err(format!(

@@ -16,7 +16,7 @@ pub fn libraries(client: &mut Client) -> Result<Vec<Bytes>, Error> {
 /// Copies them, if the user may see them.
 pub fn save(client: &mut Client, output: &mut Output) -> Result<(), Failed> {
     let all = match libraries(client) {
-        Err(Error::Refused { code, .. }) if code == "NOPERM" => {
+        Err(Error::Denied { .. }) => {
             say("functions are left out: the user lacks +function|list");
             Vec::new()
         }

@@ -1,7 +1,7 @@
 //! `underpin backup` and `underpin restore`: a whole cluster in one file, while it goes on working.
 //!
-//! The file has every key of every database and bucket, functions, namespaces of ids, and the tree. All that
-//! lies on shards with a leader is in it as of one [`moment`]; [`buckets`] without one, and the tree, are read
+//! The file has every key of every database and bucket, functions, namespaces of ids, users, and the
+//! tree. All that lies on shards with a leader is in it as of one [`moment`]; [`buckets`] without one, and the tree, are read
 //! afterwards. [`file`] says how it is written.
 
 mod buckets;
@@ -11,9 +11,10 @@ mod ids;
 mod keys;
 mod moment;
 mod tree;
+mod users;
 
 use crate::cli::Done;
-use crate::connect::Connect;
+use crate::connect::{Connect, listener_port};
 use crate::report::{Exit, Failed, put, say};
 use crate::terminal::Progress;
 use client::tree::TreeClient;
@@ -23,17 +24,18 @@ pub use file::{Key, STRING};
 pub use functions::libraries;
 pub use keys::{DATABASES, Sink, any as has_keys};
 use std::collections::BTreeMap;
-use std::fs::File;
+use std::fs::{File, Permissions};
 use std::io::{self, IsTerminal, Read};
 use std::os::fd::AsFd;
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// Save the whole cluster to a file: databases, buckets, ids, and the coordination tree
+/// Save the whole cluster to a file: databases, buckets, ids, users and the coordination tree
 ///
 /// The cluster goes on working. An older backup of the same name stays until the new one is whole.
-/// `underpin restore FILE --check` reads a backup over.
+/// `underpin restore FILE --check` reads a backup over. The file holds the hashes of all passwords,
+/// so only its owner may read it.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// Where to write; - is stdout
@@ -66,10 +68,13 @@ struct Doors {
     /// Leave the coordination tree out
     #[arg(long)]
     without_tree: bool,
+    /// Leave users out
+    #[arg(long)]
+    without_users: bool,
     #[command(flatten)]
     connect: Connect,
     /// A node's address for ZooKeeper's clients; several may be split by commas [default:
-    /// UNDERPIN_ZOOKEEPER, or port 2181 of the endpoints]
+    /// UNDERPIN_ZOOKEEPER, or the port that the endpoint reports]
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
     zookeeper: Vec<String>,
     /// Prove to the tree to be somebody who may read and write it all: digest:super:PASSWORD
@@ -84,10 +89,11 @@ impl Doors {
         Ok(Options { timeout: options.timeout.max(Duration::from_secs(30)), ..options })
     }
 
-    fn tree(&self, options: &Options) -> Option<tree::Door> {
+    fn tree(&self, options: &Options) -> Result<Option<tree::Door>, Failed> {
         if self.without_tree {
-            return None;
+            return Ok(None);
         }
+        let cluster = cluster_id(&mut Client::new(options.clone()))?;
         let mut endpoints = self.zookeeper.clone();
         if endpoints.is_empty() {
             let variable = std::env::var("UNDERPIN_ZOOKEEPER").unwrap_or_default();
@@ -95,17 +101,24 @@ impl Doors {
             endpoints = named.map(str::to_owned).collect();
         }
         if endpoints.is_empty() {
-            let host = |endpoint: &String| {
-                endpoint.rsplit_once(':').map_or(endpoint.clone(), |(host, _)| host.to_owned())
+            let at = |endpoint: &str, port: u16| {
+                let endpoint = endpoint.trim_start_matches("rediss://");
+                format!("{}:{port}", endpoint.rsplit_once(':').map_or(endpoint, |(host, _)| host))
             };
-            endpoints = options
-                .endpoints
-                .iter()
-                .map(|endpoint| format!("{}:2181", host(endpoint)))
-                .collect();
+            let ask = |endpoint: &String| {
+                let (endpoints, timeout) = (vec![endpoint.clone()], self.connect.timeout());
+                let mut client = Client::new(Options { endpoints, timeout, ..options.clone() });
+                match listener_port(&mut client, "zookeeper") {
+                    Err(Failed { exit: Exit::Unavailable, .. }) => None,
+                    port => Some(at(endpoint, port.ok().flatten().unwrap_or(2181))),
+                }
+            };
+            endpoints = options.endpoints.iter().filter_map(ask).collect();
             endpoints.dedup();
         }
-        Some(tree::Door { endpoints, proofs: self.auth.clone(), timeout: options.timeout })
+        let door = tree::Door { endpoints, proofs: self.auth.clone(), timeout: options.timeout };
+        door.check_cluster(&cluster)?;
+        Ok(Some(door))
     }
 }
 
@@ -127,7 +140,14 @@ pub fn run(args: &Args) -> Done {
                 .help("name a file, or send it on: underpin backup - | zstd > FILE"));
         }
         let stdout = io::stdout().as_fd().try_clone_to_owned().map_err(written)?;
-        let output = Output::begin(File::from(stdout), false, &head).map_err(written)?;
+        let stdout = File::from(stdout);
+        // The shell creates the file of `backup - > FILE` with its own permissions.
+        if stdout.metadata().is_ok_and(|facts| facts.is_file())
+            && let Err(error) = stdout.set_permissions(Permissions::from_mode(0o600))
+        {
+            say(&format!("warning: others may be able to read the backup: {error}"));
+        }
+        let output = Output::begin(stdout, false, &head).map_err(written)?;
         let (totals, _, saved) = save(args, &options, &mut client, output)?;
         say(&told(totals));
         return saved.whole();
@@ -136,10 +156,11 @@ pub fn run(args: &Args) -> Done {
     let mut partial = args.file.clone().into_os_string();
     partial.push(format!(".partial-{}", std::process::id()));
     let partial = Partial(PathBuf::from(partial));
+    // A file that is left over would keep its permissions.
+    drop(std::fs::remove_file(&partial.0));
     let file = std::fs::OpenOptions::new()
         .write(true)
-        .create(true)
-        .truncate(true)
+        .create_new(true)
         .mode(0o600)
         .open(&partial.0)
         .map_err(|error| Failed::file("write", &partial.0, &error))?;
@@ -173,15 +194,19 @@ fn replaceable(path: &Path) -> Done {
     }
 }
 
-fn head(client: &mut Client) -> Result<Part, Failed> {
+fn cluster_id(client: &mut Client) -> Result<String, Failed> {
     let answer = client.call(&Command::read(["UNDERPIN.STATUS", "JSON"])).map_err(Failed::call)?;
     let status: Option<serde_json::Value> =
         answer.text().and_then(|text| serde_json::from_str(text).ok());
     let cluster = status.as_ref().and_then(|status| status["cluster"].as_str());
+    Ok(cluster.unwrap_or_default().to_owned())
+}
+
+fn head(client: &mut Client) -> Result<Part, Failed> {
     let unix_ms =
         SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
     Ok(Part::Head {
-        cluster: cluster.unwrap_or_default().to_owned(),
+        cluster: cluster_id(client)?,
         version: env!("CARGO_PKG_VERSION").to_owned(),
         unix_ms,
     })
@@ -193,7 +218,7 @@ fn save(
     client: &mut Client,
     mut output: Output,
 ) -> Result<(Totals, u64, keys::Saved), Failed> {
-    let tree = args.doors.tree(options);
+    let tree = args.doors.tree(options)?;
     if let Some(door) = &tree {
         door.open()?; // Nobody waits for the keys to be told that it can't be reached.
     }
@@ -208,6 +233,9 @@ fn save(
     ids::save(client, &mut output)?;
     if let Some(door) = &tree {
         tree::save(door, &mut output)?;
+    }
+    if !args.doors.without_users {
+        users::save(client, &mut output)?;
     }
     let bytes = output.bytes();
     Ok((output.finish().map_err(written)?, bytes, saved))
@@ -253,12 +281,12 @@ pub fn restore(args: &Restore) -> Done {
         if args.check {
             return check(path, &mut input, None).map(drop);
         }
-        return load(args, &mut input, None, &[]);
+        return load(args, &mut input, None, &Contents::default());
     }
     let file = || File::open(path).map_err(|error| Failed::file("read", path, &error));
     let size = file()?.metadata().ok().map(|facts| facts.len());
-    let buckets = check(path, &mut open(path, file()?)?, size)?;
-    if args.check { Ok(()) } else { load(args, &mut open(path, file()?)?, size, &buckets) }
+    let contents = check(path, &mut open(path, file()?)?, size)?;
+    if args.check { Ok(()) } else { load(args, &mut open(path, file()?)?, size, &contents) }
 }
 
 fn wrong(path: &Path, why: String) -> Failed {
@@ -271,13 +299,20 @@ fn open<R: Read>(path: &Path, from: R) -> Result<Input<R>, Failed> {
     })
 }
 
-/// Reads all of it, and says which buckets are in it.
+/// What must be known about a backup before anything is stored.
+#[derive(Default)]
+struct Contents {
+    buckets: Vec<Bucket>,
+    users: usize,
+}
+
+/// Reads and verifies the whole backup.
 fn check<R: Read>(
     path: &Path,
     input: &mut Input<R>,
     size: Option<u64>,
-) -> Result<Vec<Bucket>, Failed> {
-    let mut buckets = Vec::new();
+) -> Result<Contents, Failed> {
+    let mut contents = Contents::default();
     let mut progress = Progress::new("checked", size);
     let (mut totals, mut from) = (Totals::default(), String::new());
     let mut read = 0;
@@ -288,7 +323,8 @@ fn check<R: Read>(
                 from = format!("cluster {cluster}, version {version}")
             }
             Part::End(seen) => totals = seen,
-            Part::Bucket(bucket) => buckets.push(bucket),
+            Part::Bucket(bucket) => contents.buckets.push(bucket),
+            Part::Users(lines) => contents.users += lines.len(),
             Part::Library(_) | Part::Namespace(_) | Part::Nodes(_) => {
                 progress.add(0, input.bytes() - read)
             }
@@ -296,24 +332,34 @@ fn check<R: Read>(
         read = input.bytes();
     }
     progress.clear();
-    put(&format!("{} is whole: {}; of {from}", path.display(), told(totals)))?;
-    Ok(buckets)
+    let users = match contents.users {
+        0 => String::new(),
+        1 => ", 1 user".to_owned(),
+        count => format!(", {count} users"),
+    };
+    put(&format!("{} is whole: {}{users}; of {from}", path.display(), told(totals)))?;
+    Ok(contents)
 }
 
 fn load<R: Read>(
     args: &Restore,
     input: &mut Input<R>,
     size: Option<u64>,
-    buckets: &[Bucket],
+    contents: &Contents,
 ) -> Done {
+    let buckets = &contents.buckets;
     let options = args.doors.options()?;
     let mut client = Client::new(options.clone());
-    let mut door = args.doors.tree(&options);
+    let mut door = args.doors.tree(&options)?;
     let mut tree = door.as_ref().map(tree::Door::open).transpose()?;
     if !args.merge {
         check_empty(&options, tree.as_mut())?;
         buckets::check_free(&options, buckets)?;
     }
+    if contents.users > 0 && !args.doors.without_users {
+        users::check_allowed(&mut client)?;
+    }
+    let mut users = Vec::new();
     let mut writing = Writing { options, buckets: BTreeMap::new(), client: None };
     let mut rest = tree::Rest::default();
     let mut progress = Progress::new("restored", size);
@@ -339,6 +385,7 @@ fn load<R: Read>(
                 let number = buckets::make(&mut client, &bucket)?;
                 writing.buckets.insert(bucket.number, number);
             }
+            (Part::Users(lines), _) => users.extend(lines),
             (Part::Library(source), _) => functions::load(&mut client, source)?,
             (Part::Namespace(namespace), _) => ids::load(&mut client, namespace)?,
             (Part::Nodes(nodes), Some(tree)) => rest.load(tree, nodes)?,
@@ -349,6 +396,9 @@ fn load<R: Read>(
     }
     if let Some(tree) = &mut tree {
         rest.finish(tree)?;
+    }
+    if !users.is_empty() && !args.doors.without_users {
+        users::load(&mut client, &users, writing.options.user.as_deref(), args.merge)?;
     }
     progress.finish();
     Ok(())

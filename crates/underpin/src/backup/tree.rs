@@ -9,7 +9,7 @@
 
 use super::file::{Node, Output, Part};
 use super::written;
-use crate::report::{Exit, Failed};
+use crate::report::{Exit, Failed, say};
 use crate::terminal::Progress;
 use client::tree::{Acl, TreeClient, TreeError, code, four_letters};
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,25 +34,37 @@ const BLOCK_BYTES: usize = 1 << 20;
 const RESTLESS_MAX: Duration = Duration::from_secs(60);
 
 impl Door {
-    /// Connects, to a node of a cluster like ours only: a ZooKeeper may have the port instead.
+    /// Fails if an endpoint belongs to another cluster, or to a real ZooKeeper.
+    pub fn check_cluster(&self, cluster: &str) -> Result<(), Failed> {
+        for endpoint in &self.endpoints {
+            let ask = |word| four_letters(endpoint, word, self.timeout).unwrap_or_default();
+            let (id, server) = (ask("clid"), ask("srvr"));
+            let id = id.trim();
+            let is_id = !id.is_empty() && id.bytes().all(|byte| byte.is_ascii_hexdigit());
+            let what = match (is_id, server.contains("version:")) {
+                (true, _) if id == cluster => continue,
+                (true, _) => format!("{endpoint} belongs to cluster {id}, not to {cluster}"),
+                (false, true) if server.contains("underpin") => {
+                    say(&format!("warning: {endpoint} is too old to say which cluster it is of"));
+                    continue;
+                }
+                (false, true) => format!("{endpoint} is no node of this cluster"),
+                // It is down, which `open` reports unless another endpoint answers.
+                (false, false) => continue,
+            };
+            return Err(Failed::new(Exit::Conflict, what)
+                .help("name this cluster's nodes with --zookeeper; nothing was changed"));
+        }
+        Ok(())
+    }
+
+    /// Connects and logs in.
     pub fn open(&self) -> Result<TreeClient, Failed> {
         let mut client = TreeClient::open(&self.endpoints, self.timeout).map_err(|error| {
             failed("/", error).help(
                 "name its nodes with --zookeeper or UNDERPIN_ZOOKEEPER, or leave it out: --without-tree",
             )
         })?;
-        for endpoint in &self.endpoints {
-            if let Ok(said) = four_letters(endpoint, "srvr", self.timeout)
-                && said.contains("version:")
-                && !said.contains("underpin")
-            {
-                return Err(Failed::new(
-                    Exit::Conflict,
-                    format!("{endpoint} is no node of this cluster"),
-                )
-                .help("name its nodes with --zookeeper"));
-            }
-        }
         for proof in &self.proofs {
             let parts = proof.split_once(':').ok_or_else(|| {
                 Failed::new(Exit::Usage, "--auth must have the form SCHEME:CREDENTIALS")
