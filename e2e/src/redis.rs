@@ -6,6 +6,7 @@ use crate::{resp, wait};
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// A `redis-server` with an empty folder of its own.
@@ -15,6 +16,7 @@ pub struct Redis {
     pub address: SocketAddr,
     /// The process.
     pub process: Process,
+    program: PathBuf,
     options: Vec<String>,
     environment: BTreeMap<String, OsString>,
     folder: Folder,
@@ -28,27 +30,38 @@ impl Redis {
 
     /// The same with more variables in its environment.
     pub fn start_with(options: &[&str], environment: BTreeMap<String, OsString>) -> Redis {
+        Redis::start_program(place::redis_server(), options, environment)
+    }
+
+    /// The same with another version of Redis, or with Valkey.
+    pub fn start_program(
+        program: PathBuf,
+        options: &[&str],
+        environment: BTreeMap<String, OsString>,
+    ) -> Redis {
         let folder = Folder::new("redis");
         let address = SocketAddr::from(([127, 0, 0, 1], place::ports(1)));
         let options: Vec<String> = options.iter().map(ToString::to_string).collect();
-        let process = spawn(address, &folder, &options, &environment);
-        Redis { address, process, options, environment, folder }
+        let process = spawn(&program, address, &folder, &options, &environment);
+        Redis { address, process, program, options, environment, folder }
     }
 
     /// `kill -9`, and a start with what is left on the disk.
     pub fn kill_and_restart(&mut self) {
         self.process.kill();
-        self.process = spawn(self.address, &self.folder, &self.options, &self.environment);
+        self.process =
+            spawn(&self.program, self.address, &self.folder, &self.options, &self.environment);
     }
 }
 
 fn spawn(
+    program: &Path,
     address: SocketAddr,
     folder: &Folder,
     options: &[String],
     environment: &BTreeMap<String, OsString>,
 ) -> Process {
-    let mut command = Command::new(place::redis_server());
+    let mut command = Command::new(program);
     command.envs(environment);
     command.args(["--port", &address.port().to_string(), "--bind", "127.0.0.1"]);
     command.args(["--dir", &folder.path().to_string_lossy(), "--save", ""]);

@@ -16,10 +16,12 @@ use std::sync::Arc;
 /// What an endpoint begins with that is reached by TLS.
 pub(crate) const SCHEME: &str = "rediss://";
 
-/// The socket.
+/// A blocking connection.
 #[derive(Debug)]
-pub(crate) enum Stream {
+pub enum Stream {
+    /// Without TLS.
     Plain(TcpStream),
+    /// With TLS.
     Tls(Box<StreamOwned<ClientConnection, TcpStream>>),
 }
 
@@ -59,7 +61,7 @@ impl Write for Stream {
 }
 
 /// Speaks TLS from now on, to the server of this name.
-pub(crate) fn secure(
+pub fn secure(
     socket: TcpStream,
     host: &str,
     ca: Option<&Path>,
@@ -85,8 +87,9 @@ pub(crate) fn terms(
         read.map_err(|error| wrong(path, &error))
     };
     let mut roots = RootCertStore::empty();
-    for certificate in certificates(ca)? {
-        roots.add(certificate).map_err(|error| wrong(ca, &error))?;
+    // A system's bundle may hold certificates that rustls cannot use.
+    if let (0, _) = roots.add_parsable_certificates(certificates(ca)?) {
+        return Err(wrong(ca, &"holds no usable certificate"));
     }
     let builder = ClientConfig::builder_with_provider(Arc::new(provider()))
         .with_protocol_versions(&[&version::TLS13, &version::TLS12])

@@ -9,6 +9,8 @@ use tokio::signal::unix::{SignalKind, signal};
 pub enum Hangups {
     /// The same as SIGTERM: the terminal is gone, and with it the one who looked.
     Stop,
+    /// The same, unless the process was started with `nohup`.
+    StopUnlessIgnored,
     /// Whatever this process was started with.
     AsInherited,
 }
@@ -27,8 +29,11 @@ pub fn watch<T: Send + 'static>(
     let mut terminate = signal(SignalKind::terminate()).map_err(failed)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(failed)?;
     let mut hangup = match hangups {
-        Hangups::Stop => Some(signal(SignalKind::hangup()).map_err(failed)?),
         Hangups::AsInherited => None,
+        Hangups::StopUnlessIgnored if may_ignore_hangups() => None,
+        Hangups::Stop | Hangups::StopUnlessIgnored => {
+            Some(signal(SignalKind::hangup()).map_err(failed)?)
+        }
     };
     drop(inside);
     let watching = async move {
@@ -56,4 +61,12 @@ pub fn watch<T: Send + 'static>(
         .spawn(move || runtime.block_on(watching))
         .map(drop)
         .map_err(failed)
+}
+
+/// Whether SIGHUP is ignored, or the system does not say.
+fn may_ignore_hangups() -> bool {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    // SIGHUP is signal 1, the lowest bit.
+    mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).is_none_or(|mask| mask & 1 == 1)
 }

@@ -19,6 +19,7 @@ mod guide;
 mod harness;
 mod hell;
 mod ids;
+mod importing;
 mod jobs;
 mod k2v;
 mod keys;

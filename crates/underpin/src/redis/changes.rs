@@ -1,11 +1,9 @@
 //! The changes that a Redis tells its replicas, carried out here.
 
-use super::ends;
 use super::pieces::Words;
 use super::store::Store;
 use crate::report::{Exit, Failed};
 use state::redis::args::{is, natural};
-use std::time::{SystemTime, UNIX_EPOCH};
 use wire::resp::{Limits, Parser, Step};
 
 /// A Redis sends its replicas whatever it took itself.
@@ -23,8 +21,8 @@ pub struct Changes {
     parser: Parser,
     /// The database that was selected there.
     pub database: u64,
-    /// Within a transaction, which is not to be split.
-    in_transaction: bool,
+    /// The commands of a transaction whose EXEC has not come yet.
+    transaction: Option<Vec<Words>>,
     /// Bytes that came, and those of them that are whole commands.
     came: u64,
     whole: u64,
@@ -49,8 +47,9 @@ impl Changes {
                     store.complaints.add("a command of more than 2 GiB");
                 }
                 Step::Broken(why) => {
-                    let what = format!("the Redis sent what is no command: {}", why.text());
-                    return Err(Failed::new(Exit::Unavailable, what).help("begin anew"));
+                    let what =
+                        format!("the source has something that is no command: {}", why.text());
+                    return Err(Failed::new(Exit::No, what));
                 }
             }
             self.whole = self.came + (bytes.len() - rest.len()) as u64;
@@ -61,22 +60,29 @@ impl Changes {
 
     /// Sends what was put, if it is whole; answers up to which byte everything is stored then.
     pub fn flush(&mut self, store: &mut Store) -> Result<Option<u64>, Failed> {
-        if self.in_transaction {
-            return Ok(None);
-        }
         store.flush()?;
-        Ok(Some(self.whole))
+        Ok(self.transaction.is_none().then_some(self.whole))
+    }
+
+    /// Whether the bytes so far end in the middle of a command or a transaction.
+    pub fn is_incomplete(&self) -> bool {
+        self.whole < self.came || self.transaction.is_some()
     }
 
     fn change(&mut self, words: Words, store: &mut Store) -> Result<(), Failed> {
         let Some(name) = words.first() else { return Ok(()) };
         let says = |word: &str| is(name, word);
-        if says("select") {
+        if says("exec") {
+            let commands = self.transaction.take().unwrap_or_default();
+            return commands.into_iter().try_for_each(|words| self.change(words, store));
+        } else if says("multi") {
+            self.transaction = Some(Vec::new());
+        } else if let Some(commands) = &mut self.transaction {
+            commands.push(words);
+        } else if says("select") {
             self.database = words.get(1).and_then(|word| natural(word).ok()).unwrap_or(u64::MAX);
-        } else if says("multi") || says("exec") {
-            self.in_transaction = says("multi");
-        } else if says("ping") || says("replconf") {
-            // It only says that it is there.
+        } else if says("ping") || says("replconf") || name.starts_with(b"#") {
+            // A heartbeat, or a timestamp in an append-only file.
         } else {
             self.count += 1;
             return self.put(words, store);
@@ -89,8 +95,8 @@ impl Changes {
         let empties = says("flushall") || says("flushdb");
         let of_all = says("flushall") || says("function") || says("script");
         if empties && self.merges {
-            let what = "the Redis was emptied, and the cluster has other keys too";
-            return Err(Failed::new(Exit::Conflict, what).help("decide by hand, and begin anew"));
+            let what = "the source was flushed, but the cluster also has keys from elsewhere";
+            return Err(Failed::new(Exit::Conflict, what).help("import again into a new cluster"));
         }
         if let Some(only) = store.only
             && let Some([from, to]) = databases(&words, self.database)
@@ -114,12 +120,7 @@ impl Changes {
             words = vec!["FLUSHDB".into()];
         }
         let Some(place) = store.place(database, "a command") else { return Ok(()) };
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        if let Some(later) = ends::rewrite(&words, now.as_millis() as u64) {
-            store.put_off = true;
-            words = later;
-        }
-        store.ordered.put(place, words, &mut store.complaints)
+        store.apply(place, words)
     }
 }
 

@@ -14,6 +14,7 @@ use state::redis::rdb::file::Writer;
 use std::fs::File;
 use std::io::{self, BufWriter, IsTerminal, Seek, SeekFrom, Write};
 use std::os::fd::AsFd;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use wire::resp::write_request;
@@ -63,7 +64,7 @@ fn open(path: &Path) -> Result<(File, bool), Failed> {
         let stdout = io::stdout().as_fd().try_clone_to_owned();
         return Ok((File::from(stdout.map_err(|error| Failed::stdout(&error))?), false));
     }
-    let file = File::options().write(true).create_new(true).open(path);
+    let file = File::options().write(true).create_new(true).mode(0o600).open(path);
     file.map(|file| (file, true)).map_err(|error| match error.kind() {
         io::ErrorKind::AlreadyExists => {
             Failed::new(Exit::Conflict, format!("{} exists", path.display()))

@@ -27,7 +27,7 @@ impl<R: Read> Input<R> {
     }
 
     /// Reads so many bytes, if there are.
-    fn read(&mut self, count: usize) -> Vec<u8> {
+    fn fetch(&mut self, count: usize) -> Vec<u8> {
         let mut bytes = Vec::new();
         // It grows with what comes, whatever was announced.
         if let Err(error) = (&mut self.from).take(count as u64).read_to_end(&mut bytes) {
@@ -45,7 +45,7 @@ impl<R: Read> Source for Input<R> {
             }
             let mut bytes = self.chunk.to_vec();
             let wanted = count - bytes.len();
-            bytes.extend(self.read(wanted.max(CHUNK_BYTES)));
+            bytes.extend(self.fetch(wanted.max(CHUNK_BYTES)));
             self.chunk = bytes.into();
             if self.chunk.len() < count {
                 return Err(Broken::TOO_SHORT);
@@ -61,5 +61,17 @@ impl<R: Read> Source for Input<R> {
 
     fn unpacked_bytes_max(&self) -> usize {
         STRING_BYTES_MAX
+    }
+}
+
+/// The bytes that follow an RDB file.
+impl<R: Read> Read for Input<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> std::io::Result<usize> {
+        if self.chunk.is_empty() {
+            return self.from.read(buffer);
+        }
+        let count = buffer.len().min(self.chunk.len());
+        buffer[..count].copy_from_slice(&self.chunk.split_to(count));
+        Ok(count)
     }
 }

@@ -2,15 +2,19 @@
 
 mod address;
 mod changes;
-mod ends;
+mod expiries;
 mod export;
+mod files;
 mod import;
 mod input;
+mod live;
 pub mod ordered;
 pub mod pieces;
 mod primary;
+mod source;
 mod spool;
 mod store;
+mod translate;
 
 pub use address::Address;
 pub use export::{Export, run as export};

@@ -6,7 +6,8 @@
 //! so few of those commands go together that may take long.
 
 use super::pieces::Words;
-use crate::report::{Exit, Failed};
+use super::store::shown;
+use crate::report::{Exit, Failed, say};
 use base::Bytes;
 use client::{Client, Command, Error, Options, Value};
 use state::redis::table::{self, NO_SCRIPT};
@@ -23,7 +24,7 @@ while at <= #ARGV do
   local answer = redis.pcall(unpack(ARGV, at + 1, at + count))
   if type(answer) == 'table' and answer.err then
     if at > 4 then break end
-    failed = ARGV[at + 1] .. ': ' .. answer.err
+    failed = answer.err
   end
   if ARGV[at + 1] == 'SELECT' then database = ARGV[at + 2] end
   at = at + count + 1
@@ -41,22 +42,38 @@ const SESSION: Duration = Duration::from_secs(3600);
 /// Complaints that are told.
 const TOLD_MAX: usize = 5;
 
-/// What was not taken, and why.
+/// What could not be stored, and why.
 #[derive(Debug, Default)]
 pub struct Complaints {
     /// How many.
     pub count: u64,
     /// The first ones.
     pub first: Vec<String>,
+    /// Whether each is printed at once.
+    pub prints: bool,
 }
 
 impl Complaints {
-    /// One more.
+    /// Adds one.
     pub fn add(&mut self, text: impl Into<String>) {
+        let text = text.into();
+        if self.prints {
+            say(&format!("warning: {text}"));
+        }
         self.count += 1;
         if self.first.len() < TOLD_MAX {
-            self.first.push(text.into());
+            self.first.push(text);
         }
+    }
+
+    /// Adds a command that the cluster refused, with its key.
+    fn refused(&mut self, words: &[Bytes], why: &str) {
+        // The import renewed the TTL of a field whose hash has been overwritten since.
+        if words[0] == "HPEXPIREAT" && why.starts_with("WRONGTYPE") {
+            return;
+        }
+        let head: Vec<String> = words.iter().take(2).map(|word| shown(word)).collect();
+        self.add(format!("{} was refused: {why}", head.join(" ")));
     }
 }
 
@@ -126,7 +143,11 @@ impl Ordered {
             else {
                 return Err(Failed::new(Exit::No, format!("the cluster answered {answer:?}")));
             };
-            failed.iter().for_each(|it| complaints.add(it.text().unwrap_or("a command failed")));
+            if let Some(why) = failed.first().and_then(Value::bytes) {
+                // The first command follows the three arguments of the SELECT and its own length.
+                let length = if args[3] == "1" { 1 } else { 2 };
+                complaints.refused(&args[4..4 + length], &String::from_utf8_lossy(why));
+            }
             if *done as usize >= args.len() {
                 return Ok(());
             }
@@ -140,7 +161,7 @@ impl Ordered {
         words: Words,
         complaints: &mut Complaints,
     ) -> Result<(), Failed> {
-        let name = String::from_utf8_lossy(&words[0]).into_owned();
+        let head: Words = words.iter().take(2).cloned().collect();
         let numbered = table::find(&words).is_some();
         let answer = match numbered {
             true => self.client(database)?.call(&Command::write(words)),
@@ -152,7 +173,7 @@ impl Ordered {
         };
         match answer {
             Err(Error::Refused { code, message }) => {
-                complaints.add(format!("{name}: {code} {message}"));
+                complaints.refused(&head, &format!("{code} {message}"));
                 Ok(())
             }
             answer => answer.map(drop).map_err(Failed::call),

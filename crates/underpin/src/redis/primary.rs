@@ -10,8 +10,10 @@
 //! ```
 
 use super::address::Address;
+use super::source::Source;
 use super::spool::Spool;
 use crate::report::{Exit, Failed, say};
+use client::Stream;
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::sync::Arc;
@@ -30,13 +32,13 @@ pub const MISSED: &str = "it no longer has the changes that were missed";
 
 /// A connection to a Redis.
 pub struct Wire {
-    stream: TcpStream,
+    stream: Stream,
 }
 
 impl Wire {
     /// Connects, and proves who one is.
-    pub fn open(address: &Address) -> Result<Wire, Failed> {
-        let Address { endpoint, user, password, .. } = address;
+    pub fn open(source: &Source) -> Result<Wire, Failed> {
+        let Address { endpoint, tls, user, password, .. } = &source.address;
         let failed = |why: String| {
             Failed::new(Exit::Unavailable, format!("cannot reach the Redis at {endpoint}: {why}"))
         };
@@ -47,6 +49,7 @@ impl Wire {
                 Ok(stream) => {
                     let set = stream.set_read_timeout(Some(SILENCE));
                     set.map_err(|error| failed(error.to_string()))?;
+                    let stream = if *tls { secure(stream, source)? } else { Stream::Plain(stream) };
                     let mut wire = Wire { stream };
                     if let Some(password) = password {
                         let user = user.as_deref();
@@ -65,7 +68,7 @@ impl Wire {
     fn send(&mut self, words: &[&str]) -> io::Result<()> {
         let mut bytes = Vec::new();
         write_request(words.iter(), &mut bytes);
-        self.stream.write_all(&bytes)
+        self.stream.write_all(&bytes).and_then(|()| self.stream.flush())
     }
 
     /// The next line that is not empty: a Redis that is busy sends empty ones.
@@ -99,18 +102,58 @@ impl Wire {
         })
     }
 
+    /// A request's answer, if that is a bulk string.
+    pub fn text(&mut self, words: &[&str]) -> Result<String, Failed> {
+        let head = self.ask(words)?;
+        self.bulk(&head)
+    }
+
+    /// A request's answer, if that is an array of bulk strings.
+    pub fn list(&mut self, words: &[&str]) -> Result<Vec<String>, Failed> {
+        let count = self.ask(words)?.strip_prefix('*').and_then(|it| it.parse::<usize>().ok());
+        let item = |_| self.line().map_err(broke).and_then(|head| self.bulk(&head));
+        (0..count.unwrap_or(0)).map(item).collect()
+    }
+
+    fn bulk(&mut self, head: &str) -> Result<String, Failed> {
+        let length = head.strip_prefix('$').and_then(|length| length.parse::<u64>().ok());
+        let Some(length) = length else { return Ok(String::new()) };
+        let mut text = Vec::new();
+        (&mut self.stream).take(length.saturating_add(2)).read_to_end(&mut text).map_err(broke)?;
+        Ok(String::from_utf8_lossy(&text).trim_end().to_owned())
+    }
+
+    /// Says what this replica understands.
+    fn introduce(&mut self) -> Result<(), Failed> {
+        self.ask(&["REPLCONF", "capa", "psync2"])?;
+        // Valkey 9 sends hashes with field TTLs only to a replica of that version. Redis refuses.
+        drop(self.ask(&["REPLCONF", "version", "9.0.0"]));
+        Ok(())
+    }
+
     /// How far its changes go now.
     pub fn offset(&mut self) -> Result<u64, Failed> {
-        let length = self.ask(&["INFO", "replication"])?;
-        let length = length.strip_prefix('$').and_then(|length| length.parse::<usize>().ok());
-        let mut text = vec![0; length.unwrap_or_default().min(1 << 20) + 2];
-        self.stream.read_exact(&mut text).map_err(broke)?;
-        let text = String::from_utf8_lossy(&text).into_owned();
+        let text = self.text(&["INFO", "replication"])?;
         let offset = text.lines().find_map(|line| line.strip_prefix("master_repl_offset:"));
         offset.and_then(|offset| offset.trim().parse().ok()).ok_or_else(|| {
             Failed::new(Exit::Usage, "INFO of this Redis does not say how far its changes go")
         })
     }
+}
+
+/// Completes a TLS handshake.
+fn secure(socket: TcpStream, source: &Source) -> Result<Stream, Failed> {
+    let endpoint = &source.address.endpoint;
+    let failed = |why: String| {
+        Failed::new(Exit::Unavailable, format!("no TLS with the Redis at {endpoint}: {why}"))
+            .help("--source-ca-file names its authority, --source-certificate a client certificate")
+    };
+    let host = endpoint.rsplit_once(':').map_or(&endpoint[..], |(host, _)| host);
+    let stream =
+        client::secure(socket, host, source.ca_file.as_deref(), source.certificate.as_ref());
+    let mut stream = stream.map_err(failed)?;
+    stream.flush().map_err(|error| failed(error.to_string()))?;
+    Ok(stream)
 }
 
 fn broke(error: io::Error) -> Failed {
@@ -142,9 +185,9 @@ struct Place {
 
 impl Primary {
     /// Asks for everything, and begins to receive it.
-    pub fn follow(address: &Address) -> Result<Primary, Failed> {
-        let mut wire = Wire::open(address)?;
-        wire.ask(&["REPLCONF", "capa", "psync2"])?;
+    pub fn follow(source: &Source) -> Result<Primary, Failed> {
+        let mut wire = Wire::open(source)?;
+        wire.introduce()?;
         let said = wire.ask(&["PSYNC", "?", "-1"])?;
         let words: Vec<&str> = said.split(' ').collect();
         let place = match words[..] {
@@ -167,7 +210,7 @@ impl Primary {
         let (spool, stored) = (Arc::new(spool), Arc::new(AtomicU64::new(0)));
         let begins = place.offset;
         let receiver = Receiver {
-            address: address.clone(),
+            source: source.clone(),
             wire,
             place,
             file_left: file_bytes,
@@ -181,7 +224,7 @@ impl Primary {
 
 /// The thread that receives.
 struct Receiver {
-    address: Address,
+    source: Source,
     wire: Wire,
     place: Place,
     /// Bytes of the file that are still to come.
@@ -211,7 +254,7 @@ impl Receiver {
 
     /// Receives until the connection breaks.
     fn receive(&mut self) -> io::Result<std::convert::Infallible> {
-        self.wire.stream.set_read_timeout(Some(Duration::from_secs(1)))?;
+        self.wire.stream.socket().set_read_timeout(Some(Duration::from_secs(1)))?;
         let (mut buffer, mut heard, mut told) = (vec![0; 256 << 10], Instant::now(), None);
         loop {
             match self.wire.stream.read(&mut buffer) {
@@ -245,8 +288,8 @@ impl Receiver {
         loop {
             std::thread::sleep(Duration::from_millis(500));
             let next = (self.place.offset + 1).to_string();
-            let said = Wire::open(&self.address).and_then(|mut wire| {
-                wire.ask(&["REPLCONF", "capa", "psync2"])?;
+            let said = Wire::open(&self.source).and_then(|mut wire| {
+                wire.introduce()?;
                 let said = wire.ask(&["PSYNC", &self.place.id, &next])?;
                 Ok((wire, said))
             });

@@ -5,7 +5,7 @@
 
 use std::fs::File;
 use std::io::{self, Read};
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::sync::{Condvar, Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -30,7 +30,8 @@ impl Spool {
     /// An empty one, in the folder for temporary files.
     pub fn new() -> io::Result<Spool> {
         let path = std::env::temp_dir().join(format!("underpin-import-{}", uuid::Uuid::new_v4()));
-        let file = File::options().read(true).write(true).create_new(true).open(&path)?;
+        let file =
+            File::options().read(true).write(true).create_new(true).mode(0o600).open(&path)?;
         std::fs::remove_file(&path)?;
         Ok(Spool { file, state: Mutex::default(), changed: Condvar::new() })
     }

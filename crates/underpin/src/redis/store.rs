@@ -1,15 +1,18 @@
-//! Stores what stands in a file of Redis.
+//! Stores the keys of an RDB file, and the commands that follow them, in the cluster.
 
-use super::ends;
+use super::expiries::Expiries;
 use super::ordered::{Complaints, Ordered};
-use super::pieces::commands;
+use super::pieces::{Words, commands};
+use super::translate::translate;
 use crate::backup::DATABASES;
-use crate::report::Failed;
+use crate::report::{Failed, say};
 use base::Bytes;
 use client::{Client, Command, Error, Options};
+use state::redis::args::{is, natural};
 use state::redis::rdb::Value;
 use state::redis::rdb::file::{Key, Part};
 use std::collections::BTreeMap;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Values in a file come in slices of about so many bytes.
 pub const SLICE_BYTES: usize = 1 << 20;
@@ -23,20 +26,22 @@ pub struct Store {
     options: Options,
     /// The only database that is wanted.
     pub only: Option<u64>,
-    /// Ends are put off: see [`ends`].
-    later: bool,
+    /// Present if commands follow the keys, which may then not expire by themselves.
+    expiries: Option<Expiries>,
+    /// How far the cluster's clock is ahead of this machine's.
+    clock_offset_ms: i64,
     clients: BTreeMap<u8, Client>,
     window: Window,
     /// The key whose value is still coming.
     open: Option<Open>,
     /// What goes in order.
-    pub ordered: Ordered,
+    ordered: Ordered,
     /// What could not be stored.
     pub complaints: Complaints,
     /// Keys so far.
     pub keys: u64,
-    /// Whether some key's end was put off.
-    pub put_off: bool,
+    /// Whether the file says that it is the first part of an append-only file.
+    pub is_aof_base: bool,
     /// The database in which changes behind the file begin: a Redis that is itself a replica sends no SELECT.
     pub selected: u64,
 }
@@ -50,7 +55,7 @@ struct Window {
 }
 
 /// A key that is made of slices.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Open {
     /// `None`: it is read past.
     database: Option<u8>,
@@ -60,20 +65,136 @@ struct Open {
 
 impl Store {
     /// Nothing is stored yet.
-    pub fn new(options: Options, only: Option<u64>, later: bool) -> Store {
+    pub fn new(options: Options, only: Option<u64>) -> Store {
         Store {
             ordered: Ordered::new(options.clone()),
             options,
             only,
-            later,
+            expiries: None,
+            clock_offset_ms: 0,
             clients: BTreeMap::new(),
             window: Window::default(),
             open: None,
-            complaints: Complaints::default(),
+            complaints: Complaints { prints: true, ..Complaints::default() },
             keys: 0,
-            put_off: false,
+            is_aof_base: false,
             selected: 0,
         }
+    }
+
+    /// Announces that commands will follow the keys. [`Store::finish`] must then be called.
+    pub fn expect_commands(&mut self) {
+        if self.expiries.is_some() {
+            return;
+        }
+        self.expiries = Some(Expiries::default());
+        let time = self.client(0).call(&Command::read(["TIME"])).ok();
+        let seconds = time.and_then(|time| time.items()?.first()?.text()?.parse::<i64>().ok());
+        let offset = |seconds: i64| seconds * 1000 - self.now_ms() as i64;
+        self.clock_offset_ms = seconds.map_or(0, offset);
+    }
+
+    /// Stores a command of the source, after all earlier ones.
+    pub fn apply(&mut self, database: u8, words: Words) -> Result<(), Failed> {
+        let now_ms = self.now_ms();
+        for words in translate(words, now_ms) {
+            let Some(mut words) = self.without_field_condition(database, words)? else { continue };
+            if let Some(expiries) = &mut self.expiries {
+                expiries.follow(database, &mut words, now_ms);
+            }
+            self.ordered.put(database, words, &mut self.complaints)?;
+        }
+        Ok(())
+    }
+
+    /// `HPEXPIREAT … NX|XX|GT|LT` is replicated with all its fields, even if it changed only some.
+    /// The cluster would compare with leases, so the condition is decided here.
+    fn without_field_condition(
+        &mut self,
+        database: u8,
+        words: Words,
+    ) -> Result<Option<Words>, Failed> {
+        let [name, key, time, condition, marker, count, fields @ ..] = &words[..] else {
+            return Ok(Some(words));
+        };
+        let is_conditional = is(name, "hpexpireat") && is(marker, "fields");
+        let Some(new_ms) = natural(time).ok().filter(|_| is_conditional) else {
+            return Ok(Some(words));
+        };
+        let mut changed = fields.to_vec();
+        if fields.len() > 1 {
+            self.send()?;
+            let head = ["HPEXPIRETIME".into(), key.clone(), marker.clone(), count.clone()];
+            let ask = Command::read([&head, fields].concat());
+            let stored = self.client(database).call(&ask).map_err(Failed::call)?;
+            let mut stored = stored.items().unwrap_or_default().iter();
+            changed.retain(|field| {
+                let has_ttl = stored.next().and_then(|it| it.integer()).is_some_and(|ms| ms >= 0);
+                let expiries = self.expiries.as_ref().filter(|_| has_ttl);
+                match expiries.and_then(|expiries| expiries.of_field(database, key, field)) {
+                    None => is(condition, "nx") || is(condition, "lt"),
+                    Some(old_ms) if is(condition, "gt") => new_ms > old_ms,
+                    Some(old_ms) if is(condition, "lt") => new_ms < old_ms,
+                    Some(_) => is(condition, "xx"),
+                }
+            });
+        }
+        let count = changed.len().to_string().into();
+        let head = vec!["HPEXPIREAT".into(), key.clone(), time.clone(), marker.clone(), count];
+        Ok((!changed.is_empty()).then(|| [head, changed].concat()))
+    }
+
+    /// Notes that all changes that the source has made so far are stored.
+    pub fn caught_up(&mut self) {
+        let now_ms = self.now_ms();
+        self.expiries.iter_mut().for_each(|expiries| expiries.caught_up_ms = now_ms);
+    }
+
+    /// Leaves the cluster ready for use, however the import ended: all keys have their real expiry
+    /// times, and no key is there in part.
+    pub fn finish(&mut self) -> Result<(), Failed> {
+        self.flush()?;
+        if let Some(Open { database: Some(database), name, .. }) = self.open.take() {
+            say(&format!("{} was copied only in part, and is deleted", shown(&name)));
+            self.keys -= 1;
+            self.apply(database, vec!["DEL".into(), name])?;
+        }
+        for (database, words) in self.expiries.take().into_iter().flat_map(Expiries::settle) {
+            self.ordered.put(database, words, &mut self.complaints)?;
+        }
+        self.send()
+    }
+
+    /// Renews the leases of keys that are about to expire.
+    pub fn renew_leases(&mut self) -> Result<(), Failed> {
+        let now_ms = self.now_ms();
+        let Some(expiries) = self.expiries.as_mut().filter(|it| it.is_due(now_ms)) else {
+            return Ok(());
+        };
+        let (commands, before_ms) = expiries.renew(now_ms);
+        self.send()?;
+        for (database, words) in commands {
+            self.ordered.put(database, words, &mut self.complaints)?;
+        }
+        self.send()?;
+        if before_ms.is_some_and(|before_ms| before_ms <= self.now_ms()) {
+            self.complaints.add(
+                "the import stalled for more than 30 s; keys whose TTL the source extended in \
+                 that time may be missing",
+            );
+        }
+        Ok(())
+    }
+
+    /// The cluster's time.
+    fn now_ms(&self) -> u64 {
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        (now.as_millis() as u64).saturating_add_signed(self.clock_offset_ms)
+    }
+
+    fn client(&mut self, database: u8) -> &mut Client {
+        let options = || Options { bucket: database, ..self.options.clone() };
+        self.clients.entry(database).or_insert_with(|| Client::new(options()))
     }
 
     /// One more part of a file. `goes_on`: the value of its last key does.
@@ -94,12 +215,20 @@ impl Store {
                 self.ordered.put(0, load, &mut self.complaints)
             }
             Part::About(name, number) if name == "repl-stream-db" => {
-                self.selected = state::redis::args::natural(&number).unwrap_or_default();
+                self.selected = natural(&number).unwrap_or_default();
+                Ok(())
+            }
+            Part::About(name, value) if name == "aof-base" || name == "aof-preamble" => {
+                self.is_aof_base = value == "1";
+                if self.is_aof_base {
+                    self.expect_commands();
+                }
                 Ok(())
             }
             Part::About(..) => Ok(()),
             Part::Foreign(key) => {
-                self.complaints.add(format!("{}: a module's value", shown(&key)));
+                let key = shown(&key);
+                self.complaints.add(format!("key {key} is skipped: Underpin lacks its type"));
                 Ok(())
             }
         }
@@ -120,14 +249,15 @@ impl Store {
     fn key(&mut self, key: Key, goes_on: bool) -> Result<(), Failed> {
         let Key { database, name, ends_at_ms, value } = key;
         let database = self.place(database, &shown(&name));
-        if database.is_some() {
-            self.keys += 1;
-            self.put_off |= self.later && ends_at_ms.is_some();
-        }
-        let ends_at_ms = ends_at_ms.map(|end| if self.later { ends::put_off(end) } else { end });
+        self.keys += u64::from(database.is_some());
         match (database, goes_on) {
             (Some(database), false) if !value.is_empty() => {
-                let end = ends_at_ms.map(|end| Bytes::from(end.to_string()));
+                let now_ms = self.now_ms();
+                let stored_ms = ends_at_ms.map(|real_ms| match &mut self.expiries {
+                    Some(expiries) => expiries.record(database, (&name, None), real_ms, now_ms),
+                    None => real_ms,
+                });
+                let end = stored_ms.map(|end| Bytes::from(end.to_string()));
                 let command = match &value {
                     Value::String(text) => {
                         let set = Command::repeatable(["SET".into(), name.clone(), text.clone()]);
@@ -172,38 +302,42 @@ impl Store {
     /// A value begins that is too large for one command.
     fn large(&mut self, open: Open, value: Value, goes_on: bool) -> Result<(), Failed> {
         if let Some(database) = open.database {
-            let delete = vec!["DEL".into(), open.name.clone()];
-            self.ordered.put(database, delete, &mut self.complaints)?;
+            self.apply(database, vec!["DEL".into(), open.name.clone()])?;
         }
         self.slice(open, value, goes_on)
     }
 
     fn slice(&mut self, open: Open, value: Value, goes_on: bool) -> Result<(), Failed> {
-        if let Some(database) = open.database {
-            let mut all = commands(&open.name, value, !goes_on);
-            if let (Some(end), false) = (open.ends_at_ms, goes_on) {
-                all.push(vec!["PEXPIREAT".into(), open.name.clone(), end.to_string().into()]);
-            }
-            for words in all {
-                self.ordered.put(database, words, &mut self.complaints)?;
-            }
+        let Open { database, name, ends_at_ms } = self.open.insert(open).clone();
+        if let Some(database) = database {
+            let mut all = commands(&name, value, !goes_on);
+            // After every slice, so that an import that is killed leaves no key without its TTL.
+            let expire = |end: u64| vec!["PEXPIREAT".into(), name.clone(), end.to_string().into()];
+            all.extend(ends_at_ms.map(expire));
+            all.into_iter().try_for_each(|words| self.apply(database, words))?;
         }
-        self.open = goes_on.then_some(open);
+        self.open.take_if(|_| !goes_on);
         Ok(())
     }
 
-    /// Sends all that was put, and waits until it is done.
+    /// Sends everything that waits, and returns when it is stored.
     pub fn flush(&mut self) -> Result<(), Failed> {
+        self.send()?;
+        self.renew_leases()
+    }
+
+    fn send(&mut self) -> Result<(), Failed> {
         self.ordered.flush(&mut self.complaints)?;
         let Window { database, commands, .. } = std::mem::take(&mut self.window);
         self.window.database = database;
-        let options = || Options { bucket: database, ..self.options.clone() };
-        let client = self.clients.entry(database).or_insert_with(|| Client::new(options()));
-        for (command, result) in commands.iter().zip(client.pipeline(&commands)) {
+        if commands.is_empty() {
+            return Ok(());
+        }
+        for (command, result) in commands.iter().zip(self.client(database).pipeline(&commands)) {
             match result {
                 Err(Error::Refused { code, message }) => {
                     let key = shown(&command.words()[1]);
-                    self.complaints.add(format!("{key}: {code} {message}"));
+                    self.complaints.add(format!("key {key} is skipped: {code} {message}"));
                     self.keys -= 1;
                 }
                 result => drop(result.map_err(Failed::call)?),

@@ -1,0 +1,187 @@
+//! Translates what Redis and Valkey replicate into commands that the cluster has.
+//!
+//! Every expiry time becomes absolute milliseconds in one of `SET … PXAT`, `PEXPIREAT`,
+//! `HPEXPIREAT` and `RESTORE … ABSTTL`. A source replicates a conditional write only if it took
+//! place, so conditions on the whole command are dropped. A command that is malformed or has no
+//! equivalent passes unchanged, and the cluster's refusal is reported.
+
+use super::pieces::Words;
+use base::Bytes;
+use state::redis::args::{integer, is};
+
+/// Acknowledges entries, and deletes those that were pending.
+const ACK_AND_DELETE: &str = "\
+for at = 2, #ARGV do
+  if redis.call('XACK', KEYS[1], ARGV[1], ARGV[at]) == 1 then
+    redis.call('XDEL', KEYS[1], ARGV[at])
+  end
+end";
+
+/// Returns the commands that have the effect of `words`.
+pub fn translate(words: Words, now_ms: u64) -> Vec<Words> {
+    let name = words[0].to_ascii_lowercase();
+    let time = |unit: &str| absolute(unit.as_bytes(), words.get(2)?, now_ms);
+    let expire = |unit| Some(vec![vec!["PEXPIREAT".into(), words.get(1)?.clone(), time(unit)?]]);
+    let set_for = |unit| {
+        let [_, key, _, value] = &words[..] else { return None };
+        Some(vec![vec!["SET".into(), key.clone(), value.clone(), "PXAT".into(), time(unit)?]])
+    };
+    let translated = match &name[..] {
+        b"expire" => expire("ex"),
+        b"pexpire" => expire("px"),
+        b"expireat" => expire("exat"),
+        b"pexpireat" => expire("pxat"),
+        b"setex" => set_for("ex"),
+        b"psetex" => set_for("px"),
+        b"set" if words.len() > 3 => set(&words[1..3], &words[3..], now_ms),
+        b"msetex" => set_many(&words, now_ms),
+        b"restore" | b"restore-asking" => restore(&words, now_ms),
+        b"hsetex" => set_fields(&words, now_ms),
+        b"hgetdel" => words.get(4..).map(|fields| vec![command("HDEL", &words[1..2], fields)]),
+        b"xadd" | b"xtrim" => Some(vec![without_stream_options(&words)]),
+        b"xdelex" => ids(&words, 2).map(|ids| vec![command("XDEL", &words[1..2], ids)]),
+        b"xackdel" => ids(&words, 3).map(|ids| {
+            let head = [ACK_AND_DELETE.into(), "1".into(), words[1].clone(), words[2].clone()];
+            vec![command("EVAL", &head, ids)]
+        }),
+        _ => None,
+    };
+    translated.unwrap_or_else(|| vec![words])
+}
+
+fn command(name: &'static str, head: &[Bytes], tail: &[Bytes]) -> Words {
+    [&[name.into()], head, tail].concat()
+}
+
+/// Converts the number after `EX`, `PX`, `EXAT` or `PXAT`.
+fn absolute(unit: &[u8], number: &[u8], now_ms: u64) -> Option<Bytes> {
+    let (number, now_ms) = (integer(number).ok()?, i64::try_from(now_ms).ok()?);
+    let at_ms = match &unit.to_ascii_lowercase()[..] {
+        b"ex" => now_ms.saturating_add(number.saturating_mul(1000)),
+        b"px" => now_ms.saturating_add(number),
+        b"exat" => number.saturating_mul(1000),
+        b"pxat" => number,
+        _ => return None,
+    };
+    Some(at_ms.max(1).to_string().into())
+}
+
+/// Reduces the options of a write to `PXAT time`, `KEEPTTL` or nothing.
+fn ttl_option(options: &[Bytes], now_ms: u64) -> Option<Words> {
+    let (mut options, mut ttl) = (options.iter(), Vec::new());
+    while let Some(option) = options.next() {
+        match &option.to_ascii_lowercase()[..] {
+            b"nx" | b"xx" | b"fnx" | b"fxx" | b"get" => {}
+            b"ifeq" | b"ifne" | b"ifdeq" | b"ifdne" => drop(options.next()?),
+            b"keepttl" => ttl = vec!["KEEPTTL".into()],
+            unit => ttl = vec!["PXAT".into(), absolute(unit, options.next()?, now_ms)?],
+        }
+    }
+    Some(ttl)
+}
+
+fn set(pairs: &[Bytes], options: &[Bytes], now_ms: u64) -> Option<Vec<Words>> {
+    let ttl = ttl_option(options, now_ms)?;
+    Some(pairs.chunks_exact(2).map(|pair| command("SET", pair, &ttl)).collect())
+}
+
+/// `MSETEX count key value … options`
+fn set_many(words: &[Bytes], now_ms: u64) -> Option<Vec<Words>> {
+    let count = usize::try_from(integer(words.get(1)?).ok()?).ok()?;
+    let (pairs, options) = words[2..].split_at_checked(count.checked_mul(2)?)?;
+    set(pairs, options, now_ms)
+}
+
+/// `RESTORE key ttl payload options`
+fn restore(words: &[Bytes], now_ms: u64) -> Option<Vec<Words>> {
+    let [_, key, ttl, payload, options @ ..] = words else { return None };
+    let unit = if options.iter().any(|word| is(word, "absttl")) { "pxat" } else { "px" };
+    let at = if &ttl[..] == b"0" { ttl.clone() } else { absolute(unit.as_bytes(), ttl, now_ms)? };
+    let head = [key.clone(), at, payload.clone()];
+    Some(vec![command("RESTORE", &head, &["REPLACE".into(), "ABSTTL".into()])])
+}
+
+/// `HSETEX key options FIELDS count field value …`
+fn set_fields(words: &[Bytes], now_ms: u64) -> Option<Vec<Words>> {
+    let at = (2..words.len()).find(|at| is(&words[*at], "fields"))?;
+    let (key, count, pairs) = (&words[1..2], &words[at..].get(..2)?, &words[at + 2..]);
+    Some(match &ttl_option(&words[2..at], now_ms)?[..] {
+        [] => vec![command("HSET", key, pairs)],
+        [_, time] => {
+            let fields: Words = pairs.iter().step_by(2).cloned().collect();
+            let head = [key, std::slice::from_ref(time), count].concat();
+            vec![command("HSET", key, pairs), command("HPEXPIREAT", &head, &fields)]
+        }
+        keep => vec![command("HSETEX", &[key, keep, count].concat(), pairs)],
+    })
+}
+
+/// Drops `KEEPREF`, which is the default, and the ids by which the source detects duplicates.
+fn without_stream_options(words: &[Bytes]) -> Words {
+    let (head, mut rest) = words.split_at(words.len().min(2));
+    let mut kept = head.to_vec();
+    while let Some(option) = rest.first() {
+        let has_operator = rest.get(1).is_some_and(|word| matches!(&word[..], b"=" | b"~"));
+        let (keeps, count) = match &option.to_ascii_lowercase()[..] {
+            b"keepref" => (false, 1),
+            b"idmpauto" => (false, 2),
+            b"idmp" => (false, 3),
+            b"nomkstream" => (true, 1),
+            b"limit" => (true, 2),
+            b"maxlen" | b"minid" => (true, 2 + usize::from(has_operator)),
+            _ => (true, rest.len()),
+        };
+        let (taken, after) = rest.split_at(count.min(rest.len()));
+        if keeps {
+            kept.extend_from_slice(taken);
+        }
+        rest = after;
+    }
+    kept
+}
+
+/// The ids in `[KEEPREF] IDS count id …`, which begins at `from`.
+fn ids(words: &[Bytes], from: usize) -> Option<&[Bytes]> {
+    let at = from + usize::from(is(words.get(from)?, "keepref"));
+    words.get(at + 2..).filter(|_| is(&words[at], "ids"))
+}
+
+#[cfg(test)]
+pub mod tests {
+    use super::*;
+
+    /// Splits a command at its spaces.
+    pub fn words(line: &str) -> Words {
+        line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect()
+    }
+
+    /// The inverse of [`words`].
+    pub fn line(words: &Words) -> String {
+        words.iter().map(|word| String::from_utf8_lossy(word)).collect::<Vec<_>>().join(" ")
+    }
+
+    #[test]
+    fn replicated_commands_become_ones_that_the_cluster_has() {
+        for (replicated, expected) in [
+            ("expire k 1", "PEXPIREAT k 6000"),
+            ("PEXPIREAT k 7 GT", "PEXPIREAT k 7"),
+            ("setex k 1 v", "SET k v PXAT 6000"),
+            ("SET px ex", "SET px ex"),
+            ("SET k v IFNE px EXAT 9", "SET k v PXAT 9000"),
+            ("MSETEX 2 a 1 b 2 NX KEEPTTL", "SET a 1 KEEPTTL; SET b 2 KEEPTTL"),
+            ("MSETEX 9 a 1", "MSETEX 9 a 1"),
+            ("RESTORE-ASKING k 8 x", "RESTORE k 5008 x REPLACE ABSTTL"),
+            ("RESTORE k 0 x", "RESTORE k 0 x REPLACE ABSTTL"),
+            ("HSETEX h FNX PXAT 9 FIELDS 1 f v", "HSET h f v; HPEXPIREAT h 9 FIELDS 1 f"),
+            ("HSETEX h FXX KEEPTTL FIELDS 1 f v", "HSETEX h KEEPTTL FIELDS 1 f v"),
+            ("HSETEX h FIELDS", "HSETEX h FIELDS"),
+            ("HGETDEL h FIELDS 2 f g", "HDEL h f g"),
+            ("XADD x KEEPREF MAXLEN = 5 IDMP p i 1-1 idmp 1", "XADD x MAXLEN = 5 1-1 idmp 1"),
+            ("XDELEX x KEEPREF IDS 1 1-1", "XDEL x 1-1"),
+            ("XDELEX x ACKED IDS 1 1-1", "XDELEX x ACKED IDS 1 1-1"),
+        ] {
+            let lines: Vec<String> = translate(words(replicated), 5_000).iter().map(line).collect();
+            assert_eq!(lines.join("; "), expected);
+        }
+    }
+}
