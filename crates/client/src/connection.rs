@@ -60,7 +60,11 @@ impl Connection {
         }
         let number = (bucket != 0).then(|| bucket.to_string());
         if let Some(bucket) = options.made.as_ref().or(number.as_ref()) {
-            connection.greet(&Command::read(["SELECT", bucket]), deadline)?;
+            let select = match bucket.starts_with('_') {
+                true => Command::read(["UNDERPIN.BUCKET", "SYSTEM", "SELECT", bucket]),
+                false => Command::read(["SELECT", bucket]),
+            };
+            connection.greet(&select, deadline)?;
         }
         if level.remembers() {
             // What an earlier connection had seen nobody knows any more. A strong read sees at least that.

@@ -314,3 +314,45 @@ fn users_and_bucket_numbers_survive_a_restore() {
     assert_eq!(new.tell(0, &["user", "list"]), tell("user list"));
     conn.accepted(&["AUTH", "ann", "pw"]);
 }
+
+#[test]
+fn system_buckets_are_saved_with_the_others_and_only_for_administrators() {
+    let (old, new) = (Servers::start(3), Servers::start(1));
+    let open = |servers: &Servers, commands: &[&str]| {
+        let mut conn = Conn::open(servers.address(0), wait::READY).unwrap();
+        commands.iter().for_each(|line| drop(conn.accepted(&line.split(' ').collect::<Vec<_>>())));
+        conn
+    };
+    let (create, select) =
+        ("UNDERPIN.BUCKET SYSTEM CREATE _keys ORDERED", "UNDERPIN.BUCKET SYSTEM SELECT _keys");
+    let (mut system, mut plain) = (open(&old, &[create, select, "SET n 0"]), open(&old, &[]));
+    assert!(!old.tell(0, &["bucket", "list"]).contains("_keys"));
+
+    // The counter in the system bucket is always equal to the other one, or one ahead.
+    let file = old.home(0).join("all.backup").display().to_string();
+    thread::scope(|scope| {
+        let backup = scope.spawn(|| old.tell(0, &["backup", &file, "--without-users"]));
+        while !backup.is_finished() {
+            system.accepted(&["INCR", "n"]);
+            plain.accepted(&["INCR", "n"]);
+        }
+    });
+
+    // This user lacks a single command.
+    let operator = "ACL SETUSER operator on nopass ~* +@all -lolwut";
+    open(&new, &["FLUSHALL", operator, "ACL SETUSER admin on nopass ~* +@all"]);
+    let (code, said) = attempt(&new, &format!("restore {file} --user operator"));
+    assert!(code == Some(4) && said.contains("+@all ~*"), "{said}");
+    new.tell(0, &["restore", &file, "--user", "admin"]);
+    let n = |commands| open(&new, commands).accepted(&["GET", "n"]).number();
+    let ahead = n(&[select]).expect("the system bucket's key") - n(&[]).unwrap_or(0);
+    assert!((0..=1).contains(&ahead), "{ahead}");
+
+    let mut conn = open(&old, &[operator, "AUTH operator any"]);
+    for line in [create, select, "UNDERPIN.MOMENT VALUE 1 1 65536 15000 n"] {
+        let said = conn.call(&line.split(' ').collect::<Vec<_>>()).unwrap().text();
+        assert!(said.contains("NOPERM"), "{line}: {said}");
+    }
+    let (code, said) = attempt(&old, &format!("backup {file} --user operator"));
+    assert!(code == Some(0) && said.contains("the state of services is left out"), "{said}");
+}

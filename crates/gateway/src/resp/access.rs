@@ -94,6 +94,12 @@ pub(super) fn may(conn: &Conn, resp: &Resp, spec: &Spec, args: &[Bytes]) -> Resu
         conn.arrival.http && matches!(spec.name, "underpin.consistency" | "underpin.token");
     match resp.user(&conn.state) {
         Some(_) if header => Ok(()),
+        Some(user)
+            if super::system_buckets::are_reached(conn.state.db, spec, args)
+                && !user.is_administrator() =>
+        {
+            Err(Denied::Command(spec.name))
+        }
         Some(user) => user.may(spec, args, conn.state.bucket()),
         None => Err(Denied::Command(spec.name)), // Deleted a moment ago.
     }

@@ -122,9 +122,7 @@ fn copies(text: &[u8], least: u8) -> Result<u8, Wrong> {
 pub(super) fn bucket(_: &mut Conn, _: &mut Resp, context: &Context, args: &[Bytes]) -> Plan {
     let text = |name: &Bytes| std::str::from_utf8(name).map(str::to_owned).map_err(|_| SYNTAX);
     match &args[1..] {
-        [word] if is(word, "list") => {
-            Ok((Call::Copies(Box::new(Ask::List)), Want::Kv(Shape::Plain)))
-        }
+        [word] if is(word, "list") => Ok(super::system_buckets::list(false)),
         [word] if is(word, "held") && agrees(context.db) => {
             Err("ERR copies that agree are not counted by node; DBSIZE counts the keys".into())
         }

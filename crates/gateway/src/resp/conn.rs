@@ -481,6 +481,12 @@ impl Conn {
         if spec.name == "select" && buckets::is_made(&args[1]) {
             return buckets::send(self, resp, &context, args, buckets::find(&args[1]), cost, out);
         }
+        if super::system_buckets::is_command(spec, args) {
+            return match super::system_buckets::plan(args) {
+                Ok(plan) => buckets::send(self, resp, &context, args, plan, cost, out),
+                Err(wrong) => self.error(wrong),
+            };
+        }
         if resp.guard.is_ruled() && veiled::is_needed(self, resp, &context, args) {
             return veiled::scan(self, resp, &context, args, cost, out);
         }

@@ -120,6 +120,7 @@ pub(super) fn may_be_taken_back(spec: &Spec, want: &Want) -> bool {
         | Want::Plain
         | Want::Done
         | Want::Select { .. }
+        | Want::Buckets { .. }
         | Want::Ids(_)
         | Want::Channel(_) => false,
     }

@@ -98,6 +98,7 @@ mod shards;
 mod slot;
 mod slowlog;
 mod status;
+mod system_buckets;
 mod table;
 mod traces;
 mod tracking;

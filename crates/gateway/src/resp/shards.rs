@@ -15,7 +15,7 @@ use state::redis::Shape;
 use state::redis::args::{is, natural};
 use wire::resp::Out;
 
-type Plan = Result<(Call, Want), Wrong>;
+pub(super) type Plan = Result<(Call, Want), Wrong>;
 
 /// A shard is split from so many bytes on, unless the bucket says otherwise.
 const SPLIT_BYTES: u64 = 64 << 20;
@@ -30,6 +30,11 @@ pub(super) fn create(name: String, options: &[Bytes]) -> Plan {
     if name.starts_with('_') {
         return Err("ERR names that begin with '_' are reserved for system buckets".into());
     }
+    create_any(name, options)
+}
+
+/// The same for any name, also that of a system bucket.
+pub(super) fn create_any(name: String, options: &[Bytes]) -> Plan {
     let (mut copies, mut shards, mut ordered, mut split_bytes) = (3, 1, false, SPLIT_BYTES);
     let mut options = options.iter();
     while let Some(option) = options.next() {

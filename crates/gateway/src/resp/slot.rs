@@ -90,6 +90,8 @@ pub(super) enum Body {
 /// How an answer becomes a reply.
 #[derive(Debug)]
 pub(super) enum Want {
+    /// The list of buckets: only the system buckets, or only the others.
+    Buckets { system: bool },
     /// The id of a session that a user opened with this TTL.
     Session { ttl_ms: u64 },
     /// One operation's answer.
@@ -260,6 +262,13 @@ fn write(want: Want, reply: Reply, spec: &Spec, resp: &Resp, out: &mut Out) {
         }
         (Want::Fenced(_), Reply::Kv(Outcome::Aborted)) => out.error(errors::FENCED.as_bytes()),
         (Want::Exec(exec), Reply::Kv(outcome)) => exec.write(outcome, out),
+        (Want::Buckets { system }, Reply::Kv(Outcome::Answers(mut answers))) => {
+            let mut list = answers.pop().unwrap_or(Answer::List(Vec::new()));
+            if let Answer::List(all) = &mut list {
+                all.retain(|bucket| super::system_buckets::describes_one(bucket) == system);
+            }
+            answer::write(&list, out);
+        }
         (Want::Select { .. }, reply) if buckets::found(&reply).is_some() => out.simple("OK"),
         (Want::Select { otherwise }, Reply::Kv(Outcome::Answers(answers))) => match &answers[..] {
             [Answer::Nil] | [] => out.error(otherwise.as_bytes()),

@@ -104,6 +104,11 @@ impl User {
         rules.any(|rules| rules.allows_in_service(permission))
     }
 
+    /// Whether it has `+@all ~*`, in all buckets.
+    pub fn is_administrator(&self) -> bool {
+        self.root.has_all_commands_and_keys()
+    }
+
     /// Takes one rule. It is as it was if that is none.
     pub fn take(&mut self, word: &[u8]) -> Result<(), Unfit> {
         let is = |name: &str| word.eq_ignore_ascii_case(name.as_bytes());

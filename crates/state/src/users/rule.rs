@@ -95,17 +95,16 @@ impl Rules {
 
     /// Whether nothing is forbidden.
     pub fn is_free(&self) -> bool {
-        self.every
-            && self.commands.is_empty()
-            && self.has_all_keys()
-            && self.has_all_channels()
-            && self.buckets.is_empty()
+        self.has_all_commands_and_keys() && self.has_all_channels()
+    }
+
+    pub(super) fn has_all_commands_and_keys(&self) -> bool {
+        self.every && self.commands.is_empty() && self.has_all_keys() && self.buckets.is_empty()
     }
 
     /// Whether an action in a service is allowed: by a `%S~` rule, or by `+@all ~*`.
     pub(super) fn allows_in_service(&self, permission: &str) -> bool {
-        let all_commands = self.every && self.commands.iter().all(|(allowed, _)| *allowed);
-        all_commands && self.has_all_keys() && self.buckets.is_empty()
+        self.has_all_commands_and_keys()
             || self.services.iter().any(|pattern| glob::matches(pattern, permission.as_bytes()))
     }
 

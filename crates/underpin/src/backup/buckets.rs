@@ -11,9 +11,36 @@ use client::{Client, Command, Error, Options, Value};
 
 const SETTINGS: [&str; 5] = ["copies", "read", "write", "shards", "split"];
 
-/// All that there are.
+/// The buckets that users have created.
 pub fn all(client: &mut Client) -> Result<Vec<Bucket>, Failed> {
-    let answer = client.call(&Command::read(["UNDERPIN.BUCKET", "LIST"])).map_err(Failed::call)?;
+    list(client, &["UNDERPIN.BUCKET", "LIST"]).map_err(Failed::call)
+}
+
+/// The system buckets, which hold the state of services. `None` if the user may not see them.
+pub fn system(client: &mut Client) -> Result<Option<Vec<Bucket>>, Failed> {
+    match list(client, &["UNDERPIN.BUCKET", "SYSTEM", "LIST"]) {
+        Err(Error::Denied { .. }) => Ok(None),
+        // The node is of a version without them.
+        Err(Error::Refused { message, .. }) if message == "syntax error" => Ok(Some(Vec::new())),
+        listed => listed.map(Some).map_err(Failed::call),
+    }
+}
+
+/// The existing bucket with the name of this one.
+fn existing(client: &mut Client, bucket: &Bucket) -> Result<Option<Bucket>, Failed> {
+    let denied = || {
+        Failed::new(
+            Exit::Denied,
+            "the backup has the state of services, which this user may not write",
+        )
+        .help("restore it as a user with `+@all ~*`")
+    };
+    let known = if bucket.is_system() { system(client)?.ok_or_else(denied)? } else { all(client)? };
+    Ok(known.into_iter().find(|known| known.name == bucket.name))
+}
+
+fn list(client: &mut Client, words: &[&'static str]) -> Result<Vec<Bucket>, Error> {
+    let answer = client.call(&Command::read(words.iter().copied()))?;
     let bucket = |facts: &Value| {
         let text = |name| facts.get(name).and_then(Value::text).map(str::to_owned);
         let number = |name: &str| facts.get(name).and_then(Value::integer);
@@ -29,8 +56,8 @@ pub fn all(client: &mut Client) -> Result<Vec<Bucket>, Failed> {
 }
 
 /// The options of a client that has this bucket selected.
-pub fn selected(options: &Options, number: u32) -> Options {
-    Options { made: Some(number.to_string()), ..options.clone() }
+pub fn selected(options: &Options, bucket: &Bucket) -> Options {
+    Options { made: Some(bucket.name.clone()), ..options.clone() }
 }
 
 /// Copies the keys of all buckets without a leader.
@@ -41,7 +68,7 @@ pub fn save(
     progress: &mut Progress,
 ) -> Result<(), Failed> {
     for bucket in buckets.iter().filter(|it| ["leaderless", "paxos"].contains(&&it.kind[..])) {
-        let mut client = Client::new(selected(options, bucket.number));
+        let mut client = Client::new(selected(options, bucket));
         let mut cursor = "0".to_owned();
         loop {
             let ask = Command::read(["UNDERPIN.COPY", &cursor, "0"]);
@@ -75,13 +102,13 @@ pub fn put(output: &mut Output, mut buckets: Vec<Bucket>) -> Result<(), Failed> 
     buckets.into_iter().try_for_each(|it| output.put(&Part::Bucket(it)).map_err(written))
 }
 
-/// Refuses to store these where something of their names has keys.
-pub fn check_free(options: &Options, buckets: &[Bucket]) -> Result<(), Failed> {
-    for known in all(&mut Client::new(options.clone()))? {
-        let mut client = Client::new(selected(options, known.number));
-        if buckets.iter().any(|bucket| bucket.name == known.name)
-            && client.call(&Command::read(["RANDOMKEY"])).map_err(Failed::call)? != Value::Null
-        {
+/// Fails if the user may not restore these buckets, or, unless `merges`, if one has keys already.
+pub fn check_free(options: &Options, buckets: &[Bucket], merges: bool) -> Result<(), Failed> {
+    let mut lister = Client::new(options.clone());
+    for bucket in buckets {
+        let Some(known) = existing(&mut lister, bucket)?.filter(|_| !merges) else { continue };
+        let mut client = Client::new(selected(options, &known));
+        if client.call(&Command::read(["RANDOMKEY"])).map_err(Failed::call)? != Value::Null {
             let what = format!("the cluster has a bucket `{}` already, with keys", known.name);
             let help = "restore into a new cluster, or add --merge to overwrite its keys";
             return Err(Failed::new(Exit::Conflict, what).help(help));
@@ -90,13 +117,12 @@ pub fn check_free(options: &Options, buckets: &[Bucket]) -> Result<(), Failed> {
     Ok(())
 }
 
-/// Makes a bucket as it was, unless there is one; its number.
-pub fn make(client: &mut Client, bucket: &Bucket) -> Result<u32, Failed> {
+/// Makes a bucket as it was, unless there is one.
+pub fn make(client: &mut Client, bucket: &Bucket) -> Result<(), Failed> {
     let Bucket { number, name, kind, settings } = bucket;
-    let known = all(client)?.into_iter().find(|known| known.name == *name);
-    if let Some(known) = known {
+    if let Some(known) = existing(client, bucket)? {
         if known.kind == *kind {
-            return Ok(known.number);
+            return Ok(());
         }
         let what = format!("bucket `{name}` is {} here, and {kind} in the backup", known.kind);
         let help = "restore into a new cluster, or drop that bucket from this cluster first";
@@ -118,6 +144,11 @@ pub fn make(client: &mut Client, bucket: &Bucket) -> Result<u32, Failed> {
     for (name, value) in settings.iter().filter(|(name, _)| wanted.contains(&&name[..])) {
         words.extend([name.clone(), value.to_string()]);
     }
+    if bucket.is_system() {
+        // Services find their buckets by name, so the number does not matter.
+        words.insert(1, "SYSTEM".to_owned());
+        return client.call(&Command::repeatable(words)).map(drop).map_err(Failed::call);
+    }
     let made = create_with_number(client, &words, *number)?;
     if made != *number {
         say(&format!(
@@ -125,7 +156,7 @@ pub fn make(client: &mut Client, bucket: &Bucket) -> Result<u32, Failed> {
              it now has {made}"
         ));
     }
-    Ok(made)
+    Ok(())
 }
 
 /// Runs `UNDERPIN.BUCKET CREATE`, and returns the bucket's number: `wanted` if that is still free.

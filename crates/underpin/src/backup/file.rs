@@ -75,6 +75,13 @@ pub struct Bucket {
     pub settings: Vec<(String, u64)>,
 }
 
+impl Bucket {
+    /// Whether it holds the state of a service.
+    pub fn is_system(&self) -> bool {
+        self.name.starts_with('_')
+    }
+}
+
 /// A key with what it holds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Key {

@@ -55,7 +55,11 @@ impl Sink for Output {
     }
 
     fn buckets(&mut self, client: &mut Client) -> Result<Vec<u32>, Failed> {
-        let all = buckets::all(client)?;
+        let mut all = buckets::all(client)?;
+        match buckets::system(client)? {
+            Some(system) => all.extend(system),
+            None => say("warning: the state of services is left out; it needs `+@all ~*`"),
+        }
         let numbers = all.iter().map(|bucket| bucket.number).collect();
         buckets::put(self, all)?;
         Ok(numbers)
@@ -172,7 +176,7 @@ pub fn load(writing: &mut Writing, database: u32, keys: Vec<Key>) -> Result<(), 
         let options = match u8::try_from(database).ok().filter(|database| *database < DATABASES) {
             Some(bucket) => Options { bucket, ..writing.options.clone() },
             None => match writing.buckets.get(&database) {
-                Some(number) => selected(&writing.options, *number),
+                Some(bucket) => selected(&writing.options, bucket),
                 None => {
                     let what = format!("the backup has keys of a database {database}, and no such");
                     return Err(Failed::new(Exit::Usage, what));

@@ -31,7 +31,7 @@ use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// Save the whole cluster to a file: databases, buckets, ids, users and the coordination tree
+/// Save the whole cluster to a file: databases, buckets, services, ids, users and the tree
 ///
 /// The cluster goes on working. An older backup of the same name stays until the new one is whole.
 /// `underpin restore FILE --check` reads a backup over. The file holds the hashes of all passwords,
@@ -268,7 +268,7 @@ fn told(totals: Totals) -> String {
 pub struct Writing {
     options: Options,
     /// Buckets that were made, by their numbers in the backup.
-    buckets: BTreeMap<u32, u32>,
+    buckets: BTreeMap<u32, Bucket>,
     /// The database or bucket that was written last, and its client.
     client: Option<(u32, Client)>,
 }
@@ -354,8 +354,8 @@ fn load<R: Read>(
     let mut tree = door.as_ref().map(tree::Door::open).transpose()?;
     if !args.merge {
         check_empty(&options, tree.as_mut())?;
-        buckets::check_free(&options, buckets)?;
     }
+    buckets::check_free(&options, buckets, args.merge)?;
     if contents.users > 0 && !args.doors.without_users {
         users::check_allowed(&mut client)?;
     }
@@ -379,11 +379,15 @@ fn load<R: Read>(
                 keys::load(&mut writing, database, keys)?;
             }
             (Part::Bucket(bucket), _) => {
-                if buckets.is_empty() && !args.merge {
-                    buckets::check_free(&writing.options, std::slice::from_ref(&bucket))?;
+                if buckets.is_empty() {
+                    buckets::check_free(
+                        &writing.options,
+                        std::slice::from_ref(&bucket),
+                        args.merge,
+                    )?;
                 }
-                let number = buckets::make(&mut client, &bucket)?;
-                writing.buckets.insert(bucket.number, number);
+                buckets::make(&mut client, &bucket)?;
+                writing.buckets.insert(bucket.number, bucket);
             }
             (Part::Users(lines), _) => users.extend(lines),
             (Part::Library(source), _) => functions::load(&mut client, source)?,
