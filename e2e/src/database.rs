@@ -30,6 +30,8 @@ pub struct Database {
     pub process: Process,
     /// More variables of servers that are started from now on.
     pub environment: BTreeMap<String, OsString>,
+    /// More arguments of servers that are started from now on.
+    pub arguments: Vec<String>,
     folder: Folder,
 }
 
@@ -54,20 +56,44 @@ impl Database {
         } else {
             std::fs::create_dir(folder.join("data")).expect("a folder for its data");
         }
-        let mut process = spawn(kind, address, &folder, &environment);
+        let mut process = spawn(kind, address, &folder, &environment, &[]);
         if kind == Kind::MariaDb {
             // What is killed before its first checkpoint never starts again: no installation is that new.
             process.signal("TERM");
             process.wait(wait::READY);
-            process = spawn(kind, address, &folder, &environment);
+            process = spawn(kind, address, &folder, &environment, &[]);
         }
-        Database { kind, address, process, environment, folder }
+        Database { kind, address, process, environment, arguments: Vec::new(), folder }
     }
 
     /// `kill -9`, and a start with what is left on the disk.
     pub fn kill_and_restart(&mut self) {
         self.process.kill();
-        self.process = spawn(self.kind, self.address, &self.folder, &self.environment);
+        self.process =
+            spawn(self.kind, self.address, &self.folder, &self.environment, &self.arguments);
+    }
+
+    /// Restarts the server with TLS for 127.0.0.1, and returns the file of its authority.
+    pub fn restart_with_tls(&mut self) -> PathBuf {
+        let mut create = Command::new(place::underpin());
+        let created = create
+            .args(["cert", "create", "db", "127.0.0.1"])
+            .current_dir(self.folder.path())
+            .output();
+        assert!(created.expect("it runs").status.success());
+        let file = |name: &str| self.folder.join("certs").join(name);
+        let (ca, certificate, key) = (file("ca.pem"), file("db.pem"), file("db.key"));
+        let options = match self.kind {
+            Kind::MariaDb => ["--ssl=1", "--ssl-cert=", "--ssl-key="],
+            Kind::Postgres => {
+                [&self.folder.join("certs"), &certificate, &key].iter().for_each(|path| own(path));
+                ["--ssl=on", "--ssl-cert-file=", "--ssl-key-file="]
+            }
+        };
+        let values = [Path::new(""), &certificate, &key].map(Path::display);
+        self.arguments.extend(options.iter().zip(values).map(|(name, it)| format!("{name}{it}")));
+        self.kill_and_restart();
+        ca
     }
 
     /// Where clients find a database that they may use.
@@ -100,6 +126,7 @@ fn spawn(
     address: SocketAddr,
     folder: &Folder,
     environment: &BTreeMap<String, OsString>,
+    arguments: &[String],
 ) -> Process {
     let (data, port) = (folder.join("data"), address.port().to_string());
     let mut command = match kind {
@@ -132,6 +159,7 @@ fn spawn(
             command
         }
     };
+    command.args(arguments);
     let log = folder.join("log");
     let mut process = Process::start(&mut command, &log);
     wait::until("an answer of the database", wait::READY, || {

@@ -1,11 +1,18 @@
-# A cluster of three. First what it must not share with anybody:
+# A cluster of three nodes. Create its secrets first:
 #
 #   kubectl create secret generic underpin --from-literal=id=$(openssl rand -hex 16) \
 #     --from-literal=secret=$(openssl rand -hex 32) --from-literal=password=$(openssl rand -hex 16)
 #   kubectl apply -f underpin.yaml
 #
-# Clients connect to underpin-clients:6379. A pod whose volume was lost does not come back by itself:
-# `underpin node replace` says what to do.
+# Clients connect to underpin-clients:6379. All three pods must run once for the cluster to form.
+#
+# A pod that has lost its volume stays unready and says so in its log. To bring it back:
+#
+#   kubectl exec underpin-1 -- sh /etc/underpin/cli node replace --config /etc/underpin/underpin.toml
+#
+# If two pods have lost their volumes, first let the third continue alone. Pod 0 is node 1:
+#
+#   kubectl exec underpin-0 -- sh /etc/underpin/cli recover --lost 2,3 --yes
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -28,12 +35,19 @@ data:
 
     [auth]
     password_file = "/run/underpin/password"
-  run: |
+  # Runs any command with this pod's settings and the cluster's addresses and password.
+  cli: |
     export UNDERPIN_NODE__ID=$((${HOSTNAME##*-} + 1))
     export UNDERPIN_LISTEN__RESP_ADVERTISED="$HOSTNAME.underpin:6379"
-    # 5: it was made before.
-    underpin format --config /etc/underpin/underpin.toml || test $? = 5 || exit 1
-    exec underpin server --config /etc/underpin/underpin.toml
+    export UNDERPIN_ENDPOINT=underpin-0.underpin:6379,underpin-1.underpin:6379,underpin-2.underpin:6379
+    export UNDERPIN_PASSWORD="${UNDERPIN_PASSWORD:-$(cat /run/underpin/password)}"
+    exec underpin "$@"
+  run: |
+    # An empty volume is formatted only if the other nodes confirm that this node is new.
+    sh /etc/underpin/cli node bootstrap --config /etc/underpin/underpin.toml &
+    trap 'kill $!; wait; exit 1' TERM
+    wait $! || exit
+    exec sh /etc/underpin/cli server --config /etc/underpin/underpin.toml
 ---
 # Names for each pod, before it is ready: the nodes need them to find each other.
 apiVersion: v1

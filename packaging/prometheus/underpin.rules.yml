@@ -3,6 +3,20 @@
 groups:
   - name: underpin
     rules:
+      # With several clusters in one Prometheus, UnderpinUnreachable tells which nodes are down.
+      - alert: UnderpinAllNodesDown
+        expr: absent(underpin_up == 1)
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "No Underpin node answers"
+          description: "All nodes are down, or Prometheus cannot reach any of them."
+      - alert: UnderpinUnreachable
+        expr: up == 0 and on (job, instance) last_over_time(underpin_up[1d])
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Prometheus cannot scrape the node at {{ $labels.instance }}"
       - alert: UnderpinNoLeader
         expr: max by (shard, kind) (underpin_shard_leader) == 0
         for: 10s
@@ -16,6 +30,13 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.node }} is full"
           description: "Free some space, delete keys, or make the disk larger; the node notices by itself."
+      - alert: UnderpinDiskLow
+        expr: underpin_disk_free_bytes / underpin_disk_size_bytes < 0.1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Less than 10 % of the disk of {{ $labels.node }} is free"
+          description: "The node refuses writes when the disk is full. Delete keys or enlarge the disk."
       - alert: UnderpinNodeDown
         expr: max by (peer) (underpin_peer_live) == 0
         for: 1m

@@ -25,6 +25,9 @@ impl Channel {
                     let mut channel = Channel { connection, endpoint: endpoint.clone() };
                     match channel.subscribe(name, deadline) {
                         Ok(()) => return Ok(channel),
+                        Err(Lost::AfterSent(message)) if message.starts_with("NOPERM") => {
+                            return Err(Error::Denied { endpoint: endpoint.clone(), message });
+                        }
                         Err(Lost::BeforeSent(reason) | Lost::AfterSent(reason)) => {
                             tried.push(Attempt { endpoint: endpoint.clone(), reason });
                         }

@@ -85,6 +85,6 @@ pub use options::Options;
 /// What ids look like, to take them apart without asking anybody.
 pub use protocols::snowflake;
 pub use sockets::connect;
-pub use stream::{Stream, secure};
+pub use stream::{Stream, secure, tls_config};
 pub use watch::Watcher;
 pub use wire::resp::Value;

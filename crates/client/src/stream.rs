@@ -80,6 +80,17 @@ pub(crate) fn terms(
     own: Option<&(PathBuf, PathBuf)>,
 ) -> std::result::Result<(Arc<ClientConfig>, ServerName<'static>), String> {
     let ca = ca.ok_or("TLS needs the authority's certificate (`ca_file`)")?;
+    let host = host.trim_start_matches('[').trim_end_matches(']');
+    let name = ServerName::try_from(host.to_owned()).map_err(|error| format!("{host}: {error}"))?;
+    Ok((Arc::new(tls_config(ca, own)?), name))
+}
+
+/// A TLS configuration that trusts the authorities in the PEM file `ca`, and presents the
+/// certificate and key in `own`.
+pub fn tls_config(
+    ca: &Path,
+    own: Option<&(PathBuf, PathBuf)>,
+) -> std::result::Result<ClientConfig, String> {
     let wrong = |path: &Path, why: &dyn std::fmt::Display| format!("{}: {why}", path.display());
     let certificates = |path: &Path| {
         let read = CertificateDer::pem_file_iter(path)
@@ -95,17 +106,14 @@ pub(crate) fn terms(
         .with_protocol_versions(&[&version::TLS13, &version::TLS12])
         .map_err(|error| error.to_string())?
         .with_root_certificates(roots);
-    let config = match own {
-        None => builder.with_no_client_auth(),
+    match own {
+        None => Ok(builder.with_no_client_auth()),
         Some((certificate, key)) => {
             let private = PrivateKeyDer::from_pem_file(key).map_err(|error| wrong(key, &error))?;
             let config = builder.with_client_auth_cert(certificates(certificate)?, private);
-            config.map_err(|error| wrong(certificate, &error))?
+            config.map_err(|error| wrong(certificate, &error))
         }
-    };
-    let host = host.trim_start_matches('[').trim_end_matches(']');
-    let name = ServerName::try_from(host.to_owned()).map_err(|error| format!("{host}: {error}"))?;
-    Ok((Arc::new(config), name))
+    }
 }
 
 /// ring, which builds with a C compiler alone.

@@ -8,6 +8,9 @@
 //! redis-py's `Lock` uses its key in the same way, so both keep each other out. Who waits hears of the
 //! release and then tries again, all at once: whoever comes first has it.
 //!
+//! A user without permission for the channel can use the lock all the same: it polls while it
+//! waits, and others notice its release within a second.
+//!
 //! Redis gives no fence, and what it forgets is free: a server that was restarted without its last writes,
 //! or a replica that took over before it had them, gives the lock away while it is held. Its clock decides
 //! when a lease is over.
@@ -90,7 +93,7 @@ const KEEP: &str = "if redis.call('get', KEYS[1]) == ARGV[1] then \
                     return redis.call('pexpire', KEYS[1], ARGV[2]) else return 0 end";
 /// Deletes a key that is still the owner's, and tells those who wait.
 const LEAVE: &str = "if redis.call('get', KEYS[1]) == ARGV[1] then redis.call('del', KEYS[1]) \
-                     redis.call('publish', ARGV[2], '') return 1 else return 0 end";
+                     redis.pcall('publish', ARGV[2], '') return 1 else return 0 end";
 
 impl Key {
     pub fn new(options: &Options, name: &str, owner: &str) -> Key {
@@ -153,21 +156,35 @@ pub(crate) struct Bell {
     options: Options,
     channel: String,
     open: Option<Channel>,
+    /// The user may not subscribe to the channel.
+    is_denied: bool,
 }
+
+/// How often a user who may not subscribe tries the key again.
+const POLL: Duration = Duration::from_millis(50);
+/// How often a subscriber does, because the owner may not be allowed to publish.
+const LISTEN_MAX: Duration = Duration::from_secs(1);
 
 impl Bell {
     pub fn new(options: &Options, name: &str) -> Bell {
-        Bell { options: options.clone(), channel: bell(name), open: None }
+        Bell { options: options.clone(), channel: bell(name), open: None, is_denied: false }
     }
 
     /// Waits for a release, no longer than `limit`. The first call returns at once: what was released
     /// before it was not heard of.
     pub fn wait(&mut self, limit: Duration) -> Result<(), Error> {
+        if self.is_denied {
+            std::thread::sleep(limit.min(POLL));
+            return Ok(());
+        }
         let Some(channel) = &mut self.open else {
-            self.open = Some(Channel::open(&self.options, &self.channel)?);
+            match Channel::open(&self.options, &self.channel) {
+                Err(client::Error::Denied { .. }) => self.is_denied = true,
+                opened => self.open = Some(opened?),
+            }
             return Ok(());
         };
-        let heard = channel.next(limit);
+        let heard = channel.next(limit.min(LISTEN_MAX));
         if heard.is_err() {
             self.open = None;
         }

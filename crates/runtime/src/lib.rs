@@ -43,6 +43,7 @@ mod peer_tls;
 mod queue;
 mod server;
 mod socket;
+pub mod usage;
 
 pub use clock::ClockTest;
 pub use cluster::{Cluster, LinkStatus};

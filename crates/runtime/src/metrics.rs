@@ -1,6 +1,9 @@
 //! What a node counts about itself: plain atomics, written by the node's threads and read by
 //! whoever shows them. Nothing here is looked up by name on a hot path.
 
+use crate::usage::Usage;
+use state::redis::table::Group;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -87,6 +90,24 @@ impl Histogram {
     }
 }
 
+/// How long Redis commands took, by their group.
+#[derive(Debug, Default)]
+pub struct CommandTimes([(OnceLock<Group>, Histogram); 32]);
+
+impl CommandTimes {
+    /// A command of this group took so long.
+    pub fn observe(&self, group: Group, took: Duration) {
+        let (seen, histogram) = &self.0[group as usize];
+        seen.get_or_init(|| group);
+        histogram.observe(took);
+    }
+
+    /// The groups of which a command has run.
+    pub fn groups(&self) -> impl Iterator<Item = (Group, &Histogram)> {
+        self.0.iter().filter_map(|(seen, histogram)| Some((*seen.get()?, histogram)))
+    }
+}
+
 /// Everything that a node counts.
 #[derive(Debug, Default)]
 pub struct Metrics {
@@ -105,6 +126,10 @@ pub struct Metrics {
     pub spans_lost: Counter,
     /// How long clients' requests took, from their arrival to their answer.
     pub request: Histogram,
+    /// How long Redis commands took.
+    pub commands: CommandTimes,
+    /// Disk space and keys, which are measured on demand.
+    pub usage: Usage,
     /// Client connections open now.
     pub connections: Gauge,
     /// Client connections accepted.

@@ -156,7 +156,8 @@ pub fn start_opened(
     let Opened { lock, identity, wal, recovered, tables, system_rows, fresh } = opened;
 
     let clock = Clock::new(options.clock);
-    let metrics = Arc::new(Metrics::default());
+    let metrics =
+        Arc::new(Metrics { usage: crate::usage::Usage::of(&options.data), ..Metrics::default() });
     let killed = Arc::new(AtomicBool::new(false));
     let links = Arc::new(Mutex::new(Vec::new()));
     let (reports_in, reports) = mpsc::unbounded_channel();

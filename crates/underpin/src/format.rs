@@ -34,7 +34,7 @@ pub fn run(args: &Args) -> Done {
         return Err(Failed::new(Exit::Conflict, what)
             .help("`underpin server` starts it; if it is damaged: `underpin node rebuild`"));
     }
-    let incarnation = format(&config.data, founding(&config), &Tuning::of(&config).disk)?;
+    let incarnation = format_founder(&config)?;
     put(&format!("formatted {} for {}", config.data.display(), config.node))?;
     put(&format!("  cluster      {}", config.cluster))?;
     put(&format!("  incarnation  {incarnation}"))?;
@@ -60,6 +60,11 @@ fn founding(config: &Config) -> Founding {
 /// Makes the directory of a founding member.
 pub fn format(path: &Path, founding: Founding, disk: &DiskOptions) -> Result<Incarnation, Failed> {
     make(path, founding, disk, true)
+}
+
+/// The same for the node of a configuration.
+pub fn format_founder(config: &Config) -> Result<Incarnation, Failed> {
+    format(&config.data, founding(config), &Tuning::of(config).disk)
 }
 
 /// Makes the directory of a node that had another one before.

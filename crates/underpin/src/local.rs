@@ -141,7 +141,10 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
     let gateways = move |facts: runtime::GatewaySetup| -> Vec<Box<dyn api::Gateway>> {
         let port = |place: usize| facts.clients[place].port();
         other_ports.insert(0, ("zookeeper", port(1)));
+        let metrics = Arc::clone(&facts.metrics);
+        let observe = move |group, us| metrics.commands.observe(group, Duration::from_micros(us));
         let redis = Resp::new(resp::Options {
+            observer: Some(resp::CommandObserver(Arc::new(observe))),
             password: password.clone(),
             policy: policy.clone(),
             value_bytes_max,

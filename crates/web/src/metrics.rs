@@ -9,6 +9,7 @@ use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use runtime::Metrics;
 use runtime::metrics::{BOUNDS_US, Histogram};
+use runtime::usage;
 use std::collections::BTreeMap;
 use std::fmt::{Display, Write};
 use std::sync::Arc;
@@ -32,6 +33,14 @@ pub(crate) async fn all(State(site): State<Arc<Site>>) -> Response {
         );
         if let Some(status) = status {
             page.status(&node, &status);
+            for (bucket, keys) in usage::key_counts(cluster, status.nodes.len() as u32).await {
+                let labels = [("node", &*node), ("bucket", &bucket.0.to_string())];
+                let help = "Keys in a database or bucket of the cluster, counted now and then.";
+                page.gauge("underpin_keys", help, &labels, keys);
+            }
+        }
+        if let Some(space) = usage::disk_space(cluster).await {
+            page.disk_space(&node, space);
         }
     }
     let services = site.service_metrics.text(site.nodes[0].node().0);
@@ -86,17 +95,26 @@ impl Page {
     }
 
     fn histogram(&mut self, name: &'static str, help: &'static str, node: &str, it: &Histogram) {
+        self.labelled_histogram(name, help, &[("node", node)], it);
+    }
+
+    fn labelled_histogram(
+        &mut self,
+        name: &'static str,
+        help: &'static str,
+        labels: &[(&str, &str)],
+        it: &Histogram,
+    ) {
         let out = self.family(name, "histogram", help);
         let counts = it.cumulative();
         let bounds = BOUNDS_US.iter().map(|&us| seconds(us * 1_000)).chain(["+Inf".into()]);
         for (bound, count) in bounds.zip(counts) {
-            let labels = [("node", node), ("le", &*bound)];
+            let labels = [labels, &[("le", &*bound)]].concat();
             Page::sample(out, &format!("{name}_bucket"), &labels, count);
         }
-        let labels = [("node", node)];
         let sum = seconds(it.sum().as_nanos() as u64);
-        Page::sample(out, &format!("{name}_sum"), &labels, sum);
-        Page::sample(out, &format!("{name}_count"), &labels, counts[BOUNDS_US.len()]);
+        Page::sample(out, &format!("{name}_sum"), labels, sum);
+        Page::sample(out, &format!("{name}_count"), labels, counts[BOUNDS_US.len()]);
     }
 
     fn finish(self) -> String {
@@ -117,6 +135,11 @@ impl Page {
         let time = &metrics.request;
         let help = "From a client's request to its answer, waiting for others' writes included.";
         self.histogram("underpin_request_seconds", help, node, time);
+        for (group, time) in metrics.commands.groups() {
+            let help = "How long Redis commands took, by group, without the wait of blocking ones.";
+            let labels = [("node", node), ("group", group.name())];
+            self.labelled_histogram("underpin_command_seconds", help, &labels, time);
+        }
         let turn = &metrics.turn;
         self.histogram("underpin_turn_seconds", "How long turns of the node took.", node, turn);
         let cpu = &metrics.turn_cpu;
@@ -143,6 +166,16 @@ impl Page {
             &[("node", node)],
             metrics.elections_won.get(),
         );
+    }
+
+    fn disk_space(&mut self, node: &str, space: usage::DiskSpace) {
+        for (name, help, bytes) in [
+            ("underpin_disk_used_bytes", "Space that the data directory occupies.", space.used),
+            ("underpin_disk_free_bytes", "Space left on its file system.", space.free),
+            ("underpin_disk_size_bytes", "The size of that file system.", space.size),
+        ] {
+            self.gauge(name, help, &[("node", node)], bytes);
+        }
     }
 
     fn counted_of_clients(&mut self, node: &str, metrics: &Metrics) {

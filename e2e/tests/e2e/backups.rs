@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
-use underpin_e2e::cluster::{Cluster, Servers, leader, ready};
+use underpin_e2e::cluster::{Cluster, Dev, Servers, leader, ready};
 use underpin_e2e::resp::{Conn, Outcome};
 use underpin_e2e::{place, wait};
 
@@ -304,9 +304,11 @@ fn users_and_bucket_numbers_survive_a_restore() {
 
     let mut conn = Conn::open(new.address(0), wait::READY).unwrap();
     conn.accepted(&["FLUSHALL"]);
+    // All `Servers` have the same cluster id, and `dev` draws its own.
+    let other = Dev::start();
     for verb in ["backup", "restore"] {
         let (code, said) =
-            attempt(&new, &format!("{verb} {file} --zookeeper {}", old.zookeeper(0)));
+            attempt(&new, &format!("{verb} {file} --zookeeper {}", other.zookeeper()[0]));
         assert!(code == Some(5) && said.contains("belongs to cluster"), "{verb}: {said}");
     }
     new.tell(0, &["restore", &file]);

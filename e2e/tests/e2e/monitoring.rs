@@ -10,6 +10,7 @@ use std::time::Duration;
 use underpin_e2e::cluster::{Cluster, Servers};
 use underpin_e2e::place::{self, Folder};
 use underpin_e2e::process::Process;
+use underpin_e2e::resp::Conn;
 use underpin_e2e::wait;
 
 /// A server that reads these nodes every second.
@@ -72,7 +73,17 @@ fn prometheus_finds_what_rules_and_dashboard_ask_for() {
     let mut servers = Servers::start(3);
     let nodes: Vec<String> = (0..3).map(|node| servers.http(node).to_string()).collect();
     let rules = packaging("prometheus/underpin.rules.yml");
+    let mut conn = Conn::open(servers.address(0), wait::READY).unwrap();
+    conn.accepted(&["SET", "k", "v"]);
+    for (name, kind) in [("carts", "--leaderless"), ("orders", "--shards=2")] {
+        servers.tell(0, &["bucket", "create", name, kind]);
+        conn.accepted(&["SELECT", name]);
+        ["a", "b", "c"].iter().for_each(|key| drop(conn.accepted(&["SADD", key, "1"])));
+    }
     let prometheus = Prometheus::start(&rules, &nodes);
+    prometheus.finds("count(underpin_keys{node='n1'} == 3) == 2");
+    prometheus.finds("underpin_command_seconds_count{node='n1',group='set'} == 6");
+    prometheus.finds("0 < underpin_disk_used_bytes < underpin_disk_size_bytes");
 
     let dashboard = fs::read_to_string(packaging("grafana/underpin.json")).unwrap();
     let dashboard: Value = serde_json::from_str(&dashboard).unwrap();
@@ -96,9 +107,12 @@ fn prometheus_finds_what_rules_and_dashboard_ask_for() {
         let alerts = prometheus.get("alerts")?["alerts"].as_array()?.clone();
         Some(alerts.iter().map(|alert| alert["labels"].clone()).collect::<Vec<_>>())
     };
-    // The disk of a machine that runs tests may really be slow.
+    // The disk of a machine that runs tests may really be slow or nearly full.
     wait::until("no alert", wait::READY, || {
-        alerts()?.iter().all(|alert| alert["alertname"] == "UnderpinDiskSlow").then_some(())
+        let is_of_disk = |alert: &Value| {
+            alert["alertname"] == "UnderpinDiskSlow" || alert["alertname"] == "UnderpinDiskLow"
+        };
+        alerts()?.iter().all(is_of_disk).then_some(())
     });
     servers.kill(2);
     wait::until("an alert", wait::READY, || {
@@ -108,5 +122,26 @@ fn prometheus_finds_what_rules_and_dashboard_ask_for() {
             .any(|alert| alert["alertname"] == "UnderpinNodeDown" && alert["peer"] == "n3")
             .then_some(())
     });
+    (0..2).for_each(|node| servers.kill(node));
+    wait::until("an alert without any node", wait::READY, || {
+        alerts()?.iter().any(|alert| alert["alertname"] == "UnderpinAllNodesDown").then_some(())
+    });
     println!("{} queries and {} rules find their metrics", queries.len(), rules.len());
+}
+
+#[test]
+fn the_alert_rules_pass_their_unit_tests() {
+    let tests = packaging("prometheus/underpin.rules.test.yml");
+    let output = Command::new("promtool").args(["test", "rules"]).arg(tests).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+}
+
+#[test]
+fn the_systemd_unit_lets_a_node_write_the_audit_log_of_the_secure_example() {
+    let [example, unit] = ["secure.toml", "deb/underpin@.service"]
+        .map(|name| fs::read_to_string(packaging(name)).unwrap());
+    let file = example.lines().find_map(|line| line.strip_prefix("file = \"")).unwrap();
+    // See systemd.exec(5): with ProtectSystem=strict, only such directories are writable.
+    let directory = unit.lines().find_map(|line| line.strip_prefix("LogsDirectory=")).unwrap();
+    assert!(file.starts_with(&format!("/var/log/{directory}/")), "{file}");
 }

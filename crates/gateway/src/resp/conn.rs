@@ -356,6 +356,9 @@ impl Conn {
     fn took(&self, resp: &mut Resp, now: Time, spec: &Spec, (since, words): (Mono, Vec<Bytes>)) {
         let took_us = now.mono.since(since) / 1000;
         resp.latency.note(now, spec, took_us);
+        if let Some(observer) = &resp.options.observer {
+            observer.0(spec.group, took_us);
+        }
         resp.slowlog.note(self, now, spec, words, took_us);
     }
 

@@ -11,8 +11,9 @@ use base::time::SECOND;
 use base::{Bytes, Time};
 use bytes::BytesMut;
 use state::redis::args::is;
-use state::redis::table::FAST;
+use state::redis::table::{FAST, Group};
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 use wire::resp::Out;
 
 /// Samples of an event, as in Redis.
@@ -21,6 +22,16 @@ const SAMPLES_MAX: usize = 160;
 const POWERS: usize = 32;
 /// Characters of a graph's longest bar.
 const BAR_MAX: u64 = 50;
+
+/// Is told the group of each command and how many microseconds it took.
+#[derive(Clone)]
+pub struct CommandObserver(pub Arc<dyn Fn(Group, u64) + Send + Sync>);
+
+impl std::fmt::Debug for CommandObserver {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("CommandObserver")
+    }
+}
 
 /// What was measured, with its settings.
 #[derive(Debug)]

@@ -106,6 +106,8 @@ mod veiled;
 mod walk;
 mod watching;
 
+pub use latency::CommandObserver;
+
 use crate::guard::{Guard, Policy};
 use crate::sampler::Sampler;
 use api::trace::Context;
@@ -163,6 +165,8 @@ pub struct Options {
     pub connections_max: usize,
     /// One request in so many is traced though nobody asked for it. Default: 0, none.
     pub traced_one_in: u64,
+    /// Who is told how long commands take. Default: nobody.
+    pub observer: Option<CommandObserver>,
     /// For RANDOMKEY, and ids of traces.
     pub seed: u64,
 }
@@ -190,6 +194,7 @@ impl Default for Options {
             other_ports: Vec::new(),
             connections_max: 10_000,
             traced_one_in: 0,
+            observer: None,
             seed: 0,
         }
     }

@@ -1,9 +1,9 @@
 //! MariaDB, and MySQL by the same words.
 
-use super::{Answer, Database, Failure, Statements};
+use super::{Answer, Database, Failure, Statements, tls};
 use crate::Error;
 use mysql::prelude::Queryable;
-use mysql::{Conn, Opts, OptsBuilder, Params, Value};
+use mysql::{ClientIdentity, Conn, Opts, OptsBuilder, Params, SslOpts, Value};
 use std::time::Duration;
 
 /// A connection to MariaDB or MySQL.
@@ -18,14 +18,23 @@ const PATIENCE: Duration = Duration::from_secs(5);
 
 impl MariaDb {
     /// A database by its URL: `mysql://user:password@host:3306/database`. It connects when it is used.
+    ///
+    /// For TLS, add `?ssl-mode=REQUIRED`, `ssl-ca=FILE` for a private authority, and `ssl-cert=FILE`
+    /// and `ssl-key=FILE` for a client certificate. The server's certificate is always verified.
     pub fn new(url: &str) -> Result<MariaDb, Error> {
+        let (url, tls) = tls::split(url, ["ssl-mode", "ssl-ca", "ssl-cert", "ssl-key"])?;
         let wrong = |error| {
             let form = "mysql://user:password@host:3306/database";
             Error::Refused(format!("the database's URL: {error}; it has the form {form}"))
         };
-        let options = OptsBuilder::from_opts(Opts::from_url(url).map_err(wrong)?);
+        let options = OptsBuilder::from_opts(Opts::from_url(&url).map_err(wrong)?);
         let options = options.prefer_socket(false).tcp_connect_timeout(Some(PATIENCE));
         let options = options.read_timeout(Some(PATIENCE)).write_timeout(Some(PATIENCE));
+        // Every statement must commit by itself, whatever the server's default is.
+        let options = options.init(vec!["SET autocommit = 1"]).ssl_opts(tls.map(|tls| {
+            let identity = tls.identity.map(|(chain, key)| ClientIdentity::new(chain, key));
+            SslOpts::default().with_root_cert_path(Some(tls.ca)).with_client_identity(identity)
+        }));
         Ok(MariaDb { options: options.into(), connection: None })
     }
 

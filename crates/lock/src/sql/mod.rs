@@ -20,6 +20,8 @@
 mod mariadb;
 #[cfg(feature = "postgres")]
 mod postgres;
+#[cfg(any(feature = "mariadb", feature = "postgres"))]
+mod tls;
 mod version;
 
 #[cfg(feature = "mariadb")]

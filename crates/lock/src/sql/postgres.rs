@@ -1,6 +1,6 @@
 //! PostgreSQL.
 
-use super::{Answer, Database, Failure, Statements};
+use super::{Answer, Database, Failure, Statements, tls};
 use crate::Error;
 use bytes::BytesMut;
 use std::collections::HashMap;
@@ -8,13 +8,16 @@ use std::fmt;
 use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::timeout;
+use tokio_postgres::config::SslMode;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{Format, IsNull, ToSql, Type, to_sql_checked};
 use tokio_postgres::{Client, Config, NoTls, Statement};
+use tokio_postgres_rustls::MakeRustlsConnect;
 
 /// A connection to PostgreSQL.
 pub struct Postgres {
     config: Config,
+    tls: Option<MakeRustlsConnect>,
     /// What drives the connection while it is asked.
     runtime: Runtime,
     connection: Option<(Client, HashMap<String, Statement>)>,
@@ -32,23 +35,28 @@ const PATIENCE: Duration = Duration::from_secs(5);
 impl Postgres {
     /// A database by its URL, or by words: `host=127.0.0.1 user=shop dbname=shop`. It connects when it is
     /// used.
+    ///
+    /// For TLS, add `sslmode=require`, `sslrootcert=FILE` for a private authority, and `sslcert=FILE`
+    /// and `sslkey=FILE` for a client certificate. The server's certificate is always verified.
     pub fn new(place: &str) -> Result<Postgres, Error> {
-        let config: Config = place.parse().map_err(|error| {
+        let (place, tls) = tls::split(place, ["sslmode", "sslrootcert", "sslcert", "sslkey"])?;
+        let mut config: Config = place.parse().map_err(|error| {
             let form = "postgresql://user:password@host:5432/database";
             Error::Refused(format!("the database's URL: {error}; it has the form {form}"))
         })?;
+        config.ssl_mode(if tls.is_some() { SslMode::Require } else { SslMode::Disable });
+        let tls = tls.map(|tls| client::tls_config(&tls.ca, tls.identity.as_ref()));
+        let tls = tls.transpose().map_err(Error::Refused)?.map(MakeRustlsConnect::new);
         let runtime = Builder::new_current_thread().enable_all().build();
         let runtime = runtime.map_err(|error| Error::Refused(error.to_string()))?;
-        Ok(Postgres { config, runtime, connection: None })
+        Ok(Postgres { config, tls, runtime, connection: None })
     }
 
     fn ask(&mut self, statement: &str, values: &[&str]) -> Result<Answer, Failure> {
-        let Postgres { config, runtime, connection } = self;
+        let Postgres { config, tls, runtime, connection } = self;
         let asked = async {
             if connection.as_ref().is_none_or(|(client, _)| client.is_closed()) {
-                let (client, driver) = config.connect(NoTls).await?;
-                // It ends with the client, and says there why it ended before.
-                tokio::spawn(async { drop(driver.await) });
+                let client = connect(config, tls.clone()).await?;
                 *connection = Some((client, HashMap::new()));
             }
             let (client, prepared) = connection.as_mut().expect("it was just made");
@@ -80,6 +88,21 @@ impl Postgres {
             Err(_) => Err(Failure::Lost("no answer in time".into())),
         }
     }
+}
+
+/// The task that drives a connection ends with its client, which also reports its errors.
+async fn connect(
+    config: &Config,
+    tls: Option<MakeRustlsConnect>,
+) -> Result<Client, tokio_postgres::Error> {
+    if let Some(tls) = tls {
+        let (client, driver) = config.connect(tls).await?;
+        tokio::spawn(driver);
+        return Ok(client);
+    }
+    let (client, driver) = config.connect(NoTls).await?;
+    tokio::spawn(driver);
+    Ok(client)
 }
 
 impl Database for Postgres {

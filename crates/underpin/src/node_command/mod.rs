@@ -1,5 +1,6 @@
 //! `underpin node`: machines that come and go, and those that return with another disk.
 
+mod bootstrap;
 mod join;
 mod members;
 mod replace;
@@ -20,6 +21,7 @@ pub enum Verb {
     Token(token::Args),
     /// Make this machine a node of a cluster that runs
     Join(join::Args),
+    Bootstrap(bootstrap::Args),
     /// Take a node's votes and leaderships, so that it can be stopped without harm
     Drain(members::OneArgs),
     /// Let a drained node have votes again
@@ -44,6 +46,7 @@ pub fn run(verb: &Verb) -> Done {
         Verb::List(args) => members::list(args),
         Verb::Token(args) => token::run(args),
         Verb::Join(args) => join::run(args),
+        Verb::Bootstrap(args) => bootstrap::run(args),
         Verb::Drain(args) => members::drain(args),
         Verb::Undrain(args) => members::undrain(args),
         Verb::Zone(args) => members::zone(args),

@@ -85,7 +85,7 @@ impl Expiries {
         let option = |name, from| (from..words.len()).find(|at| is(&words[*at], name));
         let place = |at: usize| u8::try_from(number(at)?).ok();
         let mut time_at = None;
-        match (&name[..], words.get(2)) {
+        match (&name[..], &words.get(2).cloned()) {
             (b"del" | b"unlink", _) => {
                 words[1..].iter().for_each(|key| drop(self.database(database).take(key)));
             }
@@ -105,9 +105,11 @@ impl Expiries {
                     return;
                 };
                 let record = |it: &Bytes| self.record(database, (&key, Some(it)), real_ms, now_ms);
-                if let Some(stored_ms) = words.iter().skip(fields + 2).map(record).max() {
+                let stored_ms = words.iter().skip(fields + 2).map(record).max();
+                if let Some(stored_ms) = stored_ms {
                     words[2] = stored_ms.to_string().into();
                 }
+                return;
             }
             (b"hdel", _) => {
                 let records = self.database(database);

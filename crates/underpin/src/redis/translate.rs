@@ -9,14 +9,6 @@ use super::pieces::Words;
 use base::Bytes;
 use state::redis::args::{integer, is};
 
-/// Acknowledges entries, and deletes those that were pending.
-const ACK_AND_DELETE: &str = "\
-for at = 2, #ARGV do
-  if redis.call('XACK', KEYS[1], ARGV[1], ARGV[at]) == 1 then
-    redis.call('XDEL', KEYS[1], ARGV[at])
-  end
-end";
-
 /// Returns the commands that have the effect of `words`.
 pub fn translate(words: Words, now_ms: u64) -> Vec<Words> {
     let name = words[0].to_ascii_lowercase();
@@ -39,11 +31,6 @@ pub fn translate(words: Words, now_ms: u64) -> Vec<Words> {
         b"hsetex" => set_fields(&words, now_ms),
         b"hgetdel" => words.get(4..).map(|fields| vec![command("HDEL", &words[1..2], fields)]),
         b"xadd" | b"xtrim" => Some(vec![without_stream_options(&words)]),
-        b"xdelex" => ids(&words, 2).map(|ids| vec![command("XDEL", &words[1..2], ids)]),
-        b"xackdel" => ids(&words, 3).map(|ids| {
-            let head = [ACK_AND_DELETE.into(), "1".into(), words[1].clone(), words[2].clone()];
-            vec![command("EVAL", &head, ids)]
-        }),
         _ => None,
     };
     translated.unwrap_or_else(|| vec![words])
@@ -140,12 +127,6 @@ fn without_stream_options(words: &[Bytes]) -> Words {
     kept
 }
 
-/// The ids in `[KEEPREF] IDS count id …`, which begins at `from`.
-fn ids(words: &[Bytes], from: usize) -> Option<&[Bytes]> {
-    let at = from + usize::from(is(words.get(from)?, "keepref"));
-    words.get(at + 2..).filter(|_| is(&words[at], "ids"))
-}
-
 #[cfg(test)]
 pub mod tests {
     use super::*;
@@ -177,8 +158,6 @@ pub mod tests {
             ("HSETEX h FIELDS", "HSETEX h FIELDS"),
             ("HGETDEL h FIELDS 2 f g", "HDEL h f g"),
             ("XADD x KEEPREF MAXLEN = 5 IDMP p i 1-1 idmp 1", "XADD x MAXLEN = 5 1-1 idmp 1"),
-            ("XDELEX x KEEPREF IDS 1 1-1", "XDEL x 1-1"),
-            ("XDELEX x ACKED IDS 1 1-1", "XDELEX x ACKED IDS 1 1-1"),
         ] {
             let lines: Vec<String> = translate(words(replicated), 5_000).iter().map(line).collect();
             assert_eq!(lines.join("; "), expected);

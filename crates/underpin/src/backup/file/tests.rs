@@ -105,6 +105,6 @@ fn no_damage_goes_unnoticed() {
         damaged[cut] ^= 1 << random.below(8);
         assert!(read(&damaged).is_err(), "a bit at {cut}");
     }
-    assert!(read(b"UNDERPIN BACKUP 4\n").unwrap_err().contains("format 4"));
+    assert!(read(b"UNDERPIN BACKUP 5\n").unwrap_err().contains("format 5"));
     assert!(read(b"{\"key\":\"a\",\"value\":\"1\"}\n").unwrap_err().contains("no backup"));
 }

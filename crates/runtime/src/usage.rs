@@ -1,0 +1,137 @@
+//! Measures disk space and counts keys when metrics are scraped.
+//!
+//! Counting keys walks over them. A count is therefore reused for a while, and the longer it took,
+//! the longer: all nodes together spend at most about 1 % of the time on it.
+
+use crate::Cluster;
+use api::copies::Ask;
+use api::{Call, Consistency, Reply};
+use state::copies::is_leaderless;
+use state::kv::scan::{Walk, WalkReply, WalkRequest};
+use state::kv::sharded::is_system;
+use state::kv::{Answer, BUCKETS, Bucket, Outcome};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard};
+use std::time::{Duration, Instant};
+
+/// A count of keys is reused for at least this long.
+const REUSE_MIN: Duration = Duration::from_secs(10);
+/// How long a scrape waits for a new count before it takes the previous one.
+const SCRAPE_WAIT: Duration = Duration::from_millis(500);
+/// How long counting one bucket may take.
+const COUNT_MAX: Duration = Duration::from_secs(60);
+
+/// What a node needs to measure its usage.
+#[derive(Debug, Default)]
+pub struct Usage {
+    directory: PathBuf,
+    keys: Mutex<KeyCounts>,
+}
+
+#[derive(Debug, Default)]
+struct KeyCounts {
+    by_bucket: Vec<(Bucket, u64)>,
+    is_counting: bool,
+    reuse_until: Option<Instant>,
+}
+
+/// Disk space in bytes.
+#[derive(Clone, Copy, Debug)]
+pub struct DiskSpace {
+    /// What the data directory occupies.
+    pub used: u64,
+    /// What the node may still use on its file system.
+    pub free: u64,
+    /// The size of that file system.
+    pub size: u64,
+}
+
+impl Usage {
+    pub(crate) fn of(directory: &Path) -> Usage {
+        Usage { directory: directory.to_owned(), keys: Mutex::default() }
+    }
+
+    fn keys(&self) -> MutexGuard<'_, KeyCounts> {
+        self.keys.lock().expect("nobody panics with it")
+    }
+}
+
+/// Measures the node's disk space on a thread that may block.
+pub async fn disk_space(cluster: &Cluster) -> Option<DiskSpace> {
+    let directory = cluster.metrics().usage.directory.clone();
+    let measure = move || {
+        let system = rustix::fs::statvfs(&directory).ok()?;
+        let [free, size] = [system.f_bavail, system.f_blocks].map(|it| it * system.f_frsize);
+        Some(DiskSpace { used: bytes_below(&directory), free, size })
+    };
+    tokio::task::spawn_blocking(measure).await.ok()?
+}
+
+/// Files that are deleted during the walk are left out.
+fn bytes_below(directory: &Path) -> u64 {
+    let bytes = |entry: std::fs::DirEntry| {
+        let facts = entry.metadata().ok()?;
+        Some(if facts.is_dir() { bytes_below(&entry.path()) } else { facts.blocks() * 512 })
+    };
+    directory.read_dir().into_iter().flatten().flatten().filter_map(bytes).sum()
+}
+
+/// A recent count of the keys in each database and bucket of a cluster with so many nodes.
+pub async fn key_counts(cluster: &Cluster, nodes: u32) -> Vec<(Bucket, u64)> {
+    let usage = &cluster.metrics().usage;
+    let starts = {
+        let mut keys = usage.keys();
+        let is_stale = keys.reuse_until.is_none_or(|until| until <= Instant::now());
+        is_stale && !std::mem::replace(&mut keys.is_counting, true)
+    };
+    if starts {
+        drop(
+            tokio::time::timeout(SCRAPE_WAIT, tokio::spawn(recount(cluster.clone(), nodes))).await,
+        );
+    }
+    usage.keys().by_bucket.clone()
+}
+
+async fn recount(cluster: Cluster, nodes: u32) {
+    let started = Instant::now();
+    let mut by_bucket = Vec::new();
+    let mut took = Duration::ZERO;
+    for bucket in buckets(&cluster).await {
+        let asked = Instant::now();
+        // The time spent waiting for a lost quorum is no work, and does not delay the next count.
+        let Some(count) = count(&cluster, bucket).await else { continue };
+        took += asked.elapsed();
+        by_bucket.push((bucket, count));
+    }
+    let reuse_until = Some(started + REUSE_MIN.max(took * 100 * nodes));
+    *cluster.metrics().usage.keys() = KeyCounts { by_bucket, is_counting: false, reuse_until };
+}
+
+/// The databases and the buckets that users have created.
+async fn buckets(cluster: &Cluster) -> Vec<Bucket> {
+    let listed = cluster.call(Call::Copies(Box::new(Ask::List)), Consistency::Eventual, COUNT_MAX);
+    let Ok(Reply::Kv(Outcome::Answers(answers))) = listed.await else { return Vec::new() };
+    let Some(Answer::List(all)) = answers.first() else { return Vec::new() };
+    let number = |bucket: &Answer| {
+        let Answer::Map(fields) = bucket else { return None };
+        fields.chunks_exact(2).find_map(|field| match field {
+            [Answer::Bytes(name), Answer::Integer(it)] if name == "number" => (*it).try_into().ok(),
+            _ => None,
+        })
+    };
+    let numbers = (0..BUCKETS).chain(all.iter().filter_map(number));
+    numbers.map(Bucket).filter(|bucket| !is_system(*bucket)).collect()
+}
+
+async fn count(cluster: &Cluster, bucket: Bucket) -> Option<u64> {
+    let request = WalkRequest { bucket, walk: Walk::Count };
+    let call = match is_leaderless(bucket) {
+        true => Call::Copies(Box::new(Ask::Walk(request))),
+        false => Call::Walk(request),
+    };
+    match cluster.call(call, Consistency::Eventual, COUNT_MAX).await {
+        Ok(Reply::Walk(WalkReply::Count(count))) => Some(count),
+        _ => None,
+    }
+}

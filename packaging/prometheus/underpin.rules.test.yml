@@ -1,0 +1,41 @@
+# promtool test rules underpin.rules.test.yml
+rule_files: [underpin.rules.yml]
+evaluation_interval: 15s
+tests:
+  - name: one node goes down, then the other
+    interval: 1m
+    input_series:
+      - { series: 'underpin_up{job="db", instance="db1:7480", node="n1"}', values: 1 1 stale }
+      - { series: 'underpin_up{job="db", instance="db2:7480", node="n2"}', values: 1 1 1 1 stale }
+      - { series: 'up{job="db", instance="db1:7480"}', values: 1 1 0x10 }
+      - { series: 'up{job="db", instance="db2:7480"}', values: 1 1 1 1 0x8 }
+      - { series: 'up{job="web", instance="web1:80"}', values: 0x12 }
+    alert_rule_test:
+      - { eval_time: 3m30s, alertname: UnderpinAllNodesDown, exp_alerts: [] }
+      - eval_time: 3m30s
+        alertname: UnderpinUnreachable
+        exp_alerts:
+          - exp_labels: { severity: warning, job: db, instance: "db1:7480" }
+            exp_annotations: { summary: "Prometheus cannot scrape the node at db1:7480" }
+      - eval_time: 5m
+        alertname: UnderpinAllNodesDown
+        exp_alerts:
+          - exp_labels: { severity: critical }
+            exp_annotations:
+              summary: "No Underpin node answers"
+              description: "All nodes are down, or Prometheus cannot reach any of them."
+  - name: one disk is nearly full
+    interval: 1m
+    input_series:
+      - { series: 'underpin_disk_free_bytes{node="n1"}', values: 5x10 }
+      - { series: 'underpin_disk_size_bytes{node="n1"}', values: 100x10 }
+      - { series: 'underpin_disk_free_bytes{node="n2"}', values: 50x10 }
+      - { series: 'underpin_disk_size_bytes{node="n2"}', values: 100x10 }
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: UnderpinDiskLow
+        exp_alerts:
+          - exp_labels: { severity: warning, node: n1 }
+            exp_annotations:
+              summary: "Less than 10 % of the disk of n1 is free"
+              description: "The node refuses writes when the disk is full. Delete keys or enlarge the disk."
