@@ -49,7 +49,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
         "underpin",
         &[
             "base", "storage", "wire", "state", "api", "node", "gateway", "runtime", "web",
-            "client", "sim", "balance", "layer", "handle", "adapter", "kit", "lab",
+            "client", "sim", "balance", "layer", "handle", "adapter", "kit", "lab", "rpc",
         ],
     ),
     // Bodies that feed bytes to every parser.
