@@ -49,6 +49,7 @@ pub mod place;
 pub mod process;
 pub mod redis;
 pub mod resp;
+pub mod rpc;
 pub mod same;
 pub mod suite;
 pub mod terminal;

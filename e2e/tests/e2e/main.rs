@@ -39,6 +39,7 @@ mod page;
 mod peer_tls;
 mod recover;
 mod redis_py;
+mod rpc;
 mod sdk;
 mod serial;
 mod sessions;
