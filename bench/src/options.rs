@@ -28,7 +28,7 @@ with every one of the numbers in the lists. Results go to bench/results/NAME/.
 
   --peers LIST        of redis, redis-everysec, etcd, zookeeper, nats, nats-always, echo; or none
                                                                         [redis]
-  --suite NAME        goals, tree, ycsb or curves: cases of that name, instead of those below
+  --suite NAME        goals, tree, grpc, ycsb or curves: cases of that name, instead of those below
   --parts LIST        of a suite only these: speed, memory, connections, values, tree     [all]
   --workloads LIST    of set, get, mixed (half each), mostly-get (one set in ten), create, ycsb-a
                       to ycsb-f, and of Underpin alone id and ids (a thousand at once)
@@ -235,11 +235,12 @@ impl Draft {
             Some("ycsb") => plan::ycsb(&subjects, self.rounds, &base),
             Some("curves") => plan::curves(&subjects, self.rounds),
             Some("tree") => plan::tree(self.rounds),
+            Some("grpc") => plan::grpc(self.rounds, &base),
             Some("goals") => {
                 plan::goals(env::var_os("UNDERPIN_NATS_SERVER").is_some(), self.rounds)
             }
             Some(other) => {
-                return Err(format!("--suite {other}: goals, tree, ycsb or curves"));
+                return Err(format!("--suite {other}: goals, tree, grpc, ycsb or curves"));
             }
         };
         let names: Vec<String> = parts.iter().map(|part| part.name.clone()).collect();

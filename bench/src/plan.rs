@@ -114,6 +114,12 @@ pub fn tree(rounds: usize) -> Vec<Part> {
     ]
 }
 
+/// Put and Get through gRPC, beside the same calls to etcd.
+pub fn grpc(rounds: usize, base: &Case) -> Vec<Part> {
+    let cases = [Workload::Set, Workload::Get].map(|workload| Case { workload, ..base.clone() });
+    vec![Part::new("grpc", &[Subject::UnderpinGrpc, Subject::Etcd], cases.to_vec(), rounds)]
+}
+
 /// What [`crate::verdict`] judges by, but for recovery, which has a benchmark of its own.
 pub fn goals(newer_nats: bool, rounds: usize) -> Vec<Part> {
     let base = Case::default();
@@ -155,7 +161,7 @@ fn asked_for(subject: Subject, case: &Case) -> bool {
     match subject {
         Subject::Underpin => true,
         Subject::Redis | Subject::RedisEverysec | Subject::Echo => !open,
-        Subject::Etcd => !piped,
+        Subject::Etcd | Subject::UnderpinGrpc => !piped,
         Subject::ZooKeeper | Subject::UnderpinTree => !piped && case.workload == Workload::Set,
         Subject::Nats | Subject::NatsAlways => !piped && !open,
     }

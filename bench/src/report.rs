@@ -97,8 +97,11 @@ fn page(name: &str, results: &Results, verdicts: &[Verdict]) -> String {
 
 /// Which of ours the others are compared with.
 fn ours(turns: &[Turn]) -> Subject {
-    let first = |turn: &Turn| turn.subject == Subject::Underpin;
-    if turns.iter().any(first) { Subject::Underpin } else { Subject::UnderpinTree }
+    let measured = |subject: &Subject| turns.iter().any(|turn| turn.subject == *subject);
+    [Subject::Underpin, Subject::UnderpinGrpc]
+        .into_iter()
+        .find(measured)
+        .unwrap_or(Subject::UnderpinTree)
 }
 
 /// Where Underpin's CPU goes.

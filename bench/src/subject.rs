@@ -11,6 +11,7 @@ use std::net::SocketAddr;
 use underpin_e2e::cluster::{self, Cluster, Servers};
 use underpin_e2e::place;
 use underpin_e2e::redis::Redis;
+use underpin_e2e::rpc::RpcServers;
 
 /// A kind of server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -19,6 +20,8 @@ pub enum Subject {
     Underpin,
     /// The same servers, asked for nodes of their tree by ZooKeeper's protocol.
     UnderpinTree,
+    /// The same servers through their gRPC API.
+    UnderpinGrpc,
     /// One Redis that syncs before it acknowledges.
     Redis,
     /// One Redis that syncs every second: weaker.
@@ -37,9 +40,10 @@ pub enum Subject {
 
 impl Subject {
     /// All of them.
-    pub const ALL: [Subject; 9] = [
+    pub const ALL: [Subject; 10] = [
         Subject::Underpin,
         Subject::UnderpinTree,
+        Subject::UnderpinGrpc,
         Subject::Redis,
         Subject::RedisEverysec,
         Subject::Etcd,
@@ -54,6 +58,7 @@ impl Subject {
         match self {
             Subject::Underpin => "underpin",
             Subject::UnderpinTree => "underpin-tree",
+            Subject::UnderpinGrpc => "underpin-grpc",
             Subject::Redis => "redis",
             Subject::RedisEverysec => "redis-everysec",
             Subject::Etcd => "etcd",
@@ -87,6 +92,7 @@ impl Subject {
             Subject::UnderpinTree => {
                 "the same servers by ZooKeeper's protocol; reads as ZooKeeper's".into()
             }
+            Subject::UnderpinGrpc => format!("{}; through gRPC", Subject::Underpin.description()),
             Subject::Redis => format!(
                 "{}, 1 server, appendonly yes, appendfsync always, save \"\": a write is synced \
                  before it is acknowledged, and replicated to nobody",
@@ -134,6 +140,7 @@ impl Subject {
                 Protocol::Resp
             }
             Subject::Etcd => Protocol::Etcd,
+            Subject::UnderpinGrpc => Protocol::Grpc,
             Subject::ZooKeeper | Subject::UnderpinTree => Protocol::ZooKeeper,
             Subject::Nats | Subject::NatsAlways => Protocol::Nats,
         }
@@ -149,7 +156,7 @@ impl Subject {
         }
         match self {
             Subject::Etcd => true,
-            Subject::Underpin | Subject::Redis | Subject::RedisEverysec => {
+            Subject::Underpin | Subject::UnderpinGrpc | Subject::Redis | Subject::RedisEverysec => {
                 workload != Workload::YcsbE
             }
             Subject::ZooKeeper | Subject::UnderpinTree => !workload.is_ycsb(),
@@ -172,6 +179,10 @@ impl Subject {
         match self {
             Subject::Underpin => Running::Underpin(Servers::start(3)),
             Subject::UnderpinTree => Running::UnderpinTree(Servers::start(3)),
+            Subject::UnderpinGrpc => {
+                let RpcServers { servers, grpc, .. } = RpcServers::start(3);
+                Running::UnderpinGrpc(servers, grpc)
+            }
             Subject::Redis => redis("always"),
             Subject::RedisEverysec => redis("everysec"),
             Subject::Etcd => Running::Etcd(Etcd::start(&[])),
@@ -189,6 +200,8 @@ pub enum Running {
     Underpin(Servers),
     /// The same, by their other ports.
     UnderpinTree(Servers),
+    /// The same, with their gRPC addresses.
+    UnderpinGrpc(Servers, Vec<SocketAddr>),
     /// One.
     Redis(Redis),
     /// Three servers.
@@ -215,6 +228,7 @@ impl Running {
         match self {
             Running::Underpin(servers) => servers.addresses(),
             Running::UnderpinTree(servers) => (0..3).map(|node| servers.zookeeper(node)).collect(),
+            Running::UnderpinGrpc(_, addresses) => addresses.clone(),
             Running::Redis(redis) => vec![redis.address],
             Running::Etcd(etcd) => etcd.addresses(),
             Running::ZooKeeper(zookeeper) => zookeeper.addresses(),
@@ -226,7 +240,9 @@ impl Running {
     /// Its processes.
     pub fn processes(&self) -> Vec<u32> {
         match self {
-            Running::Underpin(servers) | Running::UnderpinTree(servers) => {
+            Running::Underpin(servers)
+            | Running::UnderpinTree(servers)
+            | Running::UnderpinGrpc(servers, _) => {
                 (0..3).filter_map(|node| Some(servers.process(node)?.id())).collect()
             }
             Running::Redis(redis) => vec![redis.process.id()],
@@ -240,7 +256,9 @@ impl Running {
     /// `kill -9` of one of its servers.
     pub fn kill(&mut self, node: usize) {
         match self {
-            Running::Underpin(servers) | Running::UnderpinTree(servers) => servers.kill(node),
+            Running::Underpin(servers)
+            | Running::UnderpinTree(servers)
+            | Running::UnderpinGrpc(servers, _) => servers.kill(node),
             Running::Etcd(etcd) => etcd.kill(node),
             Running::ZooKeeper(zookeeper) => zookeeper.kill(node),
             Running::Redis(_) | Running::Nats(_) | Running::Echo(_) => {
@@ -252,7 +270,9 @@ impl Running {
     /// Starts a killed server again and waits until all serve.
     pub fn restart(&mut self, node: usize) {
         match self {
-            Running::Underpin(servers) | Running::UnderpinTree(servers) => {
+            Running::Underpin(servers)
+            | Running::UnderpinTree(servers)
+            | Running::UnderpinGrpc(servers, _) => {
                 Cluster::start(servers, node);
                 cluster::ready(servers);
             }
@@ -267,7 +287,9 @@ impl Running {
     /// Which of its addresses is the leader's.
     pub fn leader(&self) -> usize {
         match self {
-            Running::Underpin(servers) => cluster::leader(servers),
+            Running::Underpin(servers) | Running::UnderpinGrpc(servers, _) => {
+                cluster::leader(servers)
+            }
             Running::UnderpinTree(servers) => cluster::leader_of(servers, "tree"),
             Running::Etcd(etcd) => etcd.leader(),
             Running::ZooKeeper(zookeeper) => zookeeper.leader(),

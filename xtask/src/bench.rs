@@ -55,6 +55,7 @@ fn peers<'a>(words: &[&'a str]) -> Vec<&'a str> {
     let usual = match words.first() {
         _ if words.contains(&"--help") => "",
         Some(&"kv") if value("--suite") == Some("goals") => "redis,etcd,zookeeper,nats",
+        Some(&"kv") if value("--suite") == Some("grpc") => "etcd",
         Some(&"kv") => value("--peers").unwrap_or("redis"),
         Some(&("tree" | "recipes")) => "zookeeper",
         Some(&"recovery") => value("--peers").unwrap_or("etcd,zookeeper"),

@@ -10,10 +10,10 @@
 //! | [`resp`] | Underpin, Redis, the echo floor | by hand |
 //! | [`zookeeper`] | ZooKeeper | by hand: four requests of a plain format |
 //! | [`nats`] | NATS | by hand: lines of text. The crate for it brings about sixty others, and a task per connection |
-//! | [`etcd`] | etcd | HTTP/2 by the `h2` crate, driven without its sockets; messages of two fields by hand |
+//! | [`grpc`] | etcd, Underpin | HTTP/2 by the `h2` crate, driven without its sockets; messages of two fields by hand |
 
 pub mod blocking;
-pub mod etcd;
+pub mod grpc;
 pub mod nats;
 pub mod resp;
 pub mod zookeeper;
@@ -70,6 +70,8 @@ pub enum Protocol {
     Nats,
     /// etcd's third.
     Etcd,
+    /// Underpin's gRPC API.
+    Grpc,
 }
 
 impl Protocol {
@@ -80,7 +82,8 @@ impl Protocol {
             Protocol::RespAfter(first) => Box::new(resp::Resp::after(first)),
             Protocol::ZooKeeper => Box::new(zookeeper::ZooKeeper::default()),
             Protocol::Nats => Box::new(nats::Nats::default()),
-            Protocol::Etcd => Box::new(etcd::Etcd::default()),
+            Protocol::Etcd => Box::new(grpc::Grpc::new(grpc::Api::Etcd)),
+            Protocol::Grpc => Box::new(grpc::Grpc::new(grpc::Api::Underpin)),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! etcd's third protocol: gRPC over HTTP/2, as far as Put and Range go.
+//! gRPC over HTTP/2: etcd's Put and Range, and Underpin's Put and Get.
 //!
 //! HTTP/2 is the `h2` crate's. It wants a socket and a runtime and gets neither: its bytes go through
 //! a [`Pipe`] in memory, and whoever brings bytes polls it, so that it runs in the generator's loop
@@ -6,7 +6,7 @@
 //! of a message (a flag and a length) and the status behind it; messages have two or three fields
 //! each and are written by hand (`etcdserverpb.KV`, rpc.proto).
 //!
-//! Ranges are linearizable, etcd's default.
+//! Reads are linearizable, which is the default of both.
 
 use super::{Answer, Wire, strange, unsupported};
 use crate::op::{Op, write_key};
@@ -22,9 +22,20 @@ use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
+/// Whose service is called.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Api {
+    /// `etcdserverpb.KV`.
+    #[default]
+    Etcd,
+    /// `underpin.v1.Underpin`.
+    Underpin,
+}
+
 /// One connection.
 #[derive(Default)]
-pub struct Etcd {
+pub struct Grpc {
+    api: Api,
     pipe: Pipe,
     open: Option<(SendRequest<Bytes>, Connection<Pipe, Bytes>)>,
     streams: Vec<Stream>,
@@ -33,12 +44,13 @@ pub struct Etcd {
 /// A request and what has come of its answer.
 struct Stream {
     ticket: u32,
-    reads: bool,
+    /// For a read: the field of the response that holds what was found.
+    rows_field: Option<u64>,
     response: Result<RecvStream, ResponseFuture>,
     body: BytesMut,
 }
 
-impl Wire for Etcd {
+impl Wire for Grpc {
     fn open(&mut self, out: &mut Vec<u8>) -> io::Result<()> {
         let builder = client::Builder::new();
         let mut handshake = Box::pin(builder.handshake(self.pipe.clone()));
@@ -55,7 +67,10 @@ impl Wire for Etcd {
     }
 
     fn request(&mut self, ticket: u32, op: Op, value: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
-        let (method, body) = message(op, value)?;
+        let ((method, body), rows_field) = match self.api {
+            Api::Etcd => (message(op, value)?, 2),
+            Api::Underpin => (underpin_message(op, value)?, 1),
+        };
         let (sender, connection) = self.open.as_mut().ok_or_else(|| strange("not open"))?;
         let request = Request::post(method)
             .header("content-type", "application/grpc")
@@ -72,8 +87,13 @@ impl Wire for Etcd {
         let (response, mut stream) =
             sender.send_request(request, false).map_err(io::Error::other)?;
         stream.send_data(body, true).map_err(io::Error::other)?;
-        let reads = matches!(op, Op::Get(_) | Op::Scan(..));
-        self.streams.push(Stream { ticket, reads, response: Err(response), body: BytesMut::new() });
+        let rows_field = matches!(op, Op::Get(_) | Op::Scan(..)).then_some(rows_field);
+        self.streams.push(Stream {
+            ticket,
+            rows_field,
+            response: Err(response),
+            body: BytesMut::new(),
+        });
         self.turn(out, &mut vec![])
     }
 
@@ -89,7 +109,12 @@ impl Wire for Etcd {
     }
 }
 
-impl Etcd {
+impl Grpc {
+    /// A connection to this service.
+    pub fn new(api: Api) -> Grpc {
+        Grpc { api, ..Grpc::default() }
+    }
+
     /// Lets the connection and its streams go on as far as they get.
     fn turn(&mut self, out: &mut Vec<u8>, answers: &mut Vec<(u32, Answer)>) -> io::Result<()> {
         let Some((_, connection)) = &mut self.open else { return Ok(()) };
@@ -159,7 +184,8 @@ impl Stream {
             Poll::Ready(Err(error)) => Poll::Ready(Err(io::Error::other(error))),
             Poll::Ready(Ok(trailers)) => {
                 let answer = trailers.as_ref().and_then(status).unwrap_or(Answer::Failed);
-                let empty = self.reads && answer == Answer::Fine && !has_rows(&self.body);
+                let empty = answer == Answer::Fine
+                    && self.rows_field.is_some_and(|field| !has_field(&self.body, field));
                 Poll::Ready(Ok(if empty { Answer::Missing } else { answer }))
             }
         }
@@ -220,6 +246,26 @@ fn message(op: Op, value: &[u8]) -> io::Result<(&'static str, Bytes)> {
     Ok((method, frame.into()))
 }
 
+/// The same for Underpin's API.
+fn underpin_message(op: Op, value: &[u8]) -> io::Result<(&'static str, Bytes)> {
+    let (method, key, value) = match op {
+        Op::Create(key) | Op::Set(key) => {
+            ("http://bench/underpin.v1.Underpin/Put", key, Some(value))
+        }
+        Op::Get(key) => ("http://bench/underpin.v1.Underpin/Get", key, None),
+        Op::Scan(..) | Op::GetThenSet(_) | Op::Ids(_) => return Err(unsupported(op)),
+    };
+    let (mut name, mut frame) = (Vec::with_capacity(16), vec![0; 5]);
+    write_key(&mut name, key);
+    field(&mut frame, 2, &name);
+    if let Some(value) = value {
+        field(&mut frame, 3, value);
+    }
+    let length = (frame.len() - 5) as u32;
+    frame[1..5].copy_from_slice(&length.to_be_bytes());
+    Ok((method, frame.into()))
+}
+
 /// A field of bytes, as protobuf writes it.
 fn field(out: &mut Vec<u8>, tag: u8, bytes: &[u8]) {
     out.push(tag << 3 | 2);
@@ -236,8 +282,8 @@ fn number(out: &mut Vec<u8>, mut number: u64) {
     out.push(number as u8);
 }
 
-/// Whether a `RangeResponse` in its frame has a row: field 2, `kvs`.
-fn has_rows(frame: &[u8]) -> bool {
+/// Whether the message in a frame has the field with this number.
+fn has_field(frame: &[u8], number: u64) -> bool {
     let mut rest = frame.get(5..).unwrap_or_default();
     while let Some(tag) = read_number(&mut rest) {
         let length = match tag & 7 {
@@ -246,7 +292,7 @@ fn has_rows(frame: &[u8]) -> bool {
             _ => None,
         };
         match length.and_then(|length| rest.get(length as usize..)) {
-            Some(_) if tag >> 3 == 2 => return true,
+            Some(_) if tag >> 3 == number => return true,
             Some(next) => rest = next,
             None => return false,
         }
@@ -337,6 +383,7 @@ mod tests {
         let none = [&[0; 5][..], header].concat();
         let some = [&none[..], b"\x12\x02\x0a\x00\x20\x01"].concat();
         let half = [&none[..], b"\x12\x7f\x0a"].concat();
+        let has_rows = |frame: &[u8]| has_field(frame, 2);
         assert!(!has_rows(&none) && has_rows(&some) && !has_rows(&half) && !has_rows(b""));
     }
 
@@ -348,7 +395,7 @@ mod tests {
     }
 
     impl Server {
-        fn of(client: &mut Etcd) -> Server {
+        fn of(client: &mut Grpc) -> Server {
             let (pipe, mut hello) = (Pipe::default(), vec![]);
             client.open(&mut hello).unwrap();
             let mut handshake = Box::pin(h2::server::handshake(pipe.clone()));
@@ -402,7 +449,7 @@ mod tests {
 
     #[test]
     fn requests_are_answered_in_whatever_order() {
-        let mut client = Etcd::default();
+        let mut client = Grpc::new(Api::Etcd);
         let mut server = Server::of(&mut client);
         let mut out = vec![];
         for (ticket, op) in [Op::Set(5), Op::Get(1), Op::Get(2), Op::Get(9)].into_iter().enumerate()
@@ -425,7 +472,7 @@ mod tests {
 
     #[test]
     fn an_answer_larger_than_a_window_comes_whole() {
-        let mut client = Etcd::default();
+        let mut client = Grpc::new(Api::Etcd);
         let mut server = Server::of(&mut client);
         let (mut out, mut answers, mut exchanges) = (vec![], vec![], 0);
         client.request(7, Op::Get(8), b"", &mut out).unwrap();
@@ -442,7 +489,7 @@ mod tests {
 
     #[test]
     fn nonsense_is_an_error() {
-        let mut client = Etcd::default();
+        let mut client = Grpc::new(Api::Etcd);
         client.open(&mut vec![]).unwrap();
         assert!(client.receive(&[b'x'; 64], &mut vec![], &mut vec![]).is_err());
     }
