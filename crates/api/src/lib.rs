@@ -12,6 +12,7 @@
 
 pub mod channel;
 pub mod copies;
+pub mod failover;
 pub mod recover;
 pub mod trace;
 pub mod tree;
@@ -147,6 +148,8 @@ pub enum Call {
         /// The shard.
         shard: ShardId,
     },
+    /// The outcome of a forwarded write; no gateway makes this request.
+    Inquiry(Box<failover::Inquiry>),
     /// A shard's part in a transaction over several; no gateway makes this request.
     Leg {
         /// The shard.
@@ -200,6 +203,8 @@ pub enum Reply {
     Channel(Box<channel::Reply>),
     /// Of [`Call::Token`].
     Token(Bytes),
+    /// For the node that forwarded a request; no gateway receives it.
+    Notice(failover::Notice),
 }
 
 /// About how many bytes an answer takes while it waits for a client or for a link.

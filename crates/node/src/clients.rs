@@ -19,10 +19,12 @@
 //! But a split changes which shard has a key: a request goes by new routes only when those before it that went by
 //! older ones are answered.
 
+use crate::failover::{Attempt, Retention};
 use crate::levels::Seen;
 use crate::node::{reads_only, sleeps};
 use api::{Call, Request};
-use base::{ConnId, Failure, Mono, NodeId, NotDone, ShardId, Stamp};
+use base::{Bytes, ConnId, Failure, Mono, NodeId, NotDone, ShardId, Stamp, Term};
+use state::kv::Wait;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// Where a request in flight is.
@@ -81,6 +83,36 @@ struct InFlight {
     begun: bool,
     /// By which routes its shard was chosen, if that may be split.
     routed: Option<u64>,
+    /// The newest attempt to forward it with a receipt, and the term of the leader it went to.
+    attempt: Option<(Attempt, Term)>,
+    /// Whether the answer to that attempt may have been lost.
+    in_doubt: bool,
+}
+
+impl InFlight {
+    fn new(request: &Request) -> InFlight {
+        InFlight {
+            seq: request.seq,
+            deadline: request.deadline,
+            writes: !reads_only(&request.call),
+            place: Place::Here,
+            sent: None,
+            begun: false,
+            routed: None,
+            attempt: None,
+            in_doubt: false,
+        }
+    }
+}
+
+/// A forwarded write that has a receipt if it is executed.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Forwarding {
+    pub shard: ShardId,
+    pub term: Term,
+    pub attempt: Attempt,
+    /// When it was sent.
+    pub since: Mono,
 }
 
 #[derive(Debug, Default)]
@@ -162,10 +194,7 @@ impl Clients {
 
     /// A request of this node itself is under way, on a connection of its own.
     pub fn begin(&mut self, request: &Request) {
-        let (seq, deadline, writes) = (request.seq, request.deadline, !reads_only(&request.call));
-        let (place, sent, begun) = (Place::Here, None, false);
-        let flight = InFlight { seq, deadline, writes, place, sent, begun, routed: None };
-        let client = Client { in_flight: [flight].into(), ..Client::default() };
+        let client = Client { in_flight: [InFlight::new(request)].into(), ..Client::default() };
         self.clients.insert(request.conn, client);
         self.waiting += 1;
     }
@@ -204,20 +233,10 @@ impl Clients {
         let client = self.clients.get_mut(&conn).expect("a ready connection is known");
         let taken = client.queue.len().min(most);
         for request in client.queue.drain(..taken) {
-            let (seq, deadline) = (request.seq, request.deadline);
+            let seq = request.seq;
             let newest = client.in_flight.back().map(|flight| flight.seq);
             assert!(newest < Some(seq), "{conn} used request number {seq} after {newest:?}");
-            let (writes, place) = (!reads_only(&request.call), Place::Here);
-            let (sent, begun) = (None, false);
-            client.in_flight.push_back(InFlight {
-                seq,
-                deadline,
-                writes,
-                place,
-                sent,
-                begun,
-                routed: None,
-            });
+            client.in_flight.push_back(InFlight::new(&request));
             out.push(request);
         }
         if !client.queue.is_empty() {
@@ -236,6 +255,52 @@ impl Clients {
         if let Some(flight) = self.in_flight(request.conn, request.seq) {
             flight.place = place;
             flight.sent = Some(Box::new(request.clone()));
+            flight.in_doubt = false;
+        }
+    }
+
+    /// Returns the number under which a request is forwarded now.
+    pub fn next_attempt(
+        &mut self,
+        conn: ConnId,
+        seq: u64,
+        term: Term,
+        retention: Option<Retention>,
+    ) -> u64 {
+        let Some(retention) = retention else { return seq };
+        let Some(flight) = self.in_flight(conn, seq) else { return seq };
+        let attempt = Attempt::after(flight.attempt.map(|(last, _)| last), seq, retention);
+        flight.attempt = attempt.map(|attempt| (attempt, term));
+        attempt.map_or(seq, Attempt::to_wire)
+    }
+
+    /// How a write was forwarded, if it is at another node and gets a receipt.
+    pub fn forwarding(&self, conn: ConnId, seq: u64) -> Option<Forwarding> {
+        let client = self.clients.get(&conn)?;
+        let flight = &client.in_flight[client.place_of(seq)?];
+        let Place::Sent { shard, since, .. } = flight.place else { return None };
+        flight.attempt.map(|(attempt, term)| Forwarding { shard, term, attempt, since })
+    }
+
+    /// Whether a request still waits for the outcome of this attempt.
+    pub fn awaits(&self, conn: ConnId, attempt: Attempt) -> bool {
+        self.forwarding(conn, attempt.seq).is_some_and(|sent| sent.attempt == attempt)
+    }
+
+    /// Notes that the answer to a forwarded write may be lost. Later requests of its connection
+    /// wait for its outcome.
+    pub fn doubt(&mut self, conn: ConnId, seq: u64) -> Option<Forwarding> {
+        let sent = self.forwarding(conn, seq)?;
+        self.in_flight(conn, seq)?.in_doubt = true;
+        self.strays.insert(sent.shard);
+        Some(sent)
+    }
+
+    /// Replaces a blocked command with the form in which it must be sent again.
+    pub fn rewrite(&mut self, conn: ConnId, seq: u64, instead: Vec<Bytes>) {
+        let sent = self.in_flight(conn, seq).and_then(|flight| flight.sent.as_mut());
+        if let Some(Call::Kv(batch)) = sent.map(|sent| &mut sent.call) {
+            batch.go_on_as(&Wait { instead, ..Wait::default() });
         }
     }
 
@@ -336,7 +401,9 @@ impl Clients {
         me: NodeId,
     ) -> BTreeSet<ShardId> {
         let stray = |flight: &InFlight| match flight.place {
-            Place::Sent { to, shard, .. } => (leader(shard) != Some(to)).then_some(shard),
+            Place::Sent { to, shard, .. } => {
+                (flight.in_doubt || leader(shard) != Some(to)).then_some(shard)
+            }
             Place::Logged(Some(shard)) => (leader(shard) != Some(me)).then_some(shard),
             _ => None,
         };
@@ -575,6 +642,7 @@ fn goes_again(call: &Call) -> bool {
             | Call::SessionClose { .. }
             | Call::Leg { .. }
             | Call::Mark { .. }
+            | Call::Inquiry(_)
     )
 }
 

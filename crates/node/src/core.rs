@@ -4,6 +4,7 @@
 use crate::channels::Cached;
 use crate::descriptor::DataIds;
 use crate::effect::{Effect, Fetch, FetchId, Room};
+use crate::failover::Retained;
 use crate::options::Options;
 use crate::outbox::Outbox;
 use crate::peer::Message;
@@ -105,6 +106,9 @@ pub(crate) struct Core {
     pub records: Vec<Record>,
     pub owed: Vec<(ShardId, u64)>,
     pub replies: Vec<(Origin, bool, Result<Reply, Failure>)>,
+    /// Answers to this node's forwarded writes that its replicas found in their logs.
+    pub receipts: Vec<(ConnId, u64, Result<Reply, Failure>)>,
+    pub retained: Retained,
     pub wishes: Vec<Wish>,
     /// Who is told when which keys change.
     pub cached: Cached,

@@ -41,6 +41,7 @@ mod core;
 mod descriptor;
 mod directory;
 mod effect;
+mod failover;
 mod flush;
 mod heartbeats;
 mod ids;

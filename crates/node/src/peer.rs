@@ -8,6 +8,7 @@ use crate::across::Piece;
 use crate::channels;
 use crate::spans::{Lead, Size, decode_leads, decode_sizes, encode_leads, encode_sizes};
 use api::channel::{Ask, Heard};
+use api::failover::{Inquiry, Notice};
 use api::recover::{kind_byte, kind_of};
 use api::trace::Context;
 use api::watch::{Seen, Watch};
@@ -74,7 +75,8 @@ pub(crate) const PART_BYTES: usize = 512 << 10;
 pub(crate) struct Forwarded {
     /// The connection, as the forwarding node numbers it.
     pub conn: ConnId,
-    /// The request's number on it.
+    /// The request's number on it. From apply level 10 on, that of a write is a whole
+    /// [`Attempt`](crate::failover::Attempt).
     pub seq: u64,
     /// Milliseconds until nobody waits any more.
     pub wait_ms: u64,
@@ -382,6 +384,11 @@ fn encode_call(call: &Call, out: &mut Writer) {
             out.u8(17);
             out.u64(shard.0);
         }
+        Call::Inquiry(inquiry) => {
+            let Inquiry { shard, term, conn, seq } = **inquiry;
+            out.u8(19);
+            [shard.0, term.0, conn.0, seq].into_iter().for_each(|word| out.u64(word));
+        }
         Call::Ids { .. } => unreachable!("every node makes ids by itself"),
         Call::Watch(watch) => {
             out.u8(18);
@@ -412,11 +419,17 @@ fn decode_call(r: &mut Reader) -> Result<Call, DecodeError> {
         16 => Call::Leg { shard: ShardId(r.u64()?), step: Box::new(state::legs::Step::decode(r)?) },
         17 => Call::Mark { shard: ShardId(r.u64()?) },
         18 => Call::Watch(Box::new(Watch::decode(r)?)),
+        19 => Call::Inquiry(Box::new(Inquiry {
+            shard: ShardId(r.u64()?),
+            term: Term(r.u64()?),
+            conn: ConnId(r.u64()?),
+            seq: r.u64()?,
+        })),
         seen => return Err(DecodeError::unknown("call", seen)),
     })
 }
 
-fn encode_result(result: &Result<Reply, Failure>, out: &mut Writer) {
+pub(crate) fn encode_result(result: &Result<Reply, Failure>, out: &mut Writer) {
     match result {
         Ok(Reply::Kv(outcome)) => {
             out.u8(1);
@@ -455,6 +468,16 @@ fn encode_result(result: &Result<Reply, Failure>, out: &mut Writer) {
             out.u8(11);
             seen.encode(out);
         }
+        Ok(Reply::Notice(Notice::Blocked(args))) => {
+            out.u8(12);
+            out.u32(args.len() as u32);
+            args.iter().for_each(|arg| out.bytes(arg));
+        }
+        Ok(Reply::Notice(Notice::NoReceipt { index, retained_ns })) => {
+            out.u8(13);
+            out.u64(index.0);
+            out.u64(*retained_ns);
+        }
         // These are never forwarded: every node answers for itself.
         Ok(Reply::Status(_) | Reply::Ids(_) | Reply::Channel(_) | Reply::Token(_)) => out.u8(5),
         Err(failure) => {
@@ -464,7 +487,7 @@ fn encode_result(result: &Result<Reply, Failure>, out: &mut Writer) {
     }
 }
 
-fn decode_result(r: &mut Reader) -> Result<Result<Reply, Failure>, DecodeError> {
+pub(crate) fn decode_result(r: &mut Reader) -> Result<Result<Reply, Failure>, DecodeError> {
     Ok(match r.u8()? {
         1 => Ok(Reply::Kv(Outcome::decode(r)?)),
         2 => Ok(Reply::Walk(WalkReply::decode(r)?)),
@@ -479,6 +502,13 @@ fn decode_result(r: &mut Reader) -> Result<Result<Reply, Failure>, DecodeError> 
         }
         10 => Ok(Reply::Node(NodeId(r.u64()?))),
         11 => Ok(Reply::Watch(Box::new(Seen::decode(r)?))),
+        12 => {
+            let args = (0..r.count(4)?).map(|_| r.bytes()).collect::<Result<_, _>>()?;
+            Ok(Reply::Notice(Notice::Blocked(args)))
+        }
+        13 => {
+            Ok(Reply::Notice(Notice::NoReceipt { index: Index(r.u64()?), retained_ns: r.u64()? }))
+        }
         seen => return Err(DecodeError::unknown("answer", seen)),
     })
 }

@@ -69,6 +69,7 @@ impl Order {
             | Call::Token(_)
             | Call::Copies(_)
             | Call::Mark { .. }
+            | Call::Inquiry(_)
             | Call::Leg { .. }
             | Call::Copy(_)
             | Call::Tree(_) => Order::None,

@@ -35,6 +35,7 @@ pub(crate) use whole::Piece;
 use crate::core::Origin;
 use crate::node::{META, Node};
 use crate::spans::SplitLeg;
+use api::failover::Inquiry;
 use api::watch::{Watch, Watched};
 use api::{Call, Consistency, Reply, Request};
 use base::{Bytes, ConnId, Failure, Mono, NotDone, ShardId, Stamp};
@@ -110,6 +111,8 @@ enum Purpose {
     NewestMap(u64),
     /// A client's request, of so many bytes.
     Whole(ConnId, u64, usize),
+    /// The outcome of a forwarded write.
+    Inquiry(Inquiry),
     /// Nobody waits.
     Nothing,
 }
@@ -288,6 +291,12 @@ impl Node {
         self.send_leg_to(to, until, call, Purpose::Split(of, name, leg));
     }
 
+    /// Asks a shard's leader for the outcome of a forwarded write.
+    pub(crate) fn send_inquiry(&mut self, inquiry: Inquiry, until: Mono) {
+        let call = Call::Inquiry(Box::new(inquiry));
+        self.send_leg_to(inquiry.shard, until, call, Purpose::Inquiry(inquiry));
+    }
+
     /// Has a shard measured.
     pub(crate) fn send_measure(&mut self, shard: ShardId, bucket: Bucket) {
         let until = self.core.now.mono + SPLIT_STEP;
@@ -352,6 +361,7 @@ impl Node {
             }),
             Purpose::NewestMap(id) => self.newest_map_told(id, result),
             Purpose::Whole(conn, seq, bytes) => self.whole_over((conn, seq), bytes, result, at),
+            Purpose::Inquiry(inquiry) => self.inquiry_answered(inquiry, result),
             Purpose::Nothing => {}
         }
     }

@@ -80,6 +80,7 @@ impl Node {
             Call::Walk(walk) if is_sharded(walk.bucket) => return Ok(Route::Several),
             Call::Leg { shard, .. } | Call::Transfer { shard, .. } | Call::Mark { shard } => *shard,
             Call::NodeReplace { .. } | Call::Register(_) | Call::Members(_) => META,
+            Call::Inquiry(inquiry) => inquiry.shard,
             Call::Tree(_) => TREE,
             _ => KV,
         }))

@@ -5,7 +5,9 @@ use crate::across::{self};
 use crate::control::{MEMBERS_LEVEL, PARTS_LEVEL};
 use crate::copies::{self};
 use crate::core::Origin;
+use crate::failover::Attempt;
 use crate::ids::{self};
+use api::failover::Notice;
 use api::{Answer, Reply};
 use base::Stamp;
 use base::{Failure, NotDone};
@@ -16,6 +18,14 @@ impl Node {
         let Answer { conn, seq, more, result } = answer;
         if conn == copies::CONN {
             return self.leg_answered(seq, result);
+        }
+        let seq = match Attempt::from_wire(seq) {
+            Some(attempt) if !self.clients.awaits(conn, attempt) => return,
+            Some(attempt) => attempt.seq,
+            None => seq,
+        };
+        if let Ok(Reply::Notice(Notice::Blocked(args))) = result {
+            return self.clients.rewrite(conn, seq, args);
         }
         if self.core.traces.any() {
             self.core.takes_step(Origin::Client(conn, seq), None);
@@ -30,6 +40,7 @@ impl Node {
             Err(failure @ Failure::NotDone(NotDone::LeaderChanged)) => {
                 self.redo_or_fail(conn, seq, failure);
             }
+            Err(Failure::Unknown) if self.doubt(conn, seq) => {}
             result => self.answer_client_as_of(Origin::Client(conn, seq), more, result, at),
         }
     }
@@ -43,8 +54,6 @@ impl Node {
 
     pub(super) fn deliver_replies(&mut self) {
         self.trade_tokens();
-        let mut replies = std::mem::take(&mut self.core.replies);
-        self.core.work.answers += replies.len();
         self.core.answered_bytes = 0;
         let keys = self.shards.get(&KV);
         self.core.position = keys.map_or(Stamp(0), |shard| shard.descriptor.applied.stamp);
@@ -52,6 +61,9 @@ impl Node {
         self.core.says_position = self.map.apply_level >= MEMBERS_LEVEL;
         self.core.shards_here = self.shards.len();
         self.core.parts_entries = self.map.apply_level >= PARTS_LEVEL;
+        self.deliver_receipts();
+        let mut replies = std::mem::take(&mut self.core.replies);
+        self.core.work.answers += replies.len();
         while !replies.is_empty() {
             for (origin, more, result) in replies.drain(..) {
                 self.answer_client(origin, more, result);
@@ -79,6 +91,11 @@ impl Node {
         result: Result<Reply, Failure>,
         at: Stamp,
     ) {
+        if let (Origin::Client(conn, seq), Ok(Reply::Notice(Notice::Blocked(args)))) =
+            (origin, &result)
+        {
+            return self.clients.rewrite(conn, seq, args.clone());
+        }
         match origin {
             Origin::Client(copies::CONN, seq) => self.leg_answered(seq, result),
             Origin::Client(conn, seq) if self.is_word(conn, &result) => {

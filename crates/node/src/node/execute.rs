@@ -145,6 +145,7 @@ impl Node {
             Call::Members(command) => shard.propose(origin, Command::Meta(command)),
             Call::Tree(call) => self.lead_tree(origin, *call),
             Call::Leg { step, .. } => shard.propose(origin, Command::Leg(step)),
+            Call::Inquiry(inquiry) => shard.inquire(&mut self.core, origin, *inquiry),
             Call::Transfer { to, .. } => self.transfer(id, origin, to),
             Call::Status
             | Call::Ids { .. }

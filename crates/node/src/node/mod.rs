@@ -20,6 +20,7 @@ use crate::copies::Copies;
 use crate::core::{Asked, Core, Origin, Wish};
 use crate::descriptor::{self};
 use crate::effect::{Boot, Effect, FetchId, Fetched, Input, Room};
+use crate::failover::{Doubts, Retained};
 use crate::flush::Flush;
 use crate::ids::Ids;
 use crate::levels::Levels;
@@ -82,6 +83,7 @@ pub struct Node {
 
     // Requests on their way.
     pub(crate) clients: Clients,
+    pub(crate) doubts: Doubts,
     intake: Intake,
     pub(crate) parked: Parked,
     gathered: Gathered,
@@ -142,6 +144,8 @@ impl Node {
             records: Vec::new(),
             owed: Vec::new(),
             replies: Vec::new(),
+            receipts: Vec::new(),
+            retained: Retained::new(now.mono),
             wishes: Vec::new(),
             cached: Default::default(),
             events: Default::default(),
@@ -166,6 +170,7 @@ impl Node {
             core,
             shards: Shards::default(),
             clients: Clients::default(),
+            doubts: Doubts::default(),
             scans: Scans::default(),
             snapshots: Snapshots::default(),
             flush: Flush::default(),
@@ -354,6 +359,7 @@ impl Node {
             self.watch_tree();
             self.look_for_quorums();
             self.fail_outlived();
+            self.tend_doubts();
             self.tend_copies();
             self.core.traces.tend(now.mono);
         }
@@ -505,6 +511,7 @@ pub(crate) fn reads_only(call: &Call) -> bool {
     match call {
         Call::Kv(batch) => !batch.writes(),
         Call::Walk(_) | Call::Status | Call::Watch(_) | Call::Channel(_) | Call::Token(_) => true,
+        Call::Inquiry(_) => true,
         Call::Tree(call) => matches!(**call, tree::Call::Sync),
         Call::Copies(ask) => !ask.writes(),
         Call::Leg { step, .. } => !step.writes(),
@@ -521,6 +528,11 @@ pub(crate) fn reads_only(call: &Call) -> bool {
         | Call::Members(_)
         | Call::NodeReplace { .. } => false,
     }
+}
+
+/// Whether a request only waits for something and takes nothing, so that it is safe to repeat.
+pub(crate) fn only_waits(call: &Call) -> bool {
+    matches!(call, Call::Kv(batch) if batch.only_waits())
 }
 
 /// Whether a request may wait until somebody else writes.

@@ -5,6 +5,7 @@ use crate::clients::Clients;
 use crate::copies::{self, Copies};
 use crate::core::Origin;
 use crate::effect::Effect;
+use crate::failover::Attempt;
 use crate::peer::Message;
 use crate::snapshot::ChunkMessage;
 use crate::spans::is_given;
@@ -83,7 +84,7 @@ impl Node {
             Message::Leads(leads) => self.hear_leads(from, leads),
             Message::Sizes(sizes) => self.hear_sizes(sizes),
             Message::Forget { conn, seq } => {
-                let gone = |origin| matches!(origin, Origin::Peer(node, of, it) if node == from && of == conn && seq.is_none_or(|seq| seq == it));
+                let gone = |origin| matches!(origin, Origin::Peer(node, of, it) if node == from && of == conn && seq.is_none_or(|seq| seq == Attempt::seq_of(it)));
                 self.core.traces.forget(gone);
                 self.forget(gone);
             }
@@ -111,6 +112,7 @@ impl Node {
             return;
         }
         shard.heard(from, node);
+        shard.note_leader_commit(&message);
         if self.too_much(&message) {
             if id == super::TREE {
                 self.rooms.tree_stuck_at = Some(self.shards[&id].raft.last_index());
@@ -169,6 +171,6 @@ impl Node {
 fn is_wanted(clients: &Clients, copies: &Copies, conn: ConnId, seq: u64) -> bool {
     match conn {
         copies::CONN => copies.wants(seq),
-        conn => clients.wants(conn, seq),
+        conn => clients.wants(conn, Attempt::seq_of(seq)),
     }
 }

@@ -1,7 +1,7 @@
 //! From a request for a shard to its leader: here, on another node, or once there is one.
 
 use super::requests::cost;
-use super::{FOUNDING, KV, Node, reads_only, sleeps};
+use super::{FOUNDING, KV, Node, only_waits, reads_only};
 use crate::across::{self, Route};
 use crate::clients::Place;
 use crate::control::TRACES_LEVEL;
@@ -22,6 +22,7 @@ impl Node {
         for (conn, seq, failure) in lost {
             match failure {
                 Failure::NotDone(_) => self.redo_or_fail(conn, seq, failure),
+                Failure::Unknown if self.doubt(conn, seq) => {}
                 failure => self.answer_client(Origin::Client(conn, seq), false, Err(failure)),
             }
         }
@@ -123,20 +124,22 @@ impl Node {
     }
 
     fn forward(&mut self, id: ShardId, leader: NodeId, request: Request) {
-        // Who slept at a leader that is gone asks the next one, as a client of Redis would.
-        let writes = !reads_only(&request.call) && !sleeps(&request.call);
+        let writes = !reads_only(&request.call) && !only_waits(&request.call);
         let since = self.core.now.mono;
         self.clients.went(&request, Place::Sent { to: leader, shard: id, writes, since });
         let term = self.leader_of(id).map(|(_, term)| term).unwrap_or_default();
         let wait_ms = request.deadline.since(self.core.now.mono) / 1_000_000;
+        let retention = self.retention_for(id, &request.call);
         let Request { conn, seq, consistency, call, .. } = request;
+        let forwarded_seq = self.clients.next_attempt(conn, seq, term, retention);
         let trace = match self.core.traces.any() {
             true => self.core.takes_step(Origin::Client(conn, seq), Some(Step::Forward(leader))),
             false => None,
         };
         let trace = trace.filter(|_| self.map.apply_level >= TRACES_LEVEL);
         let alias = self.aliased(conn);
-        let request = Forwarded { conn: alias, seq, wait_ms, consistency, call, trace };
+        let request =
+            Forwarded { conn: alias, seq: forwarded_seq, wait_ms, consistency, call, trace };
         let body = Message::Forward { shard: id, term, request }.encode();
         // Requests of clients keep their order by going the same way.
         let in_pieces = self.core.parts_entries && across::is_leg(conn);

@@ -7,13 +7,15 @@ use super::rows::Loaded;
 use super::write::Pending;
 use crate::core::{Core, Wish};
 use crate::descriptor::engine_key;
+use crate::failover::{Receipt, decode_receipts};
 use crate::options::Options;
 use api::trace::Step;
 use api::{Reply, channel};
-use base::codec::Reader;
-use base::{Bytes, Entry, EntryKind, Failure, Index, Membership, ShardId, Stamp};
+use base::codec::{DecodeError, Reader};
+use base::{Bytes, Entry, EntryKind, Failure, Index, Membership, NodeId, ShardId, Stamp};
 use state::command::Command;
 use state::{Change, Changes, ShardKind};
+use std::collections::VecDeque;
 
 /// Keys that one question to the tables asks for, about.
 const KEYS_AHEAD: usize = 1_024;
@@ -85,7 +87,9 @@ impl Shard {
             if missing.len() >= KEYS_AHEAD {
                 return;
             }
-            let Ok(commands) = decode_commands(&entry.data) else { return };
+            let Ok(commands) = decode_commands(&mut Reader::new(entry.data.clone())) else {
+                return;
+            };
             if let Err(more) = self.all_in_memory(core, &commands) {
                 missing.extend(more);
             }
@@ -96,6 +100,7 @@ impl Shard {
         assert_eq!(entry.index, self.reached().next(), "{}: entries apply in order", self.id);
         let applied = &self.descriptor.applied;
         assert!(entry.stamp > applied.stamp, "{}: stamps grow from entry to entry", self.id);
+        self.reclaim_displaced(entry);
         let among_parts = self.is_among_parts(entry);
         let whole = match among_parts {
             true => self.pass(entry),
@@ -140,9 +145,9 @@ impl Shard {
             |pending: &mut Pending| pending.index == entry.index && pending.term == entry.term;
         let mut ours = self.writes.pending.pop_front_if(is_it);
         let mut answers = ours.as_mut().map(|ours| std::mem::take(&mut ours.answers));
-        let mut decoded = match &ours {
-            Some(_) => Vec::new(),
-            None => decode_commands(&entry.data)
+        let (mut decoded, mut receipts) = match &ours {
+            Some(_) => Default::default(),
+            None => decode_entry(&entry.data, core.me)
                 .unwrap_or_else(|e| panic!("{} entry {}: {e}", self.id, entry.index)),
         };
         let (commands, origins) = match &ours {
@@ -160,7 +165,7 @@ impl Shard {
             let answer = answer.map(|(_, answer)| answer);
             let commands = ours.as_mut().map_or(&mut decoded, |ours| &mut ours.commands);
             let command = commands.pop().expect("just seen");
-            self.half = Some(Half::new(command, origin, answer, is_ours));
+            self.half = Some(Half::new(command, origin, answer, is_ours, receipts.pop_front()));
             return self.apply_piece(core, entry);
         }
         let batches = commands.iter().filter_map(|command| match command {
@@ -200,8 +205,12 @@ impl Shard {
                 (state::Reply::Tree(answer, events), origin) => {
                     self.tree_applied(core, origin, (stamp, answer), &events);
                 }
-                (reply, Some(origin)) => core.reply(origin, api_reply(reply, entry.index)),
-                (_, None) => {}
+                (reply, Some(origin)) => core.reply_applied(origin, api_reply(reply, entry.index)),
+                (reply, None) => {
+                    if let Some(receipt) = receipts.pop_front_if(|it| it.position == position) {
+                        receipt.applied(core, api_reply(reply, entry.index));
+                    }
+                }
             }
         }
         let cost: usize = commands.iter().map(Command::cost).sum();
@@ -291,8 +300,16 @@ pub(super) fn membership(shard: ShardId, entry: &Entry) -> Membership {
         .unwrap_or_else(|e| panic!("{shard} entry {}: {e}", entry.index))
 }
 
-fn decode_commands(data: &Bytes) -> Result<Vec<Command>, base::codec::DecodeError> {
+/// An entry's commands, and those of its receipts that concern this node.
+fn decode_entry(
+    data: &Bytes,
+    me: NodeId,
+) -> Result<(Vec<Command>, VecDeque<Receipt>), DecodeError> {
     let mut reader = Reader::new(data.clone());
+    Ok((decode_commands(&mut reader)?, decode_receipts(&mut reader, me)?))
+}
+
+fn decode_commands(reader: &mut Reader) -> Result<Vec<Command>, DecodeError> {
     let count = reader.count(4)?;
     (0..count).map(|_| Command::decode(reader.bytes()?)).collect()
 }

@@ -22,7 +22,9 @@ use super::sleep::Sleeper;
 use super::write::{Draft, Halt, Proposal};
 use crate::core::{Core, Origin, Wish};
 use crate::descriptor::Descriptor;
-use api::{Call, Consistency, Request};
+use crate::failover::Attempt;
+use api::failover::Notice;
+use api::{Call, Consistency, Reply, Request};
 use base::{Bytes, Failure, Index, Mono, NotDone, Refusal, Stamp};
 use state::command::Command;
 use state::events::Events;
@@ -133,7 +135,7 @@ impl Shard {
         if ran.changes.is_empty()
             && let Some(wait) = waits
         {
-            return self.sleep(core.now.mono, draft, next, wait);
+            return self.sleep(core, draft, next, wait);
         }
         if ran.changes.is_empty() {
             if ran.met_ended {
@@ -156,7 +158,7 @@ impl Shard {
             }
             Some(wait) => {
                 draft.push(Origin::Own, command);
-                self.sleep(core.now.mono, draft, next, wait);
+                self.sleep(core, draft, next, wait);
             }
         }
         if !self.writes.sleepers.is_empty() {
@@ -226,11 +228,21 @@ impl Shard {
 
     // ---- those who sleep ---------------------------------------------------------------------
 
-    fn sleep(&mut self, now: Mono, draft: &mut Draft, next: Proposal, wait: Wait) {
+    fn sleep(&mut self, core: &mut Core, draft: &mut Draft, next: Proposal, wait: Wait) {
         let Proposal { origin, mut command, slept } = next;
         if let Command::Kv(batch) = &mut command {
             batch.go_on_as(&wait);
         }
+        let takes_notices = match origin {
+            Origin::Client(..) => true,
+            Origin::Peer(_, _, seq) => Attempt::from_wire(seq).is_some(),
+            Origin::Own => false,
+        };
+        if takes_notices && slept.is_none() && !wait.instead.is_empty() {
+            let notice = Reply::Notice(Notice::Blocked(wait.instead.clone()));
+            core.replies.push((origin, true, Ok(notice)));
+        }
+        let now = core.now.mono;
         let after = |ms: u64| (ms > 0).then(|| now + Duration::from_millis(ms));
         let (ticket, until) = match slept {
             Some(slept) => (slept.ticket, slept.until),

@@ -11,6 +11,7 @@
 
 use super::Shard;
 use crate::core::{Core, Origin};
+use crate::failover::Receipt;
 use crate::options::Options;
 use base::{Bytes, Entry, Failure};
 use state::command::Command;
@@ -27,6 +28,7 @@ pub(super) struct Half {
     origin: Option<Origin>,
     /// Whether that was here.
     ours: bool,
+    receipt: Option<Receipt>,
 }
 
 #[derive(Debug)]
@@ -44,13 +46,14 @@ impl Half {
         origin: Option<Origin>,
         answer: Option<Reply>,
         ours: bool,
+        receipt: Option<Receipt>,
     ) -> Half {
         let work = match command {
             Command::Kv(batch) => Work::Batch(Box::new(Pieces::of(batch)), None),
             Command::Rows(rows) => Work::Rows(rows.into(), answer),
             command => unreachable!("{command:?} is applied in one go"),
         };
-        Half { work, origin, ours }
+        Half { work, origin, ours, receipt }
     }
 }
 
@@ -76,18 +79,24 @@ impl Shard {
         core: &mut Core,
         entry: &Entry,
     ) -> Result<usize, Vec<Bytes>> {
-        let Half { work, origin, ours } = self.half.take().expect("the caller saw it");
+        let Half { work, origin, ours, receipt } = self.half.take().expect("the caller saw it");
         let mut changes = Changes::new();
         let (work, cost) = match work {
             Work::Batch(mut pieces, next) => {
                 let Some(piece) = next.or_else(|| pieces.next()) else {
-                    return Ok(self.finish(core, entry, origin, Reply::Kv(pieces.finish())));
+                    return Ok(self.finish(
+                        core,
+                        entry,
+                        origin,
+                        receipt,
+                        Reply::Kv(pieces.finish()),
+                    ));
                 };
                 let mut loaded = match self.resolve(core, kv::reads(&piece)) {
                     Ok(loaded) => loaded,
                     Err(missing) => {
                         let work = Work::Batch(pieces, Some(piece));
-                        self.half = Some(Half { work, origin, ours });
+                        self.half = Some(Half { work, origin, ours, receipt });
                         return Err(missing);
                     }
                 };
@@ -102,7 +111,13 @@ impl Shard {
             Work::Rows(mut left, answer) => {
                 let piece = some_of(&mut left);
                 if piece.is_empty() {
-                    return Ok(self.finish(core, entry, origin, answer.unwrap_or(Reply::Done)));
+                    return Ok(self.finish(
+                        core,
+                        entry,
+                        origin,
+                        receipt,
+                        answer.unwrap_or(Reply::Done),
+                    ));
                 }
                 let (command, cost) = (Command::Rows(piece), PIECE_COST as usize);
                 match self.resolve(core, self.machine.reads(&command)) {
@@ -114,14 +129,14 @@ impl Shard {
                         let Command::Rows(piece) = command else { unreachable!("just made") };
                         piece.into_iter().rev().for_each(|change| left.push_front(change));
                         let work = Work::Rows(left, answer);
-                        self.half = Some(Half { work, origin, ours });
+                        self.half = Some(Half { work, origin, ours, receipt });
                         return Err(missing);
                     }
                 }
             }
         };
         self.changed(core, entry.stamp, &mut changes, ours);
-        self.half = Some(Half { work, origin, ours });
+        self.half = Some(Half { work, origin, ours, receipt });
         Ok(cost)
     }
 
@@ -130,10 +145,14 @@ impl Shard {
         core: &mut Core,
         entry: &Entry,
         origin: Option<Origin>,
+        receipt: Option<Receipt>,
         reply: Reply,
     ) -> usize {
-        if let Some(origin) = origin {
-            core.reply(origin, super::apply::api_reply(reply, entry.index));
+        let result = super::apply::api_reply(reply, entry.index);
+        match (origin, receipt) {
+            (Some(origin), _) => core.reply_applied(origin, result),
+            (None, Some(receipt)) => receipt.applied(core, result),
+            (None, None) => {}
         }
         1
     }
@@ -141,6 +160,8 @@ impl Shard {
     /// Other rows took the place of these.
     pub fn forget_half(&mut self, core: &mut Core) {
         self.parts = Default::default();
+        self.restored_at = core.now.mono;
+        self.abandon_displaced(core);
         if let Some(origin) = self.half.take().and_then(|half| half.origin) {
             core.reply(origin, Err(Failure::Unknown));
         }

@@ -12,6 +12,7 @@
 //! | `large` | an entry that does much, applied over several turns |
 //! | `parts` | an entry that is too large for the log |
 //! | `read` | reads and walks, and what they wait for |
+//! | `inquiry` | questions about forwarded writes whose answer was lost |
 //! | `rows` | rows in memory, and those that must be fetched |
 
 mod ahead;
@@ -19,6 +20,7 @@ mod apply;
 mod compute;
 mod history;
 mod holds;
+mod inquiry;
 mod large;
 mod legs;
 mod moment;
@@ -66,6 +68,10 @@ pub(crate) struct Shard {
     /// Only of a tree: who is connected to it here.
     pub host: Option<Box<Host>>,
     committed: Index,
+    /// The highest commit index that a leader has announced to this replica.
+    leader_commit: Index,
+    /// When a snapshot last replaced the rows.
+    restored_at: Mono,
     /// An entry that is half applied.
     half: Option<Half>,
     parts: Parts,
@@ -108,6 +114,8 @@ impl Shard {
             loading: None,
             host: (descriptor.kind == ShardKind::Tree).then(Box::default),
             committed: committed.max(flushed),
+            restored_at: Mono(0),
+            leader_commit: Index(0),
             half: None,
             parts: Parts::default(),
             writes: Writes::default(),
@@ -218,6 +226,11 @@ impl Shard {
         self.descriptor.applied.term == self.raft.term()
     }
 
+    /// Whether this replica follows the leader's log, rather than waiting for a snapshot.
+    pub fn is_caught_up(&self) -> bool {
+        self.is_settled() && self.installing.is_none() && self.raft.commit() >= self.leader_commit
+    }
+
     /// All replicas, as far as it is committed who they are.
     pub fn settled_members(&self) -> Vec<ReplicaId> {
         self.descriptor.applied.membership.all().into_keys().collect()
@@ -241,6 +254,13 @@ impl Shard {
         }
     }
 
+    /// Notes how far the leader has committed, which may be beyond this replica's log.
+    pub fn note_leader_commit(&mut self, message: &raft::Message) {
+        if let raft::Body::Append { commit, .. } = message.body {
+            self.leader_commit = self.leader_commit.max(commit);
+        }
+    }
+
     fn role_changed(&mut self, core: &mut Core, role: raft::Role, leader: Option<ReplicaId>) {
         let before = (self.role, self.leader);
         self.role = role;
@@ -256,6 +276,9 @@ impl Shard {
         self.writes.last_of.values_mut().for_each(|index| *index = last.min(*index));
         self.end_holds();
         self.void_parting(core);
+        if self.leads() {
+            self.refuse_stale_writes(core);
+        }
         if (before.0 == raft::Role::Leader) != self.leads() {
             self.send_sleepers_away(core);
             self.tree_led(core);

@@ -18,7 +18,7 @@
 //! next voids them, on every replica at the same place.
 
 use super::Shard;
-use super::write::{Draft, Pending, Writes, encode_commands, not_done};
+use super::write::{Draft, Pending, Writes, not_done};
 use crate::core::{Core, Origin};
 use crate::options::Options;
 use base::codec::{DecodeError, Reader, Writer};
@@ -190,7 +190,7 @@ impl Shard {
     /// Begins to log an entry in parts.
     pub(super) fn part(&mut self, core: &mut Core, draft: Draft) {
         let mut out = Writer::with_capacity(draft.bytes() + 64);
-        encode_commands(&draft.commands, &mut out);
+        draft.encode(&mut out);
         let (left, first) = (out.finish(), self.raft.next_stamp(core.context()));
         let (term, since) = (self.raft.term(), core.now.mono);
         self.writes.parting = Some(Parting { term, since, left, number: 0, first, draft });

@@ -5,6 +5,7 @@
 //! any replica. One that meets a row which is not in memory begins anew when that is here.
 
 use super::Shard;
+use super::inquiry;
 use super::rows::View;
 use super::write::{Draft, not_done};
 use crate::core::{Core, Origin};
@@ -60,6 +61,7 @@ pub(crate) enum Waiter {
     Sync(Origin),
     /// Was carried out, changed nothing, and is answered when what it has seen is committed.
     Told(Box<Told>),
+    Inquiry(Box<inquiry::Pending>),
 }
 
 /// The answer of a command that changed nothing.
@@ -211,7 +213,7 @@ impl Shard {
         }
         let reads = waiters.iter().filter_map(|(waiter, _)| match waiter {
             Waiter::Read(read) => Some(&read.batch),
-            Waiter::Walk(_) | Waiter::Sync(_) | Waiter::Told(_) => None,
+            Waiter::Walk(_) | Waiter::Sync(_) | Waiter::Told(_) | Waiter::Inquiry(_) => None,
         });
         self.warm(&core.engine, reads, false);
         let lease = self.raft.lease_read(core.context());
@@ -300,6 +302,7 @@ impl Shard {
                     tree::Reply::Logged { at: self.descriptor.applied.stamp.0, answer: None };
                 core.reply(origin, Ok(Reply::Tree(Box::new(here))));
             }
+            Waiter::Inquiry(pending) => self.answer_inquiry(core, &pending),
             // Under another leadership, what it has seen may never have happened.
             Waiter::Told(told) if told.term != self.raft.term() => {
                 core.reply(told.origin, Err(Failure::NotDone(NotDone::LeaderChanged)));
@@ -411,6 +414,7 @@ impl Waiter {
             Waiter::Walk(walk) => walk.origin,
             Waiter::Sync(origin) => *origin,
             Waiter::Told(told) => told.origin,
+            Waiter::Inquiry(pending) => pending.origin,
         }
     }
 
@@ -423,6 +427,7 @@ impl Waiter {
     fn after(&self) -> Index {
         match self {
             Waiter::Told(told) => told.after,
+            Waiter::Inquiry(pending) => pending.after,
             _ => Index(0),
         }
     }

@@ -67,6 +67,7 @@ impl Shard {
         let fits = |next: &&Proposal| {
             bytes += next.command.bytes_about();
             Group::joins(next)
+                && !writes.fenced.contains(next.origin)
                 && bytes <= options.entry_bytes_max.min(options.entry_whole_bytes_max)
         };
         let count = writes.queue.iter().take(most).take_while(fits).count();

@@ -5,18 +5,20 @@
 //! the others, and go out together with what comes meanwhile: an entry costs every replica a sync and
 //! some wake-ups, however little is in it. When an entry is applied, those who proposed it are answered.
 //! If an entry of another term is applied in its place the command did not happen; if that can't be told
-//! (the entry was cut off, or skipped by a snapshot) the outcome is unknown.
+//! (a snapshot skipped the entry) the outcome is unknown.
 //!
 //! Most commands go into the log as they came. One that must be carried out first (`compute`) leaves
 //! its place to the rows that it changed; nothing overtakes it meanwhile.
 
 use super::ahead::Ahead;
 use super::holds::Holds;
+use super::inquiry::Fenced;
 use super::large;
 use super::parts::Parting;
 use super::rows::Lead;
 use super::{Shard, sleep::Sleepers, sleep::Slept};
 use crate::core::{Core, Origin};
+use crate::failover::encode_receipts;
 use crate::options::Options;
 use base::codec::Writer;
 use base::{ConnId, Entry, Failure, Index, Mono, NodeId, NotDone, Stamp, Term};
@@ -40,6 +42,9 @@ pub(super) struct Writes {
     queued_bytes: usize,
     /// Entries of ours whose fate is not known yet, oldest first.
     pub pending: VecDeque<Pending>,
+    /// Entries of ours that were cut from this log. Another leader may still commit them.
+    pub displaced: Vec<Pending>,
+    pub fenced: Fenced,
     /// What was in the log when this replica was elected, and when that was.
     pub inherited: Option<(Index, Mono)>,
     /// Where each connection's newest write is, while it may not be applied.
@@ -155,6 +160,15 @@ impl Draft {
         self.bytes
     }
 
+    /// Appends the entry's data: the number of commands, each with its length, then the receipts.
+    pub fn encode(&self, out: &mut Writer) {
+        out.u32(self.commands.len() as u32);
+        for command in &self.commands {
+            out.nested(|out| command.encode_to(out));
+        }
+        encode_receipts(&self.origins, &self.answers, out);
+    }
+
     pub fn push(&mut self, origin: Origin, command: Command) {
         self.bytes += command.bytes_about();
         self.origins.push(origin);
@@ -253,6 +267,9 @@ impl Shard {
                 continue;
             }
             let next = self.writes.queue.pop_front().expect("just seen");
+            if self.writes.fenced.contains(next.origin) {
+                continue;
+            }
             if !self.writes.holds.are_none() && self.is_held_up(core.me, &next) {
                 self.writes.holds.put_aside(next);
                 continue;
@@ -283,7 +300,7 @@ impl Shard {
             return self.part(core, draft);
         }
         let count = draft.commands.len() as u64;
-        encode_commands(&draft.commands, &mut core.scratch);
+        draft.encode(&mut core.scratch);
         let data = core.scratch.take();
         let first = self.raft.next_stamp(core.context());
         match self.raft.propose(core.context(), data, count) {
@@ -362,6 +379,11 @@ impl Shard {
                 core.reply(origin, Err(failure.clone()));
             }
         }
+        // Terms never decrease along a log, so an entry of an older term can't come any more.
+        let is_lost = |it: &mut Pending| it.index <= entry.index || it.term < entry.term;
+        for origin in self.writes.displaced.extract_if(.., is_lost).flat_map(|it| it.origins) {
+            core.reply(origin, Err(Failure::NotDone(NotDone::LeaderChanged)));
+        }
         self.writes.ahead.applied(entry.index);
         if self.writes.last_of.len() > 64 {
             self.writes.last_of.retain(|_, index| *index > entry.index);
@@ -369,23 +391,29 @@ impl Shard {
     }
 
     /// Our own entries from `from` on are replaced in this log. Another replica may still hold them
-    /// and win an election with them (Raft, figure 8), so nothing is known of them.
+    /// and win an election with them (Raft, figure 8), so their outcome is known only when
+    /// their index is applied.
     pub(super) fn cut_off(&mut self, core: &mut Core, from: Index) {
         self.writes.ahead.clear();
         self.cut_off_reads(core, from);
         while let Some(pending) = self.writes.pending.pop_back_if(|pending| pending.index >= from) {
-            for origin in pending.origins {
-                core.reply(origin, Err(Failure::Unknown));
-            }
+            self.writes.displaced.push(pending);
         }
     }
-}
 
-/// An entry's data: how many commands, and each with its length.
-pub(super) fn encode_commands(commands: &[Command], out: &mut Writer) {
-    out.u32(commands.len() as u32);
-    for command in commands {
-        out.nested(|out| command.encode_to(out));
+    /// Takes back an entry that was cut from this log, if another leader has committed it.
+    pub(super) fn reclaim_displaced(&mut self, entry: &Entry) {
+        let is_it = |it: &Pending| (it.index, it.term) == (entry.index, entry.term);
+        if let Some(at) = self.writes.displaced.iter().position(is_it) {
+            self.writes.pending.push_front(self.writes.displaced.remove(at));
+        }
+    }
+
+    /// This replica will not see whether the entries that were cut from its log are committed.
+    pub(super) fn abandon_displaced(&mut self, core: &mut Core) {
+        for origin in self.writes.displaced.drain(..).flat_map(|pending| pending.origins) {
+            core.reply(origin, Err(Failure::Unknown));
+        }
     }
 }
 

@@ -5,6 +5,7 @@ mod channels;
 mod collections;
 mod computed;
 mod copies;
+mod failover;
 mod legs;
 mod levels;
 mod members;
@@ -856,9 +857,9 @@ fn a_request_whose_client_was_told_not_done_goes_nowhere_any_more() {
     assert!(forwarded.is_empty(), "{forwarded:?}");
 }
 
-/// Whoever else has the entry may still commit it (Raft, figure 8).
+/// The write is sent again only once another entry is committed in its place (Raft, figure 8).
 #[test]
-fn a_write_whose_entry_another_leader_cut_may_have_been_done() {
+fn a_write_whose_entry_another_leader_cut_is_sent_to_that_leader() {
     let mut cluster = Cluster::new(3, &Options::default());
     cluster.set(1, "before", "v");
     let former = cluster.leader();
@@ -872,7 +873,10 @@ fn a_write_whose_entry_another_leader_cut_may_have_been_done() {
     cluster.mend(former);
     cluster.run_until(cluster.now + 2_000 * MILLISECOND);
     let (_, answer) = cluster.answers.pop_front().expect("its entry is cut");
-    assert_eq!((answer.seq, answer.result), (seq, Err(Failure::Unknown)));
+    assert_eq!(
+        (answer.seq, answer.result),
+        (seq, Ok(Reply::Kv(Outcome::Answers(vec![kv::Answer::Done]))))
+    );
 }
 
 #[test]

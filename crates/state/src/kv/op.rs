@@ -463,6 +463,12 @@ impl Batch {
         self.ops.len() > 1 && self.ops.last().is_some_and(|(_, op)| said(op))
     }
 
+    /// Whether it is one blocking command that changes nothing, such as `XREAD`.
+    pub fn only_waits(&self) -> bool {
+        let reads = |op: &Op| matches!(op, Op::Command(args) if crate::redis::only_waits(args));
+        self.patient() && self.ops.iter().any(|(_, op)| reads(op))
+    }
+
     /// Whether it is one command that may answer [`Outcome::Wait`].
     pub fn blocks(&self) -> bool {
         let blocks = |op: &Op| matches!(op, Op::Command(args) if crate::redis::blocks(args));

@@ -107,6 +107,11 @@ pub fn blocks(args: &[Bytes]) -> bool {
     table::find(under::split(args).1).is_some_and(|spec| spec.has(table::BLOCKING))
 }
 
+/// Whether a request may block, but never changes anything.
+pub fn only_waits(args: &[Bytes]) -> bool {
+    table::find(under::split(args).1).is_some_and(|spec| spec.name == "xread")
+}
+
 /// How many milliseconds a request may wait until somebody else writes (0: for ever); `None` if it
 /// does not wait, or does not say so in a way that it will be taken for.
 pub fn patience_ms(args: &[Bytes]) -> Option<u64> {
