@@ -33,6 +33,7 @@ use bytes::BytesMut;
 use state::kv::sharded::is_sharded;
 use state::kv::{self, Batch, Bucket, Condition, Op, Outcome};
 use state::redis::Shape;
+use std::collections::BTreeSet;
 use std::ops::Range;
 use wire::resp::Out;
 
@@ -77,6 +78,8 @@ pub(super) struct Watch {
     /// A WATCH failed, so EXEC must not go on as if nothing had changed.
     failed: bool,
     seen: Vec<Condition>,
+    /// The keys and prefixes whose versions are in `seen`.
+    watched: BTreeSet<(Bucket, Key)>,
 }
 
 impl Watch {
@@ -88,6 +91,11 @@ impl Watch {
     /// Forgets all keys.
     pub(super) fn clear(&mut self) {
         *self = Watch { generation: self.generation + 1, ..Watch::default() };
+    }
+
+    fn take_conditions(&mut self) -> Vec<Condition> {
+        self.watched.clear();
+        std::mem::take(&mut self.seen)
     }
 
     /// This must hold too.
@@ -106,10 +114,7 @@ impl Watch {
             return self.failed = true;
         }
         for (bucket, prefix) in prefixes {
-            let is_it = |seen: &Condition| {
-                seen.bucket == *bucket && seen.of_shard().is_some_and(|(_, of)| of == *prefix)
-            };
-            if !self.seen.iter().any(is_it) {
+            if self.watched.insert((*bucket, prefix.clone())) {
                 let on = |(shard, at): (&_, &_)| Condition::on_shard(*bucket, prefix, *shard, *at);
                 self.seen.extend(shards.iter().map(on));
             }
@@ -142,7 +147,7 @@ impl Watch {
                 return self.failed = true; // The leader is of a version that knows no ranges.
             }
             // The first look counts: a change after it must not be forgotten by a second one.
-            if !self.seen.iter().any(|seen| seen.bucket == bucket && seen.key == *key) {
+            if self.watched.insert((bucket, key.clone())) {
                 self.seen.push(Condition { bucket, key: key.clone(), version });
             }
         }
@@ -382,7 +387,7 @@ pub(super) fn run(
         return conn.stall(args, cost);
     }
     let multi = conn.multi.take().unwrap_or_default();
-    let conditions = std::mem::take(&mut conn.watch.seen);
+    let conditions = conn.watch.take_conditions();
     let failed = conn.watch.failed;
     conn.watch.clear();
     if failed {
