@@ -8,10 +8,10 @@ use crate::control::RANGES_LEVEL;
 use crate::core::Origin;
 use crate::node::{META, Node};
 use api::{Reply, Request};
-use base::{Bytes, ConnId, Failure, Mono, Stamp};
+use base::{Bytes, ConnId, Failure, Mono, NotDone, Stamp};
 use state::copies::FIRST;
 use state::kv::number::parse_integer;
-use state::kv::sharded::is_ordered;
+use state::kv::sharded::{is_ordered, is_system};
 use state::kv::{Answer, Bucket, Outcome};
 use state::meta::{BucketRecord, ShardedRecord};
 use std::time::Duration;
@@ -80,6 +80,10 @@ impl Node {
 
     fn look_up(&mut self, id: u64, mut sought: Sought) {
         if self.can_tell(&sought) {
+            if self.is_unconfirmed_system_bucket(&sought) {
+                let failure = Failure::NotDone(NotDone::NoQuorum);
+                return self.core.reply(Origin::Client(sought.conn, sought.seq), Err(failure));
+            }
             let reply = Reply::Kv(Outcome::Answers(vec![self.told_of(&sought.about)]));
             return self.core.reply(Origin::Client(sought.conn, sought.seq), Ok(reply));
         }
@@ -90,12 +94,29 @@ impl Node {
         self.copies.sought.insert(id, sought);
     }
 
-    fn can_tell(&self, sought: &Sought) -> bool {
+    fn has_map_of(&self, stamp: Stamp) -> bool {
         let meta = self.shards.get(&META).filter(|meta| meta.applied() <= self.map_at);
-        let has = |stamp| meta.is_some_and(|meta| meta.descriptor.applied.stamp >= stamp);
+        meta.is_some_and(|meta| meta.descriptor.applied.stamp >= stamp)
+    }
+
+    /// Whether a system bucket is missing from a map that may be stale. A service reads "no such
+    /// bucket" as "empty", so it must not be told that.
+    fn is_unconfirmed_system_bucket(&self, sought: &Sought) -> bool {
+        let is_current = matches!(sought.newest, Newest::At(stamp) if stamp > Stamp(0) && self.has_map_of(stamp));
+        let is_missing = |name: &Bytes| name.starts_with(b"_") && self.named(name).is_none();
+        !is_current && matches!(&sought.about, About::Bucket(name) if is_missing(name))
+    }
+
+    /// Whether a user has ever created a bucket.
+    fn has_user_buckets(&self) -> bool {
+        let is_users = |record: &ShardedRecord| !is_system(Bucket(record.number));
+        !self.map.buckets.is_empty() || self.map.sharded.values().any(is_users)
+    }
+
+    fn can_tell(&self, sought: &Sought) -> bool {
         let never = |name| parse_integer(name).is_some_and(|number| number < i64::from(FIRST));
         sought.until <= self.core.now.mono
-            || matches!(sought.newest, Newest::At(stamp) if has(stamp))
+            || matches!(sought.newest, Newest::At(stamp) if self.has_map_of(stamp))
             || matches!(&sought.about, About::Bucket(it) if never(it) || self.named(it).is_some())
     }
 
@@ -112,7 +133,7 @@ impl Node {
                     Answer::Bytes(name.clone().into()),
                 ]),
                 // Who has made none is told what a Redis says.
-                None if self.map.buckets.is_empty() && self.map.sharded.is_empty() => Answer::Nil,
+                None if !self.has_user_buckets() => Answer::Nil,
                 None => Answer::Error(NO_BUCKET.into()),
             },
             About::Buckets => {
