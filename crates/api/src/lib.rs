@@ -369,6 +369,13 @@ pub struct ShardStatus {
     pub term: Term,
     /// The highest index known to be committed.
     pub commit: Index,
+    /// The highest commit index that a leader has announced, which may be beyond the log here.
+    pub leader_commit: Index,
+    /// Whether this replica has applied what was committed when it first heard from a leader.
+    pub has_caught_up: bool,
+    /// Whether nothing depends on this replica yet: it belongs to a bucket's shard that is
+    /// electing its first leader, or is being added to one.
+    pub is_forming: bool,
     /// The highest index applied here.
     pub applied: Index,
     /// The highest index in the log here.

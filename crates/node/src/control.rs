@@ -54,6 +54,8 @@ pub(crate) const RANGES_LEVEL: u32 = 8;
 pub(crate) const SLICES_LEVEL: u32 = 9;
 /// The apply level from which on log entries carry receipts for forwarded writes.
 pub(crate) const RECEIPTS_LEVEL: u32 = 10;
+/// The apply level from which on any reason for a refusal passes between nodes.
+pub(crate) const REASONS_LEVEL: u32 = 10;
 
 /// Why a node can't be removed just now.
 const MOVING: &str = "node: it has copies that are on their way to others; try again in a moment";

@@ -14,7 +14,7 @@ use crate::work::Work;
 use api::trace::{Context, Step};
 use api::{Answer, Reply, Request, channel};
 use base::codec::Writer;
-use base::{Bytes, ConnId, Failure, Index, Mono, NodeId, ReplicaId, ShardId, Stamp, Time};
+use base::{Bytes, ConnId, Failure, Index, Mono, NodeId, Refusal, ReplicaId, ShardId, Stamp, Time};
 use protocols::liveness::{self, Liveness, SupportEpoch};
 use protocols::raft;
 use state::events::Events;
@@ -125,6 +125,8 @@ pub(crate) struct Core {
     pub position: Stamp,
     /// Whether other nodes are told.
     pub says_position: bool,
+    /// Whether other nodes can read any reason for a refusal.
+    pub says_reasons: bool,
     /// Whether logs may hold entries in parts.
     pub parts_entries: bool,
     /// How many replicas share this node.
@@ -264,6 +266,14 @@ impl Core {
             self.traces.answered(origin, answer.result.is_err());
         }
         let position = if self.says_position { self.position } else { Stamp(0) };
+        if let Answer { conn, seq, result: Err(Failure::Refused(Refusal::Invalid(reason))), .. } =
+            answer
+            && self.says_reasons
+            && !state::pack::is_word(reason)
+        {
+            return self
+                .send(to, &Message::Invalid { conn, seq, at: position, reason: reason.into() });
+        }
         self.outbox.answer(to, answer, position, &mut self.effects);
     }
 }

@@ -62,6 +62,9 @@ pub(crate) enum Message {
     /// A piece of a [`Message::Forward`] that is too large for one frame. Only said to nodes that know it:
     /// apply level 7.
     Piece(Piece),
+    /// A [`Message::Answered`] that refuses a request as invalid, for a reason that has no code in
+    /// `state::pack`. Only said to nodes that know it: apply level 10.
+    Invalid { conn: ConnId, seq: u64, at: Stamp, reason: Bytes },
     /// The answer to [`Message::Ask`].
     Heard { number: u64, heard: Heard },
 }
@@ -226,6 +229,11 @@ impl Message {
                 [conn.0, *at, *of].into_iter().for_each(|word| out.u64(word));
                 out.bytes(data);
             }
+            Message::Invalid { conn, seq, at, reason } => {
+                out.u8(17);
+                [conn.0, *seq, at.0].into_iter().for_each(|word| out.u64(word));
+                out.bytes(reason);
+            }
             Message::Heard { number, heard } => {
                 out.u8(13);
                 out.u64(*number);
@@ -308,6 +316,12 @@ impl Message {
                 of: r.u64()?,
                 data: r.bytes()?,
             }),
+            17 => Message::Invalid {
+                conn: ConnId(r.u64()?),
+                seq: r.u64()?,
+                at: Stamp(r.u64()?),
+                reason: r.bytes()?,
+            },
             seen => return Err(DecodeError::unknown("peer message", seen)),
         };
         r.end()?;

@@ -11,6 +11,9 @@ pub struct Work {
     pub forwarded: usize,
     /// Requests of own clients taken up.
     pub requests: usize,
+    /// Runs of reads, and of commands that are executed before they are logged. One that misses a
+    /// row runs several times.
+    pub runs: usize,
     /// Log entries that were applied, wholly or in part.
     pub entries: usize,
     /// What applying them cost, in commands of a few bytes.
@@ -33,6 +36,7 @@ impl fmt::Display for Work {
             ("messages", self.messages),
             ("forwarded", self.forwarded),
             ("requests", self.requests),
+            ("runs", self.runs),
             ("entries", self.entries),
             ("applied", self.applied),
             ("rows", self.rows),

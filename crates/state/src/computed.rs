@@ -16,7 +16,7 @@
 //!
 //! The head has its own place since the stamp lies there, which changes with every write of a key.
 
-use crate::{Change, Changes, RowKey, Rows, Space};
+use crate::{Change, Changes, RowKey, Rows, Space, progress};
 use base::Bytes;
 use base::codec::{DecodeError, Reader, Writer};
 use std::collections::BTreeMap;
@@ -119,13 +119,14 @@ pub fn of_changes(changes: &Changes, before: impl Fn(&RowKey) -> Option<Bytes>) 
     // Of a row that was written several times, the last word counts.
     let last: BTreeMap<&RowKey, Option<&Bytes>> = changes
         .iter()
+        .inspect(|_| progress::note())
         .filter_map(|change| match change {
             Change::Put(key, row) => Some((key, Some(row))),
             Change::Delete(key) => Some((key, None)),
             Change::Reset(_) => None,
         })
         .collect();
-    let logged = last.into_iter().map(|(key, row)| match row {
+    let logged = last.into_iter().inspect(|_| progress::note()).map(|(key, row)| match row {
         None => RowChange::Delete(key.clone()),
         Some(row) => {
             let old = if row.len() < HEAD + WORTH { None } else { before(key) };
@@ -202,7 +203,13 @@ fn space(reader: &mut Reader) -> Result<Space, DecodeError> {
 }
 
 fn key(reader: &mut Reader) -> Result<RowKey, DecodeError> {
-    Ok(RowKey { space: space(reader)?, key: reader.blob()? })
+    Ok(RowKey { space: space(reader)?, key: owned(reader)? })
+}
+
+/// Reads a key or a row into memory of its own. The row cache and the history of changes keep rows
+/// for long, and a slice would keep the whole message in which the entry came.
+fn owned(reader: &mut Reader) -> Result<Bytes, DecodeError> {
+    Ok(Bytes::copy_from_slice(&reader.blob()?))
 }
 
 fn length(reader: &mut Reader) -> Result<usize, DecodeError> {
@@ -216,6 +223,7 @@ fn length(reader: &mut Reader) -> Result<usize, DecodeError> {
 pub(crate) fn encode(changes: &[RowChange], out: &mut Writer) {
     out.varint(changes.len() as u64);
     for change in changes {
+        progress::note();
         match change {
             RowChange::Put(at, row) => {
                 out.u8(0);
@@ -250,8 +258,9 @@ pub(crate) fn decode(reader: &mut Reader) -> Result<Vec<RowChange>, DecodeError>
     }
     let mut changes = Vec::with_capacity(count.min(64) as usize);
     for _ in 0..count {
+        progress::note();
         changes.push(match reader.u8()? {
-            0 => RowChange::Put(key(reader)?, reader.blob()?),
+            0 => RowChange::Put(key(reader)?, owned(reader)?),
             1 => {
                 let at = key(reader)?;
                 let before = length(reader)?;

@@ -39,6 +39,7 @@ pub mod legs;
 pub mod lock;
 pub mod meta;
 pub mod pack;
+pub mod progress;
 pub mod redis;
 pub mod row;
 pub mod session;
@@ -90,6 +91,11 @@ pub trait Rows {
     /// one again, or it would lack a row for ever.
     fn first_run(&self) -> Option<Stamp> {
         None
+    }
+
+    /// Whether the batch was blocked and has been woken.
+    fn has_waited(&self) -> bool {
+        false
     }
 
     /// What time it is for a key, where keys are of several shards, each with a time of its own.

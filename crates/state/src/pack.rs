@@ -30,8 +30,10 @@ use crate::row::Kind;
 use base::codec::{DecodeError, Reader, Writer};
 use base::{Bytes, Failure, Key, KeyRange, NodeId, NotDone, Refusal, ShardId};
 
-/// Lists within lists that an answer may have: what scripts answer may be deep.
+/// Lists within lists that an answer within a batch may have.
 const DEPTH_MAX: usize = 64;
+/// The same for the answer to a batch. A script's answer is cut off at 200 levels.
+const OUTCOME_DEPTH_MAX: usize = 256;
 
 /// The words that an [`Answer::Text`] or a [`Refusal`] may hold; a word's place is its encoding, so
 /// words are added at the end.
@@ -530,10 +532,11 @@ impl Outcome {
     /// The inverse of [`Outcome::encode`].
     pub fn decode(reader: &mut Reader) -> Result<Outcome, DecodeError> {
         Ok(match reader.u8()? {
-            0 => Outcome::Answers(
-                Parts::any()
-                    .many(reader, |reader, parts| decode_answer(reader, DEPTH_MAX, parts))?,
-            ),
+            0 => {
+                Outcome::Answers(Parts::any().many(reader, |reader, parts| {
+                    decode_answer(reader, OUTCOME_DEPTH_MAX, parts)
+                })?)
+            }
             1 => Outcome::Aborted,
             seen => return Err(DecodeError::unknown("outcome", seen)),
         })

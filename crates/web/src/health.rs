@@ -1,7 +1,8 @@
 //! Is it alive, has it started, is it ready?
 //!
 //! Alive means that the node's thread answers; nothing else is worth a restart. Ready means that
-//! requests get done: every shard with a replica here has a leader that this node knows. What only
+//! requests get done: every shard with a replica here has a leader that this node knows, and the
+//! replica has caught up with that leader, so that another node may be stopped. What only
 //! makes the node poorer (a full disk, a peer that is away) is told by `?verbose` and in the
 //! metrics, and does not take the node out of rotation: its neighbours would get no better.
 
@@ -20,6 +21,9 @@ use std::time::Duration;
 pub(crate) const ANSWER_MAX: Duration = Duration::from_secs(2);
 /// Committed entries that wait to be applied, beyond which a node is not ready.
 const APPLY_LAG_MAX: u64 = 100_000;
+
+/// Entries that the leader has committed and this node lacks, beyond which it is not ready.
+const REPLICATION_LAG_MAX: u64 = 1_000;
 
 /// One look at one thing.
 #[derive(Debug, PartialEq, Eq)]
@@ -86,8 +90,18 @@ fn judge(status: &Status, links: &[LinkStatus]) -> Vec<Check> {
         .map(|shard| {
             let name = format!("{node} shard {} ({})", shard.shard, shard.kind);
             let lag = shard.commit.0.saturating_sub(shard.applied.0);
+            let missing = shard.leader_commit.0.saturating_sub(shard.commit.0);
             match shard.leader {
+                _ if shard.is_forming => {
+                    Check::Poor(format!("{name}: the replica is being set up"))
+                }
                 None => Check::Bad(format!("{name}: no leader is known, so no quorum is reached")),
+                Some(_) if !shard.has_caught_up || missing > REPLICATION_LAG_MAX => {
+                    let (applied, commit) = (shard.applied.0, shard.leader_commit.0);
+                    Check::Bad(format!(
+                        "{name}: catching up, {applied} of {commit} entries applied"
+                    ))
+                }
                 Some(_) if lag > APPLY_LAG_MAX => {
                     Check::Bad(format!("{name}: {lag} committed entries wait to be applied"))
                 }
@@ -147,6 +161,7 @@ mod tests {
             shard: ShardId(2),
             kind: "kv",
             leader: Some(NodeId(3)),
+            has_caught_up: true,
             ..ShardStatus::default()
         };
         Status { node: NodeId(1), shards: vec![shard], ..Status::default() }
@@ -169,6 +184,23 @@ mod tests {
         status.shards[0].leader = Some(NodeId(1));
         status.shards[0].commit = Index(APPLY_LAG_MAX + 1);
         assert_eq!(bad(&judge(&status, &[])), 1);
+    }
+
+    #[test]
+    fn a_node_that_is_behind_its_leader_is_not_ready() {
+        let mut status = status();
+        status.shards[0].has_caught_up = false;
+        assert_eq!(bad(&judge(&status, &[])), 1);
+        status.shards[0].has_caught_up = true;
+        status.shards[0].leader_commit = Index(5_412);
+        assert_eq!(bad(&judge(&status, &[])), 1);
+    }
+
+    #[test]
+    fn a_shard_that_elects_its_first_leader_leaves_the_node_ready() {
+        let mut status = status();
+        status.shards.push(ShardStatus { is_forming: true, ..ShardStatus::default() });
+        assert_eq!(bad(&judge(&status, &[])), 0);
     }
 
     #[test]

@@ -45,6 +45,7 @@ struct Known<'a> {
     missing: RefCell<BTreeSet<RowKey>>,
     events: Events,
     now: Stamp,
+    has_waited: bool,
 }
 
 impl Rows for Known<'_> {
@@ -69,6 +70,10 @@ impl Rows for Known<'_> {
     /// No run begins with all its rows.
     fn first_run(&self) -> Option<Stamp> {
         Some(self.now)
+    }
+
+    fn has_waited(&self) -> bool {
+        self.has_waited
     }
 
     fn time_of(&self, key: &RowKey) -> Option<Stamp> {
@@ -116,6 +121,7 @@ pub(super) struct Transaction {
     again_at: Option<Mono>,
     /// Until when it waits for something to take, if it does.
     patience: Option<Mono>,
+    has_waited: bool,
 }
 
 #[derive(Debug)]
@@ -211,6 +217,7 @@ impl Node {
             stage: Stage::Holds,
             again_at: Some(now.mono),
             patience,
+            has_waited: false,
         };
         let id = self.across.number();
         self.across.transactions.insert(id, transaction);
@@ -413,12 +420,20 @@ impl Node {
         if self.across.transactions.get(&id).is_some_and(|it| !it.covered.is_all()) {
             return self.begin_anew(id);
         }
+        self.core.work.runs += 1;
         let (events, wall) = (self.core.events, self.core.now.wall);
         let Some(transaction) = self.across.transactions.get_mut(&id) else { return };
         transaction.now = transaction.now.or_else(|| transaction.times.values().max().copied());
-        let Transaction { rows, times, .. } = &*transaction;
+        let Transaction { rows, times, has_waited, .. } = &*transaction;
         let now = transaction.now.unwrap_or(Stamp(wall.0));
-        let known = Known { rows, times, missing: RefCell::default(), events, now };
+        let known = Known {
+            rows,
+            times,
+            missing: RefCell::default(),
+            events,
+            now,
+            has_waited: *has_waited,
+        };
         let (mut changes, batch) = (Changes::new(), &transaction.batch);
         let outcome = match batch.writes() {
             true => kv::apply(now, batch, &known, &mut changes),
@@ -651,6 +666,7 @@ impl Node {
             let until = now + Duration::from_millis(wait.timeout_ms);
             transaction.patience = Some(transaction.patience.map_or(until, |it| it.min(until)));
         }
+        transaction.has_waited = true;
         transaction.batch.go_on_as(wait);
         transaction.tries += 1;
         if transaction.patience.is_some_and(|until| until <= now) {

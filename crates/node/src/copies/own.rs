@@ -90,7 +90,13 @@ impl Node {
             Call::Copy(step) => shard.propose(origin, Command::Copy(step)),
             Call::Kv(batch) if !batch.writes() => {
                 shard.wait(
-                    Waiter::Read(Read { origin, batch, consistency, first_run: None }),
+                    Waiter::Read(Read {
+                        origin,
+                        batch,
+                        consistency,
+                        first_run: None,
+                        ticket: None,
+                    }),
                     consistency,
                 );
             }

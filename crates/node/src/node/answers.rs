@@ -2,7 +2,7 @@
 
 use super::{KV, Node};
 use crate::across::{self};
-use crate::control::{MEMBERS_LEVEL, PARTS_LEVEL};
+use crate::control::{MEMBERS_LEVEL, PARTS_LEVEL, REASONS_LEVEL};
 use crate::copies::{self};
 use crate::core::Origin;
 use crate::failover::Attempt;
@@ -59,6 +59,7 @@ impl Node {
         self.core.position = keys.map_or(Stamp(0), |shard| shard.descriptor.applied.stamp);
         // Nodes of versions before could not read it.
         self.core.says_position = self.map.apply_level >= MEMBERS_LEVEL;
+        self.core.says_reasons = self.map.apply_level >= REASONS_LEVEL;
         self.core.shards_here = self.shards.len();
         self.core.parts_entries = self.map.apply_level >= PARTS_LEVEL;
         self.deliver_receipts();

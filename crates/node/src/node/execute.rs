@@ -100,7 +100,7 @@ impl Node {
                 shard.wait(Waiter::Walk(Walk { origin, request, until }), consistency);
             }
             Call::Kv(batch) => {
-                let read = Read { origin, batch, consistency, first_run: None };
+                let read = Read { origin, batch, consistency, first_run: None, ticket: None };
                 shard.wait(Waiter::Read(read), consistency);
             }
             Call::Walk(WalkRequest { walk: Sought::Moment { view, step }, bucket }) => match step {

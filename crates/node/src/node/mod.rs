@@ -8,6 +8,7 @@ mod gathered;
 mod journal;
 mod parked;
 mod peers;
+mod reasons;
 mod replicas;
 mod requests;
 mod routing;
@@ -46,6 +47,7 @@ use journal::Journal;
 use parked::Parked;
 use protocols::liveness::{self, Liveness};
 use protocols::raft::{self};
+use reasons::Reasons;
 use requests::Intake;
 use state::ShardKind;
 use state::meta::ClusterMap;
@@ -87,6 +89,7 @@ pub struct Node {
     intake: Intake,
     pub(crate) parked: Parked,
     gathered: Gathered,
+    reasons: Reasons,
     pub(crate) levels: Levels,
     pub(crate) across: Across,
 
@@ -159,6 +162,7 @@ impl Node {
             answered_bytes: 0,
             position: Stamp(0),
             says_position: false,
+            says_reasons: false,
             parts_entries: false,
             shards_here: 0,
             stopping: false,
@@ -193,6 +197,7 @@ impl Node {
             intake: Intake::default(),
             parked: Parked::default(),
             gathered: Gathered::default(),
+            reasons: Reasons::default(),
             levels: Levels::default(),
             journal: Journal::default(),
             touch: Touch::new(now.mono),

@@ -10,7 +10,9 @@ use crate::peer::Message;
 use crate::snapshot::ChunkMessage;
 use crate::spans::is_given;
 use api::Answer;
-use base::{ClusterId, ConnId, Incarnation, Membership, NodeId, ReplicaId, ShardId};
+use base::{
+    ClusterId, ConnId, Failure, Incarnation, Membership, NodeId, Refusal, ReplicaId, ShardId,
+};
 use protocols::liveness::{self};
 use protocols::raft::{self};
 use state::ShardKind;
@@ -65,6 +67,10 @@ impl Node {
             Message::Answered(answer, at) => {
                 let conn = self.aliased(answer.conn);
                 self.answered(Answer { conn, ..answer }, at);
+            }
+            Message::Invalid { conn, seq, at, reason } => {
+                let result = Err(Failure::Refused(Refusal::Invalid(self.reasons.intern(&reason))));
+                self.answered(Answer { conn: self.aliased(conn), seq, more: false, result }, at);
             }
             Message::Part { conn, seq, last, data } => {
                 self.part(from, (self.aliased(conn), seq), last, &data);

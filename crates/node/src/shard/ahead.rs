@@ -72,6 +72,7 @@ impl Ahead {
         }
         let (_, keys) = self.by_entry.back_mut().expect("just made");
         for change in changes {
+            state::progress::note();
             let (key, row) = match change {
                 Change::Put(key, row) => (key, Some(row.clone())),
                 Change::Delete(key) => (key, None),

@@ -23,6 +23,9 @@ const KEYS_AHEAD: usize = 1_024;
 /// Bytes of an entry that cost as much as a command.
 const APPLY_BYTES: usize = 1 << 10;
 
+/// The commands of an entry up to this size share its memory.
+const SHARED_BYTES_MAX: usize = 4 << 10;
+
 impl Shard {
     /// Whether committed entries wait to be applied.
     pub fn has_unapplied(&self) -> bool {
@@ -55,9 +58,8 @@ impl Shard {
                         budget = budget.saturating_sub(cost.max(1));
                     }
                     Err(mut missing) => {
-                        self.fetches.blocked = true;
                         self.missing_ahead(core, &entries[at + 1..], &mut missing);
-                        self.ask(core, missing);
+                        self.ask_for_entry(core, missing);
                         break 'all;
                     }
                 }
@@ -311,7 +313,14 @@ fn decode_entry(
 
 fn decode_commands(reader: &mut Reader) -> Result<Vec<Command>, DecodeError> {
     let count = reader.count(4)?;
-    (0..count).map(|_| Command::decode(reader.bytes()?)).collect()
+    let entry_bytes = reader.left();
+    let mut next = || {
+        let bytes = reader.bytes()?;
+        // Its keys and values may be kept for long, and must not keep a much larger entry alive.
+        let is_small_part = entry_bytes > SHARED_BYTES_MAX && 2 * bytes.len() < entry_bytes;
+        Command::decode(if is_small_part { Bytes::copy_from_slice(&bytes) } else { bytes })
+    };
+    (0..count).map(|_| next()).collect()
 }
 
 fn meta_failure(answer: &state::meta::Answer) -> Option<&'static str> {

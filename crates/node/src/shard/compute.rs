@@ -28,8 +28,8 @@ use api::{Call, Consistency, Reply, Request};
 use base::{Bytes, Failure, Index, Mono, NotDone, Refusal, Stamp};
 use state::command::Command;
 use state::events::Events;
-use state::kv::{Op, Outcome, Wait};
-use state::{Change, Changes, Machine, RowKey, computed, row};
+use state::kv::{self, BUCKETS, Bucket, Op, Outcome, Wait};
+use state::{Change, Changes, Machine, computed, row};
 use std::time::Duration;
 use storage::engine::Engine;
 
@@ -76,9 +76,11 @@ impl Shard {
             }
         }
         let first_run = self.writes.first_run(next.origin);
+        let has_waited = next.slept.is_some();
+        core.work.runs += usize::from(!matches!(next.command, Command::Leg(_)));
         let ran = self.look_ahead(core, (entry, first), &draft.commands).and_then(|()| {
             let bounds = self.bounds();
-            let lead = Lead { bounds, first_run, ..self.writes.lead(core.events) };
+            let lead = Lead { bounds, first_run, has_waited, ..self.writes.lead(core.events) };
             let machine = &mut self.machine;
             let rows = (&self.descriptor, &self.history, &mut core.engine);
             run(machine, lead, rows, stamp, &next.command)
@@ -162,12 +164,12 @@ impl Shard {
             }
         }
         if !self.writes.sleepers.is_empty() {
-            let written = ran.changes.iter().filter_map(|change| match change {
-                Change::Put(key, _) | Change::Delete(key) => Some(key),
-                Change::Reset(_) => None,
-            });
-            let woken = self.writes.sleepers.woken_by(written);
-            self.go_on(woken);
+            for change in &ran.changes {
+                match change {
+                    Change::Put(key, _) | Change::Delete(key) => self.writes.sleepers.written(key),
+                    Change::Reset(space) => self.writes.sleepers.emptied(*space),
+                }
+            }
         }
     }
 
@@ -216,6 +218,7 @@ impl Shard {
                     bounds: None,
                     since,
                     first_run: None,
+                    has_waited: false,
                     events: Events::default(),
                 };
                 let rows = (&self.descriptor, &self.history, engine);
@@ -230,8 +233,10 @@ impl Shard {
 
     fn sleep(&mut self, core: &mut Core, draft: &mut Draft, next: Proposal, wait: Wait) {
         let Proposal { origin, mut command, slept } = next;
+        let mut line = None;
         if let Command::Kv(batch) = &mut command {
             batch.go_on_as(&wait);
+            line = batch.wait_line();
         }
         let takes_notices = match origin {
             Origin::Client(..) => true,
@@ -251,31 +256,44 @@ impl Shard {
         draft.sleepers.push(ticket);
         let rows = wait.keys.iter().map(|(bucket, key)| row::place(*bucket, key)).collect();
         let again = after(wait.again_ms);
-        self.writes.sleepers.add(Sleeper { ticket, origin, command, rows, until, again });
+        self.writes.sleepers.add_unserved(Sleeper {
+            ticket,
+            origin,
+            command,
+            rows,
+            line,
+            until,
+            again,
+        });
     }
 
-    /// These go on next, in their order.
-    pub(super) fn go_on(&mut self, woken: Vec<Sleeper>) {
-        for sleeper in woken.into_iter().rev() {
+    /// Puts the next one whose row was written at the front of the queue, unless one is there.
+    pub(super) fn wake_next(&mut self) {
+        if self.writes.queue.front().is_none_or(|next| next.slept.is_none())
+            && let Some(sleeper) = self.writes.sleepers.wake_next()
+        {
             self.writes.queue.push_front(sleeper.woken());
         }
     }
 
-    /// A command that goes into the log as it is may give a sleeper what it waits for: a list that is
-    /// given its name.
+    /// A command that goes into the log as it is may concern sleepers too: it may rename a list to
+    /// the key that they wait for, or delete their stream.
     pub(super) fn wake_by_command(&mut self, command: &Command) {
-        if self.writes.sleepers.is_empty() {
+        let sleepers = &mut self.writes.sleepers;
+        if sleepers.is_empty() {
             return;
         }
         let (Command::Kv(batch) | Command::Once { batch, .. }) = command else { return };
-        let named = batch.ops.iter().filter_map(|(bucket, op)| match op {
-            Op::Rename { to, .. } => Some(row::place(*bucket, to)),
-            Op::Copy { bucket, to, .. } => Some(row::place(*bucket, to)),
-            _ => None,
-        });
-        let named: Vec<RowKey> = named.collect();
-        let woken = self.writes.sleepers.woken_by(named.iter());
-        self.go_on(woken);
+        kv::rows(batch).for_each(|row| sleepers.written(&row));
+        for (bucket, op) in &batch.ops {
+            match op {
+                Op::Flush => sleepers.emptied(row::space(*bucket)),
+                Op::FlushAll => {
+                    (0..BUCKETS).for_each(|it| sleepers.emptied(row::space(Bucket(it))))
+                }
+                _ => {}
+            }
+        }
     }
 
     /// Those whose time has come look once more; if it is up, they answer whatever they find.

@@ -87,8 +87,9 @@ impl Shard {
             // What became of the keys that came or went is in another shard's history.
             self.history.forget(stamp);
             // Who waits for a key that has gone is sent after it.
-            let sleepers = self.writes.sleepers.leave();
-            self.go_on(sleepers);
+            for sleeper in self.writes.sleepers.leave().into_iter().rev() {
+                self.writes.queue.push_front(sleeper.woken());
+            }
         }
     }
 

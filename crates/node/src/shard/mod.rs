@@ -13,10 +13,11 @@
 //! | `parts` | an entry that is too large for the log |
 //! | `read` | reads and walks, and what they wait for |
 //! | `inquiry` | questions about forwarded writes whose answer was lost |
-//! | `rows` | rows in memory, and those that must be fetched |
+//! | `rows`, `cold_reads` | rows in memory, and those that must be fetched |
 
 mod ahead;
 mod apply;
+mod cold_reads;
 mod compute;
 mod history;
 mod holds;
@@ -42,7 +43,7 @@ use crate::timed::Timed;
 use crate::tree::Host;
 use api::ShardStatus;
 use base::log::LogStart;
-use base::{Entry, Failure, Index, Mono, NodeId, NotDone, ReplicaId, ShardId};
+use base::{Entry, Failure, Index, Mono, NodeId, NotDone, ReplicaId, ShardId, Term};
 use history::History;
 use large::Half;
 use parts::Parts;
@@ -53,6 +54,9 @@ use state::{Machine, ShardKind};
 use std::collections::BTreeMap;
 use storage::wal::Record;
 use write::{Writes, not_done};
+
+/// Entries by which a replica may be behind and still count as caught up: they are on their way.
+const LAG_ENTRIES: u64 = 8;
 
 /// A replica.
 #[derive(Debug)]
@@ -70,6 +74,8 @@ pub(crate) struct Shard {
     committed: Index,
     /// The highest commit index that a leader has announced to this replica.
     leader_commit: Index,
+    /// The commit index when this replica first heard from a leader or became one.
+    first_commit: Option<Index>,
     /// When a snapshot last replaced the rows.
     restored_at: Mono,
     /// An entry that is half applied.
@@ -116,6 +122,7 @@ impl Shard {
             committed: committed.max(flushed),
             restored_at: Mono(0),
             leader_commit: Index(0),
+            first_commit: None,
             half: None,
             parts: Parts::default(),
             writes: Writes::default(),
@@ -258,6 +265,7 @@ impl Shard {
     pub fn note_leader_commit(&mut self, message: &raft::Message) {
         if let raft::Body::Append { commit, .. } = message.body {
             self.leader_commit = self.leader_commit.max(commit);
+            self.first_commit.get_or_insert(commit);
         }
     }
 
@@ -277,6 +285,7 @@ impl Shard {
         self.end_holds();
         self.void_parting(core);
         if self.leads() {
+            self.first_commit.get_or_insert(self.raft.commit());
             self.refuse_stale_writes(core);
         }
         if (before.0 == raft::Role::Leader) != self.leads() {
@@ -390,6 +399,9 @@ impl Shard {
 
     pub fn status(&self, core_me: NodeId) -> ShardStatus {
         let status = self.raft.status();
+        let is_new = self.descriptor.applied.term == Term(0) && self.leader_commit.0 <= LAG_ENTRIES;
+        let is_learner = !status.membership.votes(status.id);
+        let has_applied = |commit: Index| commit.0 <= self.reached().0 + LAG_ENTRIES;
         ShardStatus {
             shard: self.id,
             kind: self.descriptor.kind.name(),
@@ -398,6 +410,9 @@ impl Shard {
             leader: self.leader,
             term: status.term,
             commit: self.committed,
+            leader_commit: self.leader_commit.max(self.committed),
+            has_caught_up: self.first_commit.is_some_and(has_applied),
+            is_forming: crate::spans::is_given(self.id) && (is_new || is_learner),
             applied: self.applied(),
             last: status.last,
             first: status.start.next(),

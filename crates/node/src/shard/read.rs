@@ -5,6 +5,7 @@
 //! any replica. One that meets a row which is not in memory begins anew when that is here.
 
 use super::Shard;
+use super::cold_reads::ColdReads;
 use super::inquiry;
 use super::rows::View;
 use super::write::{Draft, not_done};
@@ -12,7 +13,7 @@ use crate::core::{Core, Origin};
 use crate::scan::Wanted;
 use crate::status::ReadCounts;
 use api::{Consistency, Reply, tree};
-use base::{ConnId, Failure, Index, Mono, NodeId, NotDone, Stamp, Term};
+use base::{Bytes, ConnId, Failure, Index, Mono, NodeId, NotDone, Stamp, Term};
 use protocols::raft::ReadId;
 use state::command::Command;
 use state::kv::scan::Cursor;
@@ -32,7 +33,7 @@ pub(super) struct Reads {
     /// Wait for an index to be applied.
     waiting: BTreeMap<Index, Vec<Waiter>>,
     /// Wait for rows.
-    missing: Vec<Read>,
+    missing: ColdReads,
     /// Could run, but for their large answers, of which a turn had enough.
     late: VecDeque<Read>,
     /// Read keys that may have changed, by transactions of which nobody here knows whether they did.
@@ -50,6 +51,8 @@ pub(crate) struct Read {
     pub consistency: Consistency,
     /// When it ran first, if it lacked rows then.
     pub first_run: Option<Stamp>,
+    /// Its place among the reads that wait for rows.
+    pub ticket: Option<u64>,
 }
 
 /// Something that waits until the shard has applied an index: a read, or a walk that then begins.
@@ -86,9 +89,12 @@ pub(crate) struct Walk {
 
 impl Shard {
     /// Rows that reads waited for are here.
-    pub(super) fn read_again(&mut self, core: &mut Core) {
-        for read in std::mem::take(&mut self.reads.missing) {
-            self.read(core, read);
+    pub(super) fn read_again(&mut self, core: &mut Core, keys: &[Bytes]) {
+        for (read, mut awaited) in self.reads.missing.take(keys) {
+            match self.fetches.next_awaited(&mut awaited) {
+                Some(_) => self.reads.missing.add(read, awaited),
+                None => self.read(core, read),
+            }
         }
     }
 
@@ -116,7 +122,7 @@ impl Shard {
         let waiters = waiters
             .chain(confirming.into_values().flatten().map(|(waiter, _)| waiter))
             .chain(waiting.into_values().flatten());
-        let reads = missing.into_iter().chain(late).chain(open).map(|read| read.origin);
+        let reads = missing.into_reads().chain(late).chain(open).map(|read| read.origin);
         let walks = walks.into_iter().map(|(walk, _)| walk.origin);
         for origin in waiters.map(|waiter| waiter.origin()).chain(reads).chain(walks) {
             core.reply(origin, Err(Failure::NotDone(NotDone::LeaderChanged)));
@@ -366,16 +372,15 @@ impl Shard {
             Consistency::Strong => self.raft.shard_time(core).max(applied),
             _ => applied,
         };
+        core.work.runs += 1;
         let mut rows = View::new(&self.descriptor, &self.history, &mut core.engine, None);
         rows.first_run = read.first_run;
         let outcome = kv::read(&read.batch, applied, now, &rows);
         let missing = rows.missing();
         if !missing.is_empty() {
-            self.ask(core, missing);
-            return self
-                .reads
-                .missing
-                .push(Read { first_run: read.first_run.or(Some(now)), ..read });
+            self.ask(core, missing.clone());
+            let read = Read { first_run: read.first_run.or(Some(now)), ..read };
+            return self.reads.missing.add(read, missing);
         }
         match outcome {
             ReadOutcome::Done(outcome) => {

@@ -44,6 +44,21 @@ pub(super) struct Fetches {
     first: [(Option<Origin>, usize); 2],
     /// The next entry to apply waits for rows.
     pub blocked: bool,
+    /// The keys that the next entry waits for, and those that the first command in the queue does.
+    for_entry: Vec<Bytes>,
+    for_queue: Vec<Bytes>,
+}
+
+impl Fetches {
+    /// Drops keys that have come from the end of `awaited`, and returns one that has not.
+    pub fn next_awaited(&self, awaited: &mut Vec<Bytes>) -> Option<Bytes> {
+        next_awaited(&self.asked, awaited)
+    }
+}
+
+fn next_awaited(asked: &BTreeSet<Bytes>, awaited: &mut Vec<Bytes>) -> Option<Bytes> {
+    while awaited.pop_if(|key| !asked.contains(key)).is_some() {}
+    awaited.last().cloned()
 }
 
 impl Shard {
@@ -103,6 +118,14 @@ impl Shard {
                 missing.extend(self.descriptor.engine_key(&at));
             }
         }
+        self.fetches.for_queue.clone_from(&missing);
+        self.ask(core, missing);
+    }
+
+    /// The next entry to apply waits for these rows.
+    pub(super) fn ask_for_entry(&mut self, core: &mut Core, missing: Vec<Bytes>) {
+        self.fetches.blocked = true;
+        self.fetches.for_entry.clone_from(&missing);
         self.ask(core, missing);
     }
 
@@ -136,14 +159,17 @@ impl Shard {
             *first = origin;
             needed = needed.max(*since);
         }
-        while self.fetches.held.len() > needed {
-            core.engine.fetch_ended(self.fetches.held.remove(0));
+        if !self.fetches.blocked {
+            let excess = self.fetches.held.len().saturating_sub(needed);
+            self.fetches.held.drain(..excess).for_each(|fetch| core.engine.fetch_ended(fetch));
         }
-        self.fetches.blocked = false;
-        if self.writes.halt == Some(Halt::Rows) {
+        // Nothing runs again before all of its rows are here.
+        let Fetches { asked, for_entry, for_queue, blocked, .. } = &mut self.fetches;
+        *blocked &= next_awaited(asked, for_entry).is_some();
+        if self.writes.halt == Some(Halt::Rows) && next_awaited(asked, for_queue).is_none() {
             self.writes.halt = None;
         }
-        self.read_again(core);
+        self.read_again(core, &keys);
     }
 }
 
@@ -218,6 +244,8 @@ pub(super) struct Lead<'a> {
     pub since: Stamp,
     /// See [`Rows::first_run`].
     pub first_run: Option<Stamp>,
+    /// See [`Rows::has_waited`].
+    pub has_waited: bool,
     /// Which events are to be said.
     pub events: Events,
 }
@@ -356,6 +384,10 @@ impl Rows for View<'_> {
 
     fn first_run(&self) -> Option<Stamp> {
         self.first_run
+    }
+
+    fn has_waited(&self) -> bool {
+        self.lead.as_ref().is_some_and(|lead| lead.has_waited)
     }
 
     fn led_since(&self) -> Stamp {

@@ -24,10 +24,25 @@ impl Shard {
         });
         match self.without_stale_looks(core, draft, &index) {
             Ok(index) if index.is_empty() => {}
-            Ok(index) => draft.push(Origin::Own, Command::Sweep { index }),
+            Ok(index) => {
+                self.wake_by_expiry(&index);
+                draft.push(Origin::Own, Command::Sweep { index });
+            }
             Err(halt) => {
                 let command = Command::Sweep { index };
                 self.halt(Proposal { origin: Origin::Own, command, slept: None }, halt);
+            }
+        }
+    }
+
+    /// A read of a consumer group ends when its stream expires.
+    fn wake_by_expiry(&mut self, index: &[Bytes]) {
+        if self.writes.sleepers.is_empty() {
+            return;
+        }
+        for due in index {
+            if let Owner::Key(bucket, key) = row::owner(&place(due)) {
+                self.writes.sleepers.written(&row::place(bucket, &key));
             }
         }
     }

@@ -110,6 +110,7 @@ impl Shard {
         let command = Command::Kv(std::mem::take(&mut group.batch));
         let (origin, first_run) = (group.origins[0], self.writes.first_run(group.origins[0]));
         let stamp = Stamp(first.0 + last as u64);
+        core.work.runs += 1;
         let ran = self.look_ahead(core, (entry, first), &draft.commands).and_then(|()| {
             let lead = Lead { first_run, ..self.writes.lead(core.events) };
             let rows = (&self.descriptor, &self.history, &mut core.engine);
@@ -122,7 +123,7 @@ impl Shard {
             Ok(ran) => ran,
             Err(missing) => {
                 self.writes.lacked = Some((origin, first_run.unwrap_or(stamp)));
-                self.ask(core, missing);
+                self.ask_for_queue(core, missing);
                 self.give_back(group);
                 self.writes.halt = Some(Halt::Rows);
                 return;

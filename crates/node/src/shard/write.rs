@@ -87,6 +87,7 @@ impl Writes {
             bounds: None,
             since: self.led_since,
             first_run: None,
+            has_waited: false,
             events,
         }
     }
@@ -229,6 +230,7 @@ impl Shard {
             waited.append(&mut self.writes.queue);
             self.writes.queue = waited;
         }
+        self.wake_next();
         self.log_parts(core);
         if self.writes.parting.is_some() || !self.has_proposals(&core.options) {
             return;
@@ -257,11 +259,15 @@ impl Shard {
     /// Takes commands for the next entry, until it is full or one of them has to wait.
     fn draft(&mut self, core: &mut Core, budget: &mut usize) -> Draft {
         let mut draft = Draft::default();
-        while let Some(next) = self.writes.queue.front()
-            && draft.takes(&next.command, &core.options)
-            && self.writes.halt.is_none()
-            && *budget > 0
-        {
+        loop {
+            self.wake_next();
+            let takes = |next: &Proposal| draft.takes(&next.command, &core.options);
+            if !self.writes.queue.front().is_some_and(takes)
+                || self.writes.halt.is_some()
+                || *budget == 0
+            {
+                return draft;
+            }
             if let Some(group) = self.take_group(core, &draft) {
                 self.compute_group(core, &mut draft, group, budget);
                 continue;
@@ -292,7 +298,6 @@ impl Shard {
                 }
             }
         }
-        draft
     }
 
     pub(super) fn append(&mut self, core: &mut Core, draft: Draft) {

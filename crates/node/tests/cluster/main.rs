@@ -1,10 +1,13 @@
 //! Nodes wired together by hand: no loss, a fixed delay, logs that are durable after a moment. What
 //! happens when things break is the simulator's subject; here is what happens when nothing does.
 
+mod answers;
+mod blocking;
 mod channels;
 mod collections;
 mod computed;
 mod copies;
+mod costs;
 mod failover;
 mod legs;
 mod levels;

@@ -322,6 +322,11 @@ impl Cluster {
         }
     }
 
+    /// How often commands were run on all nodes since this was last asked.
+    pub fn take_runs(&mut self) -> usize {
+        self.hosts.values_mut().map(|host| host.node.take_work().runs).sum()
+    }
+
     pub fn status(&self, id: NodeId) -> api::Status {
         self.hosts[&id].node.status(time(self.now))
     }

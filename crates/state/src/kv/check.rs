@@ -150,6 +150,7 @@ impl Op {
 
     /// Every key that the operation names.
     pub fn keys(&self) -> impl Iterator<Item = &Key> {
+        crate::progress::note();
         let none: &[Key] = &[];
         let (one, two, many, pairs) = match self {
             Op::Get(key)

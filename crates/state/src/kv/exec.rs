@@ -272,6 +272,7 @@ impl<'a> Turn<'a> {
     }
 
     pub(crate) fn op(&mut self, bucket: Bucket, op: &Op) -> Result<Answer, Refusal> {
+        crate::progress::note();
         if !matches!(op, Op::Command(_)) {
             self.put_away();
         }
@@ -386,6 +387,7 @@ impl Turn<'_> {
     }
 
     fn look(&self, at: &RowKey) -> Option<Row> {
+        crate::progress::note();
         if let Some(overlay) = &self.overlay {
             if let Some(row) = overlay.rows.get(at) {
                 return row.clone();
@@ -467,6 +469,7 @@ impl Turn<'_> {
 
     /// A row that is no key's is this now, or gone.
     pub(crate) fn put_other(&mut self, at: RowKey, row: Option<Bytes>) {
+        crate::progress::note();
         match &mut self.overlay {
             Some(overlay) if self.computed => drop(overlay.others.insert(at, row)),
             _ => self.changes.push(match row {
@@ -620,6 +623,11 @@ impl Turn<'_> {
     /// Whether all this will be thrown away, since a row is still to come.
     pub(crate) fn lacks_rows(&self) -> bool {
         self.rows.lacks_rows()
+    }
+
+    /// Whether it was blocked and has been woken.
+    pub(crate) fn has_waited(&self) -> bool {
+        self.rows.has_waited()
     }
 
     /// Whether it has run before, and lacked rows.

@@ -383,7 +383,10 @@ impl Op {
             | Op::Copy { .. }
             | Op::Flush
             | Op::FlushAll => true,
-            Op::Command(args) => crate::redis::writes(args),
+            Op::Command(args) => {
+                crate::progress::note();
+                crate::redis::writes(args)
+            }
         }
     }
 }
@@ -461,6 +464,14 @@ impl Batch {
     pub(crate) fn hurried(&self) -> bool {
         let said = |op: &Op| matches!(op, Op::Say(answer) if **answer == Answer::Done);
         self.ops.len() > 1 && self.ops.last().is_some_and(|(_, op)| said(op))
+    }
+
+    /// The line in which it waits while it is blocked; see [`crate::redis::wait_line`].
+    pub fn wait_line(&self) -> Option<Bytes> {
+        self.ops.iter().find_map(|(_, op)| match op {
+            Op::Command(args) => crate::redis::wait_line(args),
+            _ => None,
+        })
     }
 
     /// Whether it is one blocking command that changes nothing, such as `XREAD`.

@@ -173,10 +173,14 @@ impl Collection {
         let home = Home { slot: slot(key), id: hash64(&on.seed().to_le_bytes(), 0) };
         let to = Large { look_ms: now_ms + LOOK_MS, home, next: from.next };
         on.turn.put_other(row::look(to.look_ms, bucket, home, key), Some(Bytes::new()));
-        let mut pages = vec![0, 1];
+        let (mut pages, mut is_whole) = (vec![0, 1], true);
         while let Some(number) = pages.pop() {
             let page = on.turn.other(&row::page(on.bucket, from.home, number));
-            let page = page.ok_or(tree::MISSING)?;
+            // A run that misses a page goes on, so that it asks for a whole level of the tree.
+            let Some(page) = page else {
+                is_whole = false;
+                continue;
+            };
             if let Some((below, _)) = page::below(page.clone()) {
                 let places: Vec<_> =
                     below.iter().map(|page| row::page(on.bucket, from.home, *page)).collect();
@@ -184,6 +188,9 @@ impl Collection {
                 pages.extend(below);
             }
             on.turn.put_other(row::page(bucket, home, number), Some(page));
+        }
+        if !is_whole {
+            return Err(tree::MISSING);
         }
         let mut out = Writer::with_capacity(row.value.len());
         out.u8(row.value[0]);
@@ -616,6 +623,20 @@ impl Call<'_, '_> {
             },
         };
         Ok(Collection { slot: slot(key), ..of })
+    }
+
+    /// The same for a key that a blocking command waits for. Once the command is blocked, a value
+    /// of another type counts as empty, and it keeps waiting.
+    pub(super) fn awaited(&mut self, key: &[u8], kind: Kind) -> Result<Collection, Wrong> {
+        match self.waits_despite(key, kind) {
+            true => Ok(Collection::new(kind, None)),
+            false => self.open(key, kind),
+        }
+    }
+
+    /// Whether the command has been blocked, and the key now has another type than it waits for.
+    pub(super) fn waits_despite(&mut self, key: &[u8], kind: Kind) -> bool {
+        self.turn.has_waited() && self.find(key, kind).is_err()
     }
 
     /// Keeps what changed of a key's elements. Without any the key is gone, if it is no stream.

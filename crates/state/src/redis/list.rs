@@ -183,7 +183,14 @@ impl Looking {
         }
         let count = (list.len() - self.seen).min(AT_ONCE);
         let from = if self.end == End::Left { self.seen } else { list.len() - self.seen - count };
-        let found = list.range(on, First, from, count)?.into_iter().enumerate();
+        let found = list.range(on, First, from, count);
+        if on.turn.lacks_rows() {
+            // This run is discarded. It asks for as much again as it has seen.
+            let ahead = (list.len() - self.seen).min(count + self.seen);
+            let from = if self.end == End::Left { from } else { from + count - ahead };
+            drop(list.range(on, First, from, ahead));
+        }
+        let found = found?.into_iter().enumerate();
         let mut found: Vec<_> = found.map(|(at, (_, it))| (from + at as u64, it)).collect();
         if self.end == End::Right {
             found.reverse();
@@ -288,7 +295,7 @@ pub(super) fn lpos(on: &mut Call) -> Said {
 /// Moves an element from one list to another, or turns a list. `None`: there is nothing to move.
 fn shift(on: &mut Call, from: End, to: End) -> Result<Option<Answer>, Wrong> {
     let (source, target) = (&on.args[1], &on.args[2]);
-    let mut list = on.list(source)?;
+    let mut list = on.awaited(source, Kind::List)?;
     if list.is_empty() {
         return Ok(None);
     }
@@ -343,7 +350,7 @@ fn wait_and_pop(on: &mut Call, end: End) -> Said {
     let (keys, last) = (&on.args[1..on.args.len() - 1], &on.args[on.args.len() - 1]);
     let timeout_ms = timeout(last)?;
     for key in keys {
-        let mut list = on.list(key)?;
+        let mut list = on.awaited(key, Kind::List)?;
         if !list.is_empty() {
             let element = list.pop(on, end, 1)?.swap_remove(0);
             on.close(key, list);
@@ -389,7 +396,7 @@ fn pop_any(on: &mut Call, args: &[Bytes], seconds: Option<&Bytes>) -> Said {
     let most = how_many(&args[keys.len() + 2..])?;
     let timeout_ms = seconds.map(|seconds| timeout(seconds)).transpose()?;
     for key in keys {
-        let mut list = on.list(key)?;
+        let mut list = on.awaited(key, Kind::List)?;
         if !list.is_empty() {
             let taken = list.pop(on, end, most)?;
             on.close(key, list);

@@ -44,6 +44,7 @@ mod lock;
 pub mod number;
 pub(crate) mod page;
 mod plain;
+mod prefetch;
 pub mod rdb;
 mod scan;
 mod script;
@@ -105,6 +106,20 @@ pub fn changes_elements(args: &[Bytes]) -> bool {
 /// Whether a request may wait until somebody else writes.
 pub fn blocks(args: &[Bytes]) -> bool {
     table::find(under::split(args).1).is_some_and(|spec| spec.has(table::BLOCKING))
+}
+
+/// The line in which a blocked request waits for a key. If one request in a line finds nothing to
+/// take, none of those behind it can. `None`: each request must look for itself.
+pub fn wait_line(args: &[Bytes]) -> Option<Bytes> {
+    let args = under::split(args).1;
+    match table::find(args)?.name {
+        "blpop" | "brpop" | "blmove" | "brpoplpush" | "blmpop" => Some("list".into()),
+        "bzpopmin" | "bzpopmax" | "bzmpop" => Some("zset".into()),
+        "xreadgroup" if args::is(args.get(1)?, "group") => {
+            Some([b"group ", &args.get(2)?[..]].concat().into())
+        }
+        _ => None,
+    }
 }
 
 /// Whether a request may block, but never changes anything.

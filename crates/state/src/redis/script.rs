@@ -11,6 +11,7 @@
 //! ```
 
 use super::args::is;
+use super::prefetch::Prefetcher;
 use super::table::{self, NO_SCRIPT, PUBSUB, WRITE};
 use super::{Call, Said, Wrong, under};
 use crate::kv::{Answer, Bucket};
@@ -52,12 +53,13 @@ pub(super) struct World<'c, 'a, 't> {
     on: &'c mut Call<'a, 't>,
     /// Calls since a row was missing: nothing of this run will count.
     blind: u32,
+    prefetcher: Prefetcher,
 }
 
 impl<'c, 'a, 't> World<'c, 'a, 't> {
     /// What the script of a call may do.
     pub(super) fn of(on: &'c mut Call<'a, 't>) -> World<'c, 'a, 't> {
-        World { on, blind: 0 }
+        World { on, blind: 0, prefetcher: Prefetcher::default() }
     }
 }
 
@@ -88,6 +90,7 @@ impl Host for World<'_, '_, '_> {
             return refused(under::denied(&denied));
         }
         let answer = self.on.call(args);
+        self.prefetcher.called(self.on, args, &answer);
         // It goes on for a while as if there were no such row, so that one run asks for many.
         self.blind += u32::from(self.on.turn.lacks_rows());
         if self.blind > BLIND_MAX { Err(Abort) } else { Ok(value(answer, mode.resp3)) }

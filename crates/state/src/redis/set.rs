@@ -191,8 +191,10 @@ fn together(
     }
     if how == Together::Union {
         let (mut seen, mut found) = (BTreeSet::new(), Vec::new());
-        for key in keys {
-            found.extend(on.members(key)?.into_iter().filter(|member| seen.insert(member.clone())));
+        // All sets are looked at before an error counts, so that one run asks for all their pages.
+        for members in keys.iter().map(|key| on.members(key)).collect::<Vec<_>>() {
+            let members = members?.into_iter().inspect(|_| crate::progress::note());
+            found.extend(members.filter(|member| seen.insert(member.clone())));
         }
         return Ok(found);
     }
@@ -204,9 +206,10 @@ fn together(
     }
     let (first, others) = sets.split_at_mut(1);
     let (members, mut found) = (first[0].named(on, First, 0, u64::MAX)?, Vec::new());
-    for other in others.iter_mut() {
-        other.foresee_names(on, First, members.iter().map(|(member, _)| member).take(most))?;
-    }
+    let names = || members.iter().map(|(member, _)| member).take(most);
+    let foreseen: Vec<_> =
+        others.iter_mut().map(|it| it.foresee_names(on, First, names())).collect();
+    foreseen.into_iter().collect::<Result<(), _>>()?;
     for (member, _) in members {
         let mut fits = true;
         for other in others.iter_mut() {

@@ -31,7 +31,9 @@ impl Call<'_, '_> {
         match (kind, arrow) {
             (Some(Kind::String), None) => self.string(&key),
             (Some(Kind::Hash), Some(at)) => {
-                Ok(self.open(&key, Kind::Hash)?.locate(self, First, &behind[at + 2..])?.1)
+                let found = self.open(&key, Kind::Hash)?.locate(self, First, &behind[at + 2..]);
+                // A run that misses a page goes on, so that it asks for those of all hashes.
+                if self.turn.lacks_rows() { Ok(None) } else { Ok(found?.1) }
             }
             _ => Ok(None),
         }
@@ -149,6 +151,7 @@ fn in_order(
         weighed.push((weight, element));
     }
     weighed.sort_by(|(a, one), (b, other)| {
+        crate::progress::note();
         let order = match (a, b) {
             (Weight::Number(a), Weight::Number(b)) => a.total_cmp(b).then_with(|| one.cmp(other)),
             (Weight::Text(a), Weight::Text(b)) => a.cmp(b),

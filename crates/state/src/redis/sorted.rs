@@ -534,7 +534,7 @@ pub(super) fn bzpop(on: &mut Call) -> Said {
     let (keys, last) = (&on.args[1..on.args.len() - 1], &on.args[on.args.len() - 1]);
     let timeout_ms = timeout(last)?;
     for key in keys {
-        let mut set = on.sorted(key)?;
+        let mut set = on.awaited(key, Kind::SortedSet)?;
         if !set.is_empty() {
             let taken = set.pop_rated(on, End::of_name(on.name), 1)?;
             on.close(key, set);
@@ -556,7 +556,7 @@ fn pop_any(on: &mut Call, args: &[Bytes], seconds: Option<&Bytes>) -> Said {
     let most = how_many(&args[keys.len() + 2..])?;
     let timeout_ms = seconds.map(|seconds| timeout(seconds)).transpose()?;
     for key in keys {
-        let mut set = on.sorted(key)?;
+        let mut set = on.awaited(key, Kind::SortedSet)?;
         if !set.is_empty() {
             let taken = set.pop_rated(on, end, most)?;
             on.close(key, set);
@@ -649,8 +649,10 @@ impl Several {
         let (keys, mut rest) = args[1..].split_at(keys as usize);
         let mut sets = Vec::new();
         for key in keys {
-            sets.push((on.rated(key)?, 1.0));
+            sets.push(on.rated(key).map(|set| (set, 1.0)));
         }
+        // All sets are looked at before an error counts, so that one run asks for all their pages.
+        let sets = sets.into_iter().collect::<Result<_, _>>()?;
         let (diff, card) = (on.name.starts_with("zdiff"), on.name == "zintercard");
         let store = on.name.ends_with("store");
         let mut of = Several { sets, aggregate: Aggregate::Sum, scores: false, most: 0 };
@@ -689,6 +691,7 @@ impl Several {
         let (sets, mut all) = (self.sets.len(), BTreeMap::<Bytes, (f64, usize)>::new());
         for (number, (set, weight)) in self.sets.into_iter().enumerate() {
             for (member, score) in set {
+                crate::progress::note();
                 let mut score = score * weight;
                 if number == 0 || !name.starts_with("zinter") {
                     score = not_nan(score);
@@ -711,7 +714,10 @@ impl Several {
         };
         let all = all.into_iter().filter(|(_, (_, seen))| wanted(*seen));
         let mut all: Vec<_> = all.map(|(member, (score, _))| (member, score)).collect();
-        all.sort_by_key(|(_, score)| bytes_of(*score));
+        all.sort_by_key(|(_, score)| {
+            crate::progress::note();
+            bytes_of(*score)
+        });
         all
     }
 }

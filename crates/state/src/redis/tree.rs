@@ -175,11 +175,13 @@ impl Tree {
     /// What is to be kept anew, what is to be deleted, and what with all below it.
     pub(super) fn save(self) -> (Vec<(u32, Bytes)>, BTreeSet<u32>, Vec<u32>) {
         let changed = self.pages.iter().filter(|(_, page)| page.changed);
+        let changed = changed.inspect(|_| crate::progress::note());
         let kept = changed.map(|(number, page)| (*number, page.node.write(page.bytes)));
         (kept.collect(), self.gone, self.buried)
     }
 
     fn load(&mut self, pages: &mut dyn Pages, number: u32) -> Result<&mut Page, Wrong> {
+        crate::progress::note();
         let place = match self.pages.entry(number) {
             btree_map::Entry::Occupied(page) => return Ok(page.into_mut()),
             btree_map::Entry::Vacant(place) => place,
@@ -268,7 +270,8 @@ impl Tree {
         match &self.load(pages, number)?.node {
             Node::Leaf(leaf) => {
                 let to = leaf.len().min(to as usize);
-                found.extend((from as usize..to).map(|at| leaf.entry(at)));
+                let places = (from as usize..to).inspect(|_| crate::progress::note());
+                found.extend(places.map(|at| leaf.entry(at)));
             }
             Node::Inner(inner) => {
                 let mut start = 0;
@@ -513,7 +516,14 @@ impl Tree {
         let right = (child + 1).min(inner.children.len() - 1).max(1);
         let (a, b) = (inner.children[right - 1].page, inner.children[right].page);
         let (from, count) = (inner.from(right).to_vec(), inner.children[right].count);
-        let fullness = self.load(pages, a)?.fullness() + self.load(pages, b)?.fullness();
+        // A neighbour that is not in memory has now been asked for. Going on without it lets this
+        // run ask for all the others too.
+        let [Ok(fullness_a), Ok(fullness_b)] =
+            [a, b].map(|number| self.load(pages, number).map(|page| page.fullness()))
+        else {
+            return Ok(());
+        };
+        let fullness = fullness_a + fullness_b;
         if fullness > FULL / 4 * 3 {
             return Ok(());
         }

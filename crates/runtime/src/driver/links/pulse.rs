@@ -3,7 +3,8 @@
 //! A script can't be cut into slices, and may take longer than other nodes' support lasts. They would elect
 //! another leader, the script's outcome would be lost, and its client would try the next leader in vain. But a
 //! script looks at its stopwatch all the time, and here that look keeps the heartbeats going. A node that is
-//! stopped or hangs looks at nothing, and is replaced as soon as ever.
+//! stopped or hangs looks at nothing, and is replaced as soon as ever. Other large commands report
+//! their progress ([`state::progress`]) to the same effect.
 
 use super::Link;
 use crate::clock::thread_cpu;
@@ -45,9 +46,13 @@ impl Pulse {
 }
 
 impl Shared {
-    /// Gives the scripts of this thread their stopwatch.
+    /// Gives the scripts of this thread their stopwatch, and observes the progress of commands.
     pub(in crate::driver) fn time_scripts(self: &Rc<Self>) {
         let (shared, heartbeats) = (Rc::downgrade(self), self.core.borrow().node.heartbeats());
+        let observed = shared.clone();
+        state::progress::observe(Box::new(move || {
+            observed.upgrade().iter().for_each(|shared| shared.beat(heartbeats));
+        }));
         state::redis::time_scripts_by(Box::new(move || {
             let Some(shared) = shared.upgrade() else { return Duration::ZERO };
             shared.beat(heartbeats);

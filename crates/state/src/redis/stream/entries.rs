@@ -203,6 +203,7 @@ pub(in crate::redis) fn xdel(on: &mut Call) -> Said {
         return Ok(Answer::Integer(0));
     }
     let ids = on.args[2..].iter().map(|id| Id::parse(id, 0)).collect::<Result<Vec<_>, _>>()?;
+    stream.foresee_entries(on, ids.iter().copied());
     let mut gone = 0;
     for id in ids {
         if let (at, Some(_)) = stream.of.find(on, First, &id.name())? {

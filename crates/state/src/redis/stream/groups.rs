@@ -124,6 +124,7 @@ pub(in crate::redis) fn xgroup_consumer(on: &mut Call) -> Said {
         return Ok(Answer::Integer(1));
     }
     let pending = stream.records(on, &parts(b'Q', &[group, consumer], b""))?;
+    stream.foresee_pending(on, group, pending.iter().map(|(id, _)| Id::of_name(id)));
     for (id, _) in &pending {
         stream.acknowledge(on, group, Id::of_name(id))?;
     }
@@ -139,6 +140,7 @@ pub(in crate::redis) fn xack(on: &mut Call) -> Said {
         return Ok(Answer::Integer(0));
     }
     let ids = on.args[3..].iter().map(|id| Id::parse(id, 0)).collect::<Result<Vec<_>, _>>()?;
+    stream.foresee_pending(on, &on.args[2], ids.iter().copied());
     let mut gone = 0;
     for id in ids {
         gone += usize::from(stream.acknowledge(on, &on.args[2], id)?);
@@ -176,6 +178,12 @@ pub(in crate::redis) fn xpending(on: &mut Call) -> Said {
     };
     let (first, all) = stream.all(on, &prefix)?;
     let mut at = stream.of.find(on, Second, &[&prefix[..], &start.name()].concat())?.0;
+    if on.turn.runs_again() {
+        let count = (first + all).saturating_sub(at).min(most as u64);
+        let names = stream.of.range(on, Second, at, count)?;
+        let ids = names.iter().map(|(name, _)| Id::of_name(&name[prefix.len()..]));
+        stream.foresee_pending(on, group, ids.take_while(|id| *id <= end));
+    }
     let (mut answers, now) = (Vec::new(), on.now());
     while answers.len() < most && at < first + all {
         let (name, _) = stream.of.get(on, Second, at)?;
@@ -262,6 +270,8 @@ pub(in crate::redis) fn xclaim(on: &mut Call) -> Said {
         stream.keep_group(on, name, group)?;
     }
     let at_ms = at_ms.and_then(|at| u64::try_from(at).ok()).filter(|at| *at <= now).unwrap_or(now);
+    stream.foresee_entries(on, ids.iter().copied());
+    stream.foresee_pending(on, name, ids.iter().copied());
     let mut answers = Vec::new();
     for id in ids {
         let pending = stream.pending(on, name, id)?;
@@ -316,6 +326,9 @@ pub(in crate::redis) fn xautoclaim(on: &mut Call) -> Said {
     let left = (from + all).saturating_sub(first);
     // One more, which is where to go on.
     let looked_at = stream.of.range(on, Second, first, left.min((most * 10).saturating_add(1)))?;
+    let ids = looked_at.iter().take(most as usize).map(|(at, _)| Id::of_name(&at[prefix.len()..]));
+    stream.foresee_entries(on, ids.clone());
+    stream.foresee_pending(on, name, ids);
     let (mut answers, mut gone, mut next) = (Vec::new(), Vec::new(), Id::default());
     for (looked, (name_of_id, value)) in looked_at.into_iter().enumerate() {
         let id = Id::of_name(&name_of_id[prefix.len()..]);

@@ -12,6 +12,7 @@
 //!
 //! How many entries are pending, or how many consumers there are, is a difference of two places.
 
+mod cold;
 mod entries;
 mod groups;
 mod id;

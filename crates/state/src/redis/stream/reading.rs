@@ -6,6 +6,7 @@ use crate::redis::args::{integer, is};
 use crate::redis::collection::Side::Second;
 use crate::redis::errors::SYNTAX;
 use crate::redis::{Call, Said, Wrong};
+use crate::row::Kind;
 use base::Bytes;
 
 /// What XREAD and XREADGROUP are told.
@@ -98,9 +99,12 @@ pub(in crate::redis) fn xread(on: &mut Call) -> Said {
     let reading = Reading::read(on)?;
     let mut after = Vec::new();
     for (key, id) in reading.keys.iter().zip(reading.ids) {
-        let stream = on.stream(key)?;
+        let last = match on.waits_despite(key, Kind::Stream) {
+            true => Id::default(),
+            false => on.stream(key)?.last,
+        };
         after.push(match &id[..] {
-            b"$" => stream.last,
+            b"$" => last,
             b">" => {
                 return Err(
                     "ERR The > ID can be specified only when calling XREADGROUP using the \
@@ -114,6 +118,9 @@ pub(in crate::redis) fn xread(on: &mut Call) -> Said {
     let mut answers = Vec::new();
     for (key, after) in reading.keys.iter().zip(&after) {
         let Some(start) = after.next() else { continue };
+        if on.waits_despite(key, Kind::Stream) {
+            continue;
+        }
         let found = on.stream(key)?.range(on, start, Id::MAX, reading.most, false)?;
         if !found.is_empty() {
             let found = found.into_iter().map(|(id, value)| entry(id, value)).collect();
@@ -188,6 +195,9 @@ impl Stream {
         let from = self.of.find(on, Second, &[&prefix[..], &start.name()].concat())?.0;
         let names = self.of.range(on, Second, from, (first + all - from).min(reading.most))?;
         let mut answers = Vec::new();
+        let ids = names.iter().map(|(name, _)| Id::of_name(&name[prefix.len()..]));
+        self.foresee_entries(on, ids.clone());
+        self.foresee_pending(on, group, ids);
         for (name, _) in names {
             let id = Id::of_name(&name[prefix.len()..]);
             match self.get(on, id)? {
@@ -213,6 +223,7 @@ impl Stream {
         if found.is_empty() {
             return Ok(None);
         }
+        self.foresee_pending(on, name, found.iter().map(|(id, _)| *id));
         let mut answers = Vec::new();
         for (id, value) in found {
             group.read = match group.read {
