@@ -8,7 +8,7 @@ use crate::wait;
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 use std::{fmt, fs, thread};
@@ -102,7 +102,7 @@ impl Program {
     fn adds(self, count: u64) -> Option<Command> {
         let count = count.to_string();
         Some(match self {
-            Program::Celery => command(place::python(), &["celery_jobs.py", &count]),
+            Program::Celery => command(celery_python(), &["celery_jobs.py", &count]),
             Program::Rq => command(place::python(), &["rq_jobs.py", &count]),
             Program::BullMq => command("node", &["bullmq.js", &count]),
             Program::Sidekiq => command("ruby", &["sidekiq_jobs.rb", &count]),
@@ -114,7 +114,7 @@ impl Program {
         match self {
             Program::Celery => {
                 let words = ["-m", "celery", "--app", "celery_jobs", "worker", "--concurrency"];
-                command(place::python(), &[&words[..], &[AT_A_TIME]].concat())
+                command(celery_python(), &[&words[..], &[AT_A_TIME]].concat())
             }
             Program::Rq => {
                 // It forks for no job, which would take most of the time.
@@ -209,6 +209,23 @@ fn command(program: impl AsRef<OsStr>, words: &[&str]) -> Command {
     let mut command = Command::new(program);
     command.args(words).current_dir(FOLDER).env("PYTHONDONTWRITEBYTECODE", "1");
     command
+}
+
+/// A Python that has Celery. Celery needs a newer redis-py than the other tests pin, so it gets an
+/// environment of its own unless it is there already.
+fn celery_python() -> PathBuf {
+    if Program::Celery.is_here() {
+        return place::python();
+    }
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/celery");
+    let python = folder.join("bin/python");
+    let succeeds = |command: &mut Command| command.status().is_ok_and(|status| status.success());
+    if !folder.join("bin/celery").exists() {
+        let install = ["-m", "pip", "install", "--quiet", "celery[redis]==5.7.0"];
+        assert!(succeeds(Command::new("python3").args(["-m", "venv"]).arg(&folder)));
+        assert!(succeeds(Command::new(&python).args(install)), "Celery can't be installed");
+    }
+    python
 }
 
 fn python(script: &str) -> Command {

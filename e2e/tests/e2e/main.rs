@@ -12,6 +12,7 @@ mod connections;
 mod copies;
 mod damage;
 mod dev;
+mod failover;
 mod full;
 mod growing;
 mod growth;
