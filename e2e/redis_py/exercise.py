@@ -217,7 +217,7 @@ def connections(r):
     same(r.command_getkeys("MSET", "a", "1", "b", "2") in (["a", "b"], [b"a", b"b"]), True)
     same(len(r.command_list()) > 60, True)
     info = r.info()
-    same(info["redis_version"], "7.0.15")
+    same(info["redis_version"], "7.4.0")
     same("underpin_version" in info, OURS)
     seconds, micros = r.time()
     same(abs(time.time() - seconds) < 60 and 0 <= micros < 1_000_000, True)

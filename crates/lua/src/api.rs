@@ -78,6 +78,11 @@ pub fn setresp(session: &mut Session, arguments: Arguments) -> Items {
     Ok(Vec::new())
 }
 
+/// `os.clock()`: seconds since some earlier moment, for scripts that time themselves.
+pub fn clock(_: &mut Session, host: &mut dyn Host, _: Arguments) -> Items {
+    Ok(vec![Item::Number(host.now_ms() as f64 / 1000.0)])
+}
+
 /// `redis.log(level, text, ...)`
 pub fn log(_: &mut Session, host: &mut dyn Host, arguments: Arguments) -> Items {
     let [level, texts @ ..] = arguments.0 else {

@@ -14,9 +14,9 @@ use mlua::{Function, LightUserData, Lua, LuaOptions, StdLib, Table, Value};
 use std::ptr;
 
 /// The release whose scripts run here.
-const VERSION: &str = "7.0.15";
+const VERSION: &str = "7.4.0";
 /// The same as Redis puts it into a number.
-const VERSION_NUMBER: u32 = 7 << 16 | 15;
+const VERSION_NUMBER: u32 = 7 << 16 | 4 << 8;
 
 /// A state of Lua with everything in it that scripts may use.
 pub struct Sandbox {
@@ -106,6 +106,8 @@ static CJSON: &Library = &[
 
 static MATH: &Library =
     &[("random", session(api::random)), ("randomseed", session(api::randomseed))];
+
+static OS: &Library = &[("clock", Builtin { run: Body::Host(api::clock), tables: Tables::Opaque })];
 
 static LOG: Builtin = Builtin { run: Body::Host(api::log), tables: Tables::Opaque };
 
@@ -263,7 +265,7 @@ impl Builder<'_> {
             to.raw_set(name, self.read_only(&from.raw_get(name)?)?)?;
         }
         self.protect_strings(&from.raw_get("string")?)?;
-        for (name, library) in [("bit", BIT), ("struct", STRUCT)] {
+        for (name, library) in [("bit", BIT), ("os", OS), ("struct", STRUCT)] {
             to.raw_set(name, self.read_only(&self.library(library)?)?)?;
         }
         let cjson = self.library(CJSON)?;

@@ -119,6 +119,12 @@ pub trait Rows {
         true
     }
 
+    /// The cluster's apply level, which says what every node can read. Only commands that the
+    /// leader runs ask for it, before they store something in a new form.
+    fn apply_level(&self) -> u32 {
+        u32::MAX
+    }
+
     /// Whether somebody waits at this leader until the row is written.
     fn is_awaited(&self, _: &RowKey) -> bool {
         true
@@ -338,7 +344,7 @@ impl Machine {
         found: impl IntoIterator<Item = (Space, Bytes)>,
     ) -> Option<Command> {
         let shard = found.into_iter().filter(|(space, _)| *space == Space::SHARD);
-        let index: Vec<Bytes> = shard.map(|(_, key)| key).take(SWEEP_ROWS_MAX).collect();
-        (!index.is_empty()).then_some(Command::Sweep { index })
+        let index = shard.map(|(_, key)| key).take(SWEEP_ROWS_MAX).collect();
+        sweep::command(index, self.ledger().and_then(legs::Ledger::bounds).map(|it| &**it))
     }
 }

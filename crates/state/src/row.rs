@@ -11,6 +11,7 @@
 //! page of a value  Space(1 + bucket): 06 | home slot u64 BE | id u64 BE | page u32 BE
 //! grave of a page  Space::SHARD:      07 | bucket u16 BE | home slot, id, page as above, empty
 //! look at a value  Space::SHARD:      08 | when in ms u64 BE | bucket u16 BE | home slot, id | key, empty
+//! field expiries   Space::SHARD:      09 | first expiry in ms u64 BE | bucket u16 BE | key, empty
 //! ```
 //!
 //! Example: `SET k v` under stamp 5 in bucket 0 puts the row `01 00 0500000000000000 76` at
@@ -29,6 +30,7 @@
 
 use crate::kv::{Bucket, scan::slot, sharded};
 use crate::redis::collection::Large;
+use crate::redis::hash::trailer::Trailer;
 use crate::{RowKey, Rows, Space};
 use base::codec::{DecodeError, Reader, Writer};
 use base::{Bytes, Key, KeyRange, Stamp};
@@ -103,6 +105,8 @@ const TAG_PAGE: u8 = 6;
 pub(crate) const TAG_GRAVE: u8 = 7;
 /// The first byte of a row that says when to look whether a large value is still its key's.
 pub(crate) const TAG_LOOK: u8 = 8;
+/// The first byte of a row that says when a field of a hash may have expired.
+pub(crate) const TAG_FIELD_EXPIRY: u8 = 9;
 
 /// A key's value with what we know about it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -269,6 +273,9 @@ pub fn owner(at: &RowKey) -> Owner {
         (Space::SHARD, Some(&TAG_EXPIRY)) => {
             of_expiry_index(&at.key).ok().map(|(_, bucket, key)| Owner::Key(bucket, key))
         }
+        (Space::SHARD, Some(&TAG_FIELD_EXPIRY)) => {
+            of_field_expiry_index(&at.key).map(|(_, bucket, key)| Owner::Key(bucket, key))
+        }
         (Space::SHARD, Some(&TAG_GRAVE)) => {
             of_grave(&at.key).ok().map(|(bucket, home, _)| Owner::Value(bucket, home))
         }
@@ -289,9 +296,11 @@ pub fn is_look(at: &RowKey) -> bool {
 pub fn beside(at: &RowKey, row: &Bytes) -> Vec<RowKey> {
     let Owner::Key(bucket, key) = owner(at) else { return Vec::new() };
     let ends = ends_ms(at, row).map(|end| expiry_index(end, bucket, &key));
-    let large = Row::decode(row.clone()).ok().and_then(|row| Large::of(&row));
-    let look = large.map(|large| look(large.look_ms, bucket, large.home, &key));
-    ends.into_iter().chain(look).collect()
+    let row = Row::decode(row.clone()).ok();
+    let look = row.as_ref().and_then(Large::of).map(|it| look(it.look_ms, bucket, it.home, &key));
+    let trailer = row.and_then(|row| Trailer::of(row.kind, &row.value));
+    let fields = trailer.map(|trailer| field_expiry_index(trailer.first_ms, bucket, &key));
+    ends.into_iter().chain(look).chain(fields).collect()
 }
 
 /// The places of a large value's pages, and the rows by which they are deleted.
@@ -323,8 +332,23 @@ pub fn key_of_place(place: &Bytes) -> Result<(u64, Key), DecodeError> {
 
 /// The expiry index row of a key that ends at `expires_at_ms`.
 pub(crate) fn expiry_index(expires_at_ms: u64, bucket: Bucket, key: &[u8]) -> RowKey {
+    index_by_time(TAG_EXPIRY, expires_at_ms, bucket, key)
+}
+
+/// The index row of a hash whose first field expires at `expires_at_ms`. Like an expiry index row,
+/// it may be stale.
+pub(crate) fn field_expiry_index(expires_at_ms: u64, bucket: Bucket, key: &[u8]) -> RowKey {
+    index_by_time(TAG_FIELD_EXPIRY, expires_at_ms, bucket, key)
+}
+
+/// What such a row says, if it is one.
+pub(crate) fn of_field_expiry_index(index: &Bytes) -> Option<(u64, Bucket, Key)> {
+    of_index_by_time(TAG_FIELD_EXPIRY, index).ok()
+}
+
+fn index_by_time(tag: u8, expires_at_ms: u64, bucket: Bucket, key: &[u8]) -> RowKey {
     let mut out = Writer::with_capacity(11 + key.len());
-    out.u8(TAG_EXPIRY);
+    out.u8(tag);
     out.raw(&expires_at_ms.to_be_bytes());
     out.raw(&bucket.0.to_be_bytes());
     out.raw(key);
@@ -333,9 +357,13 @@ pub(crate) fn expiry_index(expires_at_ms: u64, bucket: Bucket, key: &[u8]) -> Ro
 
 /// What an expiry index row says: when to look, and at which key.
 pub(crate) fn of_expiry_index(index: &Bytes) -> Result<(u64, Bucket, Key), DecodeError> {
+    of_index_by_time(TAG_EXPIRY, index)
+}
+
+fn of_index_by_time(tag: u8, index: &Bytes) -> Result<(u64, Bucket, Key), DecodeError> {
     let mut reader = Reader::new(index.clone());
     match reader.u8()? {
-        TAG_EXPIRY => {}
+        seen if seen == tag => {}
         seen => return Err(DecodeError::unknown("expiry index row", seen)),
     }
     let end = big_endian(&mut reader)?;

@@ -7,13 +7,24 @@
 //! at, if it is past due by the entry's stamp, and the index rows with it. A sweep may come late,
 //! twice, or with rows that are stale by now: it never removes what is still alive. But a look at a
 //! large value must still be there when its sweep is applied, which the leader sees to.
+//!
+//! Hash fields that have expired lie in pages, which a sweep cannot name beforehand. The leader
+//! removes them with a command that only it runs, and the log gets the rows that changed.
 
+use crate::kv::{Batch, Op};
+use crate::legs::{Bounds, position};
 use crate::redis::collection::{LOOK_MS, Large};
+use crate::redis::hash::{PURGE, trailer::Trailer};
 use crate::redis::page;
-use crate::row::{self, Row, TAG_EXPIRY, TAG_GRAVE, TAG_LOOK, TAG_SESSION_DUE};
-use crate::{Change, Changes, RowKey, Rows, Space, channel, session};
+use crate::row::{self, Row, TAG_EXPIRY, TAG_FIELD_EXPIRY, TAG_GRAVE, TAG_LOOK, TAG_SESSION_DUE};
+use crate::{Change, Changes, Command, RowKey, Rows, Space, channel, session};
+use base::checksum::hash64;
 use base::key::prefix_end;
 use base::{Bytes, KeyRange, Stamp};
+
+/// Hash fields that one command removes at most: a few for each of [`crate::SWEEP_ROWS_MAX`]
+/// hashes.
+const PURGED_FIELDS_MAX: usize = 4096;
 
 /// Where index rows lie that are past due at `now`.
 pub(crate) fn spans(now: Stamp) -> Vec<(Space, KeyRange)> {
@@ -23,7 +34,39 @@ pub(crate) fn spans(now: Stamp) -> Vec<(Space, KeyRange)> {
         (Space::SHARD, KeyRange { start: Bytes::from(vec![tag]), end: Some(end.into()) })
     };
     let graves = KeyRange { start: Bytes::from(vec![TAG_GRAVE]), end: prefix_end(&[TAG_GRAVE]) };
-    vec![until(TAG_EXPIRY), until(TAG_SESSION_DUE), until(TAG_LOOK), (Space::SHARD, graves)]
+    let (graves, fields) = ((Space::SHARD, graves), until(TAG_FIELD_EXPIRY));
+    vec![until(TAG_EXPIRY), until(TAG_SESSION_DUE), until(TAG_LOOK), graves, fields]
+}
+
+/// The command that deals with these index rows, or with one kind of them. `bounds` are the
+/// shard's.
+pub(crate) fn command(index: Vec<Bytes>, bounds: Option<&Bounds>) -> Option<Command> {
+    let (mut hashes, mut others) = (Vec::new(), Vec::new());
+    for due in index {
+        let hash = row::of_field_expiry_index(&due).filter(|(_, bucket, key)| {
+            // What a split has left behind is only deleted, by a plain sweep.
+            let position = position(&row::place(*bucket, key));
+            position.zip(bounds).is_none_or(|(at, bounds)| bounds.around(&at).is_some())
+        });
+        match hash {
+            Some(hash) => hashes.push(hash),
+            None => others.push(due),
+        }
+    }
+    // Neither kind may starve the other. Whichever is chosen, the next choice has another seed.
+    let takes_hashes = match (hashes.first(), others.first()) {
+        (None, None) => return None,
+        (Some((due_ms, ..)), Some(other)) => hash64(other, *due_ms) & 1 == 0,
+        (hash, _) => hash.is_some(),
+    };
+    if !takes_hashes {
+        return Some(Command::Sweep { index: others });
+    }
+    let count = Bytes::from((PURGED_FIELDS_MAX / hashes.len()).to_string());
+    let ops = hashes.into_iter().map(|(due_ms, bucket, key)| {
+        (bucket, Op::Command(vec![PURGE.into(), key, due_ms.to_string().into(), count.clone()]))
+    });
+    Some(Command::Kv(Batch { conditions: Vec::new(), ops: ops.collect() }))
 }
 
 /// The row that an index row points at.
@@ -36,6 +79,7 @@ pub(crate) fn reads(index: &Bytes) -> Option<RowKey> {
         Some(&TAG_LOOK) => {
             row::of_look(index).ok().map(|(_, bucket, _, key)| row::place(bucket, &key))
         }
+        Some(&TAG_FIELD_EXPIRY) => None,
         _ => row::of_expiry_index(index).ok().map(|(_, bucket, key)| row::place(bucket, &key)),
     }
 }
@@ -46,6 +90,10 @@ pub(crate) fn apply(stamp: Stamp, index: &Bytes, rows: &dyn Rows, changes: &mut 
         Some(&TAG_SESSION_DUE) => return session::sweep(stamp, index, rows, changes),
         Some(&TAG_GRAVE) => return sweep_grave(index, rows, changes),
         Some(&TAG_LOOK) => return look(stamp, index, rows, changes),
+        Some(&TAG_FIELD_EXPIRY) => {
+            return changes
+                .push(Change::Delete(RowKey { space: Space::SHARD, key: index.clone() }));
+        }
         _ => {}
     }
     let Ok((end, bucket, key)) = row::of_expiry_index(index) else { return };
@@ -57,7 +105,12 @@ pub(crate) fn apply(stamp: Stamp, index: &Bytes, rows: &dyn Rows, changes: &mut 
     let row = rows.get(&at).map(|bytes| Row::of_table(&at, bytes));
     if let Some(row) = row.filter(|row| !row.live(stamp)) {
         changes.push(Change::Delete(at));
-        for (channel, text) in rows.events().told(b'x', "expired", (bucket, &key)) {
+        let by_fields = Trailer::of(row.kind, &row.value).is_some_and(|it| it.key_ms != Some(end));
+        let names: &[_] =
+            if by_fields { &[(b'h', "hexpired"), (b'g', "del")] } else { &[(b'x', "expired")] };
+        let told =
+            |(letter, name): &(u8, &'static str)| rows.events().told(*letter, name, (bucket, &key));
+        for (channel, text) in names.iter().flat_map(told) {
             let place = channel::place(stamp, changes.len() as u64, false, &channel);
             changes.push(Change::Put(place, text));
         }

@@ -153,7 +153,7 @@ fn a_script_calls_commands_of_every_kind_on_the_same_rows() {
     let wrong = "WRONGTYPE Operation against a key holding the wrong kind of value";
     assert_eq!(leader.says(&["EVAL", caught, "1", "taken"]), wrong);
     assert_eq!(
-        leader.says(&["EVAL", "return redis.call('BLPOP', 'x', 0)", "0"]).split(" script:").next(),
+        leader.says(&["EVAL", "return redis.call('EVAL', 'x', 0)", "0"]).split(" script:").next(),
         Some("ERR This Redis command is not allowed from script")
     );
 }

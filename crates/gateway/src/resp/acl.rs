@@ -180,7 +180,7 @@ pub(super) fn log(
     let mut out = Out::new(buffer, conn.state.three);
     out.array(count);
     for refusal in resp.refusals.iter().take(count) {
-        out.map(7);
+        out.map(10);
         out.bulk(b"count");
         out.integer(refusal.count as i64);
         for (name, value) in [
@@ -197,5 +197,13 @@ pub(super) fn log(
         out.double_text(format!("{}.{:03}", age_ms / 1000, age_ms % 1000).as_bytes());
         out.bulk(b"client-info");
         out.bulk(refusal.client.as_bytes());
+        for (name, number) in [
+            ("entry-id", refusal.id),
+            ("timestamp-created", refusal.created_ms),
+            ("timestamp-last-updated", refusal.updated_ms),
+        ] {
+            out.bulk(name.as_bytes());
+            out.integer(number as i64);
+        }
     }
 }

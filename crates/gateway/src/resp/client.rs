@@ -229,6 +229,8 @@ struct Target {
     local: Option<Bytes>,
     kind: Option<Kind>,
     user: Option<Bytes>,
+    /// Connections that are at least so many seconds old.
+    age_s_min: Option<u64>,
     with_me: bool,
 }
 
@@ -250,6 +252,10 @@ impl Target {
                     return Err(Wrong::quoting("ERR No such user '", value, "'"));
                 }
                 target.user = Some(value.clone());
+            } else if is(word, "maxage") {
+                state::redis::args::integer(value)
+                    .or(Err("ERR maxage is not an integer or out of range"))?;
+                target.age_s_min = Some(positive(value, "ERR maxage should be greater than 0")?);
             } else if is(word, "skipme") {
                 target.with_me = match () {
                     () if is(value, "yes") => false,
@@ -263,8 +269,9 @@ impl Target {
         Ok(target)
     }
 
-    fn fits(&self, conn: &Conn) -> bool {
-        self.kind.is_none_or(|kind| kind.fits(conn))
+    fn fits(&self, conn: &Conn, now: Time) -> bool {
+        self.age_s_min.is_none_or(|least| seconds_since(now, conn.opened) >= least)
+            && self.kind.is_none_or(|kind| kind.fits(conn))
             && self.id.is_none_or(|id| id == conn.id.0)
             && self.user.as_ref().is_none_or(|user| *user == conn.state.user)
             && self.address.as_ref().is_none_or(|address| address == conn.address.as_bytes())
@@ -272,11 +279,13 @@ impl Target {
     }
 }
 
-/// CLIENT KILL address | ID id | ADDR address | LADDR address | TYPE type | USER user | SKIPME yes|no ...
+/// CLIENT KILL address | ID id | ADDR address | LADDR address | TYPE type | USER user | MAXAGE
+/// seconds
+/// | SKIPME yes|no ...
 pub(super) fn kill(
     conn: &mut Conn,
     resp: &mut Resp,
-    _: Time,
+    now: Time,
     args: &[Bytes],
     buffer: &mut BytesMut,
 ) {
@@ -290,9 +299,9 @@ pub(super) fn kill(
         Err(wrong) => return answer(conn, buffer, Err(wrong)),
     };
     let killed: Vec<ConnId> =
-        resp.others().filter(|other| target.fits(other)).map(|other| other.id).collect();
+        resp.others().filter(|other| target.fits(other, now)).map(|other| other.id).collect();
     killed.iter().for_each(|id| resp.kill(*id));
-    let me = target.with_me && target.fits(conn);
+    let me = target.with_me && target.fits(conn, now);
     if me {
         conn.quit();
     }

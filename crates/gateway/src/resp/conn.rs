@@ -599,6 +599,11 @@ impl Conn {
             // what takes it there.
             batch.ops.push((self.state.db, Op::Delete(Vec::new())));
         }
+        if let Call::Kv(batch) = &mut call
+            && batch.draws()
+        {
+            batch.add_salt(resp.random.u64());
+        }
         let order = Order::of(&call);
         match order {
             Order::Reads => self.reads_waiting += 1,

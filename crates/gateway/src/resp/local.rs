@@ -16,7 +16,7 @@ use wire::resp::Out;
 use wire::visitor::Strangers;
 
 /// The Redis version whose behaviour this is.
-pub(super) const REDIS_VERSION: &str = "7.0.15";
+pub(super) const REDIS_VERSION: &str = "7.4.0";
 
 pub(super) fn answer(conn: &Conn, buffer: &mut BytesMut, result: Result<&'static str, Wrong>) {
     let mut out = Out::new(buffer, conn.state.three);

@@ -32,7 +32,7 @@
 //! **Transactions.** MULTI queues; EXEC becomes one batch, with the versions that WATCH saw as its
 //! conditions (`multi`).
 //!
-//! Behaviour and error texts are those of Redis 7.0.15; the differences are in
+//! Behaviour and error texts are those of Redis 7.4; the differences are in
 //! `docs/compat/redis.md`, and a randomized comparison with the real one shows that the list is
 //! whole.
 //!
@@ -242,6 +242,8 @@ struct Stats {
     /// The same by their first words.
     error_codes: BTreeMap<Vec<u8>, u64>,
     evicted: u64,
+    /// Entries that ACL LOG has had.
+    refusals: u64,
     /// Reads that found something, and those that did not.
     hits: u64,
     misses: u64,

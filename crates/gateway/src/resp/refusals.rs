@@ -41,6 +41,10 @@ pub(super) struct Refusal {
     pub(super) object: Bytes,
     pub(super) user: Bytes,
     pub(super) at: Mono,
+    /// Its number, and when it was first and last seen in milliseconds since the Unix epoch.
+    pub(super) id: u64,
+    pub(super) created_ms: u64,
+    pub(super) updated_ms: u64,
     pub(super) client: String,
 }
 
@@ -78,9 +82,14 @@ impl Resp {
                 && known.user == user
                 && now.mono < known.at + SAME
         };
-        let count = match self.refusals.iter().position(same) {
-            Some(at) => self.refusals.remove(at).map_or(0, |known| known.count),
-            None => 0,
+        let updated_ms = now.wall.0 / base::time::MILLISECOND;
+        let known = self.refusals.iter().position(same).and_then(|at| self.refusals.remove(at));
+        let (count, id, created_ms) = match known {
+            Some(known) => (known.count, known.id, known.created_ms),
+            None => {
+                self.stats.refusals += 1;
+                (0, self.stats.refusals - 1, updated_ms)
+            }
         };
         let mut client = String::new();
         super::client::describe(conn, now, &mut client);
@@ -91,6 +100,9 @@ impl Resp {
             object: Bytes::copy_from_slice(&object[..object.len().min(1024)]),
             user: Bytes::copy_from_slice(&user[..user.len().min(1024)]),
             at: now.mono,
+            id,
+            created_ms,
+            updated_ms,
             client: client.trim_end().to_owned(),
         });
         self.refusals.truncate(KEPT);

@@ -42,7 +42,8 @@ struct Waiting {
 pub(super) type Unreviewed = BTreeMap<ConnId, Arc<User>>;
 
 impl Running {
-    /// Remembers a request if it is of a kind that waits. `args` may wrap it, as UNDERPIN.ONCE does.
+    /// Remembers a request if it is of a kind that waits. `args` may wrap it, as UNDERPIN.ONCE
+    /// does.
     pub(super) fn sent(&mut self, seq: u64, spec: &'static Spec, args: &[Bytes], bucket: &[u8]) {
         if !spec.has(BLOCKING) && spec.name != "underpin.watch" {
             return;
@@ -77,8 +78,8 @@ impl Running {
     }
 }
 
-/// Reviews the connections whose users have changed. `answered` names a request whose answer has just
-/// arrived: if that took an element, it is delivered, because it would be lost otherwise.
+/// Reviews the connections whose users have changed. `answered` names a request whose answer has
+/// just arrived: if that took an element, it is delivered, because it would be lost otherwise.
 pub(super) fn review(
     resp: &mut Resp,
     now: Time,
@@ -107,7 +108,8 @@ pub(super) fn review(
     }
 }
 
-/// Whether the connection receives something unasked that its user, who was `before`, may no longer see.
+/// Whether the connection receives something unasked that its user, who was `before`, may no longer
+/// see.
 pub(super) fn must_close(conn: &Conn, resp: &Resp, before: &User) -> bool {
     let is_denied = |args: &[Bytes]| {
         table::find(args).is_ok_and(|spec| access::may(conn, resp, spec, args).is_err())

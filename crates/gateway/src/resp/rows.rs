@@ -111,6 +111,7 @@ pub(super) const MORE: &[Spec] = &[
     row(Server, "slowlog|len", 2, ADMIN | ANYTIME, NO_KEYS, "2.2.12", Local(slowlog::len), "How many are kept."),
     row(Server, "slowlog|reset", 2, ADMIN | ANYTIME, NO_KEYS, "2.2.12", Local(slowlog::reset), "Forgets them."),
     row(Server, "swapdb", 3, WRITE | FAST, NO_KEYS, "4.0.0", Call(server::swapdb), "Refused: keys are stored under their database's number."),
+    row(Generic, "waitaof", 4, NO_SCRIPT | CONNECTION, NO_KEYS, "7.2.0", Call(status::waitaof), "How many replicas have every acknowledged write on disk."),
     // Locks
     row(Underpin, "lock.scan", -2, READ, NO_KEYS, "0.2.0", Call(walk::locks), "Walks over the names of locks."),
     // Transactions

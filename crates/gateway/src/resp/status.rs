@@ -24,6 +24,8 @@ pub(super) enum Shown {
     Json,
     /// How many other replicas have every acknowledged write, for WAIT.
     Copies,
+    /// The same after the leader's own, for WAITAOF.
+    Synced,
     /// What is in memory, for MEMORY STATS.
     Memory,
 }
@@ -37,6 +39,11 @@ impl Shown {
             Shown::Map => tree(status).write(out),
             Shown::Json => out.bulk(tree(status).json().as_bytes()),
             Shown::Copies => out.integer(copies(status)),
+            Shown::Synced => {
+                out.array(2);
+                out.integer(1);
+                out.integer(copies(status));
+            }
             Shown::Memory => {
                 let bytes = status.memory_bytes as i64;
                 let numbers = [
@@ -86,6 +93,15 @@ pub(super) fn wait(_: &mut Conn, _: &mut Resp, _: &Context, args: &[Bytes]) -> P
         Ok(_) => Err("ERR timeout is negative".into()),
         Err(_) => Err("ERR timeout is not an integer or out of range".into()),
     }
+}
+
+/// WAITAOF numlocal numreplicas timeout: as for WAIT, there is nothing to wait for.
+pub(super) fn waitaof(conn: &mut Conn, resp: &mut Resp, context: &Context, args: &[Bytes]) -> Plan {
+    if !(0..=1).contains(&integer(&args[1])?) {
+        return Err("ERR value is out of range, value must between 0 and 1".into());
+    }
+    let (call, _) = wait(conn, resp, context, &args[1..])?;
+    Ok((call, Want::Status(Shown::Synced)))
 }
 
 fn copies(status: &Status) -> i64 {

@@ -75,6 +75,12 @@ impl Value {
         };
         match self {
             Value::Many(kind, items) => {
+                // Redis 7.0 lacks these two, each with the value after it.
+                let newer = ["inactive", "active-time"].map(|name| Value::Bulk(name.into()));
+                let is_newer = |at: usize| newer.contains(&items[at]);
+                let older =
+                    (0..items.len()).filter(|at| !(is_newer(*at) || *at > 0 && is_newer(at - 1)));
+                let items: Vec<Value> = older.map(|at| items[at].clone()).collect();
                 let mut kept: Vec<Value> = items.iter().map(Value::without_inner_facts).collect();
                 for at in 1..items.len() {
                     if inner(&items[at - 1]) {

@@ -18,6 +18,7 @@
 
 #![allow(clippy::disallowed_methods)] // A test reads its stories.
 
+mod current;
 mod host;
 mod limits;
 

@@ -21,6 +21,7 @@ use crate::events::Events;
 use crate::lock::{self, Lock};
 use crate::redis::Call;
 use crate::redis::collection::{Large, Shelf};
+use crate::redis::hash::trailer::Trailer;
 use crate::redis::table::Group;
 use crate::row::{self, Kind, Row};
 use crate::{Change, Changes, RowKey, Rows, Space, channel, events, redis};
@@ -138,7 +139,7 @@ pub fn dump(
 ) -> Option<(Bytes, Option<u64>)> {
     let mut changes = Changes::new();
     let mut turn = Turn::new(applied, applied, &Batch::default(), rows, &mut changes);
-    let end = turn.find(bucket, key)?.expires_at_ms;
+    let end = turn.find(bucket, key)?.key_expiry();
     match crate::redis::Call::dump(&mut turn, bucket, key, slice) {
         Ok(Answer::Bytes(value)) => Some((value, end)),
         _ => None,
@@ -177,10 +178,14 @@ pub(crate) struct Turn<'a> {
     pub(crate) shelf: Shelf,
     /// Seeds that were given out.
     seeds: u64,
+    /// See [`Batch::add_salt`].
+    salt: u64,
     /// Which events are said of keys.
     events: Events,
     /// Keys that were written or deleted, if events are said, and whether they are there now.
     touched: Vec<(Bucket, Key, bool)>,
+    /// See [`Turn::name_events`].
+    event_names: Option<&'static [&'static str]>,
     /// A row was read that is live at `stamp` and not at `now`.
     due: bool,
     bytes_left: usize,
@@ -217,8 +222,10 @@ impl<'a> Turn<'a> {
             waits: None,
             shelf: Shelf::default(),
             seeds: 0,
+            salt: batch.salt(),
             events: rows.events(),
             touched: Vec::new(),
+            event_names: None,
             due: false,
             bytes_left: APPLY_BYTES_MAX,
             page_bytes_left: APPLY_BYTES_MAX,
@@ -441,6 +448,9 @@ impl Turn<'_> {
         if let Some(end) = end {
             self.put_other(row::expiry_index(end, bucket, key), Some(Bytes::new()));
         }
+        if let Some(Trailer { first_ms, .. }) = Trailer::of(kind, &row.value) {
+            self.put_other(row::field_expiry_index(first_ms, bucket, key), Some(Bytes::new()));
+        }
         if !self.computed {
             self.changes.push(Change::Put(at.clone(), row.encode()));
         }
@@ -557,6 +567,7 @@ impl Turn<'_> {
 
     /// Says what a command did to keys.
     pub(crate) fn tell_of_command(&mut self, group: Group, name: &'static str, args: &[Bytes]) {
+        let event_names = self.event_names.take();
         for (bucket, key, there) in std::mem::take(&mut self.touched) {
             let name = match name {
                 "move" => {
@@ -572,7 +583,9 @@ impl Turn<'_> {
             if let Some((letter, name)) = events::of_command(group, name, args, &key)
                 && !only_gone
             {
-                self.tell(letter, name, bucket, &key);
+                for name in event_names.unwrap_or(&[name]) {
+                    self.tell(letter, name, bucket, &key);
+                }
             }
             if !there && name != "move_from" {
                 self.tell(b'g', "del", bucket, &key);
@@ -659,6 +672,26 @@ impl Turn<'_> {
         })
     }
 
+    /// Something has expired by now, though no applied entry says so: see [`ReadOutcome::Due`].
+    pub(crate) fn needs_stamp(&mut self) {
+        self.due = true;
+    }
+
+    /// Whether the leader alone runs the batch and logs the rows that change.
+    pub(crate) fn is_computed(&self) -> bool {
+        self.computed
+    }
+
+    /// See [`Rows::apply_level`].
+    pub(crate) fn apply_level(&self) -> u32 {
+        self.rows.apply_level()
+    }
+
+    /// The command at hand is announced by these keyspace events, and not by its name.
+    pub(crate) fn name_events(&mut self, names: &'static [&'static str]) {
+        self.event_names = Some(names);
+    }
+
     /// The stamp that writes carry.
     pub(crate) fn stamp(&self) -> Stamp {
         self.stamp
@@ -675,7 +708,7 @@ impl Turn<'_> {
     }
 
     /// What a key's expiry is compared with.
-    fn stamp_of(&self, (bucket, key): (Bucket, &[u8])) -> Stamp {
+    pub(crate) fn stamp_of(&self, (bucket, key): (Bucket, &[u8])) -> Stamp {
         self.rows.time_of(&row::place(bucket, key)).unwrap_or(self.stamp)
     }
 
@@ -688,7 +721,7 @@ impl Turn<'_> {
     /// The same whenever it runs again for want of rows, so that it picks those that were fetched.
     pub(crate) fn lot(&mut self) -> u64 {
         self.seeds += 1;
-        self.rows.first_run().unwrap_or(self.now).0 ^ self.seeds.rotate_right(16)
+        self.rows.first_run().unwrap_or(self.now).0 ^ self.seeds.rotate_right(16) ^ self.salt
     }
 
     /// Takes `bytes` from what the batch may still copy or answer.
@@ -783,11 +816,8 @@ impl Turn<'_> {
         if old && before.as_ref().is_some_and(|row| row.kind != Kind::String) {
             return Err(Refusal::WrongType);
         }
-        let end = self.end_of_value(
-            (bucket, key),
-            expiry,
-            before.as_ref().and_then(|row| row.expires_at_ms),
-        )?;
+        let end =
+            self.end_of_value((bucket, key), expiry, before.as_ref().and_then(Row::key_expiry))?;
         let holds = match when {
             When::Always => true,
             When::Absent => before.is_none(),
@@ -816,11 +846,8 @@ impl Turn<'_> {
         expiry: Expiry,
     ) -> Result<Answer, Refusal> {
         let before = self.find(bucket, key);
-        let end = self.end_of_value(
-            (bucket, key),
-            expiry,
-            before.as_ref().and_then(|row| row.expires_at_ms),
-        )?;
+        let end =
+            self.end_of_value((bucket, key), expiry, before.as_ref().and_then(Row::key_expiry))?;
         let seen = before.map_or(0, |row| row.stamp.0);
         if seen != version {
             return Ok(Answer::Conflict(seen));
@@ -971,7 +998,7 @@ impl Turn<'_> {
     }
 
     fn ends(&mut self, bucket: Bucket, key: &[u8], say: impl FnOnce(u64) -> u64) -> Answer {
-        Answer::Integer(match self.find(bucket, key).map(|row| row.expires_at_ms) {
+        Answer::Integer(match self.find(bucket, key).map(|row| row.key_expiry()) {
             None => -2,
             Some(None) => -1,
             Some(Some(end)) => i64::try_from(say(end)).unwrap_or(i64::MAX),
@@ -987,7 +1014,7 @@ impl Turn<'_> {
     ) -> Result<Answer, Refusal> {
         let new = self.end((bucket, key), expiry, None)?;
         let Some(row) = self.find(bucket, key) else { return Ok(Answer::Integer(0)) };
-        let old = row.expires_at_ms;
+        let old = row.key_expiry();
         let changes = match expiry {
             Expiry::Keep => false,
             Expiry::Never => old.is_some(),
@@ -999,7 +1026,10 @@ impl Turn<'_> {
                 Some(end) if end <= self.stamp_of((bucket, key)).millis() => {
                     self.delete(bucket, key)
                 }
-                _ => drop(self.put_value(bucket, key, (row.kind, row.value), new)),
+                _ => {
+                    let (value, end) = row.with_key_expiry(new);
+                    self.put_value(bucket, key, value, end);
+                }
             }
         }
         Ok(Answer::Integer(i64::from(changes)))

@@ -460,6 +460,28 @@ impl Batch {
         self.ops.push((Bucket(0), Op::Say(Box::new(Answer::Nil))));
     }
 
+    /// Whether a command of the batch may pick elements at random without changing anything.
+    pub fn draws(&self) -> bool {
+        self.ops.iter().any(|(_, op)| matches!(op, Op::Command(args) if crate::redis::draws(args)))
+    }
+
+    /// Gives the batch a random number of its own. Draws are seeded by the time, which is the same
+    /// for all reads of one turn, so without this they would all pick the same elements. The batch
+    /// has one more answer then, which nobody needs.
+    pub fn add_salt(&mut self, salt: u64) {
+        let bucket = self.ops.first().map_or(Bucket(0), |(bucket, _)| *bucket);
+        self.ops.push((bucket, Op::Say(Box::new(Answer::Integer(salt as i64)))));
+    }
+
+    /// What [`Batch::add_salt`] was given, or 0.
+    pub(crate) fn salt(&self) -> u64 {
+        let said = self.ops.iter().rev().map_while(|(_, op)| match op {
+            Op::Say(answer) => Some(&**answer),
+            _ => None,
+        });
+        said.fold(0, |salt, it| if let Answer::Integer(it) = it { salt ^ *it as u64 } else { salt })
+    }
+
     /// Whether [`Batch::hurry`] was called.
     pub(crate) fn hurried(&self) -> bool {
         let said = |op: &Op| matches!(op, Op::Say(answer) if **answer == Answer::Done);

@@ -234,7 +234,7 @@ impl Walker {
         self.bytes += key.len() + row.as_ref().map_or(0, |row| row.value.len());
         self.found.push(Found {
             key,
-            expires_at_ms: row.as_ref().and_then(|row| row.expires_at_ms),
+            expires_at_ms: row.as_ref().and_then(Row::key_expiry),
             value: row.filter(|row| row.kind == Kind::String).map(|row| row.value),
             dumped: false,
         });
@@ -315,7 +315,7 @@ impl Walker {
 
 /// A key as backups have it: a string as it is, another type as DUMP tells it if all of it is in its row.
 pub fn copied(bucket: Bucket, key: Key, row: Row, applied: Stamp) -> Found {
-    let expires_at_ms = row.expires_at_ms;
+    let expires_at_ms = row.key_expiry();
     if row.kind == Kind::String {
         return Found { key, value: Some(row.value), expires_at_ms, dumped: false };
     }

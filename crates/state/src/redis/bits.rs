@@ -148,6 +148,13 @@ pub(super) fn bitop(on: &mut Call) -> Said {
         b"and" => |a, b| a & b,
         b"or" => |a, b| a | b,
         b"xor" => |a, b| a ^ b,
+        b"diff" | b"diff1" | b"andor" if on.args.len() < 5 => {
+            let name = String::from_utf8_lossy(&on.args[1]).to_ascii_uppercase();
+            return Err(
+                format!("ERR BITOP {name} must be called with at least two source keys.").into()
+            );
+        }
+        b"diff" | b"diff1" | b"andor" | b"one" => return bitop_of_redis_8(on),
         b"not" if on.args.len() != 4 => {
             return Err("ERR BITOP NOT must be called with a single source key.".into());
         }
@@ -171,6 +178,34 @@ pub(super) fn bitop(on: &mut Call) -> Said {
     on.remove_key(&on.args[2]);
     if length > 0 {
         on.keep_string(&on.args[2], result);
+    }
+    Ok(count(length))
+}
+
+/// BITOP DIFF|DIFF1|ANDOR|ONE target key [key ...]. The first three compare the first value with
+/// the union of the others.
+fn bitop_of_redis_8(on: &mut Call) -> Said {
+    let values = on.args[3..].iter().map(|key| Ok(on.string(key)?.unwrap_or_default()));
+    let values = values.collect::<Result<Vec<Bytes>, Wrong>>()?;
+    let length = values.iter().map(Bytes::len).max().unwrap_or(0);
+    // Bits that are set in any of the others, and in more than one of them.
+    let (mut any, mut several) = (vec![0; length], vec![0; length]);
+    for value in &values[1..] {
+        for (at, byte) in value.iter().enumerate() {
+            several[at] |= any[at] & byte;
+            any[at] |= byte;
+        }
+    }
+    let combine: fn(u8, u8, u8) -> u8 = match &on.args[1].to_ascii_lowercase()[..] {
+        b"diff" => |first, any, _| first & !any,
+        b"diff1" => |first, any, _| !first & any,
+        b"andor" => |first, any, _| first & any,
+        _ => |first, any, several| (first ^ any) & !several,
+    };
+    let byte = |at: usize| combine(values[0].get(at).copied().unwrap_or(0), any[at], several[at]);
+    on.remove_key(&on.args[2]);
+    if length > 0 {
+        on.keep_string(&on.args[2], (0..length).map(byte).collect::<Vec<u8>>());
     }
     Ok(count(length))
 }

@@ -9,11 +9,14 @@
 //!                               | next page varint | count varint | second count varint | state blob
 //! ```
 //!
+//! A hash with fields that expire is stored as a stream is, and ends with a [`Trailer`].
+//!
 //! The first tree's root is page 0. A sorted set's second tree, from member to score, is only kept
 //! once it is large; its root is page 1. Names in the trees of large hashes, large sets and of that
 //! second tree begin with a hash of the element, so that SCAN's cursors are places in their order.
 //! Small ones lie as they came, or as Redis would show them.
 
+use super::hash::trailer::{HAS_TRAILER, Trailer};
 use super::page::{self, Entry, Form};
 use super::tree::{self, Pages, Tree};
 use super::{Call, Wrong};
@@ -47,6 +50,8 @@ pub(super) struct Collection {
     /// What a stream knows beside its entries.
     pub(super) state: Bytes,
     state_before: Bytes,
+    /// When the fields of a hash expire, if some do.
+    pub(super) trailer: Option<Trailer>,
     end: Option<u64>,
     large: Option<Large>,
     first: Tree,
@@ -105,9 +110,26 @@ fn forms(kind: Kind) -> (Form, Form) {
     }
 }
 
-/// Whether Redis would have left its compact encoding for the row's value.
-pub(super) fn is_wide(row: &Row) -> bool {
-    row.value.first().is_some_and(|form| form & WIDE != 0)
+/// The encoding that Redis would name for a collection.
+pub(crate) fn encoding(row: &Row) -> &'static str {
+    /// Elements, and bytes of one, up to which Redis keeps a set or a list in one listpack.
+    const PACKED_MAX: (u64, usize) = (128, 64);
+    let of = Collection::decode(row.clone()).unwrap_or_else(|error| panic!("a value: {error}"));
+    let is_short = of.is_small() && of.len() <= PACKED_MAX.0;
+    match (of.kind, of.wide) {
+        (Kind::String, _) => "raw",
+        (Kind::Stream, _) => "stream",
+        (Kind::List, _) if is_short => "listpack",
+        (Kind::List, _) => "quicklist",
+        (Kind::Set, false) => "intset",
+        (Kind::Set, true) if is_short && of.names().all(|it| it.len() <= PACKED_MAX.1) => {
+            "listpack"
+        }
+        (Kind::Hash, false) if of.trailer.is_some() => "listpackex",
+        (Kind::Hash | Kind::SortedSet, false) => "listpack",
+        (Kind::SortedSet, true) => "skiplist",
+        (Kind::Hash | Kind::Set, true) => "hashtable",
+    }
 }
 
 /// An element's name behind its hash, as it stands in large values.
@@ -131,6 +153,7 @@ impl Collection {
             wide: false,
             state,
             state_before,
+            trailer: None,
             end,
             large: None,
             first,
@@ -140,13 +163,17 @@ impl Collection {
     }
 
     fn decode(row: Row) -> Result<Collection, DecodeError> {
-        let mut of = Collection::new(row.kind, row.expires_at_ms);
-        let mut reader = Reader::new(row.value);
+        let mut of = Collection::new(row.kind, row.key_expiry());
+        of.trailer = Trailer::of(row.kind, &row.value);
+        let body_bytes = row.value.len() - of.trailer.map_or(0, |_| Trailer::BYTES);
+        let mut value = row.value;
+        value.truncate(body_bytes);
+        let mut reader = Reader::new(value);
         let form = reader.u8()?;
         of.wide = form & WIDE != 0;
         let (first, second) = forms(of.kind);
         if form & LARGE == 0 {
-            if of.kind == Kind::Stream {
+            if of.kind == Kind::Stream || of.trailer.is_some() {
                 of.state = reader.blob()?;
                 of.second = Tree::read_whole(second, 1, reader.blob()?)?;
             }
@@ -204,23 +231,37 @@ impl Collection {
     fn encode(&self) -> Bytes {
         let mut out = Writer::with_capacity(64 + self.first.bytes());
         let wide = if self.wide { WIDE } else { 0 };
-        let Some(large) = &self.large else {
-            out.u8(wide);
-            if self.kind == Kind::Stream {
+        let form = wide | self.trailer.map_or(0, |_| HAS_TRAILER);
+        if let Some(large) = &self.large {
+            out.u8(form | LARGE);
+            large.write(&mut out);
+            out.varint(self.first.len());
+            out.varint(self.second.len());
+            out.blob(&self.state);
+        } else {
+            out.u8(form);
+            if self.kind == Kind::Stream || self.trailer.is_some() {
                 out.blob(&self.state);
                 let mut second = Writer::new();
                 self.second.write_whole(&mut second);
                 out.blob(&second.finish());
             }
             self.first.write_whole(&mut out);
-            return out.finish();
-        };
-        out.u8(wide | LARGE);
-        large.write(&mut out);
-        out.varint(self.first.len());
-        out.varint(self.second.len());
-        out.blob(&self.state);
+        }
+        if let Some(trailer) = self.trailer {
+            out.raw(&trailer.encode());
+        }
         out.finish()
+    }
+
+    /// The expiry that was set for the key.
+    pub(super) fn key_expiry(&self) -> Option<u64> {
+        self.end
+    }
+
+    /// How many entries the second tree has.
+    pub(super) fn second_len(&self) -> u64 {
+        self.second.len()
     }
 
     pub(super) fn len(&self) -> u64 {
@@ -329,6 +370,7 @@ impl Collection {
             Kind::Hash | Kind::Set => {
                 first.iter_mut().for_each(|(name, _)| *name = hashed(name));
                 first.sort_unstable();
+                second = self.second.entries();
             }
             Kind::SortedSet => {
                 let member = |(name, _): &Entry| (hashed(&name[8..]), name.slice(..8));
@@ -583,7 +625,8 @@ impl Turn<'_> {
         if of.is_empty() && of.kind != Kind::Stream {
             return self.delete(bucket, key);
         }
-        self.put_value(bucket, key, (of.kind, of.encode()), of.end);
+        let end = of.trailer.map_or(of.end, Trailer::row_expiry);
+        self.put_value(bucket, key, (of.kind, of.encode()), end);
         let Some(large) = &of.large else { return };
         if large.is_new(self.now_ms()) {
             let look = row::look(large.look_ms, bucket, large.home, key);

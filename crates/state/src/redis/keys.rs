@@ -77,13 +77,13 @@ pub(super) fn dump_slice(on: &mut Call, (from, count): (u64, u64)) -> Said {
     let value = match row.kind {
         Kind::String => Value::String(row.value),
         Kind::Stream => Value::Stream(Box::new(on.dump_stream(key, (from, count))?)),
+        Kind::Hash => on.dump_hash(key, (from, count))?,
         kind => {
             let all = on.open(key, kind)?.named(on, First, from, count)?;
             let names = |all: Vec<(Bytes, Bytes)>| all.into_iter().map(|(name, _)| name).collect();
             match kind {
                 Kind::List => Value::List(all.into_iter().map(|(_, element)| element).collect()),
                 Kind::Set => Value::Set(names(all)),
-                Kind::Hash => Value::Hash(all),
                 _ => {
                     let scored = |(member, score): (Bytes, Bytes)| (member, score_of(&score));
                     Value::SortedSet(all.into_iter().map(scored).collect())
@@ -135,6 +135,9 @@ pub(super) fn restore(on: &mut Call) -> Said {
     if longest > VALUE_BYTES_MAX {
         return Err(too_large("value", longest as u64, VALUE_BYTES_MAX as u64));
     }
+    if matches!(value, Value::ExpiringHash(_)) {
+        on.check_fields_may_expire()?;
+    }
     on.remove_key(key);
     on.keep_value(key, value)?;
     if ttl > 0 {
@@ -144,13 +147,29 @@ pub(super) fn restore(on: &mut Call) -> Said {
             ttl.saturating_add(on.turn.now_ms_of(on.bucket, &on.args[1]) as i64)
         };
         if let Some(row) = on.turn.find(on.bucket, key) {
-            on.turn.put_value(on.bucket, key, (row.kind, row.value), Some(end as u64));
+            let (value, end) = row.with_key_expiry(Some(end as u64));
+            on.turn.put_value(on.bucket, key, value, end);
         }
     }
     Ok(Answer::Done)
 }
 
 impl Call<'_, '_> {
+    /// So many fields of a hash from a place on, for DUMP.
+    fn dump_hash(&mut self, key: &[u8], (from, count): (u64, u64)) -> Result<Value, Wrong> {
+        let mut hash = self.hash(key)?;
+        hash.purge(self, u64::MAX)?;
+        let pairs = hash.of.named(self, First, from, count)?;
+        if hash.of.second_len() == 0 {
+            return Ok(Value::Hash(pairs));
+        }
+        hash.foresee(self, pairs.iter().map(|(field, _)| field))?;
+        let with_expiry = |(field, value): (Bytes, Bytes)| {
+            hash.expiry(self, &field).map(|expiry_ms| (field, value, expiry_ms))
+        };
+        pairs.into_iter().map(with_expiry).collect::<Result<_, _>>().map(Value::ExpiringHash)
+    }
+
     /// The key, which does not exist, has this value now.
     pub(super) fn keep_value(&mut self, key: &Bytes, value: Value) -> Result<(), Wrong> {
         match value {
@@ -181,11 +200,21 @@ impl Call<'_, '_> {
                 self.close(key, set);
             }
             Value::Hash(fields) => {
-                let mut hash = self.open(key, Kind::Hash)?;
+                let mut hash = self.hash(key)?;
                 for (field, value) in fields {
                     hash.set(self, &field, value)?;
                 }
-                self.close(key, hash);
+                hash.close(self, key)?;
+            }
+            Value::ExpiringHash(fields) => {
+                let mut hash = self.hash(key)?;
+                for (field, value, expiry_ms) in fields {
+                    hash.set(self, &field, value)?;
+                    if let Some(expiry_ms) = expiry_ms {
+                        hash.expire(self, &field, expiry_ms)?;
+                    }
+                }
+                hash.close(self, key)?;
             }
             Value::Stream(stream) => self.restore_stream(key, *stream)?,
         }

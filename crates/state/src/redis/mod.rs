@@ -36,7 +36,7 @@ pub(crate) mod collection;
 pub mod errors;
 mod function;
 mod geo;
-mod hash;
+pub(crate) mod hash;
 mod hll;
 mod keys;
 mod list;
@@ -46,6 +46,7 @@ pub(crate) mod page;
 mod plain;
 mod prefetch;
 pub mod rdb;
+pub mod replicated;
 mod scan;
 mod script;
 pub mod session;
@@ -54,20 +55,22 @@ pub mod shape;
 mod sort;
 mod sorted;
 mod stream;
+mod strings;
 pub mod table;
 pub(crate) mod tree;
 mod under;
 pub mod users;
 
 pub use call::{Call, Said};
+pub(crate) use collection::encoding;
 pub use errors::Wrong;
+pub use hash::FIELD_EXPIRY_MS_MAX;
 pub use plain::{Context, Plan};
 pub use script::time_scripts_by;
 pub use shape::Shape;
 pub use under::under;
 
 use crate::kv::Answer;
-use crate::row::{Kind, Row};
 use base::Bytes;
 
 /// The keys that a request names.
@@ -95,6 +98,14 @@ pub fn roams(args: &[Bytes]) -> bool {
     let Some(spec) = table::find(under::split(args).1) else { return false };
     let scripts = ["eval", "eval_ro", "evalsha", "evalsha_ro", "fcall", "fcall_ro"];
     scripts.contains(&spec.name) || ["move", "sort", "sort_ro"].contains(&spec.name)
+}
+
+/// Whether a request may pick elements at random without changing anything. Any script may.
+pub fn draws(args: &[Bytes]) -> bool {
+    table::find(under::split(args).1).is_some_and(|spec| {
+        matches!(spec.name, "hrandfield" | "srandmember" | "zrandmember")
+            || spec.group == table::Group::Scripting && spec.has(table::MOVABLE)
+    })
 }
 
 /// Whether a request looks at nothing but the elements of its one key, and changes them.
@@ -151,21 +162,6 @@ pub fn patience_ms(args: &[Bytes]) -> Option<u64> {
 /// Whether a request may take more space than it frees.
 pub fn grows(args: &[Bytes]) -> bool {
     table::find(under::split(args).1).is_some_and(|spec| spec.has(table::DENY_OOM))
-}
-
-/// The encoding that Redis would name for a value that is no string.
-pub(crate) fn encoding(row: &Row) -> &'static str {
-    match row.kind {
-        Kind::String => "raw",
-        Kind::List => "quicklist",
-        Kind::Stream => "stream",
-        kind => match (kind, collection::is_wide(row)) {
-            (Kind::Set, false) => "intset",
-            (Kind::SortedSet, true) => "skiplist",
-            (_, true) => "hashtable",
-            (_, false) => "listpack",
-        },
-    }
 }
 
 /// A count as an answer.

@@ -1,4 +1,4 @@
-//! HSCAN, SSCAN and ZSCAN: `key cursor [MATCH glob] [COUNT count]`.
+//! HSCAN, SSCAN and ZSCAN: `key cursor [MATCH glob] [COUNT count]`; HSCAN also takes NOVALUES.
 //!
 //! A cursor is a place in the order of the elements' hashes, as SCAN's is one in that of the keys': it
 //! means the same on every node, and an element that stays is never missed. Small values come whole.
@@ -26,9 +26,16 @@ pub(super) fn scan(on: &mut Call, kind: Kind) -> Said {
     if of.is_empty() {
         return Ok(page(0, Vec::new()));
     }
-    let (mut matching, mut count) = (None, 10);
+    let (mut matching, mut count, mut with_values) = (None, 10, true);
     let mut rest = on.args[3..].iter();
     while let Some(option) = rest.next() {
+        if is(option, "novalues") {
+            if kind != Kind::Hash {
+                return Err("ERR NOVALUES option can only be used in HSCAN".into());
+            }
+            with_values = false;
+            continue;
+        }
         let value = rest.next().ok_or(SYNTAX)?;
         if is(option, "match") {
             matching = Some(value);
@@ -44,12 +51,15 @@ pub(super) fn scan(on: &mut Call, kind: Kind) -> Said {
     // A large sorted set is walked by its members.
     let second = kind == Kind::SortedSet && !of.is_small();
     let side = if second { Side::Second } else { Side::First };
-    let (next, entries) = of.walk(on, side, cursor, count as u64)?;
+    let (next, mut entries) = of.walk(on, side, cursor, count as u64)?;
+    if of.trailer.is_some() {
+        entries = on.hash(&on.args[1])?.without_expired(on, entries)?;
+    }
     let mut found = Vec::new();
     for (name, value) in entries {
         let value = match kind {
             Kind::SortedSet => Some(Bytes::from(number::text(score_of(&value)))),
-            Kind::Hash => Some(value),
+            Kind::Hash if with_values => Some(value),
             _ => None,
         };
         if matching.is_none_or(|pattern| glob::matches(pattern, &name)) {

@@ -1,8 +1,8 @@
 //! Sessions that belong to a user.
 //!
 //! Only the user who opened a [session](crate::session) may close it or send requests in it, since
-//! its rows hold that user's answers. The owner is part of the session's id, so every node can check
-//! it without reading a row, and the session's rows are like those of any other session:
+//! its rows hold that user's answers. The owner is part of the session's id, so every node can
+//! check it without reading a row, and the session's rows are like those of any other session:
 //!
 //! ```text
 //! 0 | 1 | 30 bits: hash of the user's name | 32 bits: random

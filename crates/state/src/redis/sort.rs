@@ -31,9 +31,9 @@ impl Call<'_, '_> {
         match (kind, arrow) {
             (Some(Kind::String), None) => self.string(&key),
             (Some(Kind::Hash), Some(at)) => {
-                let found = self.open(&key, Kind::Hash)?.locate(self, First, &behind[at + 2..]);
+                let found = self.field(&key, &behind[at + 2..]);
                 // A run that misses a page goes on, so that it asks for those of all hashes.
-                if self.turn.lacks_rows() { Ok(None) } else { Ok(found?.1) }
+                if self.turn.lacks_rows() { Ok(None) } else { found }
             }
             _ => Ok(None),
         }

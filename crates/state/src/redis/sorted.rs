@@ -220,11 +220,21 @@ pub(super) fn zmscore(on: &mut Call) -> Said {
 
 /// ZRANK and ZREVRANK.
 pub(super) fn zrank(on: &mut Call) -> Said {
+    let with_score = match &on.args[3..] {
+        [] => false,
+        [word] if is(word, "withscore") => true,
+        [_] => return Err(SYNTAX),
+        _ => return Err(super::errors::arity(on.name)),
+    };
     let mut set = on.sorted(&on.args[1])?;
-    let Some(score) = set.score(on, &on.args[2])? else { return Ok(Answer::Nil) };
+    let Some(score) = set.score(on, &on.args[2])? else {
+        return Ok(if with_score { Answer::NilList } else { Answer::Nil });
+    };
     let rank = set.find(on, First, &name_of(score, &on.args[2]))?.0;
     let rank = if on.name == "zrevrank" { set.len() - 1 - rank } else { rank };
-    Ok(Answer::Integer(rank as i64))
+    let (rank, score) =
+        (Answer::Integer(rank as i64), Answer::Double(crate::kv::Double::of(score)));
+    Ok(if with_score { Answer::List(vec![rank, score]) } else { rank })
 }
 
 /// How a range is given.

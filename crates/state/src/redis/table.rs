@@ -7,7 +7,7 @@
 use super::{Call, Context, Plan, Said};
 use super::{
     bits, channel, function, geo, hash, hll, keys, list, lock, plain, script, session, set, sort,
-    sorted, stream, users,
+    sorted, stream, strings, users,
 };
 use base::Bytes;
 
@@ -242,6 +242,10 @@ fn movable(name: &str, args: &[Bytes]) -> Places {
         }
         "blmpop" | "bzmpop" | "eval" | "eval_ro" | "evalsha" | "evalsha_ro" | "fcall"
         | "fcall_ro" => Places::counted(args, 2),
+        "msetex" => {
+            let pairs = Places::counted(args, 1);
+            Places { end: pairs.end.saturating_add(pairs.end - pairs.start), step: 2, ..pairs }
+        }
         "xread" | "xreadgroup" => {
             let first =
                 options(1).find(|at| is(&args[*at], "streams")).map_or(args.len(), |at| at + 1);
@@ -304,6 +308,7 @@ pub static COMMANDS: &[Spec<Run>] = &[
     row(Strings, "mget", -2, READ | FAST, ALL_KEYS, "1.0.0", Plain(plain::mget), "Several keys' values."),
     row(Strings, "mset", -3, WRITE | DENY_OOM, PAIRS, "1.0.1", Plain(plain::mset), "Stores several values."),
     row(Strings, "msetnx", -3, WRITE | DENY_OOM, PAIRS, "1.0.1", Plain(plain::mset), "Stores several values if none of the keys exists."),
+    row(Strings, "msetex", -4, WRITE | DENY_OOM | MOVABLE, NO_KEYS, "8.4.0", Data(strings::msetex), "Stores several values with one expiry."),
     row(Strings, "psetex", 4, WRITE | DENY_OOM, KEY, "2.6.0", Plain(plain::psetex), "Stores a value that ends after milliseconds."),
     row(Strings, "set", -3, WRITE | DENY_OOM, KEY, "1.0.0", Plain(plain::set), "Stores a value."),
     row(Strings, "setex", 4, WRITE | DENY_OOM, KEY, "2.0.0", Plain(plain::setex), "Stores a value that ends after seconds."),
@@ -417,12 +422,24 @@ pub static COMMANDS: &[Spec<Run>] = &[
     row(Hashes, "hsetnx", 4, WRITE | DENY_OOM | FAST, KEY, "2.0.0", Data(hash::hsetnx), "Sets a field that is not there."),
     row(Hashes, "hstrlen", 3, READ | FAST, KEY, "3.2.0", Data(hash::hstrlen), "The length of a field's value."),
     row(Hashes, "hvals", 2, READ, KEY, "2.0.0", Data(hash::hgetall), "All values."),
+    row(Hashes, "hexpire", -6, WRITE | DENY_OOM | FAST, KEY, "7.4.0", Data(hash::hexpire), "Lets fields expire after seconds."),
+    row(Hashes, "hexpireat", -6, WRITE | DENY_OOM | FAST, KEY, "7.4.0", Data(hash::hexpire), "Lets fields expire at a Unix time in seconds."),
+    row(Hashes, "hexpiretime", -5, READ | FAST, KEY, "7.4.0", Data(hash::httl), "When fields expire, as a Unix time in seconds."),
+    row(Hashes, "hgetdel", -5, WRITE | FAST, KEY, "8.0.0", Data(hash::hgetdel), "Returns the values of fields and deletes them."),
+    row(Hashes, "hgetex", -5, WRITE | FAST, KEY, "8.0.0", Data(hash::hgetex), "Returns the values of fields and changes their expiry."),
+    row(Hashes, "hpersist", -5, WRITE | FAST, KEY, "7.4.0", Data(hash::hpersist), "Removes the expiry of fields."),
+    row(Hashes, "hpexpire", -6, WRITE | DENY_OOM | FAST, KEY, "7.4.0", Data(hash::hexpire), "Lets fields expire after milliseconds."),
+    row(Hashes, "hpexpireat", -6, WRITE | DENY_OOM | FAST, KEY, "7.4.0", Data(hash::hexpire), "Lets fields expire at a Unix time in milliseconds."),
+    row(Hashes, "hpexpiretime", -5, READ | FAST, KEY, "7.4.0", Data(hash::httl), "When fields expire, as a Unix time in milliseconds."),
+    row(Hashes, "hpttl", -5, READ | FAST, KEY, "7.4.0", Data(hash::httl), "Milliseconds until fields expire."),
+    row(Hashes, "hsetex", -6, WRITE | DENY_OOM | FAST, KEY, "8.0.0", Data(hash::hsetex), "Sets fields and their expiry."),
+    row(Hashes, "httl", -5, READ | FAST, KEY, "7.4.0", Data(hash::httl), "Seconds until fields expire."),
     // Lists
-    row(Lists, "blmove", 6, WRITE | DENY_OOM | NO_SCRIPT | BLOCKING, TWO_KEYS, "6.2.0", Data(list::blmove), "Moves an element between lists, or waits for one."),
+    row(Lists, "blmove", 6, WRITE | DENY_OOM | BLOCKING, TWO_KEYS, "6.2.0", Data(list::blmove), "Moves an element between lists, or waits for one."),
     row(Lists, "blmpop", -5, WRITE | BLOCKING | MOVABLE, NO_KEYS, "7.0.0", Data(list::blmpop), "Takes elements from one of several lists, or waits for some."),
-    row(Lists, "blpop", -3, WRITE | NO_SCRIPT | BLOCKING, ALL_BUT_LAST, "2.0.0", Data(list::blpop), "Takes the first element of a list, or waits for one."),
-    row(Lists, "brpop", -3, WRITE | NO_SCRIPT | BLOCKING, ALL_BUT_LAST, "2.0.0", Data(list::brpop), "Takes the last element of a list, or waits for one."),
-    row(Lists, "brpoplpush", 4, WRITE | DENY_OOM | NO_SCRIPT | BLOCKING, TWO_KEYS, "2.2.0", Data(list::brpoplpush), "Moves the last element in front of another list, or waits for one."),
+    row(Lists, "blpop", -3, WRITE | BLOCKING, ALL_BUT_LAST, "2.0.0", Data(list::blpop), "Takes the first element of a list, or waits for one."),
+    row(Lists, "brpop", -3, WRITE | BLOCKING, ALL_BUT_LAST, "2.0.0", Data(list::brpop), "Takes the last element of a list, or waits for one."),
+    row(Lists, "brpoplpush", 4, WRITE | DENY_OOM | BLOCKING, TWO_KEYS, "2.2.0", Data(list::brpoplpush), "Moves the last element in front of another list, or waits for one."),
     row(Lists, "lindex", 3, READ, KEY, "1.0.0", Data(list::lindex), "The element at a place."),
     row(Lists, "linsert", 5, WRITE | DENY_OOM, KEY, "2.2.0", Data(list::linsert), "Puts an element beside another one."),
     row(Lists, "llen", 2, READ | FAST, KEY, "1.0.0", Data(list::llen), "How many elements there are."),
@@ -460,8 +477,8 @@ pub static COMMANDS: &[Spec<Run>] = &[
     row(Sets, "sunionstore", -3, WRITE | DENY_OOM, ALL_KEYS, "1.0.0", Data(set::combine_store), "Keeps what any of several sets has."),
     // Sorted sets
     row(SortedSets, "bzmpop", -5, WRITE | BLOCKING | MOVABLE, NO_KEYS, "7.0.0", Data(sorted::bzmpop), "Takes members from an end of one of several sorted sets, or waits."),
-    row(SortedSets, "bzpopmax", -3, WRITE | NO_SCRIPT | BLOCKING | FAST, ALL_BUT_LAST, "5.0.0", Data(sorted::bzpop), "Takes the member with the highest score, or waits for one."),
-    row(SortedSets, "bzpopmin", -3, WRITE | NO_SCRIPT | BLOCKING | FAST, ALL_BUT_LAST, "5.0.0", Data(sorted::bzpop), "Takes the member with the lowest score, or waits for one."),
+    row(SortedSets, "bzpopmax", -3, WRITE | BLOCKING | FAST, ALL_BUT_LAST, "5.0.0", Data(sorted::bzpop), "Takes the member with the highest score, or waits for one."),
+    row(SortedSets, "bzpopmin", -3, WRITE | BLOCKING | FAST, ALL_BUT_LAST, "5.0.0", Data(sorted::bzpop), "Takes the member with the lowest score, or waits for one."),
     row(SortedSets, "zadd", -4, WRITE | DENY_OOM | FAST, KEY, "1.2.0", Data(sorted::zadd), "Gives members scores."),
     row(SortedSets, "zcard", 2, READ | FAST, KEY, "1.2.0", Data(sorted::zcard), "How many members there are."),
     row(SortedSets, "zcount", 4, READ | FAST, KEY, "2.0.0", Data(sorted::zcount), "How many members have a score in a range."),
@@ -481,7 +498,7 @@ pub static COMMANDS: &[Spec<Run>] = &[
     row(SortedSets, "zrangebylex", -4, READ, KEY, "2.8.9", Data(sorted::zrange), "Members between two."),
     row(SortedSets, "zrangebyscore", -4, READ, KEY, "1.0.5", Data(sorted::zrange), "Members in a range of scores."),
     row(SortedSets, "zrangestore", -5, WRITE | DENY_OOM, TWO_KEYS, "6.2.0", Data(sorted::zrangestore), "Keeps the members in a range."),
-    row(SortedSets, "zrank", 3, READ | FAST, KEY, "2.0.0", Data(sorted::zrank), "How many members are before one."),
+    row(SortedSets, "zrank", -3, READ | FAST, KEY, "2.0.0", Data(sorted::zrank), "How many members are before one."),
     row(SortedSets, "zrem", -3, WRITE | FAST, KEY, "1.2.0", Data(sorted::zrem), "Deletes members."),
     row(SortedSets, "zremrangebylex", 4, WRITE, KEY, "2.8.9", Data(sorted::zremrange), "Deletes the members between two."),
     row(SortedSets, "zremrangebyrank", 4, WRITE, KEY, "2.0.0", Data(sorted::zremrange), "Deletes the members in a range of ranks."),
@@ -489,7 +506,7 @@ pub static COMMANDS: &[Spec<Run>] = &[
     row(SortedSets, "zrevrange", -4, READ, KEY, "1.2.0", Data(sorted::zrange), "Members in a range of ranks, from the end."),
     row(SortedSets, "zrevrangebylex", -4, READ, KEY, "2.8.9", Data(sorted::zrange), "Members between two, from the end."),
     row(SortedSets, "zrevrangebyscore", -4, READ, KEY, "2.2.0", Data(sorted::zrange), "Members in a range of scores, from the end."),
-    row(SortedSets, "zrevrank", 3, READ | FAST, KEY, "2.0.0", Data(sorted::zrank), "How many members are behind one."),
+    row(SortedSets, "zrevrank", -3, READ | FAST, KEY, "2.0.0", Data(sorted::zrank), "How many members are behind one."),
     row(SortedSets, "zscan", -3, READ, KEY, "2.8.0", Data(sorted::zscan), "Walks over the members."),
     row(SortedSets, "zscore", 3, READ | FAST, KEY, "1.2.0", Data(sorted::zscore), "A member's score."),
     row(SortedSets, "zunion", -3, READ | MOVABLE, NO_KEYS, "6.2.0", Data(sorted::combine), "What any of several sorted sets has."),
@@ -500,6 +517,8 @@ pub static COMMANDS: &[Spec<Run>] = &[
     row(Streams, "xautoclaim", -6, WRITE | FAST, KEY, "6.2.0", Data(stream::xautoclaim), "Gives a consumer what others have had for too long."),
     row(Streams, "xclaim", -6, WRITE | FAST, KEY, "5.0.0", Data(stream::xclaim), "Gives a consumer entries that others have."),
     row(Streams, "xdel", -3, WRITE | FAST, KEY, "5.0.0", Data(stream::xdel), "Deletes entries."),
+    row(Streams, "xackdel", -6, WRITE | FAST, KEY, "8.2.0", Data(stream::xdelex), "Acknowledges entries and deletes them."),
+    row(Streams, "xdelex", -5, WRITE | FAST, KEY, "8.2.0", Data(stream::xdelex), "Deletes entries, with regard to the groups that refer to them."),
     row(Streams, "xgroup|create", -5, WRITE | DENY_OOM, SECOND_KEY, "5.0.0", Data(stream::xgroup_create), "Makes a group of consumers."),
     row(Streams, "xgroup|createconsumer", 5, WRITE | DENY_OOM, SECOND_KEY, "6.2.0", Data(stream::xgroup_consumer), "Makes a consumer."),
     row(Streams, "xgroup|delconsumer", 5, WRITE, SECOND_KEY, "5.0.0", Data(stream::xgroup_consumer), "Deletes a consumer and what it has."),
@@ -521,10 +540,12 @@ pub static COMMANDS: &[Spec<Run>] = &[
     row(PubSub, "spublish", 3, PUBSUB | LOADING | STALE | FAST, KEY, "7.0.0", Data(channel::publish), "Says something on a sharded channel."),
 ];
 
-/// Gateways send this one. It is not among [`COMMANDS`], so clients cannot.
+/// Commands that gateways and leaders send. They are not among [`COMMANDS`], so clients cannot.
 #[rustfmt::skip]
-static OPEN_SESSION: Spec<Run> =
-    row(Underpin, session::OPEN, 3, WRITE | DENY_OOM | NO_SCRIPT, NO_KEYS, "", Data(session::open), "");
+static INTERNAL: [Spec<Run>; 2] = [
+    row(Underpin, session::OPEN, 3, WRITE | DENY_OOM | NO_SCRIPT, NO_KEYS, "", Data(session::open), ""),
+    row(Hashes, hash::PURGE, 4, WRITE | NO_SCRIPT, KEY, "", Data(hash::purge), ""),
+];
 
 /// The command of that name, in letters of any case.
 pub fn command(name: &[u8]) -> Option<&'static Spec<Run>> {
@@ -544,7 +565,7 @@ pub fn find(args: &[Bytes]) -> Option<&'static Spec<Run>> {
     let name = args.first()?;
     match command(name) {
         Some(spec) => Some(spec),
-        None if name == OPEN_SESSION.name => Some(&OPEN_SESSION),
+        None if name.starts_with(b"\0") => INTERNAL.iter().find(|spec| name == spec.name),
         None => command(&[&name[..], b"|", args.get(1)?].concat()),
     }
 }

@@ -4,9 +4,9 @@
 //! flags of the command table, which say how a command is executed. `ACL SETUSER` writes a row, for
 //! example, but `+@write` must not allow it.
 //!
-//! Redis' commands have the categories that Redis 7.4 gives them (Redis 8 for those that are newer);
-//! `e2e/users/categories.py` compares them with a real server. A command that is not listed counts
-//! as administrative, so forgetting one grants nothing to applications.
+//! Redis' commands have the categories that Redis 7.4 gives them (Redis 8 for those that are
+//! newer); `e2e/users/categories.py` compares them with a real server. A command that is not listed
+//! counts as administrative, so forgetting one grants nothing to applications.
 
 use Category::*;
 

@@ -116,7 +116,8 @@ impl Rules {
         self.channels.iter().any(|channel| channel == "*")
     }
 
-    /// Whether every pattern that `earlier` had for reading keys is still there, in all its buckets.
+    /// Whether every pattern that `earlier` had for reading keys is still there, in all its
+    /// buckets.
     pub(super) fn reads_all_that(&self, earlier: &Rules) -> bool {
         let reads = |key: &&Permission| key.kinds & READ != 0;
         let stays = |old: &Permission| {

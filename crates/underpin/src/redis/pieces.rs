@@ -25,6 +25,15 @@ pub fn commands(key: &Bytes, value: Value, over: bool) -> Vec<Words> {
             let scored = |(member, score): (Bytes, f64)| vec![score.to_string().into(), member];
             ("ZADD", all.into_iter().map(scored).collect())
         }
+        Value::ExpiringHash(all) => {
+            let pairs = all.iter().map(|(name, value, _)| (name.clone(), value.clone()));
+            let mut found = commands(key, Value::Hash(pairs.collect()), over);
+            found.extend(all.into_iter().filter_map(|(name, _, expiry_ms)| {
+                let (time, one) = (expiry_ms?.to_string().into(), "1".into());
+                Some(vec!["HPEXPIREAT".into(), key.clone(), time, "FIELDS".into(), one, name])
+            }));
+            return found;
+        }
         Value::Stream(stream) => return of_stream(key, *stream, over),
     };
     let (mut found, mut bytes): (Vec<Words>, _) = (Vec::new(), 0);

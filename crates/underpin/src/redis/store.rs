@@ -227,8 +227,10 @@ impl Store {
             }
             Part::About(..) => Ok(()),
             Part::Foreign(key) => {
-                let key = shown(&key);
-                self.complaints.add(format!("key {key} is skipped: Underpin lacks its type"));
+                if self.only.is_none_or(|only| only == key.database) {
+                    let (name, kind) = (shown(&key.name), key.kind);
+                    self.complaints.add(format!("{name}: skipped, Underpin lacks the type {kind}"));
+                }
                 Ok(())
             }
         }

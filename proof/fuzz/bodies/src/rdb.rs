@@ -55,6 +55,7 @@ fn size(value: &Value) -> usize {
         Value::List(all) | Value::Set(all) => all.len(),
         Value::SortedSet(all) => all.len(),
         Value::Hash(all) => all.len(),
+        Value::ExpiringHash(all) => all.len(),
         Value::Stream(stream) => stream.entries.len(),
     }
 }

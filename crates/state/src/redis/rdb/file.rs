@@ -1,7 +1,7 @@
 //! Redis' files (`dump.rdb`), and what a primary sends to a replica that begins.
 //!
 //! ```text
-//! REDIS0010
+//! REDIS0010                or VALKEY080
 //! fa name value            about the file; "lua": a script that was known by its SHA1
 //! f5 source                a library of functions
 //! fe 0  fb keys ends       the database that follows, and how much is in it
@@ -10,9 +10,10 @@
 //! ff  CRC-64               of everything before it; 0: nobody counted
 //! ```
 
+use super::foreign::{skip_array, skip_key_metadata, skip_module};
 use super::slices::Slices;
 use super::source::Source;
-use super::{Broken, Read, VERSION, Value, crc64_on, sealed, unsealed, write_length};
+use super::{Broken, Dialect, Read, VERSION, Value, crc64_on, sealed, unsealed, write_length};
 use base::Bytes;
 
 const ABOUT: u8 = 0xfa;
@@ -32,8 +33,19 @@ pub enum Part {
     Key(Key),
     /// More of the last key's value.
     More(Value),
-    /// A key whose value only a module of Redis understands.
-    Foreign(Bytes),
+    /// A key of a type that Underpin lacks. Its value was skipped.
+    Foreign(Foreign),
+}
+
+/// A key that was skipped.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Foreign {
+    /// The database that it is in.
+    pub database: u64,
+    /// The key.
+    pub name: Bytes,
+    /// Its type, as TYPE answers it in Redis: `array`, or the name of a module's type.
+    pub kind: String,
 }
 
 /// A key of a file.
@@ -53,6 +65,7 @@ pub struct Key {
 #[derive(Debug)]
 pub struct File<S> {
     source: Summed<S>,
+    dialect: Dialect,
     database: u64,
     slices: Option<Slices>,
     slice_bytes: usize,
@@ -88,13 +101,14 @@ impl<S: Source> File<S> {
     pub fn open(source: S, slice_bytes: usize) -> Read<File<S>> {
         let mut source = Summed { of: source, sum: 0, bytes: 0 };
         let head = source.take(9)?;
-        let version = std::str::from_utf8(&head[5..]).ok().and_then(|it| it.parse::<u16>().ok());
-        match version {
-            Some(version) if head.starts_with(b"REDIS") && version >= 5 => {
-                Ok(File { source, database: 0, slices: None, slice_bytes })
-            }
-            Some(_) if head.starts_with(b"REDIS") => Err(Broken("its version is below 5")),
-            _ => Err(Broken("it does not begin with REDIS and a version")),
+        let (dialect, digits) = match head.strip_prefix(b"VALKEY") {
+            Some(digits) => (Dialect::Valkey, Some(digits)),
+            None => (Dialect::Redis, head.strip_prefix(b"REDIS")),
+        };
+        match digits.and_then(|it| std::str::from_utf8(it).ok()?.parse::<u16>().ok()) {
+            Some(5..) => Ok(File { source, dialect, database: 0, slices: None, slice_bytes }),
+            Some(_) => Err(Broken("its version is below 5")),
+            None => Err(Broken("it does not begin with REDIS and a version")),
         }
     }
 
@@ -118,7 +132,7 @@ impl<S: Source> File<S> {
         if let Some(slices) = self.slices.take() {
             return self.slice(slices).map(|value| Some(Part::More(value)));
         }
-        let source = &mut self.source;
+        let (source, of_redis) = (&mut self.source, self.dialect == Dialect::Redis);
         let mut ends_at_ms = None;
         loop {
             match source.byte()? {
@@ -134,16 +148,23 @@ impl<S: Source> File<S> {
                 0xf4 => drop((source.length()?, source.length()?, source.length()?)),
                 0xf8 => drop(source.length()?),
                 0xf9 => drop(source.byte()?),
-                0xf7 => skip_module(source)?,
+                0xf7 => drop(skip_module(source)?),
+                0xf3 if of_redis => skip_key_metadata(source)?,
+                0xf3 => return Err(Broken("it was written during a migration of slots")),
                 6 => return Err(Broken("a module's value in a form without an end of its own")),
                 7 => {
-                    let name = source.string()?;
-                    skip_module(source)?;
-                    return Ok(Some(Part::Foreign(name)));
+                    let (database, name) = (self.database, source.string()?);
+                    let kind = skip_module(source)?;
+                    return Ok(Some(Part::Foreign(Foreign { database, name, kind })));
+                }
+                28 if of_redis => {
+                    let (database, name, kind) = (self.database, source.string()?, "array".into());
+                    skip_array(source)?;
+                    return Ok(Some(Part::Foreign(Foreign { database, name, kind })));
                 }
                 kind => {
                     let (database, name) = (self.database, source.string()?);
-                    let value = self.slice(Slices::of(kind))?;
+                    let value = self.slice(Slices::of(kind, self.dialect))?;
                     return Ok(Some(Part::Key(Key { database, name, ends_at_ms, value })));
                 }
             }
@@ -165,21 +186,6 @@ impl<S: Source> File<S> {
     }
 }
 
-/// Reads past what a module wrote.
-fn skip_module(source: &mut impl Source) -> Read<()> {
-    source.length()?;
-    loop {
-        match source.length()? {
-            0 => return Ok(()),
-            1 | 2 => drop(source.length()?),
-            3 => drop(source.take(4)?),
-            4 => drop(source.take(8)?),
-            5 => drop(source.string()?),
-            _ => return Err(Broken("a module's value with a part of no known kind")),
-        }
-    }
-}
-
 /// Writes a file, part by part; whoever takes the bytes puts them one after the other.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Writer {
@@ -191,7 +197,7 @@ impl Writer {
     pub fn begin(&mut self) -> Vec<u8> {
         let mut out = format!("REDIS{VERSION:04}").into_bytes();
         out.push(ABOUT);
-        for text in ["redis-ver", "7.0.15"] {
+        for text in ["redis-ver", "7.4.0"] {
             write_length(text.len() as u64, &mut out);
             out.extend(text.as_bytes());
         }
@@ -254,7 +260,7 @@ pub fn dump_functions(sources: &[Bytes]) -> Bytes {
 
 /// The sources in such a payload. `Err(None)`: its version or its checksum is wrong.
 pub fn restore_functions(payload: Bytes) -> Result<Vec<Bytes>, Option<Broken>> {
-    let (mut body, mut found) = (unsealed(payload)?, Vec::new());
+    let (mut body, mut found) = (unsealed(payload)?.0, Vec::new());
     while !body.is_empty() {
         match body.byte().map_err(Some)? {
             FUNCTIONS => found.push(body.string().map_err(Some)?),

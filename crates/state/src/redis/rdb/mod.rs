@@ -1,5 +1,6 @@
-//! Values as Redis writes them into its files ([`file`]) and DUMP: read in all forms since Redis 2.2,
-//! written in those that every Redis from 4.0 on reads, streams in that of 7.0.
+//! Values as Redis writes them into its files ([`file`]) and DUMP: read in all forms from Redis 2.2
+//! to Redis 8 and Valkey 9. They are written in forms that every Redis from 4.0 on reads; streams
+//! in that of 7.0, and hashes whose fields expire in that of 7.4.
 //!
 //! ```text
 //! DUMP's payload   type u8 | value | version u16 | CRC-64 of all before it
@@ -10,6 +11,8 @@
 //! left before anything is taken or reserved.
 
 pub mod file;
+mod foreign;
+mod hash;
 mod packed;
 mod slices;
 mod source;
@@ -25,6 +28,23 @@ use std::fmt;
 const VERSION: u16 = 10;
 /// The first one that has all that is written but streams.
 const VERSION_OF_PLAIN: u16 = 8;
+/// The first one whose hashes have fields that expire.
+const VERSION_OF_FIELD_EXPIRY: u16 = 12;
+/// The newest one of Redis whose payloads are read, and Valkey's own. Valkey 8 writes Redis' 11.
+const VERSION_MAX: u16 = 15;
+const VALKEY_VERSIONS: std::ops::RangeInclusive<u16> = 80..=81;
+
+/// Who wrote a value. From type 22 on, Redis and Valkey give the same numbers to different types.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Dialect {
+    /// Any Redis, or Valkey up to 8.
+    Redis,
+    /// Valkey from 9 on.
+    Valkey,
+}
+
+/// A field of a hash, its value, and when it expires in milliseconds since the Unix epoch.
+pub type Field = (Bytes, Bytes, Option<u64>);
 
 /// A value of any type.
 #[derive(Clone, Debug, PartialEq)]
@@ -39,6 +59,8 @@ pub enum Value {
     SortedSet(Vec<(Bytes, f64)>),
     /// A hash's fields with their values.
     Hash(Vec<(Bytes, Bytes)>),
+    /// A hash of which some fields may expire.
+    ExpiringHash(Vec<Field>),
     /// A stream.
     Stream(Box<Stream>),
 }
@@ -103,6 +125,7 @@ impl Value {
             Value::List(all) | Value::Set(all) => all.len(),
             Value::SortedSet(all) => all.len(),
             Value::Hash(all) => all.len(),
+            Value::ExpiringHash(all) => all.len(),
             Value::Stream(stream) => stream.entries.len(),
         }
     }
@@ -115,6 +138,7 @@ impl Value {
             }
             (Value::SortedSet(all), Value::SortedSet(more)) => all.extend(more),
             (Value::Hash(all), Value::Hash(more)) => all.extend(more),
+            (Value::ExpiringHash(all), Value::ExpiringHash(more)) => all.extend(more),
             (Value::Stream(all), Value::Stream(more)) => all.entries.extend(more.entries),
             _ => return None,
         }
@@ -128,14 +152,15 @@ impl Value {
             Value::List(elements) | Value::Set(elements) => &mut elements.iter(),
             Value::SortedSet(members) => &mut members.iter().map(|(member, _)| member),
             Value::Hash(fields) => &mut fields.iter().flat_map(|(field, value)| [field, value]),
+            Value::ExpiringHash(all) => &mut all.iter().flat_map(|(field, it, _)| [field, it]),
             Value::Stream(stream) => &mut stream.entries.iter().flat_map(|(_, fields)| fields),
         };
         all.map(Bytes::len).max().unwrap_or(0)
     }
 
     /// A value of this type of Redis' files.
-    pub fn read(kind: u8, source: &mut impl Source) -> Read<Value> {
-        Slices::of(kind).next(source, usize::MAX)
+    pub fn read(kind: u8, dialect: Dialect, source: &mut impl Source) -> Read<Value> {
+        Slices::of(kind, dialect).next(source, usize::MAX)
     }
 
     /// Whether there is nothing in it, which no key of Redis holds.
@@ -145,14 +170,15 @@ impl Value {
             Value::List(elements) | Value::Set(elements) => elements.is_empty(),
             Value::SortedSet(members) => members.is_empty(),
             Value::Hash(fields) => fields.is_empty(),
+            Value::ExpiringHash(fields) => fields.is_empty(),
         }
     }
 
     /// The value of a payload that DUMP made. `Err(None)`: its version or its checksum is wrong.
     pub fn restore(payload: Bytes) -> Result<Value, Option<Broken>> {
-        let mut source = unsealed(payload)?;
+        let (mut source, dialect) = unsealed(payload)?;
         let kind = source.byte().map_err(Some)?;
-        let value = Value::read(kind, &mut source).map_err(Some)?;
+        let value = Value::read(kind, dialect, &mut source).map_err(Some)?;
         match source.len() {
             0 if !value.is_empty() => Ok(value),
             _ => Err(Some(Broken("more than a value, or less"))),
@@ -188,12 +214,20 @@ impl Value {
                     write_string(value, &mut out);
                 }
             }
+            Value::ExpiringHash(fields) => {
+                out.push(24);
+                hash::write(fields, &mut out);
+            }
             Value::Stream(stream) => {
                 out.push(19);
                 stream::write(stream, &mut out);
             }
         }
-        let version = if matches!(self, Value::Stream(_)) { VERSION } else { VERSION_OF_PLAIN };
+        let version = match self {
+            Value::Stream(_) => VERSION,
+            Value::ExpiringHash(_) => VERSION_OF_FIELD_EXPIRY,
+            _ => VERSION_OF_PLAIN,
+        };
         sealed(out, version)
     }
 }
@@ -207,12 +241,17 @@ fn sealed(mut out: Vec<u8>, version: u16) -> Bytes {
 }
 
 /// What a payload holds. `Err(None)`: its version or its checksum is wrong.
-fn unsealed(payload: Bytes) -> Result<Bytes, Option<Broken>> {
+fn unsealed(payload: Bytes) -> Result<(Bytes, Dialect), Option<Broken>> {
     let body = payload.len().checked_sub(10).ok_or(None)?;
     let (version, sum) = (&payload[body..body + 2], &payload[body + 2..]);
     let version = u16::from_le_bytes([version[0], version[1]]);
-    match version <= VERSION + 1 && crc64(&payload[..body + 2]).to_le_bytes() == *sum {
-        true => Ok(payload.slice(..body)),
+    let dialect = match version {
+        ..=VERSION_MAX => Dialect::Redis,
+        _ if VALKEY_VERSIONS.contains(&version) => Dialect::Valkey,
+        _ => return Err(None),
+    };
+    match crc64(&payload[..body + 2]).to_le_bytes() == *sum {
+        true => Ok((payload.slice(..body), dialect)),
         false => Err(None),
     }
 }
@@ -311,6 +350,7 @@ mod tests {
             Value::Set(vec![text("b"), text("2147483648")]),
             Value::SortedSet(vec![(text("m"), 0.1), (text("n"), f64::INFINITY)]),
             Value::Hash(vec![(text("f"), text("v"))]),
+            Value::ExpiringHash(vec![(text("f"), text("v"), Some(9)), (text("g"), text(""), None)]),
             Value::Stream(Box::new(stream)),
         ] {
             assert_eq!(Value::restore(value.dump()), Ok(value));
@@ -329,8 +369,10 @@ mod tests {
         for _ in 0..50_000 {
             let length = random.below(40) as usize;
             let mut bytes: Vec<u8> = (0..length).map(|_| random.u64() as u8).collect();
-            bytes.insert(0, random.below(22) as u8);
-            let _ = Value::read(bytes[0], &mut Bytes::from(bytes.clone()).slice(1..));
+            bytes.insert(0, random.below(30) as u8);
+            for dialect in [Dialect::Redis, Dialect::Valkey] {
+                let _ = Value::read(bytes[0], dialect, &mut Bytes::from(bytes.clone()).slice(1..));
+            }
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use super::packed::{intset, listpack, ziplist};
 use super::source::Source;
-use super::{Broken, Read, Stream, Value, stream};
+use super::{Broken, Dialect, Read, Stream, Value, hash, stream};
 use crate::redis::number;
 use base::Bytes;
 
@@ -11,6 +11,9 @@ use base::Bytes;
 pub struct Slices {
     /// Its type in Redis' files.
     kind: u8,
+    dialect: Dialect,
+    /// What the expiry times of a hash's fields are counted from.
+    earliest_ms: u64,
     /// Elements or packed parts that are left, once their count was read.
     left: Option<usize>,
     /// Entries of a stream so far.
@@ -19,8 +22,8 @@ pub struct Slices {
 
 impl Slices {
     /// Those of a value of this type, which begins here.
-    pub fn of(kind: u8) -> Slices {
-        Slices { kind, left: None, entries: 0 }
+    pub fn of(kind: u8, dialect: Dialect) -> Slices {
+        Slices { kind, dialect, earliest_ms: 0, left: None, entries: 0 }
     }
 
     /// Whether the value is over.
@@ -36,6 +39,9 @@ impl Slices {
             return Ok(whole);
         }
         if self.left.is_none() {
+            if self.kind == 24 {
+                self.earliest_ms = source.little(8)?;
+            }
             self.left = Some(source.count()?);
         }
         match self.kind {
@@ -50,12 +56,19 @@ impl Slices {
                 .some(source, bytes, |it| ziplist(it.string()?))
                 .map(|parts| Value::List(parts.concat())),
             18 => self.some(source, bytes, part_of_list).map(|parts| Value::List(parts.concat())),
+            22 => self.some(source, bytes, hash::valkey_field).map(Value::ExpiringHash),
+            24 => {
+                let earliest_ms = self.earliest_ms;
+                let fields = self.some(source, bytes, |it| hash::redis_field(it, earliest_ms));
+                fields.map(Value::ExpiringHash)
+            }
             _ => self.stream(source, bytes),
         }
     }
 
     /// The value, if it is of a kind that lies in one string.
     fn whole(&self, source: &mut impl Source) -> Read<Option<Value>> {
+        let of_redis = self.dialect == Dialect::Redis;
         Ok(Some(match self.kind {
             0 => Value::String(source.string()?),
             10 => Value::List(ziplist(source.string()?)?),
@@ -65,7 +78,10 @@ impl Slices {
             16 => Value::Hash(pairs(listpack(source.string()?)?)?),
             17 => Value::SortedSet(scored(listpack(source.string()?)?)?),
             20 => Value::Set(listpack(source.string()?)?),
+            25 if of_redis => Value::ExpiringHash(hash::packed(source)?),
             1..=5 | 14 | 15 | 18 | 19 | 21 => return Ok(None),
+            22 if !of_redis => return Ok(None),
+            24 | 26 | 27 if of_redis => return Ok(None),
             _ => return Err(Broken("a type that is not known")),
         }))
     }

@@ -10,6 +10,9 @@ use base::Bytes;
 const DELETED: i64 = 1;
 const SAME_FIELDS: i64 = 2;
 
+/// The consumer of pending entries that have none.
+const NOBODY: Bytes = Bytes::from_static(b"nacked");
+
 fn id_of(name: &[u8]) -> Read<Id> {
     let name: [u8; 16] = name.try_into().map_err(|_| Broken("an id that is not 16 bytes long"))?;
     let bits = u128::from_be_bytes(name);
@@ -41,7 +44,21 @@ pub(super) fn rest(kind: u8, entries: u64, source: &mut impl Source) -> Read<Str
         }
     };
     let groups = many(source, |it| group(kind, it))?;
+    if kind >= 26 {
+        skip_producers(source)?;
+    }
     Ok(Stream { entries: Vec::new(), last, deleted, added, groups })
+}
+
+/// Reads past the ids by which Redis 8.6 recognises an XADD that is repeated.
+fn skip_producers(source: &mut impl Source) -> Read<()> {
+    let _duration_and_size = (source.length()?, source.length()?);
+    many(source, |it| {
+        it.string()?;
+        many(it, |it| it.string().and_then(|_| id(it).map(drop))).map(drop)
+    })?;
+    let _added_and_duplicates = (source.length()?, source.length()?);
+    Ok(())
 }
 
 /// The entries of a node: its first id, then a listpack of counts, common fields and entries.
@@ -85,9 +102,9 @@ fn group(kind: u8, source: &mut impl Source) -> Read<Group> {
     let read = if kind == 15 { None } else { Some(source.length()?) };
     let all = many(source, |it| Ok((id_of(&it.take(16)?)?, it.little(8)?, it.length()?)))?;
     let mut owners = std::collections::BTreeMap::new();
-    let consumers = many(source, |it| {
+    let mut consumers = many(source, |it| {
         let (name, seen) = (it.string()?, it.little(8)?);
-        if kind == 21 {
+        if kind >= 21 {
             it.little(8)?;
         }
         for id in many(it, |it| id_of(&it.take(16)?))? {
@@ -95,6 +112,13 @@ fn group(kind: u8, source: &mut impl Source) -> Read<Group> {
         }
         Ok((name, seen))
     })?;
+    // Redis 8.8 has pending entries that XNACK took from their consumers. Here every pending entry
+    // has a consumer, so they get one, from which XAUTOCLAIM takes them as it would in Redis.
+    let released = if kind >= 27 { many(source, |it| id_of(&it.take(16)?))? } else { Vec::new() };
+    if !released.is_empty() && consumers.iter().all(|(name, _)| *name != NOBODY) {
+        consumers.push((NOBODY, 0));
+    }
+    owners.extend(released.into_iter().map(|id| (id, NOBODY)));
     let owner = |(id, at_ms, times): (Id, u64, u64)| {
         let owner = owners.get(&id).ok_or(Broken("a pending entry without a consumer"))?;
         Ok((id, owner.clone(), at_ms, times))

@@ -1,5 +1,6 @@
 //! Adding entries, deleting them, and looking at them.
 
+use super::references::References;
 use super::{Id, Stream, entry};
 use crate::kv::Answer;
 use crate::redis::args::{integer, is};
@@ -23,6 +24,7 @@ struct Trim {
     /// Only as much as is cheap, and no more than `most`.
     about: bool,
     most: u64,
+    references: References,
 }
 
 impl Stream {
@@ -36,8 +38,25 @@ impl Stream {
             true => too_many.min(trim.most) / NODE_ENTRIES * NODE_ENTRIES,
             false => too_many,
         };
-        self.of.remove_range(on, First, 0, gone)?;
-        Ok(gone)
+        if trim.references == References::Keep {
+            self.of.remove_range(on, First, 0, gone)?;
+            return Ok(gone);
+        }
+        // Entries that must stay do not count, so a length may be reached with later ones.
+        let mut candidates = if matches!(trim.keep, Keep::Most(_)) { self.len() } else { gone };
+        let (mut at, mut removed) = (0, 0);
+        while removed < gone && candidates > 0 {
+            for (name, _) in self.of.range(on, First, at, candidates.min(gone - removed))? {
+                candidates -= 1;
+                if self.release(on, Id::of_name(&name), trim.references)? {
+                    self.of.remove(on, First, at)?;
+                    removed += 1;
+                } else {
+                    at += 1;
+                }
+            }
+        }
+        Ok(removed)
     }
 }
 
@@ -45,7 +64,7 @@ impl Stream {
 /// the arguments.
 fn trimming<'a>(on: &Call<'a, '_>, add: bool) -> Result<(Option<Trim>, bool, &'a [Bytes]), Wrong> {
     let (mut trim, mut limit, mut make) = (None::<Trim>, None, true);
-    let mut rest = &on.args[2..];
+    let (mut rest, mut references) = (&on.args[2..], None);
     while let [option, behind @ ..] = rest {
         if add && option == "*" {
             break;
@@ -67,7 +86,8 @@ fn trimming<'a>(on: &Call<'a, '_>, add: bool) -> Result<(Option<Trim>, bool, &'a
                 },
                 false => Keep::From(Id::parse(&behind[0], 0)?),
             };
-            trim = Some(Trim { keep, about, most: 100 * NODE_ENTRIES });
+            trim =
+                Some(Trim { keep, about, most: 100 * NODE_ENTRIES, references: References::Keep });
             rest = &behind[1..];
         } else if is(option, "limit") && !behind.is_empty() {
             limit = match integer(&behind[0])? {
@@ -75,6 +95,8 @@ fn trimming<'a>(on: &Call<'a, '_>, add: bool) -> Result<(Option<Trim>, bool, &'a
                 _ => return Err("ERR The LIMIT argument must be >= 0.".into()),
             };
             rest = &behind[1..];
+        } else if let (None, Some(how)) = (references, References::of_option(option)) {
+            (references, rest) = (Some(how), behind);
         } else if add && is(option, "nomkstream") {
             make = false;
             rest = behind;
@@ -107,7 +129,8 @@ fn trimming<'a>(on: &Call<'a, '_>, add: bool) -> Result<(Option<Trim>, bool, &'a
         (Some(trim), Some(limit)) => trim.most = if limit == 0 { u64::MAX } else { limit },
         _ => {}
     }
-    Ok((trim, make, rest))
+    let references = references.unwrap_or_default();
+    Ok((trim.map(|trim| Trim { references, ..trim }), make, rest))
 }
 
 /// XADD key [NOMKSTREAM] [MAXLEN|MINID ...] *|id field value [field value ...]

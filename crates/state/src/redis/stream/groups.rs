@@ -119,7 +119,7 @@ pub(in crate::redis) fn xgroup_consumer(on: &mut Call) -> Said {
         if stream.consumer(on, group, consumer)?.is_some() {
             return Ok(Answer::Integer(0));
         }
-        stream.see(on, group, consumer)?;
+        stream.see(on, group, consumer, false)?;
         on.keep_stream(&on.args[2], stream);
         return Ok(Answer::Integer(1));
     }
@@ -285,7 +285,7 @@ pub(in crate::redis) fn xclaim(on: &mut Call) -> Said {
             None if force => 1,
             None => continue,
         };
-        stream.see(on, name, consumer)?;
+        stream.see(on, name, consumer, true)?;
         let times = match times.and_then(|times| u64::try_from(times).ok()) {
             Some(times) => times,
             None => seen + u64::from(!only_ids),
@@ -345,7 +345,7 @@ pub(in crate::redis) fn xautoclaim(on: &mut Call) -> Said {
         if on.now().saturating_sub(before.at_ms) < idle_ms {
             continue;
         }
-        stream.see(on, name, consumer)?;
+        stream.see(on, name, consumer, true)?;
         let times = before.times + u64::from(!only_ids);
         let pending = Pending { consumer: consumer.clone(), at_ms: on.now(), times };
         stream.deliver(on, name, id, &pending)?;

@@ -1,13 +1,12 @@
 //! XINFO: what there is to know about a stream.
 
-use super::{Group, Id, Stream, entry, of_group, of_pending, parts, read, unknown_group};
+use super::{Group, Id, Stream, entry, of_consumer, of_group, of_pending, parts, unknown_group};
 use crate::kv::Answer;
 use crate::redis::args::{integer, is};
 use crate::redis::collection::Side::Second;
 use crate::redis::errors::NO_SUCH_KEY;
 use crate::redis::{Call, Said, Wrong};
 use base::Bytes;
-use base::codec::Reader;
 
 /// Entries that Redis keeps together.
 const NODE_ENTRIES: u64 = 100;
@@ -123,9 +122,11 @@ fn whole_group(
                 pending.push(Answer::List(vec![id.said(), number(of.at_ms), number(of.times)]));
             }
         }
+        let times = of_consumer(seen);
         consumers.push(map(vec![
             ("name", Answer::Bytes(consumer)),
-            ("seen-time", number(read(seen, Reader::u64))),
+            ("seen-time", number(times.seen_ms)),
+            ("active-time", times.active_ms.map_or(Answer::Integer(-1), number)),
             ("pel-count", number(all)),
             ("pending", Answer::List(pending)),
         ]));
@@ -176,11 +177,12 @@ pub(in crate::redis) fn xinfo_consumers(on: &mut Call) -> Said {
     let mut consumers = Vec::new();
     for (consumer, seen) in stream.records(on, &parts(b'C', &[group], b""))? {
         let pending = stream.all(on, &parts(b'Q', &[group, &consumer], b""))?.1;
-        let idle = on.now().saturating_sub(read(seen, Reader::u64));
+        let (times, since) = (of_consumer(seen), |ms| number(on.now().saturating_sub(ms)));
         consumers.push(map(vec![
             ("name", Answer::Bytes(consumer)),
             ("pending", number(pending)),
-            ("idle", number(idle)),
+            ("idle", since(times.seen_ms)),
+            ("inactive", times.active_ms.map_or(Answer::Integer(-1), since)),
         ]));
     }
     Ok(Answer::List(consumers))

@@ -5,7 +5,7 @@
 //!
 //! ```text
 //! G group                                          last id delivered, entries read
-//! C length u32 BE, group | consumer                when it was last seen
+//! C length u32 BE, group | consumer                when it was last seen, and last got an entry
 //! P length u32 BE, group | id                      who has it, since when, how often it was delivered
 //! Q length u32 BE, group | length, consumer | id   the same entry by consumer, empty
 //! ```
@@ -19,6 +19,7 @@ mod id;
 mod info;
 mod moving;
 mod reading;
+mod references;
 
 pub(super) use entries::{xadd, xdel, xlen, xrange, xsetid, xtrim};
 pub(super) use groups::{
@@ -27,6 +28,7 @@ pub(super) use groups::{
 };
 pub(super) use info::{xinfo_consumers, xinfo_groups, xinfo_stream};
 pub(super) use reading::{xread, xreadgroup};
+pub(super) use references::xdelex;
 
 use super::collection::{Collection, Side::First, Side::Second};
 use super::{Call, Wrong};
@@ -54,6 +56,12 @@ struct Group {
     last: Id,
     /// Entries that were read up to there; `None`: it can't be told.
     read: Option<u64>,
+}
+
+/// When a consumer was last seen, and when it last got an entry.
+struct Consumer {
+    seen_ms: u64,
+    active_ms: Option<u64>,
 }
 
 /// An entry that was delivered and not acknowledged.
@@ -216,17 +224,32 @@ impl Stream {
         self.keep(on, parts(b'G', &[], name), out.finish())
     }
 
-    fn consumer(&mut self, on: &mut Call, group: &[u8], name: &[u8]) -> Result<Option<u64>, Wrong> {
-        let seen = self.record(on, &parts(b'C', &[group], name))?;
-        Ok(seen.map(|seen| read(seen, Reader::u64)))
+    fn consumer(
+        &mut self,
+        on: &mut Call,
+        group: &[u8],
+        name: &[u8],
+    ) -> Result<Option<Consumer>, Wrong> {
+        Ok(self.record(on, &parts(b'C', &[group], name))?.map(of_consumer))
     }
 
-    /// The consumer was seen now; whether it is new.
-    fn see(&mut self, on: &mut Call, group: &[u8], name: &[u8]) -> Result<bool, Wrong> {
-        let new = self.consumer(on, group, name)?.is_none();
-        let now = Bytes::copy_from_slice(&on.now().to_le_bytes());
-        self.keep(on, parts(b'C', &[group], name), now)?;
-        Ok(new)
+    /// The consumer was seen now; `is_active` if it got an entry.
+    fn see(
+        &mut self,
+        on: &mut Call,
+        group: &[u8],
+        name: &[u8],
+        is_active: bool,
+    ) -> Result<(), Wrong> {
+        let before = self.consumer(on, group, name)?.and_then(|consumer| consumer.active_ms);
+        let active_ms = if is_active { Some(on.now()) } else { before };
+        let mut out = Writer::with_capacity(16);
+        out.u64(on.now());
+        // Records of earlier versions end here, and those versions read no further.
+        if active_ms != Some(on.now()) {
+            out.i64(active_ms.map_or(-1, |ms| ms as i64));
+        }
+        self.keep(on, parts(b'C', &[group], name), out.finish())
     }
 
     fn pending(&mut self, on: &mut Call, group: &[u8], id: Id) -> Result<Option<Pending>, Wrong> {
@@ -288,6 +311,14 @@ fn of_group(value: Bytes) -> Group {
     read(value, |reader| {
         let (last, read) = (Id::read(reader)?, reader.i64()?);
         Ok(Group { last, read: u64::try_from(read).ok() })
+    })
+}
+
+fn of_consumer(value: Bytes) -> Consumer {
+    read(value, |reader| {
+        let seen_ms = reader.u64()?;
+        let active_ms = if reader.left() > 0 { reader.i64()? } else { seen_ms as i64 };
+        Ok(Consumer { seen_ms, active_ms: u64::try_from(active_ms).ok() })
     })
 }
 

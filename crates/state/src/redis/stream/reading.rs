@@ -3,7 +3,7 @@
 use super::{Id, Pending, Stream, entry, no_group, parts};
 use crate::kv::Answer;
 use crate::redis::args::{integer, is};
-use crate::redis::collection::Side::Second;
+use crate::redis::collection::Side::{First, Second};
 use crate::redis::errors::SYNTAX;
 use crate::redis::{Call, Said, Wrong};
 use crate::row::Kind;
@@ -99,12 +99,21 @@ pub(in crate::redis) fn xread(on: &mut Call) -> Said {
     let reading = Reading::read(on)?;
     let mut after = Vec::new();
     for (key, id) in reading.keys.iter().zip(reading.ids) {
-        let last = match on.waits_despite(key, Kind::Stream) {
-            true => Id::default(),
-            false => on.stream(key)?.last,
+        let stream = match on.waits_despite(key, Kind::Stream) {
+            true => None,
+            false => Some(on.stream(key)?),
         };
         after.push(match &id[..] {
-            b"$" => last,
+            b"$" => stream.map_or(Id::default(), |stream| stream.last),
+            // The last entry is read, so everything after the one before it.
+            b"+" => match stream {
+                Some(stream) if stream.len() == 0 => stream.last,
+                Some(mut stream) if stream.len() > 1 => {
+                    let length = stream.len();
+                    Id::of_name(&stream.of.get(on, First, length - 2)?.0)
+                }
+                _ => Id::default(),
+            },
             b">" => {
                 return Err(
                     "ERR The > ID can be specified only when calling XREADGROUP using the \
@@ -147,12 +156,14 @@ pub(in crate::redis) fn xreadgroup(on: &mut Call) -> Said {
             return Err(no_group(key, group, " in XREADGROUP with GROUP option"));
         }
         after.push(match &id[..] {
-            b"$" => {
-                return Err("ERR The $ ID is meaningless in the context of XREADGROUP: you want to \
-                            read the history of this consumer by specifying a proper ID, or use the \
-                            > ID to get new messages. The $ ID would just return an empty result \
-                            set."
-                    .into());
+            [sign @ (b'$' | b'+')] => {
+                let id = char::from(*sign);
+                return Err(format!(
+                    "ERR The {id} ID is meaningless in the context of XREADGROUP: you want to read \
+                     the history of this consumer by specifying a proper ID, or use the > ID to \
+                     get new messages. The {id} ID would just return an empty result set."
+                )
+                .into());
             }
             b">" => None,
             id => Some(Id::parse(id, 0)?),
@@ -166,7 +177,7 @@ pub(in crate::redis) fn xreadgroup(on: &mut Call) -> Said {
             None => stream.news(on, &reading)?,
         };
         if let Some(found) = found {
-            stream.see(on, group, consumer)?;
+            stream.see(on, group, consumer, after.is_none() && !reading.no_ack)?;
             on.keep_stream(key, stream);
             answers.extend([Answer::Bytes(key.clone()), Answer::List(found)]);
         }

@@ -1,7 +1,15 @@
-//! Hashes: fields with values.
+//! Hashes: fields with values. Each field may have an expiry of its own.
+
+mod expiry;
+mod fields;
+pub(crate) mod trailer;
+
+pub use expiry::FIELD_EXPIRY_MS_MAX;
+pub(crate) use expiry::PURGE;
+pub(super) use expiry::{hexpire, hgetdel, hgetex, hpersist, hsetex, httl, purge};
 
 use super::args::{double_or, integer};
-use super::collection::{Collection, Side::First};
+use super::collection::Side::First;
 use super::errors::{NOT_A_NUMBER, arity};
 use super::{Call, Said, Wrong, chance, integer as count};
 use crate::kv::Answer;
@@ -9,33 +17,10 @@ use crate::kv::number::{add_decimal, parse_integer};
 use crate::row::Kind;
 use base::{Bytes, Refusal};
 
-/// Fields, and bytes of a field or value, up to which Redis keeps a hash compact.
-const COMPACT_COUNT_MAX: u64 = 128;
-const COMPACT_BYTES_MAX: usize = 64;
-
 impl Call<'_, '_> {
-    fn hash(&mut self, key: &[u8]) -> Result<Collection, Wrong> {
-        self.open(key, Kind::Hash)
-    }
-
     /// One field of a hash that is not changed.
-    fn field(&mut self, key: &[u8], field: &[u8]) -> Result<Option<Bytes>, Wrong> {
-        Ok(self.hash(key)?.locate(self, First, field)?.1)
-    }
-}
-
-impl Collection {
-    /// Gives a field a value. Whether it is new.
-    pub(super) fn set(
-        &mut self,
-        on: &mut Call,
-        field: &Bytes,
-        value: Bytes,
-    ) -> Result<bool, Wrong> {
-        self.wide |= field.len().max(value.len()) > COMPACT_BYTES_MAX;
-        let new = self.keep(on, First, field, value)?.is_none();
-        self.wide |= self.len() > COMPACT_COUNT_MAX;
-        Ok(new)
+    pub(super) fn field(&mut self, key: &[u8], field: &[u8]) -> Result<Option<Bytes>, Wrong> {
+        self.hash(key)?.get(self, field)
     }
 }
 
@@ -54,39 +39,38 @@ pub(super) fn hset(on: &mut Call) -> Said {
         return Err(arity(on.name));
     }
     let (mut hash, mut new) = (on.hash(key)?, 0);
-    hash.foresee_names(on, First, pairs.iter().step_by(2))?;
+    hash.foresee(on, pairs.iter().step_by(2))?;
     for pair in pairs.chunks_exact(2) {
         new += usize::from(hash.set(on, &pair[0], pair[1].clone())?);
     }
-    on.close(key, hash);
+    hash.close(on, key)?;
     Ok(if on.name == "hmset" { Answer::Done } else { count(new) })
 }
 
 pub(super) fn hsetnx(on: &mut Call) -> Said {
     let mut hash = on.hash(&on.args[1])?;
-    let new = hash.locate(on, First, &on.args[2])?.1.is_none();
+    let new = hash.get(on, &on.args[2])?.is_none();
     if new {
         hash.set(on, &on.args[2], on.args[3].clone())?;
     }
-    on.close(&on.args[1], hash);
+    hash.close(on, &on.args[1])?;
     Ok(Answer::Integer(i64::from(new)))
 }
 
 pub(super) fn hmget(on: &mut Call) -> Said {
     let mut hash = on.hash(&on.args[1])?;
-    hash.foresee_names(on, First, &on.args[2..])?;
-    let values =
-        on.args[2..].iter().map(|field| Ok(value_or_nil(hash.locate(on, First, field)?.1)));
+    hash.foresee(on, &on.args[2..])?;
+    let values = on.args[2..].iter().map(|field| Ok(value_or_nil(hash.get(on, field)?)));
     Ok(Answer::List(values.collect::<Result<_, Wrong>>()?))
 }
 
 pub(super) fn hdel(on: &mut Call) -> Said {
     let (mut hash, mut gone) = (on.hash(&on.args[1])?, 0);
-    hash.foresee_names(on, First, &on.args[2..])?;
+    hash.foresee(on, &on.args[2..])?;
     for field in &on.args[2..] {
-        gone += usize::from(hash.forget(on, First, field)?.is_some());
+        gone += usize::from(hash.remove(on, field)?.is_some());
     }
-    on.close(&on.args[1], hash);
+    hash.close(on, &on.args[1])?;
     Ok(count(gone))
 }
 
@@ -105,7 +89,8 @@ pub(super) fn hexists(on: &mut Call) -> Said {
 /// HGETALL, HKEYS and HVALS.
 pub(super) fn hgetall(on: &mut Call) -> Said {
     let mut hash = on.hash(&on.args[1])?;
-    let all = hash.named(on, First, 0, u64::MAX)?.into_iter();
+    hash.purge(on, u64::MAX)?;
+    let all = hash.of.named(on, First, 0, u64::MAX)?.into_iter();
     Ok(match on.name {
         "hkeys" => Answer::List(all.map(|(field, _)| Answer::Bytes(field)).collect()),
         "hvals" => Answer::List(all.map(|(_, value)| Answer::Bytes(value)).collect()),
@@ -116,13 +101,13 @@ pub(super) fn hgetall(on: &mut Call) -> Said {
 pub(super) fn hincrby(on: &mut Call) -> Said {
     let by = integer(&on.args[3])?;
     let mut hash = on.hash(&on.args[1])?;
-    let before = match hash.locate(on, First, &on.args[2])?.1 {
+    let before = match hash.get(on, &on.args[2])? {
         Some(value) => parse_integer(&value).ok_or("ERR hash value is not an integer")?,
         None => 0,
     };
     let value = before.checked_add(by).ok_or("ERR increment or decrement would overflow")?;
-    hash.set(on, &on.args[2], value.to_string().into())?;
-    on.close(&on.args[1], hash);
+    hash.update(on, &on.args[2], value.to_string().into())?;
+    hash.close(on, &on.args[1])?;
     Ok(Answer::Integer(value))
 }
 
@@ -131,14 +116,14 @@ pub(super) fn hincrbyfloat(on: &mut Call) -> Said {
         return Err("ERR value is NaN or Infinity".into());
     }
     let mut hash = on.hash(&on.args[1])?;
-    let before = hash.locate(on, First, &on.args[2])?.1.unwrap_or(Bytes::from_static(b"0"));
+    let before = hash.get(on, &on.args[2])?.unwrap_or(Bytes::from_static(b"0"));
     let value = add_decimal(&before, &on.args[3]).map_err(|refused| match refused {
         Refusal::NotANumber => Wrong::of("ERR hash value is not a float"),
         _ => Wrong::of("ERR increment would produce NaN or Infinity"),
     })?;
     let value = Bytes::from(value);
-    hash.set(on, &on.args[2], value.clone())?;
-    on.close(&on.args[1], hash);
+    hash.update(on, &on.args[2], value.clone())?;
+    hash.close(on, &on.args[1])?;
     Ok(Answer::Bytes(value))
 }
 
@@ -146,8 +131,9 @@ pub(super) fn hincrbyfloat(on: &mut Call) -> Said {
 pub(super) fn hrandfield(on: &mut Call) -> Said {
     let asked = chance::asked(on, "withvalues")?;
     let mut hash = on.hash(&on.args[1])?;
+    hash.purge(on, u64::MAX)?;
     let value = |(_, value)| Answer::Bytes(value);
-    chance::elements(on, &mut hash, asked, value)
+    chance::elements(on, &mut hash.of, asked, value)
 }
 
 pub(super) fn hscan(on: &mut Call) -> Said {
