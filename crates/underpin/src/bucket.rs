@@ -6,52 +6,54 @@ use crate::report::{Failed, put, say};
 use crate::table::Table;
 use client::{Client, Command, Value};
 
-/// Make, drop and list buckets besides the sixteen databases that every cluster has
+/// Create, list and delete buckets: key spaces in addition to the sixteen databases
 ///
-/// With --shards a bucket is spread over the nodes; without, any node may write it, also when there is no
-/// majority. A client selects one by its number or name: `redis-cli -n 5000`, `SELECT orders`.
+/// With --shards or --ordered, a bucket is sharded and strongly consistent. Without them it is
+/// leaderless, and accepts writes even without a quorum. A client selects a bucket by its number or
+/// name: `redis-cli -n 5000`, `SELECT orders`.
 #[derive(Debug, clap::Subcommand)]
 pub enum Verb {
-    /// Make a bucket; prints its number
+    /// Create a bucket and print its number
     Create(Create),
-    /// Show the buckets
+    /// List the buckets
     #[command(visible_alias = "ls")]
     List(List),
-    /// Drop a bucket with all that it holds
+    /// Delete a bucket and all of its keys
     #[command(visible_alias = "rm")]
     Drop(Drop),
 }
 
 #[derive(Debug, clap::Args)]
 pub struct Create {
-    /// Its name
+    /// The bucket's name
     name: String,
-    /// Any node may write it; so it is without --shards and --ordered
+    /// Create a leaderless bucket. This is the default without --shards, --ordered and --paxos
     #[arg(long, conflicts_with_all = ["shards", "ordered"])]
     leaderless: bool,
-    /// How many copies each key has
+    /// How many replicas each key has
     #[arg(long, visible_alias = "replicas", value_name = "N", default_value_t = 3,
         value_parser = clap::value_parser!(u8).range(1..=9))]
     copies: u8,
-    /// How many of them must answer a read [default: more than half]
+    /// How many replicas must answer a read [default: a majority]
     #[arg(long, value_name = "R", value_parser = clap::value_parser!(u8).range(1..=9))]
     read: Option<u8>,
-    /// How many must have a write [default: more than half]
+    /// How many replicas must store a write [default: a majority]
     #[arg(long, value_name = "W", value_parser = clap::value_parser!(u8).range(1..=9))]
     write: Option<u8>,
-    /// Copies agree on every change (Paxos): any command on one key, conditions too, as long as more than
-    /// half of its copies can be reached
+    /// Create a Paxos bucket: commands on one key are linearizable, and work while a majority of
+    /// its replicas is reachable
     #[arg(long, conflicts_with_all = ["read", "write"])]
     paxos: bool,
-    /// Spread its keys over so many shards, each with a leader: all commands, and transactions over any keys
+    /// Create a hashed bucket with this many shards. It supports all commands, and transactions
+    /// across shards
     #[arg(long, group = "spread", value_name = "N", conflicts_with_all = ["read", "write", "paxos"],
         value_parser = clap::value_parser!(u16).range(1..=4096))]
     shards: Option<u16>,
-    /// Keep its keys in their order: ranges of them can be read (UNDERPIN.RANGE), and shards are split by
-    /// themselves as they grow
+    /// Create an ordered bucket. It supports range reads (UNDERPIN.RANGE), and its shards are split
+    /// as they grow
     #[arg(long, group = "spread", conflicts_with_all = ["read", "write", "paxos", "shards"])]
     ordered: bool,
-    /// Split a shard from this size on, such as 64MiB
+    /// Split a shard when it reaches this size, such as 64MiB
     #[arg(long, value_name = "SIZE", requires = "spread", value_parser = size)]
     split_at: Option<u64>,
     #[command(flatten)]
@@ -66,7 +68,7 @@ pub struct List {
 
 #[derive(Debug, clap::Args)]
 pub struct Drop {
-    /// Its name or number
+    /// The bucket's name or number
     name: String,
     #[command(flatten)]
     connect: Connect,

@@ -5,16 +5,16 @@ use crate::config::{Config, Loaded, Problem, Sources};
 use crate::report::{Failed, put, say};
 use std::path::PathBuf;
 
-/// Read a configuration over, or show what holds
+/// Validate a node's configuration, or show its effective values
 #[derive(Debug, clap::Subcommand)]
 pub enum Verb {
-    /// Say all that is wrong with it
+    /// Report every error in the configuration
     Check(From),
-    /// Print every setting that holds
+    /// Print the effective value of every setting
     Show {
         #[command(flatten)]
         from: From,
-        /// Say where each value comes from
+        /// Show where each value comes from
         #[arg(long)]
         origin: bool,
     },
@@ -26,7 +26,7 @@ pub struct From {
     /// The configuration file
     #[arg(long, value_name = "FILE", default_value = "underpin.toml")]
     pub config: PathBuf,
-    /// Set something over file and environment (may be repeated)
+    /// Override a setting of the file and the environment (may be repeated)
     #[arg(long = "set", value_name = "SECTION.KEY=VALUE")]
     pub set: Vec<String>,
 }

@@ -13,11 +13,11 @@ use runtime::DiskOptions;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-/// Make a node's data directory, as a founding member of its cluster
+/// Create the data directory of a node in a new cluster
 ///
-/// To be run once for every node of a new cluster. A node whose disk was lost or damaged comes back
-/// with `underpin node replace` or `underpin node rebuild` instead: founding it a second time could
-/// lose what it had promised.
+/// Run this once for every node of a new cluster. If a node's disk is lost or damaged, use
+/// `underpin node replace` or `underpin node rebuild` instead: formatting it again could lose
+/// acknowledged writes.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]

@@ -10,18 +10,18 @@ use std::fmt::Display;
 use std::io::{BufWriter, Write};
 use uuid::Uuid;
 
-/// Make unique ids, and take them apart
+/// Generate and decode unique IDs
 #[derive(Debug, clap::Subcommand)]
 pub enum Verb {
-    /// Print a new id
+    /// Print a new ID
     Next(Next),
-    /// Print many new ids, one a line
+    /// Print many new IDs, one per line
     Batch(Batch),
-    /// Print what an id, a UUID or a ULID says
+    /// Decode an ID, a UUID or a ULID
     Explain(Explain),
     /// Print the names of all namespaces
     Namespaces(Namespaces),
-    /// Make a namespace: say what its ids are like
+    /// Create a namespace, which defines the kind of its IDs
     ///
     /// For example `underpin id create orders ranges first 1000 strict`, or `underpin id create carts
     /// snowflake layout javascript`.
@@ -37,7 +37,7 @@ pub struct Next {
     /// The namespace
     #[arg(default_value = "default")]
     namespace: String,
-    /// Print each id as a string of JSON, which jq and JavaScript do not round
+    /// Print each ID as a JSON string, which jq and JavaScript do not round
     #[arg(long)]
     json: bool,
     #[command(flatten)]
@@ -52,7 +52,7 @@ pub struct Batch {
     /// The namespace
     #[arg(default_value = "default")]
     namespace: String,
-    /// Print each id as a string of JSON, which jq and JavaScript do not round
+    /// Print each ID as a JSON string, which jq and JavaScript do not round
     #[arg(long)]
     json: bool,
     #[command(flatten)]
@@ -61,9 +61,9 @@ pub struct Batch {
 
 #[derive(Debug, clap::Args)]
 pub struct Explain {
-    /// The id
+    /// The ID
     id: String,
-    /// Its namespace, of a number
+    /// Its namespace, if the ID is a number
     #[arg(default_value = "default")]
     namespace: String,
     #[command(flatten)]
@@ -93,7 +93,7 @@ pub struct Uuids {
     /// How many
     #[arg(long, value_name = "N", default_value_t = 1)]
     count: u64,
-    /// Random ones, of version 4, that tell nothing of when they were made and do not sort
+    /// Generate random UUIDs (version 4), which contain no timestamp and do not sort by time
     #[arg(long)]
     random: bool,
 }

@@ -10,25 +10,26 @@ use std::time::Duration;
 
 /// Hold a lock while a command runs, or show who holds it
 ///
-/// The command gets the lock's name and fence as UNDERPIN_LOCK and UNDERPIN_FENCE, and its exit code is
-/// this one's. If the lock is lost while it runs, the command is killed.
+/// The command gets the lock's name and fencing token in UNDERPIN_LOCK and UNDERPIN_FENCE, and
+/// `underpin lock` exits with the command's exit code. If the lock is lost while the command runs,
+/// the command is killed.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// The lock's name
     name: String,
-    /// How long the lock stays held after this machine was last heard of
+    /// How long the lock stays held after this process stops renewing it
     #[arg(long, value_name = "TIME", default_value = "10s", value_parser = duration)]
     lease: Duration,
-    /// How long to wait for it [default: for ever]
+    /// How long to wait for the lock [default: forever]
     #[arg(long, value_name = "TIME", value_parser = duration, conflicts_with = "try")]
     wait: Option<Duration>,
-    /// Don't wait: exit with 1 if somebody has it
+    /// Do not wait: exit with 1 if the lock is held
     #[arg(long)]
     r#try: bool,
-    /// Hold it together with others who share it
+    /// Take a shared (read) lock
     #[arg(long)]
     shared: bool,
-    /// What to run; nothing shows who has the lock
+    /// The command to run. Without one, show who holds the lock
     #[arg(last = true)]
     command: Vec<String>,
     #[command(flatten)]

@@ -9,28 +9,28 @@ use std::fmt::Write;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Show how shards move when machines fill up, join or are lost
+/// Show how replicas move when machines fill up, join or fail
 ///
-/// The planner is asked again and again until all machines hold their share.
+/// The simulation runs the real planner until every machine holds its fair share.
 #[derive(Debug, clap::Args)]
 #[command(group = clap::ArgGroup::new("cluster").required(true))]
 pub struct Args {
-    /// Use machines that exist only here; nothing is sent anywhere
+    /// Simulate the machines; no cluster is contacted
     #[arg(long, group = "cluster")]
     simulate: bool,
-    /// Show what the running cluster would move next, and why; it does so by itself
+    /// Show what the running cluster will move next, and why. It rebalances automatically
     #[arg(long, group = "cluster")]
     dry_run: bool,
     /// How many machines there are
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u64).range(3..=10_000))]
     nodes: u64,
-    /// How many shards, with three copies each
+    /// How many shards, with three replicas each
     #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
     shards: u64,
-    /// Only this case
+    /// Simulate only this case
     #[arg(long, value_enum)]
     case: Option<Case>,
-    /// Write a picture, too: the fullest and the emptiest machine over time
+    /// Also write an SVG chart of the fullest and the emptiest machine over time
     #[arg(long, alias = "svg", value_name = "FILE.svg")]
     picture: Option<PathBuf>,
     #[command(flatten)]

@@ -11,16 +11,16 @@ use client::{Client, Command, Value};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-/// Have shards go on with the copies that are left, when most are lost for good
+/// Recover shards that have permanently lost a majority of their replicas
 ///
-/// Without --yes it says which shards that would be, and what may be lost. While a majority of a shard's copies
-/// is left it needs no help, and gets none.
+/// Without --yes, it only reports which shards are affected and which writes may be lost. Shards
+/// that still have a majority of their replicas are left alone.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// The nodes whose disks are lost for good: 2,3
+    /// The nodes whose disks are permanently lost, such as 2,3
     #[arg(long, value_name = "NODES", value_delimiter = ',', value_parser = crate::shard::number)]
     lost: Vec<u64>,
-    /// Do it: the lost disks are never let in again, and what only they had is gone
+    /// Perform the recovery. The lost disks can never rejoin, and data that only they had is gone
     #[arg(long)]
     yes: bool,
     #[command(flatten)]

@@ -7,10 +7,9 @@ use lab::placement::Method;
 use std::fmt::Write;
 use std::path::PathBuf;
 
-/// Compare the two classic ways to place keys on machines: hash modulo N, and a ring
+/// Compare two ways to place keys on machines: hash modulo N and consistent hashing
 ///
-/// It places keys by their hash and counts those that move when a machine joins and when one leaves.
-/// Nothing is sent anywhere.
+/// It counts the keys that move when a machine joins and when one leaves. No cluster is contacted.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// How many machines there are
@@ -19,7 +18,7 @@ pub struct Args {
     /// How many keys
     #[arg(long, default_value_t = 100_000, value_parser = clap::value_parser!(u64).range(1..=10_000_000))]
     keys: u64,
-    /// Write a picture, too: keys moved for 2 to 16 machines
+    /// Also write an SVG chart of the keys moved for 2 to 16 machines
     #[arg(long, value_name = "FILE.svg")]
     picture: Option<PathBuf>,
 }

@@ -17,10 +17,11 @@ use std::net::{SocketAddr, ToSocketAddrs};
 use std::sync::Arc;
 use std::sync::mpsc::channel;
 
-/// Run a node on its data directory
+/// Run a node
 ///
-/// The directory is made by `underpin format`; a server never makes one, so that a wrong path can't
-/// start an empty node. SIGTERM and Ctrl-C hand leaderships over and stop.
+/// The data directory must have been created by `underpin format`. The server never creates one, so
+/// that a wrong path cannot start an empty node. On SIGTERM or Ctrl-C, it hands its leaderships
+/// over and stops.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]

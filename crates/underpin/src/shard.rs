@@ -9,17 +9,18 @@ use client::{Client, Command, Value};
 use indicatif::{ProgressBar, ProgressStyle};
 use std::time::Duration;
 
-/// Show, split and move the shards of buckets that have their own
+/// List, split and move the shards of hashed and ordered buckets
 ///
-/// The cluster does all of this by itself; `underpin rebalance --dry-run` shows what comes next.
+/// The cluster splits and moves shards automatically. `underpin rebalance --dry-run` shows what it
+/// plans next.
 #[derive(Debug, clap::Subcommand)]
 pub enum Verb {
-    /// Show where each shard is, what it has and who leads it
+    /// List each shard with its nodes, size and leader
     #[command(visible_alias = "ls")]
     List(List),
-    /// Split a shard: what it has from a key on, or half of its hashes, goes to a new one
+    /// Split a shard: its keys from a given key on, or half of its hash range, move to a new shard
     Split(Split),
-    /// Have a shard's copies on these nodes
+    /// Move a shard's replicas to these nodes
     Move(Move),
     /// Show progress until no shard is moving, being split or planned to move
     Wait(List),

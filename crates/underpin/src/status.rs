@@ -9,12 +9,12 @@ use client::{Client, Command};
 use serde_json::Value;
 use std::time::{Duration, Instant};
 
-/// Show how the cluster is, as one of its nodes sees it
+/// Show the state of the cluster, as one of its nodes sees it
 ///
-/// It exits with 3 if some shard has no quorum, so that nothing is done there.
+/// It exits with 3 if a shard has no quorum and therefore serves no requests.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// A table for people, or the node's whole answer for programs
+    /// The output format: a table, or the node's complete answer as JSON
     #[arg(short, long, value_enum, default_value = "table")]
     output: Output,
     #[command(flatten)]

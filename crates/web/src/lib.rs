@@ -35,6 +35,7 @@ mod host;
 mod ids;
 mod k2v;
 mod metrics;
+mod openapi;
 mod page;
 mod password;
 mod problems;
@@ -145,6 +146,7 @@ pub fn site(node: Cluster, options: Options, services: Services) -> Router {
         .route("/startupz", get(health::started))
         .route("/readyz", get(health::ready))
         .route("/metrics", get(metrics::all))
+        .merge(openapi::routes(services.all.iter().map(|it| it.openapi).filter(|it| !it.is_empty())))
         .merge(page::routes())
         .merge(redis::routes())
         .merge(buckets::routes())

@@ -27,7 +27,7 @@ pub(crate) async fn all(State(site): State<Arc<Site>>) -> Response {
         let status = cluster.status(ANSWER_MAX).await;
         page.gauge(
             "underpin_up",
-            "Whether the node answers.",
+            "1 if the node's main thread responds.",
             &[("node", &node)],
             status.is_some(),
         );
@@ -133,7 +133,7 @@ impl Page {
         self.counted_of_peers(node, metrics);
         self.counted_of_disks(node, metrics);
         let time = &metrics.request;
-        let help = "From a client's request to its answer, waiting for others' writes included.";
+        let help = "Time from a client's request to its reply, including queueing.";
         self.histogram("underpin_request_seconds", help, node, time);
         for (group, time) in metrics.commands.groups() {
             let help = "How long Redis commands took, by group, without the wait of blocking ones.";
@@ -141,19 +141,19 @@ impl Page {
             self.labelled_histogram("underpin_command_seconds", help, &labels, time);
         }
         let turn = &metrics.turn;
-        self.histogram("underpin_turn_seconds", "How long turns of the node took.", node, turn);
+        self.histogram("underpin_turn_seconds", "Duration of event loop turns.", node, turn);
         let cpu = &metrics.turn_cpu;
         self.histogram(
             "underpin_turn_cpu_seconds",
-            "Processor time of turns of the node.",
+            "Processor time of event loop turns.",
             node,
             cpu,
         );
         for (name, help, turn) in [
-            ("underpin_turn_longest_seconds", "The longest turn since the start.", turn),
+            ("underpin_turn_longest_seconds", "The longest turn since the node started.", turn),
             (
                 "underpin_turn_cpu_longest_seconds",
-                "The most processor time of a turn since the start.",
+                "The most processor time that one turn has taken.",
                 cpu,
             ),
         ] {
@@ -162,7 +162,7 @@ impl Page {
         }
         self.counter(
             "underpin_elections_won_total",
-            "Times that a replica here became its shard's leader.",
+            "Elections won by replicas on this node.",
             &[("node", node)],
             metrics.elections_won.get(),
         );
@@ -181,12 +181,12 @@ impl Page {
     fn counted_of_clients(&mut self, node: &str, metrics: &Metrics) {
         let labels = [("node", node)];
         let counters = [
-            ("underpin_requests_total", "Requests of clients.", &metrics.requests),
-            ("underpin_answers_total", "Answers to clients.", &metrics.answers),
-            ("underpin_failures_total", "Answers that were failures.", &metrics.failures),
+            ("underpin_requests_total", "Client requests.", &metrics.requests),
+            ("underpin_answers_total", "Replies to clients.", &metrics.answers),
+            ("underpin_failures_total", "Replies that were failures.", &metrics.failures),
             (
                 "underpin_trace_spans_lost_total",
-                "Steps of traced requests that the collector did not take in time.",
+                "Trace spans dropped because the collector was too slow.",
                 &metrics.spans_lost,
             ),
             (
@@ -196,12 +196,12 @@ impl Page {
             ),
             (
                 "underpin_client_connections_refused_total",
-                "Client connections turned away at the limit.",
+                "Client connections refused at the connection limit.",
                 &metrics.connections_refused,
             ),
             (
                 "underpin_client_connections_stalled_total",
-                "Client connections ended because they made no progress.",
+                "Client connections closed because they made no progress.",
                 &metrics.connections_stalled,
             ),
             (
@@ -226,7 +226,7 @@ impl Page {
         );
         self.gauge(
             "underpin_client_held_bytes",
-            "Bytes of large unfinished requests held now.",
+            "Bytes buffered for large incomplete requests.",
             &labels,
             metrics.client_bytes_held.get(),
         );
@@ -253,17 +253,17 @@ impl Page {
             ),
             (
                 "underpin_peer_dropped_messages_total",
-                "Messages for peers that were dropped, since their link was down or full.",
+                "Messages to peers dropped because the link was down or full.",
                 &metrics.peer_messages_dropped,
             ),
             (
                 "underpin_peer_unreadable_messages_total",
-                "Messages from peers that could not be read, and ended their links.",
+                "Malformed messages from peers. Each one closes its link.",
                 &metrics.peer_messages_unreadable,
             ),
             (
                 "underpin_links_connected_total",
-                "Links to peers that came up.",
+                "Links to peers that were established.",
                 &metrics.links_connected,
             ),
             (
@@ -273,7 +273,7 @@ impl Page {
             ),
             (
                 "underpin_links_overflowed_total",
-                "Links given up because their queue was full.",
+                "Links closed because their queue was full.",
                 &metrics.links_overflowed,
             ),
         ];
@@ -290,28 +290,28 @@ impl Page {
             ("underpin_log_syncs_total", "Syncs of the log.", &metrics.log_syncs),
             (
                 "underpin_log_batches_total",
-                "Batches given to the log; several share a sync.",
+                "Batches written to the log. Several can share a sync.",
                 &metrics.log_batches,
             ),
-            ("underpin_log_records_total", "Records given to the log.", &metrics.log_records),
-            ("underpin_fetches_total", "Questions to the tables.", &metrics.fetches),
-            ("underpin_flushes_total", "Memtables written out.", &metrics.flushes),
-            ("underpin_compactions_total", "Pieces of merging done.", &metrics.compactions),
+            ("underpin_log_records_total", "Records written to the log.", &metrics.log_records),
+            ("underpin_fetches_total", "Reads from tables on disk.", &metrics.fetches),
+            ("underpin_flushes_total", "Memtables flushed to disk.", &metrics.flushes),
+            ("underpin_compactions_total", "Compaction steps completed.", &metrics.compactions),
         ];
         for (name, help, counter) in counters {
             self.counter(name, help, &labels, counter.get());
         }
         let histograms = [
-            ("underpin_log_sync_seconds", "Writing and syncing the log.", &metrics.log_sync),
-            ("underpin_fetch_seconds", "Questions to the tables.", &metrics.fetch),
-            ("underpin_flush_seconds", "Writing a memtable out.", &metrics.flush),
-            ("underpin_compaction_seconds", "Pieces of merging.", &metrics.compaction),
+            ("underpin_log_sync_seconds", "Time to write and sync the log.", &metrics.log_sync),
+            ("underpin_fetch_seconds", "Duration of reads from tables.", &metrics.fetch),
+            ("underpin_flush_seconds", "Time to flush a memtable.", &metrics.flush),
+            ("underpin_compaction_seconds", "Time per compaction step.", &metrics.compaction),
         ];
         for (name, help, histogram) in histograms {
             self.histogram(name, help, node, histogram);
         }
         let full = metrics.log_full.get();
-        self.gauge("underpin_log_full", "Whether the log has no room.", &labels, full);
+        self.gauge("underpin_log_full", "1 if the log is out of disk space.", &labels, full);
     }
 }
 
@@ -320,14 +320,14 @@ impl Page {
     fn status(&mut self, node: &str, status: &Status) {
         let labels = [("node", node)];
         let uptime = seconds(status.uptime_ms * 1_000_000);
-        let out = self.family("underpin_uptime_seconds", "gauge", "Since the node started.");
+        let out = self.family("underpin_uptime_seconds", "gauge", "Time since the node started.");
         Page::sample(out, "underpin_uptime_seconds", &labels, uptime);
-        let out = self.family("underpin_info", "gauge", "The version that runs.");
+        let out = self.family("underpin_info", "gauge", "The version, as a label.");
         let info = [("node", node), ("version", &*status.version)];
         Page::sample(out, "underpin_info", &info, 1);
         self.gauge(
             "underpin_disk_full",
-            "Whether writes are refused since the disk is full.",
+            "1 if writes are refused because the disk is full.",
             &labels,
             status.disk_full,
         );
@@ -345,13 +345,13 @@ impl Page {
         );
         self.gauge(
             "underpin_memtables_unflushed_bytes",
-            "Bytes in memtables that are in no table yet.",
+            "Bytes in memtables that are not flushed yet.",
             &labels,
             status.unflushed_bytes,
         );
         self.gauge(
             "underpin_memtables_full",
-            "Whether writes are refused until memtables are written out.",
+            "1 if writes are refused until memtables are flushed.",
             &labels,
             status.memtables_full,
         );
@@ -362,9 +362,9 @@ impl Page {
 
     fn ids(&mut self, labels: &[(&str, &str)], ids: IdCounts) {
         let counters = [
-            ("underpin_ids_total", "Ids made for clients.", ids.made),
-            ("underpin_ids_waited_total", "Requests for ids that waited for the time.", ids.waited),
-            ("underpin_ids_refused_total", "Requests for ids refused by the clock.", ids.refused),
+            ("underpin_ids_total", "IDs generated for clients.", ids.made),
+            ("underpin_ids_waited_total", "ID requests that waited for the clock.", ids.waited),
+            ("underpin_ids_refused_total", "ID requests refused by the clock policy.", ids.refused),
         ];
         for (name, help, count) in counters {
             self.counter(name, help, labels, count);
@@ -372,7 +372,7 @@ impl Page {
         let out = self.family(
             "underpin_ids_borrowed_seconds_max",
             "gauge",
-            "The furthest that an id was ahead of the time.",
+            "The furthest that an ID's timestamp was ahead of the clock.",
         );
         let borrowed = seconds(ids.borrowed_ms * 1_000_000);
         Page::sample(out, "underpin_ids_borrowed_seconds_max", labels, borrowed);
@@ -384,7 +384,7 @@ impl Page {
             let labels = [("node", node), ("peer", &*name)];
             self.gauge(
                 "underpin_peer_live",
-                "Whether the peer was heard of within a support period.",
+                "1 if the peer was heard from within raft.support_ms.",
                 &labels,
                 peer.live,
             );
@@ -405,7 +405,7 @@ impl Page {
             let name = shard.shard.to_string();
             let labels = [("node", node), ("shard", &*name), ("kind", shard.kind)];
             let gauges = [
-                ("underpin_shard_term", "Raft's term.", shard.term.0),
+                ("underpin_shard_term", "The Raft term.", shard.term.0),
                 ("underpin_shard_commit_index", "Highest committed index.", shard.commit.0),
                 ("underpin_shard_applied_index", "Highest applied index.", shard.applied.0),
                 ("underpin_shard_first_index", "First index in the log.", shard.first.0),
@@ -422,12 +422,12 @@ impl Page {
             let counters = [
                 (
                     "underpin_shard_snapshots_sent_total",
-                    "Snapshots that other replicas received from here whole.",
+                    "Snapshots sent completely to other replicas.",
                     shard.snapshots_sent,
                 ),
                 (
                     "underpin_shard_snapshots_installed_total",
-                    "Snapshots that took the place of this replica's state.",
+                    "Snapshots that replaced this replica's state.",
                     shard.snapshots_installed,
                 ),
             ];

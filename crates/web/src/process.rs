@@ -28,11 +28,11 @@ pub(crate) fn facts(started_ms: u64) -> Vec<Fact> {
         line.strip_prefix("Max open files")?.split_whitespace().next()?.parse::<f64>().ok()
     });
     [
-        ("process_cpu_seconds_total", "counter", "Processor time, of user and system.", cpu),
-        ("process_start_time_seconds", "gauge", "When it started, since the Unix epoch.", started),
-        ("process_resident_memory_bytes", "gauge", "Memory that it has.", resident),
+        ("process_cpu_seconds_total", "counter", "User and system processor time.", cpu),
+        ("process_start_time_seconds", "gauge", "Start time, since the Unix epoch.", started),
+        ("process_resident_memory_bytes", "gauge", "Resident memory.", resident),
         ("process_open_fds", "gauge", "Open file descriptors.", open),
-        ("process_max_fds", "gauge", "How many it may have.", most),
+        ("process_max_fds", "gauge", "The limit on open file descriptors.", most),
     ]
     .into_iter()
     .filter_map(|(name, kind, help, value)| Some((name, kind, help, value?.to_string())))

@@ -41,6 +41,7 @@ mod peer_tls;
 mod recover;
 mod redis_py;
 mod rpc;
+mod reference;
 mod sdk;
 mod serial;
 mod sessions;

@@ -18,7 +18,7 @@
 mod layers;
 mod problem;
 pub mod services;
-mod settings;
+pub mod settings;
 mod template;
 mod value;
 

@@ -98,7 +98,10 @@ const BUILT_IN: &[Setting] = &[
         key: "id",
         kind: Kind::Number(1, 65_535),
         default: "",
-        about: &["This node's number in the cluster, from 1; a key of [cluster] peers."],
+        about: &[
+            "This node's number in the cluster, starting at 1. It must be a key of [cluster]",
+            "peers.",
+        ],
     },
     Setting {
         full_name: "node.data",
@@ -106,7 +109,7 @@ const BUILT_IN: &[Setting] = &[
         key: "data",
         kind: Kind::Path,
         default: "data",
-        about: &["Where it keeps everything. Made by `underpin format`, never by `server`."],
+        about: &["The data directory. `underpin format` creates it; `underpin server` never does."],
     },
     Setting {
         full_name: "listen.resp",
@@ -114,7 +117,9 @@ const BUILT_IN: &[Setting] = &[
         key: "resp",
         kind: Kind::Address,
         default: "127.0.0.1:6379",
-        about: &["Redis clients connect here. Off loopback it needs [auth] password or login."],
+        about: &[
+            "The address for Redis clients. Outside loopback it needs [auth] password or login.",
+        ],
     },
     Setting {
         full_name: "listen.resp_advertised",
@@ -123,8 +128,8 @@ const BUILT_IN: &[Setting] = &[
         kind: Kind::Address,
         default: "",
         about: &[
-            "Where clients reach this node, as status tells them; `resp` if not set. Needed if that",
-            "is every interface (0.0.0.0), or behind a port mapping.",
+            "The address for Redis clients that `underpin status` reports, if it differs from",
+            "`resp`. Set it if `resp` is 0.0.0.0 or is behind a port mapping.",
         ],
     },
     Setting {
@@ -133,7 +138,10 @@ const BUILT_IN: &[Setting] = &[
         key: "zookeeper",
         kind: Kind::Address,
         default: "127.0.0.1:2181",
-        about: &["ZooKeeper's clients connect here. Off loopback it needs `zookeeper_open_to`."],
+        about: &[
+            "The address for ZooKeeper clients. Outside loopback it needs `zookeeper_open_to` or",
+            "[auth] login.",
+        ],
     },
     Setting {
         full_name: "listen.zookeeper_open_to",
@@ -142,8 +150,8 @@ const BUILT_IN: &[Setting] = &[
         kind: Kind::Choice(&["loopback", "anyone"]),
         default: "loopback",
         about: &[
-            "ZooKeeper's clients say no password: whoever reaches the port may do what the access lists",
-            "of its nodes allow, once this says so.",
+            "With `anyone`, `zookeeper` may be outside loopback without a login. Anyone who",
+            "reaches the port can then do whatever the ACLs of the znodes allow.",
         ],
     },
     Setting {
@@ -152,7 +160,7 @@ const BUILT_IN: &[Setting] = &[
         key: "peer",
         kind: Kind::Address,
         default: "127.0.0.1:7400",
-        about: &["The other nodes connect here; each proves that it knows the cluster's secret."],
+        about: &["The address for the other nodes, which authenticate with the cluster's secret."],
     },
     Setting {
         full_name: "listen.http",
@@ -160,7 +168,10 @@ const BUILT_IN: &[Setting] = &[
         key: "http",
         kind: Kind::Address,
         default: "127.0.0.1:7480",
-        about: &["The web page, health and metrics. Off loopback it needs `http_open_to`."],
+        about: &[
+            "The address for the web page, the HTTP API, health checks and metrics. Outside",
+            "loopback it needs `http_open_to`.",
+        ],
     },
     Setting {
         full_name: "listen.http_open_to",
@@ -169,8 +180,8 @@ const BUILT_IN: &[Setting] = &[
         kind: Kind::Choice(&["loopback", "anyone"]),
         default: "loopback",
         about: &[
-            "HTTP shows numbers and states without a password, and data only after a login. Whoever",
-            "reaches it may see the former once this says so, and only then may `http` be off loopback.",
+            "With `anyone`, `http` may be outside loopback. Anyone who reaches the port can then",
+            "read health checks and metrics. Data still needs a login.",
         ],
     },
     Setting {
@@ -179,7 +190,9 @@ const BUILT_IN: &[Setting] = &[
         key: "id",
         kind: Kind::Cluster,
         default: "",
-        about: &["Drawn by `underpin init`; the same on every node of the cluster."],
+        about: &[
+            "The cluster's ID, which `underpin init` generates. It is the same on every node.",
+        ],
     },
     Setting {
         full_name: "cluster.peers",
@@ -187,7 +200,7 @@ const BUILT_IN: &[Setting] = &[
         key: "peers",
         kind: Kind::Peers,
         default: "",
-        about: &["Every node and where the others reach it, this one included."],
+        about: &["The number and peer address of every node, including this one."],
     },
     Setting {
         full_name: "cluster.secret_file",
@@ -196,7 +209,8 @@ const BUILT_IN: &[Setting] = &[
         kind: Kind::Path,
         default: "underpin.secret",
         about: &[
-            "What the nodes prove to each other; the same on every node, readable by none else.",
+            "The file with the secret that nodes authenticate each other with. It is the same on",
+            "every node, and nobody else should be able to read it.",
         ],
     },
     Setting {
@@ -205,7 +219,7 @@ const BUILT_IN: &[Setting] = &[
         key: "password",
         kind: Kind::Secret,
         default: "",
-        about: &["What clients must say (AUTH) to be the user `default`."],
+        about: &["The password of the user `default`, like requirepass in Redis."],
     },
     Setting {
         full_name: "auth.password_file",
@@ -213,7 +227,7 @@ const BUILT_IN: &[Setting] = &[
         key: "password_file",
         kind: Kind::Path,
         default: "",
-        about: &["The same from a file, so that this one holds no secret."],
+        about: &["A file with that password, so that the configuration holds no secret."],
     },
     Setting {
         full_name: "auth.login",
@@ -222,8 +236,9 @@ const BUILT_IN: &[Setting] = &[
         kind: Kind::Choice(&["optional", "required"]),
         default: "optional",
         about: &[
-            "If required, every client needs a password or a certificate, also for the tree and for ids,",
-            "and the ports of Redis and ZooKeeper may be off loopback. Make users first.",
+            "With `required`, every client needs a password or a certificate, also for the",
+            "coordination tree and for IDs. The Redis and ZooKeeper ports may then be outside",
+            "loopback. Create users or set a password first.",
         ],
     },
     Setting {
@@ -233,8 +248,8 @@ const BUILT_IN: &[Setting] = &[
         kind: Kind::Secret,
         default: "",
         about: &[
-            "Which of ZooKeeper's clients may do everything: `super:` and the hash of `super:PASSWORD`,",
-            "as in its superDigest.",
+            "The ZooKeeper superuser, who bypasses all ACLs: `super:` and the hash of",
+            "`super:PASSWORD`, as in ZooKeeper's superDigest.",
         ],
     },
     Setting {
@@ -244,7 +259,8 @@ const BUILT_IN: &[Setting] = &[
         kind: Kind::Path,
         default: "",
         about: &[
-            "Who may say by SASL (DIGEST-MD5) who they are: a file with a line NAME:PASSWORD for each.",
+            "A file of users for ZooKeeper's SASL (DIGEST-MD5), with one NAME:PASSWORD on each",
+            "line.",
         ],
     },
     Setting {
@@ -253,7 +269,10 @@ const BUILT_IN: &[Setting] = &[
         key: "certificate",
         kind: Kind::Path,
         default: "",
-        about: &["A PEM file: this node's certificate, from `underpin cert create` or elsewhere."],
+        about: &[
+            "This node's certificate for clients, as a PEM file. `underpin cert create` makes",
+            "one.",
+        ],
     },
     Setting {
         full_name: "tls.key",
@@ -261,7 +280,7 @@ const BUILT_IN: &[Setting] = &[
         key: "key",
         kind: Kind::Path,
         default: "",
-        about: &["Its key. Both are read again when they change."],
+        about: &["The certificate's private key. Both files are reloaded when they change."],
     },
     Setting {
         full_name: "tls.client_ca",
@@ -269,7 +288,9 @@ const BUILT_IN: &[Setting] = &[
         key: "client_ca",
         kind: Kind::Path,
         default: "",
-        about: &["Who vouches for clients: with it, those that come by TLS need a certificate."],
+        about: &[
+            "If set, TLS clients must present a certificate from a CA in this file (mutual TLS).",
+        ],
     },
     Setting {
         full_name: "tls.client_user",
@@ -278,7 +299,7 @@ const BUILT_IN: &[Setting] = &[
         kind: Kind::Choice(&["none", "common-name"]),
         default: "none",
         about: &[
-            "With common-name, a client is the user that its certificate names, and needs no password.",
+            "With `common-name`, a client is logged in as the user that its certificate names.",
         ],
     },
     Setting {
@@ -288,7 +309,8 @@ const BUILT_IN: &[Setting] = &[
         kind: Kind::Address,
         default: "",
         about: &[
-            "Redis clients connect here by TLS (rediss://). Off loopback it needs a password.",
+            "The address for Redis clients with TLS (rediss://). Outside loopback it needs a",
+            "password, [auth] login or `client_ca`.",
         ],
     },
     Setting {
@@ -297,7 +319,10 @@ const BUILT_IN: &[Setting] = &[
         key: "zookeeper",
         kind: Kind::Address,
         default: "",
-        about: &["ZooKeeper's clients connect here by TLS. Off loopback it needs `client_ca`."],
+        about: &[
+            "The address for ZooKeeper clients with TLS. Outside loopback it needs `client_ca`,",
+            "[auth] login or [listen] zookeeper_open_to.",
+        ],
     },
     Setting {
         full_name: "tls.http",
@@ -305,7 +330,7 @@ const BUILT_IN: &[Setting] = &[
         key: "http",
         kind: Kind::Address,
         default: "",
-        about: &["HTTPS. Off loopback it needs `http_open_to`, as HTTP does."],
+        about: &["The address for HTTPS. Outside loopback it needs [listen] http_open_to."],
     },
     Setting {
         full_name: "peer_tls.mode",
@@ -314,8 +339,8 @@ const BUILT_IN: &[Setting] = &[
         kind: Kind::Choice(&["off", "prefer", "require"]),
         default: "off",
         about: &[
-            "TLS between nodes. prefer: with all that have it, and without with the others, for as long as",
-            "a cluster changes over. require: links without it are refused.",
+            "TLS between nodes. `prefer` uses it with the nodes that support it, for switching a",
+            "running cluster over. `require` refuses connections without it.",
         ],
     },
     Setting {
@@ -324,7 +349,9 @@ const BUILT_IN: &[Setting] = &[
         key: "certificate",
         kind: Kind::Path,
         default: "",
-        about: &["A PEM file: what this node shows the others. It may be the one in [tls]."],
+        about: &[
+            "This node's certificate for its peers, as a PEM file. It may be the one in [tls].",
+        ],
     },
     Setting {
         full_name: "peer_tls.key",
@@ -332,7 +359,7 @@ const BUILT_IN: &[Setting] = &[
         key: "key",
         kind: Kind::Path,
         default: "",
-        about: &["Its key. Both are read again when they change."],
+        about: &["The certificate's private key. Both files are reloaded when they change."],
     },
     Setting {
         full_name: "peer_tls.ca",
@@ -340,9 +367,7 @@ const BUILT_IN: &[Setting] = &[
         key: "ca",
         kind: Kind::Path,
         default: "",
-        about: &[
-            "Who vouches for nodes: the others' certificates must be of an authority in this file.",
-        ],
+        about: &["The other nodes' certificates must come from a CA in this file."],
     },
     Setting {
         full_name: "audit.file",
@@ -351,8 +376,8 @@ const BUILT_IN: &[Setting] = &[
         kind: Kind::Path,
         default: "",
         about: &[
-            "Who did what on any door, refused or done: a line of JSON for each login,",
-            "write, administration and refusal. Rename it to begin a new one, and restart the node.",
+            "The audit log: one line of JSON for each login, write, administrative command and",
+            "refusal, on any protocol. To rotate it, rename the file and restart the node.",
         ],
     },
     Setting {
@@ -362,8 +387,9 @@ const BUILT_IN: &[Setting] = &[
         kind: Kind::Collector,
         default: "",
         about: &[
-            "Where the steps of traced requests go: a collector that takes OpenTelemetry's protocol over",
-            "HTTP, such as http://127.0.0.1:4318. They name commands and nodes, no keys and no values.",
+            "An OpenTelemetry collector that accepts OTLP over HTTP, such as",
+            "http://127.0.0.1:4318. Traces contain the names of commands and nodes, but no keys",
+            "or values.",
         ],
     },
     Setting {
@@ -373,8 +399,8 @@ const BUILT_IN: &[Setting] = &[
         kind: Kind::Number(0, 1_000_000_000),
         default: "0",
         about: &[
-            "One request in so many is traced; 0: only those that ask for it, by `traceparent` over HTTP or",
-            "UNDERPIN.TRACE.",
+            "Trace one in this many requests. With 0, only requests that ask for it are traced,",
+            "by the HTTP header `traceparent` or by UNDERPIN.TRACE.",
         ],
     },
     Setting {
@@ -383,7 +409,7 @@ const BUILT_IN: &[Setting] = &[
         key: "tick_ms",
         kind: Kind::Number(50, 60_000),
         default: "2000",
-        about: &["Sessions may be silent for 2 to 20 times this (ZooKeeper's tickTime)."],
+        about: &["A session's timeout may be 2 to 20 times this (ZooKeeper's tickTime)."],
     },
     Setting {
         full_name: "zookeeper.reads",
@@ -392,8 +418,9 @@ const BUILT_IN: &[Setting] = &[
         kind: Kind::Choice(&["local", "linearizable"]),
         default: "local",
         about: &[
-            "local: reads see what the connected node has, as ZooKeeper's do. linearizable: they see all",
-            "that was acknowledged to anybody before, for a word with the leader each time.",
+            "With `local`, a read returns what the connected node has, as in ZooKeeper. With",
+            "`linearizable`, it sees every acknowledged write, at the cost of a round trip to the",
+            "leader.",
         ],
     },
     Setting {
@@ -403,9 +430,9 @@ const BUILT_IN: &[Setting] = &[
         kind: Kind::Choice(&["local", "few", "all"]),
         default: "local",
         about: &[
-            "Which four letter words are answered (ZooKeeper's 4lw.commands.whitelist): `srvr` and `isro`,",
-            "which clients ask for (few), or all, as monitoring wants them. local: all if only this machine",
-            "can connect, else few. Where all are, /commands over HTTP names clients and paths too.",
+            "Which four-letter words are answered (ZooKeeper's 4lw.commands.whitelist). `few`",
+            "means `srvr` and `isro`. `local` means `all` on loopback and `few` otherwise. With",
+            "`all`, /commands over HTTP also names clients and paths.",
         ],
     },
     Setting {
@@ -415,8 +442,8 @@ const BUILT_IN: &[Setting] = &[
         kind: Kind::Choice(&["counted", "enforced"]),
         default: "counted",
         about: &[
-            "Whether hard quotas refuse what exceeds them, or are counted only, which is ZooKeeper's",
-            "default (its enforceQuota). The same on every node.",
+            "Whether hard quotas are enforced, or only counted as by default in ZooKeeper",
+            "(enforceQuota). Use the same value on every node.",
         ],
     },
     Setting {
@@ -426,8 +453,8 @@ const BUILT_IN: &[Setting] = &[
         kind: Kind::Bytes(64 * KIB, 4 * MIB),
         default: "1 MiB",
         about: &[
-            "The longest request, which bounds a node's data; a longer one ends its connection. Clients",
-            "have a bound of their own for answers (jute.maxbuffer in both).",
+            "The largest request, which also limits a znode's data (jute.maxbuffer). A larger",
+            "request closes its connection. Clients have their own limit for replies.",
         ],
     },
     Setting {
@@ -436,7 +463,7 @@ const BUILT_IN: &[Setting] = &[
         key: "value_bytes_max",
         kind: Kind::Bytes(1, 4 * MIB),
         default: "4 MiB",
-        about: &["The largest value. Larger ones are refused before they reach the log."],
+        about: &["The largest value. A larger one is refused before it reaches the log."],
     },
     Setting {
         full_name: "limits.connections_max",
@@ -444,7 +471,9 @@ const BUILT_IN: &[Setting] = &[
         key: "connections_max",
         kind: Kind::Number(1, 1_000_000),
         default: "10000",
-        about: &["Client connections. Further ones are told so and closed."],
+        about: &[
+            "The maximum number of client connections. Further ones get an error and are closed.",
+        ],
     },
     Setting {
         full_name: "limits.client_bytes_max",
@@ -453,9 +482,9 @@ const BUILT_IN: &[Setting] = &[
         kind: Kind::Bytes(32 * MIB, 1 << 40),
         default: "1 GiB",
         about: &[
-            "What all clients together may hold, and one of them half of it: requests that are not whole",
-            "or not answered, and answers that are not read. Beyond it those that hold most are told",
-            "TRYAGAIN.",
+            "The memory that all clients together may occupy with incomplete or unanswered",
+            "requests and unread replies. One client may use half of it. Beyond that, the clients",
+            "that use the most get TRYAGAIN.",
         ],
     },
     Setting {
@@ -465,8 +494,8 @@ const BUILT_IN: &[Setting] = &[
         kind: Kind::Number(0, 1 << 31),
         default: "0",
         about: &[
-            "Redis clients that are silent for so many seconds are closed; 0 leaves them open (Redis'",
-            "timeout).",
+            "Close a Redis client that is idle for this many seconds; 0 never does (timeout in",
+            "Redis).",
         ],
     },
     Setting {
@@ -476,8 +505,8 @@ const BUILT_IN: &[Setting] = &[
         kind: Kind::Number(0, 32_767),
         default: "300",
         about: &[
-            "After so many silent seconds a client's machine is asked whether it is still there; who",
-            "does not answer for as long again is closed (Redis' tcp-keepalive). 0 never asks.",
+            "Send TCP keepalives after this many idle seconds, and close the connection if there",
+            "is no answer for as long again; 0 turns it off (tcp-keepalive in Redis).",
         ],
     },
     Setting {
@@ -486,7 +515,7 @@ const BUILT_IN: &[Setting] = &[
         key: "requests_max",
         kind: Kind::Number(1, 10_000_000),
         default: "65536",
-        about: &["Requests waiting in this node; beyond it clients are told to try again."],
+        about: &["How many requests may wait in this node. Further ones get TRYAGAIN."],
     },
     Setting {
         full_name: "log.segment_bytes",
@@ -495,8 +524,8 @@ const BUILT_IN: &[Setting] = &[
         kind: Kind::Bytes(LOG_SEGMENT_BYTES_MIN, 1 << 30),
         default: "16 MiB",
         about: &[
-            "One file of the log; one is kept in reserve for a full disk. Not below 10 MiB, since",
-            "half of one must hold the longest value.",
+            "The size of one file of the write-ahead log. One spare file is reserved for a full",
+            "disk. Half a segment must hold the largest value, so the minimum is 10 MiB.",
         ],
     },
     Setting {
@@ -506,8 +535,8 @@ const BUILT_IN: &[Setting] = &[
         kind: Kind::Bytes(0, 1 << 34),
         default: "16 MiB",
         about: &[
-            "Entries kept per shard, in memory too, for a replica that was away; one that missed",
-            "more gets all rows sent instead, which is cheaper from about here on.",
+            "How much of each shard's log is kept, on disk and in memory, for a replica that is",
+            "behind. A replica that has missed more gets a snapshot instead.",
         ],
     },
     Setting {
@@ -517,8 +546,8 @@ const BUILT_IN: &[Setting] = &[
         kind: Kind::Bytes(256 * KIB, 1 << 32),
         default: "32 MiB",
         about: &[
-            "New rows gather in memory until there are so many; then they become a table. While a",
-            "slow disk leaves four times as many in memory, writes are refused as busy.",
+            "Recent writes are flushed from memory to a table when they reach this size. If a",
+            "slow disk lets four times as much build up, writes get TRYAGAIN.",
         ],
     },
     Setting {
@@ -528,8 +557,8 @@ const BUILT_IN: &[Setting] = &[
         kind: Kind::Bytes(64 * KIB, 1 << 34),
         default: "32 MiB",
         about: &[
-            "They also do when a shard's log holds so many bytes: a node that starts again has to",
-            "apply about as much before it serves.",
+            "They are also flushed when a shard's log reaches this size. A restarted node must",
+            "replay about this much before it serves requests.",
         ],
     },
     Setting {
@@ -538,7 +567,7 @@ const BUILT_IN: &[Setting] = &[
         key: "row_cache_bytes",
         kind: Kind::Bytes(0, 1 << 40),
         default: "64 MiB",
-        about: &["Rows kept in memory since they were read or written lately."],
+        about: &["The size of the cache of recently read and written rows."],
     },
     Setting {
         full_name: "storage.block_cache_bytes",
@@ -546,7 +575,9 @@ const BUILT_IN: &[Setting] = &[
         key: "block_cache_bytes",
         kind: Kind::Bytes(0, 1 << 40),
         default: "32 MiB",
-        about: &["Blocks of tables kept in memory; hot rows are in the row cache."],
+        about: &[
+            "The size of the cache of table blocks. Frequently used rows are in the row cache.",
+        ],
     },
     Setting {
         full_name: "raft.support_ms",
@@ -555,8 +586,9 @@ const BUILT_IN: &[Setting] = &[
         kind: Kind::Number(300, 60_000),
         default: "500",
         about: &[
-            "How long a silent node counts as alive: its leaderships move after this and an election.",
-            "Before you lower it, stop the node for longer than the old value: it keeps its promises.",
+            "How long a silent node counts as alive, and the length of a leader's lease. Failover",
+            "takes this long plus an election. Before you lower it, stop the node for longer than",
+            "the old value, so that its earlier leases have expired.",
         ],
     },
     Setting {
@@ -566,7 +598,8 @@ const BUILT_IN: &[Setting] = &[
         kind: Kind::Number(10, 60_000),
         default: "100",
         about: &[
-            "A replica without a leader waits from so long to 2.5 times that, then campaigns.",
+            "A replica without a leader waits 1 to 2.5 times this long before it starts an",
+            "election.",
         ],
     },
     Setting {
@@ -576,9 +609,10 @@ const BUILT_IN: &[Setting] = &[
         kind: Kind::Choice(&["lease", "quorum"]),
         default: "lease",
         about: &[
-            "Whether a leader answers strong reads by itself while its lease holds, or asks a majority each",
-            "time. `quorum` is for virtual machines that are stopped together with their clocks: one that",
-            "goes on may read for support_ms what was true before.",
+            "With `lease`, a leader answers strong reads alone while its lease is valid. With",
+            "`quorum`, it asks a majority each time. Use `quorum` if virtual machines may be",
+            "paused together with their clocks: a resumed leader could otherwise serve stale",
+            "reads for up to support_ms.",
         ],
     },
     Setting {
@@ -587,6 +621,6 @@ const BUILT_IN: &[Setting] = &[
         key: "level",
         kind: Kind::Choice(&["error", "warn", "info", "debug", "trace"]),
         default: "info",
-        about: &["How much is written to stderr."],
+        about: &["The least severe level that is logged to stderr."],
     },
 ];

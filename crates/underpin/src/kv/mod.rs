@@ -21,17 +21,18 @@ pub enum Verb {
     Put(Put),
     /// Delete keys, and print how many there were
     Del(Del),
-    /// Store or delete if the key's version is still the one seen; prints the new version
+    /// Compare and set: store or delete a key if it has the given version, and print the new
+    /// version
     ///
     /// `kv get -o json` shows a key's version. A conflict exits with 5 and names the version that
     /// the key has.
     Cas(Cas),
-    /// Print keys
+    /// List keys
     Scan(Scan),
     Watch(watch::Watch),
-    /// Store many keys from a file
+    /// Import keys from a file
     Import(transfer::Import),
-    /// Print many keys with their values
+    /// Export keys with their values
     Export(transfer::Export),
 }
 
@@ -72,7 +73,7 @@ const SESSION: Duration = Duration::from_secs(300);
 pub struct Get {
     /// The key
     key: String,
-    /// text ends the value with a line end, raw does not, json adds version and key
+    /// The output format: text adds a newline, raw does not, and json includes the key and version
     #[arg(short, long, value_enum, default_value = "text")]
     output: Output,
     #[command(flatten)]
@@ -90,9 +91,9 @@ enum Output {
 pub struct Put {
     /// The key
     key: String,
-    /// Its value; - reads it from stdin
+    /// The value; - reads it from stdin
     value: String,
-    /// When it is to end: 10s, 5m, …
+    /// Expire the key after this time, such as 10s or 5m
     #[arg(long, value_name = "TIME", value_parser = duration)]
     ttl: Option<Duration>,
     /// Only if the key does not exist
@@ -101,7 +102,7 @@ pub struct Put {
     /// Only if the key exists
     #[arg(long)]
     if_present: bool,
-    /// Send it until the outcome is known; it is still carried out only once
+    /// Retry until the outcome is known. The request is still executed only once
     #[arg(long)]
     once: bool,
     #[command(flatten)]
@@ -113,7 +114,7 @@ pub struct Del {
     /// The keys
     #[arg(required = true)]
     keys: Vec<String>,
-    /// Send it until the outcome is known; it is still carried out only once
+    /// Retry until the outcome is known. The request is still executed only once
     #[arg(long)]
     once: bool,
     #[command(flatten)]
@@ -124,18 +125,18 @@ pub struct Del {
 pub struct Cas {
     /// The key
     key: String,
-    /// The version it must have; 0 if it must not exist
+    /// The version that the key must have; 0 if it must not exist
     version: u64,
-    /// Its new value; - reads it from stdin
+    /// The new value; - reads it from stdin
     #[arg(required_unless_present = "delete")]
     value: Option<String>,
-    /// Delete it instead
+    /// Delete the key instead
     #[arg(long, conflicts_with = "value")]
     delete: bool,
-    /// When it is to end: 10s, 5m, …
+    /// Expire the key after this time, such as 10s or 5m
     #[arg(long, value_name = "TIME", value_parser = duration)]
     ttl: Option<Duration>,
-    /// Send it until the outcome is known; it is still carried out only once
+    /// Retry until the outcome is known. The request is still executed only once
     #[arg(long)]
     once: bool,
     #[command(flatten)]
@@ -144,13 +145,14 @@ pub struct Cas {
 
 #[derive(Debug, clap::Args)]
 pub struct Scan {
-    /// Which keys: * stands for anything, ? for one letter, [abc] for one of these
+    /// A pattern: * matches anything, ? one character, and [abc] one of these
     #[arg(default_value = "*")]
     pattern: String,
-    /// At most so many
+    /// List at most this many keys
     #[arg(long)]
     limit: Option<u64>,
-    /// text writes one key a line, with \x.. for bytes that are not printable; json one object a line
+    /// The output format: text prints one key per line, with \x.. for unprintable bytes, and json
+    /// one object per line
     #[arg(short, long, value_enum, default_value = "text")]
     output: ScanOutput,
     #[command(flatten)]

@@ -21,10 +21,10 @@ pub struct Import {
     /// The file; - is stdin
     #[arg(default_value = "-")]
     file: PathBuf,
-    /// How it is written [default: as it looks]
+    /// The file's format [default: detected]
     #[arg(long, value_enum)]
     format: Option<Format>,
-    /// How its letters are, if it is no Unicode: windows-1252, gbk, shift_jis, …
+    /// The file's character encoding, if it is not Unicode: windows-1252, gbk, shift_jis, …
     #[arg(long, value_name = "NAME", value_parser = encoding)]
     encoding: Option<&'static Encoding>,
     #[command(flatten)]
@@ -33,10 +33,10 @@ pub struct Import {
 
 #[derive(Debug, clap::Args)]
 pub struct Export {
-    /// Which keys: * stands for anything, ? for one letter, [abc] for one of these
+    /// A pattern: * matches anything, ? one character, and [abc] one of these
     #[arg(default_value = "*")]
     pattern: String,
-    /// How to write them
+    /// The output format
     #[arg(long, value_enum, default_value = "jsonl")]
     format: Format,
     #[command(flatten)]

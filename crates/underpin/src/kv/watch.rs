@@ -6,18 +6,19 @@ use crate::report::{Failed, list, say};
 use client::{Client, Command, Value};
 use std::time::Duration;
 
-/// Print changes of keys as they happen, one a line: version, key, value
+/// Print changes to keys as they happen, one per line: version, key, value
 ///
-/// A key that is gone has no value. Ends with Ctrl-C; `--from` goes on behind a version that was printed.
-/// In a bucket with shards of its own it takes the version that UNDERPIN.WATCH answers first.
+/// A deleted key has no value. Stop with Ctrl-C, and resume with `--from` and the last version that
+/// was printed. In a hashed or ordered bucket, `--from` takes the version that UNDERPIN.WATCH
+/// returns as its first element.
 #[derive(Debug, clap::Args)]
 pub struct Watch {
-    /// The key; with a * at its end all keys that begin so
+    /// The key, or a prefix followed by *
     key: String,
-    /// Print what came after this version, and then go on
+    /// Start with the changes after this version
     #[arg(long, value_name = "VERSION")]
     from: Option<String>,
-    /// End after so many changes
+    /// Exit after this many changes
     #[arg(long, value_name = "N")]
     count: Option<usize>,
     #[command(flatten)]

@@ -20,20 +20,21 @@ use std::path::{Path, PathBuf};
 
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// What `underpin node token` printed on a node of the cluster. Other users of this machine can't see
-    /// it in UNDERPIN_TOKEN, or on stdin, for `-`
+    /// The token from `underpin node token`. To hide it from other users of this machine, put it in
+    /// UNDERPIN_TOKEN, or pass `-` and send it on stdin
     token: Option<String>,
-    /// Where configuration, secret and data go
+    /// The directory for the configuration, the secret and the data
     #[arg(long, value_name = "DIR", default_value = ".")]
     dir: PathBuf,
-    /// The address at which the other nodes reach this machine [default: the one that leads to them]
+    /// The address at which the other nodes reach this machine [default: the local address of the
+    /// route to them]
     #[arg(long, value_name = "ADDRESS")]
     host: Option<String>,
-    /// This machine's certificate, if nodes speak TLS with each other; beside it lie its key, as *.key, and
-    /// the cluster's `ca.pem`
+    /// This machine's certificate, if the nodes use TLS with each other. Its key (*.key) and the
+    /// cluster's `ca.pem` must be next to it
     #[arg(long, value_name = "FILE")]
     certificate: Option<PathBuf>,
-    /// Write this into the configuration (may be repeated)
+    /// Write this setting into the configuration (may be repeated)
     #[arg(long = "set", value_name = "SECTION.KEY=VALUE")]
     set: Vec<String>,
 }

@@ -26,7 +26,7 @@ pub struct OneArgs {
 
 #[derive(Debug, clap::Args)]
 pub struct ZoneArgs {
-    /// What fails together, such as a rack or a data centre; '' for none
+    /// The failure domain, such as a rack or a data center; '' for none
     zone: String,
     /// The nodes: 4 or n4
     #[arg(required = true, value_parser = number)]

@@ -11,32 +11,33 @@ pub use replace::read_identity;
 
 use crate::cli::Done;
 
-/// Add a machine to the cluster, take one out, or bring one back whose disk is damaged or lost
+/// Add, remove or replace nodes
 #[derive(Debug, clap::Subcommand)]
 pub enum Verb {
-    /// Show the nodes, and which of them vote
+    /// List the nodes, and show which of them vote
     #[command(visible_alias = "ls")]
     List(members::ListArgs),
-    /// Print what a new machine needs to join: a secret
+    /// Print the secret token that a new machine needs to join
     Token(token::Args),
-    /// Make this machine a node of a cluster that runs
+    /// Add this machine to a running cluster
     Join(join::Args),
     Bootstrap(bootstrap::Args),
-    /// Take a node's votes and leaderships, so that it can be stopped without harm
+    /// Move a node's votes and leaderships to other nodes, so that it can be stopped safely
     Drain(members::OneArgs),
-    /// Let a drained node have votes again
+    /// Let a drained node vote again
     Undrain(members::OneArgs),
-    /// Say in which zone nodes are: copies and votes are kept in different ones
+    /// Assign nodes to a zone. Replicas and voters are spread over different zones
     Zone(members::ZoneArgs),
-    /// Drain a node, and take it out of the cluster for good
+    /// Drain a node and remove it permanently
     #[command(visible_alias = "rm")]
     Remove(members::OneArgs),
-    /// Replace a damaged data directory by a fresh one; the damaged one is moved aside, not deleted
+    /// Replace a damaged data directory with an empty one. The damaged one is moved aside, not
+    /// deleted
     Rebuild(replace::Args),
-    /// Make a fresh data directory for a node whose disk is lost
+    /// Create a new data directory for a node whose disk is lost
     ///
-    /// Running it again is safe: if the directory is there and fresh, only the cluster is told. One that
-    /// was made by a second `underpin format`, which the other nodes refuse, is moved aside.
+    /// It is safe to run this again: if the new directory exists, only the cluster is told. A
+    /// directory from a second `underpin format`, which the other nodes refuse, is moved aside.
     Replace(replace::Args),
 }
 

@@ -16,7 +16,7 @@ use std::io::IsTerminal;
 
 const PREFIX: &str = "underpin1.";
 
-/// Print what a new machine needs to join: a secret
+/// Print the secret token that a new machine needs to join
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]

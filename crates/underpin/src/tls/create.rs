@@ -16,13 +16,13 @@ use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-/// Certificates for TLS
+/// Create TLS certificates
 #[derive(Debug, clap::Subcommand)]
 pub enum Verb {
-    /// Make a certificate, and before the first one the cluster's own authority
+    /// Create a certificate, and on first use the cluster's certificate authority (CA)
     ///
-    /// Clients trust `ca.pem`. Keep `ca.key` where no server is. A certificate with a user's name is that
-    /// user's login where `tls.client_user` says so.
+    /// Give `ca.pem` to clients. Do not store `ca.key` on a server. With `tls.client_user =
+    /// "common-name"`, a certificate for a user's name logs that user in.
     Create(Create),
 }
 
@@ -32,10 +32,10 @@ pub struct Create {
     /// The names and IP addresses by which clients reach the server; the first one names the files
     #[arg(required = true, value_name = "NAME")]
     names: Vec<String>,
-    /// Where the files are
+    /// The directory of the CA and the certificates
     #[arg(long, value_name = "DIRECTORY", default_value = "certs")]
     directory: PathBuf,
-    /// How many days it holds
+    /// How many days the certificate is valid
     #[arg(long, default_value_t = 825, value_parser = clap::value_parser!(u32).range(1..=3650))]
     days: u32,
 }

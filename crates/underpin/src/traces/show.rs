@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-/// Carry out a Redis command, and show the steps it took on every node
+/// Run a Redis command and show its steps on every node
 ///
 /// `underpin trace set k v` sets k. A step contains those below it. If a word of the command
 /// looks like one of the flags below, write `--` before the command.

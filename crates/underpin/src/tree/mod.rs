@@ -10,34 +10,34 @@ use client::tree::{Acl, Mode, Stat, TreeClient, TreeError, code, four_letters};
 use std::io::{Read, Write};
 use std::time::Duration;
 
-/// Read and change the coordination tree
+/// Read and change the coordination tree, which ZooKeeper clients see
 #[derive(Debug, clap::Subcommand)]
 pub enum Verb {
-    /// Print the names of a node's children
+    /// List a znode's children
     Ls(Ls),
-    /// Print a node's data
+    /// Print a znode's data
     Get(At),
-    /// Set a node's data
+    /// Set a znode's data
     Set(Set),
-    /// Create a node, and print where it is
+    /// Create a znode and print its path
     Create(Create),
-    /// Delete a node
+    /// Delete a znode
     Rm(Rm),
     /// Print every change, as it happens
     Watch(Watch),
-    /// Print what is known of a node
+    /// Print a znode's metadata (stat)
     Stat(At),
-    /// Print the sessions that have nodes of their own, with these
+    /// List the sessions that own ephemeral znodes, with those znodes
     ///
-    /// The servers must answer all four letter words: [zookeeper] words = "all".
+    /// The servers must allow all four-letter words: [zookeeper] words = "all".
     Sessions(Connect),
-    /// Print who watches what, on the first node that answers
+    /// List the watches on the first server that answers
     ///
-    /// The servers must answer all four letter words: [zookeeper] words = "all".
+    /// The servers must allow all four-letter words: [zookeeper] words = "all".
     Watches(Connect),
-    /// Copy a ZooKeeper's nodes into the cluster
+    /// Copy znodes from a ZooKeeper into the cluster
     Import(transfer::Import),
-    /// Copy the cluster's nodes into a ZooKeeper
+    /// Copy znodes from the cluster into a ZooKeeper
     Export(transfer::Export),
 }
 
@@ -45,14 +45,14 @@ pub enum Verb {
 #[derive(Clone, Debug, clap::Args)]
 #[command(next_help_heading = "Connection")]
 pub struct Connect {
-    /// A node's address for ZooKeeper's clients; several may follow each other or be split by commas
+    /// A node's address for ZooKeeper clients. Repeat the option or use commas for several nodes
     /// [default: UNDERPIN_ZOOKEEPER, or 127.0.0.1:2181]
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
     zookeeper: Vec<String>,
-    /// Prove to be somebody: digest:USER:PASSWORD
+    /// Authenticate: digest:USER:PASSWORD
     #[arg(long, value_name = "PROOF")]
     auth: Vec<String>,
-    /// How long an answer may take
+    /// How long to wait for the answer
     #[arg(long, value_name = "TIME", default_value = "10s", value_parser = duration)]
     timeout: Duration,
 }
@@ -117,7 +117,7 @@ fn proofs(given: &[String]) -> Result<Vec<(String, String)>, Failed> {
 
 #[derive(Debug, clap::Args)]
 pub struct At {
-    /// The node
+    /// The znode's path
     path: String,
     #[command(flatten)]
     connect: Connect,
@@ -125,10 +125,10 @@ pub struct At {
 
 #[derive(Debug, clap::Args)]
 pub struct Ls {
-    /// The node
+    /// The znode's path
     #[arg(default_value = "/")]
     path: String,
-    /// All nodes below it, by their paths
+    /// List the paths of all descendants
     #[arg(short, long)]
     recursive: bool,
     #[command(flatten)]
@@ -137,11 +137,11 @@ pub struct Ls {
 
 #[derive(Debug, clap::Args)]
 pub struct Set {
-    /// The node
+    /// The znode's path
     path: String,
-    /// Its new data; - reads it from stdin
+    /// The new data; - reads it from stdin
     data: String,
-    /// Only if it has this version
+    /// Only if the znode has this version
     #[arg(long, default_value_t = -1, allow_negative_numbers = true)]
     version: i32,
     #[command(flatten)]
@@ -150,15 +150,15 @@ pub struct Set {
 
 #[derive(Debug, clap::Args)]
 pub struct Create {
-    /// The node
+    /// The znode's path
     path: String,
-    /// Its data; - reads it from stdin
+    /// The data; - reads it from stdin
     #[arg(default_value = "")]
     data: String,
-    /// Put the next number behind its name
+    /// Append a sequence number to the name
     #[arg(long)]
     sequential: bool,
-    /// Create the nodes above it too
+    /// Create missing parents too
     #[arg(short, long)]
     parents: bool,
     #[command(flatten)]
@@ -167,12 +167,12 @@ pub struct Create {
 
 #[derive(Debug, clap::Args)]
 pub struct Rm {
-    /// The node
+    /// The znode's path
     path: String,
-    /// And all nodes below it
+    /// Delete all descendants too
     #[arg(short, long)]
     recursive: bool,
-    /// Only if it has this version
+    /// Only if the znode has this version
     #[arg(long, default_value_t = -1, allow_negative_numbers = true)]
     version: i32,
     #[command(flatten)]
@@ -181,10 +181,10 @@ pub struct Rm {
 
 #[derive(Debug, clap::Args)]
 pub struct Watch {
-    /// The node; what happens below it is told too
+    /// The znode's path. Changes to its descendants are printed too
     #[arg(default_value = "/")]
     path: String,
-    /// End after so many changes
+    /// Exit after this many changes
     #[arg(long)]
     count: Option<u64>,
     #[command(flatten)]

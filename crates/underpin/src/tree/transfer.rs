@@ -25,7 +25,7 @@ use uuid::Uuid;
 
 #[derive(Debug, clap::Args)]
 pub struct Import {
-    /// Where the other one is; several addresses split by commas
+    /// The ZooKeeper's address; use commas for several
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', required = true)]
     from_zookeeper: Vec<String>,
     #[command(flatten)]
@@ -34,7 +34,7 @@ pub struct Import {
 
 #[derive(Debug, clap::Args)]
 pub struct Export {
-    /// Where the other one is; several addresses split by commas
+    /// The ZooKeeper's address; use commas for several
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', required = true)]
     to_zookeeper: Vec<String>,
     #[command(flatten)]
@@ -43,10 +43,10 @@ pub struct Export {
 
 #[derive(Debug, clap::Args)]
 struct What {
-    /// The node to copy, with all below it
+    /// The znode to copy, with its descendants
     #[arg(default_value = "/")]
     path: String,
-    /// Set data and access lists of nodes that are there already; without it they stay
+    /// Overwrite the data and ACLs of znodes that already exist
     #[arg(long)]
     overwrite: bool,
     #[command(flatten)]

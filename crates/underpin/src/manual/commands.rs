@@ -1,0 +1,96 @@
+//! The reference of the command line.
+
+use super::cell;
+use clap::{Arg, Command};
+
+/// The help heading of the options that all client commands share. They are listed once.
+const CONNECTION: &str = "Connection";
+
+/// The whole page, without its title.
+pub fn markdown(grammar: Command) -> String {
+    let mut grammar = grammar.disable_help_subcommand(true);
+    grammar.build();
+    let mut page = String::from("| command | purpose |\n| --- | --- |\n");
+    for noun in visible(&grammar) {
+        let about = noun.get_about().map(ToString::to_string).unwrap_or_default();
+        page += &format!("| [`{0}`](#underpin-{0}) | {1} |\n", noun.get_name(), cell(&about));
+    }
+    if let Some(conventions) = grammar.get_after_help() {
+        page += &format!("\n## Output and exit codes\n\n```text\n{conventions}\n```\n");
+    }
+    let status = grammar.find_subcommand("status").expect("there is a status command");
+    let shared: Vec<&Arg> = status.get_arguments().filter(|arg| is_connection(arg)).collect();
+    page += "\n## Connection options\n\nCommands that talk to a cluster take these options.\n";
+    page += &arguments(&shared);
+    for noun in visible(&grammar) {
+        page += &section(noun, "##", &shared);
+    }
+    page.trim_end().to_owned()
+}
+
+fn visible(command: &Command) -> impl Iterator<Item = &Command> {
+    command.get_subcommands().filter(|command| !command.is_hide_set())
+}
+
+fn is_connection(arg: &Arg) -> bool {
+    arg.get_help_heading() == Some(CONNECTION)
+}
+
+/// A command and its subcommands.
+fn section(command: &Command, heading: &str, shared: &[&Arg]) -> String {
+    let mut text = format!("\n{heading} {}\n", command.get_bin_name().unwrap_or_default());
+    if let Some(about) = command.get_long_about().or(command.get_about()) {
+        text += &format!("\n{about}\n");
+    }
+    let usage = command.clone().render_usage().to_string();
+    let usage: Vec<&str> = usage.trim_start_matches("Usage:").lines().map(str::trim).collect();
+    text += &format!("\n```text\n{}\n```\n", usage.join("\n"));
+    let aliases: Vec<&str> = command.get_visible_aliases().collect();
+    if !aliases.is_empty() {
+        text += &format!("\nAliases: `{}`.\n", aliases.join("`, `"));
+    }
+    let (connection, own): (Vec<&Arg>, Vec<&Arg>) = command
+        .get_arguments()
+        .filter(|arg| !arg.is_hide_set() && arg.get_id() != "help")
+        .partition(|arg| is_connection(arg) && shared.contains(arg));
+    text += &arguments(&own);
+    if !connection.is_empty() {
+        text += "\nIt also takes the [connection options](#connection-options).\n";
+    }
+    visible(command).fold(text, |text, verb| text + &section(verb, "###", shared))
+}
+
+/// A table of arguments, or nothing if there are none.
+fn arguments(args: &[&Arg]) -> String {
+    if args.is_empty() {
+        return String::new();
+    }
+    let rows: String = args.iter().map(|arg| row(arg)).collect();
+    format!("\n| argument | default | meaning |\n| --- | --- | --- |\n{rows}")
+}
+
+fn row(arg: &Arg) -> String {
+    let short = arg.get_short().filter(|_| arg.get_long().is_some());
+    let mut names = short.map(|short| format!("`-{short}`, ")).unwrap_or_default();
+    names += &format!("`{arg}`");
+    for alias in arg.get_visible_aliases().unwrap_or_default() {
+        names += &format!(", `--{alias}`");
+    }
+    let help = arg.get_long_help().or(arg.get_help()).map(ToString::to_string).unwrap_or_default();
+    // A default that clap does not know stands at the end of the help.
+    let (mut meaning, mut default) = match help.rsplit_once("[default:") {
+        Some((help, default)) => (help.to_owned(), default.trim_end_matches(']').to_owned()),
+        None => (help, String::new()),
+    };
+    if arg.get_action().takes_values() {
+        for value in arg.get_default_values() {
+            default += &format!(" `{}`", value.to_string_lossy());
+        }
+        let choices = arg.get_possible_values();
+        let choices: Vec<&str> = choices.iter().map(|choice| choice.get_name()).collect();
+        if !choices.is_empty() {
+            meaning += &format!(" (`{}`)", choices.join("`, `"));
+        }
+    }
+    format!("| {} | {} | {} |\n", cell(&names), cell(&default), cell(&meaning))
+}
