@@ -129,6 +129,8 @@ pub(crate) struct Core {
     pub says_reasons: bool,
     /// Whether logs may hold entries in parts.
     pub parts_entries: bool,
+    /// The apply level that every node supports.
+    pub apply_level: u32,
     /// How many replicas share this node.
     pub shards_here: usize,
     /// What was done since the driver last asked.

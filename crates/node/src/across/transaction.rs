@@ -44,6 +44,7 @@ struct Known<'a> {
     times: &'a BTreeMap<RowKey, Stamp>,
     missing: RefCell<BTreeSet<RowKey>>,
     events: Events,
+    apply_level: u32,
     now: Stamp,
     has_waited: bool,
 }
@@ -82,6 +83,10 @@ impl Rows for Known<'_> {
 
     fn events(&self) -> Events {
         self.events
+    }
+
+    fn apply_level(&self) -> u32 {
+        self.apply_level
     }
 }
 
@@ -431,6 +436,7 @@ impl Node {
             times,
             missing: RefCell::default(),
             events,
+            apply_level: self.core.apply_level,
             now,
             has_waited: *has_waited,
         };

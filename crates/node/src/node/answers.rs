@@ -61,6 +61,7 @@ impl Node {
         self.core.says_position = self.map.apply_level >= MEMBERS_LEVEL;
         self.core.says_reasons = self.map.apply_level >= REASONS_LEVEL;
         self.core.shards_here = self.shards.len();
+        self.core.apply_level = self.map.apply_level;
         self.core.parts_entries = self.map.apply_level >= PARTS_LEVEL;
         self.deliver_receipts();
         let mut replies = std::mem::take(&mut self.core.replies);

@@ -164,6 +164,7 @@ impl Node {
             says_position: false,
             says_reasons: false,
             parts_entries: false,
+            apply_level: 0,
             shards_here: 0,
             stopping: false,
             scratch: Writer::new(),

@@ -80,7 +80,12 @@ impl Shard {
         core.work.runs += usize::from(!matches!(next.command, Command::Leg(_)));
         let ran = self.look_ahead(core, (entry, first), &draft.commands).and_then(|()| {
             let bounds = self.bounds();
-            let lead = Lead { bounds, first_run, has_waited, ..self.writes.lead(core.events) };
+            let lead = Lead {
+                bounds,
+                first_run,
+                has_waited,
+                ..self.writes.lead(core.events, core.apply_level)
+            };
             let machine = &mut self.machine;
             let rows = (&self.descriptor, &self.history, &mut core.engine);
             run(machine, lead, rows, stamp, &next.command)
@@ -220,6 +225,7 @@ impl Shard {
                     first_run: None,
                     has_waited: false,
                     events: Events::default(),
+                    apply_level: core.apply_level,
                 };
                 let rows = (&self.descriptor, &self.history, engine);
                 let ran = run(machine, lead, rows, stamp, command)?;

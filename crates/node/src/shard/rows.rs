@@ -246,6 +246,8 @@ pub(super) struct Lead<'a> {
     pub first_run: Option<Stamp>,
     /// See [`Rows::has_waited`].
     pub has_waited: bool,
+    /// See [`Rows::apply_level`].
+    pub apply_level: u32,
     /// Which events are to be said.
     pub events: Events,
 }
@@ -396,6 +398,11 @@ impl Rows for View<'_> {
 
     fn events(&self) -> Events {
         self.lead.as_ref().map(|lead| lead.events).unwrap_or_default()
+    }
+
+    /// A read stores nothing, so no level restricts it.
+    fn apply_level(&self) -> u32 {
+        self.lead.as_ref().map_or(u32::MAX, |lead| lead.apply_level)
     }
 
     fn changed(&self, space: Space, prefix: &[u8], since: Stamp) -> bool {

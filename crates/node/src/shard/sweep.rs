@@ -62,7 +62,7 @@ impl Shard {
         }
         let entry = (self.raft.last_index().next(), self.raft.next_stamp(core.context()));
         let left = self.look_ahead(core, entry, &draft.commands).and_then(|()| {
-            let lead = Some(self.writes.lead(core.events));
+            let lead = Some(self.writes.lead(core.events, core.apply_level));
             let rows = View::new(&self.descriptor, &self.history, &mut core.engine, lead);
             let counts = |at: &RowKey| !row::is_look(at) || rows.get(at).is_some();
             let left = index.iter().map(place).filter(counts).map(|at| at.key).collect();

@@ -112,7 +112,7 @@ impl Shard {
         let stamp = Stamp(first.0 + last as u64);
         core.work.runs += 1;
         let ran = self.look_ahead(core, (entry, first), &draft.commands).and_then(|()| {
-            let lead = Lead { first_run, ..self.writes.lead(core.events) };
+            let lead = Lead { first_run, ..self.writes.lead(core.events, core.apply_level) };
             let rows = (&self.descriptor, &self.history, &mut core.engine);
             run(&mut self.machine, lead, rows, stamp, &command)
         });

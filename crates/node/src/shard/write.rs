@@ -77,7 +77,7 @@ impl Writes {
     }
 
     /// What commands may know of it.
-    pub fn lead(&self, events: Events) -> Lead<'_> {
+    pub fn lead(&self, events: Events, apply_level: u32) -> Lead<'_> {
         let (ahead, sleepers, holds) = (&self.ahead, &self.sleepers, Some(&self.holds));
         Lead {
             ahead,
@@ -89,6 +89,7 @@ impl Writes {
             first_run: None,
             has_waited: false,
             events,
+            apply_level,
         }
     }
 }
