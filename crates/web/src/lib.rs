@@ -146,7 +146,9 @@ pub fn site(node: Cluster, options: Options, services: Services) -> Router {
         .route("/startupz", get(health::started))
         .route("/readyz", get(health::ready))
         .route("/metrics", get(metrics::all))
-        .merge(openapi::routes(services.all.iter().map(|it| it.openapi).filter(|it| !it.is_empty())))
+        .merge(openapi::routes(
+            services.all.iter().map(|it| it.openapi).filter(|it| !it.is_empty()),
+        ))
         .merge(page::routes())
         .merge(redis::routes())
         .merge(buckets::routes())
