@@ -31,3 +31,7 @@ pub use handle;
 pub use service::{
     Action, GRPC, Listener, Service, Setting, SettingKind, Started, Stream, StreamHandler, Tab,
 };
+
+/// Marks a request that a service sends to an address that a client chose. Every node's HTTP and
+/// gRPC listeners refuse such requests, under whichever name or proxy they arrive.
+pub const OUTBOUND_HEADER: &str = "underpin-outbound";
