@@ -1,0 +1,112 @@
+"""The little SQL that differs between MySQL (or MariaDB) and PostgreSQL."""
+
+import contextlib
+import re
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any, TypeVar
+
+Connection = Any
+"""A DB-API connection of PyMySQL or psycopg."""
+
+T = TypeVar("T")
+
+MYSQL_DUPLICATE_KEY = 1062
+MYSQL_DEADLOCK = 1213
+_DEADLOCK_TRIES = 20
+
+
+def table_name(name: str) -> str:
+    """Check a table's name, which becomes part of SQL statements."""
+    if not re.fullmatch(r"([A-Za-z_]\w*\.)?[A-Za-z_]\w*", name, re.ASCII):
+        raise ValueError(f"{name!r} is not a table name of the form table or schema.table")
+    return name
+
+
+class Session:
+    """A connection, with its dialect."""
+
+    def __init__(self, connection: Connection) -> None:
+        modules = " ".join(cls.__module__ for cls in type(connection).__mro__).lower()
+        self.connection = connection
+        self.postgres = "psycopg" in modules
+        if not self.postgres and "mysql" not in modules:
+            raise TypeError(f"expected a connection of PyMySQL or psycopg, got {type(connection)}")
+
+    def execute(self, sql: str, parameters: Sequence[object] | None = None) -> int:
+        """Run a statement and return the number of rows that it changed."""
+        with self.connection.cursor() as cursor:
+            cursor.execute(sql, parameters)
+            return int(cursor.rowcount)
+
+    def query(self, sql: str, parameters: Sequence[object] | None = None) -> list[tuple[Any, ...]]:
+        """Run a query. Rows are tuples, even if the connection is set up to return dicts."""
+        with self.connection.cursor() as cursor:
+            cursor.execute(sql, parameters)
+            rows = cursor.fetchall()
+        return [tuple(row.values() if isinstance(row, dict) else row) for row in rows]
+
+    def insert_new(self, table: str, row: dict[str, str]) -> bool:
+        """Insert a row unless its key exists. It waits for a transaction that holds the key."""
+        sql = f"INSERT INTO {table} ({', '.join(row)}) VALUES ({', '.join(['%s'] * len(row))})"
+        if self.postgres:
+            return self.execute(f"{sql} ON CONFLICT DO NOTHING", list(row.values())) == 1
+        # INSERT IGNORE would also hide other errors, such as a truncated key.
+        try:
+            self.execute(sql, list(row.values()))
+        except Exception as error:
+            if error_code(error) == MYSQL_DUPLICATE_KEY:
+                return False
+            raise
+        return True
+
+    @contextlib.contextmanager
+    def autocommit(self) -> Iterator[None]:
+        """Leave transactions to explicit statements. No transaction may be open."""
+        method = None if self.postgres else self.connection.autocommit
+        before = self.connection.autocommit if self.postgres else self.connection.get_autocommit()
+        change = method or (lambda value: setattr(self.connection, "autocommit", value))
+        change(True)
+        try:
+            yield
+        finally:
+            # This fails only if the connection is closed.
+            with contextlib.suppress(Exception):
+                change(before)
+
+    @contextlib.contextmanager
+    def transaction(self, claim: Callable[[], T]) -> Iterator[T]:
+        """Begin a transaction with `claim`, and commit it unless the block raises.
+
+        When several transactions wait to insert a key and its holder rolls back, InnoDB reports a
+        deadlock. No work has run by then, so the claim is repeated.
+        """
+        with self.autocommit():
+            try:
+                yield self._begin(claim)
+                # After an error that the work has swallowed, PostgreSQL's COMMIT would roll back
+                # without complaint. Any other statement fails.
+                self.execute("SELECT 1; COMMIT" if self.postgres else "COMMIT")
+            except BaseException:
+                with contextlib.suppress(Exception):
+                    self.execute("ROLLBACK")
+                raise
+
+    def _begin(self, claim: Callable[[], T]) -> T:
+        for _ in range(_DEADLOCK_TRIES - 1):
+            self.execute("BEGIN")
+            try:
+                return claim()
+            except Exception as error:
+                if error_code(error) != MYSQL_DEADLOCK:
+                    raise
+        self.execute("BEGIN")
+        return claim()
+
+
+def error_code(error: Exception) -> object:
+    """PostgreSQL's SQLSTATE or MySQL's error number."""
+    return getattr(error, "sqlstate", None) if _is_postgres(error) else next(iter(error.args), None)
+
+
+def _is_postgres(error: Exception) -> bool:
+    return "psycopg" in type(error).__module__
