@@ -36,13 +36,22 @@ const UNIMPLEMENTED: &str = "12";
 /// Serves each connection with `router`. Every request has the [`Connection`] as an extension.
 pub fn handler(router: Router) -> StreamHandler {
     // This turns handlers into routes once, in place of once for each request.
-    let router = router.with_state(());
+    let router = router.layer(axum::middleware::from_fn(refuse_own_calls)).with_state(());
     Arc::new(move |stream, connection| Box::pin(serve(stream, connection, router.clone())))
 }
 
 /// The same for gRPC services.
 pub fn grpc_handler(router: Router) -> StreamHandler {
     handler(router.fallback(unknown_method))
+}
+
+/// Refuses a call that a service of some node made to an address that a client chose.
+async fn refuse_own_calls(request: Request, next: axum::middleware::Next) -> Response {
+    if request.headers().contains_key(kit::OUTBOUND_HEADER) {
+        let text = "this is a listener of Underpin, which its services never call\n";
+        return (StatusCode::FORBIDDEN, text).into_response();
+    }
+    next.run(request).await
 }
 
 async fn unknown_method(request: Request) -> Response {
