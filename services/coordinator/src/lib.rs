@@ -29,6 +29,8 @@ mod metrics;
 mod participants;
 mod scanner;
 mod settings;
+#[cfg(test)]
+mod simulation;
 mod store;
 mod topics;
 mod transaction;
@@ -45,6 +47,7 @@ use std::sync::Arc;
 pub const SERVICE: Service = Service {
     name: "coordinator",
     settings: settings::SETTINGS,
+    listeners: &[kit::GRPC],
     actions: api::ACTIONS,
     tab: Some(Tab {
         id: "transactions",
@@ -73,5 +76,9 @@ fn start(context: &Context) -> Result<Started, String> {
         coordinator.scan();
     }
     let node = api::Node { context: context.clone(), coordinator };
-    Ok(Started { http: api::http_routes(node), ..Started::default() })
+    Ok(Started {
+        grpc: api::grpc::routes(node.clone()),
+        http: api::http_routes(node),
+        ..Started::default()
+    })
 }

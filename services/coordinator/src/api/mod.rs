@@ -2,6 +2,7 @@
 
 mod admin;
 mod dtm;
+pub mod grpc;
 mod json;
 mod json_rpc;
 pub mod views;
