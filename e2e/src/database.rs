@@ -154,6 +154,7 @@ fn spawn(
                 "-c",
                 "listen_addresses=127.0.0.1",
             ]);
+            command.args(["-c", "max_prepared_transactions=200"]);
             command.args(["-c", "unix_socket_directories=", "-c", "max_connections=200", "-D"]);
             command.arg(data);
             command

@@ -85,3 +85,9 @@ groups:
         annotations:
           summary: "{{ $labels.node }} turns clients away"
           description: "It has as many connections as [limits] connections_max and its open files allow."
+      - alert: UnderpinTransactionsStuck
+        expr: max(underpin_coordinator_stuck) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} global transactions are stuck"
+          description: "A participant keeps failing. Run `underpin txn list --status stuck`, repair the participant, and retry."

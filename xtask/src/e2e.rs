@@ -15,6 +15,11 @@ pub const FULL_COUNTS: &[(&str, &str)] =
 
 /// The linters and client libraries, pinned: a newer one is a change to look at, not a surprise.
 const CLIENTS: &[&str] = &[
+    "dtmcli==1.7.7.0",
+    "requests==2.34.2",
+    "PyMySQL==1.2.4",
+    "psycopg==3.3.11",
+    "psycopg-binary==3.3.11",
     "ruff==0.17.8",
     "mypy==2.5.0",
     "types-grpcio==1.85.0.20261028",

@@ -9,6 +9,7 @@ mod buckets;
 mod careless;
 mod command_line;
 mod connections;
+mod coordinator;
 mod copies;
 mod damage;
 mod dev;

@@ -51,8 +51,26 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     (
         "underpin",
         &[
-            "base", "storage", "wire", "state", "api", "node", "gateway", "runtime", "web",
-            "client", "sim", "balance", "layer", "handle", "adapter", "kit", "lab", "rpc",
+            "base",
+            "storage",
+            "wire",
+            "state",
+            "api",
+            "node",
+            "gateway",
+            "runtime",
+            "web",
+            "client",
+            "sim",
+            "balance",
+            "layer",
+            "handle",
+            "adapter",
+            "kit",
+            "lab",
+            "rpc",
+            "coordinator",
+            "outbox",
         ],
     ),
     // Bodies that feed bytes to every parser.
@@ -74,7 +92,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     ("zoo", &["base", "sim"]),
     // The SDK is one of the clients, and locks are clients of every server there is. What transactions saw
     // is judged by the simulator's checker.
-    ("e2e", &["client", "lock", "sim", "layer"]),
+    ("e2e", &["participant", "client", "lock", "sim", "layer"]),
     // The harness that starts and stops clusters is e2e's; how fast the SDK makes ids and locks is asked
     // here.
     ("bench", &["client", "lock", "e2e"]),

@@ -1,0 +1,107 @@
+//! Transactions across services: the coordinator, the participants' libraries and the outbox relay.
+//! Most checks are in the Python programs of `e2e/coordinator`.
+
+mod rust_sdk;
+mod transfers;
+
+use std::process::Command;
+use underpin_e2e::cluster::{Cluster, Servers};
+use underpin_e2e::database::{Database, Kind};
+use underpin_e2e::redis::Redis;
+use underpin_e2e::{http, place, resp, wait};
+
+const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
+
+#[test]
+fn dtmcli_works_unchanged_and_operators_can_repair_transactions() {
+    let servers = coordinators(3).set("coordinator.stuck_after_ms=1000").started();
+    let other = servers.address(1).to_string();
+    succeed(python("wire.py", &servers, &[]).env("UNDERPIN_OTHER_REDIS", other));
+    succeed(&mut python("tab.py", &servers, &[]));
+}
+
+#[test]
+fn participants_and_the_relay_work_in_both_databases() {
+    let servers = coordinators(1).started();
+    let databases = [Kind::MariaDb, Kind::Postgres].map(Database::start);
+    succeed(&mut python("participants.py", &servers, &databases));
+    rust_sdk::check(&servers, &databases);
+    let redis = Redis::start(&[]);
+    let url = format!("redis://{}", redis.address);
+    succeed(python("relay.py", &servers, &databases).env("UNDERPIN_REDIS_URL", url));
+    transfers::without_faults(&servers, &databases);
+}
+
+#[test]
+fn grpcio_is_both_client_and_participant() {
+    let address = format!("127.0.0.1:{}", place::ports(1));
+    let servers = coordinators(1).set(&format!("listen.grpc={address}")).started();
+    succeed(python("grpc_wire.py", &servers, &[]).env("UNDERPIN_GRPC", address));
+}
+
+#[test]
+fn a_server_calls_no_host_until_it_is_configured() {
+    let servers = Servers::start(1);
+    let answer = submit(&servers, "g", &format!("http://{}/", servers.address(0)), "");
+    assert!(answer.starts_with("HTTP/1.1 403") && answer.contains("allowed_hosts"), "{answer}");
+}
+
+#[test]
+fn finished_transactions_expire_and_permissions_name_gids() {
+    let servers = coordinators(1).set("coordinator.retention_ms=300").started();
+    let rules = ["on", ">secret", "%S~coordinator:run:shop-*"];
+    let made = resp::ask(servers.address(0), &[&["ACL", "SETUSER", "shop"], &rules[..]].concat());
+    assert_eq!(made.unwrap().text(), "OK");
+    let login = "Authorization: Bearer shop:secret\r\n";
+    wait::until("the user", wait::READY, || {
+        submit(&servers, "shop-1", "", login).starts_with("HTTP/1.1 200").then_some(())
+    });
+    assert!(submit(&servers, "bank-1", "", login).contains("coordinator:run:bank-1"));
+    let show = http::send_with(servers.http(0), "GET", "/v1/transactions/shop-1", login, "");
+    assert!(show.unwrap().starts_with("HTTP/1.1 403"));
+    wait::until("the transaction to expire", wait::READY, || {
+        let answer = http::get(servers.http(0), "/api/dtmsvr/query?gid=shop-1").ok()?;
+        answer.contains(r#""transaction":null"#).then_some(())
+    });
+}
+
+fn submit(servers: &Servers, gid: &str, action: &str, header: &str) -> String {
+    let body = serde_json::json!({
+        "gid": gid, "trans_type": "saga", "steps": [{"action": action}], "payloads": [""],
+    });
+    http::send_with(servers.http(0), "POST", "/api/dtmsvr/submit", header, &body.to_string())
+        .unwrap()
+}
+
+/// Nodes that may call this machine, and retry soon. They are not started yet.
+fn coordinators(count: u16) -> Servers {
+    Servers::formatted(count)
+        .set("coordinator.allowed_hosts=127.0.0.1")
+        .set("coordinator.retry_interval_ms=100")
+        .set("coordinator.retry_interval_max_ms=1000")
+        .set("coordinator.scan_interval_ms=100")
+}
+
+/// A program of `e2e/coordinator`, or one with a relative path from there.
+fn python(script: &str, servers: &Servers, databases: &[Database]) -> Command {
+    let nodes = (0..servers.addresses().len()).map(|node| format!("http://{}", servers.http(node)));
+    let mut command = Command::new(place::python());
+    command
+        .arg(format!("{ROOT}/e2e/coordinator/{script}"))
+        .env("PYTHONDONTWRITEBYTECODE", "1")
+        .env("PYTHONPATH", format!("{ROOT}/sdk/python/src:{ROOT}/examples/transfer"))
+        .env("UNDERPIN_BIN", place::underpin())
+        .env("UNDERPIN_ENDPOINT", servers.address(0).to_string())
+        .env("UNDERPIN_HTTP", nodes.collect::<Vec<_>>().join(","));
+    let names = ["UNDERPIN_MARIADB_URL", "UNDERPIN_POSTGRES_URL"];
+    command.envs(names.into_iter().zip(databases.iter().map(Database::url)));
+    command
+}
+
+fn succeed(command: &mut Command) -> String {
+    let output = command.output().expect("the program runs");
+    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    assert!(output.status.success(), "{:?} failed:\n{said}", command.get_args());
+    println!("{said}");
+    said
+}
