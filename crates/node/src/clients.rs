@@ -87,6 +87,8 @@ struct InFlight {
     attempt: Option<(Attempt, Term)>,
     /// Whether the answer to that attempt may have been lost.
     in_doubt: bool,
+    /// A receipt has shown that it was executed, but did not carry its answer.
+    executed: bool,
 }
 
 impl InFlight {
@@ -101,6 +103,7 @@ impl InFlight {
             routed: None,
             attempt: None,
             in_doubt: false,
+            executed: false,
         }
     }
 }
@@ -291,9 +294,18 @@ impl Clients {
     /// wait for its outcome.
     pub fn doubt(&mut self, conn: ConnId, seq: u64) -> Option<Forwarding> {
         let sent = self.forwarding(conn, seq)?;
-        self.in_flight(conn, seq)?.in_doubt = true;
+        self.in_flight(conn, seq).filter(|flight| !flight.executed)?.in_doubt = true;
         self.strays.insert(sent.shard);
         Some(sent)
+    }
+
+    /// Notes that a write was executed, so it must never be sent again. Returns whether the
+    /// leader's own answer can still be expected.
+    pub fn executed(&mut self, conn: ConnId, seq: u64) -> bool {
+        self.in_flight(conn, seq).is_some_and(|flight| {
+            flight.executed = true;
+            !flight.in_doubt
+        })
     }
 
     /// Replaces a blocked command with the form in which it must be sent again.

@@ -121,8 +121,12 @@ impl Outbox {
             return self.send(to, false, Message::Answered(answer, at).encode(), effects);
         }
         if self.refuses(to, bytes) {
-            let busy = Failure::NotDone(NotDone::Busy { retry_after_ms: 100 });
-            let answer = Answer { conn, seq, more: false, result: Err(busy) };
+            // A write may have been applied, so its client must not be told to send it again.
+            let failure = match crate::failover::Attempt::from_wire(seq) {
+                Some(_) => Failure::Unknown,
+                None => Failure::NotDone(NotDone::Busy { retry_after_ms: 100 }),
+            };
+            let answer = Answer { conn, seq, more: false, result: Err(failure) };
             return self.send(to, false, Message::Answered(answer, at).encode(), effects);
         }
         let body = Message::Answered(answer, at).encode();

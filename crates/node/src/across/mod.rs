@@ -361,7 +361,12 @@ impl Node {
             }),
             Purpose::NewestMap(id) => self.newest_map_told(id, result),
             Purpose::Whole(conn, seq, bytes) => self.whole_over((conn, seq), bytes, result, at),
-            Purpose::Inquiry(inquiry) => self.inquiry_answered(inquiry, result),
+            Purpose::Inquiry(inquiry) => {
+                // The client's later reads must see the write, also on a replica that lags.
+                let conn = self.aliased(inquiry.conn);
+                self.clients.has_seen(conn, at);
+                self.inquiry_answered(inquiry, result);
+            }
             Purpose::Nothing => {}
         }
     }

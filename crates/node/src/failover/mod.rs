@@ -139,6 +139,10 @@ impl Node {
         let mut receipts = std::mem::take(&mut self.core.receipts);
         for (conn, seq, result) in receipts.drain(..) {
             let conn = self.aliased(conn);
+            // An answer that is too large for a receipt is on its way from the leader.
+            if result == Err(Failure::Unknown) && self.clients.executed(conn, seq) {
+                continue;
+            }
             if self.clients.forwarding(conn, seq).is_some() {
                 self.answer_client(Origin::Client(conn, seq), false, result);
             }

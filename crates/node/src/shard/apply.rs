@@ -45,6 +45,7 @@ impl Shard {
         if self.fetches.blocked {
             return budget;
         }
+        let start = self.reached();
         'all: while self.has_unapplied() && budget > 0 {
             let entries = self.raft.entries(self.reached(), self.committed, 256 << 10);
             if entries.is_empty() {
@@ -72,7 +73,9 @@ impl Shard {
                 }
             }
         }
-        if !self.fetches.blocked && !self.reads_miss_rows() && self.writes.halt.is_none() {
+        // Also while the next entry waits: a cold catch-up must not pin every row that it has used.
+        let moved_on = !self.fetches.blocked || self.reached() > start;
+        if moved_on && !self.reads_miss_rows() && self.writes.halt.is_none() {
             self.end_fetches(core);
         }
         let reached = self.reached();
