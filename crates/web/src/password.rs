@@ -195,9 +195,8 @@ pub(crate) async fn refuse_other_sites(request: Request, next: Next) -> Response
     // Browsers name no origin for a plain GET, and some protocols change things with one.
     let site = headers.get("sec-fetch-site");
     let foreign = site.is_some_and(|site| site == "cross-site" || site == "same-site");
-    let opens_page = headers.get("sec-fetch-user").is_some();
     match own_origin(headers) {
-        Ok(()) if foreign && !opens_page => Barred::Foreign("another site".into()).into_response(),
+        Ok(()) if foreign => Barred::Foreign("another site".into()).into_response(),
         Ok(()) => next.run(request).await,
         Err(barred) => barred.into_response(),
     }

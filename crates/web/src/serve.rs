@@ -5,6 +5,7 @@
 use axum::Router;
 use axum::extract::Request;
 use axum::http::{HeaderValue, StatusCode, header};
+use axum::middleware::{Next, from_fn};
 use axum::response::{IntoResponse, Response};
 use hyper::body::Incoming;
 use hyper::server::conn::{http1, http2};
@@ -36,17 +37,17 @@ const UNIMPLEMENTED: &str = "12";
 /// Serves each connection with `router`. Every request has the [`Connection`] as an extension.
 pub fn handler(router: Router) -> StreamHandler {
     // This turns handlers into routes once, in place of once for each request.
-    let router = router.layer(axum::middleware::from_fn(refuse_own_calls)).with_state(());
+    let router = router.layer(from_fn(refuse_own_calls)).with_state(());
     Arc::new(move |stream, connection| Box::pin(serve(stream, connection, router.clone())))
 }
 
 /// The same for gRPC services.
 pub fn grpc_handler(router: Router) -> StreamHandler {
-    handler(router.fallback(unknown_method))
+    handler(router.fallback(unknown_method).layer(from_fn(only_grpc)))
 }
 
 /// Refuses a call that a service of some node made to an address that a client chose.
-async fn refuse_own_calls(request: Request, next: axum::middleware::Next) -> Response {
+async fn refuse_own_calls(request: Request, next: Next) -> Response {
     if request.headers().contains_key(kit::OUTBOUND_HEADER) {
         let text = "this is a listener of Underpin, which its services never call\n";
         return (StatusCode::FORBIDDEN, text).into_response();
@@ -54,12 +55,18 @@ async fn refuse_own_calls(request: Request, next: axum::middleware::Next) -> Res
     next.run(request).await
 }
 
-async fn unknown_method(request: Request) -> Response {
+/// Refuses whatever a web page can make a browser send: it names its origin for every POST.
+async fn only_grpc(request: Request, next: Next) -> Response {
     let kind = request.headers().get(header::CONTENT_TYPE);
-    if !kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc")) {
+    let is_grpc = kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"));
+    if !is_grpc || request.headers().contains_key(header::ORIGIN) {
         let text = "this port speaks gRPC; the web page and the HTTP API have another port\n";
         return (StatusCode::UNSUPPORTED_MEDIA_TYPE, text).into_response();
     }
+    next.run(request).await
+}
+
+async fn unknown_method() -> Response {
     [("content-type", "application/grpc"), ("grpc-status", UNIMPLEMENTED)].into_response()
 }
 

@@ -35,7 +35,7 @@ pub struct Start<'a> {
     pub settings: BTreeMap<&'static str, Settings>,
     /// How HTTP is served.
     pub web: web::Options,
-    /// How many clients all ports without TLS take together. Further ones wait to be accepted.
+    /// How many clients all ports without TLS take, in equal shares. Further ones wait to be accepted.
     pub connections_max: usize,
     /// Seconds of silence after which TCP asks whether a client is still there; 0 means never.
     pub keepalive_s: u64,
@@ -90,12 +90,13 @@ fn serve(start: Start) -> Result<(), Failed> {
     handlers.insert(HTTP, web::serve::handler(web::site(server.cluster(), web, services)));
     handlers.insert(GRPC.name, web::serve::grpc_handler(grpc));
 
-    let room = Arc::new(Semaphore::new(connections_max));
+    // Each port has a share of its own, so that RPC clients cannot crowd out health checks.
+    let share = (connections_max / sockets.len()).max(1);
     for (name, socket) in sockets {
         let listener = socket.set_nonblocking(true).and_then(|()| socket.try_into());
         let listener = listener.map_err(|error| failed(&format!("cannot serve {name}"), error))?;
         let handler = Arc::clone(&handlers[name]);
-        tokio::spawn(accept(listener, handler, Arc::clone(&room), keepalive_s));
+        tokio::spawn(accept(listener, handler, Arc::new(Semaphore::new(share)), keepalive_s));
     }
     let Some(tls) = tls else { return Ok(()) };
     let door = |(name, listen): (&&str, &SocketAddr)| {
