@@ -92,6 +92,9 @@ impl Call {
                 Some(pause) if text.starts_with("TRYAGAIN") => {
                     tokio::time::sleep(Duration::from_millis(*pause)).await;
                 }
+                _ if retried.is_empty() && Error::from_reply(text).code == Code::Unavailable => {
+                    return Err(Error::outcome_unknown());
+                }
                 _ => return Err(adjust(Error::from_reply(text), first)),
             }
         }
