@@ -218,7 +218,7 @@ def test_a_deadline_ends_a_wait_and_gives_up_the_place_in_line(key):
             client.call("AcquireLock", owner=type(client).__name__, **lock)
     with ThreadPoolExecutor(1) as pool:
         patient = pool.submit(Thrift(THRIFT_AT).call, "AcquireLock", owner="patient", **lock)
-        until(lambda: "patient" in rpc.call("DescribeLock", name=lock["name"])["waiting"])
+        until(lambda: rpc.call("DescribeLock", name=lock["name"])["waiting"] == ["patient"])
         rpc.call("ReleaseLock", name=lock["name"], owner="holder")
         assert patient.result()["acquired"]
 

@@ -176,16 +176,17 @@ fn ended_keys(request: &Request, redis: &[u8], ours: &[u8]) -> bool {
         }
 }
 
-/// CLIENT ID and HELLO tell the connection's number.
+/// CLIENT ID and HELLO tell the connection's number, and HELLO the server's version.
 fn connection_numbers(request: &Request, redis: &[u8], ours: &[u8]) -> bool {
     match request.command.as_str() {
         "CLIENT ID" => integer(redis).is_some() && integer(ours).is_some(),
         "HELLO" => match (parts(redis), parts(ours)) {
             (Some(redis), Some(ours)) => {
-                let number = 7;
+                let (version, number) = (3, 7);
                 redis.len() == ours.len()
                     && redis.len() > number
-                    && (0..redis.len()).all(|at| at == number || redis[at] == ours[at])
+                    && (0..redis.len())
+                        .all(|at| at == version || at == number || redis[at] == ours[at])
             }
             _ => false,
         },

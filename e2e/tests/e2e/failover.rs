@@ -48,7 +48,15 @@ fn blocking_pops_on_followers_deliver_every_element_once_when_the_leader_is_kill
     let count = AtomicUsize::new(0);
     let pop_all = |address| {
         let (mut conn, mut popped) = (connect(address), Vec::new());
-        while let [_, element] = known(&mut conn, &["BRPOP", "q", "1"]).items() {
+        loop {
+            let reply = known(&mut conn, &["BRPOP", "q", "1"]);
+            let [_, element] = reply.items() else {
+                // A pop can also time out during the election.
+                match known(&mut conn, &["LLEN", "q"]).text().as_str() {
+                    "0" => break,
+                    _ => continue,
+                }
+            };
             popped.push(element.text());
             known(&mut conn, &["INCR", "popped"]);
             count.fetch_add(1, Ordering::Relaxed);
