@@ -2,6 +2,7 @@
 
 use super::{Branch, Callback, Event, Mode, Operation, Options, Protocol, Status, Transaction};
 use crate::error::{Error, Result};
+use crate::store::ROW_BYTES_MAX;
 use bytes::Bytes;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -211,6 +212,11 @@ impl Request {
                 let problem = format!("with all subscribers there are over {BRANCHES_MAX} calls");
                 return Err(Error::invalid("steps", problem));
             }
+        }
+        // Checked before the row is encoded, which copies the payload for each subscriber.
+        if branches.iter().map(|branch| branch.payload.len()).sum::<usize>() > ROW_BYTES_MAX {
+            let problem = format!("with all subscribers they have over {ROW_BYTES_MAX} bytes");
+            return Err(Error::invalid("payloads", problem));
         }
         Ok(branches)
     }
