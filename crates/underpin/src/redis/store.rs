@@ -98,6 +98,10 @@ impl Store {
     pub fn apply(&mut self, database: u8, words: Words) -> Result<(), Failed> {
         let now_ms = self.now_ms();
         for words in translate(words, now_ms) {
+            if let Some((open, value)) = restored_expiring_hash(database, &words) {
+                self.large(open, value, false)?;
+                continue;
+            }
             let Some(mut words) = self.without_field_condition(database, words)? else { continue };
             if let Some(expiries) = &mut self.expiries {
                 expiries.follow(database, &mut words, now_ms);
@@ -252,7 +256,9 @@ impl Store {
         let Key { database, name, ends_at_ms, value } = key;
         let database = self.place(database, &shown(&name));
         self.keys += u64::from(database.is_some());
+        let needs_leases = self.expiries.is_some() && matches!(value, Value::ExpiringHash(_));
         match (database, goes_on) {
+            _ if needs_leases => self.large(Open { database, name, ends_at_ms }, value, goes_on),
             (Some(database), false) if !value.is_empty() => {
                 let now_ms = self.now_ms();
                 let stored_ms = ends_at_ms.map(|real_ms| match &mut self.expiries {
@@ -301,7 +307,8 @@ impl Store {
         }
     }
 
-    /// A value begins that is too large for one command.
+    /// Begins a value that is stored with ordinary commands instead of `RESTORE`: it is too large
+    /// for one command, or its fields have TTLs, which [`Expiries`] must see.
     fn large(&mut self, open: Open, value: Value, goes_on: bool) -> Result<(), Failed> {
         if let Some(database) = open.database {
             self.apply(database, vec!["DEL".into(), open.name.clone()])?;
@@ -347,6 +354,18 @@ impl Store {
         }
         Ok(())
     }
+}
+
+/// The key and the value of a translated `RESTORE`, if it holds a hash with field TTLs.
+fn restored_expiring_hash(database: u8, words: &[Bytes]) -> Option<(Open, Value)> {
+    let [command, name, time, payload, ..] = words else { return None };
+    if !is(command, "restore") {
+        return None;
+    }
+    let ends_at_ms = Some(natural(time).ok()?).filter(|ms| *ms > 0);
+    let value = Value::restore(payload.clone()).ok()?;
+    let open = Open { database: Some(database), name: name.clone(), ends_at_ms };
+    matches!(value, Value::ExpiringHash(_)).then_some((open, value))
 }
 
 /// A key in a message.

@@ -8,9 +8,11 @@
 use super::pieces::Words;
 use base::Bytes;
 use state::redis::args::{integer, is};
+use state::redis::replicated::drop_conditions;
 
 /// Returns the commands that have the effect of `words`.
-pub fn translate(words: Words, now_ms: u64) -> Vec<Words> {
+pub fn translate(mut words: Words, now_ms: u64) -> Vec<Words> {
+    drop_conditions(&mut words);
     let name = words[0].to_ascii_lowercase();
     let time = |unit: &str| absolute(unit.as_bytes(), words.get(2)?, now_ms);
     let expire = |unit| Some(vec![vec!["PEXPIREAT".into(), words.get(1)?.clone(), time(unit)?]]);
@@ -30,7 +32,7 @@ pub fn translate(words: Words, now_ms: u64) -> Vec<Words> {
         b"restore" | b"restore-asking" => restore(&words, now_ms),
         b"hsetex" => set_fields(&words, now_ms),
         b"hgetdel" => words.get(4..).map(|fields| vec![command("HDEL", &words[1..2], fields)]),
-        b"xadd" | b"xtrim" => Some(vec![without_stream_options(&words)]),
+        b"hpexpireat" => expire_fields(&words),
         _ => None,
     };
     translated.unwrap_or_else(|| vec![words])
@@ -88,11 +90,21 @@ fn restore(words: &[Bytes], now_ms: u64) -> Option<Vec<Words>> {
     Some(vec![command("RESTORE", &head, &["REPLACE".into(), "ABSTTL".into()])])
 }
 
+/// Splits the arguments of a hash command into its options, `FIELDS count`, and the fields, each of
+/// which has `width` words. Redis 8 accepts and replicates options on either side of the fields.
+fn split_fields(words: &[Bytes], width: usize) -> Option<(Words, &[Bytes], &[Bytes])> {
+    let at = (2..words.len()).find(|at| is(&words[*at], "fields"))?;
+    let (count, rest) = words[at..].split_at_checked(2)?;
+    let length = usize::try_from(integer(&count[1]).ok()?).ok()?.checked_mul(width)?;
+    let (fields, after) = rest.split_at_checked(length)?;
+    Some(([&words[2..at], after].concat(), count, fields))
+}
+
 /// `HSETEX key options FIELDS count field value …`
 fn set_fields(words: &[Bytes], now_ms: u64) -> Option<Vec<Words>> {
-    let at = (2..words.len()).find(|at| is(&words[*at], "fields"))?;
-    let (key, count, pairs) = (&words[1..2], &words[at..].get(..2)?, &words[at + 2..]);
-    Some(match &ttl_option(&words[2..at], now_ms)?[..] {
+    let (options, count, pairs) = split_fields(words, 2)?;
+    let key = &words[1..2];
+    Some(match &ttl_option(&options, now_ms)?[..] {
         [] => vec![command("HSET", key, pairs)],
         [_, time] => {
             let fields: Words = pairs.iter().step_by(2).cloned().collect();
@@ -103,28 +115,10 @@ fn set_fields(words: &[Bytes], now_ms: u64) -> Option<Vec<Words>> {
     })
 }
 
-/// Drops `KEEPREF`, which is the default, and the ids by which the source detects duplicates.
-fn without_stream_options(words: &[Bytes]) -> Words {
-    let (head, mut rest) = words.split_at(words.len().min(2));
-    let mut kept = head.to_vec();
-    while let Some(option) = rest.first() {
-        let has_operator = rest.get(1).is_some_and(|word| matches!(&word[..], b"=" | b"~"));
-        let (keeps, count) = match &option.to_ascii_lowercase()[..] {
-            b"keepref" => (false, 1),
-            b"idmpauto" => (false, 2),
-            b"idmp" => (false, 3),
-            b"nomkstream" => (true, 1),
-            b"limit" => (true, 2),
-            b"maxlen" | b"minid" => (true, 2 + usize::from(has_operator)),
-            _ => (true, rest.len()),
-        };
-        let (taken, after) = rest.split_at(count.min(rest.len()));
-        if keeps {
-            kept.extend_from_slice(taken);
-        }
-        rest = after;
-    }
-    kept
+/// `HPEXPIREAT key time [condition] FIELDS count field …`, with its arguments in this order.
+fn expire_fields(words: &[Bytes]) -> Option<Vec<Words>> {
+    let (options, count, fields) = split_fields(words, 1)?;
+    Some(vec![command("HPEXPIREAT", &[&words[1..2], &options, count].concat(), fields)])
 }
 
 #[cfg(test)]
@@ -155,9 +149,11 @@ pub mod tests {
             ("RESTORE k 0 x", "RESTORE k 0 x REPLACE ABSTTL"),
             ("HSETEX h FNX PXAT 9 FIELDS 1 f v", "HSET h f v; HPEXPIREAT h 9 FIELDS 1 f"),
             ("HSETEX h FXX KEEPTTL FIELDS 1 f v", "HSETEX h KEEPTTL FIELDS 1 f v"),
+            ("HSETEX h FIELDS 1 f v PXAT 9", "HSET h f v; HPEXPIREAT h 9 FIELDS 1 f"),
+            ("HPEXPIREAT h 9 FIELDS 1 f NX", "HPEXPIREAT h 9 NX FIELDS 1 f"),
             ("HSETEX h FIELDS", "HSETEX h FIELDS"),
             ("HGETDEL h FIELDS 2 f g", "HDEL h f g"),
-            ("XADD x KEEPREF MAXLEN = 5 IDMP p i 1-1 idmp 1", "XADD x MAXLEN = 5 1-1 idmp 1"),
+            ("XADD x ACKED MAXLEN = 5 IDMP p i 1-1 a 1", "XADD x ACKED MAXLEN = 5 1-1 a 1"),
         ] {
             let lines: Vec<String> = translate(words(replicated), 5_000).iter().map(line).collect();
             assert_eq!(lines.join("; "), expected);

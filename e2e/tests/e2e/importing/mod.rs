@@ -1,5 +1,7 @@
 //! `underpin import` from the kinds of Redis that people run, and the ways in which it can end.
 
+mod current;
+
 use std::net::SocketAddr;
 use std::process::Command;
 use underpin_e2e::cluster::Servers;
