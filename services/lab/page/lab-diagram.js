@@ -3,7 +3,7 @@
 import { set, svg } from "./lab-dom.js";
 
 const WIDTH = 1100;
-const LEFT = 84;
+const LEFT = 104;
 const RIGHT = 16;
 const TOP = 26;
 
