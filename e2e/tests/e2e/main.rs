@@ -3,6 +3,7 @@
 #![allow(clippy::print_stdout)]
 
 mod address;
+mod agree;
 mod backups;
 mod balancing;
 mod buckets;
@@ -27,6 +28,7 @@ mod k2v;
 mod keys;
 mod kill;
 mod kubernetes;
+mod lab;
 mod large;
 mod levels;
 mod lock_servers;
