@@ -114,6 +114,12 @@ pub trait Work {
         true
     }
 
+    /// An acknowledged write that turned out to be lost. That is allowed only in worlds in which a
+    /// majority of disks is lost or rolled back.
+    fn lost(&mut self) -> Option<String> {
+        None
+    }
+
     /// Something that must never be seen, if it was.
     fn wrong(&mut self) -> Option<String> {
         None

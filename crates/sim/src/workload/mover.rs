@@ -21,6 +21,7 @@ pub struct Mover {
     /// Shards with their nodes, if they were just listed.
     shards: Vec<(i64, Vec<i64>)>,
     moves_at: u64,
+    lost: Option<String>,
     wrong: Option<String>,
 }
 
@@ -75,10 +76,9 @@ impl Work for Mover {
             }
             (Asked::Keys, Outcome::Reply(Value::Array(keys))) => {
                 let times = |key: &Bytes| keys.iter().filter(|it| it.bytes() == Some(key)).count();
-                if let Some(key) = self.left.iter().find(|key| times(key) != 1) {
-                    self.wrong =
-                        Some(format!("a walk over shards found {key:?} {} times", times(key)));
-                }
+                let told = |key| format!("a walk over shards found {key:?} {} times", times(key));
+                self.lost = self.left.iter().find(|key| times(key) == 0).map(told);
+                self.wrong = self.left.iter().find(|key| times(key) > 1).map(told);
             }
             _ => {}
         }
@@ -86,6 +86,10 @@ impl Work for Mover {
 
     fn finished(&self) -> bool {
         true
+    }
+
+    fn lost(&mut self) -> Option<String> {
+        self.lost.take()
     }
 
     fn wrong(&mut self) -> Option<String> {

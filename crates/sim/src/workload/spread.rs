@@ -107,6 +107,10 @@ impl Work for Spread {
         self.stage == Stage::Creates || self.stage == Stage::Works && self.work.finished()
     }
 
+    fn lost(&mut self) -> Option<String> {
+        self.work.lost()
+    }
+
     fn wrong(&mut self) -> Option<String> {
         self.work.wrong()
     }

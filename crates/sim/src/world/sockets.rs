@@ -301,7 +301,8 @@ impl World<'_> {
         let client = &mut self.clients[number];
         client.leaves |= which > 0 && client.random.chance(1, 2);
         client.work.outcome(self.now, outcome);
-        if let Some(wrong) = client.work.wrong() {
+        let lost = client.work.lost().filter(|_| !self.atlas.is_beyond());
+        if let Some(wrong) = client.work.wrong().or(lost) {
             return self.violated(format!("client {number}: {wrong}"));
         }
         if waiting == 0 {
