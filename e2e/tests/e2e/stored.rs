@@ -56,11 +56,40 @@
 //! ```text
 //! underpin bucket create moved --shards 1 --copies 1, and in it SET key here; UNDERPIN.SHARD MOVE 65537 2 3
 //! ```
+//!
+//! Format 8, what the first had and the following, all through a follower, so that the log has receipts:
+//!
+//! ```text
+//! HSET hash a 1 b 2      HPEXPIREAT hash 4102444800000 FIELDS 1 a
+//! ACL SETUSER alice on >secret %S~coordinator:*
+//! POST /api/dtmsvr/prepare with the gid `kept` and the type `tcc`, which creates a system bucket
+//! ```
 
 use std::path::Path;
 use std::time::Duration;
 use underpin_e2e::cluster::Dev;
 use underpin_e2e::resp::{self, Conn};
+use underpin_e2e::{http, wait};
+
+#[test]
+fn field_expiry_service_rules_and_system_buckets_of_format_8_open_whole() {
+    let dev = opened("format-8.tar.gz", 2_005);
+    for address in dev.addresses() {
+        let mut conn = Conn::open(address, Duration::from_secs(10)).unwrap();
+        let expiries = conn.accepted(&["HPEXPIRETIME", "hash", "FIELDS", "2", "a", "b"]);
+        assert_eq!(expiries.text(), "4102444800000\n-1");
+        wait::until("the stored user", wait::READY, || {
+            conn.accepted(&["ACL", "LIST"]).text().contains("%S~coordinator:*").then_some(())
+        });
+        let info = conn.accepted(&["INFO", "server"]).text();
+        let port = info.lines().find_map(|line| line.strip_prefix("http_port:")?.parse().ok());
+        let http = (address.ip(), port.unwrap()).into();
+        wait::until("the stored transaction", wait::READY, || {
+            let found = http::get(http, "/api/dtmsvr/query?gid=kept").ok()?;
+            found.contains(r#""trans_type":"tcc""#).then_some(())
+        });
+    }
+}
 
 #[test]
 fn a_shard_of_format_7_that_was_leaving_its_node_opens_whole() {
