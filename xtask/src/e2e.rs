@@ -22,6 +22,7 @@ const CLIENTS: &[&str] = &[
     "psycopg-binary==3.3.11",
     "ruff==0.17.8",
     "mypy==2.5.0",
+    "types-PyMySQL==1.2.4.20261216",
     "types-grpcio==1.85.0.20261028",
     "types-protobuf==7.37.0.20261218",
     "redis==5.2.1",

@@ -5,7 +5,7 @@ use crate::{cargo, e2e, root};
 use std::process::Command;
 
 /// Folders with typed Python source. Tests need no types.
-const TYPED_PYTHON: [&str; 1] = ["sdk/python/src"];
+const TYPED_PYTHON: [&str; 2] = ["sdk/python/src", "examples"];
 
 /// Clippy, over everything.
 pub fn clippy() -> Command {
