@@ -79,6 +79,17 @@ fn blocking_pops_on_followers_deliver_every_element_once_when_the_leader_is_kill
 }
 
 #[test]
+fn a_follower_delivers_an_answer_that_is_too_large_for_a_receipt() {
+    let servers = Servers::start(3);
+    let mut conn = connect(servers.address((cluster::leader(&servers) + 1) % 3));
+    let element = "x".repeat(3_500_000);
+    for _ in 0..3 {
+        known(&mut conn, &["RPUSH", "q", &element]);
+        assert_eq!(known(&mut conn, &["LPOP", "q"]).text().len(), element.len());
+    }
+}
+
+#[test]
 fn a_restarted_node_is_ready_only_when_it_has_caught_up() {
     let mut servers = Servers::start(3);
     let leader = cluster::leader(&servers);
