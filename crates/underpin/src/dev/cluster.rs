@@ -220,15 +220,32 @@ impl Cluster {
         }
         let mut lines = Vec::new();
         for id in dead {
-            let Member { resp, zookeeper, peer, http, ref services, .. } = self.members[&id];
-            let named = services.iter().map(|(listener, at)| (listener.name, *at));
-            let named = named.chain([("http", http)]).map(|(name, at)| (name, Bind::Address(at)));
-            match self.start_node(id, [resp, zookeeper, peer].map(Bind::Address), named.collect()) {
+            match self.restart(id, &mut lines) {
                 Ok(()) => lines.push(format!("{id} started again")),
                 Err(failed) => lines.push(format!("{id} does not start: {}", failed.what)),
             }
         }
         lines
+    }
+
+    /// Starts a dead node on its old ports. Another `dev` may have taken a default port meanwhile, so
+    /// ZooKeeper and the services fall back to a free one, and `notes` says so.
+    fn restart(&mut self, id: NodeId, notes: &mut Vec<String>) -> Result<(), Failed> {
+        let member = self.members.get_mut(&id).expect("a node of this cluster");
+        let mut rebind = |address: &mut SocketAddr, name: &str, protocol: &str| {
+            let (what, flag) = (format!("{id} ({protocol})"), format!("--{name}-port"));
+            let bound = ports::bind(address.port(), &what, &flag)?;
+            notes.extend(bound.note);
+            *address = bound.address;
+            Ok::<_, Failed>(Bind::Listener(bound.listener))
+        };
+        let zookeeper = rebind(&mut member.zookeeper, "zookeeper", "ZooKeeper clients")?;
+        let mut named = BTreeMap::from([("http", Bind::Address(member.http))]);
+        for (listener, address) in &mut member.services {
+            named.insert(listener.name, rebind(address, listener.name, listener.protocol)?);
+        }
+        let binds = [Bind::Address(member.resp), zookeeper, Bind::Address(member.peer)];
+        self.start_node(id, binds, named)
     }
 
     /// Looks for what changed.
