@@ -13,7 +13,9 @@ from redis.retry import Retry
 
 # Broken connections are tried again, and so are the errors of an election: TRYAGAIN, UNKNOWN, CLUSTERDOWN.
 retry = Retry(ExponentialBackoff(cap=1, base=0.05), retries=15)
-client = Redis.from_url(os.environ["REDIS_URL"], retry=retry, retry_on_error=[RedisError])
+client = Redis.from_url(
+    os.environ["REDIS_URL"], retry=retry, retry_on_error=[RedisError], lib_name=None, lib_version=None
+)
 
 app = Flask(__name__)
 app.config.update(SESSION_TYPE="redis", SESSION_REDIS=client)

@@ -72,6 +72,8 @@ fn money_is_neither_made_nor_lost_and_a_watcher_misses_nothing() {
         let words = ["SET".to_owned(), format!("account:{account}"), EACH.to_string()];
         client.call(&Command::write(words)).unwrap();
     }
+    // A watch begins where its node is, which must be after these writes.
+    cluster::caught_up(&cluster);
     let mut watcher = Watcher::prefix(options(&cluster), "account:");
     watcher.wait(Duration::ZERO).unwrap();
     let until = Instant::now() + Duration::from_secs(5);
