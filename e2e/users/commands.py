@@ -16,6 +16,7 @@ FORMS = {
     "K K LEFT LEFT 0.001": "blmove",
     "K K LEFT LEFT": "lmove",
     "return(1) 1 K": "eval eval_ro evalsha evalsha_ro fcall fcall_ro",
+    "1 K 1": "msetex",
     "1 K LEFT": "lmpop",
     "1 K MIN": "zmpop",
     "1 K": "sintercard zdiff zinter zintercard zunion",

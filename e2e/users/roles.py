@@ -55,6 +55,9 @@ NAMELESS = "bucket consistency node once quorum recover replace session status t
 # Commands by what they do with the name in them, or with all names.
 READS = "keys scan underpin.get underpin.guard underpin.range underpin.versions underpin.watch"
 READS_ALL = "dbsize randomkey monitor slowlog|get underpin.copy underpin.moment underpin.shard"
+# Commands that Redis 7.0 lacks, by the access to their key that later versions declare.
+NEWER_READS = "hexpiretime hpexpiretime hpttl httl hgetdel hgetex"
+NEWER_WRITES = "hexpire hexpireat hpersist hpexpire hpexpireat hsetex hgetdel hgetex xackdel xdelex delex msetex"
 
 
 def allowed(role: Role, command: Command, start: str, redis: Resp) -> bool:
@@ -75,6 +78,9 @@ def allowed(role: Role, command: Command, start: str, redis: Resp) -> bool:
         if command.has_keys:
             return start in role.reads and start in role.writes
         return name.removeprefix("underpin.").split("|")[0] in NAMELESS.split() or role.rules == "~*"
+    reads, writes = name in NEWER_READS.split(), name in NEWER_WRITES.split()
+    if reads or writes:
+        return (start in role.reads or not reads) and (start in role.writes or not writes)
     if command.has_keys or "pubsub" in command.flags:
         verdict = redis("ACL", "DRYRUN", role.name, *command.words(start))
         assert isinstance(verdict, str), f"Redis has no verdict on {name}: {verdict}"

@@ -125,7 +125,7 @@ const COMMANDS: &[(u64, &str)] = &[
     (2, "COMMAND INFO <get|mset|set|del|object|client|ping|nope|exec|watch|select|lcs>"),
     (1, "COMMAND COUNT"),
     (1, "COMMAND DOCS <get|set>"),
-    (1, "COMMAND LIST FILTERBY PATTERN <getr*|*ttl|xyz>"),
+    (1, "COMMAND LIST FILTERBY PATTERN <getr*|p*ttl|xyz>"),
     (3, "COMMAND GETKEYS <get_a|mset_a_1_b_2|ping|nope|del_a_b_c|object_freq_a|set_a|lcs_a_b>"),
     (2, "CONFIG GET <maxmemory|databases|nope|maxmemory-p*>"),
     (2, "INFO [server|nope]"),
