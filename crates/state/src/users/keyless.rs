@@ -11,8 +11,8 @@ pub(super) fn needs_no_key(name: &str) -> bool {
         family,
         // The connection.
         "asking" | "client" | "command" | "echo" | "ping" | "readonly" | "readwrite" | "select"
-        | "time" | "wait" | "underpin.consistency" | "underpin.quorum" | "underpin.session"
-        | "underpin.token" | "underpin.trace"
+        | "time" | "wait" | "waitaof" | "underpin.consistency" | "underpin.quorum"
+        | "underpin.session" | "underpin.token" | "underpin.trace"
         // What these hold is checked by itself.
         | "discard" | "exec" | "multi" | "unwatch" | "underpin.once" | "function" | "script"
         // Channels.
