@@ -84,9 +84,9 @@ fn keys(conn: &mut Conn) -> io::Result<BTreeSet<Vec<u8>>> {
     }
 }
 
-fn digests(conn: &mut Conn, keys: &[Vec<u8>]) -> io::Result<Vec<String>> {
+fn digests(conn: &mut Conn, script: &str, keys: &[Vec<u8>]) -> io::Result<Vec<String>> {
     let count = keys.len().to_string();
-    let head = [b"EVAL".to_vec(), DIGESTS.into(), count.into()];
+    let head = [b"EVAL".to_vec(), script.into(), count.into()];
     let words: Vec<Vec<u8>> = head.into_iter().chain(keys.iter().cloned()).collect();
     let mut digests: Vec<String> = read(conn, &words)?.iter().map(Reply::text).collect();
     for (key, digest) in keys.iter().zip(&mut digests).filter(|(_, it)| it.ends_with(" and ")) {
@@ -136,6 +136,25 @@ pub fn compare(
     other: SocketAddr,
     database: u8,
 ) -> io::Result<(usize, Vec<String>)> {
+    compare_by(DIGESTS, one, other, database)
+}
+
+/// The same for a Redis and a server that followed its changes. Redis 7.0 does not replicate how
+/// many entries a consumer group has read, so its own replicas differ in that too.
+pub fn compare_followed(
+    one: SocketAddr,
+    other: SocketAddr,
+    database: u8,
+) -> io::Result<(usize, Vec<String>)> {
+    compare_by(&DIGESTS.replace(", ['entries-read'] = 1", ""), one, other, database)
+}
+
+fn compare_by(
+    script: &str,
+    one: SocketAddr,
+    other: SocketAddr,
+    database: u8,
+) -> io::Result<(usize, Vec<String>)> {
     let open = |address| {
         let mut conn = Conn::open(address, Duration::from_secs(60))?;
         conn.call(&["SELECT", &database.to_string()])?;
@@ -146,14 +165,15 @@ pub fn compare(
     all.append(&mut keys(&mut other)?);
     let (all, mut different) = (Vec::from_iter(all), Vec::new());
     for keys in all.chunks(KEYS) {
-        let pairs = digests(&mut one, keys)?.into_iter().zip(digests(&mut other, keys)?);
+        let pairs =
+            digests(&mut one, script, keys)?.into_iter().zip(digests(&mut other, script, keys)?);
         for (key, pair) in keys.iter().zip(pairs) {
             if pair.0 == pair.1 {
                 continue;
             }
             // One that ends just now is looked at once more.
             let key = std::slice::from_ref(key);
-            let (one, other) = (digests(&mut one, key)?, digests(&mut other, key)?);
+            let (one, other) = (digests(&mut one, script, key)?, digests(&mut other, script, key)?);
             if one != other {
                 different.push(format!("{}: {one:?} {other:?}", key[0].escape_ascii()));
             }

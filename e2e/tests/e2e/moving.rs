@@ -18,9 +18,11 @@ fn underpin(dev: SocketAddr, words: &[&str]) -> Command {
     command
 }
 
-fn expect_same(one: SocketAddr, other: SocketAddr) {
+type Compare = fn(SocketAddr, SocketAddr, u8) -> std::io::Result<(usize, Vec<String>)>;
+
+fn expect_same(compare: Compare, one: SocketAddr, other: SocketAddr) {
     for database in [0, 3] {
-        let (keys, different) = same::compare(one, other, database).expect("both answer");
+        let (keys, different) = compare(one, other, database).expect("both answer");
         println!("database {database}: {keys} keys, {} differ", different.len());
         let first: Vec<_> = different.iter().take(20).cloned().collect();
         assert!(different.is_empty() && keys > 0, "{}", first.join("\n"));
@@ -62,7 +64,7 @@ fn a_redis_moves_while_it_is_written_to() {
         import.said()
     );
     assert!(status.success(), "{}", import.log());
-    expect_same(redis.address, ours);
+    expect_same(same::compare_followed, redis.address, ours);
 
     // And back: as a file that a Redis starts with, and as commands.
     let file = folder.join("back.rdb");
@@ -70,7 +72,7 @@ fn a_redis_moves_while_it_is_written_to() {
     assert!(exported.expect("it runs").success());
     let home = folder.path().to_string_lossy().into_owned();
     let back = Redis::start(&["--dir", &home, "--dbfilename", "back.rdb"]);
-    expect_same(back.address, ours);
+    expect_same(same::compare, back.address, ours);
     let commands = folder.join("back.resp");
     let exported = underpin(ours, &["export", "--resp", &commands.to_string_lossy()]).status();
     assert!(exported.expect("it runs").success());
@@ -81,7 +83,7 @@ fn a_redis_moves_while_it_is_written_to() {
     let piped = pipe.output().expect("redis-cli runs");
     let said = String::from_utf8_lossy(&piped.stdout);
     assert!(said.contains("errors: 0"), "{said}");
-    expect_same(back.address, ours);
+    expect_same(same::compare, back.address, ours);
 }
 
 #[test]
