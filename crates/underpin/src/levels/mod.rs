@@ -9,7 +9,7 @@ use base::{Bytes, NodeId};
 use state::kv::{Expiry, Op, When};
 use world::World;
 
-/// Replay the classic examples of consistency: stale reads, quorums, concurrent writes, a cut network
+/// Replay the classic examples of consistency: stale reads, quorums, concurrent writes, a network partition
 ///
 /// The nodes are those that `underpin server` runs, on wires and clocks of their own within this process.
 /// Nothing is sent anywhere, and each run is the same.

@@ -22,7 +22,7 @@ pub fn pass() -> Pass {
     Pass(seal::random())
 }
 
-/// Users, and what each may do: on every door of the cluster
+/// Manage users and their permissions, for all protocols
 #[derive(Debug, clap::Subcommand)]
 pub enum Verb {
     /// Everybody with their rules
