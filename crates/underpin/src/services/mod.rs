@@ -18,7 +18,20 @@ pub use running::{Running, Sockets, Start};
 use kit::{Listener, Service};
 
 /// Every service. A new one is added here and to this crate's dependencies.
-pub const ALL: &[Service] = &[rpc::SERVICE, lab::SERVICE, coordinator::SERVICE, outbox::SERVICE];
+pub const ALL: &[Service] = &[
+    rpc::SERVICE,
+    lab::SERVICE,
+    coordinator::SERVICE,
+    outbox::SERVICE,
+    schemas::SERVICE,
+    topics::SERVICE,
+    kafka::SERVICE,
+    rocketmq::SERVICE,
+    files::SERVICE,
+    fs::SERVICE,
+    jobs::SERVICE,
+    sql::SERVICE,
+];
 
 /// The listeners that services declare, each once.
 pub fn listeners() -> Vec<Listener> {

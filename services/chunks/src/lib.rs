@@ -1,0 +1,1 @@
+//! The chunk store: immutable chunks in volume files on several nodes.

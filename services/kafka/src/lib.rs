@@ -1,0 +1,6 @@
+//! Kafka's protocol on topics.
+
+use kit::Service;
+
+/// What this service adds to the binary.
+pub const SERVICE: Service = Service { name: "kafka", ..Service::EMPTY };

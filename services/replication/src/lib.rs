@@ -1,0 +1,1 @@
+//! MySQL replication in both directions.

@@ -1,0 +1,1 @@
+//! The parser, planner and executor of SQL.

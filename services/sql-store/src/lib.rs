@@ -1,0 +1,1 @@
+//! The transactions of SQL: snapshots, row locks and the change feed.

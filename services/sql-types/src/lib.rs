@@ -1,0 +1,1 @@
+//! MySQL's values, types, collations and functions.
