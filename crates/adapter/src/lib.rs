@@ -7,10 +7,12 @@
 //! | file | what it is about |
 //! | --- | --- |
 //! | `buckets` | the numbers of buckets, and the creation of system buckets by their first write |
+//! | `logs` | the creation of logs, appends and reads |
 //! | `reads` | keys, ranges, watches and the cluster's time |
 //! | `writes` | commits, compare-and-set and counters |
 
 mod buckets;
+mod logs;
 mod reads;
 mod writes;
 
@@ -144,6 +146,10 @@ impl Backend for Link {
 
     fn time(&self, timeout: Duration) -> Later<Result<Duration, Error>> {
         self.later(|link| reads::time(link, timeout))
+    }
+
+    fn logs(&self) -> &dyn handle::db::log::LogBackend {
+        self
     }
 }
 

@@ -18,6 +18,7 @@ pub const PURE: &[&str] = &[
     "node",
     "gateway",
     "sim",
+    "partition",
     "handle",
     "adapter",
 ];

@@ -72,6 +72,9 @@ pub trait Backend: Send + Sync + 'static {
 
     /// The cluster's time since the Unix epoch.
     fn time(&self, timeout: Duration) -> Later<Result<Duration, Error>>;
+
+    /// The requests about logs.
+    fn logs(&self) -> &dyn super::log::LogBackend;
 }
 
 /// What happens to a key.

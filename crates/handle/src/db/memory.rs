@@ -1,5 +1,7 @@
 //! A [`Backend`] without a cluster, for the unit tests of services.
 
+use super::log::LogBackend;
+use super::memory_logs::MemoryLogs;
 use super::{
     Backend, Bucket, Change, Changes, Commit, Error, Page, Position, Version, Versioned, Write,
 };
@@ -12,9 +14,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 /// The cluster's time when the world's clock shows zero.
-const EPOCH: Duration = Duration::from_secs(1_800_000_000);
+pub(super) const EPOCH: Duration = Duration::from_secs(1_800_000_000);
 /// How often a watch looks for changes.
-const POLL: Duration = Duration::from_millis(5);
+pub(super) const POLL: Duration = Duration::from_millis(5);
 /// The number of its only shard.
 const SHARD: u64 = 0;
 
@@ -24,6 +26,7 @@ const SHARD: u64 = 0;
 pub struct Memory {
     world: Arc<dyn World>,
     store: Arc<Mutex<Store>>,
+    logs: MemoryLogs,
 }
 
 #[derive(Default)]
@@ -38,7 +41,7 @@ struct Store {
 impl Memory {
     /// An empty store that takes its time from `world`.
     pub fn new(world: Arc<dyn World>) -> Memory {
-        Memory { world, store: Arc::default() }
+        Memory { logs: MemoryLogs::new(Arc::clone(&world)), world, store: Arc::default() }
     }
 
     fn request<T>(
@@ -194,5 +197,9 @@ impl Backend for Memory {
 
     fn time(&self, _: Duration) -> Later<Result<Duration, Error>> {
         self.request(|store| Ok(EPOCH + store.now))
+    }
+
+    fn logs(&self) -> &dyn LogBackend {
+        &self.logs
     }
 }

@@ -34,7 +34,9 @@
 //! The database checks no permissions. A service asks the kit before it acts for a user.
 
 mod backend;
+pub mod log;
 mod memory;
+mod memory_logs;
 mod transaction;
 mod watch;
 
