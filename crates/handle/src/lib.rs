@@ -46,6 +46,7 @@ mod cluster;
 mod command;
 pub mod db;
 pub mod error;
+pub mod peers;
 mod pool;
 mod range;
 pub mod steps;

@@ -36,18 +36,27 @@ impl<T: Send + 'static> Task<T> {
     }
 }
 
+impl<T> Task<T> {
+    /// Waits for its end. There is no result if it panicked or was aborted.
+    pub(crate) async fn finished(&mut self) -> Option<T> {
+        std::future::poll_fn(|context| self.poll_finished(context)).await
+    }
+
+    fn poll_finished(&self, context: &Context<'_>) -> Poll<Option<T>> {
+        let mut state = locked(&self.0);
+        if state.over {
+            return Poll::Ready(state.result.take());
+        }
+        state.waiting = Some(context.waker().clone());
+        Poll::Pending
+    }
+}
+
 impl<T> Future for Task<T> {
     type Output = T;
 
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<T> {
-        let mut state = locked(&self.0);
-        if state.over {
-            return Poll::Ready(
-                state.result.take().expect("the task panicked, or its runtime ended"),
-            );
-        }
-        state.waiting = Some(context.waker().clone());
-        Poll::Pending
+        self.poll_finished(context).map(|it| it.expect("the task panicked, or its runtime ended"))
     }
 }
 

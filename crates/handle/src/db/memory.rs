@@ -44,6 +44,12 @@ impl Memory {
         Memory { logs: MemoryLogs::new(Arc::clone(&world)), world, store: Arc::default() }
     }
 
+    /// The same store for another node, whose requests wait in `world`. The clocks must agree.
+    #[must_use]
+    pub fn on(&self, world: Arc<dyn World>) -> Memory {
+        Memory { world, ..self.clone() }
+    }
+
     fn request<T>(
         &self,
         work: impl FnOnce(&mut Store) -> Result<T, Error> + Send + 'static,

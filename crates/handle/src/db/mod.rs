@@ -34,6 +34,7 @@
 //! The database checks no permissions. A service asks the kit before it acts for a user.
 
 mod backend;
+pub mod election;
 pub mod log;
 mod memory;
 mod memory_logs;
