@@ -7,6 +7,7 @@
 
 use crate::driver::Answered;
 use crate::metrics::Metrics;
+use crate::service_calls::Detached;
 use api::trace::{Context, Span};
 use api::{Call, Consistency, Reply, Status};
 use base::{Bytes, ConnId, Failure, NodeId, NotDone};
@@ -40,6 +41,10 @@ pub(crate) enum Command {
     Status(oneshot::Sender<Status>),
     /// The users have changed.
     ReviewRights,
+    /// Services want a connection to a peer.
+    DialCalls { peer: NodeId, reply: oneshot::Sender<Result<Detached, String>> },
+    /// Services take the connections that peers make for calls.
+    AcceptCalls(mpsc::UnboundedSender<Detached>),
     /// Leave, in order.
     Stop,
     /// Leave, as if the power went.

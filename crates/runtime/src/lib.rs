@@ -28,6 +28,7 @@
 //! | heartbeats that continue while a long script runs | `driver/links/pulse.rs` |
 //! | how HTTP requests reach a gateway | `driver/talks.rs` |
 //! | the handle inside a node's process | `inside.rs` |
+//! | calls between the services of different nodes | `service_calls/mod.rs` |
 //! | supported file systems | `filesystem.rs` |
 
 pub mod clock;
@@ -42,6 +43,7 @@ mod options;
 mod peer_tls;
 mod queue;
 mod server;
+mod service_calls;
 mod socket;
 pub mod usage;
 
@@ -52,5 +54,6 @@ pub use open::{DiskOptions, Opened, format};
 pub use options::{Bind, Limits, ServerOptions};
 pub use peer_tls::{PeerKeys, PeerTls};
 pub use server::{Exit, GatewaySetup, Server, StartError, start, start_opened};
+pub use service_calls::ServiceCalls;
 pub use socket::prepare_socket;
 pub use wire::peer::{LinkKind, Secret};

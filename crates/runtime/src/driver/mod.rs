@@ -58,6 +58,7 @@ use base::{Bytes, ClusterId, ConnId, Incarnation, Mono, NodeId, ShardId, Term, T
 use calls::Calls;
 use conns::Conn;
 use links::{Computing, Incoming, Link, Pulse};
+pub(crate) use links::{decrypt, push};
 use node::{Effect, Input, Node, Room};
 use pace::{Pace, Share, some};
 use seldom::Seldom;
@@ -145,6 +146,7 @@ pub(crate) struct Shared {
     link_status: Arc<Mutex<Vec<LinkStatus>>>,
     computing: Computing,
     pulse: Pulse,
+    handover: links::Handover,
 }
 
 /// Inputs that wait for the next turn, by where they come from.
@@ -241,6 +243,7 @@ async fn drive(setup: Setup) -> Exit {
         link_status: links,
         computing: Computing::default(),
         pulse: Pulse::default(),
+        handover: links::Handover::default(),
     });
     shared.time_scripts();
     for (gateway, listener) in clients.into_iter().enumerate() {
@@ -485,6 +488,10 @@ impl Shared {
                 self.core.borrow_mut().node.note_span(span);
                 self.wake.notify_one();
             }
+            Command::DialCalls { peer, reply } => {
+                tokio::task::spawn_local(links::dial_for_calls(Rc::clone(self), peer, reply));
+            }
+            Command::AcceptCalls(acceptor) => self.handover.accept_with(acceptor),
             Command::ReviewRights => self.review_rights(self.now()),
             Command::Status(reply) => {
                 // Nobody waiting any more is fine.

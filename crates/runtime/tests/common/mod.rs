@@ -145,6 +145,7 @@ pub struct Trio {
     pub servers: BTreeMap<NodeId, Server>,
     pub members: BTreeMap<NodeId, String>,
     pub limits: Limits,
+    tls: Option<underpin_runtime::PeerTls>,
 }
 
 impl Trio {
@@ -153,6 +154,14 @@ impl Trio {
     }
 
     pub fn start_with(name: &str, limits: Limits) -> Trio {
+        Trio::start_with_tls(name, limits, None)
+    }
+
+    pub fn start_with_tls(
+        name: &str,
+        limits: Limits,
+        tls: Option<underpin_runtime::PeerTls>,
+    ) -> Trio {
         let root = std::env::temp_dir().join(format!("underpin-{name}-{}", std::process::id()));
         let _ = std::fs::remove_dir_all(&root);
         let listeners: BTreeMap<NodeId, TcpListener> =
@@ -161,7 +170,7 @@ impl Trio {
             .iter()
             .map(|(id, listener)| (*id, listener.local_addr().unwrap().to_string()))
             .collect();
-        let mut trio = Trio { root, servers: BTreeMap::new(), members, limits };
+        let mut trio = Trio { root, servers: BTreeMap::new(), members, limits, tls };
         for (id, listener) in listeners {
             format(&trio.directory(id), &trio.identity(id), &trio.disk()).unwrap();
             trio.run(id, Bind::Listener(listener), trio.secret());
@@ -216,7 +225,7 @@ impl Trio {
             peers: BTreeMap::new(),
             client_address: String::new(),
             secret,
-            tls: None,
+            tls: self.tls.clone(),
             clock: Default::default(),
             node: node::Options::default(),
             limits: self.limits.clone(),

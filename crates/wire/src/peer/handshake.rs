@@ -88,6 +88,8 @@ pub enum LinkKind {
     Normal,
     /// Snapshots.
     Bulk,
+    /// Calls between services. After the handshake it has frames of its own.
+    Calls,
 }
 
 impl fmt::Display for LinkKind {
@@ -95,6 +97,7 @@ impl fmt::Display for LinkKind {
         f.write_str(match self {
             LinkKind::Normal => "normal",
             LinkKind::Bulk => "bulk",
+            LinkKind::Calls => "calls",
         })
     }
 }
@@ -129,6 +132,7 @@ impl Hello {
         out.u8(match self.link {
             LinkKind::Normal => 0,
             LinkKind::Bulk => 1,
+            LinkKind::Calls => 2,
         });
         out.raw(&self.nonce);
         out.finish()
@@ -153,6 +157,7 @@ impl Hello {
             link: match reader.u8()? {
                 0 => LinkKind::Normal,
                 1 => LinkKind::Bulk,
+                2 => LinkKind::Calls,
                 seen => return Err(DecodeError::unknown("link kind", seen)),
             },
             nonce: *reader.raw(32)?.first_chunk().expect("32 bytes were read"),

@@ -78,6 +78,9 @@ impl Shared {
                 return;
             }
         };
+        if peer.link == LinkKind::Calls {
+            return self.handover.accepted(peer, line, input);
+        }
         let key = (peer.node, peer.link);
         let core = &mut *self.core.borrow_mut();
         let task = tokio::task::spawn_local(Rc::clone(&self).listen_to(peer, line, input, number));
@@ -199,7 +202,7 @@ impl Shared {
                     let queue = match peer.link {
                         _ if node::is_heartbeat(&frame.body) => &mut inputs.heartbeats,
                         LinkKind::Normal => &mut inputs.normal,
-                        LinkKind::Bulk => &mut inputs.bulk,
+                        LinkKind::Bulk | LinkKind::Calls => &mut inputs.bulk,
                     };
                     queue.push_back((peer.node, frame.body));
                 }

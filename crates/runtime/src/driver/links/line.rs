@@ -93,6 +93,15 @@ impl Line {
         }
     }
 
+    /// The socket and the state of TLS, for use on another thread.
+    pub fn into_parts(self) -> io::Result<(std::net::TcpStream, Option<Connection>)> {
+        let Line { reader, writer } = self;
+        drop(reader.tls);
+        let tls = writer.tls.map(|tls| Rc::into_inner(tls).expect("only the halves share it"));
+        let stream = reader.half.reunite(writer.half).map_err(io::Error::other)?;
+        Ok((stream.into_std()?, tls.map(RefCell::into_inner)))
+    }
+
     /// Ends it once the other side has heard the last word: a socket that is closed with bytes unread is
     /// reset, and what was said may be lost.
     pub async fn leave(mut self) {
@@ -239,7 +248,11 @@ async fn shake(
 }
 
 /// What came by TLS, in clear.
-fn decrypt(tls: &mut Connection, mut came: &[u8], clear: &mut BytesMut) -> io::Result<()> {
+pub(crate) fn decrypt(
+    tls: &mut Connection,
+    mut came: &[u8],
+    clear: &mut BytesMut,
+) -> io::Result<()> {
     while !came.is_empty() {
         if tls.read_tls(&mut came)? == 0 {
             break; // The other side has said that it is done.
@@ -256,7 +269,7 @@ fn decrypt(tls: &mut Connection, mut came: &[u8], clear: &mut BytesMut) -> io::R
 }
 
 /// Gives the socket what TLS wants to send; whether it took all.
-fn push(stream: &TcpStream, tls: &mut Connection) -> io::Result<bool> {
+pub(crate) fn push(stream: &TcpStream, tls: &mut Connection) -> io::Result<bool> {
     while tls.wants_write() {
         match tls.write_tls(&mut Socket(stream)) {
             Ok(_) => {}

@@ -8,14 +8,17 @@
 //! A message for a link that is down, or whose queue is full, is dropped: the protocols above send
 //! again, and a message that waits for minutes helps nobody.
 
+mod handover;
 mod incoming;
 mod line;
 mod pulse;
 mod shake;
 mod trouble;
 
+pub(super) use handover::{Handover, dial_for_calls};
 pub(super) use incoming::{Incoming, accept};
 pub(super) use line::Computing;
+pub(crate) use line::{decrypt, push};
 pub(super) use pulse::Pulse;
 
 use super::{Core, Inputs, Shared};
@@ -72,6 +75,29 @@ pub(super) struct Link {
 }
 
 impl Link {
+    fn new(
+        peer: NodeId,
+        kind: LinkKind,
+        incarnation: Incarnation,
+        address: String,
+        bytes_max: usize,
+    ) -> Link {
+        Link {
+            peer,
+            kind,
+            incarnation: Cell::new(incarnation),
+            address,
+            queue: RefCell::new(SendQueue::new(bytes_max)),
+            writer: RefCell::default(),
+            blocked: Cell::new(false),
+            backlog: Cell::new(0),
+            overflowed: Cell::new(false),
+            waker: RefCell::default(),
+            trouble: RefCell::new("not connected yet".into()),
+            task: RefCell::default(),
+        }
+    }
+
     fn wake(&self) {
         if let Some(waker) = self.waker.borrow_mut().take() {
             waker.wake();
@@ -116,11 +142,11 @@ impl Shared {
                 self.down(core, &link);
             }
         }
-        core.incoming.retain(|(peer, _), incoming| {
-            wanted
-                .get(peer)
-                .is_some_and(|(incarnation, _)| same_life(*incarnation, incoming.incarnation))
-        });
+        let is_member = |peer: NodeId, theirs: Incarnation| {
+            wanted.get(&peer).is_some_and(|(incarnation, _)| same_life(*incarnation, theirs))
+        };
+        core.incoming.retain(|(peer, _), incoming| is_member(*peer, incoming.incarnation));
+        self.handover.retain(is_member);
         for (peer, (incarnation, address)) in wanted {
             for kind in [LinkKind::Normal, LinkKind::Bulk] {
                 core.links
@@ -141,22 +167,9 @@ impl Shared {
     ) -> Rc<Link> {
         let bytes_max = match kind {
             LinkKind::Normal => self.world.limits.link_bytes,
-            LinkKind::Bulk => self.world.limits.link_bulk_bytes,
+            LinkKind::Bulk | LinkKind::Calls => self.world.limits.link_bulk_bytes,
         };
-        let link = Rc::new(Link {
-            peer,
-            kind,
-            incarnation: Cell::new(incarnation),
-            address,
-            queue: RefCell::new(SendQueue::new(bytes_max)),
-            writer: RefCell::default(),
-            blocked: Cell::new(false),
-            backlog: Cell::new(0),
-            overflowed: Cell::new(false),
-            waker: RefCell::default(),
-            trouble: RefCell::new("not connected yet".into()),
-            task: RefCell::default(),
-        });
+        let link = Rc::new(Link::new(peer, kind, incarnation, address, bytes_max));
         let task = tokio::task::spawn_local(Rc::clone(self).keep_up(Rc::clone(&link)));
         *link.task.borrow_mut() = Some(task);
         link
