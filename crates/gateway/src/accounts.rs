@@ -3,7 +3,9 @@
 use crate::audit::Entry;
 use crate::guard::{Guard, Policy};
 use base::{Bytes, ConnId, Wall};
-use state::users::DEFAULT;
+use state::users::{DEFAULT, User};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use wire::visitor::Strangers;
 
 /// The users of a node, for code that is not a gateway.
@@ -11,6 +13,8 @@ use wire::visitor::Strangers;
 pub struct Accounts {
     guard: Guard,
     policy: Policy,
+    /// The user of each access key, by its ID.
+    key_owners: BTreeMap<String, Arc<User>>,
 }
 
 /// What a client presents.
@@ -55,7 +59,11 @@ pub struct Audited<'a> {
 impl Accounts {
     /// `password` is the one that the configuration gives the user `default`.
     pub fn new(policy: Policy, password: Option<Bytes>) -> Accounts {
-        Accounts { guard: Guard::new(policy.clone(), password), policy }
+        Accounts {
+            guard: Guard::new(policy.clone(), password),
+            policy,
+            key_owners: BTreeMap::new(),
+        }
     }
 
     /// Checks a login. `attempt` names it until it is [forgotten](Accounts::forget), and must not be
@@ -67,8 +75,7 @@ impl Accounts {
         proof: &Proof,
         strangers: Strangers,
     ) -> Login {
-        let guard = &mut self.guard;
-        guard.look_up();
+        let guard = self.current();
         let accepted = match proof {
             _ if !guard.knows() => return Login::Pending,
             Proof::None => user == DEFAULT && guard.is_open(user, strangers),
@@ -88,8 +95,34 @@ impl Accounts {
 
     /// Whether a user has a permission of the form `SERVICE:ACTION:RESOURCE`.
     pub fn may(&mut self, user: &[u8], permission: &str) -> bool {
-        self.guard.look_up();
-        self.guard.user(user).is_some_and(|user| user.on && user.may_in_service(permission))
+        self.current().user(user).is_some_and(|user| user.on && user.may_in_service(permission))
+    }
+
+    /// Whether the users have been read since the node started.
+    pub fn knows_users(&mut self) -> bool {
+        self.current().knows()
+    }
+
+    /// A user by its name.
+    pub fn user(&mut self, name: &[u8]) -> Option<Arc<User>> {
+        self.current().user(name).cloned()
+    }
+
+    /// All users.
+    pub fn users(&mut self) -> Vec<Arc<User>> {
+        self.current().users().cloned().collect()
+    }
+
+    /// Whether a client is taken for this user without any proof.
+    pub fn is_open(&mut self, name: &[u8], strangers: Strangers) -> bool {
+        self.current().is_open(name, strangers)
+    }
+
+    /// The user and the secret of an access key.
+    pub fn access_key(&mut self, id: &str) -> Option<(Bytes, String)> {
+        self.current();
+        let owner = self.key_owners.get(id)?;
+        Some((owner.name.clone(), owner.access_keys.get(id)?.clone()))
     }
 
     /// Writes a line to the audit log, if there is one.
@@ -98,5 +131,16 @@ impl Accounts {
         let about = vec![resource.as_bytes()];
         Entry { at, user, client, door: service, command: action, bucket: None, about, allowed }
             .note(&self.policy);
+    }
+
+    fn current(&mut self) -> &Guard {
+        if self.guard.look_up() {
+            self.key_owners.clear();
+            for user in self.guard.users() {
+                let ids = user.access_keys.keys();
+                self.key_owners.extend(ids.map(|id| (id.clone(), Arc::clone(user))));
+            }
+        }
+        &self.guard
     }
 }

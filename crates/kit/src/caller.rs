@@ -15,6 +15,8 @@ pub struct Connection {
     pub certified_user: Option<Bytes>,
     /// Whether other machines can reach the listener. Users without a password are refused then.
     pub exposed: bool,
+    /// Whether it came to a listener with TLS.
+    pub tls: bool,
 }
 
 /// What a client presents to log in.
@@ -76,6 +78,8 @@ pub struct Caller {
 pub enum Denied {
     /// The login is missing or wrong.
     Login,
+    /// The proof was not accepted, and the user has a password that this protocol cannot check.
+    NoVerifier,
     /// The user lacks a permission.
     Permission {
         /// The user's name.
@@ -91,7 +95,7 @@ impl Denied {
     /// The HTTP status for it.
     pub fn status(&self) -> StatusCode {
         match self {
-            Denied::Login => StatusCode::UNAUTHORIZED,
+            Denied::Login | Denied::NoVerifier => StatusCode::UNAUTHORIZED,
             Denied::Permission { .. } => StatusCode::FORBIDDEN,
             Denied::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
         }
@@ -103,6 +107,10 @@ impl fmt::Display for Denied {
         match self {
             Denied::Login => f.write_str(
                 "the login is missing or wrong: give the name and password of a user of the cluster",
+            ),
+            Denied::NoVerifier => f.write_str(
+                "the password is wrong, or it was stored without the verifier that this protocol \
+                 needs: set it again with `underpin user set NAME --new-password-file FILE`",
             ),
             Denied::Permission { user, permission } => write!(
                 f,
@@ -123,7 +131,7 @@ impl IntoResponse for Denied {
         let body = (self.status(), format!("{self}\n"));
         match self {
             // Not Basic: a browser would prompt, and then send the password for other sites too.
-            Denied::Login => {
+            Denied::Login | Denied::NoVerifier => {
                 ([(header::WWW_AUTHENTICATE, "Bearer realm=\"underpin\"")], body).into_response()
             }
             Denied::Permission { .. } | Denied::Unavailable => body.into_response(),

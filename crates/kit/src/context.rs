@@ -3,11 +3,14 @@
 use crate::caller::{Caller, Connection, Credentials, Denied};
 use crate::metrics::Registry;
 use crate::service::{Action, Service};
+use crate::users::Users;
 use axum::http::{Extensions, HeaderMap};
 use handle::db::Database;
+use handle::peers::{Node, Peers, Transport};
 use handle::{Later, World};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// The node as the kit sees it. The binary implements it, and so does [`testing`](crate::testing).
@@ -18,6 +21,14 @@ pub trait Host: Send + Sync + 'static {
     fn services(&self) -> &'static [Service];
     /// The typed handle.
     fn database(&self) -> &Database;
+    /// What carries calls to other nodes.
+    fn transport(&self) -> Arc<dyn Transport>;
+    /// The parent of the services' directories. It may not exist yet.
+    fn directory(&self) -> &Path;
+    /// Whether the node belongs to `underpin dev`.
+    fn is_dev(&self) -> bool;
+    /// The users.
+    fn users(&self) -> &dyn Users;
     /// Where the services' metrics are registered.
     fn metrics(&self) -> &Registry;
     /// Finds out which user a client is.
@@ -63,6 +74,45 @@ impl Context {
     /// The cluster as a database, with time, tasks and randomness.
     pub fn database(&self) -> &Database {
         self.host.database()
+    }
+
+    /// All nodes of the cluster, ordered by number. It is cheap enough to call for each request.
+    pub async fn nodes(&self) -> Arc<[Node]> {
+        self.host.transport().nodes().await
+    }
+
+    /// This service on all nodes: register the handler for their calls, and call them.
+    pub fn peers(&self) -> Peers {
+        Peers::new(self.host.transport(), self.service)
+    }
+
+    /// This service's directory on the node's disk, which is created if it is missing. It is not
+    /// replicated and not part of backups.
+    pub fn directory(&self) -> std::io::Result<PathBuf> {
+        let path = self.directory_path();
+        if !path.is_dir() {
+            std::fs::create_dir_all(&path)?;
+            // Synced files inside are durable only if the entries that lead to them are.
+            for parent in path.ancestors().skip(1).take(2) {
+                std::fs::File::open(parent)?.sync_all()?;
+            }
+        }
+        Ok(path)
+    }
+
+    /// Where [`directory`](Context::directory) is or will be.
+    pub fn directory_path(&self) -> PathBuf {
+        self.host.directory().join(self.service)
+    }
+
+    /// Whether the node belongs to `underpin dev`.
+    pub fn is_dev(&self) -> bool {
+        self.host.is_dev()
+    }
+
+    /// The users: their verifiers and access keys, and changes of them.
+    pub fn users(&self) -> &dyn Users {
+        self.host.users()
     }
 
     /// The values of this service's settings.

@@ -12,9 +12,11 @@
 //! | `service` | the declaration: settings, listeners, permissions, page tab, commands |
 //! | `context` | what a running service can ask of its node |
 //! | `caller` | who is at the other end of a connection |
+//! | `users` | logins by a challenge or an access key, and changes of users |
+//! | `verifier` | the checks of SCRAM and of MySQL's two password methods |
 //! | [`metrics`] | counters, gauges and histograms for `/metrics` |
 //! | [`cli`] | commands of the `underpin` binary: errors, exit codes, tables, HTTP requests |
-//! | [`testing`] | a node in memory, for a service's own tests |
+//! | [`testing`] | nodes in memory, for a service's own tests |
 //!
 //! `docs/writing-a-service.md` walks through a complete example.
 
@@ -24,13 +26,18 @@ mod context;
 pub mod metrics;
 mod service;
 pub mod testing;
+mod users;
+mod verifier;
 
 pub use caller::{Caller, Connection, Credentials, Denied};
 pub use context::{Context, Host, Settings};
 pub use handle;
+pub use handle::peers::{Address, CallError, Node, Peers};
 pub use service::{
     Action, GRPC, Listener, Service, Setting, SettingKind, Started, Stream, StreamHandler, Tab,
 };
+pub use users::{AccessKey, User, UserChange, UserError, Users};
+pub use verifier::{SCRAM_ITERATIONS, Scram, Verifier, Verifiers};
 
 /// Marks a request that a service sends to an address that a client chose. Every node's HTTP and
 /// gRPC listeners refuse such requests, under whichever name or proxy they arrive.

@@ -37,6 +37,10 @@ pub struct Setup {
     pub listeners: BTreeMap<&'static str, Bind>,
     /// The listeners with TLS.
     pub tls: Option<tls::Setup>,
+    /// The addresses that clients are told instead of the bound ones.
+    pub advertised: services::Advertised,
+    /// Whether it belongs to `underpin dev`.
+    pub dev: bool,
     /// The values of each service's settings.
     pub services: BTreeMap<&'static str, kit::Settings>,
     /// Peer addresses that the cluster may not know.
@@ -100,6 +104,7 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
     let (value_bytes_max, connections_max) = (node.limits.value_bytes_max, limits.connections_max);
     let client_bytes_max = limits.client_bytes_max;
     let keepalive = Duration::from_secs(limits.keepalive_s);
+    let directory = setup.data.join("services");
     let options = ServerOptions {
         data: setup.data,
         clients: vec![setup.resp, setup.zookeeper],
@@ -123,7 +128,8 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
         required: setup.login_required,
         pass: Some(pass),
     };
-    let access = Access { policy: policy.clone(), password: password.clone(), pass };
+    let salt_key = users::salt_key(&setup.secret);
+    let access = Access { policy: policy.clone(), password: password.clone(), pass, salt_key };
     let web_options = web::Options {
         password: password.clone(),
         pass: Some(pass),
@@ -181,6 +187,9 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
         access,
         sockets,
         tls: setup.tls,
+        advertised: setup.advertised,
+        directory,
+        dev: setup.dev,
         settings: setup.services,
         web: web_options,
         connections_max: service_connections_max,

@@ -119,6 +119,8 @@ fn setup(config: &Config, clock: ClockTest) -> Result<Setup, Failed> {
         peer: Bind::Address(resolve(&config.peer)?),
         listeners: listeners.collect::<Result<_, Failed>>()?,
         tls: config.tls.as_ref().map(|tls| tls_setup(tls, config)).transpose()?,
+        advertised: config.advertised.clone(),
+        dev: false,
         services: config.services.clone(),
         peers: config.peers.iter().map(|(node, peer)| (*node, peer.to_string())).collect(),
         client_address: config.resp_advertised.as_ref().map(Address::to_string).unwrap_or_default(),

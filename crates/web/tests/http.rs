@@ -30,7 +30,8 @@ impl Web {
             let (listener, handler) =
                 (tokio::net::TcpListener::from_std(listener).unwrap(), serve::handler(site));
             while let Ok((stream, address)) = listener.accept().await {
-                let connection = kit::Connection { address, certified_user: None, exposed };
+                let connection =
+                    kit::Connection { address, certified_user: None, exposed, tls: false };
                 tokio::spawn(handler(Box::new(stream), connection));
             }
         });

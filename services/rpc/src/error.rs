@@ -118,7 +118,7 @@ impl Error {
 impl From<Denied> for Error {
     fn from(denied: Denied) -> Error {
         let code = match denied {
-            Denied::Login => Code::Unauthenticated,
+            Denied::Login | Denied::NoVerifier => Code::Unauthenticated,
             Denied::Permission { .. } => Code::PermissionDenied,
             Denied::Unavailable => Code::Unavailable,
         };

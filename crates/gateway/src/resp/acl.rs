@@ -33,7 +33,7 @@ pub(super) fn users(conn: &mut Conn, resp: &mut Resp, _: Time, _: &[Bytes], buff
 pub(super) fn list(conn: &mut Conn, resp: &mut Resp, _: Time, _: &[Bytes], buffer: &mut BytesMut) {
     let closed = resp.options.password.is_some();
     let lines = resp.all_users().into_iter().map(|user| {
-        let mut user = (*user).clone();
+        let mut user = user.without_secrets();
         user.open &= !(closed && user.name == state::users::DEFAULT);
         user.line()
     });
@@ -100,7 +100,7 @@ pub(super) fn getuser(
     out.set(flags.len());
     flags.iter().for_each(|flag| out.bulk(flag.as_bytes()));
     out.bulk(b"passwords");
-    write_list(&user.seals, &mut out);
+    write_list(&user.without_secrets().seals, &mut out);
     write_rules(&user.root, &mut out);
     out.bulk(b"selectors");
     out.array(user.selectors.len());

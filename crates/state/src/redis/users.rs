@@ -6,7 +6,7 @@
 use super::{Call, Said, Wrong};
 use crate::kv::Answer;
 use crate::row::Kind;
-use crate::users::{self, BUCKET, DEFAULT, KEY, Unfit, User, Users};
+use crate::users::{self, ACCESS_KEYS_LEVEL, BUCKET, DEFAULT, KEY, Unfit, User, Users};
 use base::Bytes;
 
 fn known(on: &mut Call) -> Users {
@@ -19,6 +19,8 @@ fn keep(on: &mut Call, users: &Users) {
 
 /// What is wrong with a rule, in Redis' words.
 pub fn unfit(word: &[u8], why: Unfit) -> Wrong {
+    let word = if word.starts_with(b"accesskey:") { b"accesskey" } else { word };
+    let word = if word.starts_with(b"!pbkdf2:") { users::split_verifiers(word).0 } else { word };
     let after = format!("': {}", why.text());
     Wrong::quoting("ERR Error in ACL SETUSER modifier '", word, &after)
 }
@@ -41,6 +43,13 @@ pub(super) fn set(on: &mut Call) -> Said {
             );
         }
         user.take(word).map_err(|why| unfit(word, why))?;
+    }
+    if !user.access_keys.is_empty() && on.turn.apply_level() < ACCESS_KEYS_LEVEL {
+        return Err("ERR access keys need a newer version on every node; finish the upgrade".into());
+    }
+    let is_taken = |id: &&String| users.values().any(|other| other.access_keys.contains_key(*id));
+    if let Some(id) = user.access_keys.keys().find(is_taken) {
+        return Err(Wrong::quoting("ERR another user has the access key '", id.as_bytes(), "'"));
     }
     users.insert(name, user);
     keep(on, &users);

@@ -18,18 +18,21 @@
 //! name is its number. `allbuckets` takes that back. Selectors in brackets have buckets of their own.
 //!
 //! **Services.** `%S~pattern` allows the actions whose `SERVICE:ACTION:RESOURCE` matches, and
-//! `resetservices` takes these rules back. Without such a rule only `+@all ~*` opens a service.
+//! `resetservices` takes these rules back; `%S!pattern` removes one of them. Without such a rule
+//! only `+@all ~*` opens a service.
 //!
 //! What a rule forbids is decided by [`User::may`] alone: on the command with its arguments, before it is
 //! carried out, whoever asks for it and by whatever way.
 
 mod category;
 mod check;
+mod credentials;
 mod keyless;
 mod rule;
 
 pub use category::Category;
 pub use check::{Denied, Reach};
+pub use credentials::{ACCESS_KEYS_LEVEL, split_verifiers};
 pub use rule::{Permission, Rules, Unfit};
 
 use crate::kv::{BUCKETS, Bucket};
@@ -62,6 +65,8 @@ pub struct User {
     pub open: bool,
     /// Sealed passwords, each of which will do.
     pub seals: Vec<Bytes>,
+    /// The secrets of its access keys, by ID.
+    pub access_keys: BTreeMap<String, String>,
     /// What it may do.
     pub root: Rules,
     /// What it may do besides.
@@ -104,6 +109,11 @@ impl User {
         rules.any(|rules| rules.allows_in_service(permission))
     }
 
+    /// The patterns of its `%S~` rules.
+    pub fn service_patterns(&self) -> impl Iterator<Item = &Bytes> {
+        std::iter::once(&self.root).chain(&self.selectors).flat_map(|rules| &rules.services)
+    }
+
     /// Whether it has `+@all ~*`, in all buckets.
     pub fn is_administrator(&self) -> bool {
         self.root.has_all_commands_and_keys()
@@ -124,6 +134,14 @@ impl User {
             _ if is("reset") => *self = User::new(&self.name),
             _ if is("clearselectors") => self.selectors.clear(),
             _ if is("skip-sanitize-payload") || is("sanitize-payload") => {}
+            _ if let Some(key) = word.strip_prefix(b"accesskey:") => self.add_access_key(key)?,
+            _ if let Some(id) = word.strip_prefix(b"noaccesskey:") => {
+                self.access_keys.retain(|known, _| known.as_bytes() != id);
+            }
+            [b'%', b'S' | b's', b'!', pattern @ ..] => {
+                let all = std::iter::once(&mut self.root).chain(&mut self.selectors);
+                all.for_each(|rules| rules.services.retain(|known| known != pattern));
+            }
             [b'#', seal @ ..] => {
                 self.open = false;
                 if !self.seals.iter().any(|known| known == seal) {
@@ -159,6 +177,9 @@ impl User {
         for seal in &self.seals {
             line.extend_from_slice(b" #");
             line.extend_from_slice(seal);
+        }
+        for (id, secret) in &self.access_keys {
+            line.extend_from_slice(format!(" accesskey:{id}:{secret}").as_bytes());
         }
         self.root.write(&mut line);
         for selector in &self.selectors {
@@ -258,6 +279,8 @@ mod tests {
             ("(%S~schemas:write:orders-*)", true),
             ("%S~schemas:read:*", false),
             ("%S~* resetservices", false),
+            ("%S~* (%S~*) %S!*", false),
+            ("%S~schemas:* %S~sql:* %S!sql:*", true),
             ("+@all -@admin ~*", false),
             ("+@read +@write ~*", false),
             ("+@all %RW~*", false),

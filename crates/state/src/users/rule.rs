@@ -45,6 +45,8 @@ pub enum Unfit {
     NoSuchPassword,
     /// There is no such command or category.
     Unknown,
+    /// The ID or the secret of an access key is malformed.
+    AccessKey,
 }
 
 impl Unfit {
@@ -62,6 +64,10 @@ impl Unfit {
             }
             Unfit::NoSuchPassword => {
                 "The password you are trying to remove from the user does not exist"
+            }
+            Unfit::AccessKey => {
+                "An access key is accesskey:ID:SECRET, with an ID of 3 to 128 letters, digits, \
+                 '-', '_' or '.', and a secret of 8 to 128 printable characters"
             }
             Unfit::Unknown => "Unknown command or category name in ACL",
         }

@@ -265,6 +265,10 @@ impl Loaded {
         let tls = self.tls(closed, &mut problems);
         let peer_tls = self.peer_tls(&mut problems);
         let resp_advertised = self.advertised(&mut problems);
+        let advertised = services::Advertised {
+            plain: self.advertised_in("listen", &mut problems),
+            tls: self.advertised_in("tls", &mut problems),
+        };
         self.check_ports(&mut problems);
         self.check_peers(&mut problems);
         if !problems.is_empty() {
@@ -275,6 +279,7 @@ impl Loaded {
             data: self.path("node.data").expect("checked above"),
             resp: self.address("listen.resp"),
             resp_advertised,
+            advertised,
             peer: self.address("listen.peer"),
             zookeeper: self.address("listen.zookeeper"),
             http: self.address("listen.http"),
@@ -473,11 +478,26 @@ impl Loaded {
 
     /// What others are told of `listen.resp`, if it is something to connect to.
     fn advertised(&self, problems: &mut Vec<Problem>) -> Option<Address> {
-        let name = "listen.resp_advertised";
-        let Some((Value::Address(address), _)) = self.values.get(name) else {
-            let listening = self.address("listen.resp");
-            return (!listening.is_unspecified()).then_some(listening);
+        self.told("listen.resp_advertised", problems).or_else(|| {
+            Some(self.address("listen.resp")).filter(|listening| !listening.is_unspecified())
+        })
+    }
+
+    /// The settings `SECTION.NAME_advertised` of the services' listeners, by name.
+    fn advertised_in(
+        &self,
+        section: &str,
+        problems: &mut Vec<Problem>,
+    ) -> BTreeMap<&'static str, Address> {
+        let told = |listener: kit::Listener| {
+            let name = format!("{section}.{}_advertised", listener.name);
+            Some((listener.name, self.told(&name, problems)?))
         };
+        services::listeners().into_iter().filter_map(told).collect()
+    }
+
+    fn told(&self, name: &str, problems: &mut Vec<Problem>) -> Option<Address> {
+        let Some((Value::Address(address), _)) = self.values.get(name) else { return None };
         if address.is_unspecified() || address.port == 0 {
             problems.push(
                 self.about(
@@ -494,7 +514,7 @@ impl Loaded {
     /// Two sockets can't listen on one port.
     fn check_ports(&self, problems: &mut Vec<Problem>) {
         let listens = self.settings().filter(|(setting, value)| {
-            matches!(value, Some((Value::Address(_), _))) && setting.key != "resp_advertised"
+            matches!(value, Some((Value::Address(_), _))) && !setting.key.ends_with("_advertised")
         });
         let names: Vec<&str> = listens.map(|(setting, _)| setting.full_name).collect();
         for (at, name) in names.iter().enumerate() {

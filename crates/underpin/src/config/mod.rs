@@ -62,6 +62,8 @@ pub struct Config {
     pub http: Address,
     /// The services' listeners without TLS, by name.
     pub listeners: BTreeMap<&'static str, Address>,
+    /// The addresses that clients are told instead of those of the listeners.
+    pub advertised: crate::services::Advertised,
     /// The values of each service's settings.
     pub services: BTreeMap<&'static str, kit::Settings>,
     /// The cluster.

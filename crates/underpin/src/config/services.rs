@@ -6,7 +6,8 @@ use crate::services::{ALL, listeners};
 use kit::{SettingKind, Settings};
 use std::collections::BTreeMap;
 
-/// `listen.NAME` and `tls.NAME` of each listener, and then each service's own section.
+/// `listen.NAME` and `tls.NAME` of each listener with their advertised addresses, and then
+/// each service's own section.
 pub fn settings() -> Vec<Setting> {
     let mut settings = Vec::new();
     for listener in listeners() {
@@ -17,6 +18,12 @@ pub fn settings() -> Vec<Setting> {
         for (section, about) in [("listen", plain), ("tls", format!("{protocol} with TLS."))] {
             let about = vec![&*about.leak(), "The port stays closed if this is not set."].leak();
             settings.push(row(section, listener.name, Kind::Address, "", about));
+            let about = &[
+                "The address that the cluster gives to clients of this listener. By default it is",
+                "the listener's own; for 0.0.0.0, the host is that of the node's peer address.",
+            ];
+            let key = format!("{}_advertised", listener.name).leak();
+            settings.push(row(section, key, Kind::Address, "", about));
         }
     }
     for service in ALL {

@@ -126,6 +126,8 @@ impl Cluster {
             peer,
             listeners,
             tls: None,
+            advertised: crate::services::Advertised::default(),
+            dev: true,
             services: crate::config::services::dev_values(),
             peers: peers.collect(),
             client_address: self.members[&id].resp.to_string(),

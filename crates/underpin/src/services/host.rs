@@ -1,15 +1,19 @@
 //! The node as services see it.
 
+use super::nodes::{Listeners, Nodes};
+use super::users::NodeUsers;
 use api::{Call, Consistency, Reply};
 use base::{Bytes, ConnId, Failure, Wall};
 use gateway::accounts::{Accounts, Audited, Login, Proof};
 use gateway::guard::Policy;
 use handle::db::Database;
+use handle::peers::Transport;
 use handle::{Later, World};
 use kit::metrics::Registry;
 use kit::{Action, Caller, Connection, Credentials, Denied, Service};
 use state::users::DEFAULT;
 use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -18,9 +22,9 @@ use wire::visitor::{Pass, Strangers, Visitor};
 /// The place of the Redis gateway among a node's gateways.
 const REDIS_GATEWAY: usize = 0;
 /// How long a login waits for the users to be read and for its password to be hashed.
-const LOGIN_MAX: Duration = Duration::from_secs(10);
+pub(super) const LOGIN_MAX: Duration = Duration::from_secs(10);
 /// How often it looks whether that has happened.
-const LOGIN_POLL: Duration = Duration::from_millis(5);
+pub(super) const LOGIN_POLL: Duration = Duration::from_millis(5);
 /// How long the node may take to report its status.
 const STATUS_MAX: Duration = Duration::from_secs(5);
 
@@ -33,6 +37,8 @@ pub struct Access {
     pub password: Option<Bytes>,
     /// What shows the gateways that an introduction comes from this process.
     pub pass: Pass,
+    /// A key that all nodes share, from which unknown users get their SCRAM salts.
+    pub salt_key: ring::hmac::Key,
 }
 
 /// One node's side of the kit.
@@ -42,6 +48,10 @@ pub struct NodeHost {
     metrics: Registry,
     accounts: SharedAccounts,
     access: Access,
+    users: NodeUsers,
+    nodes: Nodes,
+    directory: PathBuf,
+    dev: bool,
     listeners: Vec<SocketAddr>,
     /// Numbers logins downwards from the top, far from the gateways' connections.
     next_attempt: AtomicU64,
@@ -49,16 +59,29 @@ pub struct NodeHost {
 
 impl NodeHost {
     /// Call it inside the runtime that is to run the services' tasks.
-    pub fn new(node: runtime::Cluster, access: Access, listeners: Vec<SocketAddr>) -> NodeHost {
+    pub fn new(
+        server: &runtime::Server,
+        access: Access,
+        listeners: &Listeners,
+        directory: PathBuf,
+        dev: bool,
+    ) -> NodeHost {
+        let node = server.cluster();
         let world = node.world(REDIS_GATEWAY, Bytes::new());
         let accounts = Accounts::new(access.policy.clone(), access.password.clone());
+        let accounts = SharedAccounts(Arc::new(Mutex::new(accounts)));
+        let bound = listeners.plain.values().chain(listeners.tls.values()).copied();
         NodeHost {
             database: adapter::database(world, Arc::new(LocalNode(node.clone()))),
+            users: NodeUsers::new(node.clone(), accounts.clone(), access.clone(), dev),
+            nodes: Nodes::start(node.clone(), listeners),
             node,
             metrics: Registry::default(),
-            accounts: SharedAccounts(Arc::new(Mutex::new(accounts))),
+            accounts,
             access,
-            listeners,
+            directory,
+            dev,
+            listeners: bound.chain([server.peer_address()]).collect(),
             next_attempt: AtomicU64::new(u64::MAX),
         }
     }
@@ -105,15 +128,29 @@ impl kit::Host for NodeHost {
         &self.database
     }
 
+    fn transport(&self) -> Arc<dyn Transport> {
+        Arc::new(self.nodes.clone())
+    }
+
+    fn directory(&self) -> &Path {
+        &self.directory
+    }
+
+    fn is_dev(&self) -> bool {
+        self.dev
+    }
+
+    fn users(&self) -> &dyn kit::Users {
+        &self.users
+    }
+
     fn metrics(&self) -> &Registry {
         &self.metrics
     }
 
     fn login(&self, connection: &Connection, with: Credentials) -> Later<Result<Caller, Denied>> {
         let (user, proof) = self.claim(connection, with);
-        // With a certificate, a client must not shed its rules by naming a user without a password.
-        let barred = connection.exposed || connection.certified_user.is_some();
-        let strangers = if barred { Strangers::Barred } else { Strangers::Usual };
+        let strangers = strangers(connection);
         let id = ConnId(self.next_attempt.fetch_sub(1, Ordering::Relaxed));
         let mut attempt = Attempt { accounts: self.accounts.clone(), id, waited: false };
         let caller = Caller { user, address: connection.address };
@@ -152,9 +189,7 @@ impl kit::Host for NodeHost {
     }
 
     fn redis(&self, caller: &Caller) -> Arc<dyn World> {
-        let user = Some(caller.user.clone());
-        let visitor = Visitor { user, strangers: Strangers::Barred, ..Visitor::at(caller.address) };
-        self.node.world(REDIS_GATEWAY, visitor.write(&self.access.pass).into())
+        redis_world(&self.node, &self.access, caller)
     }
 
     fn listeners(&self) -> &[SocketAddr] {
@@ -172,15 +207,33 @@ impl kit::Host for NodeHost {
     }
 }
 
+/// Whether users without a password are accepted on a connection.
+pub(super) fn strangers(connection: &Connection) -> Strangers {
+    // With a certificate, a client must not shed its rules by naming a user without a password.
+    let barred = connection.exposed || connection.certified_user.is_some();
+    if barred { Strangers::Barred } else { Strangers::Usual }
+}
+
+/// Connections to the Redis gateway that are logged in as the caller.
+pub(super) fn redis_world(
+    node: &runtime::Cluster,
+    access: &Access,
+    caller: &Caller,
+) -> Arc<dyn World> {
+    let user = Some(caller.user.clone());
+    let visitor = Visitor { user, strangers: Strangers::Barred, ..Visitor::at(caller.address) };
+    node.world(REDIS_GATEWAY, visitor.write(&access.pass).into())
+}
+
 #[derive(Clone)]
-struct SharedAccounts(Arc<Mutex<Accounts>>);
+pub(super) struct SharedAccounts(Arc<Mutex<Accounts>>);
 
 impl SharedAccounts {
-    fn locked(&self) -> MutexGuard<'_, Accounts> {
+    pub fn locked(&self) -> MutexGuard<'_, Accounts> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn audit(
+    pub fn audit(
         &self,
         caller: &Caller,
         service: &'static str,

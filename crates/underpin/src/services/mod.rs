@@ -3,16 +3,21 @@
 //! | file | what it is about |
 //! | --- | --- |
 //! | `host` | the node as services see it: database, logins, permissions |
+//! | `nodes` | the other nodes with their listeners, and calls to them |
+//! | `users` | verifiers, access keys and changes of users |
 //! | `running` | their runtime, and the listeners that it serves |
 //! | `commands` | their commands on the command line |
 //! | `remote` | how those commands reach a node's HTTP port |
 
 pub mod commands;
 mod host;
+mod nodes;
 mod remote;
 mod running;
+mod users;
 
 pub use host::Access;
+pub use nodes::Advertised;
 pub use running::{Running, Sockets, Start};
 
 use kit::{Listener, Service};

@@ -2,12 +2,14 @@
 
 use super::ALL;
 use super::host::{Access, NodeHost};
+use super::nodes::{Advertised, Listeners};
 use crate::report::{Exit, Failed};
 use crate::tls::{self, Behind, Door, Speaks};
 use axum::Router;
 use kit::{Connection, Context, GRPC, Host, Settings, StreamHandler};
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, TcpListener};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
@@ -31,6 +33,12 @@ pub struct Start<'a> {
     pub sockets: Sockets,
     /// The ports with TLS.
     pub tls: Option<tls::Setup>,
+    /// The addresses that clients are told instead of the bound ones.
+    pub advertised: Advertised,
+    /// The parent of the services' directories.
+    pub directory: PathBuf,
+    /// Whether this is `underpin dev`.
+    pub dev: bool,
     /// The values of the services' settings, by service.
     pub settings: BTreeMap<&'static str, Settings>,
     /// How HTTP is served.
@@ -67,14 +75,17 @@ impl Drop for Running {
 }
 
 fn serve(start: Start) -> Result<(), Failed> {
-    let Start { server, access, sockets, tls, mut settings, web, connections_max, keepalive_s } =
-        start;
-    let mut addresses = server.client_addresses().to_vec();
-    addresses.push(server.peer_address());
-    addresses.extend(sockets.values().filter_map(|socket| socket.local_addr().ok()));
-    addresses.extend(tls.iter().flat_map(|tls| tls.listeners.values()));
+    let Start { server, access, sockets, tls, advertised, directory, dev, .. } = start;
+    let Start { mut settings, web, connections_max, keepalive_s, .. } = start;
+    let gateways = ["resp", "zookeeper"].into_iter().zip(server.client_addresses().iter().copied());
+    let bound = sockets.iter().filter_map(|(name, it)| Some((*name, it.local_addr().ok()?)));
+    let listeners = Listeners {
+        plain: gateways.chain(bound).collect(),
+        tls: tls.as_ref().map(|tls| tls.listeners.clone()).unwrap_or_default(),
+        advertised,
+    };
     let pass = access.pass;
-    let host = Arc::new(NodeHost::new(server.cluster(), access, addresses));
+    let host = Arc::new(NodeHost::new(server, access, &listeners, directory, dev));
 
     let (mut http, mut grpc, mut handlers) = (Router::new(), Router::new(), BTreeMap::new());
     for service in ALL {
@@ -137,8 +148,8 @@ async fn accept(
             continue; // The client has already gone.
         }
         let address = SocketAddr::new(address.ip().to_canonical(), address.port());
-        let served =
-            handler(Box::new(stream), Connection { address, certified_user: None, exposed });
+        let connection = Connection { address, certified_user: None, exposed, tls: false };
+        let served = handler(Box::new(stream), connection);
         tokio::spawn(async move {
             served.await;
             drop(place);

@@ -69,7 +69,8 @@ impl Gate {
             Behind::Service(handler) => {
                 let exposed = !self.door.listen.ip().is_loopback();
                 let Visitor { address, user: certified_user, .. } = visitor;
-                handler(Box::new(outside), Connection { address, certified_user, exposed }).await;
+                let connection = Connection { address, certified_user, exposed, tls: true };
+                handler(Box::new(outside), connection).await;
                 return Ok(());
             }
         };

@@ -127,8 +127,7 @@ fn hash(book: &Book) {
                 book.finish(conn, Done::Proven(found), &password);
             }
             Task::Seal { words, seals } => {
-                let words = words.into_iter().map(|word| seal::word(word, &seals)).collect();
-                book.finish(conn, Done::Sealed(words), b"");
+                book.finish(conn, Done::Sealed(seal::rules(words, seals)), b"");
             }
         }
     }

@@ -1,13 +1,15 @@
 //! Users: what serves them in a node, and `underpin user`.
 
+mod access_keys;
 pub mod keeper;
-mod seal;
+pub mod seal;
 
 use crate::cli::Done;
 use crate::connect::Connect;
 use crate::report::{Exit, Failed, put, say};
 use client::{Client, Command, Value};
 use gateway::book::Book;
+use ring::hmac;
 use std::path::PathBuf;
 use std::sync::Arc;
 use wire::visitor::Pass;
@@ -20,6 +22,12 @@ pub fn book() -> Arc<Book> {
 /// A pass that nobody else has.
 pub fn pass() -> Pass {
     Pass(seal::random())
+}
+
+/// The key from which users without verifiers get their SCRAM salts.
+pub fn salt_key(cluster_secret: &str) -> hmac::Key {
+    let secret = hmac::Key::new(hmac::HMAC_SHA256, cluster_secret.as_bytes());
+    hmac::Key::new(hmac::HMAC_SHA256, hmac::sign(&secret, b"underpin scram salts 1").as_ref())
 }
 
 /// Manage users and their permissions, for all protocols
@@ -51,6 +59,8 @@ pub enum Verb {
     /// It is `NAME:SECRET`, where the secret is one more password of that user.
     /// `underpin user set NAME '<SECRET'` takes it back.
     Token(Show),
+    #[command(subcommand)]
+    Key(access_keys::Verb),
     /// Delete users; their connections end
     Delete(Delete),
 }
@@ -108,6 +118,7 @@ pub fn run(verb: &Verb) -> Done {
         }
         Verb::Show(args) => put(&line(&mut args.connect.client(0)?, &args.name)?),
         Verb::Token(args) => token(args),
+        Verb::Key(verb) => access_keys::run(verb),
         Verb::Set(args) => set(args),
         Verb::Delete(args) => {
             let mut client = args.connect.client(0)?;

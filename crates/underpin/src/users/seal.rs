@@ -1,14 +1,16 @@
 //! Passwords as they are kept: hashed with a salt, slowly.
 //!
 //! ```text
-//! pbkdf2:100000:SALT:HASH       both in base 64
+//! pbkdf2:100000:SALT:HASH:VERIFIERS       all in base 64
 //! ```
 //!
 //! What is hashed is the password's SHA-256 in hexadecimal, since that is all that Redis' `#hash` tells of
-//! one.
+//! one. The verifiers for SCRAM and MySQL need the password itself, so such a seal has none.
 
 use base::{Bytes, base64};
+use kit::Verifier;
 use ring::{digest, pbkdf2, rand};
+use state::users::split_verifiers;
 use std::num::NonZeroU32;
 
 const ALGORITHM: pbkdf2::Algorithm = pbkdf2::PBKDF2_HMAC_SHA256;
@@ -53,22 +55,56 @@ fn fits(seal: &[u8], digest: &[u8]) -> Option<bool> {
     Some(pbkdf2::verify(ALGORITHM, NonZeroU32::new(rounds)?, &salt, digest, &hash).is_ok())
 }
 
-/// A rule of ACL SETUSER with its password sealed, for a user who has these seals.
-pub fn word(word: Bytes, seals: &[Bytes]) -> Bytes {
-    let Some((&sign, rest)) = word.split_first() else { return word };
-    let (adds, digest) = match sign {
-        _ if matches!(sign, b'#' | b'!') && rest.starts_with(b"pbkdf2:") => return word,
-        b'>' | b'<' => (sign == b'>', digest(rest)),
-        b'#' | b'!' => (sign == b'#', rest.to_vec()),
-        _ => return word,
-    };
-    let known = if seals.is_empty() { None } else { find(seals, &digest) };
-    match (adds, known) {
-        (true, known) => [b"#", &known.unwrap_or_else(|| seal(&digest))[..]].concat().into(),
-        (false, Some(known)) => [b"!", &known[..]].concat().into(),
-        // No user has that one.
-        (false, None) => Bytes::from_static(b"!"),
+/// The verifiers for SCRAM and MySQL, if the seal has them.
+pub fn verifier(seal: &[u8]) -> Option<Verifier> {
+    Verifier::decode(str::from_utf8(split_verifiers(seal).1).ok()?)
+}
+
+/// The rules of ACL SETUSER with their passwords sealed, for a user who has these seals.
+pub fn rules(words: Vec<Bytes>, mut seals: Vec<Bytes>) -> Vec<Bytes> {
+    let newest = seals.iter().rev().find_map(|seal| verifier(seal));
+    let salt = newest.map_or_else(random, |it| it.salt());
+    let mut rules = Vec::new();
+    for word in words {
+        let Some((&sign @ (b'>' | b'<' | b'#' | b'!'), rest)) = word.split_first() else {
+            rules.push(word);
+            continue;
+        };
+        let is_sealed = matches!(sign, b'#' | b'!') && rest.starts_with(b"pbkdf2:");
+        let digest = if matches!(sign, b'>' | b'<') { digest(rest) } else { rest.to_vec() };
+        // ACL LIST shows a seal without its verifiers.
+        let same_hash = |seal: &&Bytes| split_verifiers(seal).0 == split_verifiers(rest).0;
+        let known = match is_sealed {
+            true => seals.iter().find(same_hash).cloned(),
+            false if seals.is_empty() => None,
+            false => find(&seals, &digest),
+        };
+        if matches!(sign, b'<' | b'!') {
+            // No user has the empty seal.
+            rules.push(rule(b'!', known.as_deref().unwrap_or(if is_sealed { rest } else { b"" })));
+            continue;
+        }
+        let mut wanted = match &known {
+            _ if is_sealed && (known.is_none() || verifier(rest).is_some()) => word.slice(1..),
+            Some(known) => known.clone(),
+            None => seal(&digest),
+        };
+        if sign == b'>' && verifier(&wanted).is_none_or(|it| it.salt() != salt) {
+            let verifiers = Verifier::new(rest, salt).encode();
+            wanted = [split_verifiers(&wanted).0, b":", verifiers.as_bytes()].concat().into();
+        }
+        if let Some(outdated) = known.filter(|known| *known != wanted) {
+            // An earlier rule may have removed it, and removing a missing seal is an error.
+            rules.extend([rule(b'#', &outdated), rule(b'!', &outdated)]);
+            seals.iter_mut().filter(|it| **it == outdated).for_each(|it| it.clone_from(&wanted));
+        }
+        rules.push(rule(b'#', &wanted));
     }
+    rules
+}
+
+fn rule(sign: u8, seal: &[u8]) -> Bytes {
+    [&[sign], seal].concat().into()
 }
 
 #[cfg(test)]
@@ -76,8 +112,31 @@ mod tests {
     use super::*;
 
     #[test]
+    fn setting_a_password_again_adds_its_verifiers() {
+        let set = |user: &mut state::users::User, words: &[&[u8]]| {
+            let words = words.iter().map(|word| Bytes::copy_from_slice(word)).collect();
+            rules(words, user.seals.clone()).iter().for_each(|rule| user.take(rule).unwrap());
+        };
+        for again in [&[&b">pw"[..]][..], &[b"resetpass", b">pw"]] {
+            let mut user = state::users::User::new(b"x");
+            set(&mut user, &[&rule(b'#', &digest(b"pw"))]);
+            let shown = user.seals[0].clone();
+            assert_eq!(verifier(&shown), None);
+            set(&mut user, again);
+            assert_eq!(user.without_secrets().seals, std::slice::from_ref(&shown));
+            set(&mut user, &[b"reset", &rule(b'#', &shown), b">other"]);
+            let salts: Vec<_> = user.seals.iter().map(|it| verifier(it).unwrap().salt()).collect();
+            assert_eq!(salts, [salts[0]; 2]);
+            set(&mut user, &[&rule(b'!', &shown), b"<other"]);
+            assert!(user.seals.is_empty());
+        }
+    }
+
+    #[test]
     fn a_sealed_password_is_found_again_and_can_be_taken_away() {
-        let word = |text: &str, seals: &[Bytes]| super::word(Bytes::from(text.to_owned()), seals);
+        let word = |text: &str, seals: &[Bytes]| {
+            rules(vec![text.to_owned().into()], seals.to_vec()).remove(0)
+        };
         let added = word(">pw", &[]);
         let seals = [added.slice(1..)];
         assert!(added.starts_with(b"#pbkdf2:"));

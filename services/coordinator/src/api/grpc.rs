@@ -234,6 +234,6 @@ fn code(error: &Error) -> u16 {
         Error::Ongoing(_) => 9,
         Error::NotFound(_) | Error::Conflict(_) => 10,
         Error::Unavailable(_) | Error::Denied(Denied::Unavailable) => 14,
-        Error::Denied(Denied::Login) => 16,
+        Error::Denied(Denied::Login | Denied::NoVerifier) => 16,
     }
 }

@@ -1,0 +1,62 @@
+//! Nodes in memory, for a service's own tests. Call these functions inside a tokio runtime.
+
+mod cluster;
+mod host;
+mod users;
+mod world;
+
+pub use cluster::Cluster;
+pub use users::TestUsers;
+
+use crate::{Connection, Context, Service, SettingKind, Settings};
+use handle::db::{Database, Memory};
+use handle::peers::{Network, Node};
+use host::TestHost;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+use world::TokioWorld;
+
+/// An empty database in memory, on tokio's clock, which a test may pause.
+pub fn database() -> Database {
+    let world = Arc::new(TokioWorld::new());
+    Database::new(world.clone(), Arc::new(Memory::new(world)))
+}
+
+/// The context of a service on `database`, with the settings of `underpin dev`. Every client is the
+/// user `default` and may do everything. Each such context is node 1 and knows no other node; for
+/// nodes that call each other, or for logins, use a [`Cluster`].
+pub fn context(service: &Service, database: Database) -> Context {
+    let node = Node { id: 1, alive: true, ..Node::default() };
+    let transport = Network::default().join(node, &database);
+    let host = TestHost::new(database, transport, TestUsers::default(), Arc::default());
+    Context::new(Arc::new(host), service, settings(service))
+}
+
+/// A service's settings as they are in `underpin dev`.
+pub fn settings(service: &Service) -> Settings {
+    let mut settings = Settings::default();
+    for setting in service.settings {
+        let (key, text) = (setting.key, setting.dev.unwrap_or(setting.default));
+        match setting.kind {
+            SettingKind::Number(..) | SettingKind::Bytes(..) => {
+                settings.numbers.insert(key, text.parse().expect("a default is a plain number"));
+            }
+            SettingKind::Choice(_) => drop(settings.choices.insert(key, text.to_owned())),
+            SettingKind::List(_) => {
+                let items = text.split(',').map(str::trim).filter(|item| !item.is_empty());
+                settings.lists.insert(key, items.map(str::to_owned).collect());
+            }
+        }
+    }
+    settings
+}
+
+/// A connection from this machine. Add it to a test's requests as an extension.
+pub fn connection() -> Connection {
+    let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
+    Connection { address, certified_user: None, exposed: false, tls: false }
+}
+
+fn locked<T>(shared: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+    shared.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+}

@@ -1,0 +1,117 @@
+//! The cluster's users, for services that check proofs themselves or manage accounts.
+
+use crate::{Caller, Connection, Denied, Verifiers};
+use base::Bytes;
+use handle::Later;
+use std::fmt;
+
+/// What [`Context::users`](crate::Context::users) returns.
+///
+/// A protocol with a challenge logs a client in with three steps: get the user's
+/// [`verifiers`](Users::verifiers) or [`access_key`](Users::access_key), check the client's proof,
+/// and report the result to [`finish_login`](Users::finish_login).
+pub trait Users: Send + Sync + 'static {
+    /// Whether a client on this connection must present credentials. If not,
+    /// [`Credentials::None`](crate::Credentials) logs it in.
+    fn login_required(&self, connection: &Connection) -> Later<Result<bool, Denied>>;
+
+    /// The verifiers of a user's passwords.
+    fn verifiers(&self, connection: &Connection, user: &[u8]) -> Later<Result<Verifiers, Denied>>;
+
+    /// The access key with this ID, if there is one. It needs no request, so call it each time.
+    /// In `underpin dev` without a password, `underpin` with `underpin-secret` is a key of `default`.
+    fn access_key(&self, id: &str) -> Later<Result<Option<AccessKey>, Denied>>;
+
+    /// Ends a login whose proof the service has checked. It fails unless the proof was `valid` and
+    /// the user is enabled, and then it tells the audit log.
+    fn finish_login(
+        &self,
+        connection: &Connection,
+        user: &[u8],
+        valid: bool,
+    ) -> Result<Caller, Denied>;
+
+    /// All users. This checks no permission: show others' entries only to administrators.
+    fn list(&self) -> Vec<User>;
+
+    /// Changes a user, or creates it, if the caller may run `ACL SETUSER`. This node knows the
+    /// change when the call returns, and the others a moment later.
+    fn change(&self, by: &Caller, user: &str, change: UserChange) -> Later<Result<(), UserError>>;
+
+    /// Deletes a user if the caller may run `ACL DELUSER`, and returns whether it existed.
+    fn delete(&self, by: &Caller, user: &str) -> Later<Result<bool, UserError>>;
+}
+
+/// The credentials of S3 and RocketMQ clients.
+#[derive(Clone, PartialEq, Eq)]
+pub struct AccessKey {
+    /// What the client sends.
+    pub id: String,
+    /// What the client signs with.
+    pub secret: String,
+    /// The user whose permissions apply.
+    pub user: Bytes,
+}
+
+/// A user, without its credentials.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct User {
+    /// Its name.
+    pub name: String,
+    /// Whether it may log in.
+    pub enabled: bool,
+    /// Whether it has `+@all ~*`, which allows everything in every service.
+    pub administrator: bool,
+    /// The patterns of its `%S~` rules, such as `sql:select:shop.*`.
+    pub grants: Vec<String>,
+}
+
+/// A change of a user. All of it takes effect at once, in the order of the fields.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct UserChange {
+    /// Enables or disables it. A new user is disabled.
+    pub enabled: Option<bool>,
+    /// Replaces all its passwords. An empty one means that it needs none.
+    pub password: Option<Bytes>,
+    /// Gives it `+@all ~*`, or takes away all its commands and keys.
+    pub administrator: Option<bool>,
+    /// Patterns of `%S~` rules to remove.
+    pub revoke: Vec<String>,
+    /// Patterns of `%S~` rules to add. They are globs over `SERVICE:ACTION:RESOURCE` without white
+    /// space, in which `\` escapes the next character.
+    pub grant: Vec<String>,
+}
+
+/// Why a user was not changed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum UserError {
+    /// The caller may not manage users.
+    Denied,
+    /// The change is invalid.
+    Refused(String),
+    /// The cluster did not answer. The change may have happened, and it is safe to repeat.
+    Unavailable(String),
+}
+
+impl fmt::Display for UserError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            UserError::Denied => f.write_str("only an administrator may manage users"),
+            UserError::Refused(why) | UserError::Unavailable(why) => f.write_str(why),
+        }
+    }
+}
+
+impl std::error::Error for UserError {}
+
+impl fmt::Debug for AccessKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("AccessKey").field("id", &self.id).finish_non_exhaustive()
+    }
+}
+
+impl fmt::Debug for UserChange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("UserChange(..)")
+    }
+}

@@ -1,0 +1,200 @@
+//! The nodes of the cluster as services see them, and the calls between services.
+//!
+//! Membership and liveness come from the node's status. The addresses of a node's listeners are
+//! stored nowhere: each node is asked for its own. Nothing runs until a service wants the list.
+
+use base::{Bytes, NodeId};
+use handle::Later;
+use handle::peers::{Address, CallError, Handler, Node, Transport};
+use runtime::ServiceCalls;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::future::ready;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+/// The name under which a node answers with its listeners.
+const LISTENERS: &str = "node-listeners";
+/// An older list is refreshed in the background.
+const FRESH: Duration = Duration::from_millis(500);
+/// An older list is refreshed before it is returned.
+const USABLE: Duration = Duration::from_secs(3);
+/// How long a refresh waits for the status, and for the other nodes.
+const ANSWER_MAX: Duration = Duration::from_secs(2);
+
+/// This node's listeners: where they are bound, and what the configuration advertises instead.
+#[derive(Clone, Debug, Default)]
+pub struct Listeners {
+    /// Those without TLS, by name.
+    pub plain: BTreeMap<&'static str, SocketAddr>,
+    /// Those with TLS.
+    pub tls: BTreeMap<&'static str, SocketAddr>,
+    /// The settings.
+    pub advertised: Advertised,
+}
+
+/// The settings `listen.NAME_advertised` and `tls.NAME_advertised`, by name.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Advertised {
+    /// For listeners without TLS.
+    pub plain: BTreeMap<&'static str, crate::config::Address>,
+    /// For listeners with TLS.
+    pub tls: BTreeMap<&'static str, crate::config::Address>,
+}
+
+/// The [`Transport`] of a real node.
+#[derive(Clone)]
+pub struct Nodes(Arc<Shared>);
+
+struct Shared {
+    node: runtime::Cluster,
+    calls: ServiceCalls,
+    list: Mutex<Option<(Arc<[Node]>, Instant)>>,
+    refreshing: Arc<tokio::sync::Mutex<()>>,
+}
+
+impl Nodes {
+    /// Call it inside the services' runtime.
+    pub fn start(node: runtime::Cluster, listeners: &Listeners) -> Nodes {
+        let calls = ServiceCalls::start(node.clone());
+        let description = listeners.encode();
+        calls.serve(LISTENERS, Arc::new(move |_, _| Box::pin(ready(description.clone()))));
+        Nodes(Arc::new(Shared { node, calls, list: Mutex::default(), refreshing: Arc::default() }))
+    }
+
+    fn cached(&self, age_max: Duration) -> Option<Arc<[Node]>> {
+        let list = self.0.list();
+        list.as_ref().filter(|(_, at)| at.elapsed() <= age_max).map(|(it, _)| Arc::clone(it))
+    }
+
+    async fn list(self) -> Arc<[Node]> {
+        if let Some(list) = self.cached(FRESH) {
+            return list;
+        }
+        if let Some(list) = self.cached(USABLE) {
+            if let Ok(turn) = Arc::clone(&self.0.refreshing).try_lock_owned() {
+                tokio::spawn(async move {
+                    self.refresh().await;
+                    drop(turn);
+                });
+            }
+            return list;
+        }
+        let _turn = self.0.refreshing.lock().await;
+        match self.cached(USABLE) {
+            Some(list) => list,
+            None => self.refresh().await,
+        }
+    }
+
+    async fn refresh(&self) -> Arc<[Node]> {
+        let previous = self.cached(Duration::MAX).unwrap_or_default();
+        // A node that is starting, stopping or very busy has no status to give.
+        let status = self.0.node.status(ANSWER_MAX).await;
+        let Some(mut members) = status.map(|it| it.nodes).filter(|it| !it.is_empty()) else {
+            let alone = || [Node { id: self.node(), alive: true, ..Node::default() }].into();
+            return if previous.is_empty() { alone() } else { previous };
+        };
+        members.sort_by_key(|member| member.node);
+        let ask = |member: &api::NodeStatus| {
+            let call = self.call(member.node.0, LISTENERS, Bytes::new(), ANSWER_MAX);
+            member.live.then(|| tokio::spawn(call))
+        };
+        let questions: Vec<_> = members.iter().map(ask).collect();
+        let mut list = Vec::new();
+        for (member, question) in members.into_iter().zip(questions) {
+            let (id, alive, draining) = (member.node.0, member.live, member.draining);
+            let known = previous.iter().find(|node| node.id == id).cloned().unwrap_or_default();
+            let mut node = Node { id, zone: member.zone, alive, draining, ..known };
+            if let Some(question) = question
+                && let Ok(Ok(answer)) = question.await
+                && let Ok(answer) = serde_json::from_slice::<Value>(&answer)
+            {
+                let peer = crate::config::Address::parse(&member.address);
+                let host = peer.map_or_else(|_| "localhost".into(), |peer| peer.host);
+                node.listeners = decode(&answer["plain"], &host);
+                node.tls_listeners = decode(&answer["tls"], &host);
+            }
+            list.push(node);
+        }
+        let list: Arc<[Node]> = list.into();
+        *self.0.list() = Some((Arc::clone(&list), Instant::now()));
+        list
+    }
+}
+
+impl Shared {
+    fn list(&self) -> MutexGuard<'_, Option<(Arc<[Node]>, Instant)>> {
+        self.list.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Transport for Nodes {
+    fn node(&self) -> u64 {
+        self.0.node.node().0
+    }
+
+    fn nodes(&self) -> Later<Arc<[Node]>> {
+        Box::pin(self.clone().list())
+    }
+
+    fn serve(&self, service: &'static str, handler: Handler) {
+        self.0.calls.serve(service, handler);
+    }
+
+    fn call(
+        &self,
+        node: u64,
+        service: &'static str,
+        request: Bytes,
+        timeout: Duration,
+    ) -> Later<Result<Bytes, CallError>> {
+        let shared = Arc::clone(&self.0);
+        Box::pin(async move { shared.calls.call(NodeId(node), service, request, timeout).await })
+    }
+}
+
+impl Listeners {
+    /// `{"plain": {NAME: [HOST, PORT]}, "tls": …}`. The host of an unspecified address is null.
+    fn encode(&self) -> Bytes {
+        let section = |bound: &BTreeMap<&str, SocketAddr>,
+                       advertised: &BTreeMap<&str, crate::config::Address>| {
+            let entry = |(name, at): (&&str, &SocketAddr)| match advertised.get(name) {
+                Some(told) => (name.to_string(), json!([told.host, told.port])),
+                None if at.ip().is_unspecified() => (name.to_string(), json!([null, at.port()])),
+                None => (name.to_string(), json!([at.ip().to_string(), at.port()])),
+            };
+            Value::Object(bound.iter().map(entry).collect())
+        };
+        let plain = section(&self.plain, &self.advertised.plain);
+        json!({"plain": plain, "tls": section(&self.tls, &self.advertised.tls)}).to_string().into()
+    }
+}
+
+/// A listener on all interfaces gets the host under which the other nodes reach its node.
+fn decode(section: &Value, peer_host: &str) -> BTreeMap<String, Address> {
+    let entry = |(name, at): (&String, &Value)| {
+        let host = at[0].as_str().unwrap_or(peer_host).to_owned();
+        Some((name.clone(), Address { host, port: at[1].as_u64()?.try_into().ok()? }))
+    };
+    section.as_object().into_iter().flatten().filter_map(entry).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_listener_is_advertised_by_its_setting_its_address_or_the_peer_host() {
+        let plain = [("http", "10.0.0.1:80"), ("kafka", "0.0.0.0:9092"), ("s3", "[::]:9000")];
+        let plain = plain.map(|(name, at)| (name, at.parse().unwrap())).into();
+        let mut listeners = Listeners { plain, ..Listeners::default() };
+        let outside = crate::config::Address::parse("files.example:443").unwrap();
+        listeners.advertised.plain.insert("s3", outside);
+        let answer: Value = serde_json::from_slice(&listeners.encode()).unwrap();
+        let told: Vec<_> =
+            decode(&answer["plain"], "db1").values().map(Address::to_string).collect();
+        assert_eq!(told, ["10.0.0.1:80", "db1:9092", "files.example:443"]);
+    }
+}

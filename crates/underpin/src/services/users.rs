@@ -1,0 +1,192 @@
+//! The users as services see them: verifiers, access keys, and changes through the Redis gateway.
+
+use super::host::{Access, LOGIN_MAX, LOGIN_POLL, SharedAccounts, redis_world, strangers};
+use crate::users::seal;
+use base::Bytes;
+use handle::{Command, Later, Value};
+use kit::{
+    AccessKey, Caller, Connection, Denied, User, UserChange, UserError, Verifier, Verifiers,
+};
+use ring::hmac;
+use state::users::DEFAULT;
+use std::sync::{Arc, OnceLock};
+use wire::visitor::Strangers;
+
+/// The access key of `default` in `underpin dev`, for as long as that user needs no password.
+const DEV_KEY: (&str, &str) = ("underpin", "underpin-secret");
+
+/// One node's implementation of [`kit::Users`].
+#[derive(Clone)]
+pub struct NodeUsers(Arc<Shared>);
+
+struct Shared {
+    node: runtime::Cluster,
+    accounts: SharedAccounts,
+    access: Access,
+    dev: bool,
+    /// The verifier of the password in the configuration.
+    configured: OnceLock<Verifier>,
+}
+
+impl NodeUsers {
+    pub(super) fn new(
+        node: runtime::Cluster,
+        accounts: SharedAccounts,
+        access: Access,
+        dev: bool,
+    ) -> NodeUsers {
+        NodeUsers(Arc::new(Shared { node, accounts, access, dev, configured: OnceLock::new() }))
+    }
+
+    /// Runs `work` once the node has read the users.
+    fn when_known<T>(
+        &self,
+        work: impl FnOnce(&Shared) -> T + Send + 'static,
+    ) -> Later<Result<T, Denied>> {
+        let shared = Arc::clone(&self.0);
+        Box::pin(async move {
+            let began = tokio::time::Instant::now();
+            while !shared.accounts.locked().knows_users() {
+                if began.elapsed() > LOGIN_MAX {
+                    return Err(Denied::Unavailable);
+                }
+                tokio::time::sleep(LOGIN_POLL).await;
+            }
+            Ok(work(&shared))
+        })
+    }
+
+    /// Runs an ACL command as the caller, so that its rules and the audit log apply.
+    async fn run(self, caller: Caller, words: Vec<Bytes>) -> Result<Value, UserError> {
+        let world = redis_world(&self.0.node, &self.0.access, &caller);
+        let redis = handle::Cluster::new(world, handle::Settings::default());
+        let answer =
+            redis.call(&Command::repeatable(words)).await.map_err(|error| match error {
+                handle::Error::Denied { .. } => UserError::Denied,
+                handle::Error::Refused { code, .. } if code == "NOPERM" => UserError::Denied,
+                handle::Error::Refused { message, .. } => UserError::Refused(message),
+                error => UserError::Unavailable(error.to_string()),
+            })?;
+        if let Some(book) = &self.0.access.policy.book {
+            let (ticket, began) = (book.read_again(), tokio::time::Instant::now());
+            while !book.has_read(ticket) && began.elapsed() < LOGIN_MAX {
+                tokio::time::sleep(LOGIN_POLL).await;
+            }
+        }
+        Ok(answer)
+    }
+}
+
+impl Shared {
+    fn verifiers(&self, name: &[u8], strangers: Strangers) -> Verifiers {
+        let (user, open) = {
+            let mut accounts = self.accounts.locked();
+            (accounts.user(name).filter(|user| user.on), accounts.is_open(name, strangers))
+        };
+        let seals = user.as_ref().map_or(&[][..], |user| &user.seals);
+        let mut passwords: Vec<Verifier> =
+            seals.iter().filter_map(|it| seal::verifier(it)).collect();
+        let salt = passwords.last().map_or_else(|| self.invented_salt(name), Verifier::salt);
+        let usable = passwords.iter().filter(|it| it.salt() == salt).count();
+        let incomplete = usable < seals.len();
+        if let Some(password) = self.access.password.as_ref()
+            && name == DEFAULT
+            && user.is_some()
+        {
+            let derive = || Verifier::new(password, salt);
+            let known = self.configured.get_or_init(derive);
+            passwords.push(if known.salt() == salt { known.clone() } else { derive() });
+        }
+        Verifiers { salt, passwords, open, incomplete }
+    }
+
+    /// A salt for a user who has none. It is the same on every node, as a stored one is.
+    fn invented_salt(&self, name: &[u8]) -> [u8; 16] {
+        let tag = hmac::sign(&self.access.salt_key, name);
+        *tag.as_ref().first_chunk().expect("the tag has 32 bytes")
+    }
+
+    fn access_key(&self, id: String) -> Option<AccessKey> {
+        let mut accounts = self.accounts.locked();
+        let (user, secret) = accounts.access_key(&id).or_else(|| {
+            let open = self.dev && id == DEV_KEY.0 && accounts.is_open(DEFAULT, Strangers::Usual);
+            open.then(|| (Bytes::from_static(DEFAULT), DEV_KEY.1.to_owned()))
+        })?;
+        Some(AccessKey { id, secret, user })
+    }
+}
+
+impl kit::Users for NodeUsers {
+    fn login_required(&self, connection: &Connection) -> Later<Result<bool, Denied>> {
+        let (certified, strangers) = (connection.certified_user.clone(), strangers(connection));
+        self.when_known(move |shared| {
+            let mut accounts = shared.accounts.locked();
+            match certified {
+                Some(name) => !accounts.user(&name).is_some_and(|user| user.on),
+                None => !accounts.is_open(DEFAULT, strangers),
+            }
+        })
+    }
+
+    fn verifiers(&self, connection: &Connection, user: &[u8]) -> Later<Result<Verifiers, Denied>> {
+        let (name, strangers) = (user.to_vec(), strangers(connection));
+        self.when_known(move |shared| shared.verifiers(&name, strangers))
+    }
+
+    fn access_key(&self, id: &str) -> Later<Result<Option<AccessKey>, Denied>> {
+        let id = id.to_owned();
+        self.when_known(move |shared| shared.access_key(id))
+    }
+
+    fn finish_login(&self, from: &Connection, user: &[u8], valid: bool) -> Result<Caller, Denied> {
+        let caller = Caller { user: Bytes::copy_from_slice(user), address: from.address };
+        if valid && self.0.accounts.locked().user(user).is_some_and(|user| user.on) {
+            return Ok(caller);
+        }
+        self.0.accounts.audit(&caller, "service", "auth", "", false);
+        Err(Denied::Login)
+    }
+
+    fn list(&self) -> Vec<User> {
+        let text = |bytes: &Bytes| String::from_utf8_lossy(bytes).into_owned();
+        let users = self.0.accounts.locked().users();
+        let describe = |user: &Arc<state::users::User>| User {
+            name: text(&user.name),
+            enabled: user.on,
+            administrator: user.is_administrator(),
+            grants: user.service_patterns().map(text).collect(),
+        };
+        users.iter().map(describe).collect()
+    }
+
+    fn change(&self, by: &Caller, user: &str, change: UserChange) -> Later<Result<(), UserError>> {
+        let head = ["ACL", "SETUSER", user].map(|word| Bytes::from(word.to_owned()));
+        let run = self.clone().run(by.clone(), head.into_iter().chain(rules(change)).collect());
+        Box::pin(async move { run.await.map(drop) })
+    }
+
+    fn delete(&self, by: &Caller, user: &str) -> Later<Result<bool, UserError>> {
+        let words = ["ACL", "DELUSER", user].map(|word| Bytes::from(word.to_owned()));
+        let run = self.clone().run(by.clone(), words.into());
+        Box::pin(async move { Ok(run.await?.integer() != Some(0)) })
+    }
+}
+
+fn rules(change: UserChange) -> Vec<Bytes> {
+    let mut rules: Vec<Bytes> = Vec::new();
+    rules.extend(change.enabled.map(|on| if on { "on".into() } else { "off".into() }));
+    match change.password {
+        Some(password) if password.is_empty() => rules.push("nopass".into()),
+        Some(password) => rules.extend(["resetpass".into(), [b">", &password[..]].concat().into()]),
+        None => {}
+    }
+    let words: &[&'static str] = match change.administrator {
+        Some(true) => &["allcommands", "allkeys", "allbuckets"],
+        Some(false) => &["nocommands", "resetkeys"],
+        None => &[],
+    };
+    rules.extend(words.iter().map(|word| Bytes::from(*word)));
+    rules.extend(change.revoke.iter().map(|pattern| Bytes::from(format!("%S!{pattern}"))));
+    rules.extend(change.grant.iter().map(|pattern| Bytes::from(format!("%S~{pattern}"))));
+    rules
+}
