@@ -1,1 +1,77 @@
-//! The transactions of SQL: snapshots, row locks and the change feed.
+//! The transactions of SQL: snapshots, row locks and the change feed, over ordered byte keys.
+//!
+//! Rows and their older versions lie in one system bucket, which every node reads directly. One
+//! elected instance, the manager, hands out snapshots, keeps the locks in memory and writes all
+//! commits in batches. `docs/design/sql-transactions.md` has the rules and their reasons.
+//!
+//! ```
+//! use bytes::Bytes;
+//! use underpin_sql_store::{Error, Isolation, Locked, Mode, Store, Wait};
+//!
+//! /// Appends a byte to a value. It loses no concurrent update.
+//! async fn append(store: &Store, key: Bytes, byte: u8) -> Result<(), Error> {
+//!     let txn = store.begin(Isolation::RepeatableRead);
+//!     let wait = Wait::For(std::time::Duration::from_secs(50));
+//!     let found = txn.lock_and_get(&[key.clone()], Mode::Exclusive, wait).await?;
+//!     let mut value = match &found[0] {
+//!         Locked::Value(Some(value)) => value.to_vec(),
+//!         _ => Vec::new(),
+//!     };
+//!     value.push(byte);
+//!     txn.put(key, value.into())?;
+//!     txn.commit().await.map(drop)
+//! }
+//! ```
+//!
+//! Any future may be dropped. Dropping a commit leaves its outcome unknown.
+//!
+//! | module | what it is about |
+//! | --- | --- |
+//! | `store`, `session`, `transaction`, `scan` | the interface |
+//! | `buffer` | a transaction's own writes, with savepoints |
+//! | `versions` | reading a key as of a snapshot |
+//! | `holder` | a transaction's or a session's requests for locks |
+//! | `commit` | sending a commit, and finding out what became of it |
+//! | `client` | what this node has open, and the heartbeats that keep it alive |
+//! | `route` | the election of the manager, and the way to it |
+//! | `message`, `layout` | the formats of calls and of stored records |
+//! | `feed` | reading and trimming the change feed |
+//! | `manager` | the lock table, group commit, and the collection of old versions |
+
+mod buffer;
+mod client;
+mod commit;
+mod feed;
+mod holder;
+mod layout;
+mod manager;
+mod message;
+mod options;
+mod route;
+mod scan;
+mod session;
+mod signal;
+mod store;
+mod transaction;
+mod types;
+mod versions;
+
+pub use base::KeyRange;
+pub use buffer::Savepoint;
+pub use options::Options;
+pub use scan::Scan;
+pub use session::{NamedLock, Session};
+pub use store::Store;
+pub use transaction::Transaction;
+pub use types::{
+    Committed, Direction, Error, FeedEntry, Isolation, KEY_BYTES_MAX, Locked, Mode, Snapshot,
+    TRANSACTION_BYTES_MAX, VALUE_BYTES_MAX, View, Wait,
+};
+
+/// The result of a call to the store.
+pub type Result<T> = std::result::Result<T, Error>;
+
+/// Shared state stays usable when a task has panicked.
+fn locked<T>(shared: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+    shared.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+}

@@ -1,0 +1,205 @@
+//! What this process has open: holders and snapshots.
+//!
+//! While anything is open, a heartbeat lists it for the manager. That keeps it alive, and it also
+//! ends whatever is no longer listed. So dropping a value needs no call of its own, and no lost or
+//! late message can leak a lock.
+
+use crate::layout::{self, TENURE, Tenure};
+use crate::message::{Heartbeat, Reply, Request};
+use crate::route::Route;
+use crate::{Error, Options, Result, Snapshot, locked};
+use handle::db::Database;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+use tokio::sync::Notify;
+
+pub struct Client {
+    pub id: u64,
+    pub db: Database,
+    pub options: Options,
+    pub route: Arc<Route>,
+    state: Mutex<State>,
+    /// Asks for a heartbeat now.
+    urgent: Notify,
+}
+
+#[derive(Default)]
+struct State {
+    /// Sessions, holders and pins draw from the same numbers.
+    next_number: u64,
+    holders: BTreeSet<u64>,
+    /// The timestamp of each pin, and until when its versions are sure to be kept.
+    pins: BTreeMap<u64, (u64, Duration)>,
+    cancelled: Vec<(u64, u64)>,
+    /// Whether the manager may still keep something that has ended.
+    has_news: bool,
+    heartbeats: u64,
+    is_beating: bool,
+    newest_timestamp: u64,
+}
+
+/// Keeps the versions of a snapshot from being collected.
+pub struct Pin {
+    client: Arc<Client>,
+    number: u64,
+    pub snapshot: Snapshot,
+}
+
+impl Client {
+    pub fn new(db: Database, options: Options, route: Arc<Route>) -> Client {
+        Client {
+            id: db.random(),
+            db,
+            options,
+            route,
+            state: Mutex::default(),
+            urgent: Notify::new(),
+        }
+    }
+
+    pub async fn call(&self, request: Request) -> Result<Reply> {
+        let reply = self.route.call(request).await?;
+        if let Reply::Lock { applied, .. } | Reply::Heartbeat { applied, .. } = &reply {
+            let mut state = self.state();
+            state.newest_timestamp = state.newest_timestamp.max(applied.timestamp);
+        }
+        Ok(reply)
+    }
+
+    pub async fn newest(&self) -> Result<Snapshot> {
+        match self.route.call(Request::Snapshot).await? {
+            Reply::Snapshot(snapshot) => Ok(snapshot),
+            other => Err(other.into_error()),
+        }
+    }
+
+    pub async fn take_snapshot(self: &Arc<Self>) -> Result<Pin> {
+        let safe_until = self.db.now() + self.options.pin_lasts();
+        Ok(self.pin(self.newest().await?, safe_until))
+    }
+
+    /// Keeps the records of all commits from now on.
+    pub fn pin_outcomes(self: &Arc<Self>) -> Pin {
+        let timestamp = self.state().newest_timestamp;
+        self.pin(Snapshot { timestamp, ..Snapshot::default() }, Duration::ZERO)
+    }
+
+    pub fn new_session(&self) -> u64 {
+        self.state().draw()
+    }
+
+    pub fn open_holder(self: &Arc<Self>) -> u64 {
+        let mut state = self.state();
+        let number = state.draw();
+        state.holders.insert(number);
+        self.keep_beating(state);
+        number
+    }
+
+    pub fn close_holder(self: &Arc<Self>, number: u64, manager_knows: bool) {
+        let mut state = self.state();
+        state.holders.remove(&number);
+        if !manager_knows {
+            state.has_news = true;
+            self.urgent.notify_one();
+        }
+    }
+
+    pub fn cancel(&self, holder: u64, request: u64) {
+        self.state().cancelled.push((holder, request));
+        self.urgent.notify_one();
+    }
+
+    fn pin(self: &Arc<Self>, snapshot: Snapshot, safe_until: Duration) -> Pin {
+        let mut state = self.state();
+        let number = state.draw();
+        state.pins.insert(number, (snapshot.timestamp, safe_until));
+        self.keep_beating(state);
+        Pin { client: Arc::clone(self), number, snapshot }
+    }
+
+    fn keep_beating(self: &Arc<Self>, mut state: MutexGuard<'_, State>) {
+        if !std::mem::replace(&mut state.is_beating, true) {
+            drop(state);
+            let client = Arc::clone(self);
+            self.db.spawn(async move { client.route.stop.or(client.beat()).await });
+        }
+    }
+
+    async fn beat(&self) {
+        loop {
+            self.db.within(self.options.tick(), self.urgent.notified()).await;
+            let Some(heartbeat) = self.state().next_heartbeat(self.id) else { return };
+            let (sent_at, next_number) = (self.db.now(), heartbeat.next_number);
+            let cancelled = heartbeat.cancelled.clone();
+            // A heartbeat that is retried for long would report an outdated state.
+            let call = self.call(Request::Heartbeat(heartbeat));
+            let reply = self.db.within(self.options.tick() * 3, call).await;
+            let mut state = self.state();
+            let Some(Ok(Reply::Heartbeat { horizon, .. })) = reply else {
+                state.has_news = true;
+                state.cancelled.extend(cancelled);
+                continue;
+            };
+            for (_, (timestamp, safe_until)) in state.pins.range_mut(..next_number) {
+                if *timestamp >= horizon {
+                    *safe_until = sent_at + self.options.pin_lasts();
+                }
+            }
+        }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        locked(&self.state)
+    }
+}
+
+impl State {
+    fn draw(&mut self) -> u64 {
+        self.next_number += 1;
+        self.next_number - 1
+    }
+
+    /// Returns `None`, and notes that the heartbeats end, if there is nothing to report.
+    fn next_heartbeat(&mut self, client: u64) -> Option<Heartbeat> {
+        let has_news = std::mem::replace(&mut self.has_news, !self.pins.is_empty());
+        self.is_beating = has_news || !self.pins.is_empty() || !self.holders.is_empty();
+        self.heartbeats += 1;
+        let cancelled = std::mem::take(&mut self.cancelled);
+        self.is_beating.then(|| Heartbeat {
+            client,
+            sequence: self.heartbeats,
+            oldest_snapshot: self.pins.values().map(|(timestamp, _)| *timestamp).min(),
+            next_number: self.next_number,
+            holders: self.holders.iter().copied().collect(),
+            cancelled,
+        })
+    }
+}
+
+impl Pin {
+    /// Call this after a read. It succeeds if nothing of the snapshot had been collected by then.
+    pub async fn check(&self) -> Result<()> {
+        let safe_until = self.client.state().pins[&self.number].1;
+        if self.client.db.now() < safe_until {
+            return Ok(());
+        }
+        let tenure: Option<Tenure> = Box::pin(layout::read(&self.client.db, TENURE)).await?;
+        if tenure.is_some_and(|tenure| tenure.horizon > self.snapshot.timestamp) {
+            return Err(snapshot_lost());
+        }
+        Ok(())
+    }
+}
+
+impl Drop for Pin {
+    fn drop(&mut self) {
+        self.client.state().pins.remove(&self.number);
+    }
+}
+
+pub fn snapshot_lost() -> Error {
+    let why = "the snapshot was collected while this node could not reach the transaction manager";
+    Error::Aborted(why.into())
+}

@@ -1,0 +1,89 @@
+//! Sends a commit to the manager, and finds out what became of it if no answer comes.
+
+use crate::client::Client;
+use crate::feed::CHUNK_BYTES;
+use crate::layout::{self, BUCKET, Field, HolderId, KeyWrite, Staged};
+use crate::message::{CommitRequest, Reply, Request};
+use crate::{Committed, Error, Options, Result, buffer};
+use bytes::{Bytes, BytesMut};
+use handle::db::Database;
+use std::sync::Arc;
+
+pub async fn send(client: &Arc<Client>, request: CommitRequest) -> Result<Committed> {
+    let (holder, pin) = (request.claim.holder, client.pin_outcomes());
+    let mut reply: Result<Reply> = Ok(client.call(Request::Commit(request)).await?);
+    let mut heard_at = client.db.now();
+    loop {
+        match reply {
+            Ok(Reply::Committed(committed)) => return Ok(committed),
+            Ok(Reply::Interrupted | Reply::Waiting) => heard_at = client.db.now(),
+            Ok(Reply::Forgotten) => {
+                return Err(Error::Unknown("its record has been collected".into()));
+            }
+            Ok(other) => return Err(other.into_error()),
+            Err(error) => {
+                let silence = client.db.now() - heard_at;
+                if silence >= client.options.resolve_timeout || client.route.stop.is_set() {
+                    return Err(Error::Unknown(error.to_string()));
+                }
+                client.db.sleep(client.options.tick() / 4).await;
+            }
+        }
+        reply = match client.call(Request::Resolve { holder, since: pin.snapshot.timestamp }).await
+        {
+            // This tells that the question failed, not that the commit did.
+            Ok(failed @ Reply::Failed(_)) => Err(failed.into_error()),
+            other => other,
+        };
+    }
+}
+
+/// Writes a large transaction into the bucket in chunks. They have no effect until it commits.
+pub async fn stage(
+    db: &Database,
+    options: &Options,
+    holder: HolderId,
+    mut writes: &[KeyWrite],
+    events: &[Bytes],
+) -> Result<Staged> {
+    let mut staged = Staged::default();
+    while !writes.is_empty() {
+        let mut bytes = 0;
+        let fitting = writes.iter().take_while(|write| {
+            bytes += buffer::size(write);
+            bytes <= options.step_bytes
+        });
+        let (chunk, rest) = writes.split_at(fitting.count().max(1));
+        put(db, layout::staged_key(holder, staged.write_chunks), chunk.to_vec().encode()).await?;
+        staged.write_chunks += 1;
+        writes = rest;
+    }
+    let pieces: Vec<&[u8]> = events.iter().flat_map(|event| event.chunks(CHUNK_BYTES)).collect();
+    let (mut filling, mut pieces) = (BytesMut::new(), pieces.into_iter());
+    loop {
+        while filling.len() < CHUNK_BYTES
+            && let Some(piece) = pieces.next()
+        {
+            filling.extend_from_slice(piece);
+        }
+        if filling.is_empty() {
+            return Ok(staged);
+        }
+        let chunk = filling.split_to(filling.len().min(CHUNK_BYTES)).freeze();
+        let key = layout::staged_key(holder, staged.write_chunks + staged.event_chunks);
+        put(db, key, chunk.encode()).await?;
+        staged.event_chunks += 1;
+        staged.event_bytes += chunk.len() as u64;
+    }
+}
+
+async fn put(db: &Database, key: Bytes, value: Bytes) -> Result<()> {
+    // Writing a chunk twice does no harm.
+    for _ in 0..3 {
+        match db.set(&BUCKET, &key, &value).await {
+            Err(handle::db::Error::Unknown(_)) => {}
+            result => return Ok(result?),
+        }
+    }
+    Ok(db.set(&BUCKET, key, value).await?)
+}

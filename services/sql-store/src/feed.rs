@@ -1,0 +1,79 @@
+//! Reads and trims the change feed. An entry is stored in chunks below its sequence number.
+
+use crate::layout::{self, BUCKET, FEED, FEED_START, FeedChunk, Field};
+use crate::manager::collector::delete_page;
+use crate::{Error, FeedEntry, Result};
+use handle::db::Database;
+use std::time::Duration;
+
+pub const CHUNK_BYTES: usize = 256 << 10;
+/// The most chunks in one request.
+const PAGE_CHUNKS: usize = 128;
+
+/// Some of the entries from `first` to `last`, at least one. All of them must have been applied.
+pub async fn read(db: &Database, first: u64, last: u64) -> Result<Vec<FeedEntry>> {
+    let mut range = layout::numbered_range(FEED, first, last + 1).limit(PAGE_CHUNKS);
+    let (mut entries, mut pieces) = (Vec::new(), Vec::new());
+    while entries.is_empty() {
+        let page = db.range(&BUCKET, &range).await?;
+        let Some((last_key, _)) = page.last() else { return Err(trimmed(db).await) };
+        range = range.after(last_key.clone());
+        for (key, chunk) in page {
+            let sequence = first + entries.len() as u64;
+            if key != layout::numbered(FEED, &[sequence, pieces.len() as u64]) {
+                return Err(trimmed(db).await);
+            }
+            let FeedChunk { offset, time_ms, chunks, events } = FeedChunk::decode(chunk)?;
+            pieces.push(events);
+            if pieces.len() as u64 == chunks {
+                let events = std::mem::take(&mut pieces).concat().into();
+                let time = Duration::from_millis(time_ms);
+                entries.push(FeedEntry { sequence, offset, time, events });
+            }
+        }
+    }
+    Ok(entries)
+}
+
+pub async fn start(db: &Database) -> Result<u64> {
+    Ok(layout::read(db, FEED_START).await?.unwrap_or(1))
+}
+
+/// Deletes the entries before a sequence number, all of which must have been applied.
+pub async fn trim(db: &Database, before: u64) -> Result<()> {
+    db.transact(|txn| async move {
+        let start = txn.get(&BUCKET, FEED_START).await?.map(u64::decode).transpose()?;
+        if start.unwrap_or(1) < before {
+            txn.set(&BUCKET, FEED_START, before.encode());
+        }
+        Ok::<(), Error>(())
+    })
+    .await?;
+    let mut range = layout::numbered_range(FEED, 0, before);
+    while let Some(last) = delete_page(db, range.clone()).await? {
+        range = range.after(last);
+    }
+    Ok(())
+}
+
+/// Deletes the entries up to `last` that are older than `retention`.
+pub async fn expire(db: &Database, last: u64, retention: Duration) -> Result<()> {
+    let oldest_ms = db.time().await?.saturating_sub(retention).as_millis() as u64;
+    let first = start(db).await?;
+    // A binary search for the first entry to keep. It begins with the oldest, which usually stays.
+    let (mut low, mut high, mut probe) = (first, last + 1, first);
+    while low < high {
+        let chunk: Option<FeedChunk> =
+            layout::read(db, layout::numbered(FEED, &[probe, 0])).await?;
+        match chunk.is_none_or(|chunk| chunk.time_ms < oldest_ms) {
+            true => low = probe + 1,
+            false => high = probe,
+        }
+        probe = low.midpoint(high);
+    }
+    if low > first { trim(db, low).await } else { Ok(()) }
+}
+
+async fn trimmed(db: &Database) -> Error {
+    start(db).await.map_or_else(|error| error, |first| Error::Trimmed { first })
+}

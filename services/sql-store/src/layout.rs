@@ -1,0 +1,287 @@
+//! What is stored in the bucket `_sql`. Numbers in keys are big-endian, and every value begins
+//! with a format byte.
+//!
+//! | key | value |
+//! | --- | --- |
+//! | `d` key | the newest [`Version`] of a key |
+//! | `e` | the manager's [`Tenure`] |
+//! | `f` sequence, index | a [`FeedChunk`] |
+//! | `g` timestamp, serial | a [`BatchRecord`] |
+//! | `h` | the [`Head`] |
+//! | `n` name | the last id of a counter |
+//! | `s` holder, index | a chunk of a large transaction that is not applied yet |
+//! | `t` | the first sequence number of the feed |
+//! | `u` length, key, timestamp | the [`Version`] that the commit at this timestamp replaced |
+//! | `x` timestamp, index | a range to destroy |
+
+use crate::{Committed, Snapshot};
+use base::KeyRange;
+use base::codec::{DecodeError, Reader, Writer};
+use bytes::Bytes;
+use handle::db::{Bucket, Range};
+
+pub const BUCKET: Bucket = Bucket::system("_sql");
+/// Apart from the rows, so that renewing the lease never waits for a commit.
+pub const ELECTION_BUCKET: Bucket = Bucket::system("_elections");
+pub const TENURE: &str = "e";
+pub const HEAD: &str = "h";
+pub const FEED_START: &str = "t";
+pub const FEED: u8 = b'f';
+pub const BATCHES: u8 = b'g';
+pub const STAGED: u8 = b's';
+pub const DESTROYED: u8 = b'x';
+const FORMAT: u8 = 1;
+
+pub type Decoded<T> = Result<T, DecodeError>;
+/// A key with its new value, or `None` to delete it.
+pub type KeyWrite = (Bytes, Option<Bytes>);
+
+/// Names what holds locks: a transaction, or one named lock of a session.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct HolderId {
+    /// Drawn at random by each process.
+    pub client: u64,
+    pub number: u64,
+}
+
+/// One version of a key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Version {
+    pub timestamp: u64,
+    /// Whether it replaced another version.
+    pub has_previous: bool,
+    /// `None` is a tombstone.
+    pub value: Option<Bytes>,
+}
+
+/// How far commits are applied. Every write of the manager replaces it, which fences that write.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Head {
+    pub epoch: u64,
+    /// Counts the writes, so that the manager can tell whether its last one happened.
+    pub serial: u64,
+    pub applied: Snapshot,
+    pub pending: Option<Pending>,
+}
+
+/// A large transaction that has committed, and whose chunks are still being applied.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Pending {
+    pub holder: HolderId,
+    pub staged: Staged,
+    /// The chunks before this one are applied.
+    pub next_chunk: u64,
+    pub time_ms: u64,
+    /// What is applied once all chunks are.
+    pub target: Snapshot,
+}
+
+/// The chunks of a large transaction: first its writes, then its events.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Staged {
+    pub write_chunks: u64,
+    pub event_chunks: u64,
+    pub event_bytes: u64,
+}
+
+/// What changes seldom, so that reading it does not wait for commits.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Tenure {
+    pub epoch: u64,
+    /// Snapshots before this timestamp may have lost versions.
+    pub horizon: u64,
+}
+
+/// What one write of the manager committed, and what garbage it left.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct BatchRecord {
+    pub outcomes: Vec<(HolderId, Committed)>,
+    /// The keys whose version it replaced, and whether by a tombstone.
+    pub replaced: Vec<(Bytes, bool)>,
+}
+
+/// A piece of a feed entry.
+#[derive(Debug, PartialEq, Eq)]
+pub struct FeedChunk {
+    pub offset: u64,
+    pub time_ms: u64,
+    /// How many pieces the entry has.
+    pub chunks: u64,
+    pub events: Bytes,
+}
+
+pub fn data_key(key: &[u8]) -> Bytes {
+    [b"d", key].concat().into()
+}
+
+pub fn data_range(range: &KeyRange) -> KeyRange {
+    let end = range.end.as_deref().map_or(Bytes::from_static(b"e"), data_key);
+    KeyRange { start: data_key(&range.start), end: Some(end) }
+}
+
+/// The handle's form of [`data_range`].
+pub fn stored_range(range: &KeyRange) -> Range {
+    let KeyRange { start, end } = data_range(range);
+    Range::between(start, end.unwrap_or_default())
+}
+
+pub fn undo_key(key: &[u8], replaced_at: u64) -> Bytes {
+    [b"u", &(key.len() as u16).to_be_bytes()[..], key, &replaced_at.to_be_bytes()].concat().into()
+}
+
+pub fn counter_key(name: &[u8]) -> Bytes {
+    [b"n", name].concat().into()
+}
+
+/// A key that consists of a kind and numbers.
+pub fn numbered(kind: u8, numbers: &[u64]) -> Bytes {
+    std::iter::once(kind).chain(numbers.iter().flat_map(|number| number.to_be_bytes())).collect()
+}
+
+/// The inverse of [`numbered`], for the number at `index`.
+pub fn number_in(key: &[u8], index: usize) -> Decoded<u64> {
+    let bytes = key.get(1 + 8 * index..).and_then(<[u8]>::first_chunk);
+    Ok(u64::from_be_bytes(*bytes.ok_or(DecodeError::Invalid("key"))?))
+}
+
+/// The keys of a kind whose first number lies from `first` to before `end`.
+pub fn numbered_range(kind: u8, first: u64, end: u64) -> Range {
+    Range::between(numbered(kind, &[first]), numbered(kind, &[end]))
+}
+
+pub fn staged_key(holder: HolderId, index: u64) -> Bytes {
+    numbered(STAGED, &[holder.client, holder.number, index])
+}
+
+/// A value's place in a stored record or a message.
+pub trait Field: Sized {
+    fn put(&self, out: &mut Writer);
+    fn take(input: &mut Reader) -> Decoded<Self>;
+
+    /// The value on its own, after the format byte.
+    fn encode(&self) -> Bytes {
+        let mut out = Writer::new();
+        out.u8(FORMAT);
+        self.put(&mut out);
+        out.finish()
+    }
+
+    fn decode(bytes: Bytes) -> Decoded<Self> {
+        let mut input = Reader::new(bytes);
+        let value = match input.u8()? {
+            FORMAT => Self::take(&mut input)?,
+            other => return Err(DecodeError::unknown("format", other)),
+        };
+        input.end().map(|()| value)
+    }
+}
+
+/// Encodes a struct as its fields, in the order in which they are listed here.
+macro_rules! fields {
+    ($name:ident: $($field:ident),+) => {
+        impl Field for $name {
+            fn put(&self, out: &mut Writer) {
+                $(self.$field.put(out);)+
+            }
+            fn take(input: &mut Reader) -> Decoded<Self> {
+                Ok($name { $($field: Field::take(input)?),+ })
+            }
+        }
+    };
+}
+pub(crate) use fields;
+
+fields!(HolderId: client, number);
+fields!(Version: timestamp, has_previous, value);
+fields!(Head: epoch, serial, applied, pending);
+fields!(Pending: holder, staged, next_chunk, time_ms, target);
+fields!(Staged: write_chunks, event_chunks, event_bytes);
+fields!(Tenure: epoch, horizon);
+fields!(BatchRecord: outcomes, replaced);
+fields!(FeedChunk: offset, time_ms, chunks, events);
+fields!(Snapshot: timestamp, catalog_version, feed_sequence, feed_bytes);
+fields!(Committed: timestamp, feed_sequence);
+fields!(KeyRange: start, end);
+
+impl Field for u64 {
+    fn put(&self, out: &mut Writer) {
+        out.varint(*self);
+    }
+    fn take(input: &mut Reader) -> Decoded<Self> {
+        input.varint()
+    }
+}
+
+impl Field for bool {
+    fn put(&self, out: &mut Writer) {
+        out.bool(*self);
+    }
+    fn take(input: &mut Reader) -> Decoded<Self> {
+        input.bool()
+    }
+}
+
+impl Field for Bytes {
+    fn put(&self, out: &mut Writer) {
+        out.blob(self);
+    }
+    fn take(input: &mut Reader) -> Decoded<Self> {
+        input.blob()
+    }
+}
+
+impl<T: Field> Field for Option<T> {
+    fn put(&self, out: &mut Writer) {
+        out.option(self.as_ref(), |out, value| value.put(out));
+    }
+    fn take(input: &mut Reader) -> Decoded<Self> {
+        input.option(T::take)
+    }
+}
+
+impl<T: Field> Field for Vec<T> {
+    fn put(&self, out: &mut Writer) {
+        out.varint(self.len() as u64);
+        self.iter().for_each(|item| item.put(out));
+    }
+    fn take(input: &mut Reader) -> Decoded<Self> {
+        (0..input.varint()?).map(|_| T::take(input)).collect()
+    }
+}
+
+impl<A: Field, B: Field> Field for (A, B) {
+    fn put(&self, out: &mut Writer) {
+        self.0.put(out);
+        self.1.put(out);
+    }
+    fn take(input: &mut Reader) -> Decoded<Self> {
+        Ok((A::take(input)?, B::take(input)?))
+    }
+}
+
+/// Reads and decodes one record.
+pub async fn read<T: Field>(
+    db: &handle::db::Database,
+    key: impl Into<Bytes>,
+) -> crate::Result<Option<T>> {
+    let found = db.get(&BUCKET, key.into()).await?;
+    Ok(found.map(|found| T::decode(found.value)).transpose()?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stored_records_keep_their_bytes() {
+        let version = Version { timestamp: 300, has_previous: true, value: Some("v".into()) };
+        assert_eq!(version.encode(), b"\x01\xac\x02\x01\x01\x01v"[..]);
+        let applied =
+            Snapshot { timestamp: 3, catalog_version: 4, feed_sequence: 5, feed_bytes: 6 };
+        let head = Head { epoch: 1, serial: 2, applied, pending: None };
+        assert_eq!(head.encode(), [1, 1, 2, 3, 4, 5, 6, 0][..]);
+        assert_eq!(Head::decode(head.encode()), Ok(head));
+        assert_eq!(undo_key(b"k", 2), b"u\0\x01k\0\0\0\0\0\0\0\x02"[..]);
+        assert!(Version::decode(Bytes::from_static(b"\x02\x01\x00\x00")).is_err());
+    }
+}

@@ -1,0 +1,174 @@
+//! Deletes what no snapshot can need any more: replaced versions, tombstones and destroyed ranges.
+//! Less often it also deletes old feed entries, and the chunks of transactions that never committed.
+//!
+//! The horizon is the oldest snapshot that a node has reported, or the timestamp of
+//! `client_timeout` ago if that is older. The second bound protects snapshots that are too young to
+//! have been reported. The horizon is stored before anything below it is deleted.
+
+use super::{Manager, replaced};
+use crate::layout::{
+    self, BATCHES, BUCKET, BatchRecord, DESTROYED, Field, HolderId, STAGED, TENURE, Tenure, Version,
+};
+use crate::{Error, Result, feed};
+use base::KeyRange;
+use bytes::Bytes;
+use handle::db::{Database, Range};
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The most keys that one write deletes.
+const KEYS_IN_WRITE: usize = 500;
+/// The feed and the staged chunks are looked at once in so many ticks.
+const TICKS_BETWEEN_SWEEPS: u64 = 60;
+
+pub async fn run(manager: Arc<Manager>) {
+    // When which timestamp was the newest, oldest first.
+    let mut history: VecDeque<(Duration, u64)> = VecDeque::new();
+    let (mut aged, mut collected) = (None, None);
+    for tick in 1u64.. {
+        let timestamp = manager.state().applied.timestamp;
+        history.push_back((manager.db.now(), timestamp));
+        manager.db.sleep(manager.options.tick()).await;
+        let now = manager.db.now();
+        while history.front().is_some_and(|(at, _)| *at + manager.options.client_timeout <= now) {
+            aged = history.pop_front().map(|(_, timestamp)| timestamp);
+        }
+        let round = async {
+            if let Some(aged) = aged.filter(|aged| collected < Some(*aged)) {
+                let horizon = raise_horizon(&manager, aged);
+                if collected < Some(horizon) && collect(&manager, horizon).await? {
+                    collected = Some(horizon);
+                }
+            }
+            if tick % TICKS_BETWEEN_SWEEPS == 0 {
+                manager.confirm().await?;
+                delete_abandoned_chunks(&manager).await?;
+                let last = manager.state().applied.feed_sequence;
+                feed::expire(&manager.db, last, manager.options.feed_retention).await?;
+            }
+            Ok(())
+        };
+        // After any error, the next round tries again.
+        if let Err(Error::Internal(why)) = round.await {
+            tracing::warn!("old SQL data was not collected: {why}");
+        }
+    }
+}
+
+fn raise_horizon(manager: &Manager, aged: u64) -> u64 {
+    let mut state = manager.state();
+    let wanted = state.holders.oldest_snapshot().map_or(aged, |oldest| oldest.min(aged));
+    state.horizon = state.horizon.max(wanted);
+    state.horizon
+}
+
+/// Returns whether all garbage up to the horizon is gone.
+async fn collect(manager: &Manager, horizon: u64) -> Result<bool> {
+    let (db, epoch) = (&manager.db, manager.epoch);
+    db.transact(|txn| async move {
+        let stored = txn.get(&BUCKET, TENURE).await?.map(Tenure::decode).transpose()?;
+        let stored = stored.filter(|stored| stored.epoch == epoch).ok_or_else(replaced)?;
+        if stored.horizon < horizon {
+            txn.set(&BUCKET, TENURE, Tenure { epoch, horizon }.encode());
+        }
+        Ok::<(), Error>(())
+    })
+    .await?;
+    let mut batches = layout::numbered_range(BATCHES, 0, horizon + 1).limit(64);
+    loop {
+        let page = db.range(&BUCKET, &batches).await?;
+        let Some((last, _)) = page.last() else { break };
+        batches = batches.after(last.clone());
+        collect_batches(db, page).await?;
+    }
+    // A large table takes many rounds, so that versions are collected in between.
+    let until = db.now() + manager.options.client_timeout;
+    for (key, range) in
+        db.range(&BUCKET, &layout::numbered_range(DESTROYED, 0, horizon + 1)).await?
+    {
+        let mut rest = KeyRange::decode(range)?;
+        while let Some(last) = delete_page(db, layout::stored_range(&rest)).await? {
+            rest.start = last.slice(1..);
+            if db.now() > until {
+                db.set(&BUCKET, key, rest.encode()).await?;
+                return Ok(false);
+            }
+        }
+        db.delete(&BUCKET, key).await?;
+    }
+    Ok(true)
+}
+
+async fn collect_batches(db: &Database, records: Vec<(Bytes, Bytes)>) -> Result<()> {
+    let (mut garbage, mut tombstones) = (Vec::new(), Vec::new());
+    for (record_key, record) in records {
+        let timestamp = layout::number_in(&record_key, 0)?;
+        for (key, is_tombstone) in BatchRecord::decode(record)?.replaced {
+            garbage.push(layout::undo_key(&key, timestamp));
+            tombstones.extend(is_tombstone.then(|| (layout::data_key(&key), timestamp)));
+        }
+        garbage.push(record_key);
+    }
+    for piece in tombstones.chunks(KEYS_IN_WRITE) {
+        if let Err(error) = delete_tombstones(db, piece).await {
+            let Error::Internal(_) = error else { return Err(error) };
+            // The keys have been written again, with values that are too large to read together.
+            for one in piece.chunks(1) {
+                delete_tombstones(db, one).await?;
+            }
+        }
+    }
+    for piece in garbage.chunks(KEYS_IN_WRITE) {
+        delete_keys(db, piece).await?;
+    }
+    Ok(())
+}
+
+/// Deletes the keys that still have the tombstone of the given timestamp.
+async fn delete_tombstones(db: &Database, tombstones: &[(Bytes, u64)]) -> Result<()> {
+    db.transact(|txn| async move {
+        let keys = tombstones.iter().map(|(key, _)| key.clone()).collect();
+        for ((key, timestamp), stored) in tombstones.iter().zip(txn.get_many(&BUCKET, keys).await?)
+        {
+            if stored.map(Version::decode).transpose()?.is_some_and(|it| it.timestamp == *timestamp)
+            {
+                txn.delete(&BUCKET, key);
+            }
+        }
+        Ok(())
+    })
+    .await
+}
+
+/// Chunks are staged only by a holder that exists. Once it is gone, they cannot commit.
+async fn delete_abandoned_chunks(manager: &Manager) -> Result<()> {
+    let (db, mut rest) = (&manager.db, Range::prefix(vec![STAGED]).limit(1));
+    while let Some((key, _)) = db.range(&BUCKET, &rest).await?.pop() {
+        let (client, number) = (layout::number_in(&key, 0)?, layout::number_in(&key, 1)?);
+        let holder = HolderId { client, number };
+        manager.confirm().await?;
+        if !manager.state().holders.exists(holder) {
+            let chunks = Range::prefix(layout::numbered(STAGED, &[client, number]));
+            while delete_page(db, chunks.clone()).await?.is_some() {}
+        }
+        rest = rest.after(layout::staged_key(holder, u64::MAX));
+    }
+    Ok(())
+}
+
+/// Deletes the first keys of a range, and returns the last of them.
+pub async fn delete_page(db: &Database, range: Range) -> Result<Option<Bytes>> {
+    let page = db.range(&BUCKET, &range.limit(KEYS_IN_WRITE)).await?;
+    let mut keys: Vec<Bytes> = page.into_iter().map(|(key, _)| key).collect();
+    delete_keys(db, &keys).await?;
+    Ok(keys.pop())
+}
+
+async fn delete_keys(db: &Database, keys: &[Bytes]) -> Result<()> {
+    db.transact(|txn| async move {
+        keys.iter().for_each(|key| txn.delete(&BUCKET, key));
+        Ok(())
+    })
+    .await
+}

@@ -1,0 +1,332 @@
+//! The transaction manager. It hands out snapshots, locks and ids from memory, and it is the only
+//! writer of rows.
+//!
+//! A manager begins by raising the epoch in the bucket, after which no write of its predecessor can
+//! succeed. It then finishes a large transaction that was left half applied, and waits until its
+//! predecessor's lease has ended. Safety rests on this, not on the election.
+
+pub mod collector;
+mod holders;
+mod locks;
+mod writer;
+
+use crate::layout::{
+    self, BATCHES, BUCKET, BatchRecord, Field, HEAD, Head, HolderId, TENURE, Tenure,
+};
+use crate::message::{
+    Claim, CommitRequest, CounterChange, LockOutcome, LockRequest, OnConflict, Reply, Request,
+};
+use crate::signal::Stop;
+use crate::{Error, Options, Result, Snapshot, locked};
+use bytes::Bytes;
+use handle::db::Database;
+use holders::Holders;
+use kit::metrics::{Counter, Registry};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+use tokio::sync::{Notify, oneshot};
+
+pub struct Manager {
+    db: Database,
+    options: Options,
+    metrics: Metrics,
+    epoch: u64,
+    state: Mutex<State>,
+    /// Held while the lease is renewed, so that one read serves all waiting calls.
+    renewing: tokio::sync::Mutex<()>,
+    commit_queued: Notify,
+    commit_applied: Notify,
+    pub stop: Stop,
+}
+
+struct State {
+    applied: Snapshot,
+    /// No snapshot before this timestamp is promised any more. It is ahead of the stored one.
+    horizon: u64,
+    lease_until: Duration,
+    holders: Holders,
+    counters: BTreeMap<Bytes, u64>,
+    /// The counters that the next batch must store.
+    changed_counters: BTreeSet<Bytes>,
+    commits: VecDeque<(CommitRequest, oneshot::Sender<Reply>)>,
+}
+
+#[derive(Clone)]
+pub struct Metrics {
+    commits: Counter,
+    batches: Counter,
+    lock_waits: Counter,
+    deadlocks: Counter,
+    takeovers: Counter,
+}
+
+impl Metrics {
+    pub fn new(registry: &Registry) -> Metrics {
+        let counter = |name, help| registry.counter(name, help, &[]);
+        Metrics {
+            commits: counter("underpin_sql_commits_total", "Transactions that this node committed"),
+            batches: counter("underpin_sql_commit_batches_total", "Batches of those commits"),
+            lock_waits: counter("underpin_sql_lock_waits_total", "Times a lock was waited for"),
+            deadlocks: counter("underpin_sql_deadlocks_total", "Deadlocks that were found"),
+            takeovers: counter(
+                "underpin_sql_manager_takeovers_total",
+                "Times this node became the transaction manager",
+            ),
+        }
+    }
+}
+
+impl Manager {
+    /// Takes over from whichever manager there was. The result runs until `stop` is set, which it
+    /// does itself when it finds that it has been replaced.
+    pub async fn start(
+        db: Database,
+        options: Options,
+        metrics: Metrics,
+        stop: Stop,
+    ) -> Result<Arc<Manager>> {
+        let (head, tenure) = raise_epoch(&db).await?;
+        let predecessor_ends = db.now() + options.lease * 11 / 10;
+        metrics.takeovers.add(1);
+        let state = State {
+            applied: head.applied,
+            horizon: tenure.horizon,
+            lease_until: Duration::ZERO,
+            holders: Holders::new(head.epoch),
+            counters: BTreeMap::new(),
+            changed_counters: BTreeSet::new(),
+            commits: VecDeque::new(),
+        };
+        let manager = Arc::new(Manager {
+            db: db.clone(),
+            options,
+            metrics,
+            epoch: head.epoch,
+            state: Mutex::new(state),
+            renewing: tokio::sync::Mutex::default(),
+            commit_queued: Notify::new(),
+            commit_applied: Notify::new(),
+            stop,
+        });
+        let mut writer = writer::Writer::new(Arc::clone(&manager), head);
+        writer.finish_pending().await.map_err(|_| replaced())?;
+        if manager.epoch > 1 {
+            db.sleep(predecessor_ends.saturating_sub(db.now())).await;
+        }
+        manager.spawn(writer.run());
+        manager.spawn(collector::run(Arc::clone(&manager)));
+        manager.spawn(Arc::clone(&manager).expire_clients());
+        Ok(manager)
+    }
+
+    pub async fn handle(&self, request: Request) -> Reply {
+        if self.confirm().await.is_err() {
+            return Reply::NotManager;
+        }
+        if let Request::Snapshot = request {
+            return Reply::Snapshot(self.state().applied);
+        }
+        let reply = self.stop.or(Box::pin(self.dispatch(request))).await;
+        reply.map_or(Reply::Interrupted, |reply| reply.unwrap_or_else(Reply::failed))
+    }
+
+    async fn dispatch(&self, request: Request) -> Result<Reply> {
+        Ok(match request {
+            Request::Snapshot => Reply::Snapshot(self.state().applied),
+            Request::AwaitFeed { sequence, wait_ms } => self.await_feed(sequence, wait_ms).await,
+            Request::Lock(request) => self.lock(request).await,
+            Request::Release(claim) => {
+                let holders = &mut self.state().holders;
+                let was_valid = holders.is_valid(&claim);
+                holders.release(claim.holder);
+                if was_valid { Reply::Done } else { Reply::Lost }
+            }
+            Request::NameHolder(point) => {
+                Reply::Number(self.state().holders.label_of_holder(&point))
+            }
+            Request::ReadCounter(name) => Reply::Number(Some(self.load_counter(&name).await?)),
+            Request::ChangeCounter { claim, name, change } => {
+                self.load_counter(&name).await?;
+                self.change_counter(&claim, name, change)
+            }
+            Request::Commit(request) => self.commit(request).await,
+            Request::Resolve { holder, since } => self.resolve(holder, since).await?,
+            Request::Heartbeat(heartbeat) => {
+                let mut state = self.state();
+                state.holders.heartbeat(&heartbeat, self.db.now());
+                Reply::Heartbeat { applied: state.applied, horizon: state.horizon }
+            }
+        })
+    }
+
+    /// Succeeds if no other manager had begun to serve at some instant of the call.
+    async fn confirm(&self) -> Result<()> {
+        let has_lease = || self.db.now() < self.state().lease_until;
+        if self.stop.is_set() {
+            return Err(replaced());
+        }
+        if has_lease() {
+            return Ok(());
+        }
+        let _renewing = self.renewing.lock().await;
+        if !has_lease() {
+            let asked_at = self.db.now();
+            let tenure: Option<Tenure> = Box::pin(layout::read(&self.db, TENURE)).await?;
+            if tenure.is_none_or(|tenure| tenure.epoch != self.epoch) {
+                self.stop.set();
+                return Err(replaced());
+            }
+            self.state().lease_until = asked_at + self.options.lease;
+        }
+        Ok(())
+    }
+
+    async fn await_feed(&self, sequence: u64, wait_ms: u64) -> Reply {
+        let applied = self.commit_applied.notified();
+        if self.state().applied.feed_sequence < sequence {
+            self.db.within(Duration::from_millis(wait_ms).min(self.options.tick()), applied).await;
+        }
+        Reply::Snapshot(self.state().applied)
+    }
+
+    async fn lock(&self, request: LockRequest) -> Reply {
+        let LockRequest { claim, number, on_conflict, .. } = request;
+        let (ticket, (mut outcome, mut ended)) = {
+            let holders = &mut self.state().holders;
+            let Some(ticket) = holders.admit(&claim, self.db.now()) else { return Reply::Lost };
+            (ticket, holders.lock(request))
+        };
+        if let (LockOutcome::Waiting, OnConflict::Queue { left_ms }) = (&outcome, on_conflict) {
+            self.metrics.lock_waits.add(1);
+            let (left, tick) = (Duration::from_millis(left_ms), self.options.tick());
+            match self.db.within(left.min(tick), &mut ended).await {
+                Some(Ok(ended)) => outcome = ended,
+                None if left <= tick && self.state().holders.cancel(claim.holder, number) => {
+                    outcome = LockOutcome::Refused;
+                }
+                _ => outcome = ended.try_recv().unwrap_or(LockOutcome::Waiting),
+            }
+        }
+        if outcome == LockOutcome::Deadlock {
+            self.metrics.deadlocks.add(1);
+        }
+        Reply::Lock { ticket, applied: self.state().applied, outcome }
+    }
+
+    async fn load_counter(&self, name: &Bytes) -> Result<u64> {
+        if let Some(last) = self.state().counters.get(name) {
+            return Ok(*last);
+        }
+        let stored = layout::read(&self.db, layout::counter_key(name)).await?;
+        Ok(*self
+            .state()
+            .counters
+            .entry(Bytes::copy_from_slice(name))
+            .or_insert(stored.unwrap_or(0)))
+    }
+
+    /// The next batch stores the counter. That is early enough, because the holder cannot commit
+    /// before then, nor under another manager.
+    fn change_counter(&self, claim: &Claim, name: Bytes, change: CounterChange) -> Reply {
+        let mut state = self.state();
+        let Some(ticket) = state.holders.admit(claim, self.db.now()) else { return Reply::Lost };
+        let last = state.counters.get_mut(&name).expect("the counter has been loaded");
+        let before = *last;
+        *last = match change {
+            CounterChange::Add(count) => before.saturating_add(count),
+            CounterChange::Raise(to) => before.max(to),
+            CounterChange::Set(to) => to,
+        };
+        if *last != before {
+            state.changed_counters.insert(name);
+        }
+        Reply::Counter { ticket, before }
+    }
+
+    async fn commit(&self, request: CommitRequest) -> Reply {
+        let (sender, receiver) = oneshot::channel();
+        {
+            let mut state = self.state();
+            // The holder is also gone if an earlier copy of this request has committed.
+            let holders = &mut state.holders;
+            if !holders.is_valid(&request.claim) || !holders.begin_commit(request.claim.holder) {
+                return Reply::Interrupted;
+            }
+            if !request.requires.iter().all(|claim| state.holders.is_valid(claim)) {
+                state.holders.end_commit(request.claim.holder);
+                return Reply::Lost;
+            }
+            state.commits.push_back((request, sender));
+        }
+        self.commit_queued.notify_one();
+        // A commit behind a large transaction takes long. Its caller then asks again.
+        match self.db.within(self.options.tick(), receiver).await {
+            Some(Ok(reply)) => reply,
+            _ => Reply::Interrupted,
+        }
+    }
+
+    async fn resolve(&self, holder: HolderId, since: u64) -> Result<Reply> {
+        let applied = self.commit_applied.notified();
+        if !self.state().holders.release(holder) {
+            self.db.within(self.options.tick(), applied).await;
+            return Ok(Reply::Waiting);
+        }
+        // The commit was sent before this call, and so to this manager or to a fenced one.
+        let end = self.state().applied.timestamp + 1;
+        let mut range = layout::numbered_range(BATCHES, since + 1, end).limit(256);
+        loop {
+            let page = self.db.range(&BUCKET, &range).await?;
+            let Some((last, _)) = page.last() else { break };
+            range = range.after(last.clone());
+            for (_, record) in page {
+                let outcomes = BatchRecord::decode(record)?.outcomes;
+                if let Some((_, committed)) = outcomes.iter().find(|(id, _)| *id == holder) {
+                    return Ok(Reply::Committed(*committed));
+                }
+            }
+        }
+        let tenure: Tenure = layout::read(&self.db, TENURE).await?.unwrap_or_default();
+        Ok(if tenure.horizon <= since { Reply::Lost } else { Reply::Forgotten })
+    }
+
+    async fn expire_clients(self: Arc<Self>) {
+        loop {
+            self.db.sleep(self.options.tick()).await;
+            let time = self.db.now().saturating_sub(self.options.client_timeout);
+            self.state().holders.expire(time);
+        }
+    }
+
+    /// Runs a task until the manager stops, and stops the manager if the task ends.
+    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        let stop = self.stop.clone();
+        self.db.spawn(async move {
+            stop.or(task).await;
+            stop.set();
+        });
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        locked(&self.state)
+    }
+}
+
+async fn raise_epoch(db: &Database) -> Result<(Head, Tenure)> {
+    db.transact(|txn| async move {
+        let found = txn.get_many(&BUCKET, vec![HEAD.into(), TENURE.into()]).await?;
+        let mut head = found[0].clone().map(Head::decode).transpose()?.unwrap_or_default();
+        let mut tenure = found[1].clone().map(Tenure::decode).transpose()?.unwrap_or_default();
+        head.epoch += 1;
+        tenure.epoch = head.epoch;
+        txn.set(&BUCKET, HEAD, head.encode());
+        txn.set(&BUCKET, TENURE, tenure.encode());
+        Ok((head, tenure))
+    })
+    .await
+}
+
+fn replaced() -> Error {
+    Error::Unavailable("another node has become the transaction manager".into())
+}

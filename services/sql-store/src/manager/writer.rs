@@ -1,0 +1,353 @@
+//! Writes commits into the bucket, one batch at a time.
+//!
+//! All commits that queued up during one write form the next batch. They share a timestamp, since
+//! their locks keep their keys apart. A batch is one transaction of the handle: the new versions,
+//! the replaced ones, the feed entries, the counters and the head.
+//!
+//! A large transaction commits by a write that names its staged chunks in the head. The chunks are
+//! then applied one by one, and the timestamp advances with the last. If that is interrupted, by a
+//! crash or by a backup, the next manager continues it.
+
+use super::Manager;
+use crate::commit::stage;
+use crate::feed::CHUNK_BYTES;
+use crate::layout::{
+    self, BATCHES, BUCKET, BatchRecord, DESTROYED, FEED, FeedChunk, Field, HEAD, Head, KeyWrite,
+    Pending, Staged, Version,
+};
+use crate::message::{Body, CommitRequest, Reply};
+use crate::{Committed, Error, Snapshot};
+use bytes::Bytes;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tokio::sync::oneshot;
+
+/// A batch takes further commits until it has this many times `step_bytes`.
+const STEPS_IN_BATCH: usize = 2;
+/// The versions that one write replaces may have this many times `step_bytes`, unless it is one.
+const STEPS_REPLACED: usize = 16;
+
+type Queued = (CommitRequest, oneshot::Sender<Reply>);
+
+pub struct Writer {
+    manager: Arc<Manager>,
+    /// As it is stored.
+    head: Head,
+    time_ms: u64,
+}
+
+pub struct Replaced;
+
+enum Failure {
+    Replaced,
+    /// Nothing was written, and the same write would fail again.
+    Refused(String),
+}
+
+/// One write in the making.
+#[derive(Default)]
+struct Batch {
+    writes: Vec<KeyWrite>,
+    record: BatchRecord,
+    destroyed: u64,
+}
+
+impl Writer {
+    pub fn new(manager: Arc<Manager>, head: Head) -> Writer {
+        Writer { manager, head, time_ms: 0 }
+    }
+
+    /// Runs until the manager has been replaced.
+    pub async fn run(mut self) {
+        loop {
+            let batch = self.take_batch();
+            if batch.is_empty() {
+                self.manager.commit_queued.notified().await;
+            } else if self.commit(batch).await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// Inline commits from the front of the queue, or a single staged one.
+    fn take_batch(&self) -> Vec<Queued> {
+        let (commits, mut batch) = (&mut self.manager.state().commits, Vec::new());
+        let mut bytes = 0;
+        while let Some((request, _)) = commits.front() {
+            let Body::Inline { writes, events } = &request.body else {
+                batch.extend(batch.is_empty().then(|| commits.pop_front()).flatten());
+                break;
+            };
+            bytes += events.len() + writes.iter().map(crate::buffer::size).sum::<usize>();
+            batch.extend(commits.pop_front());
+            if bytes >= STEPS_IN_BATCH * self.manager.options.step_bytes {
+                break;
+            }
+        }
+        batch
+    }
+
+    async fn commit(&mut self, batch: Vec<Queued>) -> Result<(), Replaced> {
+        if let Ok(time) = self.manager.db.time().await {
+            self.time_ms = self.time_ms.max(time.as_millis() as u64);
+        }
+        let requests: Vec<&CommitRequest> = batch.iter().map(|(request, _)| request).collect();
+        if let Body::Inline { .. } = requests[0].body {
+            match self.commit_inline(&requests).await {
+                Ok(outcomes) => {
+                    let replies = outcomes.into_iter().map(Reply::Committed);
+                    batch.into_iter().zip(replies).for_each(|(it, reply)| self.answer(it, reply));
+                    return Ok(());
+                }
+                Err(Failure::Replaced) => return Err(Replaced),
+                // Small writes can replace large values. One by one and in steps, they fit.
+                Err(Failure::Refused(_)) => {}
+            }
+        }
+        for queued in batch {
+            let reply = match self.commit_alone(&queued.0).await {
+                Ok(committed) => Reply::Committed(committed),
+                Err(Failure::Replaced) => return Err(Replaced),
+                Err(Failure::Refused(why)) => Reply::failed(why),
+            };
+            self.answer(queued, reply);
+        }
+        Ok(())
+    }
+
+    fn answer(&self, (request, caller): Queued, reply: Reply) {
+        self.manager.state().holders.end_commit(request.claim.holder);
+        self.manager.commit_applied.notify_waiters();
+        self.manager.metrics.commits.add(u64::from(matches!(reply, Reply::Committed(_))));
+        // A caller that is gone finds the outcome in the batch record.
+        let _ = caller.send(reply);
+    }
+
+    async fn commit_inline(
+        &mut self,
+        requests: &[&CommitRequest],
+    ) -> Result<Vec<Committed>, Failure> {
+        let mut applied = self.head.applied;
+        applied.timestamp += 1;
+        let (mut batch, mut rows, mut outcomes) = (Batch::default(), BTreeMap::new(), Vec::new());
+        for request in requests {
+            let Body::Inline { writes, events } = &request.body else { unreachable!("not staged") };
+            rows.extend(writes.iter().cloned());
+            let (offset, chunks) = (applied.feed_bytes, events.len().div_ceil(CHUNK_BYTES) as u64);
+            outcomes.push(batch.add_commit(request, events.len() as u64, &mut applied));
+            for (index, events) in
+                events.chunks(CHUNK_BYTES).map(|it| events.slice_ref(it)).enumerate()
+            {
+                let chunk = FeedChunk { offset, time_ms: self.time_ms, chunks, events };
+                batch.set(layout::numbered(FEED, &[applied.feed_sequence, index as u64]), &chunk);
+            }
+        }
+        self.add_rows(&mut batch, &Vec::from_iter(rows)).await?;
+        self.write_commits(batch, Head { applied, ..self.head.clone() }).await?;
+        Ok(outcomes)
+    }
+
+    async fn commit_alone(&mut self, request: &CommitRequest) -> Result<Committed, Failure> {
+        let (manager, holder) = (Arc::clone(&self.manager), request.claim.holder);
+        let staged = match &request.body {
+            Body::Staged(staged) => *staged,
+            Body::Inline { writes, events } => {
+                let events = std::slice::from_ref(events);
+                stage(&manager.db, &manager.options, holder, writes, events).await?
+            }
+        };
+        let mut target = self.head.applied;
+        target.timestamp += 1;
+        let mut batch = Batch::default();
+        let committed = batch.add_commit(request, staged.event_bytes, &mut target);
+        let pending = Pending { holder, staged, next_chunk: 0, time_ms: self.time_ms, target };
+        self.write_commits(batch, Head { pending: Some(pending), ..self.head.clone() }).await?;
+        self.finish_pending().await.map_err(|Replaced| Failure::Replaced)?;
+        Ok(committed)
+    }
+
+    /// Applies the rest of a large transaction. It has committed, so there is no giving up.
+    pub async fn finish_pending(&mut self) -> Result<(), Replaced> {
+        while let Some(pending) = self.head.pending.clone() {
+            match self.apply_chunk(pending).await {
+                Ok(()) => {}
+                Err(Failure::Replaced) => return Err(Replaced),
+                Err(Failure::Refused(why)) => {
+                    tracing::error!("a committed SQL transaction cannot be applied yet: {why}");
+                    self.manager.db.sleep(self.manager.options.client_timeout).await;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn apply_chunk(&mut self, pending: Pending) -> Result<(), Failure> {
+        let Pending { holder, staged, next_chunk, time_ms, target } = pending;
+        let Staged { write_chunks, event_chunks, .. } = staged;
+        let mut batch = Batch::default();
+        if next_chunk == write_chunks + event_chunks {
+            let head = Head { applied: target, pending: None, ..self.head.clone() };
+            return self.write(batch, head).await;
+        }
+        let key = layout::staged_key(holder, next_chunk);
+        let Some(chunk) = self.get(vec![key.clone()]).await?.pop().flatten() else {
+            self.manager.confirm().await.map_err(|_| Failure::Replaced)?;
+            return Err(Failure::Refused(format!("its chunk {next_chunk} is missing")));
+        };
+        if let Some(index) = next_chunk.checked_sub(write_chunks) {
+            let (offset, events) = (self.head.applied.feed_bytes, Bytes::decode(chunk)?);
+            let chunk = FeedChunk { offset, time_ms, chunks: event_chunks, events };
+            batch.set(layout::numbered(FEED, &[target.feed_sequence, index]), &chunk);
+        } else {
+            batch = self.apply_all_but_last_piece(&Vec::decode(chunk)?).await?;
+        }
+        batch.writes.push((key, None));
+        let pending = Some(Pending { next_chunk: next_chunk + 1, ..pending });
+        self.write(batch, Head { pending, ..self.head.clone() }).await
+    }
+
+    /// Splits rows into pieces whose replaced versions fit a write. Usually that is one piece.
+    async fn apply_all_but_last_piece(&mut self, mut rows: &[KeyWrite]) -> Result<Batch, Failure> {
+        let mut count = rows.len();
+        loop {
+            let (mut batch, (piece, rest)) =
+                (Batch::default(), rows.split_at(count.min(rows.len())));
+            match self.add_rows(&mut batch, piece).await {
+                Err(Failure::Refused(_)) if count > 1 => count /= 2,
+                Err(failure) => return Err(failure),
+                Ok(()) if rest.is_empty() => return Ok(batch),
+                Ok(()) => {
+                    self.write(batch, self.head.clone()).await?;
+                    rows = rest;
+                }
+            }
+        }
+    }
+
+    /// Adds new versions at the next timestamp, and moves those that they replace aside.
+    async fn add_rows(&self, batch: &mut Batch, rows: &[KeyWrite]) -> Result<(), Failure> {
+        let timestamp = self.head.applied.timestamp + 1;
+        let keys: Vec<Bytes> = rows.iter().map(|(key, _)| layout::data_key(key)).collect();
+        let stored = self.get(keys.clone()).await?;
+        let bytes: usize = stored.iter().flatten().map(Bytes::len).sum();
+        if rows.len() > 1 && bytes > STEPS_REPLACED * self.manager.options.step_bytes {
+            return Err(Failure::Refused("the replaced versions are too large".into()));
+        }
+        for (((key, value), data_key), stored) in rows.iter().zip(keys).zip(stored) {
+            let old = stored.clone().map(Version::decode).transpose()?;
+            let is_applied = old.as_ref().is_some_and(|old| old.timestamp == timestamp);
+            if is_applied || (value.is_none() && old.is_none_or(|old| old.value.is_none())) {
+                continue;
+            }
+            let has_previous = stored.is_some();
+            batch.set(data_key, &Version { timestamp, has_previous, value: value.clone() });
+            if has_previous {
+                batch.writes.push((layout::undo_key(key, timestamp), stored));
+                batch.record.replaced.push((key.clone(), value.is_none()));
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes a batch that commits transactions, and with it the counters that they have used.
+    async fn write_commits(&mut self, mut batch: Batch, head: Head) -> Result<(), Failure> {
+        let names = std::mem::take(&mut self.manager.state().changed_counters);
+        for name in &names {
+            let last = self.manager.state().counters[name];
+            batch.writes.push((layout::counter_key(name), (last > 0).then(|| last.encode())));
+        }
+        let result = self.write(batch, head).await;
+        match result {
+            Ok(()) => self.manager.metrics.batches.add(1),
+            Err(_) => self.manager.state().changed_counters.extend(names),
+        }
+        result
+    }
+
+    /// Writes a batch exactly once, if this is still the manager.
+    async fn write(&mut self, mut batch: Batch, mut head: Head) -> Result<(), Failure> {
+        head.serial += 1;
+        if batch.record != BatchRecord::default() {
+            let key = layout::numbered(BATCHES, &[self.head.applied.timestamp + 1, head.serial]);
+            batch.writes.push((key, Some(batch.record.encode())));
+        }
+        batch.set(HEAD.into(), &head);
+        let (db, writes, next) = (&self.manager.db, &batch.writes, &head);
+        let attempt = |txn: handle::db::Transaction| async move {
+            let stored = txn.get(&BUCKET, HEAD).await?.map(Head::decode).transpose()?;
+            let Some(stored) = stored.filter(|it| it.epoch == next.epoch) else { return Ok(false) };
+            // An attempt with an unknown outcome has either happened by now, or it will conflict
+            // with this one on the head.
+            if stored.serial < next.serial {
+                for (key, value) in writes {
+                    match value {
+                        Some(value) => txn.set(&BUCKET, key, value),
+                        None => txn.delete(&BUCKET, key),
+                    }
+                }
+            }
+            Ok(true)
+        };
+        let mut in_doubt = false;
+        loop {
+            match db.transact(attempt).await {
+                Ok(true) => break,
+                Ok(false) => return Err(Failure::Replaced),
+                // Only a new epoch makes sure that the earlier attempt cannot happen any more.
+                Err(Error::Internal(_)) if in_doubt => return Err(Failure::Replaced),
+                Err(Error::Internal(why)) => return Err(Failure::Refused(why)),
+                Err(_) => in_doubt = true,
+            }
+            db.sleep(self.manager.options.tick() / 10).await;
+        }
+        self.manager.state().applied = head.applied;
+        self.head = head;
+        Ok(())
+    }
+
+    /// Reads keys, for as long as it takes.
+    async fn get(&self, keys: Vec<Bytes>) -> Result<Vec<Option<Bytes>>, Failure> {
+        loop {
+            match self.manager.db.get_many(&BUCKET, keys.clone()).await {
+                Ok(found) => return Ok(found.into_iter().map(|it| Some(it?.value)).collect()),
+                Err(handle::db::Error::Refused(why)) => return Err(Failure::Refused(why)),
+                Err(_) => self.manager.db.sleep(self.manager.options.tick() / 10).await,
+            }
+        }
+    }
+}
+
+impl Batch {
+    fn set(&mut self, key: Bytes, value: &impl Field) {
+        self.writes.push((key, Some(value.encode())));
+    }
+
+    /// Adds all of a commit but its rows and events, and moves `applied` past it.
+    fn add_commit(
+        &mut self,
+        request: &CommitRequest,
+        event_bytes: u64,
+        applied: &mut Snapshot,
+    ) -> Committed {
+        let timestamp = applied.timestamp;
+        if request.changes_catalog {
+            applied.catalog_version = timestamp;
+        }
+        for range in &request.destroys {
+            self.destroyed += 1;
+            self.set(layout::numbered(DESTROYED, &[timestamp, self.destroyed]), range);
+        }
+        applied.feed_sequence += u64::from(event_bytes > 0);
+        applied.feed_bytes += event_bytes;
+        let feed_sequence = (event_bytes > 0).then_some(applied.feed_sequence);
+        let committed = Committed { timestamp, feed_sequence };
+        self.record.outcomes.push((request.claim.holder, committed));
+        committed
+    }
+}
+
+impl<E: Into<Error>> From<E> for Failure {
+    fn from(error: E) -> Failure {
+        Failure::Refused(error.into().to_string())
+    }
+}

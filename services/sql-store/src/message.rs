@@ -1,0 +1,244 @@
+//! The calls to the manager. A call on the manager's own node is never encoded.
+
+use crate::layout::{Decoded, Field, HolderId, KeyWrite, Staged, fields};
+use crate::{Committed, Mode, Snapshot};
+use base::KeyRange;
+use base::codec::{DecodeError, Reader, Writer};
+use bytes::Bytes;
+
+/// Encodes an enum as a tag and the fields of the variant.
+macro_rules! variants {
+    ($name:ident: $($tag:literal $variant:ident $({ $($field:ident),+ })? $(($inner:ident))?),+) => {
+        impl Field for $name {
+            fn put(&self, out: &mut Writer) {
+                match self {
+                    $($name::$variant $({ $($field),+ })? $(($inner))? => {
+                        out.u8($tag);
+                        $($($field.put(out);)+)?
+                        $($inner.put(out);)?
+                    })+
+                }
+            }
+            fn take(input: &mut Reader) -> Decoded<Self> {
+                match input.u8()? {
+                    $($tag => {
+                        $($(let $field = Field::take(input)?;)+)?
+                        $(let $inner = Field::take(input)?;)?
+                        Ok($name::$variant $({ $($field),+ })? $(($inner))?)
+                    })+
+                    other => Err(DecodeError::unknown(stringify!($name), other)),
+                }
+            }
+        }
+    };
+}
+
+/// The manager's receipt for a holder. A holder that was dropped and created again gets another
+/// one, so a request with a ticket succeeds only if no lock was lost since the ticket was issued.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Ticket {
+    pub epoch: u64,
+    pub serial: u64,
+}
+
+/// Who asks. Without a ticket, the request creates the holder.
+#[derive(Clone, Copy, Debug)]
+pub struct Claim {
+    pub holder: HolderId,
+    pub session: u64,
+    pub label: u64,
+    pub ticket: Option<Ticket>,
+}
+
+/// What is locked. Keys and names begin with different bytes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Target {
+    Point(Bytes),
+    Range(KeyRange),
+}
+
+/// What a request does about a conflict.
+#[derive(Clone, Copy, Debug)]
+pub enum OnConflict {
+    Queue { left_ms: u64 },
+    Fail,
+    Skip,
+}
+
+/// Sending it again continues the same wait.
+#[derive(Clone, Debug)]
+pub struct LockRequest {
+    pub claim: Claim,
+    /// Grows with each request of the holder.
+    pub number: u64,
+    pub targets: Vec<Target>,
+    pub mode: Mode,
+    pub on_conflict: OnConflict,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum LockOutcome {
+    /// All targets are locked, except for those at these indexes.
+    Granted { skipped: Vec<u64> },
+    /// The request is still queued.
+    Waiting,
+    /// The request would have had to wait, or to wait longer.
+    Refused,
+    /// The holder has been dropped.
+    Deadlock,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub enum CounterChange {
+    Add(u64),
+    Raise(u64),
+    Set(u64),
+}
+
+/// The writes and events of a transaction.
+#[derive(Clone, Debug)]
+pub enum Body {
+    Inline { writes: Vec<KeyWrite>, events: Bytes },
+    Staged(Staged),
+}
+
+#[derive(Clone, Debug)]
+pub struct CommitRequest {
+    pub claim: Claim,
+    /// Other holders that must still exist.
+    pub requires: Vec<Claim>,
+    pub body: Body,
+    pub changes_catalog: bool,
+    pub destroys: Vec<KeyRange>,
+}
+
+/// All that a node has open.
+#[derive(Clone, Debug)]
+pub struct Heartbeat {
+    pub client: u64,
+    pub sequence: u64,
+    pub oldest_snapshot: Option<u64>,
+    /// Every holder with a number below this one has ended, unless it is in `holders`.
+    pub next_number: u64,
+    /// In ascending order.
+    pub holders: Vec<u64>,
+    /// The holders and numbers of lock requests that nobody waits for any more.
+    pub cancelled: Vec<(u64, u64)>,
+}
+
+#[derive(Clone, Debug)]
+pub enum Request {
+    Snapshot,
+    /// A snapshot, as soon as the feed has this entry or a moment has passed.
+    AwaitFeed {
+        sequence: u64,
+        wait_ms: u64,
+    },
+    Lock(LockRequest),
+    /// Answered with `Done` if the holder existed until now.
+    Release(Claim),
+    NameHolder(Bytes),
+    ReadCounter(Bytes),
+    ChangeCounter {
+        claim: Claim,
+        name: Bytes,
+        change: CounterChange,
+    },
+    Commit(CommitRequest),
+    /// Makes sure that a commit can no longer happen, and tells whether it has. It was sent after
+    /// the timestamp `since` was applied.
+    Resolve {
+        holder: HolderId,
+        since: u64,
+    },
+    Heartbeat(Heartbeat),
+}
+
+#[derive(Clone, Debug)]
+pub enum Reply {
+    /// The request was not looked at.
+    NotManager,
+    /// The request may have had an effect.
+    Interrupted,
+    /// The holder does not exist, or it has not committed.
+    Lost,
+    Done,
+    Waiting,
+    /// The record that would tell the outcome of a commit has been collected.
+    Forgotten,
+    Snapshot(Snapshot),
+    Lock {
+        ticket: Ticket,
+        applied: Snapshot,
+        outcome: LockOutcome,
+    },
+    Number(Option<u64>),
+    Counter {
+        ticket: Ticket,
+        before: u64,
+    },
+    Committed(Committed),
+    Heartbeat {
+        applied: Snapshot,
+        horizon: u64,
+    },
+    /// The request had no effect, for this reason.
+    Failed(Bytes),
+}
+
+fields!(Ticket: epoch, serial);
+fields!(Claim: holder, session, label, ticket);
+fields!(LockRequest: claim, number, targets, mode, on_conflict);
+fields!(CommitRequest: claim, requires, body, changes_catalog, destroys);
+fields!(Heartbeat: client, sequence, oldest_snapshot, next_number, holders, cancelled);
+variants!(Mode: 0 Shared, 1 Exclusive);
+variants!(Target: 0 Point(key), 1 Range(range));
+variants!(OnConflict: 0 Queue { left_ms }, 1 Fail, 2 Skip);
+variants!(LockOutcome: 0 Granted { skipped }, 1 Waiting, 2 Refused, 3 Deadlock);
+variants!(CounterChange: 0 Add(count), 1 Raise(last), 2 Set(last));
+variants!(Body: 0 Inline { writes, events }, 1 Staged(staged));
+variants!(Request:
+    0 Snapshot, 1 AwaitFeed { sequence, wait_ms }, 2 Lock(request), 3 Release(claim),
+    4 NameHolder(name), 5 ReadCounter(name), 6 ChangeCounter { claim, name, change },
+    7 Commit(request), 8 Resolve { holder, since }, 9 Heartbeat(heartbeat));
+variants!(Reply:
+    0 NotManager, 1 Interrupted, 2 Lost, 3 Done, 4 Waiting, 5 Forgotten, 6 Snapshot(snapshot),
+    7 Lock { ticket, applied, outcome }, 8 Number(number), 9 Counter { ticket, before },
+    10 Committed(committed), 11 Heartbeat { applied, horizon }, 12 Failed(why));
+
+impl Target {
+    pub fn key(key: &[u8]) -> Target {
+        Target::Point(crate::layout::data_key(key))
+    }
+
+    pub fn range(range: &KeyRange) -> Target {
+        Target::Range(crate::layout::data_range(range))
+    }
+
+    pub fn name(name: &[u8]) -> Target {
+        Target::Point(name_point(name))
+    }
+}
+
+pub fn name_point(name: &[u8]) -> Bytes {
+    [b"n", name].concat().into()
+}
+
+impl Reply {
+    pub fn failed(why: impl ToString) -> Reply {
+        Reply::Failed(why.to_string().into())
+    }
+
+    /// The error for a reply that is not the one of success.
+    pub fn into_error(self) -> crate::Error {
+        match self {
+            Reply::Lost => crate::Error::Aborted(
+                "the transaction lost its locks, because the transaction manager changed or could \
+                 not be reached"
+                    .into(),
+            ),
+            Reply::Failed(why) => crate::Error::Unavailable(String::from_utf8_lossy(&why).into()),
+            other => crate::Error::Internal(format!("the transaction manager answered {other:?}")),
+        }
+    }
+}

@@ -1,0 +1,49 @@
+//! The store's timeouts and sizes.
+
+use std::time::Duration;
+
+/// How a store behaves. All nodes must have the same `lease` and `client_timeout`.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// How long the manager answers from memory after it has seen that it is still the manager.
+    /// Its successor waits this long. Default 1 s.
+    pub lease: Duration,
+    /// How long the locks and snapshots of a silent node are kept. Nodes send ten heartbeats in
+    /// this time. Default 10 s, which outlasts a busy node's pauses.
+    pub client_timeout: Duration,
+    /// How long a call looks for a manager. Default 30 s, which is several elections.
+    pub call_timeout: Duration,
+    /// How long a commit without an answer asks for its outcome. Default 2 minutes.
+    pub resolve_timeout: Duration,
+    /// A transaction of more bytes is staged in the bucket and applied in steps of this size.
+    /// Default 512 KiB, which keeps calls and log entries short.
+    pub step_bytes: usize,
+    /// How long entries stay in the change feed. Default 7 days.
+    pub feed_retention: Duration,
+}
+
+impl Default for Options {
+    fn default() -> Options {
+        Options {
+            lease: Duration::from_secs(1),
+            client_timeout: Duration::from_secs(10),
+            call_timeout: Duration::from_secs(30),
+            resolve_timeout: Duration::from_secs(120),
+            step_bytes: 512 << 10,
+            feed_retention: Duration::from_secs(7 * 86_400),
+        }
+    }
+}
+
+impl Options {
+    /// The time between heartbeats, and the longest that the manager keeps a call waiting.
+    pub(crate) fn tick(&self) -> Duration {
+        self.client_timeout / 10
+    }
+
+    /// How long a node relies on the manager's promise to keep a snapshot. The rest of
+    /// `client_timeout` is a margin for clocks that run at different rates.
+    pub(crate) fn pin_lasts(&self) -> Duration {
+        self.client_timeout * 9 / 10
+    }
+}

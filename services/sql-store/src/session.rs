@@ -1,0 +1,84 @@
+//! A connection's identity in the lock table, and the locks that outlast its transactions.
+
+use crate::client::Client;
+use crate::holder::Holder;
+use crate::message::{Reply, Request, Target, name_point};
+use crate::{Error, Isolation, Mode, Result, Transaction, Wait};
+use std::sync::Arc;
+
+/// The locks of one session never conflict with each other. Clones are the same session.
+#[derive(Clone)]
+pub struct Session {
+    pub(crate) client: Arc<Client>,
+    number: u64,
+    label: u64,
+}
+
+/// A lock on a name. Dropping it releases it in the background.
+pub struct NamedLock {
+    pub(crate) holder: Holder,
+    catalog_version: u64,
+}
+
+impl Session {
+    pub(crate) fn new(client: Arc<Client>) -> Session {
+        Session { number: client.new_session(), client, label: 0 }
+    }
+
+    /// Sets the number that [`Session::name_holder`] reports for this session's locks.
+    #[must_use]
+    pub fn with_label(self, label: u64) -> Session {
+        Session { label, ..self }
+    }
+
+    /// Begins a transaction. It sends no request until it reads or locks.
+    pub fn begin(&self, isolation: Isolation) -> Transaction {
+        Transaction::new(self.clone(), isolation)
+    }
+
+    /// Locks a name. Names and keys never conflict. A deadlock fails only this call.
+    pub async fn lock_name(&self, name: &[u8], mode: Mode, wait: Wait) -> Result<NamedLock> {
+        let holder = self.new_holder();
+        let granted = holder.lock(&[Target::name(name)], mode, wait.without_skip()).await?;
+        Ok(NamedLock { holder, catalog_version: granted.applied.catalog_version })
+    }
+
+    /// The label of a session that holds a name.
+    pub async fn name_holder(&self, name: &[u8]) -> Result<Option<u64>> {
+        match self.client.call(Request::NameHolder(name_point(name))).await? {
+            Reply::Number(label) => Ok(label),
+            other => Err(other.into_error()),
+        }
+    }
+
+    pub(crate) fn new_holder(&self) -> Holder {
+        Holder::new(&self.client, self.number, self.label)
+    }
+}
+
+impl NamedLock {
+    /// The version of the catalog when the lock was granted.
+    pub fn catalog_version(&self) -> u64 {
+        self.catalog_version
+    }
+
+    /// Whether it is still held. It is lost when the manager changes or drops this node.
+    pub async fn is_held(&self) -> Result<bool> {
+        match self.holder.lock(&[], Mode::Shared, Wait::No).await {
+            Ok(_) => Ok(true),
+            Err(Error::Aborted(_)) => Ok(false),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Releases it, and waits until others can take it.
+    pub async fn release(self) {
+        self.holder.abandon().await;
+    }
+}
+
+impl Wait {
+    pub(crate) fn without_skip(self) -> Wait {
+        if self == Wait::Skip { Wait::No } else { self }
+    }
+}

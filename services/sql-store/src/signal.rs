@@ -1,0 +1,37 @@
+//! Ends background tasks.
+
+use futures_util::future::{Either, select};
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use tokio::sync::Notify;
+
+/// A flag that is set once, and that tasks can wait for. Clones share it.
+#[derive(Clone, Default)]
+pub struct Stop(Arc<(AtomicBool, Notify)>);
+
+impl Stop {
+    pub fn set(&self) {
+        self.0.0.store(true, SeqCst);
+        self.0.1.notify_waiters();
+    }
+
+    pub fn is_set(&self) -> bool {
+        self.0.0.load(SeqCst)
+    }
+
+    pub async fn wait(&self) {
+        let notified = self.0.1.notified();
+        if !self.is_set() {
+            notified.await;
+        }
+    }
+
+    /// The result of `work`, unless the flag is set first.
+    pub async fn or<T>(&self, work: impl Future<Output = T>) -> Option<T> {
+        match select(pin!(self.wait()), pin!(work)).await {
+            Either::Left(_) => None,
+            Either::Right((result, _)) => Some(result),
+        }
+    }
+}

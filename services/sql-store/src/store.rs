@@ -1,0 +1,118 @@
+//! The entry point: one [`Store`] on each node.
+
+use crate::client::Client;
+use crate::manager::Metrics;
+use crate::message::{Reply, Request};
+use crate::route::Route;
+use crate::{FeedEntry, Isolation, Options, Result, Session, Snapshot, Transaction, feed};
+use bytes::Bytes;
+use handle::db::Database;
+use handle::peers::Peers;
+use kit::metrics::Registry;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// A node's access to the data of SQL. It is cheap to clone, and does nothing until it is used.
+#[derive(Clone)]
+pub struct Store {
+    client: Arc<Client>,
+}
+
+impl Store {
+    /// The store of a service's instance. It answers other nodes under a name of its own.
+    pub fn start(context: &kit::Context) -> Store {
+        Store::start_with(context, Options::default())
+    }
+
+    /// The same with other options.
+    pub fn start_with(context: &kit::Context, options: Options) -> Store {
+        let peers = context.peers().named("sql-store");
+        Store::new(context.database().clone(), Some(peers), options, context.metrics())
+    }
+
+    /// The only store on a database, for tests.
+    pub fn local(db: Database) -> Store {
+        Store::new(db, None, Options::default(), &Registry::default())
+    }
+
+    /// A store from its parts. Without `peers`, it must be the only one on its database.
+    pub fn new(db: Database, peers: Option<Peers>, options: Options, metrics: &Registry) -> Store {
+        let route = Route::new(db.clone(), peers.clone(), options.clone(), Metrics::new(metrics));
+        let route = Arc::new(route);
+        if let Some(peers) = peers {
+            let route = Arc::clone(&route);
+            peers.serve(move |_, request| {
+                let route = Arc::clone(&route);
+                async move { route.answer(request).await }
+            });
+        }
+        Store { client: Arc::new(Client::new(db, options, route)) }
+    }
+
+    /// Ends its background tasks, as the death of its process would. Later calls fail.
+    pub fn stop(&self) {
+        self.client.route.shut_down();
+    }
+
+    /// Whether the transaction manager runs on this node, as far as it knows.
+    pub fn is_manager(&self) -> bool {
+        self.client.route.manager().is_some()
+    }
+
+    /// The database that it lies in.
+    pub fn database(&self) -> &Database {
+        &self.client.db
+    }
+
+    /// A new session, for one connection.
+    pub fn session(&self) -> Session {
+        Session::new(Arc::clone(&self.client))
+    }
+
+    /// Begins a transaction in a session of its own.
+    pub fn begin(&self, isolation: Isolation) -> Transaction {
+        self.session().begin(isolation)
+    }
+
+    /// The state after all commits that have been acknowledged.
+    pub async fn newest(&self) -> Result<Snapshot> {
+        self.client.newest().await
+    }
+
+    /// The last id that a counter has given out, or 0.
+    pub async fn counter(&self, name: &[u8]) -> Result<u64> {
+        match self.client.call(Request::ReadCounter(Bytes::copy_from_slice(name))).await? {
+            Reply::Number(Some(last)) => Ok(last),
+            other => Err(other.into_error()),
+        }
+    }
+
+    /// Some entries of the feed from a sequence number on, or none if `wait` passes first.
+    pub async fn read_feed(&self, from: u64, wait: Duration) -> Result<Vec<FeedEntry>> {
+        let (db, sequence) = (self.database(), from.max(1));
+        let deadline = db.now().saturating_add(wait);
+        loop {
+            let left = deadline.saturating_sub(db.now()).as_millis();
+            let wait_ms = u64::try_from(left).unwrap_or(u64::MAX);
+            let last = match self.client.call(Request::AwaitFeed { sequence, wait_ms }).await? {
+                Reply::Snapshot(snapshot) => snapshot.feed_sequence,
+                other => return Err(other.into_error()),
+            };
+            if last >= sequence {
+                return feed::read(db, sequence, last).await;
+            } else if wait_ms == 0 {
+                return Ok(Vec::new());
+            }
+        }
+    }
+
+    /// The sequence number of the oldest entry of the feed, or of the next one if it is empty.
+    pub async fn feed_start(&self) -> Result<u64> {
+        feed::start(self.database()).await
+    }
+
+    /// Deletes the entries of the feed before a sequence number.
+    pub async fn trim_feed(&self, before: u64) -> Result<()> {
+        feed::trim(self.database(), before.min(self.newest().await?.feed_sequence + 1)).await
+    }
+}

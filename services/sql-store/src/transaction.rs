@@ -1,0 +1,387 @@
+//! A transaction: its snapshot, its locks and its buffered writes.
+
+use crate::buffer::{Buffer, fits};
+use crate::client::Pin;
+use crate::holder::Holder;
+use crate::message::{Body, Claim, CommitRequest, CounterChange, Target};
+use crate::{
+    Committed, Direction, Error, Isolation, KEY_BYTES_MAX, Locked, Mode, NamedLock, Result,
+    Savepoint, Scan, Session, Snapshot, View, Wait, commit, locked, versions,
+};
+use base::KeyRange;
+use bytes::Bytes;
+use handle::db::Database;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+/// MySQL's default of `innodb_lock_wait_timeout`.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(50);
+
+/// Clones are the same transaction. Dropping the last one rolls it back.
+#[derive(Clone)]
+pub struct Transaction(Arc<Shared>);
+
+struct Shared {
+    session: Session,
+    isolation: Isolation,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    /// What calls answer once it has ended.
+    ended: Option<Error>,
+    lock_timeout: Option<Duration>,
+    pin: Option<Arc<Pin>>,
+    catalog_version: u64,
+    holder: Option<Arc<Holder>>,
+    held: Held,
+    requires: Vec<Claim>,
+    buffer: Buffer,
+    changes_catalog: bool,
+    changes_counter: bool,
+}
+
+/// The locks that need not be asked for again.
+#[derive(Default)]
+struct Held {
+    points: BTreeMap<Bytes, Mode>,
+    ranges: Vec<(KeyRange, Mode)>,
+}
+
+impl Transaction {
+    pub(crate) fn new(session: Session, isolation: Isolation) -> Transaction {
+        Transaction(Arc::new(Shared { session, isolation, state: Mutex::default() }))
+    }
+
+    /// Its isolation level.
+    pub fn isolation(&self) -> Isolation {
+        self.0.isolation
+    }
+
+    /// Sets how long serializable reads and the commit wait for a lock. The default is 50 s.
+    pub fn set_lock_timeout(&self, timeout: Duration) {
+        self.state().lock_timeout = Some(timeout);
+    }
+
+    /// Begins a statement, and returns the savepoint that undoes it. Under READ COMMITTED the next
+    /// read takes a new snapshot.
+    pub fn begin_statement(&self) -> Savepoint {
+        let mut state = self.state();
+        if self.0.isolation != Isolation::RepeatableRead {
+            state.pin = None;
+        }
+        state.buffer.savepoint()
+    }
+
+    /// The current state of its writes and events.
+    pub fn savepoint(&self) -> Savepoint {
+        self.state().buffer.savepoint()
+    }
+
+    /// Undoes the writes and events since a savepoint. Locks stay, as in InnoDB.
+    pub fn rollback_to(&self, savepoint: Savepoint) {
+        self.state().buffer.rollback_to(savepoint);
+    }
+
+    /// Its snapshot, which is taken now if there is none.
+    pub async fn snapshot(&self) -> Result<Snapshot> {
+        Ok(self.pin().await?.snapshot)
+    }
+
+    /// Its snapshot, if it has taken one.
+    pub fn snapshot_taken(&self) -> Option<Snapshot> {
+        self.state().pin.as_ref().map(|pin| pin.snapshot)
+    }
+
+    /// The newest version of the catalog that a snapshot or a lock of this transaction has shown.
+    pub fn catalog_version(&self) -> u64 {
+        self.state().catalog_version
+    }
+
+    /// The value of a key.
+    pub async fn get(&self, key: &[u8], view: View) -> Result<Option<Bytes>> {
+        Ok(self.get_many(&[Bytes::copy_from_slice(key)], view).await?.pop().flatten())
+    }
+
+    /// The values of several keys.
+    pub async fn get_many(&self, keys: &[Bytes], view: View) -> Result<Vec<Option<Bytes>>> {
+        if (view, self.0.isolation) == (View::Snapshot, Isolation::Serializable) {
+            self.lock(keys, Mode::Shared, self.lock_wait()).await?;
+        }
+        let pin = self.source(view).await?;
+        let own: Vec<_> =
+            self.with_buffer(|buffer| keys.iter().map(|it| buffer.get(it)).collect())?;
+        let unwritten = keys.iter().zip(&own).filter(|(_, own)| own.is_none());
+        let unwritten: Vec<Bytes> = unwritten.map(|(key, _)| key.clone()).collect();
+        let stored = versions::read(self.database(), &unwritten, pin.as_deref()).await;
+        let mut stored = self.note(stored)?.into_iter();
+        Ok(own.into_iter().map(|own| own.or_else(|| stored.next()).flatten()).collect())
+    }
+
+    /// Opens a scan. It reads nothing until it is asked.
+    pub fn scan(&self, range: KeyRange, direction: Direction, view: View) -> Scan {
+        Scan::new(self.clone(), range, direction, view)
+    }
+
+    /// Locks keys in the given order, whether or not they exist. Returns for each whether it is
+    /// locked, which is false only with [`Wait::Skip`].
+    pub async fn lock(&self, keys: &[Bytes], mode: Mode, wait: Wait) -> Result<Vec<bool>> {
+        self.lock_targets(keys.iter().map(|key| Target::key(key)).collect(), mode, wait).await
+    }
+
+    /// Locks keys and reads their newest values.
+    pub async fn lock_and_get(
+        &self,
+        keys: &[Bytes],
+        mode: Mode,
+        wait: Wait,
+    ) -> Result<Vec<Locked>> {
+        let granted = self.lock(keys, mode, wait).await?;
+        let held = keys.iter().zip(&granted).filter(|(_, granted)| **granted);
+        let held: Vec<Bytes> = held.map(|(key, _)| key.clone()).collect();
+        let mut values = self.get_many(&held, View::Newest).await?.into_iter();
+        let result = |granted| match granted {
+            true => Locked::Value(values.next().flatten()),
+            false => Locked::Skipped,
+        };
+        Ok(granted.into_iter().map(result).collect())
+    }
+
+    /// Locks all keys of a range, also those that do not exist.
+    pub async fn lock_range(&self, range: KeyRange, mode: Mode, wait: Wait) -> Result<()> {
+        let targets = Vec::from_iter((!range.is_empty()).then(|| Target::range(&range)));
+        self.lock_targets(targets, mode, wait.without_skip()).await.map(drop)
+    }
+
+    /// Locks a name until the transaction ends: a metadata lock.
+    pub async fn lock_name(&self, name: &[u8], mode: Mode, wait: Wait) -> Result<()> {
+        self.lock_targets(vec![Target::name(name)], mode, wait.without_skip()).await.map(drop)
+    }
+
+    /// Lets the commit fail unless a lock of a session is still held.
+    pub fn require(&self, lock: &NamedLock) {
+        self.state().requires.push(lock.holder.claim());
+    }
+
+    /// Sets a key. Lock it first if the value depends on what it held. Otherwise the commit does.
+    pub fn put(&self, key: Bytes, value: Bytes) -> Result<()> {
+        self.open()?.buffer.write(key, Some(value))
+    }
+
+    /// Deletes a key.
+    pub fn delete(&self, key: Bytes) -> Result<()> {
+        self.open()?.buffer.write(key, None)
+    }
+
+    /// Adds bytes to the transaction's entry in the change feed.
+    pub fn append_event(&self, event: Bytes) -> Result<()> {
+        self.open()?.buffer.append_event(event)
+    }
+
+    /// Makes the commit's timestamp the version of the catalog.
+    pub fn change_catalog(&self) {
+        self.state().changes_catalog = true;
+    }
+
+    /// Has a range deleted in the background, once the snapshots before the commit have ended.
+    /// The range must never be used again.
+    pub fn destroy_range(&self, range: KeyRange) {
+        self.state().buffer.destroys.push(range);
+    }
+
+    /// Whether it has anything to commit.
+    pub fn has_writes(&self) -> bool {
+        !self.state().buffer.is_empty()
+    }
+
+    /// Takes `count` consecutive ids and returns the first. A counter begins at 1 and stays at
+    /// `u64::MAX`. No change of a counter is undone by a rollback.
+    pub async fn next_ids(&self, counter: &[u8], count: u64) -> Result<u64> {
+        Ok(self.change_counter(counter, CounterChange::Add(count)).await?.saturating_add(1))
+    }
+
+    /// Makes all later ids of a counter greater than `last`.
+    pub async fn raise_counter(&self, counter: &[u8], last: u64) -> Result<()> {
+        self.state().changes_counter = true;
+        self.change_counter(counter, CounterChange::Raise(last)).await.map(drop)
+    }
+
+    /// Makes a counter continue after `last`. Setting it to 0 removes it.
+    pub async fn set_counter(&self, counter: &[u8], last: u64) -> Result<()> {
+        self.state().changes_counter = true;
+        self.change_counter(counter, CounterChange::Set(last)).await.map(drop)
+    }
+
+    /// Commits. After any error but [`Error::Unknown`], the transaction has been rolled back.
+    pub async fn commit(&self) -> Result<Committed> {
+        let wait = self.lock_wait();
+        let state = self.end(has_ended());
+        if let Some(error) = state.ended {
+            return Err(error);
+        }
+        if !state.buffer.is_empty() || state.changes_catalog || state.changes_counter {
+            let holder = state.holder.clone().unwrap_or_else(|| self.0.session.new_holder().into());
+            let result = Box::pin(self.commit_writes(state, &holder, wait)).await;
+            match result {
+                Ok(_) => holder.mark_ended(),
+                Err(_) => Box::pin(holder.abandon()).await,
+            }
+            return result;
+        }
+        match state.holder {
+            // Its reads were serializable only if it has kept its locks.
+            Some(holder) if self.0.isolation == Isolation::Serializable => {
+                Box::pin(holder.release()).await?;
+            }
+            Some(holder) => Box::pin(holder.abandon()).await,
+            None => {}
+        }
+        Ok(Committed::default())
+    }
+
+    /// Rolls back, and waits until its locks are released.
+    pub async fn rollback(&self) {
+        let holder = self.end(has_ended()).holder;
+        if let Some(holder) = holder {
+            Box::pin(holder.abandon()).await;
+        }
+    }
+
+    pub(crate) fn database(&self) -> &Database {
+        &self.0.session.client.db
+    }
+
+    pub(crate) fn lock_wait(&self) -> Wait {
+        Wait::For(self.state().lock_timeout.unwrap_or(LOCK_TIMEOUT))
+    }
+
+    pub(crate) fn with_buffer<T>(&self, read: impl FnOnce(&Buffer) -> T) -> Result<T> {
+        Ok(read(&self.open()?.buffer))
+    }
+
+    /// The snapshot that a read uses, or `None` for the newest state.
+    pub(crate) async fn source(&self, view: View) -> Result<Option<Arc<Pin>>> {
+        if view == View::Newest || self.0.isolation == Isolation::Serializable {
+            return Ok(None);
+        }
+        self.pin().await.map(Some)
+    }
+
+    /// Ends the transaction if the result says so.
+    pub(crate) fn note<T>(&self, result: Result<T>) -> Result<T> {
+        if let Err(error) = &result
+            && error.ends_transaction()
+        {
+            self.end(error.clone());
+        }
+        result
+    }
+
+    async fn commit_writes(
+        &self,
+        mut state: State,
+        holder: &Holder,
+        wait: Wait,
+    ) -> Result<Committed> {
+        let client = &self.0.session.client;
+        let writes = state.buffer.take_writes();
+        let mut targets: Vec<Target> = writes.iter().map(|(key, _)| Target::key(key)).collect();
+        targets.retain(|target| !state.held.covers(target, Mode::Exclusive));
+        if !targets.is_empty() || holder.claim().ticket.is_none() {
+            holder.lock(&targets, Mode::Exclusive, wait).await?;
+        }
+        let (db, options, events) = (&client.db, &client.options, &state.buffer.events);
+        let body = match state.buffer.bytes() <= options.step_bytes {
+            true => Body::Inline { writes, events: events.concat().into() },
+            false => Body::Staged(commit::stage(db, options, holder.id, &writes, events).await?),
+        };
+        let State { requires, changes_catalog, .. } = state;
+        let (claim, destroys) = (holder.claim(), state.buffer.destroys);
+        commit::send(client, CommitRequest { claim, requires, body, changes_catalog, destroys })
+            .await
+    }
+
+    async fn pin(&self) -> Result<Arc<Pin>> {
+        if let Some(pin) = &self.open()?.pin {
+            return Ok(Arc::clone(pin));
+        }
+        let pin = self.0.session.client.take_snapshot().await?;
+        let mut state = self.open()?;
+        state.catalog_version = state.catalog_version.max(pin.snapshot.catalog_version);
+        Ok(Arc::clone(state.pin.get_or_insert(Arc::new(pin))))
+    }
+
+    async fn lock_targets(&self, all: Vec<Target>, mode: Mode, wait: Wait) -> Result<Vec<bool>> {
+        let mut granted = vec![true; all.len()];
+        let (places, targets): (Vec<usize>, Vec<Target>) = {
+            let held = &self.open()?.held;
+            all.into_iter().enumerate().filter(|(_, target)| !held.covers(target, mode)).unzip()
+        };
+        if targets.is_empty() {
+            return Ok(granted);
+        }
+        for target in &targets {
+            if let Target::Point(point) = target {
+                fits("key", point.len() - 1, KEY_BYTES_MAX)?;
+            }
+        }
+        let holder = self.holder()?;
+        let reply = self.note(Box::pin(holder.lock(&targets, mode, wait)).await)?;
+        reply.skipped.iter().for_each(|index| granted[places[*index]] = false);
+        let mut state = self.open()?;
+        state.catalog_version = state.catalog_version.max(reply.applied.catalog_version);
+        for (target, _) in targets.into_iter().zip(places).filter(|(_, place)| granted[*place]) {
+            match target {
+                Target::Point(point) => drop(state.held.points.insert(point, mode)),
+                Target::Range(range) => state.held.ranges.push((range, mode)),
+            }
+        }
+        Ok(granted)
+    }
+
+    async fn change_counter(&self, name: &[u8], change: CounterChange) -> Result<u64> {
+        fits("key", name.len(), KEY_BYTES_MAX)?;
+        let holder = self.holder()?;
+        self.note(Box::pin(holder.change_counter(name, change)).await)
+    }
+
+    fn holder(&self) -> Result<Arc<Holder>> {
+        let mut state = self.open()?;
+        Ok(Arc::clone(state.holder.get_or_insert_with(|| self.0.session.new_holder().into())))
+    }
+
+    /// Ends the transaction, and returns the state that it had.
+    fn end(&self, reason: Error) -> State {
+        let mut state = self.state();
+        let ended = state.ended.clone().or(Some(reason));
+        std::mem::replace(&mut state, State { ended, ..State::default() })
+    }
+
+    fn open(&self) -> Result<MutexGuard<'_, State>> {
+        let state = self.state();
+        state.ended.clone().map_or(Ok(state), Err)
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        locked(&self.0.state)
+    }
+}
+
+impl Held {
+    fn covers(&self, target: &Target, mode: Mode) -> bool {
+        let mut ranges = self.ranges.iter().filter(|(_, held)| *held >= mode).map(|(it, _)| it);
+        match target {
+            Target::Point(point) => {
+                self.points.get(point).is_some_and(|held| *held >= mode)
+                    || ranges.any(|range| range.contains(point))
+            }
+            Target::Range(wanted) => ranges.any(|range| range.and(wanted) == *wanted),
+        }
+    }
+}
+
+fn has_ended() -> Error {
+    Error::Aborted("the transaction has ended".into())
+}

@@ -1,0 +1,407 @@
+//! The store's behavior on a database in memory, in virtual time.
+
+#![allow(missing_docs)]
+
+mod clock;
+
+use bytes::Bytes;
+use clock::{database, run, sleep};
+use futures_util::FutureExt;
+use handle::db::{Bucket, Database, Range};
+use handle::peers::{Network, Node, Peers};
+use std::collections::BTreeMap;
+use std::time::Duration;
+use underpin_sql_store::Direction::{Backward, Forward};
+use underpin_sql_store::Isolation::{ReadCommitted, RepeatableRead, Serializable};
+use underpin_sql_store::Mode::{Exclusive, Shared};
+use underpin_sql_store::{Error, KeyRange, Locked, Options, Store, Transaction, View, Wait};
+
+const BUCKET: Bucket = Bucket::system("_sql");
+const LONG: Wait = Wait::For(Duration::from_secs(500));
+const MINUTE: Duration = Duration::from_secs(60);
+
+fn b(text: impl Into<String>) -> Bytes {
+    text.into().into()
+}
+
+fn local() -> Store {
+    Store::local(database())
+}
+
+/// Three nodes, of which the first is the manager.
+async fn cluster(options: Options) -> (Network, [Store; 3]) {
+    let (db, network) = (database(), Network::default());
+    let stores = [1, 2, 3].map(|id| {
+        let transport = network.join(Node { id, alive: true, ..Node::default() }, &db);
+        let peers = Some(Peers::new(transport, "sql"));
+        Store::new(db.clone(), peers, options.clone(), &Default::default())
+    });
+    stores[0].newest().await.unwrap();
+    (network, stores)
+}
+
+async fn set(store: &Store, key: &str, value: Option<&str>) {
+    let txn = store.begin(RepeatableRead);
+    value.map_or_else(|| txn.delete(b(key)), |value| txn.put(b(key), b(value))).unwrap();
+    txn.commit().await.unwrap();
+}
+
+async fn get(txn: &Transaction, key: &str) -> Option<Bytes> {
+    txn.get(key.as_bytes(), View::Snapshot).await.unwrap()
+}
+
+async fn all(txn: &Transaction) -> Vec<(Bytes, Bytes)> {
+    txn.scan(KeyRange::all(), Forward, View::Snapshot).collect().await.unwrap()
+}
+
+/// How many stored keys begin with one of these bytes.
+async fn stored(db: &Database, kinds: &str) -> usize {
+    let all = db.range(&BUCKET, &Range::prefix("")).await.unwrap();
+    all.iter().filter(|(key, _)| kinds.as_bytes().contains(&key[0])).count()
+}
+
+#[test]
+fn a_snapshot_is_taken_at_the_first_read_and_a_locking_read_sees_past_it() {
+    run(async {
+        let store = local();
+        let (repeatable, committed) = (store.begin(RepeatableRead), store.begin(ReadCommitted));
+        set(&store, "n", Some("1")).await;
+        assert_eq!(
+            [get(&repeatable, "n").await, get(&committed, "n").await],
+            [Some(b("1")), Some(b("1"))]
+        );
+        set(&store, "n", Some("2")).await;
+        assert_eq!(get(&committed, "n").await, Some(b("1")));
+        for txn in [&repeatable, &committed] {
+            txn.begin_statement();
+        }
+        assert_eq!(
+            [get(&repeatable, "n").await, get(&committed, "n").await],
+            [Some(b("1")), Some(b("2"))]
+        );
+        let newest = repeatable.lock_and_get(&[b("n")], Exclusive, LONG).await.unwrap();
+        assert_eq!(newest, [Locked::Value(Some(b("2")))]);
+    });
+}
+
+#[test]
+fn random_reads_writes_and_savepoints_agree_with_a_map() {
+    run(async {
+        let store = local();
+        let draw = |below: u64| store.database().random() % below;
+        let (mut committed, mut readers) = (BTreeMap::new(), Vec::new());
+        for round in 0..300 {
+            let (txn, mut model) = (store.begin(RepeatableRead), committed.clone());
+            let mut saved = (txn.savepoint(), model.clone());
+            for step in 0..draw(12) {
+                let (key, value) = (b(format!("{:02}", draw(30))), b(format!("{round}.{step}")));
+                match draw(8) {
+                    0 => saved = (txn.savepoint(), model.clone()),
+                    1 => {
+                        txn.rollback_to(saved.0);
+                        model = saved.1.clone();
+                    }
+                    2..5 => {
+                        model.remove(&key);
+                        txn.delete(key).unwrap();
+                    }
+                    _ => {
+                        model.insert(key.clone(), value.clone());
+                        txn.put(key, value).unwrap();
+                    }
+                }
+            }
+            let reader = store.begin(RepeatableRead);
+            reader.snapshot().await.unwrap();
+            readers.push((reader, committed.clone()));
+            let (old, then) = readers.swap_remove(draw(readers.len() as u64) as usize);
+            for (txn, model) in [(&txn, &model), (&old, &then)] {
+                let end = (draw(3) > 0).then(|| b(format!("{:02}", draw(40))));
+                let range = KeyRange { start: b(format!("{:02}", draw(20))), end };
+                let mut expected: Vec<_> = model.clone().into_iter().collect();
+                expected.retain(|(key, _)| range.contains(key));
+                for direction in [Forward, Backward] {
+                    let scan = txn.scan(range.clone(), direction, View::Snapshot);
+                    assert_eq!(scan.expecting(draw(4) as usize).collect().await.unwrap(), expected);
+                    expected.reverse();
+                }
+                let key = format!("{:02}", draw(30));
+                assert_eq!(get(txn, &key).await.as_ref(), model.get(key.as_bytes()));
+            }
+            if readers.len() < 6 {
+                readers.push((old, then));
+            }
+            txn.commit().await.unwrap();
+            committed = model;
+            sleep(Duration::from_secs(draw(4))).await;
+        }
+        drop(readers);
+        sleep(MINUTE).await;
+        assert_eq!(stored(store.database(), "dgu").await, committed.len(), "garbage is left");
+    });
+}
+
+#[test]
+fn a_scan_does_not_see_what_is_written_while_it_runs() {
+    run(async {
+        let txn = local().begin(RepeatableRead);
+        ["a", "c"].into_iter().for_each(|key| txn.put(b(key), b("old")).unwrap());
+        let mut scan = txn.scan(KeyRange::all(), Forward, View::Newest).expecting(1);
+        assert_eq!(scan.next().await, Ok(Some((b("a"), b("old")))));
+        ["b", "c"].into_iter().for_each(|key| txn.put(b(key), b("new")).unwrap());
+        assert_eq!(scan.collect().await.unwrap(), [(b("c"), b("old"))]);
+    });
+}
+
+#[test]
+fn locks_time_out_skip_and_deadlock_across_nodes() {
+    run(async {
+        let (_network, [_, two, three]) = cluster(Options::default()).await;
+        let (first, second) = (two.begin(RepeatableRead), three.begin(RepeatableRead));
+        first.lock(&[b("a")], Exclusive, LONG).await.unwrap();
+        assert_eq!(second.lock(&[b("a")], Shared, Wait::No).await, Err(Error::WouldWait));
+        let began = two.database().now();
+        assert_eq!(
+            second.lock(&[b("a")], Shared, Wait::For(MINUTE)).await,
+            Err(Error::LockTimeout)
+        );
+        assert!(two.database().now() - began >= MINUTE - Duration::from_millis(1));
+        assert_eq!(
+            second.lock(&[b("a"), b("b")], Exclusive, Wait::Skip).await,
+            Ok(vec![false, true])
+        );
+
+        let waiting = database().spawn(async move { first.lock(&[b("b")], Shared, LONG).await });
+        sleep(MINUTE).await;
+        second.put(b("b"), b("never")).unwrap();
+        assert_eq!(second.lock(&[b("a")], Shared, LONG).await, Err(Error::Deadlock));
+        assert_eq!(second.commit().await, Err(Error::Deadlock));
+        assert_eq!(waiting.await, Ok(vec![true]));
+    });
+}
+
+#[test]
+fn dropping_a_wait_or_a_transaction_frees_the_queue() {
+    run(async {
+        let store = local();
+        let [holder, killed, reader] = [(); 3].map(|()| store.begin(RepeatableRead));
+        let (keys, second) = ([b("a")], Duration::from_secs(1));
+        holder.lock(&keys, Shared, LONG).await.unwrap();
+        assert!(database().within(second, killed.lock(&keys, Exclusive, LONG)).await.is_none());
+        reader.lock(&keys, Shared, Wait::For(second / 10)).await.unwrap();
+        drop((holder, reader));
+        killed.lock(&keys, Exclusive, Wait::For(second / 10)).await.unwrap();
+    });
+}
+
+#[test]
+fn a_serializable_scan_keeps_phantoms_out() {
+    run(async {
+        let store = local();
+        let (reader, writer) = (store.begin(Serializable), store.begin(ReadCommitted));
+        assert_eq!(all(&reader).await, []);
+        writer.put(b("phantom"), b("")).unwrap();
+        assert_eq!(writer.commit().await, Err(Error::LockTimeout));
+        reader.commit().await.unwrap();
+        set(&store, "phantom", Some("")).await;
+    });
+}
+
+#[test]
+fn a_metadata_lock_waits_for_other_sessions_and_reports_the_catalog() {
+    run(async {
+        let store = local();
+        let (session, user) = (store.session().with_label(7), store.begin(RepeatableRead));
+        user.lock_name(b"t", Shared, LONG).await.unwrap();
+        assert_eq!(
+            session.lock_name(b"t", Exclusive, Wait::No).await.err(),
+            Some(Error::WouldWait)
+        );
+        user.rollback().await;
+        let lock = session.lock_name(b"t", Exclusive, Wait::No).await.unwrap();
+        assert_eq!(session.name_holder(b"t").await, Ok(Some(7)));
+        let ddl = session.begin(RepeatableRead);
+        ddl.lock_name(b"t", Shared, Wait::No).await.unwrap();
+        ddl.require(&lock);
+        ddl.change_catalog();
+        let version = ddl.commit().await.unwrap().timestamp;
+        lock.release().await;
+        set(&store, "t", Some("a key is no name")).await;
+        let user = store.begin(RepeatableRead);
+        user.lock_name(b"t", Shared, Wait::No).await.unwrap();
+        assert_eq!(user.catalog_version(), version);
+    });
+}
+
+#[test]
+fn a_new_manager_aborts_writers_but_keeps_snapshots_and_counters() {
+    run(async {
+        let (_network, [one, two, three]) = cluster(Options::default()).await;
+        for (store, count, first) in [(&one, 1, 1), (&two, 3, 2), (&three, 1, 5)] {
+            let txn = store.begin(RepeatableRead);
+            assert_eq!(txn.next_ids(b"t", count).await, Ok(first));
+            txn.put(b("k"), b(first.to_string())).unwrap();
+            txn.commit().await.unwrap();
+        }
+        let [reader, writer] = [(); 2].map(|()| two.begin(RepeatableRead));
+        let (serializable, ddl) = (two.begin(Serializable), two.begin(RepeatableRead));
+        let lock = two.session().lock_name(b"n", Exclusive, LONG).await.unwrap();
+        reader.snapshot().await.unwrap();
+        get(&serializable, "other").await;
+        writer.lock(&[b("k")], Exclusive, LONG).await.unwrap();
+        writer.put(b("k"), b("lost")).unwrap();
+        one.stop();
+        set(&three, "k", Some("new")).await;
+        sleep(MINUTE).await;
+        ddl.require(&lock);
+        ddl.change_catalog();
+        for txn in [writer, serializable, ddl] {
+            assert!(matches!(txn.commit().await, Err(Error::Aborted(_))));
+        }
+        assert_eq!(lock.is_held().await, Ok(false));
+        assert_eq!(get(&reader, "k").await, Some(b("5")));
+        assert_eq!(two.begin(RepeatableRead).next_ids(b"t", 1).await, Ok(6));
+    });
+}
+
+#[test]
+fn a_silent_node_loses_its_locks_and_notices_that_its_snapshot_is_gone() {
+    run(async {
+        let (network, [one, two, _]) = cluster(Options::default()).await;
+        set(&one, "k", Some("1")).await;
+        let txn = two.begin(RepeatableRead);
+        txn.snapshot().await.unwrap();
+        txn.lock(&[b("k")], Exclusive, LONG).await.unwrap();
+        network.update(2, |node| node.alive = false);
+        set(&one, "k", None).await;
+        sleep(MINUTE).await;
+        network.update(2, |node| node.alive = true);
+        sleep(MINUTE).await;
+        assert!(matches!(txn.get(b"k", View::Snapshot).await, Err(Error::Aborted(_))));
+    });
+}
+
+#[test]
+fn a_commit_whose_messages_are_lost_reports_what_happened() {
+    run(async {
+        let (network, [one, two, _]) = cluster(Options::default()).await;
+        network.set_faults(Duration::from_millis(20), 15);
+        let mut acknowledged = Vec::new();
+        for number in 100..300 {
+            let txn = two.begin(RepeatableRead);
+            txn.put(b(number.to_string()), b("")).unwrap();
+            match txn.commit().await {
+                Ok(_) => acknowledged.push((b(number.to_string()), b(""))),
+                Err(error) => assert!(!matches!(error, Error::Unknown(_)), "{error}"),
+            }
+        }
+        assert!((100..200).contains(&acknowledged.len()));
+        assert_eq!(all(&one.begin(RepeatableRead)).await, acknowledged);
+    });
+}
+
+/// Whatever instant a backup shows, the cluster that is restored from it has all or nothing.
+#[test]
+fn every_instant_of_a_large_commit_restores_to_whole_transactions() {
+    run(async {
+        let options = Options { step_bytes: 500, ..Options::default() };
+        let open = |db| Store::new(db, None, options.clone(), &Default::default());
+        let store = open(database());
+        let write = |value: &str| {
+            let txn = store.begin(RepeatableRead);
+            (0..40).for_each(|key| txn.put(b(format!("{key:02}")), b(value)).unwrap());
+            txn.append_event(b(value.repeat(100_000))).unwrap();
+            database().spawn(async move { txn.commit().await.unwrap() })
+        };
+        write("old").await;
+        let (mut commit, mut backups) = (write("new"), Vec::new());
+        while (&mut commit).now_or_never().is_none() {
+            backups.push(store.database().range(&BUCKET, &Range::prefix("")).await.unwrap());
+        }
+        backups.dedup();
+        let mut seen = BTreeMap::new();
+        for backup in backups {
+            let db = database();
+            for (key, value) in backup {
+                db.set(&BUCKET, key, value).await.unwrap();
+            }
+            let restored = open(db);
+            let rows = all(&restored.begin(RepeatableRead)).await;
+            assert!(rows.len() == 40 && rows.iter().all(|(_, value)| *value == rows[0].1));
+            let feed = restored.read_feed(1, Duration::ZERO).await.unwrap();
+            assert_eq!(feed.last().unwrap().events, rows[0].1.repeat(100_000));
+            *seen.entry(rows[0].1.clone()).or_insert(0) += 1;
+            sleep(2 * MINUTE).await;
+            assert_eq!(stored(restored.database(), "gsu").await, 0);
+            restored.stop();
+        }
+        assert!(seen[&b("old")] > 5 && seen[&b("new")] > 5, "{seen:?}");
+    });
+}
+
+#[test]
+fn a_transaction_of_100_mb_commits_and_small_deletes_can_replace_it() {
+    run(async {
+        let (store, value) = (local(), Bytes::from(vec![7; 100_000]));
+        let [put, delete, reader] = [(); 3].map(|()| store.begin(RepeatableRead));
+        for key in 0..1_000 {
+            put.put(b(key.to_string()), value.clone()).unwrap();
+            delete.delete(b(key.to_string())).unwrap();
+        }
+        put.commit().await.unwrap();
+        reader.snapshot().await.unwrap();
+        delete.commit().await.unwrap();
+        assert_eq!(all(&reader).await.iter().filter(|(_, found)| *found == value).count(), 1_000);
+        assert_eq!(all(&store.begin(RepeatableRead)).await, []);
+        let refused = reader.put(b("k"), vec![0; 4 << 20].into());
+        assert!(matches!(refused, Err(Error::TooLarge { what: "value", .. })));
+    });
+}
+
+#[test]
+fn a_destroyed_range_outlasts_the_snapshots_that_can_see_it() {
+    run(async {
+        let store = local();
+        for key in ["a/1", "a/2", "b/1"] {
+            set(&store, key, Some("row")).await;
+        }
+        let (reader, drop_table) = (store.begin(RepeatableRead), store.begin(RepeatableRead));
+        reader.snapshot().await.unwrap();
+        drop_table.destroy_range(KeyRange::of_prefix(b"a/"));
+        drop_table.commit().await.unwrap();
+        sleep(MINUTE).await;
+        assert_eq!(all(&reader).await.len(), 3);
+        drop(reader);
+        sleep(MINUTE).await;
+        assert_eq!(stored(store.database(), "dx").await, 1);
+    });
+}
+
+#[test]
+fn the_feed_has_no_gaps_and_forgets_old_entries() {
+    run(async {
+        let (_network, [one, two, _]) =
+            cluster(Options { feed_retention: 10 * MINUTE, ..Options::default() }).await;
+        let reader = two.clone();
+        let waiting =
+            database().spawn(async move { reader.read_feed(1, 10 * MINUTE).await.unwrap() });
+        for (sequence, event) in [(1, "a"), (2, "bb"), (3, "ccc")] {
+            sleep(4 * MINUTE).await;
+            set(&one, "without", Some("events")).await;
+            let txn = one.begin(RepeatableRead);
+            txn.append_event(b(event)).unwrap();
+            let savepoint = txn.savepoint();
+            txn.append_event(b("undone")).unwrap();
+            txn.rollback_to(savepoint);
+            assert_eq!(txn.commit().await.unwrap().feed_sequence, Some(sequence));
+        }
+        assert_eq!(waiting.await[0].events, "a");
+        sleep(4 * MINUTE).await;
+        assert_eq!(two.read_feed(1, Duration::ZERO).await, Err(Error::Trimmed { first: 2 }));
+        let entries = two.read_feed(2, Duration::ZERO).await.unwrap();
+        let entries: Vec<_> =
+            entries.into_iter().map(|it| (it.sequence, it.offset, it.events)).collect();
+        assert_eq!(entries, [(2, 1, b("bb")), (3, 3, b("ccc"))]);
+        assert_eq!(two.newest().await.unwrap().feed_bytes, 6);
+    });
+}
