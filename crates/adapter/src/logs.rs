@@ -1,29 +1,60 @@
 //! Requests about logs.
 
-use crate::Link;
+use crate::{Link, unexpected};
+use api::{Call, Reply, log};
 use handle::Later;
 use handle::db::Error;
-use handle::db::log::{Answer, LogBackend, LogId, Placement, Query, Write};
+use handle::db::log::{Answer, LogBackend, LogId, PARTITIONS_MAX, Placement, Query, Write};
+use state::meta::Command;
 use std::time::Duration;
 
-fn missing<T>() -> Later<Result<T, Error>> {
-    Box::pin(async { Err(Error::Refused("this node cannot host logs".into())) })
+impl LogBackend for Link {
+    fn create(&self, set: u128, count: u32, timeout: Duration) -> Later<Result<(), Error>> {
+        self.later(|link| async move {
+            // The leader of `meta` chooses the nodes, and refuses too many logs.
+            let nodes = vec![Vec::new(); count.min(PARTITIONS_MAX + 1) as usize];
+            let is_there = |logs: Vec<Placement>| logs.len() >= count as usize;
+            link.call(Call::Members(Box::new(Command::CreateLogs { set, nodes })), timeout).await?;
+            match is_there(link.list(Some(set), timeout).await?) {
+                true => Ok(()),
+                false => Err(Error::NotDone("this node has not heard of the new logs yet".into())),
+            }
+        })
+    }
+
+    fn delete(&self, set: u128, timeout: Duration) -> Later<Result<(), Error>> {
+        let call = Call::Members(Box::new(Command::DropLogs { set }));
+        self.later(|link| async move { link.call(call, timeout).await.map(drop) })
+    }
+
+    fn list(&self, set: Option<u128>, timeout: Duration) -> Later<Result<Vec<Placement>, Error>> {
+        let placement = |it: log::Location| Placement {
+            log: it.log,
+            leader: it.leader.map(|node| node.0),
+            nodes: it.nodes.iter().map(|node| node.0).collect(),
+        };
+        self.later(|link| async move {
+            match link.call(Call::Log(Box::new(log::Call::List(set))), timeout).await? {
+                Reply::Logs(logs) => Ok(logs.into_iter().map(placement).collect()),
+                other => Err(unexpected(&other)),
+            }
+        })
+    }
+
+    fn write(&self, log: LogId, write: Write, timeout: Duration) -> Later<Result<Answer, Error>> {
+        self.later(|link| ask(link, log::Call::Write(log, write), timeout))
+    }
+
+    fn query(&self, log: LogId, query: Query, timeout: Duration) -> Later<Result<Answer, Error>> {
+        let wait_ms = if let Query::Read(read) = query { read.wait_ms } else { 0 };
+        let timeout = timeout + Duration::from_millis(wait_ms.into());
+        self.later(|link| ask(link, log::Call::Query(log, query), timeout))
+    }
 }
 
-impl LogBackend for Link {
-    fn create(&self, _: u128, _: u32, _: Duration) -> Later<Result<(), Error>> {
-        missing()
-    }
-    fn delete(&self, _: u128, _: Duration) -> Later<Result<(), Error>> {
-        missing()
-    }
-    fn list(&self, _: Option<u128>, _: Duration) -> Later<Result<Vec<Placement>, Error>> {
-        missing()
-    }
-    fn write(&self, _: LogId, _: Write, _: Duration) -> Later<Result<Answer, Error>> {
-        missing()
-    }
-    fn query(&self, _: LogId, _: Query, _: Duration) -> Later<Result<Answer, Error>> {
-        missing()
+async fn ask(link: Link, call: log::Call, timeout: Duration) -> Result<Answer, Error> {
+    match link.call(Call::Log(Box::new(call)), timeout).await? {
+        Reply::Log(answer) => Ok(*answer),
+        other => Err(unexpected(&other)),
     }
 }

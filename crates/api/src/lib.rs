@@ -13,6 +13,7 @@
 pub mod channel;
 pub mod copies;
 pub mod failover;
+pub mod log;
 pub mod recover;
 pub mod trace;
 pub mod tree;
@@ -159,6 +160,8 @@ pub enum Call {
     },
     /// What the connection has seen, for another one; and it has seen what this one of another has.
     Token(Option<Bytes>),
+    /// Something about the logs of topics.
+    Log(Box<log::Call>),
 }
 
 /// What a request is answered with, or a part of it.
@@ -203,6 +206,10 @@ pub enum Reply {
     Channel(Box<channel::Reply>),
     /// Of [`Call::Token`].
     Token(Bytes),
+    /// Of a write to a log, or of a query.
+    Log(Box<partition::Answer>),
+    /// Of [`log::Call::List`].
+    Logs(Vec<log::Location>),
     /// For the node that forwarded a request; no gateway receives it.
     Notice(failover::Notice),
 }
@@ -220,6 +227,7 @@ pub fn weight(result: &Result<Reply, Failure>) -> usize {
             let value = |found: &kv::scan::Found| found.value.as_ref().map_or(0, Bytes::len);
             found.iter().map(|found| ITSELF + found.key.len() + value(found)).sum()
         }
+        Ok(Reply::Log(answer)) => answer.bytes(),
         // As a client gets them.
         Ok(Reply::Ids(runs)) => runs.iter().map(|run| 22 * run.count as usize).sum(),
         Ok(Reply::Tree(reply)) => match &**reply {
@@ -357,7 +365,7 @@ pub struct NodeStatus {
 pub struct ShardStatus {
     /// The shard.
     pub shard: ShardId,
-    /// "meta", "kv" or "tree".
+    /// "meta", "kv", "tree" or "log".
     pub kind: &'static str,
     /// The replica here.
     pub replica: ReplicaId,

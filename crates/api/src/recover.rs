@@ -186,6 +186,7 @@ pub fn kind_byte(kind: ShardKind) -> u8 {
         ShardKind::Kv => 0,
         ShardKind::Meta => 1,
         ShardKind::Tree => 2,
+        ShardKind::Log => 3,
     }
 }
 
@@ -195,6 +196,7 @@ pub fn kind_of(byte: u8) -> Result<ShardKind, DecodeError> {
         0 => Ok(ShardKind::Kv),
         1 => Ok(ShardKind::Meta),
         2 => Ok(ShardKind::Tree),
+        3 => Ok(ShardKind::Log),
         seen => Err(DecodeError::unknown("kind of a shard", seen)),
     }
 }

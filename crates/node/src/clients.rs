@@ -654,6 +654,7 @@ fn goes_again(call: &Call) -> bool {
             | Call::SessionClose { .. }
             | Call::Leg { .. }
             | Call::Mark { .. }
+            | Call::Log(_)
             | Call::Inquiry(_)
     )
 }

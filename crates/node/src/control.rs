@@ -25,7 +25,7 @@ const STOP: Duration = Duration::from_secs(2);
 /// And of that, for answers from others to its clients' writes.
 const FOR_ANSWERS: Duration = Duration::from_millis(300);
 /// The apply level that this build supports: logs hold only what every node can apply.
-const APPLY_LEVEL: u32 = 10;
+const APPLY_LEVEL: u32 = 11;
 /// The apply level from which on logs may hold commands about ids.
 pub(crate) const IDS_LEVEL: u32 = 2;
 /// The apply level from which on logs may hold rows that a leader computed, and keys other types than
@@ -112,6 +112,7 @@ impl Node {
         self.leave_full_disk();
         self.flush_full_disk();
         self.sweep(&round);
+        self.tend_logs(&round);
     }
 
     /// The meta shard's leader writes the first map, and every node its own record, whenever the

@@ -5,6 +5,7 @@ use crate::channels::Cached;
 use crate::descriptor::DataIds;
 use crate::effect::{Effect, Fetch, FetchId, Room};
 use crate::failover::Retained;
+use crate::logs::{BlockMessage, Files};
 use crate::options::Options;
 use crate::outbox::Outbox;
 use crate::peer::Message;
@@ -99,6 +100,7 @@ pub(crate) struct Core {
     pub behind: bool,
     pub engine: Engine,
     pub ids: DataIds,
+    pub files: Files,
     pub effects: Vec<Effect>,
     /// What goes to other nodes for clients.
     pub outbox: Outbox,
@@ -161,8 +163,13 @@ impl Core {
 
     /// Sends to another node.
     pub fn send(&mut self, to: NodeId, message: &Message) {
-        let bulk =
-            matches!(message, Message::Chunk { .. } | Message::Part { .. } | Message::Piece(_));
+        let bulk = matches!(
+            message,
+            Message::Chunk { .. }
+                | Message::Part { .. }
+                | Message::Piece(_)
+                | Message::Block(_, BlockMessage::Response(..))
+        );
         self.send_body(to, bulk, message.encode());
     }
 
@@ -203,9 +210,11 @@ impl Core {
     }
 
     /// Whether memtables wait for their flush in such a number that nothing more may go into them.
+    /// The same holds for batches that wait for their segment files to be synced.
     /// What is committed is applied all the same: the log holds only so much of that.
     pub fn memtables_full(&self) -> bool {
-        self.engine.unflushed_bytes() >= self.options.memtables_bytes_max
+        let most = self.options.memtables_bytes_max;
+        self.engine.unflushed_bytes() >= most || self.files.unsynced_bytes() >= most as u64
     }
 
     /// Whether only what frees space may be taken up.

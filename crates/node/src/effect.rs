@@ -82,6 +82,8 @@ pub enum Input {
         /// The generation that shows it.
         generation: u64,
     },
+    /// The answer to an [`Effect::Segments`].
+    Segments(storage::segments::Done),
     /// Leave: hand leaderships over; [`Effect::Stopped`] follows when that is done or hopeless.
     Stop,
 }
@@ -134,6 +136,8 @@ pub enum Effect {
     /// Memtables that nobody needs any more: to be dropped on a helper thread, since that takes a
     /// while.
     Garbage(Vec<std::sync::Arc<storage::engine::FrozenMemtable>>),
+    /// Write, read, sync or delete segment files; on a helper thread, in order.
+    Segments(storage::segments::Job),
     /// Addresses of the peers, whenever they change: connect to these and to no others.
     Peers(BTreeMap<NodeId, (Incarnation, String)>),
     /// The node has handed over what it could: end the process now.

@@ -2,7 +2,8 @@
 //!
 //! Descriptors are written into the memtable, it is frozen, and the frozen one goes to the helper
 //! thread once the log is durable past everything that it contains: entries are applied as soon as a
-//! quorum has them, which this node's own disk may not be part of yet.
+//! quorum has them, which this node's own disk may not be part of yet. The segment files that its rows
+//! refer to must be durable too.
 //!
 //! One flush is under way at a time. If it takes long, full memtables behind it are frozen as well
 //! and wait their turn, so that no table becomes larger than one memtable: for so much a full disk
@@ -12,9 +13,20 @@ use crate::core::Core;
 use crate::descriptor;
 use crate::effect::Effect;
 use crate::node::Node;
-use base::{Index, ShardId};
+use crate::shard::Shard;
+use base::{Index, Mono, ShardId};
+use state::ShardKind;
 use std::collections::{BTreeSet, VecDeque};
+use std::time::Duration;
 use storage::engine::FlushJob;
+use storage::segments::Job;
+
+/// How many bytes of their Raft logs all `log` shards together keep for slow followers. A follower
+/// that needs more gets a snapshot, which carries only the batches that it lacks.
+const LOGS_RETAIN_BYTES: usize = 64 << 20;
+
+/// Segment files that are no longer needed wait at most this long for a flush to begin.
+const REMOVAL_DELAY: Duration = Duration::from_secs(5);
 
 /// Frozen memtables that are no tables yet.
 #[derive(Debug, Default)]
@@ -24,6 +36,7 @@ pub(crate) struct Flush {
     /// The newest log ticket that went out, and the newest that is durable.
     emitted: u64,
     durable: u64,
+    frozen_at: Mono,
     /// Freeze at the next chance, however little there is.
     pub forced: bool,
     /// Data ids that died before any descriptor referred to them. Unlike others their rows may go
@@ -38,6 +51,10 @@ struct Frozen {
     id: u64,
     /// Not handed out before this ticket is durable.
     job: Option<(u64, FlushJob)>,
+    /// Nor before this sync of the segment files has ended.
+    sync: u64,
+    /// Segment files that nothing in it refers to.
+    removals: Vec<Job>,
     applied: Vec<(ShardId, Index)>,
     /// Data ids that nothing in it refers to. Those that died since then are still referred to by
     /// what is on the disk: after a crash their rows would be needed again.
@@ -56,8 +73,20 @@ impl Flush {
         self.hand_out(core);
     }
 
-    fn hand_out(&mut self, core: &mut Core) {
-        let Some(first) = self.frozen.front_mut() else { return };
+    /// Sees to it that unneeded segment files get deleted. On a full disk a flush may need their
+    /// space, so they go at once. After a crash, replay then deletes their batches again.
+    pub fn hasten_removals(&mut self, core: &mut Core) {
+        if core.disk_full() {
+            let frozen = self.frozen.iter_mut().flat_map(|it| std::mem::take(&mut it.removals));
+            core.effects.extend(frozen.chain(core.files.take_removals()).map(Effect::Segments));
+        }
+        self.forced |= core.files.has_removals() && self.frozen_at + REMOVAL_DELAY <= core.now.mono;
+    }
+
+    pub fn hand_out(&mut self, core: &mut Core) {
+        let Some(first) = self.frozen.front_mut().filter(|it| core.files.is_synced(it.sync)) else {
+            return;
+        };
         if let Some((_, job)) = first.job.take_if(|(ticket, _)| *ticket <= self.durable) {
             core.effects.push(Effect::Flush(job));
         }
@@ -90,7 +119,10 @@ impl Node {
         let (dead, mut installing) = (self.core.ids.dead().clone(), self.installing());
         installing.retain(|shard| !self.flush.frozen.iter().any(|f| f.installing.contains(shard)));
         let job = Some((ticket, job));
-        self.flush.frozen.push_back(Frozen { id, job, applied, dead, installing });
+        let sync = self.core.files.sync(&mut self.core.effects);
+        let removals = self.core.files.take_removals();
+        self.flush.frozen_at = self.core.now.mono;
+        self.flush.frozen.push_back(Frozen { id, job, sync, removals, applied, dead, installing });
         self.flush.hand_out(&mut self.core);
     }
 
@@ -98,7 +130,9 @@ impl Node {
     /// is kept for a node that is away, stays all the same.
     fn log_is_held(&self) -> bool {
         let log_bytes = self.core.options.flush_log_bytes;
-        self.shards.awake().any(|shard| shard.applied_bytes as u64 > log_bytes)
+        let unsynced_max = log_bytes.min(self.core.options.memtables_bytes_max as u64 / 2);
+        self.core.files.unsynced_bytes() > unsynced_max
+            || self.shards.awake().any(|shard| shard.applied_bytes as u64 > log_bytes)
     }
 
     /// Whether something was applied that is not in the tables yet.
@@ -118,12 +152,17 @@ impl Node {
         let flushed = self.flush.frozen.pop_front().expect("a flush was under way");
         assert_eq!(flushed.id, id, "flushes end in order");
         self.core.engine.flushed(id, generation);
+        self.core.effects.extend(flushed.removals.into_iter().map(Effect::Segments));
+        let is_log = |shard: &Shard| shard.descriptor.kind == ShardKind::Log;
+        let logs = self.shards.values().filter(|it| is_log(it) && it.raft.log_bytes() > 0).count();
         for (shard, applied) in flushed.applied {
             let Some(shard) = self.shards.get_mut(&shard) else { continue };
             shard.flushed = shard.flushed.max(applied);
             let to = shard.flushed;
             let before = shard.raft.log_bytes();
-            shard.drive(&mut self.core, |raft, _, effects| raft.compact(to, effects));
+            let budget = if is_log(shard) { LOGS_RETAIN_BYTES / logs.max(1) } else { usize::MAX };
+            shard
+                .drive(&mut self.core, |raft, _, effects| raft.compact_within(to, budget, effects));
             self.core.work.dropped += before - shard.raft.log_bytes();
         }
         self.installs_flushed(flushed.installing);

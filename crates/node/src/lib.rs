@@ -25,6 +25,7 @@
 //! | requests across shards: routing, transactions, ranges, watches, snapshots | `across/` |
 //! | splitting and placing shards | `spans/` |
 //! | leaderless and Paxos buckets | `copies/` |
+//! | the segment files of topics: syncs, catching up and repair | `logs/` |
 //! | the coordination tree's clients | `tree/` |
 //! | pub/sub and client-side caching | `channels/` |
 //! | reads at weaker consistency levels, and long scans | `levels.rs`, `scan.rs` |
@@ -46,6 +47,7 @@ mod flush;
 mod heartbeats;
 mod ids;
 mod levels;
+mod logs;
 mod node;
 mod options;
 mod outbox;

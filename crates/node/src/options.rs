@@ -62,6 +62,8 @@ pub struct Options {
     pub memtables_bytes_max: usize,
     /// Snapshot chunks in flight. Default 4 of 256 KiB: fills a link without filling memory.
     pub snapshot_chunks: usize,
+    /// The pause between two passes that check all segment files. Six hours.
+    pub scrub_ns: u64,
 }
 
 impl Default for Options {
@@ -96,6 +98,7 @@ impl Default for Options {
             flush_log_bytes: 32 << 20,
             memtables_bytes_max: 128 << 20,
             snapshot_chunks: 4,
+            scrub_ns: 6 * 3_600_000 * MILLISECOND,
         }
     }
 }

@@ -6,15 +6,17 @@
 
 use crate::across::Piece;
 use crate::channels;
+use crate::logs::BlockMessage;
 use crate::spans::{Lead, Size, decode_leads, decode_sizes, encode_leads, encode_sizes};
 use api::channel::{Ask, Heard};
 use api::failover::{Inquiry, Notice};
 use api::recover::{kind_byte, kind_of};
 use api::trace::Context;
 use api::watch::{Seen, Watch};
-use api::{Answer, Call, Consistency, Reply, tree};
+use api::{Answer, Call, Consistency, Reply, log, tree};
 use base::codec::{DecodeError, Reader, Writer};
 use base::{Bytes, ConnId, Failure, Incarnation, Index, NodeId, ReplicaId, ShardId, Stamp, Term};
+use partition::Codec;
 use protocols::{liveness, raft};
 use state::ShardKind;
 use state::id;
@@ -67,6 +69,9 @@ pub(crate) enum Message {
     Invalid { conn: ConnId, seq: u64, at: Stamp, reason: Bytes },
     /// The answer to [`Message::Ask`].
     Heard { number: u64, heard: Heard },
+    /// A request for a block of a log, or the response (over the bulk link). Only said to nodes that
+    /// know it: apply level 11.
+    Block(ShardId, BlockMessage),
 }
 
 /// Answers larger than this travel in parts of this size, in bytes: votes never wait behind them,
@@ -133,6 +138,7 @@ impl Message {
             Message::Forward { request: Forwarded { call: Call::Kv(batch), .. }, .. } => {
                 batch.bytes()
             }
+            Message::Block(_, BlockMessage::Response(extent, Some(_))) => extent.length as usize,
             _ => 0,
         };
         let mut out = Writer::with_capacity(128 + more);
@@ -234,6 +240,11 @@ impl Message {
                 [conn.0, *seq, at.0].into_iter().for_each(|word| out.u64(word));
                 out.bytes(reason);
             }
+            Message::Block(shard, message) => {
+                out.u8(18);
+                out.u64(shard.0);
+                message.encode(&mut out);
+            }
             Message::Heard { number, heard } => {
                 out.u8(13);
                 out.u64(*number);
@@ -322,6 +333,7 @@ impl Message {
                 at: Stamp(r.u64()?),
                 reason: r.bytes()?,
             },
+            18 => Message::Block(ShardId(r.u64()?), BlockMessage::decode(&mut r)?),
             seen => return Err(DecodeError::unknown("peer message", seen)),
         };
         r.end()?;
@@ -403,6 +415,19 @@ fn encode_call(call: &Call, out: &mut Writer) {
             out.u8(19);
             [shard.0, term.0, conn.0, seq].into_iter().for_each(|word| out.u64(word));
         }
+        Call::Log(call) => match &**call {
+            log::Call::Write(log, write) => {
+                out.u8(20);
+                log.encode(out);
+                write.encode(out);
+            }
+            log::Call::Query(log, query) => {
+                out.u8(21);
+                log.encode(out);
+                query.encode(out);
+            }
+            log::Call::List(_) => unreachable!("every node has the map"),
+        },
         Call::Ids { .. } => unreachable!("every node makes ids by itself"),
         Call::Watch(watch) => {
             out.u8(18);
@@ -439,6 +464,8 @@ fn decode_call(r: &mut Reader) -> Result<Call, DecodeError> {
             conn: ConnId(r.u64()?),
             seq: r.u64()?,
         })),
+        20 => Call::Log(Box::new(log::Call::Write(Codec::decode(r)?, Codec::decode(r)?))),
+        21 => Call::Log(Box::new(log::Call::Query(Codec::decode(r)?, Codec::decode(r)?))),
         seen => return Err(DecodeError::unknown("call", seen)),
     })
 }
@@ -492,8 +519,14 @@ pub(crate) fn encode_result(result: &Result<Reply, Failure>, out: &mut Writer) {
             out.u64(index.0);
             out.u64(*retained_ns);
         }
+        Ok(Reply::Log(answer)) => {
+            out.u8(14);
+            answer.encode(out);
+        }
         // These are never forwarded: every node answers for itself.
-        Ok(Reply::Status(_) | Reply::Ids(_) | Reply::Channel(_) | Reply::Token(_)) => out.u8(5),
+        Ok(
+            Reply::Status(_) | Reply::Ids(_) | Reply::Channel(_) | Reply::Token(_) | Reply::Logs(_),
+        ) => out.u8(5),
         Err(failure) => {
             out.u8(7);
             encode_failure(failure, out);
@@ -523,6 +556,7 @@ pub(crate) fn decode_result(r: &mut Reader) -> Result<Result<Reply, Failure>, De
         13 => {
             Ok(Reply::Notice(Notice::NoReceipt { index: Index(r.u64()?), retained_ns: r.u64()? }))
         }
+        14 => Ok(Reply::Log(Box::new(Codec::decode(r)?))),
         seen => return Err(DecodeError::unknown("answer", seen)),
     })
 }

@@ -12,7 +12,6 @@ use crate::node::Node;
 use crate::shard::Shard;
 use api::recover::{Copy, Heir, TakeOver, has_majority};
 use base::{Incarnation, Index, Membership, NodeId, ReplicaId, ShardId, Stamp, Term};
-use state::ShardKind;
 
 impl Node {
     /// The copies that this node has, and those that it is to have and nobody has given it yet.
@@ -27,7 +26,7 @@ impl Node {
                 .find(|(replica, home)| **home == me && self.joins_span(span.shard, **replica));
             copies.extend(wanted.map(|(replica, _)| Copy {
                 shard: span.shard,
-                kind: ShardKind::Kv,
+                kind: span.kind(),
                 node: self.core.me,
                 replica: *replica,
                 leads: false,
@@ -122,7 +121,7 @@ impl Node {
     fn begin_empty(&mut self, id: ShardId, replica: ReplicaId) {
         tracing::warn!(node = %self.core.me, shard = %id, "begins anew, by an operator's word");
         let membership = Membership::of_voters([(replica, self.core.me)]);
-        self.found_replica(id, ShardKind::Kv, replica, membership);
+        self.found_replica(id, self.map.spans[&id].kind(), replica, membership);
     }
 
     /// Whether a node's data directory is one that was replaced, or given up: it never comes back.

@@ -180,6 +180,7 @@ pub(crate) fn grows(call: &Call) -> bool {
     match call {
         Call::Kv(batch) | Call::Once { batch, .. } => batch.ops.iter().any(|(_, op)| op.grows()),
         Call::SessionOpen { .. } | Call::Id(_) => true,
+        Call::Log(call) => call.write().is_some_and(partition::Write::grows),
         Call::Leg { step, .. } => step.grows(),
         Call::Tree(call) => match &**call {
             tree::Call::Command(command) => command.grows(),
@@ -193,6 +194,7 @@ pub(crate) fn grows(call: &Call) -> bool {
 pub(crate) fn fills(call: &Call) -> bool {
     match call {
         Call::Kv(batch) => batch.writes(),
+        Call::Log(call) => call.write().is_some(),
         Call::Once { .. } | Call::SessionOpen { .. } | Call::Id(_) => true,
         Call::Leg { step, .. } => step.grows(),
         Call::Tree(call) => matches!(**call, tree::Call::Command(_)),

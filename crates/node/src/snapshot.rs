@@ -18,18 +18,23 @@
 //! tries again until most rows are deleted, or the disk has room. If the disk became full on the way
 //! the rows that came before that are garbage, and merging is asked to let them go.
 //!
+//! The rows of a `log` shard refer to segment files. Its receiver fetches the blocks that it lacks
+//! before it flips, and meanwhile repeats its last acknowledgement so that the sender keeps waiting.
+//!
 //! Format of a chunk: format, whether it is the last, then in the first chunk the [`LogStart`] of
 //! the state, in the last one the hash, in all of them rows: space, key, row.
 
 use crate::core::Core;
 use crate::descriptor::engine_key;
+use crate::logs::Outcome;
 use crate::node::Node;
 use crate::peer::Message;
 use base::codec::{DecodeError, Reader, Writer};
 use base::log::LogStart;
 use base::{Bytes, Index, Mono, NodeId, ReplicaId, ShardId};
-use state::Space;
+use partition::Partition;
 use state::hash::StateHash;
+use state::{ShardKind, Space};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
@@ -92,6 +97,10 @@ struct Incoming {
     /// All rows are here and the descriptor points at them; once that is durable, the answer to
     /// this node is due.
     flipped: Option<NodeId>,
+    /// Of a `log` shard: the state that its rows so far describe.
+    partition: Option<Box<Partition>>,
+    /// All rows are here, and blocks are being fetched from this node.
+    fetches_from: Option<NodeId>,
 }
 
 /// What a row takes of a memtable.
@@ -278,6 +287,13 @@ impl Node {
                 outgoing.repeat(&mut self.core, *shard, *to);
             }
         }
+        for (id, incoming) in &self.snapshots.incoming {
+            if let Some(from) = incoming.fetches_from.filter(|_| !self.core.disk_full()) {
+                let (to, stream) = (self.shards[id].descriptor.replica, incoming.stream);
+                let next = incoming.next - 1;
+                self.core.send(from, &Message::ChunkAck { shard: *id, to, stream, next });
+            }
+        }
         let over = self.snapshots.outgoing.iter().filter(|((shard, _), outgoing)| {
             outgoing.progress_at + PATIENCE <= now || !self.shards[shard].leads()
         });
@@ -340,7 +356,7 @@ impl Node {
             return Some(REFUSED);
         }
         if number < incoming.next {
-            return incoming.flipped.is_none().then_some(incoming.next);
+            return incoming.flipped.or(incoming.fetches_from).is_none().then_some(incoming.next);
         }
         let rows = chunk.rows.iter();
         incoming.bytes += rows.map(|(_, key, row)| memtable_bytes(key, row)).sum::<usize>();
@@ -352,9 +368,12 @@ impl Node {
         let incoming = self.snapshots.incoming.get_mut(&id).expect("just seen");
         incoming.next = next;
         chunk.rows.iter().for_each(|(space, key, row)| incoming.hash.add(*space, key, row));
+        let is_readable = incoming.partition.as_mut().is_none_or(|partition| {
+            chunk.rows.iter().all(|(_, key, row)| partition.load(key, row.clone()).is_ok())
+        });
         incoming.held.extend(chunk.rows);
-        if chunk.last && incoming.hash.finish() != chunk.hash {
-            tracing::error!(node = %self.core.me, shard = %id, "snapshot: the hash over its rows differs");
+        if !is_readable || chunk.last && incoming.hash.finish() != chunk.hash {
+            tracing::error!(node = %self.core.me, shard = %id, "snapshot: its rows are damaged");
             self.drop_incoming(id);
             return Some(REFUSED);
         }
@@ -364,8 +383,35 @@ impl Node {
         if !chunk.last {
             return Some(next);
         }
-        self.flip(from, id);
+        if !self.fetch_blocks(from, id) {
+            self.flip(from, id);
+        }
         None
+    }
+
+    /// Begins to fetch the blocks that a log's snapshot refers to. Returns false if none is lacking.
+    fn fetch_blocks(&mut self, from: NodeId, id: ShardId) -> bool {
+        let incoming = self.snapshots.incoming.get_mut(&id).expect("the caller has it");
+        let Some(partition) = incoming.partition.take() else { return false };
+        let bytes = self.transfers.begin_snapshot(&self.shards[&id], from, &partition);
+        let stored = partition.bounds().bytes;
+        tracing::info!(node = %self.core.me, shard = %id, "fetching {bytes} of the log's {stored} bytes");
+        incoming.fetches_from = (bytes > 0).then_some(from);
+        self.request_blocks();
+        bytes > 0
+    }
+
+    /// The blocks of a log's snapshot are here, or cannot be had.
+    pub(crate) fn blocks_fetched(&mut self, id: ShardId, outcome: &Outcome) {
+        let Some(incoming) = self.snapshots.incoming.get_mut(&id) else { return };
+        let Some(from) = incoming.fetches_from.take() else { return };
+        let (stream, shard) = (incoming.stream, &self.shards[&id]);
+        if *outcome == Outcome::Complete && !shard.leads() {
+            return self.flip(from, id);
+        }
+        let to = shard.descriptor.replica;
+        self.drop_incoming(id);
+        self.core.send(from, &Message::ChunkAck { shard: id, to, stream, next: REFUSED });
     }
 
     /// Puts rows that came into the memtable.
@@ -406,14 +452,27 @@ impl Node {
         if shard.installing.is_some() || log_start.index <= shard.applied() || shard.leads() {
             return false;
         }
-        if self.core.now.mono < self.snapshots.rest_until {
+        let partition = (shard.descriptor.kind == ShardKind::Log).then(Box::default);
+        // A log that is being loaded does not know yet which blocks it has.
+        let is_early = partition.is_some() && shard.loading.is_some();
+        if is_early || self.core.now.mono < self.snapshots.rest_until {
             return false;
         }
         self.drop_incoming(id);
         let (hash, spaces) = (StateHash::new(), BTreeMap::new());
         let (bytes, held) = (0, Vec::new());
-        let incoming =
-            Incoming { stream, next: 0, log_start, hash, spaces, bytes, held, flipped: None };
+        let incoming = Incoming {
+            stream,
+            next: 0,
+            log_start,
+            hash,
+            spaces,
+            bytes,
+            held,
+            flipped: None,
+            partition,
+            fetches_from: None,
+        };
         self.snapshots.incoming.insert(id, incoming);
         true
     }
@@ -428,6 +487,9 @@ impl Node {
     }
 
     fn drop_incoming(&mut self, id: ShardId) {
+        if let Some(shard) = self.shards.get(&id) {
+            self.transfers.abandon_snapshot(shard);
+        }
         if let Some(incoming) = self.snapshots.incoming.remove(&id) {
             self.flush.unused.extend(incoming.spaces.values());
             incoming.spaces.into_values().for_each(|data| self.core.ids.bury(data));

@@ -163,16 +163,25 @@ impl Partition {
         self.blocks.segments().collect()
     }
 
-    /// The parts of those files that it needs. Each begins at the same position on every replica.
-    pub fn extents(&self) -> impl Iterator<Item = Extent> {
-        self.blocks.starting_at(0).map(|block| block.extent)
+    /// The number of the newest segment. Up to there, one that it does not need is never needed.
+    pub fn last_segment(&self) -> u64 {
+        self.header.segments
     }
 
-    /// Whether this replica has written an extent, and has not deleted its file since.
-    pub fn may_have(&self, extent: Extent) -> bool {
-        let heads = [self.header.appends, self.header.rewrites];
-        self.blocks.live_bytes(extent.segment) > 0
-            && heads.iter().all(|it| it.segment != extent.segment || extent.end() <= it.length)
+    /// The parts of files that it needs. Each begins at the same position on every replica.
+    pub fn extents(&self) -> impl Iterator<Item = Extent> {
+        self.blocks_from(0).map(|(extent, _)| extent)
+    }
+
+    /// The extents of the blocks from an offset on, each with the offset behind its last batch.
+    pub fn blocks_from(&self, offset: u64) -> impl Iterator<Item = (Extent, u64)> {
+        self.blocks.starting_at(offset).map(|block| (block.extent, block.until))
+    }
+
+    /// Whether an extent lies inside one of its blocks.
+    pub fn holds(&self, extent: Extent) -> bool {
+        let covers = |it: Extent| it.position <= extent.position && extent.end() <= it.end();
+        self.extents().any(|it| it.segment == extent.segment && covers(it))
     }
 
     fn change(

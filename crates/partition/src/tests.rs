@@ -1,1 +1,176 @@
+//! The rules for producers follow Kafka's. The random test compares the log with a plain list.
 
+use super::*;
+use base::Random;
+use base::codec::{Reader, Writer};
+
+fn append(producer: Option<Producer>, count: u32, bytes: usize) -> Write {
+    Write::Append(Append { body: vec![7; bytes].into(), count, time: None, producer })
+}
+
+fn by(id: u64, epoch: u16, sequence: u32, transaction: Option<u64>) -> Write {
+    append(Some(Producer { id, epoch, sequence, transaction }), 2, 10)
+}
+
+fn end(producer: u64, epoch: u16, transaction: u64, commit: bool) -> Write {
+    Write::EndTransaction(Marker { producer, epoch, transaction, commit })
+}
+
+fn offset(log: &mut MemoryLog, write: &Write) -> Result<u64, Rejection> {
+    match log.write(0, write) {
+        Answer::Appended(appended) => Ok(appended.offset),
+        Answer::Bounds(bounds) => Ok(bounds.end),
+        Answer::Rejected(rejection) => Err(rejection),
+        other => panic!("{other:?}"),
+    }
+}
+
+fn records(log: &MemoryLog, query: Query) -> Records {
+    let Answer::Records(records) = log.query(&query) else { panic!("{query:?} was rejected") };
+    records
+}
+
+fn committed(log: &MemoryLog, offset: u64) -> Records {
+    records(log, Query::Read(Read { offset, bytes_max: 1 << 20, committed: true, wait_ms: 0 }))
+}
+
+#[test]
+fn a_producer_may_repeat_its_last_five_batches_and_leave_no_gap() {
+    let log = &mut MemoryLog::default();
+    assert_eq!(offset(log, &by(1, 0, 2, None)), Err(Rejection::OutOfSequence { expected: 0 }));
+    (0..6).for_each(|at| assert_eq!(offset(log, &by(1, 0, 2 * at, None)), Ok(u64::from(2 * at))));
+    assert_eq!(offset(log, &by(1, 0, 2, None)), Ok(2));
+    assert_eq!(offset(log, &by(1, 0, 0, None)), Err(Rejection::OutOfSequence { expected: 12 }));
+    assert_eq!(offset(log, &by(1, 0, 14, None)), Err(Rejection::OutOfSequence { expected: 12 }));
+    assert_eq!(offset(log, &by(1, 1, 12, None)), Err(Rejection::OutOfSequence { expected: 0 }));
+    assert_eq!(offset(log, &by(1, 1, 0, None)), Ok(12));
+    assert_eq!(offset(log, &by(1, 0, 12, None)), Err(Rejection::Fenced));
+}
+
+#[test]
+fn a_forgotten_producer_may_continue_with_any_sequence_number() {
+    let log = &mut MemoryLog::default();
+    offset(log, &by(5, 0, 0, None)).unwrap();
+    log.write(8 * 24 * 3_600_000, &Write::Expire);
+    assert_eq!(offset(log, &by(5, 0, 2, None)), Ok(2));
+    assert!(offset(log, &by(6, 0, 2, None)).is_err());
+}
+
+#[test]
+fn late_markers_and_late_batches_do_not_touch_the_next_transaction() {
+    let log = &mut MemoryLog::default();
+    offset(log, &by(1, 0, 0, Some(1))).unwrap();
+    assert_eq!(offset(log, &end(1, 0, 1, true)), Ok(3));
+    assert_eq!(offset(log, &by(1, 0, 2, Some(1))), Err(Rejection::TransactionEnded));
+    assert_eq!(offset(log, &by(1, 0, 2, Some(2))), Ok(3));
+    assert_eq!(offset(log, &end(1, 0, 1, true)), Ok(5));
+    assert_eq!(offset(log, &by(1, 0, 4, None)), Err(Rejection::TransactionOpen));
+    assert_eq!((committed(log, 0).next, committed(log, 0).bounds.stable), (3, 3));
+
+    assert_eq!(offset(log, &end(1, 1, 2, false)), Ok(6));
+    assert_eq!(offset(log, &by(1, 0, 4, Some(3))), Err(Rejection::Fenced));
+    assert_eq!(committed(log, 4).aborted, [Aborted { producer: 1, first: 3, marker: 5 }]);
+    assert_eq!(committed(log, 6).aborted, []);
+}
+
+#[test]
+fn a_long_aborted_transaction_is_listed_behind_shorter_ones() {
+    let log = &mut MemoryLog::default();
+    for write in
+        [by(1, 0, 0, Some(1)), by(2, 0, 0, Some(1)), end(2, 0, 1, false), end(1, 0, 1, false)]
+    {
+        offset(log, &write).unwrap();
+    }
+    let first =
+        records(log, Query::Read(Read { offset: 0, bytes_max: 1, committed: true, wait_ms: 0 }));
+    assert_eq!(first.aborted, [Aborted { producer: 1, first: 0, marker: 5 }]);
+}
+
+#[test]
+fn retention_deletes_old_batches_and_their_files() {
+    let mut log = MemoryLog::default();
+    let config =
+        Config { retention_ms: Some(1_000), retention_bytes: None, segment_bytes: 1 << 20 };
+    log.write(0, &Write::Configure(config));
+    for now_ms in (0..5_000).step_by(10) {
+        log.write(now_ms, &append(None, 1, 100));
+        let kept = log.partition.bounds().end - log.partition.bounds().start;
+        assert!((100.min(now_ms / 10)..=111).contains(&kept), "{kept} batches at {now_ms} ms");
+    }
+    assert!(log.files.values().map(Vec::len).sum::<usize>() < 3 * 100 * 129);
+    assert!(log.partition.has_expired(7_000));
+    log.write(7_000, &Write::Expire);
+    assert_eq!(log.partition.bounds(), Bounds { start: 500, stable: 500, end: 500, bytes: 0 });
+    assert!(log.files.is_empty());
+}
+
+#[test]
+fn random_writes_and_queries_agree_with_a_list_also_after_reloading_the_rows() {
+    for seed in 0..20 {
+        let (random, mut log) = (&mut Random::new(seed), MemoryLog::default());
+        let mut list: Vec<Batch> = Vec::new();
+        let config =
+            Config { retention_bytes: Some(3 << 20), segment_bytes: 300_000, ..Config::default() };
+        log.write(0, &Write::Configure(config));
+        for _ in 0..400 {
+            change(&mut log, &mut list, random);
+            compare(&log, &list, random);
+        }
+        let mut loaded = Partition { tail: log.partition.tail.clone(), ..Partition::default() };
+        log.rows.iter().for_each(|(key, row)| loaded.load(key, row.clone()).unwrap());
+        assert_eq!(loaded, log.partition);
+        assert!(log.files.keys().eq(&loaded.segments()));
+    }
+}
+
+fn change(log: &mut MemoryLog, list: &mut Vec<Batch>, random: &mut Random) {
+    let Bounds { start, end, .. } = log.partition.bounds();
+    let write = match random.below(20) {
+        0 => Write::DeleteBefore(end.min(start + random.below(9))),
+        1 => Write::SkipTo(end + random.below(5)),
+        2 | 3 => {
+            let Answer::Span(mut span, _) = log.query(&Query::Span(random.between(start, end)))
+            else {
+                panic!("a span is never rejected")
+            };
+            span.batches.retain(|_| random.chance(2, 3));
+            list.retain(|it| {
+                !(span.from..span.until).contains(&it.offset) || span.batches.contains(it)
+            });
+            Write::Rewrite(span)
+        }
+        _ => {
+            let body = base::Bytes::from(vec![end as u8; 1 << random.below(18)]);
+            let (count, time) = (random.between(1, 4) as u32, (end + random.below(50)) as i64);
+            list.push(Batch { offset: end, count, time, content: Content::Records(body.clone()) });
+            Write::Append(Append { body, count, time: Some(time), producer: None })
+        }
+    };
+    let mut out = Writer::new();
+    write.encode(&mut out);
+    log.write(0, &Write::decode(&mut Reader::new(out.finish())).unwrap());
+    if matches!(write, Write::Rewrite(_)) {
+        assert_eq!(log.write(0, &write), Answer::Rejected(Rejection::Stale));
+    }
+    list.retain(|batch| batch.end() > log.partition.bounds().start);
+}
+
+fn compare(log: &MemoryLog, list: &[Batch], random: &mut Random) {
+    let Bounds { start, end, .. } = log.partition.bounds();
+    let offset = if random.chance(1, 2) {
+        random.between(start, end)
+    } else {
+        start.max(end.saturating_sub(9))
+    };
+    let bytes_max = 1 << random.below(20);
+    let read = records(log, Query::Read(Read { offset, bytes_max, ..Read::default() }));
+    assert!(
+        read.batches.iter().eq(list.iter().filter(|it| it.end() > offset && it.offset < read.next))
+    );
+    assert!(read.next > offset || offset == end);
+    assert!(read.batches.len() <= 1 || frame::length_of(&read.batches) <= u64::from(bytes_max));
+
+    let time = random.between(start, end + 50) as i64;
+    let found = records(log, Query::AtTime(time)).batches;
+    assert_eq!(found.first(), list.iter().find(|batch| batch.time >= time));
+}

@@ -8,7 +8,7 @@ use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
 use storage::directory::{self, DirectoryLock, TABLES_DIRECTORY};
-use storage::disk::RealDisk;
+use storage::disk::{Disk, RealDisk};
 use storage::tables::{LsmOptions, LsmTables, RangeLimit, Tables, TablesError};
 use storage::wal::{Recovered, Wal, WalOptions};
 
@@ -73,7 +73,8 @@ pub(crate) fn open(path: &Path, options: &DiskOptions) -> Result<Opened, String>
         let node = identity.node;
         tracing::info!(%node, at = %torn, "the log ended in a batch that was never finished");
     }
-    Ok(Opened { lock: Box::new(lock), identity, wal, recovered, tables, system_rows, fresh })
+    let (lock, segments) = (Box::new(lock), Box::new(RealDisk::new(path)));
+    Ok(Opened { lock, identity, wal, recovered, tables, segments, system_rows, fresh })
 }
 
 fn owned(options: &WalOptions, identity: &Identity) -> WalOptions {
@@ -106,6 +107,8 @@ pub struct Opened {
     pub recovered: Recovered,
     /// Its tables.
     pub tables: Arc<dyn Tables>,
+    /// The disk that has its segment files.
+    pub segments: Box<dyn Disk>,
     /// What the node reads from the tables before it starts.
     pub system_rows: Vec<(Bytes, Bytes)>,
     /// No process ever ran on it.

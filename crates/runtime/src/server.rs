@@ -153,7 +153,7 @@ pub fn start_opened(
     }
     let (clients, client_addresses): (Vec<_>, Vec<_>) = clients.into_iter().unzip();
     let bad = |text| StartError::Data { path: options.data.clone(), text };
-    let Opened { lock, identity, wal, recovered, tables, system_rows, fresh } = opened;
+    let Opened { lock, identity, wal, recovered, tables, segments, system_rows, fresh } = opened;
 
     let clock = Clock::new(options.clock);
     let metrics =
@@ -179,6 +179,7 @@ pub fn start_opened(
         &node.to_string(),
         wal,
         tables,
+        segments,
         reports_in,
         Arc::clone(&metrics),
         Arc::clone(&killed),

@@ -361,6 +361,7 @@ fn draw_options(random: &mut Random) -> Options {
     options.entry_commands_max = log_between(random, 1, 256) as usize;
     options.entry_bytes_max = log_between(random, 256, 128 << 10) as usize;
     options.sweep_ns = log_between(random, 50 * MILLISECOND, SECOND);
+    options.scrub_ns = options.sweep_ns;
     options.flush_log_bytes = log_between(random, 4 << 10, 4 << 20);
     options.snapshot_chunks = random.between(1, 4) as usize;
     options.memtables_bytes_max = options.engine.memtable_bytes * random.between(4, 64) as usize;

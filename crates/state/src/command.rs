@@ -9,6 +9,7 @@ use crate::kv::Batch;
 use crate::{copies, id, legs, meta, tree};
 use base::Bytes;
 use base::codec::{DecodeError, Reader, Writer};
+use partition::Codec;
 
 const FORMAT: u8 = 1;
 
@@ -58,6 +59,8 @@ pub enum Command {
     Copy(Box<copies::Step>),
     /// This shard's part in a transaction over several. No log has it: the leader carries it out.
     Leg(Box<legs::Step>),
+    /// A command of a `log` shard.
+    Log(Box<partition::Write>),
 }
 
 impl Command {
@@ -142,6 +145,10 @@ impl Command {
                 out.u8(12);
                 step.encode(out);
             }
+            Command::Log(write) => {
+                out.u8(13);
+                write.encode(out);
+            }
         }
     }
 
@@ -177,6 +184,7 @@ impl Command {
             10 => Command::Rows(computed::decode(&mut reader)?),
             11 => Command::Copy(Box::new(copies::Step::decode(&mut reader)?)),
             12 => Command::Leg(Box::new(legs::Step::decode(&mut reader)?)),
+            13 => Command::Log(Box::new(Codec::decode(&mut reader)?)),
             seen => return Err(DecodeError::unknown("command", seen)),
         };
         reader.end()?;
@@ -192,6 +200,7 @@ impl Command {
             Command::Rows(rows) => 16 + computed::bytes(rows),
             Command::Copy(step) => step.bytes(),
             Command::Leg(step) => step.bytes(),
+            Command::Log(write) => write.bytes(),
             _ => 32,
         }
     }

@@ -24,6 +24,7 @@
 //! | commands and checksums of leaderless buckets | `copies/` |
 //! | the coordination tree: writes, rows, reads and watches | `tree/` |
 //! | locks, and the supply of IDs | `lock.rs`, `id.rs` |
+//! | the rows of a topic's partition | `log.rs` |
 //! | users and their permissions | `users/` |
 //! | the cluster's members and the map of shards | `meta/` |
 
@@ -37,6 +38,7 @@ pub mod id;
 pub mod kv;
 pub mod legs;
 pub mod lock;
+pub mod log;
 pub mod meta;
 pub mod pack;
 pub mod progress;
@@ -160,6 +162,8 @@ pub enum Reply {
     Id(Box<id::Answer>),
     /// Of a tree, and what watches may wait for.
     Tree(tree::Answer, Vec<tree::Event>),
+    /// Of a log, and what must change in its segment files.
+    Log(Box<partition::Answer>, Vec<partition::FileChange>),
     /// It can't be done as asked.
     Failed(Failure),
 }
@@ -177,6 +181,8 @@ pub enum Machine {
     Meta(meta::ClusterMap),
     /// A coordination tree.
     Tree(Box<tree::Tree>),
+    /// A partition of a topic.
+    Log(Box<partition::Partition>),
 }
 
 /// What a machine remembers beside its rows, as it is read back from them.
@@ -188,6 +194,8 @@ pub enum Loader {
     Meta(Vec<(Bytes, Bytes)>),
     /// The tree so far.
     Tree(Box<tree::row::Loader>),
+    /// The log so far.
+    Log(Box<partition::Partition>),
 }
 
 impl Loader {
@@ -203,6 +211,7 @@ impl Loader {
                 Ok(())
             }
             Loader::Tree(loader) => rows.try_for_each(|(place, row)| loader.feed(&place, row)),
+            Loader::Log(partition) => rows.try_for_each(|(key, row)| partition.load(&key, row)),
         }
     }
 
@@ -212,6 +221,7 @@ impl Loader {
             Loader::Kv(ledger) => Machine::Kv(ledger),
             Loader::Meta(rows) => Machine::Meta(meta::ClusterMap::load(rows.into_iter())?),
             Loader::Tree(loader) => Machine::Tree(Box::new(loader.finish()?)),
+            Loader::Log(partition) => Machine::Log(partition),
         })
     }
 }
@@ -223,6 +233,7 @@ impl Machine {
             ShardKind::Kv => Machine::Kv(legs::Ledger::default()),
             ShardKind::Meta => Machine::Meta(meta::ClusterMap::default()),
             ShardKind::Tree => Machine::Tree(Box::default()),
+            ShardKind::Log => Machine::Log(Box::default()),
         }
     }
 
@@ -233,6 +244,7 @@ impl Machine {
             Machine::Kv(_) => vec![(legs::SPACE, KeyRange::all())],
             Machine::Meta(_) => vec![(meta::SPACE, KeyRange::all())],
             Machine::Tree(_) => vec![(tree::row::SPACE, KeyRange::all())],
+            Machine::Log(_) => vec![(log::SPACE, KeyRange::all())],
         }
     }
 
@@ -242,6 +254,7 @@ impl Machine {
             Machine::Kv(_) => Loader::Kv(legs::Ledger::default()),
             Machine::Meta(_) => Loader::Meta(Vec::new()),
             Machine::Tree(_) => Loader::Tree(Box::default()),
+            Machine::Log(_) => Loader::Log(Box::default()),
         }
     }
 
@@ -262,6 +275,7 @@ impl Machine {
             | Command::HashMark
             | Command::Meta(_)
             | Command::Tree(_)
+            | Command::Log(_)
             | Command::Leg(_) => Vec::new(),
         }
     }
@@ -309,10 +323,13 @@ impl Machine {
                 let answer = tree.apply(stamp, command, changes, &mut events);
                 Reply::Tree(answer, events)
             }
-            (Machine::Kv(_), Command::Meta(_) | Command::Tree(_))
-            | (Machine::Meta(_) | Machine::Tree(_), _) => Reply::Failed(Failure::Refused(
-                Refusal::Invalid("command of another kind of shard"),
-            )),
+            (Machine::Log(partition), Command::Log(write)) => {
+                log::apply(partition, stamp, write, changes)
+            }
+            (Machine::Kv(_), Command::Meta(_) | Command::Tree(_) | Command::Log(_))
+            | (Machine::Meta(_) | Machine::Tree(_) | Machine::Log(_), _) => Reply::Failed(
+                Failure::Refused(Refusal::Invalid("command of another kind of shard")),
+            ),
         }
     }
 
@@ -333,7 +350,7 @@ impl Machine {
     pub fn due_spans(&self, now: Stamp) -> Vec<(Space, KeyRange)> {
         match self {
             Machine::Kv(_) => sweep::spans(now),
-            Machine::Meta(_) | Machine::Tree(_) => Vec::new(),
+            Machine::Meta(_) | Machine::Tree(_) | Machine::Log(_) => Vec::new(),
         }
     }
 

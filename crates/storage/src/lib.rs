@@ -18,6 +18,7 @@
 //! | --- | --- |
 //! | the log's format, torn writes and corruption | `wal/format.rs`, `wal/recover.rs` |
 //! | memtables, read views and the row cache | `engine/` |
+//! | the files that hold the batches of `log` shards | `segments.rs` |
 //! | what happens on a full disk | `wal/line.rs`, `tables/upkeep.rs`, `tables/squeeze.rs` |
 //! | what a disk guarantees, and the worst disk that complies | `disk/mod.rs`, `disk/sim.rs` |
 //! | recovery from every state that a crash can leave | `../tests/crash/` |
@@ -25,5 +26,6 @@
 pub mod directory;
 pub mod disk;
 pub mod engine;
+pub mod segments;
 pub mod tables;
 pub mod wal;

@@ -157,7 +157,11 @@ impl Cluster {
                 let generation = generation.expect("tables in memory have room");
                 member.inbox.push(Input::Flushed { id: job.id, generation });
             }
-            Effect::Peers(_) | Effect::Push(_) | Effect::Garbage(_) | Effect::Compact { .. } => {}
+            Effect::Peers(_)
+            | Effect::Push(_)
+            | Effect::Garbage(_)
+            | Effect::Compact { .. }
+            | Effect::Segments(_) => {}
             Effect::Unreadable { text, .. } | Effect::Fatal(text) => panic!("{text}"),
             Effect::Stopped => panic!("a node stopped that nobody told to"),
         }

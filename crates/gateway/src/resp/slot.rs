@@ -69,6 +69,7 @@ impl Order {
             | Call::Token(_)
             | Call::Copies(_)
             | Call::Mark { .. }
+            | Call::Log(_)
             | Call::Inquiry(_)
             | Call::Leg { .. }
             | Call::Copy(_)

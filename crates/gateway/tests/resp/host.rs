@@ -222,6 +222,7 @@ impl Host {
             | Call::Watch(_)
             | Call::Copies(_)
             | Call::Mark { .. }
+            | Call::Log(_)
             | Call::Inquiry(_)
             | Call::Leg { .. }
             | Call::Copy(_) => one(Err(Failure::NotDone(NotDone::NoQuorum))),

@@ -91,8 +91,9 @@ impl Node {
 
     fn hold_everybody(&mut self, id: u64) {
         let name = new_name(&self.core, self.across.number());
+        let spans = self.map.spans.values().filter(|span| span.log().is_none());
         let shards: Vec<ShardId> =
-            [META, KV].into_iter().chain(self.map.spans.keys().copied()).collect();
+            [META, KV].into_iter().chain(spans.map(|span| span.shard)).collect();
         // Nobody need wait while it is known that a leader will not answer.
         let answers = |shard: &ShardId| {
             self.leader_of(*shard).is_some_and(|(leader, _)| self.is_reachable(leader))

@@ -82,7 +82,21 @@ impl Node {
             Call::NodeReplace { .. } | Call::Register(_) | Call::Members(_) => META,
             Call::Inquiry(inquiry) => inquiry.shard,
             Call::Tree(_) => TREE,
-            _ => KV,
+            Call::Log(call) => self.shard_for_log(call),
+            Call::Kv(_)
+            | Call::Once { .. }
+            | Call::Walk(_)
+            | Call::Watch(_)
+            | Call::Id(_)
+            | Call::SessionOpen { .. }
+            | Call::SessionClose { .. }
+            | Call::HashMark => KV,
+            Call::Ids { .. }
+            | Call::Status
+            | Call::Channel(_)
+            | Call::Copies(_)
+            | Call::Copy(_)
+            | Call::Token(_) => return Err(Refusal::Invalid("request: no shard answers it")),
         }))
     }
 

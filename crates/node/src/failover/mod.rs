@@ -78,6 +78,7 @@ impl Node {
                 | Call::SessionOpen { .. }
                 | Call::SessionClose { .. }
                 | Call::Leg { .. }
+                | Call::Log(_)
         );
         if !is_logged || reads_only(call) || self.map.apply_level < RECEIPTS_LEVEL {
             return None;

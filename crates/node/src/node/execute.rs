@@ -1,17 +1,19 @@
 //! A request has come to the replica that is to carry it out.
 
-use super::{Node, reads_only};
+use super::{META, Node, reads_only};
 use crate::copies::{self};
 use crate::core::Origin;
+use crate::logs::TRY_AGAIN;
 use crate::peer::Forwarded;
 use crate::room::{fills, grows};
 use crate::scan::Wanted;
-use crate::shard::{Read, Waiter, Walk};
+use crate::shard::{LogQuery, Read, Waiter, Walk};
 use crate::spans::is_given;
 use api::trace::Step;
-use api::{Call, Consistency, Reply};
+use api::{Call, Consistency, Reply, log};
 use base::ShardId;
 use base::{Failure, Mono, NodeId, NotDone};
+use partition::Query;
 use state::command::Command;
 use state::kv::scan::{Moment, Walk as Sought, WalkRequest};
 use state::kv::{self};
@@ -146,6 +148,18 @@ impl Node {
             Call::Tree(call) => self.lead_tree(origin, *call),
             Call::Leg { step, .. } => shard.propose(origin, Command::Leg(step)),
             Call::Inquiry(inquiry) => shard.inquire(&mut self.core, origin, *inquiry),
+            Call::Log(call) => {
+                let (log, query) = match *call {
+                    log::Call::Write(_, write) if id != META => {
+                        return shard.propose(origin, Command::Log(Box::new(write)));
+                    }
+                    // At `meta`, any request only asks whether its log exists.
+                    log::Call::Write(log, _) => (log, Query::Bounds),
+                    log::Call::Query(log, query) => (log, query),
+                    log::Call::List(_) => return self.core.reply(origin, Err(TRY_AGAIN)),
+                };
+                shard.wait(Waiter::Log(LogQuery { origin, log, query }), Consistency::Strong);
+            }
             Call::Transfer { to, .. } => self.transfer(id, origin, to),
             Call::Status
             | Call::Ids { .. }

@@ -25,6 +25,7 @@ use crate::failover::{Doubts, Retained};
 use crate::flush::Flush;
 use crate::ids::Ids;
 use crate::levels::Levels;
+use crate::logs::{Files, Scrubber, Transfers};
 use crate::options::Options;
 use crate::outbox::Outbox;
 use crate::peer::Message;
@@ -100,6 +101,8 @@ pub struct Node {
     pub(crate) snapshots: Snapshots,
     pub(crate) flush: Flush,
     pub(crate) rooms: Rooms,
+    pub(crate) transfers: Transfers,
+    pub(crate) scrubber: Scrubber,
 
     // Services that have a part in the node itself.
     pub(crate) ids: Ids,
@@ -142,6 +145,7 @@ impl Node {
             behind: false,
             engine: Engine::new(options.engine.clone(), boot.generation),
             ids,
+            files: Files::default(),
             effects: Vec::new(),
             outbox: Outbox::default(),
             records: Vec::new(),
@@ -172,6 +176,8 @@ impl Node {
             options,
         };
         let mut node = Node {
+            transfers: Transfers::default(),
+            scrubber: Scrubber::new(&core),
             core,
             shards: Shards::default(),
             clients: Clients::default(),
@@ -207,6 +213,7 @@ impl Node {
             random: random.fork(),
         };
         node.restore(descriptors, boot.recovered, &mut random)?;
+        node.remove_orphaned_segments();
         node.tell_peers();
         Ok(node)
     }
@@ -266,6 +273,7 @@ impl Node {
             Input::Room(room) => self.room_changed(room),
             Input::Fetched(id, fetched) => self.fetched(id, fetched),
             Input::Flushed { id, generation } => self.flushed(id, generation),
+            Input::Segments(done) => self.segments_done(done),
             Input::Stop => self.stop(),
         }
         effects.append(&mut self.core.effects);
@@ -420,6 +428,7 @@ impl Node {
             core.work.full |= left == 0;
             shard.run_waiting(core);
             shard.tell_watchers(core);
+            shard.answer_polls(core);
             while let Some(walk) = shard.next_walk(scans.takes_walks(core)) {
                 if core.now.mono >= walk.until {
                     continue;
@@ -518,6 +527,7 @@ pub(crate) fn reads_only(call: &Call) -> bool {
         Call::Kv(batch) => !batch.writes(),
         Call::Walk(_) | Call::Status | Call::Watch(_) | Call::Channel(_) | Call::Token(_) => true,
         Call::Inquiry(_) => true,
+        Call::Log(call) => call.write().is_none(),
         Call::Tree(call) => matches!(**call, tree::Call::Sync),
         Call::Copies(ask) => !ask.writes(),
         Call::Leg { step, .. } => !step.writes(),

@@ -82,6 +82,7 @@ impl Node {
             Message::ChunkAck { shard, to, stream, next } => {
                 self.acknowledged(shard, to, stream, next);
             }
+            Message::Block(shard, message) => self.block_message(from, shard, message),
             Message::DiskFull(full) => self.peer_room(from, full),
             Message::Directory { index, map } => self.learn_map(index, map),
             Message::Sessions(sessions) => self.hear_sessions(&sessions),

@@ -204,6 +204,8 @@ impl Node {
         let stamp = shard.descriptor.applied.stamp;
         shard.with_host(&mut self.core, |host, _, out| host.replaced(stamp, out));
         shard.tree_led(&mut self.core);
+        shard.remove_unused_segments(&mut self.core);
+        self.transfers.forget(id);
         if id == META {
             self.map_changed();
         }

@@ -8,13 +8,15 @@ use crate::control::{
 };
 use crate::core::{Core, Origin};
 use crate::ids::{self};
+use crate::logs::TRY_AGAIN;
 use crate::peer::Message;
 use crate::spans::is_given;
-use api::{Call, FromConn, Reply, Request};
+use api::{Call, FromConn, Reply, Request, log};
 use base::Stamp;
 use base::{Failure, NotDone};
 use state::kv::sharded::is_sharded;
 use state::kv::{COST_MAX_BEFORE, WHOLE_BYTES_MAX};
+use state::meta::LOGS_LEVEL;
 use std::time::Duration;
 
 /// How long after its start a node waits for the others to say which version they are.
@@ -131,6 +133,14 @@ impl Node {
             let ask = (**ask).clone();
             return self.ask_copies(&request, ask);
         }
+        if let Call::Log(call) = &request.call {
+            return match **call {
+                log::Call::List(set) => self.list_logs(&request, set),
+                // There is no log yet, and the leader of `meta` might not understand the question.
+                _ if self.map.apply_level < LOGS_LEVEL => self.core.reply(origin, Err(TRY_AGAIN)),
+                _ => self.send_to(self.shard_for_log(call), request),
+            };
+        }
         if matches!(request.call, Call::Status) {
             let status = Box::new(self.status(self.core.now));
             return self.core.reply(origin, Ok(Reply::Status(status)));
@@ -144,6 +154,7 @@ impl Node {
         let level = match &request.call {
             Call::Id(_) => IDS_LEVEL,
             Call::Kv(batch) | Call::Once { batch, .. } if batch.computed() => COMPUTED_LEVEL,
+            Call::Members(command) if command.is_of_logs() => LOGS_LEVEL,
             Call::Members(command) if command.is_of_shards() => SHARDS_LEVEL,
             Call::Members(command) if command.is_of_buckets() => COPIES_LEVEL,
             Call::Members(command) if matches!(**command, state::meta::Command::Zone { .. }) => {
@@ -247,6 +258,7 @@ pub(super) fn cost(call: &Call) -> usize {
         Call::Kv(batch) | Call::Once { batch, .. } => {
             1 + batch.cost() as usize / 2 + batch.bytes() / 1024
         }
+        Call::Log(call) => 1 + call.write().map_or(0, |write| write.bytes() / 1024),
         _ => 1,
     }
 }

@@ -193,7 +193,12 @@ impl Shard {
         let (count, mut changes) = (commands.len() as u64, Changes::new());
         for (position, command) in commands.iter().enumerate() {
             let stamp = Stamp(entry.stamp.0 - (count - 1 - position as u64));
-            let applied = self.machine.apply(stamp, command, &loaded, &mut changes);
+            let mut applied = self.machine.apply(stamp, command, &loaded, &mut changes);
+            if let state::Reply::Log(_, files) = &mut applied {
+                for change in files.drain(..) {
+                    core.files.change(self.owner(), change, &mut core.effects);
+                }
+            }
             // A command that was carried out beforehand has its answer already.
             let answer = answers.as_mut().and_then(|it| it.pop_front_if(|(at, _)| *at == position));
             let reply = answer.map_or(applied, |(_, reply)| reply);
@@ -351,6 +356,7 @@ pub(super) fn api_reply(reply: state::Reply, index: Index) -> Result<Reply, Fail
         state::Reply::Kv(outcome) => Ok(Reply::Kv(outcome)),
         state::Reply::Session(session) => Ok(Reply::Session(session)),
         state::Reply::Done => Ok(Reply::Index(index)),
+        state::Reply::Log(answer, _) => Ok(Reply::Log(answer)),
         state::Reply::Id(answer) => Ok(Reply::Id(answer)),
         state::Reply::Meta(state::meta::Answer::Joined(node)) => Ok(Reply::Node(node)),
         state::Reply::Meta(state::meta::Answer::Bucket(number)) => {

@@ -12,6 +12,7 @@
 //! | `large` | an entry that does much, applied over several turns |
 //! | `parts` | an entry that is too large for the log |
 //! | `read` | reads and walks, and what they wait for |
+//! | `log` | queries of a `log` shard, and reads that wait for the next batch |
 //! | `inquiry` | questions about forwarded writes whose answer was lost |
 //! | `rows`, `cold_reads` | rows in memory, and those that must be fetched |
 
@@ -24,6 +25,7 @@ mod holds;
 mod inquiry;
 mod large;
 mod legs;
+mod log;
 mod moment;
 mod parts;
 mod read;
@@ -33,6 +35,7 @@ mod sweep;
 mod together;
 mod write;
 
+pub(crate) use log::LogQuery;
 pub(crate) use read::{Read, Waiter, Walk};
 
 use crate::core::{Core, Wish};
@@ -83,6 +86,7 @@ pub(crate) struct Shard {
     parts: Parts,
     writes: Writes,
     reads: Reads,
+    polls: Vec<log::Poll>,
     fetches: Fetches,
     history: History,
     /// Replicas that sent something, and where they live.
@@ -127,6 +131,7 @@ impl Shard {
             parts: Parts::default(),
             writes: Writes::default(),
             reads: Reads::default(),
+            polls: Vec::new(),
             fetches: Fetches::default(),
             history: History::from(descriptor.applied.stamp),
             spoke: BTreeMap::new(),
@@ -150,7 +155,7 @@ impl Shard {
     pub fn wants_at(&self, core: &Core) -> Option<Mono> {
         let moment = self.writes.holds.moment_ends_at();
         let own = [self.raft.rests_until(core), self.sleeps_until(), self.watches_until(), moment];
-        own.into_iter().flatten().min()
+        own.into_iter().flatten().chain(self.polls_until()).min()
     }
 
     /// Whether this replica leads.
@@ -376,6 +381,7 @@ impl Shard {
         }
         self.send_sleepers_away(core);
         self.abandon_reads(core);
+        self.abandon_polls(core);
         self.forget_half(core);
         self.end_fetches(core);
     }

@@ -7,6 +7,7 @@
 use super::Shard;
 use super::cold_reads::ColdReads;
 use super::inquiry;
+use super::log::LogQuery;
 use super::rows::View;
 use super::write::{Draft, not_done};
 use crate::core::{Core, Origin};
@@ -65,6 +66,7 @@ pub(crate) enum Waiter {
     /// Was carried out, changed nothing, and is answered when what it has seen is committed.
     Told(Box<Told>),
     Inquiry(Box<inquiry::Pending>),
+    Log(LogQuery),
 }
 
 /// The answer of a command that changed nothing.
@@ -219,7 +221,11 @@ impl Shard {
         }
         let reads = waiters.iter().filter_map(|(waiter, _)| match waiter {
             Waiter::Read(read) => Some(&read.batch),
-            Waiter::Walk(_) | Waiter::Sync(_) | Waiter::Told(_) | Waiter::Inquiry(_) => None,
+            Waiter::Walk(_)
+            | Waiter::Sync(_)
+            | Waiter::Told(_)
+            | Waiter::Inquiry(_)
+            | Waiter::Log(_) => None,
         });
         self.warm(&core.engine, reads, false);
         let lease = self.raft.lease_read(core.context());
@@ -309,6 +315,7 @@ impl Shard {
                 core.reply(origin, Ok(Reply::Tree(Box::new(here))));
             }
             Waiter::Inquiry(pending) => self.answer_inquiry(core, &pending),
+            Waiter::Log(query) => self.run_query(core, query),
             // Under another leadership, what it has seen may never have happened.
             Waiter::Told(told) if told.term != self.raft.term() => {
                 core.reply(told.origin, Err(Failure::NotDone(NotDone::LeaderChanged)));
@@ -420,6 +427,7 @@ impl Waiter {
             Waiter::Sync(origin) => *origin,
             Waiter::Told(told) => told.origin,
             Waiter::Inquiry(pending) => pending.origin,
+            Waiter::Log(query) => query.origin,
         }
     }
 

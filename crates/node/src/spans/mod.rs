@@ -35,6 +35,7 @@ use state::kv::{Answer, Bucket};
 use state::meta::{ClusterMap, GIVEN_FIRST, NodeRecord, SpanRecord};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use storage::segments::Job;
 use storage::wal::Record;
 
 /// What this node knows and does about such shards, besides those that are here.
@@ -66,6 +67,8 @@ pub(crate) fn is_given(id: ShardId) -> bool {
     id.0 > GIVEN_FIRST && !crate::copies::is_own(id)
 }
 
+/// What a list of shards shows as the bucket of a log.
+const LOGS_NAME: &str = "_logs";
 /// How long the question for that may take.
 const ASK: Duration = Duration::from_secs(2);
 
@@ -137,7 +140,7 @@ impl Node {
         let me = (self.core.me, self.identity.incarnation);
         let replica = span.founder_at(me).expect("it was looked at");
         let membership = Membership::of_voters(span.founders.clone());
-        self.found_replica(span.shard, ShardKind::Kv, replica, membership);
+        self.found_replica(span.shard, span.kind(), replica, membership);
     }
 
     /// Whether the map says that this replica of a shard is to be here, and that it begins empty.
@@ -171,6 +174,10 @@ impl Node {
         tracing::info!(node = %self.core.me, shard = %id, "dropping replica {}", shard.descriptor.replica);
         shard.abandon(&mut self.core);
         self.forget_snapshots(id);
+        if shard.descriptor.kind == ShardKind::Log {
+            self.transfers.forget(id);
+            self.core.files.remove_later(Job::Retain(shard.owner(), u64::MAX, BTreeSet::new()));
+        }
         for data in std::mem::take(&mut shard.descriptor.spaces).into_values() {
             self.core.ids.bury(data);
         }
@@ -315,13 +322,16 @@ impl Node {
     /// A shard for people: what it has, where it is, and who leads it as far as is known here.
     pub(crate) fn described_span(&self, id: ShardId) -> Option<Answer> {
         let span = self.map.spans.get(&id)?;
-        let bucket = self.map.sharded.get(&span.bucket)?;
+        let bucket = match span.log() {
+            Some(_) => LOGS_NAME,
+            None => &self.map.sharded.get(&span.bucket)?.name,
+        };
         let text = |text: &str| Answer::Bytes(Bytes::copy_from_slice(text.as_bytes()));
         let leader = self.leader_of(id).map_or(0, |(node, _)| node.0 as i64);
         let nodes = span.copies.values().map(|(node, _)| Answer::Integer(node.0 as i64));
         let start = match is_ordered(Bucket(span.bucket)) {
             true => Answer::Bytes(span.start.clone()),
-            false => Answer::Nil,
+            false => span.log().map_or(Answer::Nil, |log| text(&log.to_string())),
         };
         let size = self.spans.place.size_of(id);
         let from = span.from.map_or(Answer::Nil, |from| Answer::Integer(from.0 as i64));
@@ -329,7 +339,7 @@ impl Node {
             text("shard"),
             Answer::Integer(id.0 as i64),
             text("bucket"),
-            text(&bucket.name),
+            text(bucket),
             text("from"),
             start,
             text("nodes"),

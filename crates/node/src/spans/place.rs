@@ -71,6 +71,10 @@ impl Node {
     pub(crate) fn place_new(&self, command: &mut meta::Command) {
         let (copies, nodes) = match command {
             meta::Command::CreateSharded { copies, nodes, .. } => (*copies, &mut nodes[..]),
+            meta::Command::CreateLogs { set, nodes } => {
+                let known = self.map.logs(Some(*set)).count().min(nodes.len());
+                (meta::LOG_REPLICAS, &mut nodes[known..])
+            }
             meta::Command::SplitSpan { shard, nodes, .. } => {
                 let bucket = self.map.spans.get(shard).map(|span| span.bucket);
                 let bucket = bucket.and_then(|bucket| self.map.sharded.get(&bucket));
@@ -105,10 +109,7 @@ impl Node {
                 leaving: draining || silent.is_some_and(|since| since + patience <= now),
             }
         };
-        let alike = |span: &&SpanRecord| {
-            let bucket = self.map.sharded.get(&span.bucket);
-            bucket.is_some_and(|bucket| bucket.copies == copies)
-        };
+        let alike = |span: &&SpanRecord| self.map.replicas_wanted(span) == Some(copies);
         let alike: Vec<&SpanRecord> = self.map.spans.values().filter(alike).collect();
         Shown {
             machines: self.map.nodes.values().map(|it| (it.node, machine(it))).collect(),
@@ -117,6 +118,12 @@ impl Node {
             copies: usize::from(copies),
             now,
         }
+    }
+
+    /// The numbers of replicas that shards have. Each number has its own planner.
+    fn replica_counts(&self) -> BTreeSet<u8> {
+        let logs = self.map.logs(None).next().map(|_| meta::LOG_REPLICAS);
+        self.map.sharded.values().map(|bucket| bucket.copies).chain(logs).collect()
     }
 
     fn piece(&self, span: &SpanRecord) -> Piece {
@@ -140,7 +147,7 @@ impl Node {
 
     /// What should move, with the reasons, as it looks from here.
     pub(crate) fn plan(&self) -> Vec<Planned> {
-        let copies: BTreeSet<u8> = self.map.sharded.values().map(|bucket| bucket.copies).collect();
+        let copies = self.replica_counts();
         let plans = copies.into_iter().flat_map(|copies| {
             let mut random = base::Random::new(u64::from(copies));
             Planner::default().plan(&self.shown(copies).view(), &mut random)
@@ -163,7 +170,7 @@ impl Node {
             return;
         }
         self.spans.place.plans_at = now + PERIOD;
-        let copies: BTreeSet<u8> = self.map.sharded.values().map(|bucket| bucket.copies).collect();
+        let copies = self.replica_counts();
         for copies in copies {
             let shown = self.shown(copies);
             let planner = self.spans.place.planners.entry(copies).or_default();
@@ -184,8 +191,8 @@ impl Node {
         // A node that is only silent keeps a copy that nobody can take over: it may come back.
         if let Move::Copy { shard, from: Some(from), to: None } = step
             && let Some(span) = self.map.spans.get(shard)
-            && let Some(bucket) = self.map.sharded.get(&span.bucket)
-            && span.copies.len() <= bucket.copies.into()
+            && let Some(wanted) = self.map.replicas_wanted(span)
+            && span.copies.len() <= wanted.into()
             && !self.map.draining.contains(from)
         {
             return false;

@@ -290,6 +290,10 @@ impl Node {
                 splits.measured.remove(id);
                 continue;
             }
+            if let Some(partition) = shard.partition() {
+                splits.bytes.insert(*id, partition.bounds().bytes);
+                continue;
+            }
             let count = shard.asked.count();
             let (since, before, _) = *splits.asked.entry(*id).or_insert((now, count, 0));
             let is_ordered = is_ordered(Bucket(span.bucket));

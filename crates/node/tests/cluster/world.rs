@@ -261,7 +261,7 @@ impl Cluster {
                 self.compactions.push(dead);
             }
             Effect::Push(push) => self.pushes.push((id, push)),
-            Effect::Garbage(_) | Effect::Peers(_) => {}
+            Effect::Garbage(_) | Effect::Peers(_) | Effect::Segments(_) => {}
             Effect::Stopped => self.stopped = Some(id),
             Effect::Fatal(message) => panic!("{id}: {message}"),
             Effect::Unreadable { from, text } => panic!("{id}: from {from}: {text}"),

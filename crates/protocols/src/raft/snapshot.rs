@@ -18,9 +18,14 @@ impl Raft {
     /// The owner's state is durable up to `to`: entries up to there may go, but for those that a
     /// follower still needs, as far as the budget allows.
     pub fn compact(&mut self, to: Index, effects: &mut Vec<Effect>) {
+        self.compact_within(to, usize::MAX, effects);
+    }
+
+    /// The same with a smaller budget, for an owner that shares one among many groups.
+    pub fn compact_within(&mut self, to: Index, budget: usize, effects: &mut Vec<Effect>) {
         let to = to.min(self.applied).min(self.storage.stable);
         let keep = self.needed_after();
-        let budget = self.options.retain_bytes_max;
+        let budget = budget.min(self.options.retain_bytes_max);
         let mut index = self.log.start().index;
         let mut excess = self.log.cost_between(index, to);
         while index < to && (index < keep || excess > budget) {

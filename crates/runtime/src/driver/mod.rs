@@ -398,6 +398,7 @@ impl Shared {
                 }
                 Effect::Flush(job) => core.helpers.flush(job),
                 Effect::Compact { oldest, dead } => core.helpers.compact(oldest, dead),
+                Effect::Segments(job) => core.helpers.segments(job),
                 Effect::Garbage(tables) => core.helpers.discard(tables),
                 Effect::Peers(peers) => self.relink(core, peers),
                 Effect::Stopped => core.exit = Some(Exit::Stopped),

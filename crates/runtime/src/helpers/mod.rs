@@ -1,7 +1,8 @@
 //! What waits, off the node's thread.
 //!
-//! Three threads, so that no wait stands behind a longer one: `log` writes and syncs the log,
-//! `fetch` reads rows from the tables, `upkeep` writes memtables out and merges tables. They take
+//! Four threads, so that no wait stands behind a longer one: `log` writes and syncs the log,
+//! `fetch` reads rows from the tables, `upkeep` writes memtables out and merges tables, and
+//! `segments` keeps the files of topics. They take
 //! jobs from queues and answer with [`Report`]s. A thread that meets a fault reports it as fatal and
 //! ends: a node never goes on after a failed sync or a changed byte.
 //!
@@ -14,6 +15,7 @@
 
 mod fetch;
 mod log;
+mod segments;
 mod upkeep;
 
 use crate::metrics::Metrics;
@@ -25,6 +27,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
+use storage::disk::Disk;
 use storage::engine::{FlushJob, FrozenMemtable};
 use storage::tables::Tables;
 use storage::wal::{Record, Wal};
@@ -39,6 +42,8 @@ pub(crate) enum Report {
     LogRoom(Room),
     /// The tables have no room, or have room again.
     TablesFull(bool),
+    /// The same of the segment files.
+    SegmentsFull(bool),
     /// Something else for the node.
     Input(Input),
     /// The node can't go on.
@@ -114,6 +119,7 @@ pub(crate) struct Helpers {
     log: mpsc::Sender<log::Job>,
     fetch: mpsc::Sender<(FetchId, Fetch)>,
     upkeep: mpsc::Sender<upkeep::Job>,
+    segments: mpsc::Sender<storage::segments::Job>,
     /// The newest ticket given to the log, and the newest that is durable.
     given: u64,
     durable: u64,
@@ -123,6 +129,7 @@ pub(crate) struct Helpers {
     segment_bytes: u64,
     log_room: Room,
     tables_full: bool,
+    segments_full: bool,
 }
 
 impl Helpers {
@@ -131,6 +138,7 @@ impl Helpers {
         name: &str,
         wal: Wal,
         tables: Arc<dyn Tables>,
+        disk: Box<dyn Disk>,
         reports: UnboundedSender<Report>,
         metrics: Arc<Metrics>,
         killed: Arc<AtomicBool>,
@@ -139,6 +147,7 @@ impl Helpers {
         let (log, log_jobs) = mpsc::channel();
         let (fetch, fetch_jobs) = mpsc::channel();
         let (upkeep, upkeep_jobs) = mpsc::channel();
+        let (segments, segment_jobs) = mpsc::channel();
         let fetch_tables = Arc::clone(&tables);
         let segment_bytes = wal.segment_bytes();
         let threads = vec![
@@ -149,17 +158,22 @@ impl Helpers {
             post.spawn(format!("upkeep-{name}"), move |post| {
                 upkeep::run(&*tables, &upkeep_jobs, post)
             })?,
+            post.spawn(format!("segments-{name}"), move |post| {
+                segments::run(disk, &segment_jobs, post)
+            })?,
         ];
         let helpers = Helpers {
             log,
             fetch,
             upkeep,
+            segments,
             given: 0,
             durable: 0,
             waiting: VecDeque::new(),
             segment_bytes,
             log_room: Room::Ample,
             tables_full: false,
+            segments_full: false,
         };
         Ok((helpers, threads))
     }
@@ -174,6 +188,10 @@ impl Helpers {
 
     pub(crate) fn fetch(&self, id: FetchId, fetch: Fetch) {
         let _ = self.fetch.send((id, fetch));
+    }
+
+    pub(crate) fn segments(&self, job: storage::segments::Job) {
+        let _ = self.segments.send(job);
     }
 
     pub(crate) fn flush(&mut self, job: FlushJob) {
@@ -202,6 +220,7 @@ impl Helpers {
             }
             Report::LogRoom(room) => self.log_has(room),
             Report::TablesFull(full) => self.tables_full = full,
+            Report::SegmentsFull(full) => self.segments_full = full,
             Report::Input(input) => return Ok(Some(input)),
             Report::Fatal(text) => return Err(text),
         }
@@ -217,9 +236,10 @@ impl Helpers {
         }
     }
 
-    /// The log's room counts; tables without room are a full disk too.
+    /// The log's room counts; tables or segments without room are a full disk too.
     pub(crate) fn room(&self) -> Room {
-        self.log_room.max(if self.tables_full { Room::Reserve } else { Room::Ample })
+        let is_full = self.tables_full || self.segments_full;
+        self.log_room.max(if is_full { Room::Reserve } else { Room::Ample })
     }
 
     /// Sends on the flushes that need not wait for the log any more.

@@ -30,8 +30,16 @@ impl Bench {
         let (reports_in, reports) = unbounded_channel();
         let killed = Arc::new(AtomicBool::new(false));
         let metrics = Arc::new(Metrics::default());
-        let (helpers, threads) =
-            Helpers::start("test", wal, tables, reports_in, metrics, Arc::clone(&killed)).unwrap();
+        let (helpers, threads) = Helpers::start(
+            "test",
+            wal,
+            tables,
+            Box::new(SimDisk::new()),
+            reports_in,
+            metrics,
+            Arc::clone(&killed),
+        )
+        .unwrap();
         Bench { disk, helpers: Some(helpers), threads, reports, killed, index: 0, ticket: 0 }
     }
 

@@ -7,6 +7,7 @@
 use super::atlas::Health;
 use super::beside::Beside;
 use super::helpers::Helpers;
+use super::segments::SegmentsThread;
 use super::{CLUSTER, Event, World};
 use crate::clock::HostClock;
 use crate::judge::Judge;
@@ -79,6 +80,7 @@ pub struct Host {
     pub flushing: Option<(u64, Prepared)>,
     pub fetching: BTreeMap<FetchId, Fetch>,
     pub compacting: Option<(u64, Vec<u64>)>,
+    pub segments: Option<SegmentsThread>,
     /// What looks after log and tables where disks become full.
     pub helpers: Option<Box<Helpers>>,
     /// As they were before the last flush, for a mutant.
@@ -143,6 +145,7 @@ impl Host {
             flushing: None,
             fetching: BTreeMap::new(),
             compacting: None,
+            segments: None,
             helpers: None,
             older_tables: None,
             harm: Harm::default(),
@@ -276,6 +279,7 @@ impl World<'_> {
         };
         host.used = true;
         host.wal = Some(wal);
+        host.segments = Some(SegmentsThread::new(&host.disk));
         host.maintaining = false;
         host.gateway = Resp::new(gateway::resp::Options {
             deadline: Duration::from_nanos(self.profile.patience_ns * 4 / 5),
@@ -427,6 +431,7 @@ impl World<'_> {
                 host.gateway_of(push.conn).push(now, push);
             }
             Effect::Garbage(_) => {}
+            Effect::Segments(job) => self.queue_segments(number, job),
             Effect::Fetch(id, fetch) => self.fetch(number, id, fetch),
             Effect::Flush(job) => self.flush(number, job),
             Effect::Compact { oldest, dead } => self.plan_compaction(number, oldest, dead),
@@ -471,6 +476,7 @@ impl World<'_> {
         host.flushing = None;
         host.fetching.clear();
         host.compacting = None;
+        host.segments = None;
         host.helpers = None;
         host.unread.clear();
         if end == End::PowerLoss {

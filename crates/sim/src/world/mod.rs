@@ -23,6 +23,7 @@ mod links;
 mod moods;
 mod plan;
 mod room;
+mod segments;
 mod sockets;
 mod watch;
 mod wires;
@@ -94,59 +95,131 @@ pub fn has_trees(seed: u64) -> bool {
 #[derive(Debug)]
 enum Event {
     /// A process starts.
-    Start { host: usize },
+    Start {
+        host: usize,
+    },
     /// The log's sync is over.
-    Synced { host: usize, life: u64 },
+    Synced {
+        host: usize,
+        life: u64,
+    },
     /// The log does its housekeeping.
-    Maintain { host: usize, life: u64 },
+    Maintain {
+        host: usize,
+        life: u64,
+    },
     /// A frozen memtable is written.
-    Flushed { host: usize, life: u64 },
+    Flushed {
+        host: usize,
+        life: u64,
+    },
+    Segments {
+        host: usize,
+        life: u64,
+    },
     /// A question to the tables is answered.
-    Fetched { host: usize, life: u64, id: FetchId },
+    Fetched {
+        host: usize,
+        life: u64,
+        id: FetchId,
+    },
     /// The tables merge.
-    Compact { host: usize, life: u64 },
+    Compact {
+        host: usize,
+        life: u64,
+    },
     /// A log on a disk that may be full does its work.
-    LogWork { host: usize, life: u64 },
+    LogWork {
+        host: usize,
+        life: u64,
+    },
     /// Tables on such a disk are looked after.
-    Upkeep { host: usize, life: u64 },
+    Upkeep {
+        host: usize,
+        life: u64,
+    },
     /// Those who took the room of disks leave.
-    RoomBack { fault: u64 },
+    RoomBack {
+        fault: u64,
+    },
     /// A process tries to connect.
-    Dial { link: usize, life: u64 },
+    Dial {
+        link: usize,
+        life: u64,
+    },
     /// The attempt is decided.
-    Connect { link: usize, lives: (u64, u64) },
+    Connect {
+        link: usize,
+        lives: (u64, u64),
+    },
     /// The next message of a link arrives.
-    Arrive { link: usize, epoch: u64 },
+    Arrive {
+        link: usize,
+        epoch: u64,
+    },
     /// The sender sees that a link broke.
-    NoticeBreak { link: usize, life: u64 },
+    NoticeBreak {
+        link: usize,
+        life: u64,
+    },
     /// A link that was blocked for so long gives up.
-    GiveUp { link: usize, epoch: u64 },
+    GiveUp {
+        link: usize,
+        epoch: u64,
+    },
     /// What a link has held back may go on.
-    Unjam { link: usize },
+    Unjam {
+        link: usize,
+    },
     /// An ambush strikes.
     Blow(Blow),
     /// A client does its next step.
-    Client { client: usize, step: u64 },
+    Client {
+        client: usize,
+        step: u64,
+    },
     /// The time of one of a layer's tasks has come.
     Layer,
     /// A client's bytes reach its node.
-    ToHost { conn: ConnId, bytes: Bytes },
+    ToHost {
+        conn: ConnId,
+        bytes: Bytes,
+    },
     /// A node's bytes reach their client.
-    ToClient { conn: ConnId, bytes: Bytes },
+    ToClient {
+        conn: ConnId,
+        bytes: Bytes,
+    },
     /// A client sees that its connection is gone.
-    Hangup { conn: ConnId },
+    Hangup {
+        conn: ConnId,
+    },
     /// The operator looks after a node whose disk is gone.
-    Operator { host: usize },
+    Operator {
+        host: usize,
+    },
     /// A node is to have no votes, or may have some again.
-    Drain { host: usize, draining: bool },
+    Drain {
+        host: usize,
+        draining: bool,
+    },
     /// The power fails in the middle of a sync.
-    PowerCut { host: usize, life: u64 },
+    PowerCut {
+        host: usize,
+        life: u64,
+    },
     /// Something goes wrong: what stands in the plan under this number.
-    Fault { number: usize },
+    Fault {
+        number: usize,
+    },
     /// It ends.
-    Heal { fault: u64 },
+    Heal {
+        fault: u64,
+    },
     /// A leader has few friends from now on.
-    Corner { host: usize },
+    Corner {
+        host: usize,
+    },
     /// The faults are over.
     Peace,
     /// Whatever is looked at now and then.
@@ -546,6 +619,7 @@ impl<'a> World<'a> {
             Event::Start { host } => self.start(host),
             Event::Synced { host, life } => self.synced(host, life),
             Event::Maintain { host, life } => self.maintain(host, life),
+            Event::Segments { host, life } => self.work_on_segments(host, life),
             Event::Flushed { host, life } => self.flushed(host, life),
             Event::Fetched { host, life, id } => self.fetched(host, life, id),
             Event::Compact { host, life } => self.compact(host, life),

@@ -17,11 +17,13 @@
 //! whole of it; rows are written for whoever starts next.
 
 mod buckets;
+mod logs;
 mod members;
 mod pack;
 mod sharded;
 
 pub use buckets::{BucketRecord, COPIES_MAX, Members};
+pub use logs::{LOG_REPLICAS, LOGS_LEVEL};
 pub use sharded::{GIVEN_FIRST, SHARDS_MAX, ShardedRecord, SpanRecord};
 
 use crate::{Change, Changes, RowKey, Space};
@@ -78,15 +80,18 @@ pub enum ShardKind {
     Kv,
     /// A coordination tree.
     Tree,
+    /// A partition of a topic.
+    Log,
 }
 
 impl ShardKind {
-    /// "meta", "kv" or "tree".
+    /// "meta", "kv", "tree" or "log".
     pub fn name(self) -> &'static str {
         match self {
             ShardKind::Meta => "meta",
             ShardKind::Kv => "kv",
             ShardKind::Tree => "tree",
+            ShardKind::Log => "log",
         }
     }
 }
@@ -206,6 +211,18 @@ pub enum Command {
         /// Its name or number.
         name: String,
     },
+    /// Creates the logs that a set does not have yet.
+    CreateLogs {
+        /// The set.
+        set: u128,
+        /// For each of its logs, where it is to be. Those that exist stay where they are.
+        nodes: Vec<Vec<NodeId>>,
+    },
+    /// Deletes the logs of a set.
+    DropLogs {
+        /// The set.
+        set: u128,
+    },
 }
 
 impl Command {
@@ -215,6 +232,11 @@ impl Command {
             self,
             Command::CreateBucket(_) | Command::DropBucket { .. } | Command::MoveBucket { .. }
         )
+    }
+
+    /// Whether it is about logs.
+    pub fn is_of_logs(&self) -> bool {
+        matches!(self, Command::CreateLogs { .. } | Command::DropLogs { .. })
     }
 
     /// Whether it is about buckets with shards of their own.
@@ -415,6 +437,11 @@ impl ClusterMap {
                 Ok(())
             }
             Command::DropBucket { name } => self.drop_bucket(name, changes),
+            Command::CreateLogs { set, nodes } => self.create_logs(*set, nodes, changes),
+            Command::DropLogs { set } => {
+                self.drop_logs(*set, changes);
+                Ok(())
+            }
             Command::MoveBucket { number, epoch, next } => {
                 self.move_bucket(*number, *epoch, next, changes)
             }

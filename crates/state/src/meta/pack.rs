@@ -267,6 +267,7 @@ impl ShardRecord {
             ShardKind::Meta => 0,
             ShardKind::Kv => 1,
             ShardKind::Tree => 2,
+            ShardKind::Log => 3,
         });
         out.blob(self.name.as_bytes());
     }
@@ -277,6 +278,7 @@ impl ShardRecord {
             0 => ShardKind::Meta,
             1 => ShardKind::Kv,
             2 => ShardKind::Tree,
+            3 => ShardKind::Log,
             seen => return Err(DecodeError::unknown("shard kind", seen)),
         };
         Ok(ShardRecord { shard, kind, name: text(reader)? })
@@ -356,6 +358,16 @@ impl Command {
                 out.u32(nodes.len() as u32);
                 nodes.iter().for_each(|nodes| encode_nodes(nodes, out));
             }
+            Command::CreateLogs { set, nodes } => {
+                out.u8(15);
+                out.u128(*set);
+                out.u32(nodes.len() as u32);
+                nodes.iter().for_each(|nodes| encode_nodes(nodes, out));
+            }
+            Command::DropLogs { set } => {
+                out.u8(16);
+                out.u128(*set);
+            }
             Command::EndMove { shard, epoch } => {
                 out.u8(14);
                 out.u64(shard.0);
@@ -418,6 +430,12 @@ impl Command {
                 Command::PlaceSpan { shard, nodes: decode_nodes(reader)? }
             }
             14 => Command::EndMove { shard: ShardId(reader.u64()?), epoch: reader.u64()? },
+            15 => {
+                let (set, count) = (reader.u128()?, reader.count(4)?);
+                let nodes = (0..count).map(|_| decode_nodes(reader));
+                Command::CreateLogs { set, nodes: nodes.collect::<Result<_, _>>()? }
+            }
+            16 => Command::DropLogs { set: reader.u128()? },
             seen => return Err(DecodeError::unknown("cluster command", seen)),
         })
     }

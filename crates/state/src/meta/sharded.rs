@@ -69,7 +69,12 @@ pub struct SpanRecord {
 }
 
 impl SpanRecord {
-    fn new(shard: ShardId, bucket: u16, start: Bytes, copies: BTreeMap<ReplicaId, Home>) -> Self {
+    pub(super) fn new(
+        shard: ShardId,
+        bucket: u16,
+        start: Bytes,
+        copies: BTreeMap<ReplicaId, Home>,
+    ) -> Self {
         let (founders, leaving) = (founders(&copies), BTreeMap::new());
         SpanRecord { shard, bucket, start, founders, copies, leaving, epoch: 0, from: None }
     }
@@ -151,12 +156,12 @@ impl ClusterMap {
         hash64(&shards, 0)
     }
 
-    fn give(&mut self) -> u64 {
+    pub(super) fn give(&mut self) -> u64 {
         self.given = self.given.max(GIVEN_FIRST) + 1;
         self.given
     }
 
-    fn put_given(&self, changes: &mut Changes) {
+    pub(super) fn put_given(&self, changes: &mut Changes) {
         changes.push(Change::Put(place(TAG_GIVEN, &[]), encoded(|out| out.u64(self.given))));
     }
 
@@ -220,6 +225,11 @@ impl ClusterMap {
         let Some(known) = self.spans.get(&from).cloned() else {
             return Err(Answer::Invalid("shard: there is none of that number"));
         };
+        if known.log().is_some() {
+            return Err(Answer::Invalid(
+                "shard: a topic's partition cannot be split; add partitions",
+            ));
+        }
         let bucket = Bucket(known.bucket);
         if !is_ordered(bucket) && self.apply_level < SLOTS_LEVEL {
             return Err(Answer::Invalid("apply level: the cluster needs a newer version"));
@@ -270,7 +280,7 @@ impl ClusterMap {
 
     /// Whether replicas can be on these nodes. It is asked before a number is given out: what is refused must
     /// leave no trace that rows don't tell.
-    fn check_homes(&self, nodes: &[NodeId]) -> Result<(), Answer> {
+    pub(super) fn check_homes(&self, nodes: &[NodeId]) -> Result<(), Answer> {
         for (at, node) in nodes.iter().enumerate() {
             let known = self.nodes.get(node).ok_or(Answer::UnknownNode(*node))?;
             if known.incarnation == Incarnation(0) || nodes[..at].contains(node) {
@@ -281,7 +291,10 @@ impl ClusterMap {
     }
 
     /// New replicas on these nodes.
-    fn replicas_on(&mut self, nodes: &[NodeId]) -> Result<BTreeMap<ReplicaId, Home>, Answer> {
+    pub(super) fn replicas_on(
+        &mut self,
+        nodes: &[NodeId],
+    ) -> Result<BTreeMap<ReplicaId, Home>, Answer> {
         self.check_homes(nodes)?;
         let home = |node: &NodeId| (*node, self.nodes[node].incarnation);
         let homes: Vec<Home> = nodes.iter().map(home).collect();
@@ -331,14 +344,18 @@ impl ClusterMap {
         let known = known.filter(|known| !is_system(Bucket(known.number)))?.clone();
         let spans = self.spans.values().filter(|span| span.bucket == known.number);
         for span in spans.cloned().collect::<Vec<_>>() {
-            self.moving.remove(&span.shard);
-            changes.push(Change::Delete(place(TAG_SPAN, &[span.shard.0])));
-            self.starts.remove(&(span.bucket, span.start));
-            self.spans.remove(&span.shard);
+            self.remove_span(span, changes);
         }
         let number = known.number;
         self.put_sharded(ShardedRecord { name: String::new(), ..known }, changes);
         Some(number)
+    }
+
+    pub(super) fn remove_span(&mut self, span: SpanRecord, changes: &mut Changes) {
+        self.moving.remove(&span.shard);
+        changes.push(Change::Delete(place(TAG_SPAN, &[span.shard.0])));
+        self.starts.remove(&(span.bucket, span.start));
+        self.spans.remove(&span.shard);
     }
 
     fn put_sharded(&mut self, record: ShardedRecord, changes: &mut Changes) {
@@ -347,7 +364,7 @@ impl ClusterMap {
         self.sharded.insert(record.number, record);
     }
 
-    fn put_span(&mut self, record: SpanRecord, changes: &mut Changes) {
+    pub(super) fn put_span(&mut self, record: SpanRecord, changes: &mut Changes) {
         let row = encoded(|out| record.encode(out));
         changes.push(Change::Put(place(TAG_SPAN, &[record.shard.0]), row));
         self.learn_span(record);

@@ -1,0 +1,26 @@
+//! Puts the rows of a `log` shard into their space. The state machine is the crate `partition`.
+
+use crate::{Change, Changes, Reply, RowKey, Space};
+use base::Stamp;
+use partition::{Effects, Partition, Write};
+
+/// The space of a log's rows.
+pub const SPACE: Space = Space(1);
+
+pub(crate) fn apply(
+    partition: &mut Partition,
+    stamp: Stamp,
+    write: &Write,
+    changes: &mut Changes,
+) -> Reply {
+    let mut effects = Effects::default();
+    let answer = partition.apply(stamp.millis(), write, &mut effects);
+    changes.extend(effects.rows.into_iter().map(|(key, row)| {
+        let key = RowKey { space: SPACE, key };
+        match row {
+            Some(row) => Change::Put(key, row),
+            None => Change::Delete(key),
+        }
+    }));
+    Reply::Log(Box::new(answer), effects.files)
+}

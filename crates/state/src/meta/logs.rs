@@ -1,0 +1,88 @@
+//! The cluster's records of `log` shards.
+//!
+//! A log is placed, moved and drained like a shard of a bucket, so it has a [`SpanRecord`] too. The
+//! record names a bucket number that no bucket has, and its first position is the log's name.
+
+use super::{Answer, ClusterMap, SpanRecord};
+use crate::kv::sharded::END;
+use crate::{Changes, ShardKind};
+use base::{NodeId, ShardId};
+use partition::{LogId, PARTITIONS_MAX};
+
+/// The apply level from which on there are logs.
+pub const LOGS_LEVEL: u32 = 11;
+/// How many replicas a log has. A smaller cluster has one on each node.
+pub const LOG_REPLICAS: u8 = 3;
+/// The most logs in a cluster. Nodes send each other the whole map in one message.
+const LOGS_MAX: usize = 16_384;
+/// What the record of a log has in the place of a bucket's number.
+const LOGS: u16 = END;
+
+impl SpanRecord {
+    /// The log that this shard is, if it is one.
+    pub fn log(&self) -> Option<LogId> {
+        LogId::of_key(&self.start).filter(|_| self.bucket == LOGS)
+    }
+
+    /// The kind of this shard.
+    pub fn kind(&self) -> ShardKind {
+        if self.bucket == LOGS { ShardKind::Log } else { ShardKind::Kv }
+    }
+}
+
+impl ClusterMap {
+    /// The shard of a log.
+    pub fn shard_of_log(&self, log: LogId) -> Option<ShardId> {
+        self.starts.get(&(LOGS, log.key())).copied()
+    }
+
+    /// The logs of one set or of all sets, in order.
+    pub fn logs(&self, set: Option<u128>) -> impl Iterator<Item = &SpanRecord> {
+        let first = LogId { set: set.unwrap_or(0), partition: 0 };
+        let last = LogId { set: set.unwrap_or(u128::MAX), partition: u32::MAX };
+        let shards = self.starts.range((LOGS, first.key())..=(LOGS, last.key()));
+        shards.filter_map(|(_, shard)| self.spans.get(shard))
+    }
+
+    /// How many replicas a shard is to have.
+    pub fn replicas_wanted(&self, span: &SpanRecord) -> Option<u8> {
+        match span.kind() {
+            ShardKind::Log => Some(LOG_REPLICAS),
+            _ => self.sharded.get(&span.bucket).map(|bucket| bucket.copies),
+        }
+    }
+
+    /// Creates those logs of a set that it does not have yet, each on its nodes.
+    pub(super) fn create_logs(
+        &mut self,
+        set: u128,
+        nodes: &[Vec<NodeId>],
+        changes: &mut Changes,
+    ) -> Result<(), Answer> {
+        if !(1..=PARTITIONS_MAX as usize).contains(&nodes.len()) {
+            return Err(Answer::Invalid("partitions: a topic has 1 to 4096"));
+        }
+        let known = self.logs(Some(set)).count();
+        let Some(new) = nodes.get(known..).filter(|new| !new.is_empty()) else { return Ok(()) };
+        if self.logs(None).count() + new.len() > LOGS_MAX {
+            return Err(Answer::Invalid(
+                "partitions: a cluster has at most 16384 in all its topics",
+            ));
+        }
+        new.iter().try_for_each(|nodes| self.check_homes(nodes))?;
+        for (partition, nodes) in (known as u32..).zip(new) {
+            let shard = ShardId(self.give());
+            let replicas = self.replicas_on(nodes)?;
+            let name = LogId { set, partition }.key();
+            self.put_span(SpanRecord::new(shard, LOGS, name, replicas), changes);
+        }
+        self.put_given(changes);
+        Ok(())
+    }
+
+    pub(super) fn drop_logs(&mut self, set: u128, changes: &mut Changes) {
+        for span in self.logs(Some(set)).cloned().collect::<Vec<_>>() {
+            self.remove_span(span, changes);
+        }
+    }
+}
