@@ -22,6 +22,7 @@ use handle::db::{
     Backend, Bucket, Changes, Commit, Database, Error, Page, Position, Version, Versioned, Write,
 };
 use handle::{Later, World};
+use state::kv::guarded::covering_prefix;
 use state::kv::{Answer, Batch, Outcome};
 use std::sync::Arc;
 use std::time::Duration;
@@ -180,31 +181,4 @@ fn failed(answer: Option<&Answer>) -> Error {
 
 fn unexpected(reply: &impl std::fmt::Debug) -> Error {
     Error::Unknown(format!("the node gave an unexpected answer: {reply:?}"))
-}
-
-/// The longest prefix that all keys of a range have. The store tracks conflicts on ranges by prefix.
-fn covering_prefix(keys: &KeyRange) -> Bytes {
-    let covers = |length: &usize| KeyRange::of_prefix(&keys.start[..*length]).and(keys) == *keys;
-    let length = (1..=keys.start.len()).take_while(covers).last().unwrap_or(0);
-    keys.start.slice(..length)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_range_is_covered_by_the_longest_prefix_of_all_its_keys() {
-        for (start, end, prefix) in [
-            ("job/", Some("job0"), "job/"),
-            ("job/17", Some("job/42"), "job/"),
-            ("job/17", Some("job/17\0"), "job/17"),
-            ("job/17", Some("job/2"), "job/1"),
-            ("a", Some("c"), ""),
-            ("a", None, ""),
-        ] {
-            let keys = KeyRange { start: start.into(), end: end.map(Bytes::from) };
-            assert_eq!(covering_prefix(&keys), prefix, "{keys:?}");
-        }
-    }
 }

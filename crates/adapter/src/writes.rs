@@ -2,9 +2,10 @@
 //! commit over several.
 
 use crate::buckets::{find, find_or_create};
-use crate::{Link, covering_prefix, failed};
+use crate::{Link, failed};
 use base::{Bytes, ShardId};
 use handle::db::{Bucket, Commit, Error, Version, Write};
+use state::kv::guarded::Guarded;
 use state::kv::{self, Answer, Batch, Condition, Expiry, Op, When};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -50,9 +51,9 @@ fn batch(commit: Commit, numbers: &BTreeMap<Bucket, kv::Bucket>) -> Result<Batch
             // The bucket was created after the range was read, and others may have written it.
             return Err(Error::Conflict);
         }
-        let prefix = covering_prefix(&range.keys);
+        let keys = Guarded::encode(&range.keys);
         for (shard, stamp) in range.before.0 {
-            batch.conditions.push(Condition::on_shard(*bucket, &prefix, ShardId(shard), stamp));
+            batch.conditions.push(Condition::on_shard(*bucket, &keys, ShardId(shard), stamp));
         }
     }
     for (bucket, key, write) in commit.writes {

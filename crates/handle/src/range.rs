@@ -13,13 +13,14 @@ pub struct Range {
     /// What all of them begin with: a transaction depends on every key that does.
     pub(crate) prefix: Bytes,
     pub(crate) limit: usize,
+    pub(crate) reverse: bool,
 }
 
 impl Range {
     /// All keys that begin so.
     pub fn prefix(prefix: impl Word) -> Range {
         let prefix = prefix.into_bytes();
-        Range { keys: KeyRange::of_prefix(&prefix), prefix, limit: usize::MAX }
+        Range { keys: KeyRange::of_prefix(&prefix), prefix, limit: usize::MAX, reverse: false }
     }
 
     /// The keys from `start` on that come before `end`.
@@ -27,7 +28,12 @@ impl Range {
         let (start, end) = (start.into_bytes(), end.into_bytes());
         let shared = start.iter().zip(&end).take_while(|(one, other)| one == other).count();
         let prefix = start.slice(..shared);
-        Range { keys: KeyRange { start, end: Some(end) }, prefix, limit: usize::MAX }
+        Range {
+            keys: KeyRange { start, end: Some(end) },
+            prefix,
+            limit: usize::MAX,
+            reverse: false,
+        }
     }
 
     /// Only those behind `key`: the next page.
@@ -38,9 +44,32 @@ impl Range {
         self
     }
 
+    /// Only those before `key`: the next page of a reverse read.
+    #[must_use]
+    pub fn before(mut self, key: impl Word) -> Range {
+        self.keys = self.keys.and(&KeyRange { start: Bytes::new(), end: Some(key.into_bytes()) });
+        self
+    }
+
+    /// The same keys in descending order, so that a limit keeps the greatest. A
+    /// [`Database`](crate::db::Database) may need some dozens of requests to find the end of a
+    /// large range, and a [`Cluster`](crate::Cluster) reads all of it.
+    #[must_use]
+    pub fn reverse(self) -> Range {
+        Range { reverse: true, ..self }
+    }
+
     /// Only the first so many.
     #[must_use]
     pub fn limit(self, limit: usize) -> Range {
         Range { limit, ..self }
+    }
+
+    /// Applies the direction and the limit to entries in ascending order.
+    pub(crate) fn select<T>(&self, ascending: impl DoubleEndedIterator<Item = T>) -> Vec<T> {
+        match self.reverse {
+            true => ascending.rev().take(self.limit).collect(),
+            false => ascending.take(self.limit).collect(),
+        }
     }
 }

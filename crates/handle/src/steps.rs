@@ -67,7 +67,8 @@ pub async fn range(
     range: &Range,
     guarded: bool,
 ) -> Result<Vec<(Bytes, Bytes)>, Error> {
-    let (mut all, mut left) = (Vec::new(), range.clone());
+    let limit = if range.reverse { usize::MAX } else { range.limit };
+    let (mut all, mut left) = (Vec::new(), range.clone().limit(limit));
     if guarded {
         last(on, &[guard(&range.prefix)]).await?;
     }
@@ -77,12 +78,12 @@ pub async fn range(
         while left.limit > 0 && !names.is_empty() {
             let (some, rest) = names.split_at(names.len().min(left.limit).min(KEYS_AT_ONCE));
             all.extend(strings(on, some, guarded).await?);
-            (names, left.limit) = (rest, range.limit - all.len());
+            (names, left.limit) = (rest, limit - all.len());
         }
         let Some(next) = next else { break };
         left.keys.start = next;
     }
-    Ok(all)
+    Ok(range.select(all.into_iter()))
 }
 
 /// The keys of any type that begin so, in order. The transaction depends on them, and on there being no

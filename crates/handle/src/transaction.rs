@@ -72,7 +72,7 @@ impl Transaction {
                 None => all.remove(&key),
             };
         }
-        Ok(all.into_iter().take(range.limit).collect())
+        Ok(range.select(all.into_iter()))
     }
 
     /// The answer of any command that reads this one key (`HGETALL`, `LRANGE`), without this transaction's

@@ -104,3 +104,19 @@ async fn a_directory_is_made_on_first_use_and_survives_a_restart() {
     drop(cluster);
     assert!(!file.exists());
 }
+
+#[tokio::test]
+async fn ranges_are_read_backwards_and_deleted() {
+    let db = &underpin_kit::testing::database();
+    let key = |n: u32| Bytes::from(format!("n/{n:04}"));
+    for n in 0..1200 {
+        db.set(&DATA, key(n), "").await.unwrap();
+    }
+    let last = db.transact(|txn| async move {
+        txn.delete(&DATA, key(899));
+        txn.range(&DATA, &Range::prefix("n/").reverse().before(key(900)).limit(2)).await
+    });
+    assert_eq!(last.await, Ok(vec![(key(898), Bytes::new()), (key(897), Bytes::new())]));
+    assert_eq!(db.delete_range(&DATA, &Range::prefix("n/").after(key(0))).await, Ok(1198));
+    assert_eq!(db.range(&DATA, &Range::prefix("")).await, Ok(vec![(key(0), Bytes::new())]));
+}

@@ -22,8 +22,9 @@
 //! decision there will never be one, since the home lets go of what it held.
 
 use crate::computed::{self, RowChange};
+use crate::kv::guarded::Guarded;
 use crate::kv::scan::Cursor;
-use crate::kv::sharded::{self, is_ordered, is_sharded};
+use crate::kv::sharded::{is_ordered, is_sharded};
 use crate::kv::{Answer, Bucket, Outcome};
 use crate::pack::{decode_range, encode_range};
 use crate::row;
@@ -544,7 +545,7 @@ pub fn position(at: &RowKey) -> Option<Key> {
 pub struct Prefix {
     /// The bucket.
     pub bucket: Bucket,
-    /// What they begin with.
+    /// What they begin with, or their exact bounds: see [`Guarded`].
     pub start: Bytes,
 }
 
@@ -562,13 +563,14 @@ impl Prefix {
 
     /// Whether a key is one of them; one that is empty stands for its space.
     pub fn meets(&self, at: &RowKey) -> bool {
-        let begins = || row::key_in(&at.key).is_some_and(|key| key.starts_with(&self.start));
+        let keys = Guarded::decode(&self.start);
+        let begins = || row::key_in(&at.key).is_some_and(|key| keys.contains(key));
         at.space == row::space(self.bucket) && (at.key.is_empty() || begins())
     }
 
     /// The positions that they may have.
     pub fn positions(&self) -> KeyRange {
-        sharded::of_prefix(self.bucket, &self.start)
+        if is_ordered(self.bucket) { Guarded::decode(&self.start).keys() } else { KeyRange::all() }
     }
 }
 

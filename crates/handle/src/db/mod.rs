@@ -38,6 +38,7 @@ pub mod election;
 pub mod log;
 mod memory;
 mod memory_logs;
+mod reverse;
 mod transaction;
 mod watch;
 
@@ -63,6 +64,10 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const CLOCK_READING_LASTS: Duration = Duration::from_secs(5);
 /// The most entries that one request of a range read asks for.
 const PAGE_ENTRIES: usize = 1_000;
+/// The fewest entries that a probe of a reverse read asks for.
+const PROBE_ENTRIES_MIN: usize = 64;
+/// How many keys one transaction of a range delete removes.
+const DELETE_ENTRIES: usize = 500;
 
 /// A bucket, by its name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -185,6 +190,9 @@ impl Database {
         bucket: &Bucket,
         range: &Range,
     ) -> Result<Vec<(Bytes, Bytes)>, Error> {
+        if range.reverse {
+            return self.range_from_end(bucket, range).await;
+        }
         let (mut entries, mut keys) = (Vec::new(), range.keys.clone());
         while entries.len() < range.limit && !keys.is_empty() {
             let limit = (range.limit - entries.len()).min(PAGE_ENTRIES);
@@ -212,6 +220,22 @@ impl Database {
     /// Deletes a key, if it exists.
     pub async fn delete(&self, bucket: &Bucket, key: impl Word) -> Result<(), Error> {
         self.write_one(bucket, key.into_bytes(), Write::Delete).await
+    }
+
+    /// Deletes the keys of a range, and returns how many there were. A large range takes several
+    /// transactions, so after an error a part may be gone; call it again then.
+    /// [`Transaction::delete_range`] deletes a range atomically.
+    pub async fn delete_range(&self, bucket: &Bucket, range: &Range) -> Result<usize, Error> {
+        let (mut deleted, mut left) = (0, range.clone());
+        loop {
+            left.limit = (range.limit - deleted).min(DELETE_ENTRIES);
+            let entries = self.range(bucket, &left).await?;
+            let Some((last, _)) = entries.last() else { return Ok(deleted) };
+            left = if range.reverse { left.before(last) } else { left.after(last) };
+            deleted += entries.len();
+            let writes = entries.into_iter().map(|(key, _)| (bucket.clone(), key, Write::Delete));
+            self.commit(&Commit { writes: writes.collect(), ..Commit::default() }).await?;
+        }
     }
 
     /// Writes a key if it has the `expected` version, and returns its new version. This is one
@@ -302,6 +326,24 @@ impl Database {
     /// A random number. It is not fit for secrets.
     pub fn random(&self) -> u64 {
         self.world.random()
+    }
+
+    async fn range_from_end(
+        &self,
+        bucket: &Bucket,
+        range: &Range,
+    ) -> Result<Vec<(Bytes, Bytes)>, Error> {
+        let (mut entries, mut search) = (Vec::new(), reverse::Search::new(range.keys.clone()));
+        let limit = range.limit.clamp(PROBE_ENTRIES_MIN, PAGE_ENTRIES);
+        while entries.len() < range.limit
+            && let Some(keys) = search.next_probe()
+        {
+            let scan =
+                |time_left| self.backend.scan(bucket.clone(), keys.clone(), limit, time_left);
+            entries.extend(search.take(self.read(scan).await?));
+        }
+        entries.truncate(range.limit);
+        Ok(entries)
     }
 
     async fn write_one(&self, bucket: &Bucket, key: Bytes, write: Write) -> Result<(), Error> {

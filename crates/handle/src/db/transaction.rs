@@ -74,12 +74,6 @@ impl Transaction {
         let before = self.db.read(ask).await?;
         let stored = self.db.range(bucket, &wider).await?;
 
-        let mut keys = range.keys.clone();
-        if let Some((last, _)) = stored.last().filter(|_| stored.len() == wider.limit) {
-            keys.end = Some([&last[..], &[0]].concat().into());
-        }
-        locked(&self.state).ranges.push(RangeRead { bucket: bucket.clone(), keys, before });
-
         let mut entries = BTreeMap::from_iter(stored);
         for (key, value) in own {
             match value {
@@ -87,7 +81,17 @@ impl Transaction {
                 None => entries.remove(&key),
             };
         }
-        Ok(entries.into_iter().take(range.limit).collect())
+        let entries = range.select(entries.into_iter());
+
+        // What lies beyond the last entry of a full result has no influence on it.
+        let mut keys = range.keys.clone();
+        match entries.last().filter(|_| entries.len() == range.limit) {
+            Some((last, _)) if range.reverse => keys.start = last.clone(),
+            Some((last, _)) => keys.end = Some([&last[..], &[0]].concat().into()),
+            None => {}
+        }
+        locked(&self.state).ranges.push(RangeRead { bucket: bucket.clone(), keys, before });
+        Ok(entries)
     }
 
     /// Sets a key at the commit.

@@ -14,6 +14,7 @@
 use crate::node::KV;
 use base::{Bytes, KeyRange, ShardId, Stamp};
 use state::kv::Batch;
+use state::kv::guarded::{EXACT_RANGES_LEVEL, Guarded, covering_prefix};
 use state::kv::sharded::is_sharded;
 use state::legs::{Bounds, Prefix};
 use state::meta::ClusterMap;
@@ -25,13 +26,19 @@ pub(super) struct Guards(BTreeMap<Prefix, BTreeMap<ShardId, Stamp>>);
 
 impl Guards {
     /// Takes a batch's conditions on ranges out of it.
-    pub fn take(batch: &mut Batch) -> Guards {
+    pub fn take(batch: &mut Batch, apply_level: u32) -> Guards {
         let mut guards = Guards::default();
         batch.conditions.retain(|condition| {
             let Some(bucket) = condition.bucket.of_range() else { return true };
-            let (shard, start) = condition.of_shard().unwrap_or((KV, condition.key.clone()));
+            let (shard, mut start) = condition.of_shard().unwrap_or((KV, condition.key.clone()));
+            if let exact @ Guarded::Between(..) = Guarded::decode(&start)
+                && apply_level < EXACT_RANGES_LEVEL
+            {
+                start = covering_prefix(&exact.keys());
+            }
             let versions = guards.0.entry(Prefix { bucket, start }).or_default();
-            versions.entry(shard).or_insert(Stamp(condition.version));
+            let oldest = versions.entry(shard).or_insert(Stamp(condition.version));
+            *oldest = Stamp(condition.version).min(*oldest);
             false
         });
         guards

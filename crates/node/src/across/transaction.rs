@@ -194,7 +194,7 @@ impl Node {
         let Call::Kv(mut batch) = request.call else {
             return self.end_across(origin, Err(Failure::Unknown));
         };
-        let guards = Guards::take(&mut batch);
+        let guards = Guards::take(&mut batch, self.map.apply_level);
         if !guards.is_empty() && self.map.apply_level < RANGES_LEVEL {
             let why = "apply level: the cluster needs a newer version";
             return self.end_across(origin, Err(Failure::Refused(Refusal::Invalid(why))));

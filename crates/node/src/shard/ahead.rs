@@ -14,6 +14,7 @@
 //! out anew.
 
 use base::{Bytes, Index};
+use state::kv::guarded::Guarded;
 use state::{Change, Changes, RowKey, Space, row};
 use std::collections::{BTreeMap, VecDeque};
 
@@ -58,7 +59,8 @@ impl Ahead {
         let first = RowKey { space, key: Bytes::new() };
         let rows = self.rows.range(first..).take_while(|(place, _)| place.space == space);
         let mut keys = rows.filter_map(|(place, _)| row::key_of_place(&place.key).ok());
-        self.emptied.contains_key(&space) || keys.any(|(_, key)| key.starts_with(prefix))
+        let guarded = Guarded::decode(prefix);
+        self.emptied.contains_key(&space) || keys.any(|(_, key)| guarded.contains(&key))
     }
 
     /// The command at `place` of `entry` changes these rows.

@@ -9,6 +9,7 @@ use api::watch::{KeyChange, Seen, Version, Watch, Watched};
 use api::{BYTES_IN_FLIGHT_MAX, Reply};
 use base::{Bytes, Key, Mono, ShardId, Stamp};
 use state::kv::BUCKETS;
+use state::kv::guarded::Guarded;
 use state::kv::sharded::is_sharded;
 use state::{Change, Changes, Space, row};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -104,11 +105,12 @@ impl History {
     /// Whether a key that begins with `prefix` changed after `since`, or may have: what is forgotten is
     /// not known, as after a start.
     pub fn changed(&self, space: Space, prefix: &[u8], since: Stamp) -> bool {
+        let keys = Guarded::decode(prefix);
         let from = self.changes.partition_point(|changed| changed.at <= since);
         since < self.forgotten
             || self.changes.range(from..).any(|changed| {
                 let key = changed.key.as_ref();
-                changed.space == space && key.is_none_or(|(key, _)| key.starts_with(prefix))
+                changed.space == space && key.is_none_or(|(key, _)| keys.contains(key))
             })
     }
 

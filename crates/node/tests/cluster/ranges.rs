@@ -50,6 +50,26 @@ fn a_transaction_takes_place_unless_its_range_has_changed_on_some_shard() {
 }
 
 #[test]
+fn a_transaction_conflicts_only_with_changes_inside_the_bounds_that_it_read() {
+    let mut cluster = Cluster::new(3, &Options::default());
+    let bucket = make_ordered(&mut cluster, "ordered", 1 << 30);
+    split(&mut cluster, "job:4");
+    let read = base::KeyRange { start: text("job:2"), end: Some(text("job:6")) };
+    let keys = state::kv::guarded::Guarded::encode(&read);
+    for key in ["job:1", "job:2", "job:3", "job:5z", "job:6", "job:7"] {
+        let Version::Each(shards) = seen(&mut cluster, 2, watch(bucket, None, 0)).version else {
+            panic!()
+        };
+        add(&mut cluster, bucket, key);
+        let on = |(shard, at)| Condition::on_shard(bucket, &keys, shard, at);
+        let ops = vec![(bucket, Op::Add(text("count"), 1))];
+        let conditions = shards.into_iter().map(on).collect();
+        let aborted = batch(&mut cluster, 2, Batch { conditions, ops }) == Outcome::Aborted;
+        assert_eq!(aborted, read.contains(key.as_bytes()), "{key}");
+    }
+}
+
+#[test]
 fn a_watcher_of_many_shards_sees_each_change_once_whoever_leads() {
     let mut cluster = Cluster::new(5, &Options::default());
     let bucket = make(&mut cluster, "jobs", 6, 3);

@@ -14,6 +14,7 @@
 mod check;
 pub(crate) mod exec;
 pub mod glob;
+pub mod guarded;
 mod lcs;
 pub mod number;
 mod op;
