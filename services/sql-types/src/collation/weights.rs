@@ -1,0 +1,226 @@
+//! The weights of characters, and the sort keys that are made of them.
+
+use super::{Charset, Collation};
+use std::cmp::Ordering;
+use std::sync::LazyLock;
+
+/// How a collation weighs characters.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Scheme {
+    Bytes,
+    PaddedBytes,
+    Latin1Bytes,
+    General,
+    Swedish,
+    Latin1General,
+    Uca400,
+    Uca520,
+    /// With this many levels: letters, then accents, then case.
+    Uca900(usize),
+}
+
+impl Scheme {
+    /// The weight of a space, if the scheme pads.
+    pub fn space(self) -> Option<u16> {
+        match self {
+            Scheme::Bytes | Scheme::Uca900(_) => None,
+            Scheme::Uca400 => Some(0x0209),
+            Scheme::Uca520 => Some(0x020A),
+            _ => Some(0x20),
+        }
+    }
+
+    pub fn compare(self, a: &[u8], b: &[u8]) -> Ordering {
+        if self == Scheme::Bytes {
+            return a.cmp(b);
+        }
+        for level in 0..self.levels() {
+            let (mut a, mut b) = (self.weights(a, level), self.weights(b, level));
+            if let Some(space) = self.space() {
+                let length = a.len().max(b.len());
+                a.resize(length, space);
+                b.resize(length, space);
+            }
+            if a != b {
+                return a.cmp(&b);
+            }
+        }
+        Ordering::Equal
+    }
+
+    /// Without padding, a key ends with zeros. With padding, its end must sort like endless spaces:
+    /// above `"a\t"` and below `"a b"`. So each space is followed by a byte that says whether the
+    /// next other weight is lower (1) or higher (3), and the end is a space followed by 2.
+    pub fn sort_key(self, text: &[u8], out: &mut Vec<u8>) {
+        if self == Scheme::Bytes {
+            for &byte in text {
+                out.push(byte);
+                if byte == 0 {
+                    out.push(1);
+                }
+            }
+            return out.extend([0, 0]);
+        }
+        let Some(space) = self.space() else {
+            for level in 0..self.levels() {
+                for weight in self.weights(text, level) {
+                    self.put(weight, out);
+                }
+                out.extend([0, 0]);
+            }
+            return;
+        };
+        let mut spaces = 0;
+        for weight in self.weights(text, 0) {
+            if weight == space {
+                spaces += 1;
+                continue;
+            }
+            for _ in 0..std::mem::take(&mut spaces) {
+                self.put(space, out);
+                out.push(if weight < space { 1 } else { 3 });
+            }
+            self.put(weight, out);
+        }
+        self.put(space, out);
+        out.push(2);
+    }
+
+    fn levels(self) -> usize {
+        if let Scheme::Uca900(levels) = self { levels } else { 1 }
+    }
+
+    fn put(self, weight: u16, out: &mut Vec<u8>) {
+        if matches!(self, Scheme::General | Scheme::Uca400 | Scheme::Uca520 | Scheme::Uca900(_)) {
+            out.push((weight >> 8) as u8);
+        }
+        out.push(weight as u8);
+    }
+
+    fn weights(self, text: &[u8], level: usize) -> Vec<u16> {
+        let widen = |bytes: &[u8]| bytes.iter().map(|&byte| u16::from(byte)).collect();
+        let table: &Table = match self {
+            Scheme::Bytes | Scheme::PaddedBytes => return widen(text),
+            Scheme::Latin1Bytes => return widen(&Charset::Latin1.encode(text)),
+            Scheme::General => &GENERAL,
+            Scheme::Swedish => &SWEDISH,
+            Scheme::Latin1General => &LATIN1_GENERAL,
+            Scheme::Uca400 => &UCA_400,
+            Scheme::Uca520 => &UCA_520,
+            Scheme::Uca900(_) => &UCA_900[level],
+        };
+        let mut out = Vec::with_capacity(text.len());
+        for character in String::from_utf8_lossy(text).chars() {
+            match table.get(character as u32) {
+                Some(weights) => out.extend_from_slice(weights),
+                None => self.implicit(character as u32, table, level, &mut out),
+            }
+        }
+        out
+    }
+
+    /// The weights of a character that its table lacks (Unicode Technical Standard 10, 10.1).
+    fn implicit(self, point: u32, table: &Table, level: usize, out: &mut Vec<u16>) {
+        let modern = matches!(self, Scheme::Uca900(_));
+        let base = match (self, point) {
+            (Scheme::Swedish | Scheme::Latin1General, _) => return out.push(u16::from(b'?')),
+            (Scheme::General, _) | (Scheme::Uca400, 0x10000..) => return out.push(0xFFFD),
+            (_, 0xAC00..=0xD7A3) if modern => {
+                let index = point - 0xAC00;
+                let jamo = [0x1100 + index / 588, 0x1161 + index % 588 / 28, 0x11A7 + index % 28];
+                for part in jamo.into_iter().filter(|&part| part != 0x11A7) {
+                    out.extend_from_slice(table.get(part).unwrap_or_default());
+                }
+                return;
+            }
+            _ if level > 0 => return out.push(if level == 1 { 0x20 } else { 0x02 }),
+            (_, 0x17000..=0x18AFF) if modern => {
+                return out.extend([0xFB00, (point - 0x17000) as u16 | 0x8000]);
+            }
+            (_, 0x4E00..=0x9FA5) => 0xFB40,
+            (_, 0x9FA6..=0x9FD5) if modern => 0xFB40,
+            (_, 0x3400..=0x4DB5) => 0xFB80,
+            (_, 0x20000..=0x2A6D6 | 0x2A700..=0x2B734 | 0x2B740..=0x2B81D | 0x2B820..=0x2CEA1)
+                if modern =>
+            {
+                0xFB80
+            }
+            _ => 0xFBC0,
+        };
+        out.extend([base + (point >> 15) as u16, point as u16 | 0x8000]);
+    }
+}
+
+impl Collation {
+    /// The result of `WEIGHT_STRING`.
+    pub fn weight_string(self, text: &[u8]) -> Vec<u8> {
+        let mut out = Vec::new();
+        let width = match self {
+            Collation::Utf8mb4Bin => 3,
+            Collation::Utf8mb3Bin => 2,
+            Collation::AsciiGeneralCi => return text.to_ascii_uppercase(),
+            _ => 0,
+        };
+        if width > 0 {
+            for character in String::from_utf8_lossy(text).chars() {
+                out.extend_from_slice(&(character as u32).to_be_bytes()[4 - width..]);
+            }
+            return out;
+        }
+        let scheme = self.scheme();
+        for level in 0..scheme.levels() {
+            if level > 0 {
+                out.extend([0, 0]);
+            }
+            scheme.weights(text, level).into_iter().for_each(|weight| scheme.put(weight, &mut out));
+        }
+        out
+    }
+}
+
+/// A table of the folder `tables`, whose README describes the format.
+struct Table {
+    /// For each code point: 0 if it is absent, else `(offset + 1) << 4 | count` in `weights`.
+    entries: Vec<u32>,
+    weights: Vec<u16>,
+}
+
+impl Table {
+    fn load(mut bytes: &[u8]) -> Table {
+        let mut table = Table { entries: Vec::new(), weights: Vec::new() };
+        while let [a, b, c, d, high, low, step, length, rest @ ..] = bytes {
+            let first = u32::from_be_bytes([*a, *b, *c, *d]) as usize;
+            let (weights, rest) = rest.split_at(usize::from(*length) * 2);
+            table.entries.resize(first, 0);
+            for index in 0..u16::from_be_bytes([*high, *low]) {
+                table.entries.push((table.weights.len() as u32 + 1) << 4 | u32::from(*length));
+                for (at, pair) in weights.chunks(2).enumerate() {
+                    let rise = if at == 0 { index * u16::from(*step) } else { 0 };
+                    table.weights.push(u16::from_be_bytes([pair[0], pair[1]]) + rise);
+                }
+            }
+            bytes = rest;
+        }
+        table
+    }
+
+    fn get(&self, point: u32) -> Option<&[u16]> {
+        let entry = *self.entries.get(point as usize)? as usize;
+        let start = (entry >> 4).checked_sub(1)?;
+        Some(&self.weights[start..start + (entry & 15)])
+    }
+}
+
+macro_rules! table {
+    ($name:literal) => {
+        LazyLock::new(|| Table::load(include_bytes!(concat!("../../tables/", $name, ".bin"))))
+    };
+}
+
+static GENERAL: LazyLock<Table> = table!("general");
+static SWEDISH: LazyLock<Table> = table!("latin1-swedish");
+static LATIN1_GENERAL: LazyLock<Table> = table!("latin1-general");
+static UCA_400: LazyLock<Table> = table!("uca-4.0.0");
+static UCA_520: LazyLock<Table> = table!("uca-5.2.0");
+static UCA_900: [LazyLock<Table>; 3] =
+    [table!("uca-9.0.0-level-1"), table!("uca-9.0.0-level-2"), table!("uca-9.0.0-level-3")];

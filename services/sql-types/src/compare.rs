@@ -1,0 +1,160 @@
+//! Comparing values of any two types, with MySQL's coercions.
+
+use crate::error::excerpt;
+use crate::types::common_collation;
+use crate::{Coercibility, Collation, Context, Decimal, Error, Json, Kind, Result, Type, Value};
+use crate::{key, number};
+use std::borrow::Cow;
+use std::cmp::Ordering;
+
+/// How the values of two expressions are compared.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Comparator(pub(crate) Domain);
+
+/// What both sides are converted to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Domain {
+    Exact,
+    Double,
+    String(Collation),
+    /// `literal` says that a string which is not a date is an error.
+    DateTime {
+        literal: Option<Kind>,
+    },
+    Time,
+    /// `booleans` says that the side which is not JSON is a condition.
+    Json {
+        booleans: bool,
+    },
+}
+
+impl Comparator {
+    /// The comparator for values of the types `a` and `b`.
+    pub fn new(a: &Type, b: &Type) -> Result<Comparator> {
+        Comparator::for_operation(a, b, "=")
+    }
+
+    /// The comparator for two values of one type.
+    pub fn of(ty: &Type) -> Comparator {
+        Comparator(match ty.kind {
+            Kind::Float | Kind::Double => Domain::Double,
+            Kind::Time => Domain::Time,
+            Kind::Json => Domain::Json { booleans: false },
+            _ if ty.has_date() => Domain::DateTime { literal: None },
+            _ if ty.is_string() => Domain::String(ty.collation),
+            _ => Domain::Exact,
+        })
+    }
+
+    pub(crate) fn for_operation(a: &Type, b: &Type, operation: &str) -> Result<Comparator> {
+        if a.kind == Kind::Null || b.kind == Kind::Null {
+            return Ok(Comparator::of(if a.kind == Kind::Null { b } else { a }));
+        }
+        if a.is_string() && b.is_string() {
+            let (collation, source) = common_collation(&[a, b], a.collation, operation)?;
+            if source == Coercibility::None {
+                let (a, b) = (a.collation.name(), b.collation.name());
+                let sides = format!("({a},IMPLICIT) and ({b},IMPLICIT)");
+                let message =
+                    format!("Illegal mix of collations {sides} for operation '{operation}'");
+                return Err(Error::new(1267, message));
+            }
+            return Ok(Comparator(Domain::String(collation)));
+        }
+        let exact = |ty: &Type| ty.as_number().kind != Kind::Double;
+        let numbers = if exact(a) && exact(b) { Domain::Exact } else { Domain::Double };
+        Ok(Comparator(special(a, b).or_else(|| special(b, a)).unwrap_or(numbers)))
+    }
+
+    /// The order of two values, or `None` if one is NULL.
+    pub fn compare(&self, a: &Value, b: &Value, cx: &Context) -> Result<Option<Ordering>> {
+        Ok(Some(match (self.0, a, b) {
+            (_, Value::Null, _) | (_, _, Value::Null) => return Ok(None),
+            (Domain::Exact, Value::Int(a), Value::Int(b)) => a.cmp(b),
+            (Domain::Exact, ..) => exact(a, cx)?.cmp(&exact(b, cx)?),
+            (Domain::Double, ..) => (a.to_f64(cx)? + 0.0).total_cmp(&(b.to_f64(cx)? + 0.0)),
+            (Domain::String(collation), ..) => collation.compare(&a.to_bytes(cx), &b.to_bytes(cx)),
+            (Domain::DateTime { .. }, Value::Timestamp(a), Value::Timestamp(b)) => {
+                a.packed().cmp(&b.packed())
+            }
+            (Domain::DateTime { literal }, ..) => date(a, literal, cx)?.cmp(&date(b, literal, cx)?),
+            (Domain::Time, ..) => time(a, cx)?.cmp(&time(b, cx)?),
+            (Domain::Json { booleans }, ..) => {
+                json(a, booleans, cx).compare(&json(b, booleans, cx))
+            }
+        }))
+    }
+
+    /// Appends bytes that are equal exactly when the values compare as equal.
+    pub fn hash_key(&self, value: &Value, cx: &Context, out: &mut Vec<u8>) -> Result<()> {
+        out.push((!value.is_null()).into());
+        match self.0 {
+            _ if value.is_null() => {}
+            Domain::Exact => key::put_decimal(&exact(value, cx)?, out),
+            Domain::Double => key::put_double(value.to_f64(cx)?, out),
+            Domain::String(collation) => collation.sort_key(&value.to_bytes(cx), out),
+            Domain::DateTime { literal } => out.extend(date(value, literal, cx)?.to_be_bytes()),
+            Domain::Time => out.extend(time(value, cx)?.to_be_bytes()),
+            Domain::Json { booleans } => json(value, booleans, cx).sort_key(out),
+        }
+        Ok(())
+    }
+}
+
+/// The rules under which `a` decides the domain.
+fn special(a: &Type, b: &Type) -> Option<Domain> {
+    let is_literal = b.coercibility == Coercibility::Literal;
+    let column_and_literal = a.coercibility == Coercibility::Implicit && is_literal;
+    Some(match a.kind {
+        Kind::Json => Domain::Json { booleans: b.boolean },
+        _ if b.kind == Kind::Json => return None,
+        _ if a.has_date() && b.is_string() => {
+            Domain::DateTime { literal: is_literal.then_some(a.kind) }
+        }
+        _ if a.has_date() && (b.is_temporal() || column_and_literal) => {
+            Domain::DateTime { literal: None }
+        }
+        Kind::Time if b.kind == Kind::Time || column_and_literal && !b.has_date() => Domain::Time,
+        Kind::Time if b.is_string() => Domain::String(b.collation),
+        // Doubles would not tell large ids apart, which drivers often send as strings.
+        _ if (a.is_integer() || a.kind == Kind::Decimal) && column_and_literal && b.is_string() => {
+            Domain::Exact
+        }
+        _ => return None,
+    })
+}
+
+pub(crate) fn exact(value: &Value, cx: &Context) -> Result<Decimal> {
+    let (Value::Text(text) | Value::Binary(text)) = value else { return value.to_decimal(cx) };
+    let scanned = number::scan(text);
+    if scanned.has_garbage {
+        cx.warn(Error::truncated("DOUBLE", text))?;
+    }
+    Ok(scanned.to_decimal())
+}
+
+/// What is not a date sorts like the zero date.
+fn date(value: &Value, literal: Option<Kind>, cx: &Context) -> Result<u64> {
+    let (Some(kind), Some(text)) = (literal, value.as_bytes()) else {
+        return Ok(value.to_datetime(cx)?.map_or(0, |date| date.packed()));
+    };
+    match value.to_datetime(cx)? {
+        Some(date) => Ok(date.packed()),
+        None => {
+            let name = Type::new(kind).name().to_uppercase();
+            Err(Error::new(1525, format!("Incorrect {name} value: '{}'", excerpt(text))))
+        }
+    }
+}
+
+fn time(value: &Value, cx: &Context) -> Result<i64> {
+    Ok(value.to_time(cx)?.map_or(0, |time| time.micros))
+}
+
+fn json<'a>(value: &'a Value, booleans: bool, cx: &Context) -> Cow<'a, Json> {
+    match value {
+        Value::Json(json) => Cow::Borrowed(json),
+        Value::Int(integer) if booleans => Cow::Owned(Json::Bool(*integer != 0)),
+        _ => Cow::Owned(Json::from_value(value, cx)),
+    }
+}

@@ -1,0 +1,116 @@
+//! What evaluation needs to know of the session, and where its warnings go.
+
+use crate::{Collation, DateTime, Error, Level, Result, SqlMode, TimeZone, Value, Warning};
+use base::random::Random;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+/// The default of MySQL's `max_error_count`.
+const WARNINGS_MAX: usize = 1024;
+
+/// The surroundings of one statement.
+#[derive(Debug)]
+pub struct Context {
+    /// `sql_mode`.
+    pub mode: SqlMode,
+    /// `time_zone`.
+    pub zone: TimeZone,
+    /// When the statement began, since the Unix epoch.
+    pub now_micros: i64,
+    /// `collation_connection`.
+    pub collation: Collation,
+    /// Whether warnings are errors: true for writes in strict mode without IGNORE.
+    pub strict: bool,
+    /// The longest string that a function may return.
+    pub max_allowed_packet: usize,
+    /// The longest result of GROUP_CONCAT, in bytes.
+    pub group_concat_max_len: usize,
+    /// How many digits a division adds to the scale.
+    pub div_precision_increment: u8,
+    state: Mutex<State>,
+}
+
+#[derive(Debug)]
+struct State {
+    warnings: Vec<Warning>,
+    warning_count: usize,
+    seed: u64,
+    /// Made on first use, since most statements need none.
+    random: Option<Random>,
+}
+
+impl Context {
+    /// A context with MySQL's default settings. `seed` feeds RAND and UUID.
+    pub fn new(now_micros: i64, seed: u64) -> Context {
+        Context {
+            mode: SqlMode::default(),
+            zone: TimeZone::default(),
+            now_micros,
+            collation: Collation::DEFAULT,
+            strict: false,
+            max_allowed_packet: 64 << 20,
+            group_concat_max_len: 1024,
+            div_precision_increment: 4,
+            state: Mutex::new(State { warnings: Vec::new(), warning_count: 0, seed, random: None }),
+        }
+    }
+
+    /// Records a warning, or returns it as an error if the statement is strict.
+    pub fn warn(&self, error: Error) -> Result<()> {
+        if self.strict {
+            return Err(error);
+        }
+        self.record(Level::Warning, error);
+        Ok(())
+    }
+
+    /// Records a condition that never fails the statement.
+    pub fn record(&self, level: Level, error: Error) {
+        let mut state = self.state();
+        state.warning_count += 1;
+        if state.warnings.len() < WARNINGS_MAX {
+            state.warnings.push(Warning { level, error });
+        }
+    }
+
+    /// How many conditions were recorded, including those that were not kept.
+    pub fn warning_count(&self) -> usize {
+        self.state().warning_count
+    }
+
+    /// Removes and returns the recorded conditions.
+    pub fn take_warnings(&self) -> Vec<Warning> {
+        let mut state = self.state();
+        state.warning_count = 0;
+        std::mem::take(&mut state.warnings)
+    }
+
+    /// `CURRENT_TIMESTAMP(digits)`.
+    pub fn now(&self, digits: u8) -> Value {
+        Value::DateTime(self.local_now().truncate(digits))
+    }
+
+    pub(crate) fn local_now(&self) -> DateTime {
+        self.zone.to_local(DateTime::from_unix_micros(self.now_micros))
+    }
+
+    /// A context with the same settings, for conversions whose warnings nobody should see.
+    pub(crate) fn quiet(&self) -> Context {
+        Context { mode: self.mode, zone: self.zone.clone(), ..Context::new(self.now_micros, 0) }
+    }
+
+    pub(crate) fn random(&self) -> u64 {
+        let mut state = self.state();
+        let seed = state.seed;
+        state.random.get_or_insert_with(|| Random::new(seed)).u64()
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Default for Context {
+    fn default() -> Context {
+        Context::new(0, 0)
+    }
+}

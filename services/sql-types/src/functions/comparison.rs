@@ -1,0 +1,154 @@
+//! Comparisons and other conditions.
+
+use super::call::{Binding, Call, boolean, integer};
+use super::{Definition, MANY, define};
+use crate::compare::Domain;
+use crate::{Comparator, Error, Kind, Result, SqlMode, Type, Value, convert};
+use std::cmp::Ordering;
+
+pub(super) const FUNCTIONS: &[Definition] = &[
+    define("=", (2, 2), comparison, |c| Ok(order(c, 1)?.map(Ordering::is_eq).into())),
+    define("<>,!=", (2, 2), comparison, |c| Ok(order(c, 1)?.map(Ordering::is_ne).into())),
+    define("<", (2, 2), comparison, |c| Ok(order(c, 1)?.map(Ordering::is_lt).into())),
+    define("<=", (2, 2), comparison, |c| Ok(order(c, 1)?.map(Ordering::is_le).into())),
+    define(">", (2, 2), comparison, |c| Ok(order(c, 1)?.map(Ordering::is_gt).into())),
+    define(">=", (2, 2), comparison, |c| Ok(order(c, 1)?.map(Ordering::is_ge).into())),
+    define(
+        "<=>",
+        (2, 2),
+        |b| Ok(comparison(b)?.not_null()),
+        |c| Ok(order(c, 1)?.map_or(c[0].is_null() && c[1].is_null(), Ordering::is_eq).into()),
+    )
+    .taking_null(),
+    define("between", (3, 3), between_type, between).taking_null(),
+    define("in", (2, MANY), comparison, is_in).taking_null(),
+    define("not", (1, 1), boolean, |c| Ok(c[0].truth(c.cx)?.map(|truth| !truth).into())),
+    define("xor", (2, 2), boolean, |c| Ok((c[0].truth(c.cx)? != c[1].truth(c.cx)?).into())),
+    define("isnull", (1, 1), boolean, |c| Ok(c[0].is_null().into())).taking_null(),
+    define("istrue", (1, 1), boolean, |c| Ok((c[0].truth(c.cx)? == Some(true)).into()))
+        .taking_null(),
+    define("isfalse", (1, 1), boolean, |c| Ok((c[0].truth(c.cx)? == Some(false)).into()))
+        .taking_null(),
+    define("like", (2, 3), |b| b.collate(..2).and(boolean(b)), like),
+    define(
+        "strcmp",
+        (2, 2),
+        |b| b.collate(..).and(integer(b)),
+        |c| Ok(Value::Int(c.site.collation.compare(&c.bytes(0), &c.bytes(1)) as i64)),
+    ),
+    define("nullif", (2, 2), nullif_type, |c| match order(c, 1)? {
+        Some(Ordering::Equal) => Ok(Value::Null),
+        _ => convert(c[0].clone(), c.ty, c.cx),
+    })
+    .taking_null(),
+    define("greatest", (2, MANY), extreme_type, |c| extreme(c, Ordering::Greater)),
+    define("least", (2, MANY), extreme_type, |c| extreme(c, Ordering::Less)),
+    define("field", (2, MANY), field_type, |c| {
+        for at in 1..c.count() {
+            if order(c, at)? == Some(Ordering::Equal) {
+                return Ok(Value::Int(at as i64));
+            }
+        }
+        Ok(Value::Int(0))
+    })
+    .taking_null(),
+    define("interval", (2, MANY), integer, interval).taking_null(),
+    define("any_value", (1, 1), |b| Ok(b.ty(0).clone()), |c| Ok(c[0].clone())),
+];
+
+fn comparison(b: &mut Binding) -> Result<Type> {
+    for other in &b.arguments[1..] {
+        b.site.comparators.push(Comparator::for_operation(b.ty(0), &other.ty, b.site.name)?);
+    }
+    Ok(Type::boolean().with_nullable(b.any_nullable()))
+}
+
+/// The order of the first argument and another.
+fn order(c: &Call, other: usize) -> Result<Option<Ordering>> {
+    c.site.comparators[other - 1].compare(&c[0], &c[other], c.cx)
+}
+
+/// If one bound compares as a number, so does the other.
+fn between_type(b: &mut Binding) -> Result<Type> {
+    let ty = comparison(b)?;
+    let has = |test: fn(Domain) -> bool| b.site.comparators.iter().any(|c| test(c.0));
+    if has(|domain| domain == Domain::Double) && has(|domain| matches!(domain, Domain::String(_))) {
+        b.site.comparators.fill(Comparator(Domain::Double));
+    }
+    Ok(ty)
+}
+
+fn field_type(b: &mut Binding) -> Result<Type> {
+    between_type(b).and(integer(b))
+}
+
+fn between(c: &Call) -> Result<Value> {
+    Ok(match (order(c, 1)?.map(Ordering::is_ge), order(c, 2)?.map(Ordering::is_le)) {
+        (Some(false), _) | (_, Some(false)) => false.into(),
+        (above, below) => above.and(below).into(),
+    })
+}
+
+fn is_in(c: &Call) -> Result<Value> {
+    let mut found = Some(false);
+    for at in 1..c.count() {
+        match order(c, at)? {
+            Some(Ordering::Equal) => return Ok(true.into()),
+            Some(_) => {}
+            None => found = None,
+        }
+    }
+    Ok(found.into())
+}
+
+fn like(c: &Call) -> Result<Value> {
+    let escape = match c.arguments.get(2).map(|escape| escape.to_text(c.cx)) {
+        Some(text) if text.chars().count() > 1 => return Err(Error::wrong_arguments("ESCAPE")),
+        Some(text) => text.chars().next(),
+        None => (!c.cx.mode.has(SqlMode::NO_BACKSLASH_ESCAPES)).then_some('\\'),
+    };
+    Ok(c.site.collation.like(&c.bytes(0), &c.bytes(1), escape).into())
+}
+
+fn nullif_type(b: &mut Binding) -> Result<Type> {
+    comparison(b)?;
+    let ty = b.ty(0);
+    if ty.is_temporal() {
+        return b.text(ty.characters());
+    }
+    Ok(ty.clone().with_nullable(true))
+}
+
+fn extreme_type(b: &mut Binding) -> Result<Type> {
+    let ty = Type::unify(&b.site.types, b.site.name)?;
+    let with_date = b.site.types.iter().find(|ty| ty.has_date());
+    b.site.comparators.push(Comparator::of(with_date.unwrap_or(&ty)));
+    if ty.kind == Kind::Json {
+        b.site.comparators[0] = Comparator(Domain::String(crate::Collation::Utf8mb4Bin));
+        return b.string(.., ty.characters());
+    }
+    Ok(ty)
+}
+
+fn extreme(c: &Call, wanted: Ordering) -> Result<Value> {
+    let mut best = &c[0];
+    for value in &c.arguments[1..] {
+        if c.site.comparators[0].compare(value, best, c.cx)? == Some(wanted) {
+            best = value;
+        }
+    }
+    convert(best.clone(), c.ty, c.cx)
+}
+
+fn interval(c: &Call) -> Result<Value> {
+    if c[0].is_null() {
+        return Ok(Value::Int(-1));
+    }
+    let number = c.double(0)?;
+    for at in 1..c.count() {
+        if !c[at].is_null() && c.double(at)? > number {
+            return Ok(Value::Int(at as i64 - 1));
+        }
+    }
+    Ok(Value::Int(c.count() as i64 - 1))
+}

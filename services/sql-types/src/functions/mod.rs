@@ -1,0 +1,191 @@
+//! Operators and scalar functions.
+//!
+//! Each module has a table of definitions. A definition has two halves: one computes the result
+//! type from the arguments' types when a statement is bound, and one computes the value for a row.
+
+mod arithmetic;
+mod call;
+mod cast;
+mod comparison;
+//LATER mod date_arithmetic;
+//LATER mod dates;
+//LATER mod encoding;
+//LATER mod json;
+//LATER mod json_edit;
+//LATER mod math;
+//LATER mod network;
+//LATER mod regexp;
+//LATER mod strings;
+
+pub(crate) use arithmetic::bit_pattern;
+pub(crate) use call::{json_name, json_value};
+pub use cast::Cast;
+
+use crate::{Coercibility, Collation, Comparator, Context, Error, Result, Type, Value};
+use call::{Binding, Call};
+use std::collections::BTreeMap;
+use std::sync::{Arc, LazyLock, Mutex};
+
+/// What is known about an argument before any row is read.
+#[derive(Clone, Debug)]
+pub struct Argument {
+    /// Its type.
+    pub ty: Type,
+    /// Its value, if that is the same for all rows. Some result types depend on it.
+    pub constant: Option<Value>,
+}
+
+impl From<Type> for Argument {
+    fn from(ty: Type) -> Argument {
+        Argument { ty, constant: None }
+    }
+}
+
+/// An operator or function whose argument types are known.
+#[derive(Clone, Debug)]
+pub struct Function {
+    /// The type of the result.
+    pub ty: Type,
+    /// Whether equal arguments always give equal results. False for NOW, RAND and UUID.
+    pub deterministic: bool,
+    site: Arc<Site>,
+}
+
+impl Function {
+    /// Finds a function by its name in any case, or an operator by its symbol.
+    ///
+    /// Special syntax becomes plain arguments, and a unit is a constant string:
+    /// `date_add(x, n, 'DAY')`, `extract('DAY', x)`, `trim(x, remove)`, `between(x, low, high)`.
+    pub fn resolve(name: &str, arguments: &[Argument], cx: &Context) -> Result<Function> {
+        let lowercase = name.to_ascii_lowercase();
+        let Some((name, definition)) = DEFINITIONS.get_key_value(lowercase.as_str()) else {
+            return Err(Error::new(1305, format!("FUNCTION {name} does not exist")));
+        };
+        if !(definition.least..=definition.most).contains(&arguments.len()) {
+            return Err(wrong_count(name));
+        }
+        Function::bind(name, definition, arguments, cx)
+    }
+
+    /// Computes the result for one row.
+    pub fn call(&self, arguments: &[Value], cx: &Context) -> Result<Value> {
+        let site = &*self.site;
+        if arguments.len() != site.types.len() {
+            return Err(wrong_count(site.name));
+        }
+        if !site.takes_null && arguments.iter().any(Value::is_null) {
+            return Ok(Value::Null);
+        }
+        (site.body)(&Call { arguments, ty: &self.ty, site, cx })
+    }
+
+    fn bind(
+        name: &'static str,
+        definition: &Definition,
+        arguments: &[Argument],
+        cx: &Context,
+    ) -> Result<Function> {
+        let site = Site {
+            name,
+            body: definition.body,
+            takes_null: definition.takes_null,
+            types: arguments.iter().map(|argument| argument.ty.clone()).collect(),
+            collation: cx.collation,
+            comparators: Vec::new(),
+            memory: Mutex::default(),
+        };
+        let mut binding = Binding { arguments, site, cx };
+        let mut ty = (definition.result)(&mut binding)?;
+        ty.nullable |= !definition.takes_null && binding.any_nullable();
+        if !ty.is_string() {
+            ty.coercibility = Coercibility::Numeric;
+        }
+        let deterministic = definition.volatile_up_to.is_none_or(|count| arguments.len() > count);
+        Ok(Function { ty, deterministic, site: Arc::new(binding.site) })
+    }
+}
+
+/// One use of a function in a statement.
+#[derive(Debug)]
+struct Site {
+    name: &'static str,
+    body: Body,
+    takes_null: bool,
+    types: Vec<Type>,
+    /// The collation in which the function works on strings.
+    collation: Collation,
+    /// For comparing the first argument with each of the others.
+    comparators: Vec<Comparator>,
+    memory: Mutex<Memory>,
+}
+
+/// What a function keeps from one row to the next.
+#[derive(Debug, Default)]
+enum Memory {
+    #[default]
+    Empty,
+    /// The last pattern, with its flags, and its compiled form.
+    Pattern(String, Arc<regex::Regex>),
+    /// The statement's time, the seed of `RAND(seed)`, and the state of its generator.
+    Sequence((i64, i64), [u64; 2]),
+}
+
+type Body = fn(&Call) -> Result<Value>;
+type ResultType = fn(&mut Binding) -> Result<Type>;
+
+struct Definition {
+    /// The names, separated by commas.
+    names: &'static str,
+    least: usize,
+    most: usize,
+    result: ResultType,
+    body: Body,
+    /// Unless this is set, a NULL argument makes the result NULL.
+    takes_null: bool,
+    /// With at most this many arguments, the function is not deterministic.
+    volatile_up_to: Option<usize>,
+}
+
+/// No limit on the number of arguments.
+const MANY: usize = usize::MAX;
+
+const fn define(
+    names: &'static str,
+    (least, most): (usize, usize),
+    result: ResultType,
+    body: Body,
+) -> Definition {
+    Definition { names, least, most, result, body, takes_null: false, volatile_up_to: None }
+}
+
+impl Definition {
+    const fn taking_null(self) -> Definition {
+        Definition { takes_null: true, ..self }
+    }
+
+    const fn volatile(self) -> Definition {
+        Definition { volatile_up_to: Some(MANY), ..self }
+    }
+}
+
+static DEFINITIONS: LazyLock<BTreeMap<&str, &Definition>> = LazyLock::new(|| {
+    let tables = [
+        arithmetic::FUNCTIONS,
+        comparison::FUNCTIONS,
+        //LATER date_arithmetic::FUNCTIONS,
+        //LATER dates::FUNCTIONS,
+        //LATER encoding::FUNCTIONS,
+        //LATER json::FUNCTIONS,
+        //LATER json_edit::FUNCTIONS,
+        //LATER math::FUNCTIONS,
+        //LATER network::FUNCTIONS,
+        //LATER regexp::FUNCTIONS,
+        //LATER strings::FUNCTIONS,
+    ];
+    let all = tables.into_iter().flatten();
+    all.flat_map(|function| function.names.split(',').map(move |name| (name, function))).collect()
+});
+
+fn wrong_count(name: &str) -> Error {
+    Error::new(1582, format!("Incorrect parameter count in the call to native function '{name}'"))
+}

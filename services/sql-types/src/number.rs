@@ -1,0 +1,119 @@
+//! Reading numbers from the start of a string, and writing floating-point numbers as MySQL does.
+
+use crate::Decimal;
+use crate::decimal::{DIGITS_MAX, PRECISION_MAX};
+use num_bigint::BigInt;
+
+/// The number at the start of a string.
+pub(crate) struct Scanned<'a> {
+    pub negative: bool,
+    pub whole: &'a [u8],
+    pub fraction: &'a [u8],
+    pub exponent: i64,
+    /// The number as it was written.
+    text: &'a [u8],
+    /// Whether anything but spaces follows the number.
+    pub has_garbage: bool,
+}
+
+pub(crate) fn scan(text: &[u8]) -> Scanned<'_> {
+    let text = text.trim_ascii_start();
+    let (negative, rest) = sign(text);
+    let (whole, mut rest) = digits(rest);
+    let (mut fraction, mut exponent): (&[u8], i64) = (&[], 0);
+    if let [b'.', after @ ..] = rest {
+        (fraction, rest) = digits(after);
+    }
+    if whole.is_empty() && fraction.is_empty() {
+        rest = text;
+    } else if let [b'e' | b'E', after @ ..] = rest {
+        let (negative, after) = sign(after);
+        let (power, after) = digits(after);
+        if !power.is_empty() {
+            exponent = integer(power).min(1 << 40) as i64 * if negative { -1 } else { 1 };
+            rest = after;
+        }
+    }
+    let (text, has_garbage) = (&text[..text.len() - rest.len()], !rest.trim_ascii().is_empty());
+    Scanned { negative, whole, fraction, exponent, text, has_garbage }
+}
+
+impl Scanned<'_> {
+    /// Whether the string does not begin with a number.
+    pub fn is_empty(&self) -> bool {
+        self.text.is_empty()
+    }
+
+    /// Whether the whole string is an integer.
+    pub fn is_integer(&self) -> bool {
+        !self.has_garbage && !self.whole.is_empty() && self.text.len() <= self.whole.len() + 1
+    }
+
+    /// The digits before the point, with their sign.
+    pub fn whole_part(&self) -> i128 {
+        integer(self.whole) * if self.negative { -1 } else { 1 }
+    }
+
+    /// The nearest double, which may be infinite.
+    pub fn to_f64(&self) -> f64 {
+        str::from_utf8(self.text).ok().and_then(|text| text.parse().ok()).unwrap_or(0.0)
+    }
+
+    /// The number, limited to the range of DECIMAL.
+    pub fn to_decimal(&self) -> Decimal {
+        let all = self.whole.iter().chain(self.fraction).copied();
+        let mut digits: Vec<u8> = all.skip_while(|&digit| digit == b'0').collect();
+        let scale = self.fraction.len() as i64 - self.exponent;
+        let whole = if digits.is_empty() { 0 } else { digits.len() as i64 - scale };
+        let magnitude = if whole > DIGITS_MAX.into() {
+            Decimal::largest(PRECISION_MAX, 0)
+        } else {
+            let kept = scale.clamp(0, (i64::from(DIGITS_MAX) - whole.max(9)).max(0));
+            digits.resize((whole + kept).max(0) as usize, b'0');
+            match digits.len() {
+                ..=30 => Decimal::new(integer(&digits), kept as u8),
+                _ => {
+                    let big = BigInt::parse_bytes(&digits, 10).unwrap_or_default();
+                    Decimal::from_big(big, kept as u8)
+                }
+            }
+        };
+        if self.negative { magnitude.negated() } else { magnitude }
+    }
+}
+
+/// Splits the leading digits off.
+pub(crate) fn digits(text: &[u8]) -> (&[u8], &[u8]) {
+    text.split_at(text.iter().take_while(|byte| byte.is_ascii_digit()).count())
+}
+
+/// The value of ASCII digits, or 10^30 if it is larger.
+pub(crate) fn integer(digits: &[u8]) -> i128 {
+    const LIMIT: i128 = 10_i128.pow(30);
+    digits.iter().fold(0, |sum, digit| (sum * 10 + i128::from(digit - b'0')).min(LIMIT))
+}
+
+fn sign(text: &[u8]) -> (bool, &[u8]) {
+    match text {
+        [b'-', rest @ ..] => (true, rest),
+        [b'+', rest @ ..] => (false, rest),
+        _ => (false, text),
+    }
+}
+
+/// The shortest text that reads back as `double`.
+pub(crate) fn double_text(double: f64) -> String {
+    let scientific = format!("{double:e}");
+    let (mantissa, exponent) = scientific.split_once('e').unwrap_or((&scientific, "0"));
+    let exponent: i32 = exponent.parse().unwrap_or(0);
+    let digits = mantissa.bytes().filter(u8::is_ascii_digit).count() as i32;
+    if exponent >= -15 && (exponent < 15 || digits > exponent + 1) {
+        return double.to_string();
+    }
+    scientific
+}
+
+/// A FLOAT shows six significant digits.
+pub(crate) fn float_text(float: f32) -> String {
+    double_text(format!("{float:.5e}").parse().unwrap_or_default())
+}

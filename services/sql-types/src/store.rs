@@ -1,0 +1,363 @@
+//! Storing a value into a column. What does not fit is an error in a strict statement, and is
+//! adjusted with a warning otherwise.
+
+use crate::convert::{FLOAT_MAX, bits};
+use crate::error::excerpt;
+use crate::time::parse::full_year;
+use crate::{Charset, Collation, Context, DateTime, Decimal, Error, FLOATING, Json, Kind, Level};
+use crate::{Result, SqlMode, Time, Type, Value, number};
+use bytes::Bytes;
+
+/// Converts `value` for `column` of type `to`. `row` counts from 1 and appears in messages.
+/// NULL passes through.
+pub fn store(value: Value, to: &Type, column: &str, row: u64, cx: &Context) -> Result<Value> {
+    if value.is_null() {
+        return Ok(value);
+    }
+    let target = Target { ty: to, column, row, cx };
+    match to.kind {
+        Kind::Null => Ok(Value::Null),
+        Kind::TinyInt | Kind::SmallInt | Kind::MediumInt | Kind::Int | Kind::BigInt => {
+            target.integer(&value)
+        }
+        Kind::Decimal => target.decimal(&value),
+        Kind::Float | Kind::Double => target.real(&value),
+        Kind::Bit => target.bit(&value),
+        Kind::Year => target.year(&value),
+        Kind::Date | Kind::DateTime | Kind::Timestamp => target.datetime(&value),
+        Kind::Time => target.time(&value),
+        Kind::Enum => target.label(&value),
+        Kind::Set => target.set(&value),
+        Kind::Json => target.json(value),
+        Kind::Char | Kind::VarChar => target.string(&value),
+        Kind::TinyText | Kind::Text | Kind::MediumText | Kind::LongText => target.string(&value),
+    }
+}
+
+struct Target<'a> {
+    ty: &'a Type,
+    column: &'a str,
+    row: u64,
+    cx: &'a Context,
+}
+
+impl Target<'_> {
+    fn integer(&self, value: &Value) -> Result<Value> {
+        let (low, high) = self.ty.range();
+        let integer = self.rounded(value, low, high)?;
+        let stored = integer.clamp(low, high);
+        if stored != integer {
+            self.cx.warn(self.out_of_range())?;
+        }
+        Ok(if self.ty.unsigned { Value::UInt(stored as u64) } else { Value::Int(stored as i64) })
+    }
+
+    /// The value as an integer. Garbage after a number is reported only if the number is in range.
+    fn rounded(&self, value: &Value, low: i128, high: i128) -> Result<i128> {
+        let (Value::Text(text) | Value::Binary(text)) = value else {
+            let below = matches!(value, Value::Decimal(decimal) if decimal.is_negative());
+            let integer = value.to_i128(self.cx)?;
+            return Ok(if below && low == 0 { integer.min(-1) } else { integer });
+        };
+        let scanned = number::scan(text);
+        let integer = scanned.to_decimal().to_i128();
+        if scanned.is_empty() {
+            self.cx.warn(self.incorrect(1366, "integer", text))?;
+        } else if scanned.has_garbage && (low..=high).contains(&integer) {
+            self.cx.warn(self.truncated())?;
+        }
+        Ok(integer)
+    }
+
+    fn decimal(&self, value: &Value) -> Result<Value> {
+        let exact = match value {
+            Value::Text(text) | Value::Binary(text) => {
+                let scanned = number::scan(text);
+                if scanned.is_empty() || scanned.has_garbage {
+                    self.cx.warn(self.incorrect(1366, "decimal", text))?;
+                }
+                scanned.to_decimal()
+            }
+            _ => value.to_decimal(self.cx)?,
+        };
+        if self.ty.unsigned && exact.is_negative() {
+            self.cx.warn(self.out_of_range())?;
+            return Ok(self.ty.zero());
+        }
+        let rounded = exact.round(self.ty.scale.into());
+        if rounded.integer_digits() + u32::from(self.ty.scale) > self.ty.length {
+            self.cx.warn(self.out_of_range())?;
+            let largest = Decimal::largest(self.ty.length, self.ty.scale);
+            return Ok(if exact.is_negative() { largest.negated() } else { largest }.into());
+        }
+        if rounded != exact {
+            self.cx.record(Level::Note, self.truncated());
+        }
+        Ok(rounded.into())
+    }
+
+    fn real(&self, value: &Value) -> Result<Value> {
+        let mut double = match value {
+            Value::Text(text) | Value::Binary(text) => {
+                let scanned = number::scan(text);
+                if scanned.is_empty() || scanned.has_garbage {
+                    self.cx.warn(self.truncated())?;
+                }
+                scanned.to_f64()
+            }
+            _ => value.to_f64(self.cx)?,
+        };
+        let mut high = if self.ty.kind == Kind::Float { FLOAT_MAX } else { f64::MAX };
+        if self.ty.scale < FLOATING && double.is_finite() {
+            let unit = 10_f64.powi(self.ty.scale.into());
+            double = double.floor() + ((double - double.floor()) * unit).round_ties_even() / unit;
+            let whole = self.ty.length.saturating_sub(self.ty.scale.into());
+            high = high.min(10_f64.powi(whole as i32) - 1.0 / unit);
+        }
+        let stored = double.clamp(if self.ty.unsigned { 0.0 } else { -high }, high);
+        if stored != double {
+            self.cx.warn(self.out_of_range())?;
+        }
+        Ok(if self.ty.kind == Kind::Float { Value::Float(stored as f32) } else { stored.into() })
+    }
+
+    fn bit(&self, value: &Value) -> Result<Value> {
+        let number = match value.as_bytes() {
+            Some(bytes) => {
+                bytes.iter().fold(0, |n: i128, &b| (n << 8 | i128::from(b)).min(1 << 64))
+            }
+            None => match value.to_i128(self.cx)? {
+                negative @ ..0 => (negative as u64).into(),
+                number => number,
+            },
+        };
+        let high = (1 << self.ty.length.min(64)) - 1;
+        if number > high {
+            self.cx.warn(if self.cx.strict { self.too_long() } else { self.out_of_range() })?;
+        }
+        Ok(bits(number.min(high) as u64, self.ty))
+    }
+
+    fn year(&self, value: &Value) -> Result<Value> {
+        let year = match value {
+            Value::Date(_) | Value::DateTime(_) | Value::Timestamp(_) | Value::Time(_) => {
+                value.to_datetime(self.cx)?.map_or(0, |date| date.year.into())
+            }
+            _ => self.rounded(value, 0, 2155)?,
+        };
+        // The number 0 is the zero year, but the strings '0' and '00' mean 2000.
+        let is_short = |text: &[u8]| text.len() != 4 && !number::scan(text).is_empty();
+        Ok(Value::UInt(match year {
+            0 if !matches!(value, Value::Text(text) if is_short(text)) => 0,
+            0..100 => full_year(year) as u64,
+            1901..=2155 => year as u64,
+            _ => self.cx.warn(self.out_of_range()).map(|()| 0)?,
+        }))
+    }
+
+    fn datetime(&self, value: &Value) -> Result<Value> {
+        let (ty, cx) = (self.ty, self.cx);
+        let name = if ty.kind == Kind::Date { "date" } else { "datetime" };
+        let complain = |lenient: Error| {
+            cx.warn(if cx.strict {
+                self.incorrect(1292, name, &value.to_bytes(cx))
+            } else {
+                lenient
+            })
+        };
+        let Some(parsed) = value.read_datetime(cx) else {
+            return complain(self.truncated()).map(|()| ty.zero());
+        };
+        let rounded = Some(parsed.value).filter(|date| date.is_allowed(cx.mode));
+        let stored =
+            rounded.and_then(|date| date.round(ty.scale, cx.mode)).and_then(|date| {
+                match (ty.kind, value) {
+                    (Kind::Date, _) => Some(Value::Date(date.midnight())),
+                    (Kind::DateTime, _) => Some(Value::DateTime(date)),
+                    _ if date.is_zero() => Some(Value::Timestamp(date)),
+                    (_, Value::Timestamp(utc)) => timestamp(utc.round(ty.scale, cx.mode)?),
+                    _ if !date.is_allowed(SqlMode::default()) => None,
+                    _ => timestamp(cx.zone.to_utc(date)),
+                }
+            });
+        let Some(stored) = stored else {
+            return complain(self.out_of_range()).map(|()| ty.zero());
+        };
+        if parsed.has_garbage {
+            complain(self.truncated())?;
+        } else if ty.kind == Kind::Date && parsed.value.time().micros != 0 {
+            cx.record(Level::Note, self.incorrect(1292, name, &value.to_bytes(cx)));
+        }
+        Ok(stored)
+    }
+
+    fn time(&self, value: &Value) -> Result<Value> {
+        let cx = self.cx;
+        let (time, is_bad) = value.read_time(cx).unwrap_or((Time::default(), true));
+        let time = time.round(self.ty.scale, cx.mode);
+        if is_bad || time != time.clamped() {
+            cx.warn(match (cx.strict, is_bad) {
+                (true, _) => self.incorrect(1292, "time", &value.to_bytes(cx)),
+                (false, true) => self.truncated(),
+                (false, false) => self.out_of_range(),
+            })?;
+        }
+        Ok(Value::Time(time.clamped()))
+    }
+
+    fn string(&self, value: &Value) -> Result<Value> {
+        let (ty, collation) = (self.ty, self.ty.collation);
+        let mut bytes = self.valid_text(value)?;
+        let fits = match ty.kind {
+            Kind::Char | Kind::VarChar => collation.offset(&bytes, ty.length as usize),
+            _ if collation.charset().max_bytes() == 1 => {
+                collation.offset(&bytes, ty.max_bytes() as usize)
+            }
+            _ => {
+                str::from_utf8(&bytes).map_or(0, |t| t.floor_char_boundary(ty.max_bytes() as usize))
+            }
+        };
+        let surplus = bytes.split_off(fits);
+        if surplus.iter().any(|&byte| byte != b' ' || collation == Collation::Binary) {
+            self.cx.warn(if self.cx.strict { self.too_long() } else { self.truncated() })?;
+        } else if !surplus.is_empty() && ty.kind != Kind::Char {
+            self.cx.record(Level::Note, self.truncated());
+        }
+        Ok(match (ty.kind, collation) {
+            (Kind::Char, Collation::Binary) => {
+                let mut padded = bytes.to_vec();
+                padded.resize(ty.length as usize, 0);
+                Value::Binary(padded.into())
+            }
+            (_, Collation::Binary) => Value::Binary(bytes),
+            (Kind::Char, _) => Value::Text(bytes.slice(..without_padding(&bytes).len())),
+            _ => Value::Text(bytes),
+        })
+    }
+
+    /// The value as a string of the column's character set.
+    fn valid_text(&self, value: &Value) -> Result<Bytes> {
+        let charset = self.ty.collation.charset();
+        let bytes = value.to_bytes(self.cx);
+        if charset == Charset::Binary || bytes.is_ascii() {
+            return Ok(bytes);
+        }
+        if charset == Charset::Latin1 && matches!(value, Value::Binary(_) | Value::Bits(_)) {
+            return Ok(charset.decode(&bytes).into_owned().into());
+        }
+        let valid = bytes.utf8_chunks().next().map_or("", |chunk| chunk.valid());
+        let bad = valid.find(|character| !charset.contains(character)).unwrap_or(valid.len());
+        if bad == bytes.len() {
+            return Ok(bytes);
+        }
+        self.cx.warn(self.incorrect(1366, "string", escaped(&bytes[bad..]).as_bytes()))?;
+        Ok(charset.restrict(valid.as_bytes()).into_owned().into())
+    }
+
+    fn label(&self, value: &Value) -> Result<Value> {
+        let index = match value.as_bytes() {
+            Some(text) => self.find(text).map_or_else(|| plain_number(text), |at| Some(at + 1)),
+            None => self.whole(value)?,
+        };
+        let label = index.and_then(|index| self.ty.labels().get(index.checked_sub(1)? as usize));
+        match (index, label) {
+            (Some(index), Some(label)) => Ok(Value::Enum(index, label.clone().into())),
+            _ => self.cx.warn(self.truncated()).map(|()| Value::Enum(0, Bytes::new())),
+        }
+    }
+
+    fn set(&self, value: &Value) -> Result<Value> {
+        let all = u64::MAX >> (64 - self.ty.labels().len().clamp(1, 64));
+        let (mut mask, mut is_bad) = (0, false);
+        match value.as_bytes() {
+            Some(text) if without_padding(text).is_empty() => {}
+            Some(text) => {
+                for part in text.split(|&byte| byte == b',') {
+                    match self.find(part) {
+                        Some(at) => mask |= 1 << at,
+                        None => is_bad = true,
+                    }
+                }
+                if let (0, Some(number)) = (mask, plain_number(text).filter(|n| *n <= all)) {
+                    (mask, is_bad) = (number, false);
+                }
+            }
+            None => mask = self.whole(value)?.unwrap_or(u64::MAX),
+        }
+        if is_bad || mask > all {
+            self.cx.warn(self.truncated())?;
+        }
+        let chosen = self.ty.labels().iter().enumerate().filter(|(at, _)| mask >> at & 1 == 1);
+        let labels: Vec<&str> = chosen.map(|(_, label)| label.as_str()).collect();
+        Ok(Value::Enum(mask & all, labels.join(",").into()))
+    }
+
+    fn whole(&self, value: &Value) -> Result<Option<u64>> {
+        Ok(value.to_decimal(self.cx)?.truncate(0).to_i128().try_into().ok())
+    }
+
+    fn find(&self, text: &[u8]) -> Option<u64> {
+        let (text, labels) = (without_padding(text), self.ty.labels());
+        let exact = labels.iter().position(|label| label.as_bytes() == text);
+        let equal = |label: &String| self.ty.collation.compare(label.as_bytes(), text).is_eq();
+        exact.or_else(|| labels.iter().position(equal)).map(|at| at as u64)
+    }
+
+    fn json(&self, value: Value) -> Result<Value> {
+        let place = format!("in value for column '{}'", self.column);
+        match &value {
+            Value::Json(_) => Ok(value),
+            Value::Text(text) | Value::Enum(_, text) => {
+                Json::parse_in(text, 3140, "", &format!(" {place}")).map(Value::from)
+            }
+            Value::Binary(_) | Value::Bits(_) => Err(Json::binary_error()),
+            _ => {
+                let reason = "\"not a JSON text, may need CAST\" at position 0";
+                Err(Error::new(3140, format!("Invalid JSON text: {reason} {place}.")))
+            }
+        }
+    }
+
+    fn error(&self, code: u16, what: &str) -> Error {
+        Error::new(code, format!("{what} for column '{}' at row {}", self.column, self.row))
+    }
+
+    fn out_of_range(&self) -> Error {
+        self.error(1264, "Out of range value")
+    }
+
+    fn truncated(&self) -> Error {
+        self.error(1265, "Data truncated")
+    }
+
+    fn too_long(&self) -> Error {
+        self.error(1406, "Data too long")
+    }
+
+    fn incorrect(&self, code: u16, kind: &str, text: &[u8]) -> Error {
+        self.error(code, &format!("Incorrect {kind} value: '{}'", excerpt(text)))
+    }
+}
+
+/// A TIMESTAMP lies between 1970 and 2038.
+fn timestamp(utc: DateTime) -> Option<Value> {
+    let seconds = utc.unix_micros().div_euclid(1_000_000);
+    (1..=i32::MAX.into()).contains(&seconds).then_some(Value::Timestamp(utc))
+}
+
+pub(crate) fn without_padding(text: &[u8]) -> &[u8] {
+    &text[..text.iter().rposition(|&byte| byte != b' ').map_or(0, |at| at + 1)]
+}
+
+fn plain_number(text: &[u8]) -> Option<u64> {
+    str::from_utf8(text).ok()?.trim().parse().ok()
+}
+
+/// The first bytes of an invalid string, as MySQL's messages show them.
+fn escaped(bytes: &[u8]) -> String {
+    let show = |&byte: &u8| match byte {
+        b' '..=b'~' => char::from(byte).to_string(),
+        _ => format!("\\x{byte:02X}"),
+    };
+    bytes.iter().take(6).map(show).collect::<String>() + if bytes.len() > 6 { "..." } else { "" }
+}
