@@ -57,13 +57,20 @@ pub trait Host: Send + Sync + 'static {
 pub struct Context {
     host: Arc<dyn Host>,
     service: &'static str,
+    /// The service whose name its permissions begin with.
+    authority: &'static str,
     settings: Arc<Settings>,
 }
 
 impl Context {
     /// The context in which `service` starts.
     pub fn new(host: Arc<dyn Host>, service: &Service, settings: Settings) -> Context {
-        Context { host, service: service.name, settings: Arc::new(settings) }
+        Context {
+            host,
+            service: service.name,
+            authority: service.name,
+            settings: Arc::new(settings),
+        }
     }
 
     /// The node's number.
@@ -150,6 +157,13 @@ impl Context {
         self.login(connection, Credentials::of_headers(headers)?).await
     }
 
+    /// The same context, acting under another service's name in [`may`](Context::may) and
+    /// [`authorize`](Context::authorize). Protocols that serve the same data share its rules this way.
+    #[must_use]
+    pub fn with_permissions_of(&self, service: &Service) -> Context {
+        Context { authority: service.name, ..self.clone() }
+    }
+
     /// Whether the caller may take an action on a resource. Use it to filter lists.
     pub fn may(&self, caller: &Caller, action: &Action, resource: &str) -> bool {
         self.host.may(caller, &self.permission(action, resource))
@@ -165,7 +179,7 @@ impl Context {
         let permission = self.permission(action, resource);
         let allowed = self.host.may(caller, &permission);
         if action.audited || !allowed {
-            self.host.audit(caller, self.service, action, resource, allowed);
+            self.host.audit(caller, self.authority, action, resource, allowed);
         }
         let user = || String::from_utf8_lossy(&caller.user).into_owned();
         if allowed { Ok(()) } else { Err(Denied::Permission { user: user(), permission }) }
@@ -191,7 +205,7 @@ impl Context {
     }
 
     fn permission(&self, action: &Action, resource: &str) -> String {
-        format!("{}:{}:{resource}", self.service, action.name)
+        format!("{}:{}:{resource}", self.authority, action.name)
     }
 }
 

@@ -1,0 +1,369 @@
+//! Which topics exist.
+//!
+//! | key in `_topics` | value |
+//! | --- | --- |
+//! | `name/NAME` | the topic |
+//! | `id/ID` | its name |
+//! | `deleted/ID` | when a topic was deleted, until its logs and offsets are certainly gone |
+//!
+//! A topic's row is written first and its logs follow. The row says *pending* until they match it, so
+//! any node can finish what a crashed one began.
+
+use crate::{Config, Error, Result};
+use base::codec::{DecodeError, Reader, Writer};
+use bytes::Bytes;
+use futures_util::{StreamExt, TryStreamExt, stream};
+use handle::db::log::{LogId, PARTITIONS_MAX};
+use handle::db::{self, Bucket, Database, Range, Write};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+const TOPICS: Bucket = Bucket::system("_topics");
+const FORMAT: u8 = 1;
+/// How long a node goes on using a topic's row without reading it again.
+const CACHE_LASTS: Duration = Duration::from_secs(2);
+/// The longest name, as in Kafka.
+const NAME_BYTES_MAX: usize = 249;
+/// How many logs of a topic are asked at once.
+pub(crate) const FAN_OUT: usize = 32;
+
+/// A topic.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Topic {
+    /// Its name.
+    pub name: String,
+    /// Its random id. A topic that is deleted and created again has another.
+    pub id: u128,
+    /// How many partitions it has.
+    pub partitions: u32,
+    /// Its configuration.
+    pub config: Config,
+    /// Whether its logs may still lack partitions or settings.
+    pub(crate) pending: bool,
+}
+
+/// The topics of a cluster. It is cheap to clone.
+#[derive(Clone, Debug)]
+pub struct Catalog {
+    db: Database,
+    cache: Arc<Mutex<Cache>>,
+}
+
+/// What was read, each with the time at which it was.
+#[derive(Debug, Default)]
+struct Cache {
+    by_name: BTreeMap<String, (Duration, Arc<Topic>)>,
+    names: BTreeMap<u128, String>,
+    all: Option<(Duration, Arc<[Arc<Topic>]>)>,
+}
+
+impl Topic {
+    /// Checks that a topic could have this name.
+    pub fn check_name(name: &str) -> Result<()> {
+        let is_legal = |byte: u8| byte.is_ascii_alphanumeric() || b"._-%".contains(&byte);
+        if !matches!(name, "" | "." | "..")
+            && name.len() <= NAME_BYTES_MAX
+            && name.bytes().all(is_legal)
+        {
+            return Ok(());
+        }
+        Err(Error::InvalidName(format!(
+            "{name:?} is not a topic's name: use 1 to {NAME_BYTES_MAX} letters, digits and . _ - %"
+        )))
+    }
+
+    /// Checks that a topic could have this many partitions.
+    pub fn check_partitions(count: i64) -> Result<u32> {
+        let why = || format!("got {count} partitions, expected 1 to {PARTITIONS_MAX}");
+        let valid = u32::try_from(count).ok().filter(|count| (1..=PARTITIONS_MAX).contains(count));
+        valid.ok_or_else(|| Error::InvalidPartitions(why()))
+    }
+
+    /// The log of a partition.
+    pub fn log(&self, partition: u32) -> Result<LogId> {
+        if partition >= self.partitions {
+            return Err(Error::NoSuchPartition(self.name.clone(), partition));
+        }
+        Ok(LogId { set: self.id, partition })
+    }
+
+    /// The partition that Kafka's Java client chooses for a key.
+    pub fn partition_of(&self, key: &[u8]) -> u32 {
+        (murmur2(key) & i32::MAX as u32) % self.partitions
+    }
+
+    fn encode(&self) -> Bytes {
+        encode_row(|row| {
+            row.blob(self.name.as_bytes());
+            row.u128(self.id);
+            row.u32(self.partitions);
+            row.bool(self.pending);
+            for (key, value) in self.config.entries() {
+                row.blob(key.as_bytes());
+                row.blob(value.as_bytes());
+            }
+        })
+    }
+
+    fn decode(row: Bytes) -> Result<Topic> {
+        decode_row("a topic's row", row, |row| {
+            let (name, id, partitions, pending) =
+                (text(row)?, row.u128()?, row.u32()?, row.bool()?);
+            let mut config = Config::default();
+            while row.left() > 0 {
+                config.0.insert(text(row)?, text(row)?);
+            }
+            Ok(Topic { name, id, partitions, config, pending })
+        })
+    }
+}
+
+impl Catalog {
+    pub(crate) fn new(db: Database) -> Catalog {
+        Catalog { db, cache: Arc::default() }
+    }
+
+    /// A topic as it is now.
+    pub async fn get(&self, name: &str) -> Result<Arc<Topic>> {
+        Topic::check_name(name).map_err(|_| Error::NoSuchTopic(name.into()))?;
+        let row = self.db.get(&TOPICS, name_key(name)).await?;
+        let topic = row.map(|row| Topic::decode(row.value).map(Arc::new)).transpose()?;
+        self.remember(name, topic.clone());
+        topic.ok_or_else(|| Error::NoSuchTopic(name.into()))
+    }
+
+    /// A topic as it was at most two seconds ago. Use it for each message.
+    pub async fn cached(&self, name: &str) -> Result<Arc<Topic>> {
+        let known = self.cache().by_name.get(name).cloned();
+        match known {
+            Some((read_at, topic)) if self.db.now() < read_at + CACHE_LASTS => Ok(topic),
+            _ => self.get(name).await,
+        }
+    }
+
+    /// The topic with an id, as it was at most two seconds ago.
+    pub async fn by_id(&self, id: u128) -> Result<Arc<Topic>> {
+        let missing = || Error::NoSuchTopic(format!("{id:032x}"));
+        let known = self.cache().names.get(&id).cloned();
+        let topic = match known {
+            Some(name) => self.cached(&name).await?,
+            None => {
+                let row = self.db.get(&TOPICS, id_key("id", id)).await?.ok_or_else(missing)?;
+                self.get(&decode_row("a topic's name", row.value, text)?).await?
+            }
+        };
+        if topic.id == id { Ok(topic) } else { Err(missing()) }
+    }
+
+    /// All topics as they are now, by name.
+    pub async fn list(&self) -> Result<Arc<[Arc<Topic>]>> {
+        let rows = self.db.range(&TOPICS, &Range::prefix("name/")).await?;
+        let topics = rows.into_iter().map(|(_, row)| Topic::decode(row).map(Arc::new));
+        let topics: Arc<[_]> = topics.collect::<Result<_>>()?;
+        self.cache().all = Some((self.db.now(), topics.clone()));
+        Ok(topics)
+    }
+
+    /// All topics as they were at most two seconds ago, by name.
+    pub async fn list_cached(&self) -> Result<Arc<[Arc<Topic>]>> {
+        let known = self.cache().all.clone();
+        match known {
+            Some((read_at, topics)) if self.db.now() < read_at + CACHE_LASTS => Ok(topics),
+            _ => self.list().await,
+        }
+    }
+
+    /// Creates a topic.
+    pub async fn create(&self, name: &str, partitions: u32, config: Config) -> Result<Arc<Topic>> {
+        Topic::check_name(name)?;
+        Topic::check_partitions(partitions.into())?;
+        // The time keeps ids apart even if two nodes should draw the same numbers.
+        let time_ns = self.db.time().await?.as_nanos() as u64;
+        let id = u128::from(self.db.random()) << 64 | u128::from(self.db.random() ^ time_ns);
+        let topic = &Topic { name: name.into(), id, partitions, config, pending: true };
+        let create = |txn: db::Transaction| async move {
+            if txn.get(&TOPICS, name_key(name)).await?.is_some() {
+                return Err(Error::TopicExists(name.into()));
+            }
+            txn.set(&TOPICS, name_key(name), topic.encode());
+            txn.set(&TOPICS, id_key("id", id), encode_row(|row| row.blob(name.as_bytes())));
+            Ok(())
+        };
+        self.db.transact(create).await?;
+        self.provision(name).await
+    }
+
+    /// A topic, which is created with these settings if it does not exist.
+    pub async fn get_or_create(
+        &self,
+        name: &str,
+        partitions: u32,
+        config: Config,
+    ) -> Result<Arc<Topic>> {
+        match self.cached(name).await {
+            Err(Error::NoSuchTopic(_)) => match self.create(name, partitions, config).await {
+                Err(Error::TopicExists(_)) => self.get(name).await,
+                result => result,
+            },
+            result => result,
+        }
+    }
+
+    /// Changes a topic's configuration, or adds partitions. `change` may run several times.
+    pub async fn update(
+        &self,
+        name: &str,
+        change: &(dyn Fn(&mut Topic) -> Result<()> + Sync),
+    ) -> Result<Arc<Topic>> {
+        let update = |txn: db::Transaction| async move {
+            let before = read(&txn, name).await?;
+            let mut after = before.clone();
+            change(&mut after)?;
+            let Topic { partitions, config, .. } = after;
+            if Topic::check_partitions(partitions.into())? < before.partitions {
+                let why =
+                    format!("{name:?} has {} partitions and cannot lose any", before.partitions);
+                return Err(Error::InvalidPartitions(why));
+            }
+            let after = Topic { partitions, config, pending: true, ..before };
+            txn.set(&TOPICS, name_key(name), after.encode());
+            Ok(())
+        };
+        self.db.transact(update).await?;
+        self.provision(name).await
+    }
+
+    /// Deletes a topic with its records. With an `id`, only the topic that has it.
+    pub async fn delete(&self, name: &str, id: Option<u128>) -> Result<Topic> {
+        let now_ms = self.db.time().await?.as_millis() as u64;
+        let delete = |txn: db::Transaction| async move {
+            let topic = read(&txn, name).await?;
+            if id.is_some_and(|id| id != topic.id) {
+                return Err(Error::NoSuchTopic(name.into()));
+            }
+            txn.delete(&TOPICS, name_key(name));
+            txn.delete(&TOPICS, id_key("id", topic.id));
+            txn.set(&TOPICS, id_key("deleted", topic.id), encode_row(|row| row.u64(now_ms)));
+            Ok(topic)
+        };
+        let topic = self.db.transact(delete).await?;
+        self.remember(name, None);
+        self.cache().all = None;
+        self.db.delete_logs(topic.id).await?;
+        Ok(topic)
+    }
+
+    /// Makes a topic's logs match its row. If the row changes meanwhile, our settings may have
+    /// overwritten newer ones, so it starts again.
+    pub(crate) async fn provision(&self, name: &str) -> Result<Arc<Topic>> {
+        loop {
+            let row = self.db.get(&TOPICS, name_key(name)).await?;
+            let row = row.ok_or_else(|| Error::NoSuchTopic(name.into()))?;
+            let topic = Topic { pending: false, ..Topic::decode(row.value)? };
+            self.db.create_logs(topic.id, topic.partitions).await?;
+            let (set, config) = (topic.id, topic.config.for_log());
+            let configure = |partition| async move {
+                self.db.log(LogId { set, partition }).configure(config).await.map(drop)
+            };
+            let configured = stream::iter(0..topic.partitions).map(configure).buffered(FAN_OUT);
+            configured.try_collect::<()>().await?;
+            let write = Write::set(topic.encode());
+            match self.db.compare_and_set(&TOPICS, name_key(name), row.version, write).await {
+                Err(db::Error::Conflict) => {}
+                result => drop(result?),
+            }
+            let current = self.get(name).await?;
+            if *current == topic {
+                self.cache().all = None;
+                return Ok(current);
+            }
+        }
+    }
+
+    /// The ids of the topics that were deleted before a time.
+    pub(crate) async fn deleted_before(&self, time_ms: u64) -> Result<Vec<u128>> {
+        let mut ids = Vec::new();
+        for (key, row) in self.db.range(&TOPICS, &Range::prefix("deleted/")).await? {
+            if decode_row("a deleted topic's row", row, Reader::u64)? < time_ms {
+                ids.extend(key.last_chunk().copied().map(u128::from_be_bytes));
+            }
+        }
+        Ok(ids)
+    }
+
+    /// Deletes the logs of a deleted topic once more, since a slow node may have created them
+    /// again, and then forgets the topic.
+    pub(crate) async fn purge(&self, id: u128) -> Result<()> {
+        self.db.delete_logs(id).await?;
+        Ok(self.db.delete(&TOPICS, id_key("deleted", id)).await?)
+    }
+
+    fn remember(&self, name: &str, topic: Option<Arc<Topic>>) {
+        let mut cache = self.cache();
+        if let Some((_, old)) = cache.by_name.remove(name) {
+            cache.names.remove(&old.id);
+        }
+        if let Some(topic) = topic {
+            cache.names.insert(topic.id, name.into());
+            cache.by_name.insert(name.into(), (self.db.now(), topic));
+        }
+    }
+
+    fn cache(&self) -> MutexGuard<'_, Cache> {
+        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+async fn read(txn: &db::Transaction, name: &str) -> Result<Topic> {
+    let missing = || Error::NoSuchTopic(name.into());
+    Topic::check_name(name).map_err(|_| missing())?;
+    Topic::decode(txn.get(&TOPICS, name_key(name)).await?.ok_or_else(missing)?)
+}
+
+fn name_key(name: &str) -> String {
+    format!("name/{name}")
+}
+
+fn id_key(kind: &str, id: u128) -> Vec<u8> {
+    [kind.as_bytes(), b"/", &id.to_be_bytes()].concat()
+}
+
+/// A stored value, behind its format byte.
+pub(crate) fn encode_row(write: impl FnOnce(&mut Writer)) -> Bytes {
+    let mut row = Writer::new();
+    row.u8(FORMAT);
+    write(&mut row);
+    row.finish()
+}
+
+pub(crate) fn decode_row<T>(
+    what: &str,
+    row: Bytes,
+    read: impl FnOnce(&mut Reader) -> std::result::Result<T, DecodeError>,
+) -> Result<T> {
+    let mut row = Reader::new(row);
+    let value = (row.u8() == Ok(FORMAT)).then(|| read(&mut row).ok()).flatten();
+    value.ok_or_else(|| Error::Unreadable(what.into()))
+}
+
+pub(crate) fn text(row: &mut Reader) -> std::result::Result<String, DecodeError> {
+    Ok(String::from_utf8_lossy(&row.blob()?).into_owned())
+}
+
+/// MurmurHash2 with Kafka's seed.
+fn murmur2(key: &[u8]) -> u32 {
+    const M: u32 = 0x5bd1_e995;
+    let mut hash = 0x9747_b28c ^ key.len() as u32;
+    let (words, rest) = key.as_chunks();
+    for word in words {
+        let word = u32::from_le_bytes(*word).wrapping_mul(M);
+        hash = hash.wrapping_mul(M) ^ (word ^ word >> 24).wrapping_mul(M);
+    }
+    if !rest.is_empty() {
+        let tail = rest.iter().rev().fold(0, |tail, byte| tail << 8 | u32::from(*byte));
+        hash = (hash ^ tail).wrapping_mul(M);
+    }
+    hash = (hash ^ hash >> 13).wrapping_mul(M);
+    hash ^ hash >> 15
+}

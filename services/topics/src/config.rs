@@ -1,0 +1,214 @@
+//! A topic's configuration, under Kafka's keys.
+
+use crate::{Error, Result};
+use handle::db::log;
+use std::collections::BTreeMap;
+
+/// The keys that were set for a topic. All of them are known, and their values are valid.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Config(pub(crate) BTreeMap<String, String>);
+
+/// A key of the configuration.
+#[derive(Debug)]
+pub struct ConfigKey {
+    /// Its name, such as `retention.ms`.
+    pub name: &'static str,
+    /// What it takes.
+    pub kind: ConfigKind,
+    /// Its value if it is not set.
+    pub default: &'static str,
+    /// What it means.
+    pub about: &'static str,
+}
+
+/// What a key takes.
+#[derive(Clone, Copy, Debug)]
+pub enum ConfigKind {
+    /// A whole number that is at least this one.
+    Number(i64),
+    /// A number from 0 to 1.
+    Ratio,
+    /// One of these words.
+    Choice(&'static [&'static str]),
+    /// Some of these words, separated by commas.
+    List(&'static [&'static str]),
+}
+
+/// The kind of messages that RocketMQ's clients may send to a topic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TopicType {
+    /// Plain messages.
+    Normal,
+    /// Messages that are ordered within their message group.
+    Fifo,
+    /// Messages with a delivery time.
+    Delay,
+    /// Half messages.
+    Transaction,
+}
+
+use ConfigKind::{Choice, List, Number, Ratio};
+
+const BOOLEAN: ConfigKind = Choice(&["true", "false"]);
+const FOREVER: &str = "9223372036854775807";
+const CODECS: &[&str] = &["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"];
+
+/// All keys.
+pub const CONFIG_KEYS: &[ConfigKey] = &[
+    key("cleanup.policy", List(&["delete", "compact"]), "delete", "How old records are removed."),
+    key("retention.ms", Number(-1), "604800000", "How long records are kept. -1 is for ever."),
+    key("retention.bytes", Number(-1), "-1", "How many bytes a partition keeps. -1 is all."),
+    key("segment.bytes", Number(14), "67108864", "The size of segment files, from 1 MiB to 1 GiB."),
+    key("delete.retention.ms", Number(0), "86400000", "How long compaction keeps a tombstone."),
+    key("min.compaction.lag.ms", Number(0), "0", "How long compaction leaves a record alone."),
+    key("min.cleanable.dirty.ratio", Ratio, "0.5", "The new part at which a log is compacted."),
+    key(
+        "max.compaction.lag.ms",
+        Number(1),
+        FOREVER,
+        "How long new records may wait for compaction.",
+    ),
+    key("max.message.bytes", Number(0), "4325376", "The largest batch, up to the default."),
+    key(
+        "message.timestamp.type",
+        Choice(&["CreateTime", "LogAppendTime"]),
+        "CreateTime",
+        "Whether records have the producer's time or the cluster's.",
+    ),
+    key(
+        "message.type",
+        Choice(&["normal", "fifo", "delay", "transaction"]),
+        "normal",
+        "The kind of messages that RocketMQ's clients may send.",
+    ),
+    ignored("compression.type", Choice(CODECS), "producer"),
+    ignored("file.delete.delay.ms", Number(0), "60000"),
+    ignored("flush.messages", Number(1), "1"),
+    ignored("flush.ms", Number(0), "0"),
+    ignored("index.interval.bytes", Number(0), "4096"),
+    ignored("message.downconversion.enable", BOOLEAN, "false"),
+    ignored("message.timestamp.after.max.ms", Number(0), FOREVER),
+    ignored("message.timestamp.before.max.ms", Number(0), FOREVER),
+    ignored("message.timestamp.difference.max.ms", Number(0), FOREVER),
+    ignored("min.insync.replicas", Number(1), "1"),
+    ignored("preallocate", BOOLEAN, "false"),
+    ignored("segment.index.bytes", Number(4), "10485760"),
+    ignored("segment.jitter.ms", Number(0), "0"),
+    ignored("segment.ms", Number(1), "604800000"),
+    ignored("unclean.leader.election.enable", BOOLEAN, "false"),
+];
+
+const fn key(
+    name: &'static str,
+    kind: ConfigKind,
+    default: &'static str,
+    about: &'static str,
+) -> ConfigKey {
+    ConfigKey { name, kind, default, about }
+}
+
+const fn ignored(name: &'static str, kind: ConfigKind, default: &'static str) -> ConfigKey {
+    key(name, kind, default, "Accepted for Kafka's clients. It has no effect.")
+}
+
+impl Config {
+    /// Sets a key, or with `None` returns it to its default.
+    pub fn set(&mut self, name: &str, value: Option<&str>) -> Result<()> {
+        let key = ConfigKey::named(name)?;
+        match value {
+            Some(value) => self.0.insert(name.into(), key.normalize(value)?),
+            None => self.0.remove(name),
+        };
+        Ok(())
+    }
+
+    /// The value of a key, if it was set.
+    pub fn explicit(&self, name: &str) -> Option<&str> {
+        self.0.get(name).map(String::as_str)
+    }
+
+    /// The value of a key or its default. It is empty for a key that does not exist.
+    pub fn get(&self, name: &str) -> &str {
+        let default = || ConfigKey::named(name).map_or("", |key| key.default);
+        self.explicit(name).unwrap_or_else(default)
+    }
+
+    /// The keys that were set, with their values.
+    pub fn entries(&self) -> &BTreeMap<String, String> {
+        &self.0
+    }
+
+    /// The value of a numeric key, unless it is negative.
+    pub fn number(&self, name: &str) -> Option<u64> {
+        self.get(name).parse().ok()
+    }
+
+    /// The value of `message.type`.
+    pub fn topic_type(&self) -> TopicType {
+        match self.get("message.type") {
+            "fifo" => TopicType::Fifo,
+            "delay" => TopicType::Delay,
+            "transaction" => TopicType::Transaction,
+            _ => TopicType::Normal,
+        }
+    }
+
+    /// Whether only the last record of each key is kept.
+    pub fn is_compacted(&self) -> bool {
+        self.get("cleanup.policy").contains("compact")
+    }
+
+    /// Whether records get the cluster's time instead of the producer's.
+    pub fn uses_append_time(&self) -> bool {
+        self.get("message.timestamp.type") == "LogAppendTime"
+    }
+
+    /// The largest batch.
+    pub fn batch_bytes_max(&self) -> usize {
+        self.number("max.message.bytes").unwrap_or(0).min(log::BODY_BYTES_MAX as u64) as usize
+    }
+
+    /// The part that the partitions' logs enforce.
+    pub(crate) fn for_log(&self) -> log::Config {
+        let deletes = self.get("cleanup.policy").contains("delete");
+        log::Config {
+            retention_ms: self.number("retention.ms").filter(|_| deletes),
+            retention_bytes: self.number("retention.bytes").filter(|_| deletes),
+            segment_bytes: self.number("segment.bytes").unwrap_or(0).clamp(1 << 20, 1 << 30),
+        }
+    }
+}
+
+impl ConfigKey {
+    /// The key with this name.
+    pub fn named(name: &str) -> Result<&'static ConfigKey> {
+        let unknown = || Error::InvalidConfig(format!("{name:?} is not a configuration of topics"));
+        CONFIG_KEYS.iter().find(|key| key.name == name).ok_or_else(unknown)
+    }
+
+    fn normalize(&self, value: &str) -> Result<String> {
+        let word = |words: &[&'static str], text: &str| {
+            words.iter().copied().find(|word| word.eq_ignore_ascii_case(text.trim()))
+        };
+        let (valid, expected) = match self.kind {
+            Number(least) => {
+                let number = value.trim().parse::<i64>().ok().filter(|number| *number >= least);
+                (number.map(|number| number.to_string()), format!("a whole number from {least}"))
+            }
+            Ratio => {
+                let ratio = value.trim().parse::<f64>().ok().filter(|n| (0.0..=1.0).contains(n));
+                (ratio.map(|ratio| ratio.to_string()), "a number from 0 to 1".into())
+            }
+            Choice(words) => (word(words, value).map(Into::into), words.join(" or ")),
+            List(words) => {
+                let items: Option<Vec<_>> = value.split(',').map(|one| word(words, one)).collect();
+                let items = items.filter(|items| items.len() <= words.len());
+                (items.map(|items| items.join(",")), format!("some of {}", words.join(",")))
+            }
+        };
+        let name = self.name;
+        valid.ok_or_else(|| {
+            Error::InvalidConfig(format!("{name} is {value:?}, expected {expected}"))
+        })
+    }
+}

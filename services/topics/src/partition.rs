@@ -1,0 +1,224 @@
+//! Writing and reading one partition.
+
+use crate::records::{Batch, BatchError, Compression, DECOMPRESSED_BYTES_MAX, Record};
+use crate::{Error, Result, Topic, Topics};
+use handle::db::log::{
+    self, Aborted, Appended, Bounds, Content, Log, LogError, LogId, Read, Rejection,
+};
+use std::sync::Arc;
+
+/// One partition of a topic. It is cheap to clone.
+#[derive(Clone, Debug)]
+pub struct Partition {
+    topics: Topics,
+    topic: Arc<Topic>,
+    index: u32,
+    log: Log,
+}
+
+/// Decoded records of committed transactions and of producers without transactions.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Fetched {
+    /// The records, in order. There may be none although `next` has moved.
+    pub records: Vec<Record>,
+    /// Where the next fetch continues.
+    pub next: u64,
+    /// The partition's offsets at the time of the read.
+    pub bounds: Bounds,
+}
+
+impl Partition {
+    pub(crate) fn new(topics: &Topics, topic: &Arc<Topic>, index: u32) -> Result<Partition> {
+        let log = topics.database().log(topic.log(index)?);
+        Ok(Partition { topics: topics.clone(), topic: topic.clone(), index, log })
+    }
+
+    /// Its topic.
+    pub fn topic(&self) -> &Arc<Topic> {
+        &self.topic
+    }
+
+    /// Its number.
+    pub fn index(&self) -> u32 {
+        self.index
+    }
+
+    /// Its topic's id and its number.
+    pub fn id(&self) -> LogId {
+        LogId { set: self.topic.id, partition: self.index }
+    }
+
+    /// Its log, for what has no method here.
+    pub fn log(&self) -> &Log {
+        &self.log
+    }
+
+    /// Appends records as one batch. There must be at least one.
+    pub async fn produce(&self, records: &[Record]) -> Result<Appended> {
+        self.append(Batch::encode(records, Compression::None), None).await
+    }
+
+    /// Checks a producer's batch and appends it. A transactional batch needs its transaction's number.
+    pub async fn append(&self, batch: Batch, transaction: Option<u64>) -> Result<Appended> {
+        let latest_ms = self.check(&batch)?;
+        let batch = match self.topic.config.uses_append_time() {
+            true => batch.with_timestamp(self.topics.now_ms().await? as i64, true),
+            // Some clients leave the header's largest timestamp unset, and lookups by time need it.
+            false => batch.with_timestamp(latest_ms, false),
+        };
+        let producer = batch.producer().map(|producer| log::Producer {
+            id: producer.id as u64,
+            epoch: producer.epoch as u16,
+            sequence: producer.sequence as u32,
+            transaction,
+        });
+        let append = &log::Append {
+            body: batch.bytes().clone(),
+            count: batch.record_count(),
+            time: Some(batch.max_timestamp_ms()),
+            producer,
+        };
+        self.ask(|| self.log.append(append.clone())).await
+    }
+
+    /// Reads batches as they are stored.
+    pub async fn read(&self, read: Read) -> Result<log::Records> {
+        self.ask(|| self.log.read(read)).await
+    }
+
+    /// Reads up to `records_max` records from an offset on. If there are none, it waits up to
+    /// `wait_ms`. An offset before the start reads from the start.
+    pub async fn fetch(&self, offset: u64, records_max: usize, wait_ms: u32) -> Result<Fetched> {
+        let mut read = Read { offset, bytes_max: 1 << 20, committed: true, wait_ms };
+        let found = loop {
+            match self.read(read).await {
+                Err(Error::Rejected(Rejection::OutOfRange(bounds)))
+                    if read.offset < bounds.start =>
+                {
+                    read.offset = bounds.start;
+                }
+                result => break result?,
+            }
+        };
+        let (mut records, mut bytes) = (Vec::new(), 0);
+        for stored in &found.batches {
+            let Some(batch) = committed(stored, &found.aborted)? else { continue };
+            for record in batch.records(stored.offset)? {
+                let record = record?;
+                if records.len() >= records_max || bytes >= DECOMPRESSED_BYTES_MAX {
+                    let next = record.offset.max(read.offset);
+                    return Ok(Fetched { records, next, bounds: found.bounds });
+                }
+                if record.offset >= read.offset {
+                    bytes += record.memory_bytes();
+                    records.push(record);
+                }
+            }
+        }
+        Ok(Fetched { records, next: found.next.max(read.offset), bounds: found.bounds })
+    }
+
+    /// Its offsets and its size.
+    pub async fn bounds(&self) -> Result<Bounds> {
+        self.ask(|| self.log.bounds()).await
+    }
+
+    /// Deletes the records before an offset.
+    pub async fn delete_before(&self, offset: u64) -> Result<Bounds> {
+        self.ask(|| self.log.delete_before(offset)).await
+    }
+
+    /// The first record whose timestamp is at least `time_ms`.
+    pub async fn at_time(&self, time_ms: i64) -> Result<Option<Record>> {
+        let Some(first) = self.ask(|| self.log.at_time(time_ms)).await? else { return Ok(None) };
+        // The batch's late records may have been deleted or compacted, so the search can go on.
+        let mut offset = first.offset.max(self.bounds().await?.start);
+        loop {
+            let found = self.read(Read { offset, bytes_max: 64 << 10, ..Read::default() }).await?;
+            for stored in found.batches.iter().filter(|stored| stored.time >= time_ms) {
+                let Some(batch) = committed(stored, &[])? else { continue };
+                for record in batch.records(stored.offset)? {
+                    let record = record?;
+                    if record.offset >= offset && record.timestamp_ms >= time_ms {
+                        return Ok(Some(record));
+                    }
+                }
+            }
+            if found.next <= offset {
+                return Ok(None);
+            }
+            offset = found.next;
+        }
+    }
+
+    /// The first record that has the largest timestamp.
+    pub async fn at_largest_time(&self) -> Result<Option<Record>> {
+        match self.ask(|| self.log.at_largest_time()).await? {
+            Some(batch) => self.at_time(batch.time).await,
+            None => Ok(None),
+        }
+    }
+
+    /// Checks every record, so that consumers never meet one that they cannot read. Returns the
+    /// largest timestamp.
+    fn check(&self, batch: &Batch) -> Result<i64> {
+        let invalid = |why: &str| Err(BatchError::Invalid(why.into()).into());
+        let (size, limit) = (batch.bytes().len(), self.topic.config.batch_bytes_max());
+        if size > limit {
+            return Err(Error::TooLarge(size, limit));
+        } else if batch.is_control() {
+            return invalid("only the transaction coordinator writes control batches");
+        } else if batch.offset_count() != u64::from(batch.record_count()) {
+            return invalid("its last offset delta does not match its number of records");
+        } else if batch.producer().is_some_and(|by| by.epoch < 0 || by.sequence < 0) {
+            return invalid("its producer has a negative epoch or sequence number");
+        }
+        let (needs_key, mut latest_ms) = (self.topic.config.is_compacted(), i64::MIN);
+        for (offset, record) in (0..).zip(batch.records(0)?) {
+            let record = record?;
+            if record.offset != offset {
+                return invalid("its records' offsets are not consecutive");
+            } else if needs_key && record.key.is_none() {
+                return invalid("a record has no key, and the topic is compacted");
+            }
+            latest_ms = latest_ms.max(record.timestamp_ms);
+        }
+        Ok(latest_ms)
+    }
+
+    /// Sends a request to the log. The log is missing if the topic was deleted, if its creation was
+    /// interrupted, or if it was restored without its records.
+    async fn ask<T, F>(&self, send: impl Fn() -> F) -> Result<T>
+    where
+        F: Future<Output = std::result::Result<T, LogError>>,
+    {
+        match send().await {
+            Err(LogError::Rejected(Rejection::NoSuchLog)) => Box::pin(self.repair()).await?,
+            result => return Ok(result?),
+        }
+        Ok(send().await?)
+    }
+
+    async fn repair(&self) -> Result<()> {
+        let catalog = self.topics.catalog();
+        if catalog.get(&self.topic.name).await?.id != self.topic.id {
+            return Err(Error::NoSuchTopic(self.topic.name.clone()));
+        }
+        let _alone = self.topics.repairing.lock().await;
+        if self.log.bounds().await == Err(LogError::Rejected(Rejection::NoSuchLog)) {
+            catalog.provision(&self.topic.name).await?;
+        }
+        Ok(())
+    }
+}
+
+/// The records of a stored batch, unless it is a marker or its transaction was aborted.
+pub(crate) fn committed(stored: &log::Batch, aborted: &[Aborted]) -> Result<Option<Batch>> {
+    let Content::Records(body) = &stored.content else { return Ok(None) };
+    let batch = Batch::parse(body.clone())?;
+    let producer = batch.producer().filter(|_| batch.is_transactional()).map(|by| by.id as u64);
+    let covers = |one: &Aborted| {
+        Some(one.producer) == producer && (one.first..one.marker).contains(&stored.offset)
+    };
+    Ok((!aborted.iter().any(covers)).then_some(batch))
+}

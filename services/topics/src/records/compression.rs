@@ -1,0 +1,103 @@
+//! The four codecs of record batches. Decompression stops at a fixed size, whatever the input claims.
+
+use super::BatchError;
+use bytes::Bytes;
+use std::io::{self, Read, Write};
+
+/// The most bytes that the records of one batch may take when they are decompressed.
+pub const DECOMPRESSED_BYTES_MAX: usize = 32 << 20;
+
+/// How Java's snappy library begins a stream. Two version numbers and the blocks follow.
+const SNAPPY_JAVA_MAGIC: &[u8] = b"\x82SNAPPY\0";
+
+/// How the records of a batch are compressed. The numbers are those of the batch's attributes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Compression {
+    /// They are not compressed.
+    None = 0,
+    /// gzip.
+    Gzip = 1,
+    /// Snappy, raw or in the framing of Java's library.
+    Snappy = 2,
+    /// LZ4 frames.
+    Lz4 = 3,
+    /// Zstandard.
+    Zstd = 4,
+}
+
+impl Compression {
+    /// All of them, in the order of their numbers.
+    pub const ALL: [Compression; 5] = [Self::None, Self::Gzip, Self::Snappy, Self::Lz4, Self::Zstd];
+
+    pub(super) fn compress(self, plain: Vec<u8>) -> Vec<u8> {
+        self.try_compress(plain).expect("compressing into memory does not fail")
+    }
+
+    fn try_compress(self, plain: Vec<u8>) -> io::Result<Vec<u8>> {
+        match self {
+            Compression::None => Ok(plain),
+            Compression::Gzip => {
+                let mut encoder = flate2::write::GzEncoder::new(Vec::new(), Default::default());
+                encoder.write_all(&plain)?;
+                encoder.finish()
+            }
+            Compression::Snappy => Ok(snap::raw::Encoder::new().compress_vec(&plain)?),
+            Compression::Lz4 => {
+                let mut encoder = lz4_flex::frame::FrameEncoder::new(Vec::new());
+                encoder.write_all(&plain)?;
+                Ok(encoder.finish()?)
+            }
+            Compression::Zstd => zstd::bulk::compress(&plain, 0),
+        }
+    }
+
+    pub(super) fn decompress(self, packed: Bytes) -> Result<Bytes, BatchError> {
+        let plain = match self {
+            Compression::None => return Ok(packed),
+            Compression::Gzip => read_bounded(&mut flate2::bufread::MultiGzDecoder::new(&*packed)),
+            Compression::Snappy => snappy(&packed),
+            Compression::Lz4 => read_bounded(&mut lz4_flex::frame::FrameDecoder::new(&*packed)),
+            Compression::Zstd => zstd::Decoder::with_buffer(&*packed)
+                .and_then(|mut decoder| read_bounded(&mut decoder)),
+        };
+        plain.map(Bytes::from).map_err(|error| match error.kind() {
+            io::ErrorKind::FileTooLarge => BatchError::TooLarge,
+            _ => BatchError::Invalid(format!("its records are not valid {self:?}: {error}")),
+        })
+    }
+}
+
+fn read_bounded(decoder: &mut dyn Read) -> io::Result<Vec<u8>> {
+    let mut plain = Vec::new();
+    (&mut *decoder).take(DECOMPRESSED_BYTES_MAX as u64).read_to_end(&mut plain)?;
+    match decoder.read(&mut [0])? {
+        0 => Ok(plain),
+        _ => Err(io::ErrorKind::FileTooLarge.into()),
+    }
+}
+
+fn snappy(packed: &[u8]) -> io::Result<Vec<u8>> {
+    let mut plain = Vec::new();
+    let Some(framed) = packed.strip_prefix(SNAPPY_JAVA_MAGIC) else {
+        return snappy_block(packed, &mut plain).map(|()| plain);
+    };
+    let mut blocks = framed.get(8..).ok_or(io::ErrorKind::UnexpectedEof)?;
+    while !blocks.is_empty() {
+        let (block, rest) = (blocks.split_first_chunk())
+            .and_then(|(length, rest)| rest.split_at_checked(u32::from_be_bytes(*length) as usize))
+            .ok_or(io::ErrorKind::UnexpectedEof)?;
+        snappy_block(block, &mut plain)?;
+        blocks = rest;
+    }
+    Ok(plain)
+}
+
+fn snappy_block(block: &[u8], plain: &mut Vec<u8>) -> io::Result<()> {
+    let (start, length) = (plain.len(), snap::raw::decompress_len(block)?);
+    if length > DECOMPRESSED_BYTES_MAX - start {
+        return Err(io::ErrorKind::FileTooLarge.into());
+    }
+    plain.resize(start + length, 0);
+    snap::raw::Decoder::new().decompress(block, &mut plain[start..])?;
+    Ok(())
+}
