@@ -29,6 +29,10 @@ impl Numbers {
         self.locked().retain(|bucket, _| bucket.is_system());
     }
 
+    pub fn forget_all(&self) {
+        self.locked().clear();
+    }
+
     fn locked(&self) -> MutexGuard<'_, BTreeMap<Bucket, kv::Bucket>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }

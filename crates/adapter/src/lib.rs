@@ -27,6 +27,9 @@ use state::kv::{Answer, Batch, Outcome};
 use std::sync::Arc;
 use std::time::Duration;
 
+/// How a node refuses a bucket number that is not in its map.
+const NO_SUCH_BUCKET: &str = "bucket: there is none";
+
 /// The node that a service runs on.
 pub trait Node: Send + Sync + 'static {
     /// Sends a call with strong consistency. It is answered within the timeout.
@@ -55,6 +58,12 @@ impl Link {
         self.node.call(call, timeout).await.map_err(|failure| match failure {
             Failure::NotDone(why) => Error::NotDone(why.to_string()),
             Failure::Unknown => Error::Unknown("no answer came in time".into()),
+            // Either the bucket was dropped, or this node's map does not have it yet. The next
+            // attempt looks it up, and so finds out which.
+            Failure::Refused(Refusal::Invalid(why)) if why.starts_with(NO_SUCH_BUCKET) => {
+                self.numbers.forget_all();
+                Error::NotDone(why.into())
+            }
             Failure::Refused(refusal) => {
                 // A user's bucket may have been dropped and created again under another number.
                 self.numbers.forget_user_buckets();
