@@ -52,10 +52,6 @@ impl Buffer {
         self.log.is_empty() && self.events.is_empty() && self.destroys.is_empty()
     }
 
-    pub fn bytes(&self) -> usize {
-        self.bytes
-    }
-
     pub fn savepoint(&self) -> Savepoint {
         let (writes, events, destroys) = (self.log.len(), self.events.len(), self.destroys.len());
         Savepoint { writes, events, destroys }

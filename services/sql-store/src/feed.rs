@@ -60,18 +60,28 @@ pub async fn trim(db: &Database, before: u64) -> Result<()> {
 pub async fn expire(db: &Database, last: u64, retention: Duration) -> Result<()> {
     let oldest_ms = db.time().await?.saturating_sub(retention).as_millis() as u64;
     let first = start(db).await?;
-    // A binary search for the first entry to keep. It begins with the oldest, which usually stays.
-    let (mut low, mut high, mut probe) = (first, last + 1, first);
+    let kept = search(db, first, last, |chunk| chunk.time_ms >= oldest_ms).await?;
+    let kept = kept.map_or(last + 1, |(sequence, _)| sequence);
+    if kept > first { trim(db, kept).await } else { Ok(()) }
+}
+
+/// The first entry from which on `holds` is true, with its offset. The binary search begins with
+/// the oldest entry, which is often the one.
+pub async fn search(
+    db: &Database,
+    first: u64,
+    last: u64,
+    holds: impl Fn(&FeedChunk) -> bool,
+) -> Result<Option<(u64, u64)>> {
+    let (mut low, mut high, mut probe, mut found) = (first, last + 1, first, None);
     while low < high {
-        let chunk: Option<FeedChunk> =
-            layout::read(db, layout::numbered(FEED, &[probe, 0])).await?;
-        match chunk.is_none_or(|chunk| chunk.time_ms < oldest_ms) {
-            true => low = probe + 1,
-            false => high = probe,
+        match layout::read(db, layout::numbered(FEED, &[probe, 0])).await?.filter(&holds) {
+            Some(chunk) => (high, found) = (probe, Some((probe, chunk.offset))),
+            None => low = probe + 1,
         }
         probe = low.midpoint(high);
     }
-    if low > first { trim(db, low).await } else { Ok(()) }
+    Ok(found)
 }
 
 async fn trimmed(db: &Database) -> Error {

@@ -62,7 +62,7 @@ pub use options::Options;
 pub use scan::Scan;
 pub use session::{NamedLock, Session};
 pub use store::Store;
-pub use transaction::Transaction;
+pub use transaction::{EventEncoder, Transaction};
 pub use types::{
     Committed, Direction, Error, FeedEntry, Isolation, KEY_BYTES_MAX, Locked, Mode, Snapshot,
     TRANSACTION_BYTES_MAX, VALUE_BYTES_MAX, View, Wait,

@@ -123,15 +123,10 @@ impl Scan {
     }
 
     async fn read_stored(&self, range: &KeyRange) -> Result<Vec<KeyWrite>> {
-        let (db, range) = (self.txn.database(), layout::stored_range(range));
-        let page = match self.direction {
-            Direction::Forward => db.range(&BUCKET, &range.limit(self.page_rows)).await?,
-            Direction::Backward => {
-                db.range(&BUCKET, &range).await?.into_iter().rev().take(self.page_rows).collect()
-            }
-        };
+        let (db, range) = (self.txn.database(), layout::stored_range(range).limit(self.page_rows));
+        let range = if self.direction == Direction::Backward { range.reverse() } else { range };
         let (mut keys, mut newest) = (Vec::new(), Vec::new());
-        for (key, stored) in page {
+        for (key, stored) in db.range(&BUCKET, &range).await? {
             keys.push(key.slice(1..));
             newest.push(Some(Version::decode(stored)?));
         }

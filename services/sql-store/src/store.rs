@@ -111,6 +111,15 @@ impl Store {
         feed::start(self.database()).await
     }
 
+    /// The sequence number and the offset of the first entry that begins at or after an offset. If
+    /// there is none, they are those of the next entry to be written.
+    pub async fn seek_feed(&self, offset: u64) -> Result<(u64, u64)> {
+        let (first, newest) = (self.feed_start().await?, self.newest().await?);
+        let found =
+            feed::search(self.database(), first, newest.feed_sequence, |it| it.offset >= offset);
+        Ok(found.await?.unwrap_or((newest.feed_sequence + 1, newest.feed_bytes)))
+    }
+
     /// Deletes the entries of the feed before a sequence number.
     pub async fn trim_feed(&self, before: u64) -> Result<()> {
         feed::trim(self.database(), before.min(self.newest().await?.feed_sequence + 1)).await

@@ -1,6 +1,6 @@
 //! A transaction: its snapshot, its locks and its buffered writes.
 
-use crate::buffer::{Buffer, fits};
+use crate::buffer::{Buffer, fits, size};
 use crate::client::Pin;
 use crate::holder::Holder;
 use crate::message::{Body, Claim, CommitRequest, CounterChange, Target};
@@ -17,6 +17,9 @@ use std::time::Duration;
 
 /// MySQL's default of `innodb_lock_wait_timeout`.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(50);
+
+/// Turns the events of a transaction into those that are stored.
+pub type EventEncoder = fn(&[Bytes]) -> Vec<Bytes>;
 
 /// Clones are the same transaction. Dropping the last one rolls it back.
 #[derive(Clone)]
@@ -39,6 +42,7 @@ struct State {
     held: Held,
     requires: Vec<Claim>,
     buffer: Buffer,
+    encoder: Option<EventEncoder>,
     changes_catalog: bool,
     changes_counter: bool,
 }
@@ -180,6 +184,11 @@ impl Transaction {
         self.open()?.buffer.append_event(event)
     }
 
+    /// Has the commit store what `encode` makes of the events that are left by then.
+    pub fn encode_events_with(&self, encode: EventEncoder) {
+        self.state().encoder = Some(encode);
+    }
+
     /// Makes the commit's timestamp the version of the catalog.
     pub fn change_catalog(&self) {
         self.state().changes_catalog = true;
@@ -292,8 +301,13 @@ impl Transaction {
         if !targets.is_empty() || holder.claim().ticket.is_none() {
             holder.lock(&targets, Mode::Exclusive, wait).await?;
         }
+        if let Some(encode) = state.encoder {
+            state.buffer.events = encode(&state.buffer.events);
+        }
+        let event_bytes: usize = state.buffer.events.iter().map(Bytes::len).sum();
+        let bytes = event_bytes + writes.iter().map(size).sum::<usize>();
         let (db, options, events) = (&client.db, &client.options, &state.buffer.events);
-        let body = match state.buffer.bytes() <= options.step_bytes {
+        let body = match bytes <= options.step_bytes {
             true => Body::Inline { writes, events: events.concat().into() },
             false => Body::Staged(commit::stage(db, options, holder.id, &writes, events).await?),
         };

@@ -99,7 +99,8 @@ impl Test {
         };
         let (db, id) = (self.nodes[node].with_timeout(Duration::from_secs(1)), node as u64 + 1);
         let transport = self.network.join(Node { id, alive: true, ..Node::default() }, &db);
-        let store = Store::new(db, Some(Peers::new(transport, "sql")), options, &Default::default());
+        let store =
+            Store::new(db, Some(Peers::new(transport, "sql")), options, &Default::default());
         if let Some(old) = self.stores.lock().unwrap().insert(node, store) {
             self.counts.lock().unwrap().managers_killed += usize::from(old.is_manager());
             old.stop();
@@ -153,7 +154,8 @@ impl Test {
     /// Some audits last so long that their versions would be collected if nothing kept them.
     async fn audit(&self, txn: &Transaction) -> Result<i64, Error> {
         let direction = [Direction::Forward, Direction::Backward][self.draw(2) as usize];
-        let mut scan = txn.scan(KeyRange::of_prefix(b"account/"), direction, View::Snapshot).expecting(1);
+        let mut scan =
+            txn.scan(KeyRange::of_prefix(b"account/"), direction, View::Snapshot).expecting(1);
         let mut sum = balance(scan.next().await?.map(|(_, value)| value).as_ref());
         let is_long = txn.isolation() != Serializable && self.draw(15) == 0;
         self.nodes[0].sleep(Duration::from_millis(if is_long { 1_500 } else { 20 })).await;
@@ -174,11 +176,7 @@ impl Test {
         result
     }
 
-    async fn run_statements(
-        &self,
-        txn: &Transaction,
-        record: &mut Record,
-    ) -> Result<u64, Error> {
+    async fn run_statements(&self, txn: &Transaction, record: &mut Record) -> Result<u64, Error> {
         for _ in 0..self.draw(3) {
             txn.begin_statement();
             let lists = [self.draw(LISTS), self.draw(LISTS)];
@@ -231,7 +229,8 @@ impl Test {
         let (db, count) = (&self.nodes[0], self.nodes.len());
         (0..count).for_each(|node| self.restart(node));
         self.network.set_faults(Duration::from_millis(3), self.draw(3));
-        let mut tasks = Vec::from_iter((0..6).map(|it| db.spawn(Arc::clone(&self).work(it % count))));
+        let mut tasks =
+            Vec::from_iter((0..6).map(|it| db.spawn(Arc::clone(&self).work(it % count))));
         tasks.push(db.spawn(Arc::clone(&self).kill_stores()));
         for task in tasks {
             task.await?;
@@ -260,7 +259,13 @@ fn check(records: &[Record], feed: &[Bytes], lists: &[Bytes]) -> Result<(), Stri
         states.push(state);
     }
     if states.last().unwrap() != lists {
-        return Err("the lists differ from the feed".into());
+        let differs = |list: &usize| states.last().unwrap()[*list] != lists[*list];
+        let list = (0..lists.len()).find(differs).unwrap();
+        let (expected, found) = (states.last().unwrap()[list].chunks(4), lists[list].chunks(4));
+        let (lengths, same) = ((expected.len(), found.len()), expected.clone().zip(found));
+        let missing = expected.clone().nth(same.take_while(|(a, b)| a == b).count());
+        let record = records.iter().find(|record| Some(&record.number[..]) == missing);
+        return Err(format!("the lists differ from the feed: lengths {lengths:?}, at {record:?}"));
     }
     for record in records {
         let place = feed.iter().position(|event| *event == record.number[..]);
@@ -290,7 +295,9 @@ fn check(records: &[Record], feed: &[Bytes], lists: &[Bytes]) -> Result<(), Stri
 fn violation(seed: u64, bug: Bug, counts: &Arc<Mutex<Counts>>) -> Option<String> {
     let service = |nodes: Vec<Database>| -> Later<Result<(), String>> {
         let (network, stores, records) = Default::default();
-        Box::pin(Arc::new(Test { bug, nodes, network, stores, records, counts: counts.clone() }).run())
+        Box::pin(
+            Arc::new(Test { bug, nodes, network, stores, records, counts: counts.clone() }).run(),
+        )
     };
     run_service(Run { seconds: SECONDS, ..Run::of(seed) }, &service, None).violation
 }

@@ -402,6 +402,8 @@ fn the_feed_has_no_gaps_and_forgets_old_entries() {
         let entries: Vec<_> =
             entries.into_iter().map(|it| (it.sequence, it.offset, it.events)).collect();
         assert_eq!(entries, [(2, 1, b("bb")), (3, 3, b("ccc"))]);
-        assert_eq!(two.newest().await.unwrap().feed_bytes, 6);
+        for (offset, found) in [(0, (2, 1)), (2, (3, 3)), (3, (3, 3)), (4, (4, 6))] {
+            assert_eq!(two.seek_feed(offset).await, Ok(found));
+        }
     });
 }
