@@ -190,7 +190,7 @@ impl Database {
         bucket: &Bucket,
         range: &Range,
     ) -> Result<Vec<(Bytes, Bytes)>, Error> {
-        if range.reverse {
+        if range.reverse && range.limit < usize::MAX {
             return self.range_from_end(bucket, range).await;
         }
         let (mut entries, mut keys) = (Vec::new(), range.keys.clone());
@@ -203,8 +203,7 @@ impl Database {
             let Some(next) = page.next else { break };
             keys.start = next;
         }
-        entries.truncate(range.limit);
-        Ok(entries)
+        Ok(range.select(entries.into_iter()))
     }
 
     /// Sets a key, whatever it holds.
