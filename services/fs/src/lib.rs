@@ -1,6 +1,16 @@
-//! The commands that use files: underpin fs and underpin mount.
+//! The commands that use files, and the client that they share with jobs.
+//!
+//! | module | what it is about |
+//! | --- | --- |
+//! | [`client`] | a blocking S3 client with the command line's login |
+//! | `commands` | `underpin fs` |
+
+pub mod client;
+mod commands;
+
+pub use client::{Client, Object, Reader, Url, Writer};
 
 use kit::Service;
 
-/// What this service adds to the binary.
-pub const SERVICE: Service = Service { name: "fs", ..Service::EMPTY };
+/// What this crate adds to the binary.
+pub const SERVICE: Service = Service { name: "fs", commands: &[commands::FS], ..Service::EMPTY };

@@ -5,9 +5,14 @@
 
 pub mod report;
 pub mod table;
+pub mod units;
 
+use axum::body::Bytes;
+use axum::http;
 use report::{Exit, Failed};
 use serde_json::Value;
+use std::sync::Arc;
+use std::time::Duration;
 
 /// A noun of the command line, such as `underpin schema`.
 #[derive(Clone, Copy, Debug)]
@@ -24,10 +29,49 @@ pub struct Command {
 pub trait Remote {
     /// Sends an HTTP request with the user's login, and a JSON body if one is given. `target` is a
     /// path with its query. A status of 401 or 403 is returned as a failure.
-    fn http(&self, method: &str, target: &str, body: Option<&Value>) -> Result<Response, Failed>;
+    fn http(&self, method: &str, target: &str, body: Option<&Value>) -> Result<Response, Failed> {
+        self.session()?.json(method, target, body, Duration::ZERO)
+    }
+
+    /// HTTP connections for a command that sends many requests, or bodies that are not JSON.
+    fn session(&self) -> Result<Arc<dyn Session>, Failed>;
 
     /// An async Redis client with the user's login. Use it inside a tokio runtime.
     fn redis(&self) -> Result<handle::Cluster, Failed>;
+}
+
+/// Blocking HTTP requests with the user's login, from any number of threads. Connections are kept
+/// open. A request is sent once; after a failure, the next one goes to another endpoint.
+pub trait Session: Send + Sync {
+    /// Sends a request whose URI is a path with its query. It may take `--timeout` and `extra_time`.
+    /// Every status is a success here.
+    fn send(
+        &self,
+        request: http::Request<Bytes>,
+        extra_time: Duration,
+    ) -> Result<http::Response<Bytes>, Failed>;
+
+    /// See [`Remote::http`].
+    fn json(
+        &self,
+        method: &str,
+        target: &str,
+        body: Option<&Value>,
+        extra_time: Duration,
+    ) -> Result<Response, Failed> {
+        let mut request = http::Request::builder().method(method).uri(target);
+        if body.is_some() {
+            request = request.header(http::header::CONTENT_TYPE, "application/json");
+        }
+        let request = request.body(body.map(Value::to_string).unwrap_or_default().into());
+        let invalid = |error| Failed::new(Exit::Usage, format!("cannot make the request: {error}"));
+        let (head, body) = self.send(request.map_err(invalid)?, extra_time)?.into_parts();
+        let response = Response { status: head.status.as_u16(), body: body.into() };
+        match response.status {
+            401 | 403 => Err(response.json().expect_err("the status is a failure")),
+            _ => Ok(response),
+        }
+    }
 }
 
 /// The answer to an HTTP request.

@@ -2,6 +2,7 @@
 
 use super::settings::Kind;
 use crate::traces::Collector;
+pub use kit::cli::units::parse_size as bytes;
 use std::collections::BTreeMap;
 use std::fmt;
 use toml::de::DeValue;
@@ -221,23 +222,6 @@ impl Value {
         }
         Ok(Value::Peers(peers))
     }
-}
-
-/// `4096`, `64 KiB`, `4MiB`; `2 MB` is two million. Letter case says nothing.
-pub fn bytes(text: &str) -> Option<u64> {
-    let digits = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
-    let (number, unit) = text.split_at(digits);
-    let unit: u64 = match unit.trim().to_ascii_lowercase().as_str() {
-        "" | "b" => 1,
-        "kb" => 1_000,
-        "mb" => 1_000_000,
-        "gb" => 1_000_000_000,
-        "kib" => 1 << 10,
-        "mib" => 1 << 20,
-        "gib" => 1 << 30,
-        _ => return None,
-    };
-    number.parse::<u64>().ok()?.checked_mul(unit)
 }
 
 fn mismatch(kind: Kind, found: &DeValue<'_>) -> String {

@@ -174,7 +174,7 @@ impl Ports {
         let mut free = |name: &str, host: &str, usual: u16| {
             let wish = wishes.iter().rev().find(|(wished, _)| *wished == name);
             if let Some((_, Value::Address(address))) = wish {
-                return Ok(address.clone());
+                return Ok::<_, Failed>(address.clone());
             }
             let mut ports = usual..usual + PORTS_TRIED;
             let found = ports

@@ -7,13 +7,14 @@
 //! | `users` | verifiers, access keys and changes of users |
 //! | `running` | their runtime, and the listeners that it serves |
 //! | `commands` | their commands on the command line |
-//! | `remote` | how those commands reach a node's HTTP port |
+//! | `remote`, `session` | how those commands reach a node's HTTP port |
 
 pub mod commands;
 mod host;
 mod nodes;
 mod remote;
 mod running;
+mod session;
 mod users;
 
 pub use host::Access;

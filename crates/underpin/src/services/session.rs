@@ -1,0 +1,196 @@
+//! The HTTP connections of a service's command: kept open, shared by threads, and moved to another
+//! endpoint after a failure.
+
+use crate::connect::listener_port;
+use crate::report::{Exit, Failed};
+use axum::body::{Body, Bytes};
+use axum::http::{self, HeaderValue, header};
+use client::{Client, Options};
+use hyper::client::conn::http1::{self, SendRequest};
+use hyper_util::rt::TokioIo;
+use kit::Stream;
+use std::error::Error;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+use tokio::net::TcpStream;
+use tokio::runtime::{Builder, Runtime};
+
+/// An idle connection is not watched, so one that has been idle for longer is not trusted.
+const IDLE_MAX: Duration = Duration::from_secs(5);
+
+/// The implementation of [`kit::cli::Session`].
+pub struct Session {
+    options: Options,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    target: Option<Arc<Target>>,
+    /// The endpoint that is asked first when there is no target.
+    first: usize,
+    idle: Vec<(Connection, Instant)>,
+}
+
+/// The HTTP port of a node that answered.
+struct Target {
+    endpoint: usize,
+    host: String,
+    port: u16,
+    tls: bool,
+}
+
+struct Connection {
+    sender: SendRequest<Body>,
+    target: Arc<Target>,
+    runtime: Runtime,
+}
+
+impl Session {
+    pub fn new(options: Options) -> Session {
+        Session { options, state: Mutex::default() }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Asks the endpoints in turn for their HTTP port.
+    fn target(&self) -> Result<Arc<Target>, Failed> {
+        let mut state = self.state();
+        if let Some(target) = &state.target {
+            return Ok(Arc::clone(target));
+        }
+        let (count, mut failed) = (self.options.endpoints.len(), None);
+        for step in 0..count {
+            match find((state.first + step) % count, &self.options) {
+                Ok(target) => return Ok(Arc::clone(state.target.insert(Arc::new(target)))),
+                Err(error) if error.exit == Exit::Unavailable => failed = Some(error),
+                Err(error) => return Err(error),
+            }
+        }
+        Err(failed.expect("there is at least one endpoint"))
+    }
+
+    fn leave(&self, failed: &Arc<Target>) {
+        let mut state = self.state();
+        if state.target.as_ref().is_some_and(|target| Arc::ptr_eq(target, failed)) {
+            *state = State { first: failed.endpoint + 1, ..State::default() };
+        }
+    }
+
+    fn connection(&self) -> Result<Connection, Failed> {
+        let target = self.target()?;
+        let mut state = self.state();
+        state.idle.retain(|(it, at)| at.elapsed() < IDLE_MAX && Arc::ptr_eq(&it.target, &target));
+        if let Some((connection, _)) = state.idle.pop() {
+            return Ok(connection);
+        }
+        drop(state);
+        let runtime = Builder::new_current_thread().enable_all().build();
+        let runtime = runtime.map_err(|error| Failed::new(Exit::No, error.to_string()))?;
+        let dialed = runtime.block_on(within(self.options.timeout, dial(&target, &self.options)));
+        let sender = dialed.map_err(|why| {
+            self.leave(&target);
+            Failed::new(Exit::Unavailable, "cannot reach the node's HTTP port")
+                .line("tried", format!("{}   {why}", target.address()))
+                .help("the port must be reachable from here; see `listen.http` and `tls.http`")
+        })?;
+        Ok(Connection { sender, target, runtime })
+    }
+
+    fn address_and_login(&self, request: &mut http::Request<Bytes>, to: &Target) -> Option<()> {
+        let headers = request.headers_mut();
+        headers.insert(header::HOST, HeaderValue::try_from(to.address()).ok()?);
+        if let Some(password) = &self.options.password {
+            let pair = format!("{}:{password}", self.options.user.as_deref().unwrap_or_default());
+            let basic = format!("Basic {}", base::base64::encode(pair.as_bytes()));
+            headers.insert(header::AUTHORIZATION, HeaderValue::try_from(basic).ok()?);
+        }
+        Some(())
+    }
+}
+
+impl kit::cli::Session for Session {
+    fn send(
+        &self,
+        mut request: http::Request<Bytes>,
+        extra_time: Duration,
+    ) -> Result<http::Response<Bytes>, Failed> {
+        let mut connection = self.connection()?;
+        let Connection { sender, target, runtime } = &mut connection;
+        self.address_and_login(&mut request, target).ok_or_else(|| {
+            Failed::new(Exit::Usage, format!("`{}` is not a host name", target.host))
+        })?;
+        let safe = request.method().is_safe();
+        let time = self.options.timeout + extra_time;
+        let response =
+            runtime.block_on(within(time, exchange(sender, request))).map_err(|why| {
+                self.leave(target);
+                let what = format!("no answer from {}: {why}", target.address());
+                match safe {
+                    true => Failed::new(Exit::Unavailable, what)
+                        .help("`underpin status` shows which nodes are up; more time: --timeout"),
+                    false => Failed::new(Exit::Unknown, what)
+                        .help("the request may have been done: check before repeating it"),
+                }
+            })?;
+        if response.status() == http::StatusCode::SERVICE_UNAVAILABLE {
+            self.leave(target);
+        } else if response.status().is_success() {
+            // After an error, the node may close the connection without reading the whole request.
+            self.state().idle.push((connection, Instant::now()));
+        }
+        Ok(response)
+    }
+}
+
+impl Target {
+    fn address(&self) -> String {
+        format!("{}:{}", self.host, self.port)
+    }
+}
+
+fn find(endpoint: usize, options: &Options) -> Result<Target, Failed> {
+    let given = &options.endpoints[endpoint];
+    let mut client = Client::new(Options { endpoints: vec![given.clone()], ..options.clone() });
+    let address = given.strip_prefix("rediss://");
+    let (tls, address) = (address.is_some(), address.unwrap_or(given));
+    let (listener, setting) = if tls { ("tls_http", "tls.http") } else { ("http", "listen.http") };
+    let port = listener_port(&mut client, listener)?.ok_or_else(|| {
+        Failed::new(Exit::Usage, format!("the node at {address} reports no port for `{setting}`"))
+            .help(format!("this command uses HTTP: set `{setting}`, and upgrade an older node"))
+    })?;
+    let host = address.rsplit_once(':').map_or(address, |(host, _)| host).to_owned();
+    Ok(Target { endpoint, host, port, tls })
+}
+
+async fn within<T>(
+    time: Duration,
+    work: impl Future<Output = Result<T, Box<dyn Error>>>,
+) -> Result<T, Box<dyn Error>> {
+    tokio::time::timeout(time, work).await.map_err(|_| "timed out")?
+}
+
+async fn dial(target: &Target, options: &Options) -> Result<SendRequest<Body>, Box<dyn Error>> {
+    let socket = TcpStream::connect(target.address()).await?;
+    socket.set_nodelay(true)?;
+    let stream: Box<dyn Stream> = if target.tls {
+        let (config, name) = options.tls_for(&target.host)?;
+        Box::new(tokio_rustls::TlsConnector::from(config).connect(name, socket).await?)
+    } else {
+        Box::new(socket)
+    };
+    let (sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
+    tokio::spawn(connection);
+    Ok(sender)
+}
+
+async fn exchange(
+    sender: &mut SendRequest<Body>,
+    request: http::Request<Bytes>,
+) -> Result<http::Response<Bytes>, Box<dyn Error>> {
+    sender.ready().await?;
+    let (head, body) = sender.send_request(request.map(Body::from)).await?.into_parts();
+    Ok(http::Response::from_parts(head, axum::body::to_bytes(Body::new(body), usize::MAX).await?))
+}

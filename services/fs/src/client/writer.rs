@@ -1,0 +1,107 @@
+//! Writing an object of unknown size.
+
+use super::{Client, Request, Result, Url, header_text, xml};
+use axum::http::{Method, header};
+use kit::cli::escape;
+use std::io::{self, Write};
+
+/// The size of the first thousand parts. It doubles with each further thousand.
+const PART_BYTES: usize = 8 << 20;
+
+/// An object as a stream. It appears with [`finish`](Writer::finish), and not at all if the writer is
+/// dropped before. A small object is one request, and a large one a multipart upload.
+#[derive(Debug)]
+pub struct Writer {
+    client: Client,
+    url: Url,
+    buffer: Vec<u8>,
+    written: u64,
+    upload: Option<String>,
+    part_etags: Vec<String>,
+}
+
+impl Writer {
+    /// A writer that has sent nothing yet.
+    pub fn new(client: &Client, url: Url) -> Writer {
+        let (client, buffer, part_etags) = (client.clone(), Vec::new(), Vec::new());
+        Writer { client, url, buffer, written: 0, upload: None, part_etags }
+    }
+
+    /// How many bytes it has taken.
+    pub fn written(&self) -> u64 {
+        self.written
+    }
+
+    /// Makes the object appear, and returns its size.
+    pub fn finish(mut self) -> Result<u64> {
+        if self.upload.is_none() {
+            self.client.put(&self.url, std::mem::take(&mut self.buffer))?;
+            return Ok(self.written);
+        }
+        let upload = self.send_part()?;
+        let mut body = String::from("<CompleteMultipartUpload>");
+        for (number, etag) in (1..).zip(&self.part_etags) {
+            body += &format!("<Part><PartNumber>{number}</PartNumber><ETag>{etag}</ETag></Part>");
+        }
+        body += "</CompleteMultipartUpload>";
+        let query = format!("uploadId={}", escape(&upload));
+        match self.client.send(&Request::new(Method::POST, &self.url).query(query).body(body)) {
+            Err(error) if error.repeated && error.is_not_found() && self.is_there()? => {}
+            result => drop(result?),
+        }
+        self.upload = None;
+        Ok(self.written)
+    }
+
+    fn is_there(&self) -> Result<bool> {
+        Ok(self.client.head(&self.url)?.is_some_and(|object| object.size == self.written))
+    }
+
+    fn part_bytes(&self) -> usize {
+        PART_BYTES << (self.part_etags.len() / 1_000)
+    }
+
+    /// Sends the buffer, and returns the upload's ID.
+    fn send_part(&mut self) -> Result<String> {
+        let upload = match self.upload.clone() {
+            Some(upload) => upload,
+            None => {
+                let request = Request::new(Method::POST, &self.url).query("uploads");
+                self.upload.insert(xml::text(&self.client.text(&request)?, "UploadId")).clone()
+            }
+        };
+        let query =
+            format!("partNumber={}&uploadId={}", self.part_etags.len() + 1, escape(&upload));
+        let request = Request::new(Method::PUT, &self.url).query(query);
+        let response = self.client.send(&request.body(std::mem::take(&mut self.buffer)))?;
+        self.part_etags.push(header_text(&response, header::ETAG));
+        Ok(upload)
+    }
+}
+
+impl Write for Writer {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if self.buffer.len() == self.part_bytes() && !bytes.is_empty() {
+            self.send_part()?;
+            self.buffer.reserve_exact(self.part_bytes());
+        }
+        let count = bytes.len().min(self.part_bytes() - self.buffer.len());
+        self.buffer.extend_from_slice(&bytes[..count]);
+        self.written += count as u64;
+        Ok(count)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl Drop for Writer {
+    fn drop(&mut self) {
+        if let Some(upload) = &self.upload {
+            // If this fails too, the upload stays until it is aborted by hand or by a rule.
+            let query = format!("uploadId={}", escape(upload));
+            let _ = self.client.send_once(&Request::new(Method::DELETE, &self.url).query(query));
+        }
+    }
+}

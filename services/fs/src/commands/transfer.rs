@@ -1,0 +1,281 @@
+//! `underpin fs cp` and `mv`.
+
+use super::{Done, cat, existing_object, nothing_at};
+use crate::client::{self, RENAMES_MAX};
+use crate::{Client, Reader, Url, Writer};
+use indicatif::{ProgressBar, ProgressStyle};
+use kit::cli::report::{Exit, Failed, say};
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
+use std::{fmt, io};
+
+/// How many objects are transferred at once.
+const THREADS: usize = 8;
+
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// A local path or s3://BUCKET/KEY
+    #[arg(value_parser = place)]
+    source: Place,
+    /// A local path or s3://BUCKET/KEY. A folder receives the file under its name
+    #[arg(value_parser = place)]
+    target: Place,
+    /// Transfer everything in the source folder into the target folder
+    #[arg(short, long)]
+    recursive: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Mode {
+    Copy,
+    Move,
+}
+
+#[derive(Clone, Debug)]
+enum Place {
+    Standard,
+    Local(PathBuf),
+    Remote(Url),
+}
+
+struct Transfer {
+    source: Place,
+    target: Place,
+    size: u64,
+    etag: Option<String>,
+}
+
+fn place(text: &str) -> Result<Place, String> {
+    match text {
+        "-" => Ok(Place::Standard),
+        _ if text.contains("://") => text.parse().map(Place::Remote),
+        _ => Ok(Place::Local(text.into())),
+    }
+}
+
+pub fn run(client: &Client, args: &Args, mode: Mode) -> Done {
+    let plain_copy = mode == Mode::Copy && !args.recursive;
+    let transfers = match (&args.source, &args.target) {
+        (Place::Remote(url), Place::Standard) if plain_copy => return cat(client, url),
+        (Place::Standard, Place::Remote(url)) if plain_copy && !url.is_folder() => {
+            return upload(client, io::stdin().lock(), url).map_err(|it| failed(url, it));
+        }
+        (Place::Standard, _) | (_, Place::Standard) => {
+            return Err(usage("`-` can be copied only to or from one object"));
+        }
+        (Place::Local(_), Place::Local(_)) => {
+            return Err(usage("one side must be s3://BUCKET/KEY"));
+        }
+        (Place::Local(path), Place::Remote(_)) => local_sources(path, args)?,
+        (Place::Remote(url), _) => remote_sources(client, url, args)?,
+    };
+    if let (Mode::Move, Place::Remote(from), Place::Remote(to)) = (mode, &args.source, &args.target)
+        && from.bucket == to.bucket
+    {
+        let keys = transfers.into_iter().filter_map(|it| match (it.source, it.target) {
+            (Place::Remote(from), Place::Remote(to)) => Some((from.key, to.key)),
+            _ => None,
+        });
+        let keys: Vec<_> = keys.collect();
+        return keys.chunks(RENAMES_MAX).try_for_each(|some| Ok(client.rename(from, some, true)?));
+    }
+    let style =
+        ProgressStyle::with_template("{wide_bar} {bytes}/{total_bytes} {bytes_per_sec} {eta}");
+    let bar = ProgressBar::new(transfers.iter().map(|transfer| transfer.size).sum());
+    let bar = bar.with_style(style.expect("the template is valid"));
+    let done = in_parallel(transfers.into_iter().map(Ok), |transfer| {
+        let what = format!("{} to {}", transfer.source, transfer.target);
+        transfer.run(client, mode, &bar).map_err(|error| failed(what, error))
+    });
+    bar.finish_and_clear();
+    done.map(drop)
+}
+
+fn usage(what: impl Into<String>) -> Failed {
+    Failed::new(Exit::Usage, what)
+}
+
+fn remote_sources(client: &Client, url: &Url, args: &Args) -> Result<Vec<Transfer>, Failed> {
+    let transfer = |object: crate::Object, target: Place| {
+        let source = Place::Remote(url.with_key(object.key));
+        Transfer { source, target, size: object.size, etag: Some(object.etag) }
+    };
+    if !args.recursive {
+        let target = args.target.for_file(url.name())?;
+        if matches!(&target, Place::Remote(target) if target == url) {
+            return Err(usage(format!("{url} is both the source and the target")));
+        }
+        return Ok(vec![transfer(existing_object(client, url)?, target)]);
+    }
+    let (folder, mut transfers) = (url.join(""), Vec::new());
+    if let Place::Remote(target) = &args.target
+        && target.join("").to_string().starts_with(&folder.to_string())
+    {
+        return Err(usage(format!("{target} lies inside {folder}")));
+    }
+    for object in client.objects(&folder) {
+        let object = object?;
+        let is_folder_marker = object.key.ends_with('/') && object.size == 0;
+        if !(is_folder_marker && matches!(args.target, Place::Local(_))) {
+            let target = args.target.join(&object.key[folder.key.len()..])?;
+            transfers.push(transfer(object, target));
+        }
+    }
+    if transfers.is_empty() { Err(nothing_at(&folder)) } else { Ok(transfers) }
+}
+
+fn local_sources(root: &Path, args: &Args) -> Result<Vec<Transfer>, Failed> {
+    let unreadable = |path: &Path, error| Failed::file("read", path, &error);
+    let name = |path: &Path| {
+        let wrong =
+            || usage(format!("the name `{}` is not UTF-8, as a key must be", path.display()));
+        path.to_str().map(str::to_owned).ok_or_else(wrong)
+    };
+    let transfer = |path: PathBuf, size, target| Transfer {
+        source: Place::Local(path),
+        target,
+        size,
+        etag: None,
+    };
+    let metadata = fs::metadata(root).map_err(|error| unreadable(root, error))?;
+    if !metadata.is_dir() {
+        let target = args.target.for_file(&name(root.file_name().unwrap_or_default().as_ref())?)?;
+        return Ok(vec![transfer(root.to_owned(), metadata.len(), target)]);
+    }
+    if !args.recursive {
+        return Err(usage(format!("`{}` is a folder", root.display())).help("use --recursive"));
+    }
+    let (mut folders, mut transfers) = (vec![root.to_owned()], Vec::new());
+    while let Some(folder) = folders.pop() {
+        for entry in fs::read_dir(&folder).map_err(|error| unreadable(&folder, error))? {
+            let path = entry.map_err(|error| unreadable(&folder, error))?.path();
+            match fs::metadata(&path) {
+                Ok(metadata) if metadata.is_file() => {
+                    let inside = path.strip_prefix(root).expect("it was found below the root");
+                    let target = args.target.join(&name(inside)?)?;
+                    transfers.push(transfer(path, metadata.len(), target));
+                }
+                Ok(metadata) if metadata.is_dir() && !path.is_symlink() => folders.push(path),
+                Err(error) if !path.is_symlink() => return Err(unreadable(&path, error)),
+                _ => say(&format!("warning: `{}` is not a file, and is left out", path.display())),
+            }
+        }
+    }
+    Ok(transfers)
+}
+
+impl Place {
+    /// Where a single file goes: into this folder, or to this very name.
+    fn for_file(&self, name: &str) -> Result<Place, Failed> {
+        let is_folder = match self {
+            Place::Remote(url) => url.is_folder(),
+            Place::Local(path) => path.is_dir() || path.to_string_lossy().ends_with('/'),
+            Place::Standard => false,
+        };
+        if is_folder { self.join(name) } else { Ok(self.clone()) }
+    }
+
+    fn join(&self, relative: &str) -> Result<Place, Failed> {
+        match self {
+            Place::Remote(url) => Ok(Place::Remote(url.join(relative))),
+            // Whoever wrote the key must not choose a path outside of the target.
+            Place::Local(_) if relative.split('/').any(|it| matches!(it, "" | "." | "..")) => {
+                Err(usage(format!("the key {relative:?} cannot be a path below `{self}`"))
+                    .help("copy that object by itself, to a name of your choice"))
+            }
+            Place::Local(path) => Ok(Place::Local(path.join(relative))),
+            Place::Standard => Ok(Place::Standard),
+        }
+    }
+}
+
+impl Transfer {
+    fn run(self, client: &Client, mode: Mode, bar: &ProgressBar) -> io::Result<()> {
+        match (&self.source, &self.target) {
+            (Place::Local(path), Place::Remote(url)) => {
+                upload(client, bar.wrap_read(File::open(path)?), url)?;
+            }
+            (Place::Remote(url), Place::Local(path)) => {
+                let reader = Reader::new(client, url.clone(), 0..self.size, self.etag);
+                download(bar.wrap_read(reader), path)?;
+            }
+            (Place::Remote(from), Place::Remote(to)) => {
+                client.copy(from, to)?;
+                bar.inc(self.size);
+            }
+            _ => unreachable!("other transfers were refused"),
+        }
+        match (mode, &self.source) {
+            (Mode::Move, Place::Local(path)) => fs::remove_file(path),
+            (Mode::Move, Place::Remote(url)) => {
+                if let Place::Local(path) = &self.target {
+                    File::open(path)?.sync_all()?;
+                }
+                Ok(client.delete(url)?)
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+fn upload(client: &Client, mut source: impl io::Read, url: &Url) -> io::Result<()> {
+    let mut writer = Writer::new(client, url.clone());
+    io::copy(&mut source, &mut writer)?;
+    writer.finish()?;
+    Ok(())
+}
+
+/// A failed download leaves an existing file as it was.
+fn download(source: impl io::Read, path: &Path) -> io::Result<()> {
+    let mut source = io::BufReader::with_capacity(1 << 20, source);
+    if fs::metadata(path).is_ok_and(|existing| !existing.is_file()) {
+        // A device or a pipe is written to, not replaced.
+        return io::copy(&mut source, &mut File::create(path)?).map(drop);
+    }
+    let folder = path.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    fs::create_dir_all(folder)?;
+    let mut builder = tempfile::Builder::new();
+    let usual = std::os::unix::fs::PermissionsExt::from_mode(0o666);
+    let permissions = fs::metadata(path).map_or(usual, |existing| existing.permissions());
+    let mut partial = builder.prefix(".underpin-").permissions(permissions).tempfile_in(folder)?;
+    io::copy(&mut source, &mut partial)?;
+    partial.persist(path)?;
+    Ok(())
+}
+
+/// Runs `work` on each item until one fails, and returns how many there were.
+pub fn in_parallel<T>(
+    items: impl Iterator<Item = Result<T, Failed>> + Send,
+    work: impl Fn(T) -> Done + Sync,
+) -> Result<usize, Failed> {
+    let items = Mutex::new(Some(items));
+    let items = || items.lock().unwrap_or_else(PoisonError::into_inner);
+    let next = || items().as_mut()?.next();
+    let thread = || {
+        let count = std::iter::from_fn(next).try_fold(0, |done, it| work(it?).map(|()| done + 1));
+        count.inspect_err(|_| *items() = None)
+    };
+    std::thread::scope(|scope| {
+        let threads: Vec<_> = (0..THREADS).map(|_| scope.spawn(thread)).collect();
+        threads.into_iter().map(|thread| thread.join().expect("no transfer panics")).sum()
+    })
+}
+
+/// The failure of a stream, which may be one of the cluster.
+pub fn failed(what: impl fmt::Display, error: io::Error) -> Failed {
+    match error.downcast::<client::Error>() {
+        Ok(error) => error.into(),
+        Err(error) => Failed::new(Exit::No, format!("cannot copy {what}: {error}")),
+    }
+}
+
+impl fmt::Display for Place {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Place::Standard => f.write_str("-"),
+            Place::Local(path) => path.display().fmt(f),
+            Place::Remote(url) => url.fmt(f),
+        }
+    }
+}
