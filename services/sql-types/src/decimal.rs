@@ -22,7 +22,7 @@ pub(crate) const DIGITS_MAX: u32 = 81;
 pub struct Decimal {
     mantissa: Mantissa,
     /// The digits after the point that `mantissa` has.
-    scale: u8,
+    places: u8,
     /// The digits after the point of the text form.
     shown: u8,
 }
@@ -41,7 +41,7 @@ impl Decimal {
             Ok(small) => Mantissa::Small(small),
             Err(_) => Mantissa::Big(Arc::new(mantissa.into())),
         };
-        Decimal { mantissa, scale, shown: scale }
+        Decimal { mantissa, places: scale, shown: scale }
     }
 
     /// The number of digits shown after the point.
@@ -64,7 +64,7 @@ impl Decimal {
 
     /// The sum.
     pub fn plus(&self, other: &Decimal) -> Decimal {
-        let scale = self.scale.max(other.scale);
+        let scale = self.places.max(other.places);
         let sum = match (self.small_at(scale), other.small_at(scale)) {
             (Some(a), Some(b)) => Decimal::new(a + b, scale),
             _ => Decimal::from_big(self.big_at(scale) + other.big_at(scale), scale),
@@ -75,8 +75,8 @@ impl Decimal {
     /// The number with the opposite sign.
     pub fn negated(&self) -> Decimal {
         let negated = match &self.mantissa {
-            Mantissa::Small(small) => Decimal::new(-i128::from(*small), self.scale),
-            Mantissa::Big(big) => Decimal::from_big(-&**big, self.scale),
+            Mantissa::Small(small) => Decimal::new(-i128::from(*small), self.places),
+            Mantissa::Big(big) => Decimal::from_big(-&**big, self.places),
         };
         negated.showing(self.shown)
     }
@@ -93,7 +93,7 @@ impl Decimal {
 
     /// The nearest double.
     pub fn to_f64(&self) -> f64 {
-        format!("{}e-{}", self.big_at(self.scale), self.scale).parse().unwrap_or_default()
+        format!("{}e-{}", self.big_at(self.places), self.places).parse().unwrap_or_default()
     }
 
     /// The nearest integer, limited to the range of the result.
@@ -118,7 +118,9 @@ impl Decimal {
     pub(crate) fn from_big(big: BigInt, scale: u8) -> Decimal {
         match i64::try_from(&big) {
             Ok(small) => Decimal::new(small.into(), scale),
-            Err(_) => Decimal { mantissa: Mantissa::Big(Arc::new(big)), scale, shown: scale },
+            Err(_) => {
+                Decimal { mantissa: Mantissa::Big(Arc::new(big)), places: scale, shown: scale }
+            }
         }
     }
 
@@ -136,12 +138,12 @@ impl Decimal {
     }
 
     pub(crate) fn times(&self, other: &Decimal) -> Decimal {
-        let scale = self.scale + other.scale;
+        let scale = self.places + other.places;
         let product = match (&self.mantissa, &other.mantissa) {
             (Mantissa::Small(a), Mantissa::Small(b)) => {
                 Decimal::new(i128::from(*a) * i128::from(*b), scale)
             }
-            _ => Decimal::from_big(self.big_at(self.scale) * other.big_at(other.scale), scale),
+            _ => Decimal::from_big(self.big_at(self.places) * other.big_at(other.places), scale),
         };
         product.limited().showing((self.shown + other.shown).min(SCALE_MAX))
     }
@@ -151,18 +153,18 @@ impl Decimal {
         if other.is_zero() {
             return None;
         }
-        let (a, b) = (u32::from(self.scale), u32::from(other.scale));
+        let (a, b) = (u32::from(self.places), u32::from(other.places));
         let groups =
             (a.div_ceil(9) + b.div_ceil(9)).max((a + b + u32::from(increment)).div_ceil(9));
         let scale = (groups * 9).min(DIGITS_MAX);
-        let dividend = self.big_at(self.scale) * power(scale + b - a);
-        let quotient = Decimal::from_big(dividend / other.big_at(other.scale), scale as u8);
+        let dividend = self.big_at(self.places) * power(scale + b - a);
+        let quotient = Decimal::from_big(dividend / other.big_at(other.places), scale as u8);
         Some(quotient.limited().showing(self.shown.saturating_add(increment).min(SCALE_MAX)))
     }
 
     /// The remainder, with the sign of `self`, or `None` for a divisor of zero.
     pub(crate) fn remainder(&self, other: &Decimal) -> Option<Decimal> {
-        let scale = self.scale.max(other.scale);
+        let scale = self.places.max(other.places);
         let remainder = || Decimal::from_big(self.big_at(scale) % other.big_at(scale), scale);
         (!other.is_zero()).then(|| remainder().showing(self.shown.max(other.shown)))
     }
@@ -175,41 +177,41 @@ impl Decimal {
             }
             Mantissa::Big(big) => big.magnitude().to_string().len() as u32,
         };
-        digits.saturating_sub(self.scale.into())
+        digits.saturating_sub(self.places.into())
     }
 
     /// The digits of the mantissa, and how many of them come after the point.
     pub(crate) fn digits(&self) -> (String, u8) {
         match &self.mantissa {
-            Mantissa::Small(small) => (small.unsigned_abs().to_string(), self.scale),
-            Mantissa::Big(big) => (big.magnitude().to_string(), self.scale),
+            Mantissa::Small(small) => (small.unsigned_abs().to_string(), self.places),
+            Mantissa::Big(big) => (big.magnitude().to_string(), self.places),
         }
     }
 
     /// The mantissa if it fits 64 bits, and its scale.
     pub(crate) fn parts(&self) -> (Result<i64, &BigInt>, u8) {
         match &self.mantissa {
-            Mantissa::Small(small) => (Ok(*small), self.scale),
-            Mantissa::Big(big) => (Err(big), self.scale),
+            Mantissa::Small(small) => (Ok(*small), self.places),
+            Mantissa::Big(big) => (Err(big), self.places),
         }
     }
 
     /// Drops the digits after the point that an intermediate result has no room for.
     fn limited(self) -> Decimal {
         let room = DIGITS_MAX.saturating_sub(self.integer_digits().next_multiple_of(9));
-        if u32::from(self.scale) > room { self.truncate(room as i32) } else { self }
+        if u32::from(self.places) > room { self.truncate(room as i32) } else { self }
     }
 
     fn rescale(&self, scale: i32, round: bool) -> Decimal {
         let scale = scale.clamp(-2 * DIGITS_MAX as i32, DIGITS_MAX as i32);
         let kept = scale.max(0) as u8;
-        if scale >= self.scale.into() {
+        if scale >= self.places.into() {
             return match self.small_at(kept) {
                 Some(small) => Decimal::new(small, kept),
                 None => Decimal::from_big(self.big_at(kept), kept),
             };
         }
-        let dropped = (i32::from(self.scale) - scale) as u32;
+        let dropped = (i32::from(self.places) - scale) as u32;
         let zeros = (i32::from(kept) - scale) as u32;
         let away = if !round {
             0
@@ -224,12 +226,12 @@ impl Decimal {
             return Decimal::new(rounded * 10_i128.pow(zeros), kept);
         }
         let unit = power(dropped);
-        Decimal::from_big((self.big_at(self.scale) + &unit / 2 * away) / unit * power(zeros), kept)
+        Decimal::from_big((self.big_at(self.places) + &unit / 2 * away) / unit * power(zeros), kept)
     }
 
     /// The mantissa at a scale that is not smaller, if two of them can be added without overflow.
     fn small_at(&self, scale: u8) -> Option<i128> {
-        match (&self.mantissa, scale - self.scale) {
+        match (&self.mantissa, scale - self.places) {
             (Mantissa::Small(small), shift @ ..=18) => {
                 Some(i128::from(*small) * 10_i128.pow(shift.into()))
             }
@@ -238,7 +240,7 @@ impl Decimal {
     }
 
     fn big_at(&self, scale: u8) -> BigInt {
-        let factor = power((scale - self.scale).into());
+        let factor = power((scale - self.places).into());
         match &self.mantissa {
             Mantissa::Small(small) => factor * small,
             Mantissa::Big(big) => factor * &**big,
@@ -252,7 +254,7 @@ fn power(exponent: u32) -> BigInt {
 
 impl Ord for Decimal {
     fn cmp(&self, other: &Decimal) -> Ordering {
-        let scale = self.scale.max(other.scale);
+        let scale = self.places.max(other.places);
         match (self.small_at(scale), other.small_at(scale)) {
             (Some(a), Some(b)) => a.cmp(&b),
             _ => self.big_at(scale).cmp(&other.big_at(scale)),

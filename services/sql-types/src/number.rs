@@ -117,3 +117,13 @@ pub(crate) fn double_text(double: f64) -> String {
 pub(crate) fn float_text(float: f32) -> String {
     double_text(format!("{float:.5e}").parse().unwrap_or_default())
 }
+
+/// A double with `scale` digits after the point. Digits beyond its precision are zeros.
+pub(crate) fn fixed_text(double: f64, scale: usize) -> String {
+    let shortest = double.to_string();
+    match shortest.split_once('.').unwrap_or((&shortest, "")) {
+        (whole, fraction) if fraction.len() < scale => format!("{whole}.{fraction:0<scale$}"),
+        (_, fraction) if fraction.len() == scale => shortest,
+        _ => format!("{double:.scale$}"),
+    }
+}

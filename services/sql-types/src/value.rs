@@ -142,8 +142,8 @@ impl Value {
         let fixed = matches!(ty.kind, Kind::Float | Kind::Double) && ty.scale < FLOATING;
         let text = match self {
             Value::Null => return None,
-            Value::Float(float) if fixed => format!("{:.scale$}", f64::from(*float)),
-            Value::Double(double) if fixed => format!("{double:.scale$}"),
+            Value::Float(float) if fixed => number::fixed_text((*float).into(), scale),
+            Value::Double(double) if fixed => number::fixed_text(*double, scale),
             _ if ty.zerofill => self.to_text(cx),
             _ => return Some(self.to_bytes(cx)),
         };

@@ -7,15 +7,15 @@ mod arithmetic;
 mod call;
 mod cast;
 mod comparison;
-//LATER mod date_arithmetic;
-//LATER mod dates;
-//LATER mod encoding;
-//LATER mod json;
-//LATER mod json_edit;
-//LATER mod math;
-//LATER mod network;
-//LATER mod regexp;
-//LATER mod strings;
+mod date_arithmetic;
+mod dates;
+mod encoding;
+mod json;
+mod json_edit;
+mod math;
+mod network;
+mod regexp;
+mod strings;
 
 pub(crate) use arithmetic::bit_pattern;
 pub(crate) use call::{json_name, json_value};
@@ -126,8 +126,8 @@ enum Memory {
     Empty,
     /// The last pattern, with its flags, and its compiled form.
     Pattern(String, Arc<regex::Regex>),
-    /// The statement's time, the seed of `RAND(seed)`, and the state of its generator.
-    Sequence((i64, i64), [u64; 2]),
+    /// When the statement began, and the state of the generator of `RAND(seed)`.
+    Sequence(Option<(i64, [u64; 2])>),
 }
 
 type Body = fn(&Call) -> Result<Value>;
@@ -172,15 +172,15 @@ static DEFINITIONS: LazyLock<BTreeMap<&str, &Definition>> = LazyLock::new(|| {
     let tables = [
         arithmetic::FUNCTIONS,
         comparison::FUNCTIONS,
-        //LATER date_arithmetic::FUNCTIONS,
-        //LATER dates::FUNCTIONS,
-        //LATER encoding::FUNCTIONS,
-        //LATER json::FUNCTIONS,
-        //LATER json_edit::FUNCTIONS,
-        //LATER math::FUNCTIONS,
-        //LATER network::FUNCTIONS,
-        //LATER regexp::FUNCTIONS,
-        //LATER strings::FUNCTIONS,
+        date_arithmetic::FUNCTIONS,
+        dates::FUNCTIONS,
+        encoding::FUNCTIONS,
+        json::FUNCTIONS,
+        json_edit::FUNCTIONS,
+        math::FUNCTIONS,
+        network::FUNCTIONS,
+        regexp::FUNCTIONS,
+        strings::FUNCTIONS,
     ];
     let all = tables.into_iter().flatten();
     all.flat_map(|function| function.names.split(',').map(move |name| (name, function))).collect()

@@ -5,7 +5,7 @@ mod path;
 mod text;
 
 pub use path::JsonPath;
-pub(crate) use path::{Leg, Step};
+pub(crate) use path::Leg;
 pub(crate) use text::quote;
 
 use crate::{Collation, Context, DateTime, Decimal, Error, Result, Time, Value, key};
@@ -122,7 +122,11 @@ impl Json {
 
     /// A computed document as a value, unless it is nested too deeply.
     pub(crate) fn checked(self) -> Result<Value> {
-        if self.depth() > DEPTH_MAX { Err(too_deep()) } else { Ok(self.into()) }
+        self.check_depth().map(|()| self.into())
+    }
+
+    pub(crate) fn check_depth(&self) -> Result<()> {
+        if self.depth() > DEPTH_MAX { Err(too_deep()) } else { Ok(()) }
     }
 
     pub(crate) fn binary_error() -> Error {

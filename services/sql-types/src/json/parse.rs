@@ -1,10 +1,9 @@
-//! Reading JSON text.
+//! Reading JSON text. Strings are left to `serde_json`. Numbers are not, because by default it does
+//! not find the nearest double.
 
 use super::{DEPTH_MAX, Json, too_deep};
+use crate::number::digits;
 use crate::{Error, Result};
-use serde::de::{DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
-use std::cell::Cell;
-use std::fmt;
 
 impl Json {
     /// Parses a document.
@@ -15,86 +14,132 @@ impl Json {
     /// Parses a document. An error has the number `code`, and names its place `before` or `after`
     /// the reason.
     pub(crate) fn parse_in(text: &[u8], code: u16, before: &str, after: &str) -> Result<Json> {
-        let exceeded = Cell::new(false);
-        let mut reader = serde_json::Deserializer::from_slice(text);
-        let parsed = Level { depth: 1, exceeded: &exceeded }.deserialize(&mut reader);
-        parsed.and_then(|json| reader.end().map(|()| json)).map_err(|error| {
-            if exceeded.get() {
-                return too_deep();
+        let mut parser = Parser { rest: text };
+        parser.document().map_err(|failure| match failure {
+            Failure::TooDeep => too_deep(),
+            Failure::Invalid(reason) => {
+                let at = text.len() - parser.rest.len();
+                let place = format!("at position {at}{after}");
+                Error::new(code, format!("Invalid JSON text{before}: \"{reason}\" {place}."))
             }
-            let lines = text.split_inclusive(|&byte| byte == b'\n');
-            let start: usize = lines.take(error.line().saturating_sub(1)).map(<[u8]>::len).sum();
-            let at = start + error.column().saturating_sub(1);
-            let reason = if text.is_empty() { "The document is empty." } else { "Invalid value." };
-            let message =
-                format!("Invalid JSON text{before}: \"{reason}\" at position {at}{after}.");
-            Error::new(code, message)
         })
     }
 }
 
-#[derive(Clone, Copy)]
-struct Level<'a> {
-    depth: usize,
-    exceeded: &'a Cell<bool>,
+enum Failure {
+    TooDeep,
+    Invalid(&'static str),
 }
 
-impl<'de> DeserializeSeed<'de> for Level<'_> {
-    type Value = Json;
+const INVALID: Failure = Failure::Invalid("Invalid value.");
 
-    fn deserialize<D: Deserializer<'de>>(self, reader: D) -> Result<Json, D::Error> {
-        if self.depth > DEPTH_MAX {
-            self.exceeded.set(true);
-            return Err(serde::de::Error::custom("too deep"));
+struct Parser<'a> {
+    rest: &'a [u8],
+}
+
+impl Parser<'_> {
+    fn document(&mut self) -> Result<Json, Failure> {
+        if self.peek().is_none() {
+            return Err(Failure::Invalid("The document is empty."));
         }
-        reader.deserialize_any(Level { depth: self.depth + 1, ..self })
-    }
-}
-
-impl<'de> Visitor<'de> for Level<'_> {
-    type Value = Json;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a JSON value")
+        let json = self.value(1)?;
+        match self.peek() {
+            None => Ok(json),
+            _ => Err(Failure::Invalid("The document root must not be followed by other values.")),
+        }
     }
 
-    fn visit_unit<E>(self) -> Result<Json, E> {
-        Ok(Json::Null)
+    fn value(&mut self, depth: usize) -> Result<Json, Failure> {
+        match self.peek() {
+            _ if depth > DEPTH_MAX => Err(Failure::TooDeep),
+            Some(b'"') => self.string().map(Json::String),
+            Some(b'-' | b'0'..=b'9') => self.number(),
+            _ if self.eat("[") => self.array(depth),
+            _ if self.eat("{") => self.object(depth),
+            _ if self.eat("null") => Ok(Json::Null),
+            _ if self.eat("true") => Ok(Json::Bool(true)),
+            _ if self.eat("false") => Ok(Json::Bool(false)),
+            _ => Err(INVALID),
+        }
     }
 
-    fn visit_bool<E>(self, truth: bool) -> Result<Json, E> {
-        Ok(Json::Bool(truth))
-    }
-
-    fn visit_i64<E>(self, integer: i64) -> Result<Json, E> {
-        Ok(Json::Int(integer))
-    }
-
-    fn visit_u64<E>(self, integer: u64) -> Result<Json, E> {
-        Ok(i64::try_from(integer).map_or(Json::UInt(integer), Json::Int))
-    }
-
-    fn visit_f64<E>(self, double: f64) -> Result<Json, E> {
-        Ok(Json::Double(double))
-    }
-
-    fn visit_str<E>(self, text: &str) -> Result<Json, E> {
-        Ok(Json::String(text.to_owned()))
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, mut access: A) -> Result<Json, A::Error> {
+    fn array(&mut self, depth: usize) -> Result<Json, Failure> {
         let mut items = Vec::new();
-        while let Some(item) = access.next_element_seed(self)? {
-            items.push(item);
+        while !self.eat("]") {
+            if !items.is_empty() {
+                self.expect(",", "Missing a comma or ']' after an array element.")?;
+            }
+            items.push(self.value(depth + 1)?);
         }
         Ok(Json::Array(items))
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, mut access: A) -> Result<Json, A::Error> {
+    fn object(&mut self, depth: usize) -> Result<Json, Failure> {
         let mut members = Vec::new();
-        while let Some(name) = access.next_key()? {
-            members.push((name, access.next_value_seed(self)?));
+        while !self.eat("}") {
+            if !members.is_empty() {
+                self.expect(",", "Missing a comma or '}' after an object member.")?;
+            }
+            if self.peek() != Some(b'"') {
+                return Err(Failure::Invalid("Missing a name for object member."));
+            }
+            let name = self.string()?;
+            self.expect(":", "Missing a colon after a name of object member.")?;
+            members.push((name, self.value(depth + 1)?));
         }
         Ok(Json::object(members))
+    }
+
+    fn string(&mut self) -> Result<String, Failure> {
+        let mut strings = serde_json::Deserializer::from_slice(self.rest).into_iter();
+        let text = strings.next().and_then(Result::ok);
+        self.rest = &self.rest[strings.byte_offset()..];
+        text.ok_or(Failure::Invalid("Invalid encoding in string."))
+    }
+
+    fn number(&mut self) -> Result<Json, Failure> {
+        let start = self.rest;
+        self.skip(b"-");
+        if !self.skip(b"0") {
+            self.digits()?;
+        }
+        if self.skip(b".") {
+            self.digits()?;
+        }
+        if self.skip(b"eE") {
+            self.skip(b"+-");
+            self.digits()?;
+        }
+        let text = String::from_utf8_lossy(&start[..start.len() - self.rest.len()]);
+        let double = || text.parse().ok().filter(|double: &f64| double.is_finite());
+        let integer = text.parse().map(Json::Int).or_else(|_| text.parse().map(Json::UInt));
+        let number = integer.ok().or_else(|| double().map(Json::Double));
+        number.ok_or(Failure::Invalid("Number too big to be stored in double."))
+    }
+
+    fn digits(&mut self) -> Result<(), Failure> {
+        let (found, rest) = digits(self.rest);
+        self.rest = rest;
+        if found.is_empty() { Err(INVALID) } else { Ok(()) }
+    }
+
+    /// Takes the next byte if it is one of `bytes`.
+    fn skip(&mut self, bytes: &[u8]) -> bool {
+        self.rest.first().is_some_and(|byte| bytes.contains(byte))
+            && self.rest.split_off_first().is_some()
+    }
+
+    fn peek(&mut self) -> Option<u8> {
+        while self.skip(b" \t\r\n") {}
+        self.rest.first().copied()
+    }
+
+    fn eat(&mut self, token: &str) -> bool {
+        self.peek();
+        self.rest.strip_prefix(token.as_bytes()).map(|rest| self.rest = rest).is_some()
+    }
+
+    fn expect(&mut self, token: &str, reason: &'static str) -> Result<(), Failure> {
+        if self.eat(token) { Ok(()) } else { Err(Failure::Invalid(reason)) }
     }
 }

@@ -1,0 +1,134 @@
+//! Hexadecimal and Base64, checksums and hashes, and UUIDs.
+
+use super::call::{Binding, Call, boolean, unsigned};
+use super::{Definition, bit_pattern, define};
+use crate::value::{from_digits, hex};
+use crate::{Coercibility, Collation, Error, Result, Type, Value};
+use sha2::Digest;
+
+pub(super) const FUNCTIONS: &[Definition] = &[
+    define("hex", (1, 1), hex_type, |c| {
+        if c.site.types[0].is_numeric() || c.site.types[0].kind == crate::Kind::Bit {
+            return Ok(format!("{:X}", bit_pattern(&c[0], c.cx)?).into());
+        }
+        let bytes = c.encoded(0);
+        c.bounded(bytes.len() * 2, || hex(&bytes).to_uppercase().into_bytes())
+    }),
+    define(
+        "unhex",
+        (1, 1),
+        |b| b.binary(b.characters(0).div_ceil(2)),
+        |c| {
+            from_digits(&c.bytes(0), 4)
+                .map_or_else(|| c.invalid("string", 0), |bytes| c.string(bytes))
+        },
+    ),
+    define(
+        "to_base64",
+        (1, 1),
+        |b| b.text(b.characters(0) * 6),
+        |c| {
+            let text = base::base64::encode(&c.encoded(0));
+            c.bounded(text.len(), || text.as_bytes().chunks(76).collect::<Vec<_>>().join(&b'\n'))
+        },
+    ),
+    define(
+        "from_base64",
+        (1, 1),
+        |b| b.binary(b.characters(0)),
+        |c| {
+            let text: String = c.text(0).split_ascii_whitespace().collect();
+            base::base64::decode(&text).map_or(Ok(Value::Null), |bytes| c.string(bytes))
+        },
+    ),
+    define("crc32", (1, 1), unsigned, |c| Ok(Value::UInt(crc32fast::hash(&c.encoded(0)).into()))),
+    define("md5", (1, 1), |b| b.text(32), |c| Ok(hex(&md5::Md5::digest(c.encoded(0))).into())),
+    define(
+        "sha,sha1",
+        (1, 1),
+        |b| b.text(40),
+        |c| Ok(hex(&sha1::Sha1::digest(c.encoded(0))).into()),
+    ),
+    define("sha2", (2, 2), |b| b.text(128), sha2),
+    define("uuid", (0, 0), uuid_type, uuid).volatile(),
+    define("uuid_short", (0, 0), unsigned, |c| Ok(Value::UInt(c.cx.random() >> 1))).volatile(),
+    define("is_uuid", (1, 1), boolean, |c| Ok(parse_uuid(&c.bytes(0)).is_some().into())),
+    define(
+        "uuid_to_bin",
+        (1, 2),
+        |b| b.binary(16),
+        |c| {
+            let bytes = parse_uuid(&c.bytes(0)).ok_or_else(|| not_a_uuid(c))?;
+            match c.integer_or(1, 0)? {
+                0 => c.string(bytes),
+                _ => c.string([&bytes[6..8], &bytes[4..6], &bytes[..4], &bytes[8..]].concat()),
+            }
+        },
+    ),
+    define(
+        "bin_to_uuid",
+        (1, 2),
+        |b| b.text(36),
+        |c| {
+            let bytes =
+                Some(c.encoded(0)).filter(|b| b.len() == 16).ok_or_else(|| not_a_uuid(c))?;
+            Ok(match c.integer_or(1, 0)? {
+                0 => uuid_text(&bytes),
+                _ => uuid_text(&[&bytes[4..8], &bytes[2..4], &bytes[..2], &bytes[8..]].concat()),
+            })
+        },
+    ),
+];
+
+fn hex_type(b: &mut Binding) -> Result<Type> {
+    b.text((b.characters(0) * 2 * u64::from(b.ty(0).charset().max_bytes())).max(16))
+}
+
+fn sha2(c: &Call) -> Result<Value> {
+    let bytes = c.encoded(0);
+    Ok(Value::from(match c.integer(1)? {
+        224 => hex(&sha2::Sha224::digest(bytes)),
+        0 | 256 => hex(&sha2::Sha256::digest(bytes)),
+        384 => hex(&sha2::Sha384::digest(bytes)),
+        512 => hex(&sha2::Sha512::digest(bytes)),
+        _ => {
+            let message = "Incorrect parameters in the call to native function 'sha2'";
+            return c.null_with(Error::new(1583, message));
+        }
+    }))
+}
+
+fn uuid_type(_: &mut Binding) -> Result<Type> {
+    Ok(Type {
+        coercibility: Coercibility::Literal,
+        ..Type::varchar(36, Collation::Utf8mb3GeneralCi)
+    })
+}
+
+/// Version 1 of RFC 9562, with a random clock sequence and node for each value.
+fn uuid(c: &Call) -> Result<Value> {
+    const TICKS_BEFORE_1970: u64 = 0x01B2_1DD2_1381_4000;
+    let ticks = (c.cx.now_micros as u64).wrapping_mul(10).wrapping_add(TICKS_BEFORE_1970);
+    let time = ticks << 32 | (ticks >> 32 & 0xFFFF) << 16 | 0x1000 | ticks >> 48 & 0x0FFF;
+    let node = c.cx.random() >> 2 | 1 << 63 | 1 << 40;
+    Ok(uuid_text(&[time.to_be_bytes(), node.to_be_bytes()].concat()))
+}
+
+fn uuid_text(bytes: &[u8]) -> Value {
+    [0..4, 4..6, 6..8, 8..10, 10..16].map(|part| hex(&bytes[part])).join("-").into()
+}
+
+fn parse_uuid(text: &[u8]) -> Option<bytes::Bytes> {
+    let text = match text {
+        [b'{', inner @ .., b'}'] if inner.len() == 36 => inner,
+        _ => text,
+    };
+    let parts: Vec<&[u8]> = text.split(|&byte| byte == b'-').collect();
+    let lengths: Vec<usize> = parts.iter().map(|part| part.len()).collect();
+    from_digits(&parts.concat(), 4).filter(|_| matches!(lengths[..], [32] | [8, 4, 4, 4, 12]))
+}
+
+fn not_a_uuid(c: &Call) -> Error {
+    let (text, name) = (crate::error::excerpt(&c.bytes(0)), c.site.name);
+    Error::new(1411, format!("Incorrect string value: '{text}' for function {name}"))
+}

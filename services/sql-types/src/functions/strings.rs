@@ -1,0 +1,343 @@
+//! String functions. Positions count characters from 1, or bytes in binary strings.
+
+use super::call::{Binding, Call, integer};
+use super::{Definition, MANY, bit_pattern, define};
+use crate::{Charset, Coercibility, Collation, Result, Type, Value};
+use bytes::Bytes;
+
+pub(super) const FUNCTIONS: &[Definition] = &[
+    define("length,octet_length", (1, 1), integer, |c| count(c.encoded(0).len())),
+    define("bit_length", (1, 1), integer, |c| count(c.encoded(0).len() * 8)),
+    define("char_length,character_length", (1, 1), search_type, |c| {
+        count(c.site.collation.count(&c.bytes(0)))
+    }),
+    define("ascii", (1, 1), integer, |c| count(c.encoded(0).first().map_or(0, |&b| b.into()))),
+    define("ord", (1, 1), search_type, |c| {
+        let (collation, text) = (c.site.collation, c.bytes(0));
+        let first = collation.charset().encode(&text[..collation.offset(&text, 1)]);
+        count(first.iter().fold(0, |number, &byte| number << 8 | usize::from(byte)))
+    }),
+    define("concat", (1, MANY), joined_type, |c| join(c, 0..c.count(), b"")),
+    define("concat_ws", (2, MANY), joined_type, |c| match c[0] {
+        Value::Null => Ok(Value::Null),
+        _ => join(c, 1..c.count(), &c.bytes(0)),
+    })
+    .taking_null(),
+    define("upper,ucase", (1, 1), same_type, |c| map_case(c, |x| single(x.to_uppercase(), x))),
+    define("lower,lcase", (1, 1), same_type, |c| {
+        map_case(c, |x| x.to_lowercase().next().unwrap_or(x))
+    }),
+    define("reverse", (1, 1), same_type, |c| {
+        let text = c.bytes(0);
+        let mut characters: Vec<&[u8]> = c.site.collation.characters(&text).collect();
+        characters.reverse();
+        c.string(characters.concat())
+    }),
+    define("left", (2, 2), |b| part_type(b, 1), |c| c.string(slice(c, 0, c.integer(1)?))),
+    define(
+        "right",
+        (2, 2),
+        |b| part_type(b, 1),
+        |c| {
+            let skipped = length(c) - c.integer(1)?.clamp(0, length(c));
+            c.string(slice(c, skipped, i64::MAX))
+        },
+    ),
+    define("substring,substr,mid", (2, 3), |b| part_type(b, 2), substring),
+    define("substring_index", (3, 3), same_type, substring_index),
+    define("trim", (1, 2), same_type, |c| trim(c, true, true)),
+    define("ltrim", (1, 2), same_type, |c| trim(c, true, false)),
+    define("rtrim", (1, 2), same_type, |c| trim(c, false, true)),
+    define("lpad", (3, 3), padded_type, |c| pad(c, true)),
+    define("rpad", (3, 3), padded_type, |c| pad(c, false)),
+    define(
+        "repeat",
+        (2, 2),
+        |b| b.string(..1, b.characters(0).saturating_mul(size(b, 1))),
+        |c| repeat(c, &c.bytes(0), c.integer(1)?),
+    ),
+    define("space", (1, 1), |b| b.text(size(b, 0)), |c| repeat(c, b" ", c.integer(0)?)),
+    define("replace", (3, 3), |b| b.string(.., b.characters(0) * b.characters(2).max(1)), replace),
+    define("insert", (4, 4), joined_type, insert),
+    define(
+        "locate,position",
+        (2, 3),
+        |b| b.collate(1..2).and(integer(b)),
+        |c| locate(c, &c.bytes(1), &c.bytes(0), c.integer_or(2, 1)?),
+    ),
+    define(
+        "instr",
+        (2, 2),
+        |b| b.collate(..1).and(integer(b)),
+        |c| locate(c, &c.bytes(0), &c.bytes(1), 1),
+    ),
+    define("find_in_set", (2, 2), search_type, |c| {
+        let (wanted, list) = (c.bytes(0), c.bytes(1));
+        let is_wanted = |item: &[u8]| c.site.collation.compare(item, &wanted).is_eq();
+        let found = list.split(|&byte| byte == b',').position(is_wanted);
+        count(found.filter(|_| !list.is_empty()).map_or(0, |at| at + 1))
+    }),
+    define("elt", (2, MANY), chosen_type, |c| match usize::try_from(c.integer(0)?) {
+        Ok(at @ 1..) if at < c.count() && !c[at].is_null() => c.string(c.bytes(at)),
+        _ => Ok(Value::Null),
+    })
+    .taking_null(),
+    define("make_set", (2, MANY), joined_type, |c| {
+        let bits = bit_pattern(&c[0], c.cx)?;
+        let chosen = (1..c.count().min(65)).filter(|at| bits >> (at - 1) & 1 == 1);
+        if c[0].is_null() { Ok(Value::Null) } else { join(c, chosen, b",") }
+    })
+    .taking_null(),
+    define(
+        "export_set",
+        (3, 5),
+        |b| b.string(1..3, 64 * (b.characters(1) + b.characters(2))),
+        |c| {
+            let bits = bit_pattern(&c[0], c.cx)?;
+            let chosen =
+                (0..(c.integer_or(4, 64)? as u64).min(64)).map(|at| 2 - (bits >> at & 1) as usize);
+            join(c, chosen, &if c.count() > 3 { c.bytes(3) } else { ",".into() })
+        },
+    ),
+    define("char", (1, MANY), |b| b.binary(b.arguments.len() as u64 * 4), characters).taking_null(),
+    define("quote", (1, 1), |b| b.string(.., b.characters(0) * 2 + 4), quote).taking_null(),
+    define("soundex", (1, 1), |b| b.string(.., b.characters(0).max(4)), soundex),
+    define(
+        "weight_string",
+        (1, 1),
+        |b| Ok(Type::string(b.characters(0) * 16, Collation::Binary)),
+        |c| c.string(c.site.types[0].collation.weight_string(&c.bytes(0))),
+    ),
+    define("charset", (1, 1), name_type, |c| Ok(c.site.types[0].charset().name().into()))
+        .taking_null(),
+    define("collation", (1, 1), name_type, |c| Ok(c.site.types[0].collation.name().into()))
+        .taking_null(),
+    define("coercibility", (1, 1), integer, |c| match &c.site.types[0] {
+        ty if ty.is_string() || ty.coercibility == Coercibility::Null => {
+            count(ty.coercibility as usize)
+        }
+        _ => count(Coercibility::Numeric as usize),
+    })
+    .taking_null(),
+];
+
+fn same_type(b: &mut Binding) -> Result<Type> {
+    b.string(..1, b.characters(0))
+}
+
+fn search_type(b: &mut Binding) -> Result<Type> {
+    b.collate(..).and(integer(b))
+}
+
+fn joined_type(b: &mut Binding) -> Result<Type> {
+    let count = b.arguments.len();
+    let separators =
+        if b.site.name == "concat_ws" { b.characters(0) * (count as u64 - 2) } else { 0 };
+    b.string(.., (0..count).map(|at| b.characters(at)).sum::<u64>() + separators)
+}
+
+fn chosen_type(b: &mut Binding) -> Result<Type> {
+    b.string(1.., (1..b.arguments.len()).map(|at| b.characters(at)).max().unwrap_or(0))
+}
+
+fn part_type(b: &mut Binding, length: usize) -> Result<Type> {
+    b.string(..1, b.characters(0).min(size(b, length)))
+}
+
+fn padded_type(b: &mut Binding) -> Result<Type> {
+    b.string(..1, size(b, 1))
+}
+
+fn name_type(_: &mut Binding) -> Result<Type> {
+    let ty = Type::varchar(64, Collation::Utf8mb3GeneralCi);
+    Ok(Type { coercibility: Coercibility::System, ..ty })
+}
+
+/// An upper bound for an argument that is a length.
+fn size(b: &Binding, at: usize) -> u64 {
+    b.constant_integer(at).map_or(u32::MAX.into(), |size| size.max(0) as u64)
+}
+
+fn count(number: usize) -> Result<Value> {
+    Ok(Value::Int(number as i64))
+}
+
+fn length(c: &Call) -> i64 {
+    c.site.collation.count(&c.bytes(0)) as i64
+}
+
+/// `taken` characters of the first argument after `skipped`.
+fn slice(c: &Call, skipped: i64, taken: i64) -> Bytes {
+    let text = c.bytes(0);
+    let rest = text.slice(c.site.collation.offset(&text, skipped.max(0) as usize)..);
+    rest.slice(..c.site.collation.offset(&rest, taken.max(0) as usize))
+}
+
+/// Joins those of some arguments that are not NULL.
+fn join(c: &Call, which: impl Iterator<Item = usize>, separator: &[u8]) -> Result<Value> {
+    let parts: Vec<Bytes> = which.filter(|&at| !c[at].is_null()).map(|at| c.bytes(at)).collect();
+    let separators = separator.len() * parts.len().saturating_sub(1);
+    c.bounded(parts.iter().map(Bytes::len).sum::<usize>() + separators, || parts.join(separator))
+}
+
+/// MySQL maps each character to exactly one, so `ß` stays what it is.
+fn single(mut mapped: impl ExactSizeIterator<Item = char>, original: char) -> char {
+    if mapped.len() == 1 { mapped.next().unwrap_or(original) } else { original }
+}
+
+fn map_case(c: &Call, map: fn(char) -> char) -> Result<Value> {
+    match c.ty.charset() {
+        Charset::Binary => c.string(c.bytes(0)),
+        charset => {
+            let map = |x| Some(map(x)).filter(|&mapped| charset.contains(mapped)).unwrap_or(x);
+            c.string(String::from_utf8_lossy(&c.bytes(0)).chars().map(map).collect::<String>())
+        }
+    }
+}
+
+fn substring(c: &Call) -> Result<Value> {
+    let skipped = match c.integer(1)? {
+        from @ 1.. => from - 1,
+        from => length(c) + from,
+    };
+    c.string(slice(c, skipped, if skipped < 0 { 0 } else { c.integer_or(2, i64::MAX)? }))
+}
+
+/// The offsets at which `needle`, which is not empty, occurs without overlap.
+fn occurrences(text: &[u8], needle: &[u8]) -> Vec<usize> {
+    memchr::memmem::find_iter(text, needle).collect()
+}
+
+fn substring_index(c: &Call) -> Result<Value> {
+    let (text, delimiter, wanted) = (c.bytes(0), c.bytes(1), c.integer(2)?);
+    if wanted == 0 || delimiter.is_empty() {
+        return c.string("");
+    }
+    let found = occurrences(&text, &delimiter);
+    c.string(match wanted.unsigned_abs() as usize {
+        nth if nth > found.len() => text,
+        nth if wanted > 0 => text.slice(..found[nth - 1]),
+        nth => text.slice(found[found.len() - nth] + delimiter.len()..),
+    })
+}
+
+fn replace(c: &Call) -> Result<Value> {
+    let (text, old, new) = (c.bytes(0), c.bytes(1), c.bytes(2));
+    let found = if old.is_empty() { Vec::new() } else { occurrences(&text, &old) };
+    c.bounded(text.len() - found.len() * old.len() + found.len() * new.len(), || {
+        let (mut out, mut done) = (Vec::new(), 0);
+        for at in &found {
+            out.extend_from_slice(&text[done..*at]);
+            out.extend_from_slice(&new);
+            done = at + old.len();
+        }
+        out.extend_from_slice(&text[done..]);
+        out
+    })
+}
+
+fn trim(c: &Call, leading: bool, trailing: bool) -> Result<Value> {
+    let (text, unwanted) = (c.bytes(0), if c.count() > 1 { c.bytes(1) } else { " ".into() });
+    let mut rest = &text[..];
+    while leading && !unwanted.is_empty() && rest.starts_with(&unwanted) {
+        rest = &rest[unwanted.len()..];
+    }
+    while trailing && !unwanted.is_empty() && rest.ends_with(&unwanted) {
+        rest = &rest[..rest.len() - unwanted.len()];
+    }
+    c.string(text.slice_ref(rest))
+}
+
+fn pad(c: &Call, left: bool) -> Result<Value> {
+    let (text, wanted, filler) = (c.bytes(0), c.integer(1)?, c.bytes(2));
+    if wanted <= length(c) {
+        return if wanted < 0 { Ok(Value::Null) } else { c.string(slice(c, 0, wanted)) };
+    }
+    let (missing, each) = ((wanted - length(c)) as usize, c.site.collation.count(&filler));
+    if each == 0 {
+        return c.string("");
+    }
+    let rest = &filler[..c.site.collation.offset(&filler, missing % each)];
+    c.bounded(filler.len().saturating_mul(missing / each).saturating_add(text.len()), || {
+        let whole = filler.repeat(missing / each);
+        if left { [&whole, rest, &text] } else { [&text[..], &whole, rest] }.concat()
+    })
+}
+
+fn repeat(c: &Call, text: &[u8], times: i64) -> Result<Value> {
+    let times = if text.is_empty() { 0 } else { times.max(0) as usize };
+    c.bounded(text.len().saturating_mul(times), || text.repeat(times))
+}
+
+fn insert(c: &Call) -> Result<Value> {
+    let (from, replaced) = (c.integer(1)?, c.integer(2)?);
+    if !(1..=length(c)).contains(&from) {
+        return c.string(c.bytes(0));
+    }
+    let end = if replaced < 0 { i64::MAX } else { (from - 1).saturating_add(replaced) };
+    let parts = [slice(c, 0, from - 1), c.bytes(3), slice(c, end, i64::MAX)];
+    c.bounded(parts.iter().map(Bytes::len).sum(), || parts.concat())
+}
+
+/// Searches with each character in lowercase, unless the collation tells cases apart.
+fn locate(c: &Call, text: &[u8], needle: &[u8], from: i64) -> Result<Value> {
+    let collation = c.site.collation;
+    if !(1..=collation.count(text) as i64 + 1).contains(&from) {
+        return count(0);
+    }
+    let fold = |bytes: &[u8]| match collation.name().ends_with("_ci") {
+        true => {
+            let lowercase = |x: char| x.to_lowercase().next().unwrap_or(x);
+            String::from_utf8_lossy(bytes).chars().map(lowercase).collect::<String>().into_bytes()
+        }
+        false => bytes.to_vec(),
+    };
+    let rest = fold(&text[collation.offset(text, from as usize - 1)..]);
+    let found = memchr::memmem::find(&rest, &fold(needle));
+    count(found.map_or(0, |at| from as usize + collation.count(&rest[..at])))
+}
+
+fn characters(c: &Call) -> Result<Value> {
+    let mut out = Vec::new();
+    for value in c.arguments.iter().filter(|value| !value.is_null()) {
+        let number = bit_pattern(value, c.cx)? as u32;
+        out.extend_from_slice(
+            &number.to_be_bytes()[(number.leading_zeros() as usize / 8).min(3)..],
+        );
+    }
+    c.string(out)
+}
+
+fn quote(c: &Call) -> Result<Value> {
+    if c[0].is_null() {
+        return c.string("NULL");
+    }
+    let mut out = vec![b'\''];
+    for byte in c.bytes(0) {
+        match byte {
+            0 => out.extend(b"\\0"),
+            0x1A => out.extend(b"\\Z"),
+            b'\\' | b'\'' => out.extend([b'\\', byte]),
+            _ => out.push(byte),
+        }
+    }
+    out.push(b'\'');
+    c.bounded(out.len(), || out)
+}
+
+fn soundex(c: &Call) -> Result<Value> {
+    let code = |letter: char| match letter {
+        'A'..='Z' => char::from(b"01230120022455012623010202"[letter as usize - 'A' as usize]),
+        _ => '0',
+    };
+    let text = c.text(0).to_ascii_uppercase();
+    let mut letters = text.chars().filter(|&x| x.is_ascii_alphabetic() || x >= '\u{C0}');
+    let Some(first) = letters.next() else { return c.string("") };
+    let (mut out, mut last) = (first.to_string(), code(first));
+    for digit in letters.map(code).filter(|&digit| digit != '0') {
+        if std::mem::replace(&mut last, digit) != digit {
+            out.push(digit);
+        }
+    }
+    c.string(format!("{out:0<4}"))
+}
