@@ -1,0 +1,94 @@
+//! The files of one node's chunk store.
+
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::path::PathBuf;
+use std::sync::Arc;
+
+/// A flat directory of files that are only appended to. Nothing is durable before it is synced.
+pub trait Disk: Send + Sync + 'static {
+    /// The names and sizes of all files.
+    fn list(&self) -> io::Result<Vec<(String, u64)>>;
+    /// Opens a file for appending. If it is new, its name is durable when this returns.
+    fn append_to(&self, name: &str) -> io::Result<Arc<dyn Appender>>;
+    /// Reads `length` bytes, or fewer at the end of the file.
+    fn read(&self, name: &str, offset: u64, length: usize) -> io::Result<Vec<u8>>;
+    /// Removes a file if it exists.
+    fn remove(&self, name: &str) -> io::Result<()>;
+    /// The free and the total bytes of the file system.
+    fn space(&self) -> io::Result<(u64, u64)>;
+    /// Whether its calls block, and must therefore run outside the async threads.
+    fn blocks(&self) -> bool;
+}
+
+/// A file that is open for appending.
+pub trait Appender: Send + Sync {
+    /// Appends bytes. After an error, any part of them may have been written.
+    fn append(&self, bytes: &[u8]) -> io::Result<()>;
+    /// Makes everything durable that was appended before the call.
+    fn sync(&self) -> io::Result<()>;
+}
+
+/// A directory of the file system. The first write creates it.
+#[derive(Debug)]
+pub struct Directory(pub PathBuf);
+
+impl Disk for Directory {
+    fn list(&self) -> io::Result<Vec<(String, u64)>> {
+        let entries = match fs::read_dir(&self.0) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+            entries => entries?,
+        };
+        let describe = |entry: io::Result<fs::DirEntry>| {
+            let entry = entry?;
+            Ok((entry.file_name().to_string_lossy().into_owned(), entry.metadata()?.len()))
+        };
+        entries.map(describe).collect()
+    }
+
+    fn append_to(&self, name: &str) -> io::Result<Arc<dyn Appender>> {
+        let existing = self.0.ancestors().position(|directory| directory.exists()).unwrap_or(0);
+        fs::create_dir_all(&self.0)?;
+        let file = OpenOptions::new().append(true).create(true).open(self.0.join(name))?;
+        for directory in self.0.ancestors().take(existing + 1) {
+            File::open(directory)?.sync_all()?;
+        }
+        Ok(Arc::new(file))
+    }
+
+    fn read(&self, name: &str, offset: u64, length: usize) -> io::Result<Vec<u8>> {
+        let mut file = File::open(self.0.join(name))?;
+        file.seek(SeekFrom::Start(offset))?;
+        let mut bytes = Vec::with_capacity(length);
+        file.take(length as u64).read_to_end(&mut bytes)?;
+        Ok(bytes)
+    }
+
+    fn remove(&self, name: &str) -> io::Result<()> {
+        match fs::remove_file(self.0.join(name)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            result => result,
+        }
+    }
+
+    fn space(&self) -> io::Result<(u64, u64)> {
+        let existing = self.0.ancestors().find(|directory| directory.exists());
+        let facts = rustix::fs::statvfs(existing.unwrap_or(".".as_ref()))?;
+        Ok((facts.f_bavail * facts.f_frsize, facts.f_blocks * facts.f_frsize))
+    }
+
+    fn blocks(&self) -> bool {
+        true
+    }
+}
+
+impl Appender for File {
+    fn append(&self, bytes: &[u8]) -> io::Result<()> {
+        let mut file = self;
+        file.write_all(bytes)
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        self.sync_data()
+    }
+}

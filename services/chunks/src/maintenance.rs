@@ -1,0 +1,180 @@
+//! The background tasks of a node's store.
+//!
+//! Every node polls the others, sweeps, compacts and scrubs. The reachable node with the lowest
+//! number also collects and repairs. That needs no election: if two nodes do it for a moment, they
+//! only duplicate work.
+
+use crate::blob::BlobId;
+use crate::catalog::{self, BATCH};
+use crate::message::Health;
+use crate::placement::Node;
+use crate::repair::Pass;
+use crate::store::Store;
+use crate::volumes::Volumes;
+use crate::{Error, collector, locked};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::sync::atomic::Ordering::SeqCst;
+use std::time::Duration;
+
+/// How often all blobs are swept and checked although nothing has asked for it.
+const FULL_PASS_INTERVAL: Duration = Duration::from_secs(3_600);
+
+/// Starts all tasks.
+pub fn spawn(store: &Store) {
+    let db = &store.0.db;
+    db.spawn(poll(store.clone()));
+    db.spawn(collect(store.clone()));
+    db.spawn(repair(store.clone()));
+    db.spawn(reclaim(store.clone()));
+    db.spawn(scrub(store.clone()));
+}
+
+async fn poll(store: Store) {
+    store.poll().await;
+    while tick(&store).await {
+        store.poll().await;
+    }
+}
+
+async fn collect(store: Store) {
+    while tick(&store).await {
+        if leads(&store, &store.nodes().await)
+            && let Err(error) = collector::collect(&store).await
+        {
+            tracing::debug!(%error, "collection of chunks was interrupted");
+        }
+    }
+}
+
+/// Runs a pass whenever something has happened that can change a blob's redundancy.
+async fn repair(store: Store) {
+    let (db, options) = (&store.0.db, &store.0.options);
+    let mut down_since: BTreeMap<u64, Duration> = BTreeMap::new();
+    let (mut checked, mut earliest, mut latest) = (None, Duration::ZERO, Duration::ZERO);
+    let mut retry_after = options.tick;
+    while tick(&store).await {
+        let (nodes, now) = (store.nodes().await, db.now());
+        let down = nodes.iter().filter(|node| node.status.is_none()).map(|node| node.member.id);
+        down_since = down.map(|id| (id, down_since.get(&id).copied().unwrap_or(now))).collect();
+        if !leads(&store, &nodes) {
+            (*locked(&store.0.health), checked) = (None, None);
+            continue;
+        }
+        let lost = down_since.iter().filter(|(_, since)| now - **since >= options.rebuild_after);
+        let lost: BTreeSet<u64> = lost.map(|(id, _)| *id).collect();
+        let describe = |node: &Node| {
+            (node.member.clone(), node.room() > 0, node.status.map(|status| status.repair_token))
+        };
+        let situation = Some((nodes.iter().map(describe).collect::<Vec<_>>(), lost.clone()));
+        if situation == checked && now < latest {
+            continue;
+        }
+        let before = locked(&store.0.health).unwrap_or_default();
+        *locked(&store.0.health) = Some(Health { checking: true, ..before });
+        if now < earliest {
+            continue;
+        }
+        let pass = Pass { store: &store, nodes, lost };
+        let Ok(outcome) = pass.run().await else { continue };
+        if outcome.health.unavailable > before.unavailable {
+            let blobs = outcome.health.unavailable;
+            tracing::warn!(blobs, "some files have too few fragments on reachable nodes");
+        }
+        *locked(&store.0.health) = Some(outcome.health);
+        if situation != checked {
+            retry_after = options.tick;
+        }
+        retry_after = if outcome.failed { retry_after * 2 } else { FULL_PASS_INTERVAL };
+        retry_after = retry_after.min(FULL_PASS_INTERVAL);
+        // Scanning takes at most a fifth of the time, however often a pass is asked for.
+        (earliest, latest) = (db.now() + outcome.scan_time * 4, db.now() + retry_after);
+        checked = situation;
+    }
+}
+
+/// Forgets the fragments that rows no longer assign to this node, and returns their space.
+async fn reclaim(store: Store) {
+    let (mut next_full_sweep, mut was_failing) = (Duration::ZERO, false);
+    while tick(&store).await {
+        let Ok(volumes) = store.volumes().await else { continue };
+        let now = store.0.db.now();
+        if now >= next_full_sweep && sweep_all(&store, volumes).await.is_ok() {
+            next_full_sweep = now + FULL_PASS_INTERVAL;
+        }
+        let requested = Vec::from_iter(std::mem::take(&mut *locked(&store.0.to_sweep)));
+        for blobs in requested.chunks(BATCH) {
+            if sweep(&store, volumes, blobs).await.is_err() {
+                locked(&store.0.to_sweep).extend(blobs);
+            }
+        }
+        let result = compact(&store).await;
+        if let (Err(error), false) = (&result, was_failing) {
+            tracing::warn!(%error, "volumes cannot be compacted");
+        }
+        was_failing = result.is_err();
+    }
+}
+
+async fn sweep_all(store: &Store, volumes: &Volumes) -> Result<(), Error> {
+    let mut blobs = volumes.blobs(None, BATCH);
+    while let Some(last) = blobs.last().copied() {
+        sweep(store, volumes, &blobs).await?;
+        blobs = volumes.blobs(Some(last), BATCH);
+    }
+    Ok(())
+}
+
+/// A row is written before any of its fragments, so a fragment without a row is garbage.
+async fn sweep(store: &Store, volumes: &Volumes, blobs: &[BlobId]) -> Result<(), Error> {
+    volumes.begin_sweep();
+    let (rows, node) = (catalog::rows(&store.0.db, blobs).await?, store.0.cluster.node());
+    let slots = rows.into_iter().map(|row| row?.slot_of(node));
+    let skipped = volumes.finish_sweep(blobs.iter().copied().zip(slots).collect());
+    locked(&store.0.to_sweep).extend(skipped);
+    Ok(())
+}
+
+async fn compact(store: &Store) -> io::Result<()> {
+    while store.on_volumes(Volumes::compact).await? {}
+    Ok(())
+}
+
+/// Reads every fragment. It starts at a random volume, so that restarts do not starve the others.
+async fn scrub(store: Store) {
+    let (db, options) = (&store.0.db, &store.0.options);
+    while tick(&store).await {
+        let mut ids = match store.volumes().await {
+            Ok(volumes) => volumes.ids(),
+            Err(error) => {
+                tracing::error!(%error, "the directory of volumes cannot be read");
+                Vec::new()
+            }
+        };
+        let first = db.random() as usize % ids.len().max(1);
+        ids.rotate_left(first);
+        for id in ids {
+            let records = store.on_volumes(move |volumes| Ok(volumes.records_in(id))).await;
+            for (fragment, at) in records.unwrap_or_default() {
+                if let Err(error) = store.on_volumes(move |volumes| volumes.get(fragment)).await {
+                    tracing::warn!(file = id.file(), %error, "a volume cannot be scrubbed");
+                    break;
+                }
+                let pause_us = at.record_bytes() * 1_000_000 / options.scrub_bytes_per_second;
+                db.sleep(Duration::from_micros(pause_us)).await;
+            }
+        }
+        db.sleep(options.scrub_interval).await;
+    }
+}
+
+/// Waits for the next round, and returns whether the store still runs.
+async fn tick(store: &Store) -> bool {
+    store.0.db.sleep(store.0.options.tick).await;
+    !store.0.stopped.load(SeqCst)
+}
+
+fn leads(store: &Store, nodes: &[Node]) -> bool {
+    let reachable = nodes.iter().filter(|node| node.status.is_some());
+    reachable.map(|node| node.member.id).min() == Some(store.0.cluster.node())
+}

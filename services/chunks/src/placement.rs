@@ -1,0 +1,67 @@
+//! Chooses the nodes of a blob's slots.
+
+use crate::cluster::Member;
+use crate::message::NodeStatus;
+use base::Random;
+
+/// A member with its last status. It has none if it is dead or did not answer.
+#[derive(Clone, Debug)]
+pub struct Node {
+    pub member: Member,
+    pub status: Option<NodeStatus>,
+}
+
+impl Node {
+    /// How many bytes it can take.
+    pub fn room(&self) -> u64 {
+        self.status.map_or(0, |status| status.free_bytes)
+    }
+}
+
+/// A node for one more slot of a blob whose other slots are on `taken`.
+///
+/// Nodes that are not draining come first, and then the zones with the fewest of those slots. Among
+/// equals, the chance of a node is in proportion to its free space.
+pub fn choose<'a>(nodes: &'a [Node], taken: &[u64], random: &mut Random) -> Option<&'a Node> {
+    let is_taken = |node: &&Node| taken.contains(&node.member.id);
+    let rank = |node: &Node| {
+        let in_zone = |other: &&Node| other.member.zone == node.member.zone;
+        (node.member.draining, nodes.iter().filter(is_taken).filter(in_zone).count())
+    };
+    let mut candidates: Vec<&Node> =
+        nodes.iter().filter(|node| node.room() > 0 && !is_taken(node)).collect();
+    let best = candidates.iter().map(|node| rank(node)).min()?;
+    candidates.retain(|node| rank(node) == best);
+    let mut draw = random.u64() % candidates.iter().map(|node| node.room()).sum::<u64>();
+    candidates.into_iter().find(|node| {
+        let is_hit = draw < node.room();
+        draw = draw.saturating_sub(node.room());
+        is_hit
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn node(id: u64, zone: &str, free_bytes: u64) -> Node {
+        let member = Member { id, zone: zone.into(), alive: true, draining: false };
+        Node { member, status: Some(NodeStatus { free_bytes, ..NodeStatus::default() }) }
+    }
+
+    #[test]
+    fn another_zone_comes_before_free_space() {
+        let nodes = [node(1, "a", 900), node(2, "a", 900), node(3, "b", 1), node(4, "c", 0)];
+        let random = &mut Random::new(1);
+        assert_eq!(choose(&nodes, &[1], random).unwrap().member.id, 3);
+        assert_eq!(choose(&nodes, &[1, 3], random).unwrap().member.id, 2);
+        assert!(choose(&nodes, &[1, 2, 3], random).is_none());
+    }
+
+    #[test]
+    fn nodes_are_chosen_in_proportion_to_their_free_space() {
+        let (nodes, random) = ([node(1, "", 300), node(2, "", 100)], &mut Random::new(1));
+        let first = (0..1000).filter(|_| choose(&nodes, &[], random).unwrap().member.id == 1);
+        assert!((700..800).contains(&first.count()));
+    }
+}

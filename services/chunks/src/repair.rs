@@ -1,0 +1,230 @@
+//! Restores redundancy.
+//!
+//! A pass reads all rows and asks each node whether it has its slots in full. A node that lacks
+//! fragments fetches them from the others. A slot whose node is lost or draining moves in three
+//! steps: the row records the move, the new node fetches the fragments, and the row names the new
+//! node. The old node keeps its fragments until then, so a move never lowers redundancy.
+
+use crate::blob::{BlobId, Fragment, FragmentId};
+use crate::catalog::{self, BATCH, CHUNKS, Row};
+use crate::message::{Health, Request, Response};
+use crate::placement::{self, Node};
+use crate::store::Store;
+use crate::{Error, collector, reader};
+use base::Random;
+use futures_util::stream::{self, StreamExt};
+use handle::db::{Range, Transaction};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::sync::atomic::Ordering::SeqCst;
+use std::time::Duration;
+
+/// How many blobs are repaired at a time.
+const BLOBS_AT_ONCE: usize = 4;
+/// How many fragments a node fetches for one call.
+const FRAGMENTS_PER_CALL: usize = 16;
+
+/// One pass over all blobs.
+pub struct Pass<'a> {
+    pub store: &'a Store,
+    pub nodes: Vec<Node>,
+    /// Members that have been down for so long that their slots move.
+    pub lost: BTreeSet<u64>,
+}
+
+/// What a pass found.
+#[derive(Debug, Default)]
+pub struct Outcome {
+    pub health: Health,
+    /// Whether some repair failed, so that another pass may achieve more.
+    pub failed: bool,
+    /// The time spent on reading and checking rows, without the repairs.
+    pub scan_time: Duration,
+}
+
+/// A blob with the slots that are complete on their nodes.
+struct Checked {
+    id: BlobId,
+    row: Row,
+    complete: BTreeSet<u8>,
+}
+
+impl Pass<'_> {
+    pub async fn run(&self) -> Result<Outcome, Error> {
+        let (db, mut outcome) = (&self.store.0.db, Outcome::default());
+        let mut range = Range::prefix(&[catalog::REFERENCED]).limit(BATCH);
+        loop {
+            let began = db.now();
+            let page = db.range(&CHUNKS, &range).await?;
+            let Some((last, _)) = page.last() else { return Ok(outcome) };
+            range = range.after(last);
+            let mut blobs = Vec::new();
+            for (key, value) in page {
+                let (id, row) = (catalog::blob_of(&key)?, Row::decode(value)?);
+                blobs.push(Checked { id, row, complete: BTreeSet::new() });
+            }
+            outcome.failed |= !self.check(&mut blobs).await;
+            outcome.scan_time += db.now() - began;
+            let repairs: Vec<_> = blobs.into_iter().map(|blob| self.repair(blob)).collect();
+            let mut repairs = stream::iter(repairs).buffer_unordered(BLOBS_AT_ONCE);
+            while let Some((blob, succeeded)) = repairs.next().await {
+                outcome.failed |= !succeeded;
+                self.count(&blob, &mut outcome.health);
+            }
+        }
+    }
+
+    /// Fills in the complete slots. Returns whether all reachable nodes answered.
+    async fn check(&self, blobs: &mut [Checked]) -> bool {
+        let mut all_answered = true;
+        for node in self.nodes.iter().filter(|node| node.status.is_some()) {
+            let (mut held, mut ends) = (Vec::new(), Vec::new());
+            for Checked { id, row, complete } in blobs.iter_mut() {
+                if let Some(slot) = row.nodes.iter().position(|it| *it == Some(node.member.id)) {
+                    ends.push(FragmentId { blob: *id, slot: slot as u8, chunk: row.chunks() });
+                    held.push((complete, slot as u8));
+                }
+            }
+            let Response::Flags(flags) =
+                self.store.call(node.member.id, Request::Check(ends)).await
+            else {
+                all_answered = false;
+                continue;
+            };
+            for ((complete, slot), is_complete) in held.into_iter().zip(flags) {
+                complete.extend(is_complete.then_some(slot));
+            }
+        }
+        all_answered
+    }
+
+    /// Returns the blob as it is afterwards, and whether all that was tried succeeded.
+    async fn repair(&self, mut blob: Checked) -> (Checked, bool) {
+        let mut succeeded = true;
+        for slot in 0..blob.row.nodes.len() as u8 {
+            let holder = blob.row.nodes[usize::from(slot)].and_then(|node| self.node(node));
+            let is_complete = blob.complete.contains(&slot);
+            let must_move = holder.is_none_or(|node| {
+                let is_full = node.status.is_some() && node.room() == 0;
+                node.member.draining
+                    || self.lost.contains(&node.member.id)
+                    || is_full && !is_complete
+            });
+            let target = if must_move { self.target(&blob.row, slot) } else { None };
+            let result = match (target, holder) {
+                (Some(target), _) => self.relocate(&mut blob, slot, target).await,
+                (None, Some(node)) if !is_complete && node.status.is_some() => {
+                    self.fill(node.member.id, blob.id, slot).await
+                }
+                (None, _) => continue,
+            };
+            match result {
+                Ok(()) => drop(blob.complete.insert(slot)),
+                Err(error) => {
+                    tracing::debug!(blob = %blob.id, slot, %error, "a slot was not repaired");
+                    succeeded = false;
+                }
+            }
+        }
+        (blob, succeeded)
+    }
+
+    /// The node that a slot should move to. A move that was begun is continued.
+    fn target(&self, row: &Row, slot: u8) -> Option<u64> {
+        let leaving = row.nodes[usize::from(slot)];
+        let others = row.nodes.iter().filter(|node| **node != leaving).flatten();
+        let others: Vec<u64> = others.copied().collect();
+        let is_usable = |node: &&Node| {
+            let id = node.member.id;
+            others.contains(&id) || !node.member.draining && Some(id) != leaving
+        };
+        let usable: Vec<Node> = self.nodes.iter().filter(is_usable).cloned().collect();
+        let is_begun = |node: &&Node| row.moving == Some((slot, node.member.id)) && node.room() > 0;
+        let mut random = Random::new(self.store.0.db.random());
+        let target = usable.iter().find(is_begun);
+        Some(target.or_else(|| placement::choose(&usable, &others, &mut random))?.member.id)
+    }
+
+    async fn relocate(&self, blob: &mut Checked, slot: u8, target: u64) -> Result<(), Error> {
+        let before = blob.row.clone();
+        self.update(blob, before.nodes.clone(), Some((slot, target))).await?;
+        self.fill(target, blob.id, slot).await?;
+        let mut nodes = before.nodes.clone();
+        nodes[usize::from(slot)] = Some(target);
+        self.update(blob, nodes, None).await?;
+        let former = before.holders().filter(|node| blob.row.slot_of(*node).is_none());
+        let sweeps: BTreeMap<_, _> = former.map(|node| (node, vec![blob.id])).collect();
+        collector::request_sweeps(self.store, sweeps).await;
+        Ok(())
+    }
+
+    /// Changes a blob's nodes, if nobody else has.
+    async fn update(
+        &self,
+        blob: &mut Checked,
+        nodes: Vec<Option<u64>>,
+        moving: Option<(u8, u64)>,
+    ) -> Result<(), Error> {
+        let (key, known, nodes) = (&catalog::key(catalog::REFERENCED, blob.id), &blob.row, &nodes);
+        let change = |txn: Transaction| async move {
+            let row = txn.get(&CHUNKS, key).await?.map(Row::decode).transpose()?;
+            let row = row.filter(|row| row.nodes == known.nodes && row.moving == known.moving);
+            let row = row.ok_or(handle::db::Error::Conflict)?;
+            let row = Row { nodes: nodes.clone(), moving, ..row };
+            txn.set(&CHUNKS, key, row.encode());
+            Ok::<_, Error>(row)
+        };
+        blob.row = self.store.0.db.transact(change).await?;
+        Ok(())
+    }
+
+    /// Makes a node fetch all fragments of its slot that it lacks.
+    async fn fill(&self, node: u64, blob: BlobId, slot: u8) -> Result<(), Error> {
+        loop {
+            match self.store.call(node, Request::Rebuild(blob, slot)).await {
+                Response::More => {}
+                Response::Done => return Ok(()),
+                other => return Err(Error::Unavailable(format!("node {node} said {other:?}"))),
+            }
+        }
+    }
+
+    fn count(&self, blob: &Checked, health: &mut Health) {
+        let (redundancy, complete) = (blob.row.redundancy, blob.complete.len());
+        let mut holders = blob.row.nodes.iter().flatten().filter_map(|node| self.node(*node));
+        health.degraded += u64::from(complete < redundancy.slots_wanted(self.nodes.len()));
+        health.unavailable += u64::from(complete < redundancy.data());
+        health.draining += u64::from(holders.any(|node| node.member.draining));
+    }
+
+    fn node(&self, id: u64) -> Option<&Node> {
+        self.nodes.iter().find(|node| node.member.id == id)
+    }
+}
+
+/// Fetches some of the fragments that this node lacks of its slot.
+pub async fn rebuild(store: &Store, blob: BlobId, slot: u8) -> io::Result<Response> {
+    let volumes = store.volumes().await?;
+    volumes.claim(blob);
+    let row = catalog::rows(&store.0.db, &[blob]).await.map_err(io::Error::other)?.pop().flatten();
+    let row = row.filter(|row| row.slot_of(store.0.cluster.node()) == Some(slot));
+    let row = row.ok_or_else(|| io::Error::other("the slot is no longer assigned to this node"))?;
+    let (mut rebuilt, mut result) = (0, Ok(Response::Done));
+    for chunk in volumes.missing(blob, slot, row.chunks()) {
+        if rebuilt == FRAGMENTS_PER_CALL {
+            return Ok(Response::More);
+        }
+        let id = FragmentId { blob, slot, chunk };
+        match reader::fetch(store, &row, id).await {
+            Ok(bytes) => store.put(Fragment::new(id, bytes)).await?,
+            // The other chunks may still be recoverable.
+            Err(error) => {
+                result = Err(io::Error::other(error));
+                continue;
+            }
+        }
+        rebuilt += 1;
+        store.0.rebuilt.fetch_add(1, SeqCst);
+    }
+    result
+}

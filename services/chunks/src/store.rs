@@ -1,0 +1,366 @@
+//! One node's chunk store: what its users call, and what it answers to other nodes.
+
+use crate::blob::{BlobId, Extent, Fragment, FragmentId, Redundancy};
+use crate::catalog::{self, BlobInfo, CHUNKS};
+use crate::cluster::{Cluster, Member};
+use crate::disk::Disk;
+use crate::message::{Health, NodeStatus, Request, Response};
+use crate::placement::Node;
+use crate::volumes::Volumes;
+use crate::{Error, Reader, Writer, locked, maintenance, repair};
+use bytes::Bytes;
+use futures_util::future::join_all;
+use handle::Later;
+use handle::db::{Database, Transaction, Write};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::ops::Range;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::sync::OnceCell;
+
+/// The settings of a store.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// A volume is closed at this size. Compaction copies up to two thirds of it at a time.
+    pub volume_bytes: u64,
+    /// Free space that fragments leave to the rest of the node.
+    pub reserve_bytes: u64,
+    /// How long a node may be down before its slots are rebuilt on others.
+    pub rebuild_after: Duration,
+    /// The pause between two scrubs of all volumes.
+    pub scrub_interval: Duration,
+    /// How fast the scrubber reads.
+    pub scrub_bytes_per_second: u64,
+    /// How often the background tasks look for work.
+    pub tick: Duration,
+}
+
+impl Default for Options {
+    fn default() -> Options {
+        Options {
+            volume_bytes: 256 << 20,
+            reserve_bytes: 1 << 30,
+            rebuild_after: Duration::from_secs(600),
+            scrub_interval: Duration::from_secs(7 * 86_400),
+            scrub_bytes_per_second: 16 << 20,
+            tick: Duration::from_secs(2),
+        }
+    }
+}
+
+/// One node's chunk store. It is cheap to clone.
+#[derive(Clone)]
+pub struct Store(pub(crate) Arc<Shared>);
+
+pub(crate) struct Shared {
+    pub db: Database,
+    pub cluster: Arc<dyn Cluster>,
+    pub options: Options,
+    disk: Arc<dyn Disk>,
+    volumes: OnceCell<Arc<Volumes>>,
+    /// How many readers and writers on this node use each blob.
+    pins: Mutex<BTreeMap<BlobId, usize>>,
+    /// The answers to the last poll.
+    statuses: Mutex<BTreeMap<u64, NodeStatus>>,
+    /// Blobs whose rows may no longer assign fragments to this node.
+    pub to_sweep: Mutex<BTreeSet<BlobId>>,
+    pub health: Mutex<Option<Health>>,
+    /// Starts at a random number.
+    pub repair_token: AtomicU64,
+    pub rebuilt: AtomicU64,
+    active: AtomicBool,
+    pub stopped: AtomicBool,
+}
+
+/// Keeps blobs from being collected until it is dropped.
+pub(crate) struct Pin {
+    store: Store,
+    blobs: Vec<BlobId>,
+}
+
+impl Store {
+    /// Starts a store. It writes, polls and logs nothing until some node of the cluster uses it.
+    pub fn start(
+        db: Database,
+        cluster: Arc<dyn Cluster>,
+        disk: Arc<dyn Disk>,
+        options: Options,
+    ) -> Store {
+        let store = Store(Arc::new(Shared {
+            repair_token: db.random().into(),
+            db,
+            cluster,
+            options,
+            disk,
+            volumes: OnceCell::new(),
+            pins: Mutex::default(),
+            statuses: Mutex::default(),
+            to_sweep: Mutex::default(),
+            health: Mutex::default(),
+            rebuilt: 0.into(),
+            active: false.into(),
+            stopped: false.into(),
+        }));
+        if !store.0.disk.list().is_ok_and(|files| files.is_empty()) {
+            store.activate();
+        }
+        store
+    }
+
+    /// Begins a new blob.
+    pub async fn writer(&self, redundancy: Redundancy) -> Result<Writer, Error> {
+        Writer::begin(self, self.new_id().await?, redundancy).await
+    }
+
+    /// Opens a range of the bytes of `extents`. Returns `None` if one of the blobs in it is no
+    /// longer referenced: the caller's manifest is outdated then.
+    pub async fn reader(
+        &self,
+        extents: &[Extent],
+        range: Range<u64>,
+    ) -> Result<Option<Reader>, Error> {
+        Reader::open(self, extents, range, true).await
+    }
+
+    /// Adds a reference to each blob. The transaction must have read a manifest that names them.
+    pub async fn share(&self, txn: &Transaction, extents: &[Extent]) -> Result<(), Error> {
+        let blobs: Vec<BlobId> = extents.iter().map(|extent| extent.blob).collect();
+        if catalog::count(txn, &blobs, 1).await? {
+            return Ok(());
+        }
+        Err(Error::Unavailable("the bytes to share are not in the chunk store".into()))
+    }
+
+    /// Gives up a reference to each blob. This writes one row and reads none.
+    pub async fn release(&self, txn: &Transaction, extents: &[Extent]) -> Result<(), Error> {
+        if !extents.is_empty() {
+            self.activate();
+            let blobs: Vec<BlobId> = extents.iter().map(|extent| extent.blob).collect();
+            let key = catalog::key(catalog::RELEASED, self.new_id().await?);
+            txn.set(&CHUNKS, key, catalog::encode_released(&blobs));
+        }
+        Ok(())
+    }
+
+    /// Suspends collection for `time`, or ends the hold with this number if `time` is zero. A
+    /// backup does this. If its hold expires too early, its reads fail; they are never wrong.
+    pub async fn hold(&self, number: u64, time: Duration) -> Result<(), Error> {
+        let key = &catalog::key(catalog::HOLD, BlobId(number.into()));
+        let write = &if time.is_zero() { Write::Delete } else { Write::set_with_ttl("", time) };
+        let change = |txn: Transaction| async move {
+            txn.write(&CHUNKS, key, write.clone());
+            Ok(())
+        };
+        self.0.db.transact(change).await
+    }
+
+    /// Opens a blob for a backup, even if it has lost its references since the backup's snapshot.
+    pub async fn export(&self, blob: Extent, range: Range<u64>) -> Result<Option<Reader>, Error> {
+        Reader::open(self, &[blob], range, false).await
+    }
+
+    /// Restores a blob from a backup. If the cluster has it, this adds the backup's references.
+    /// Otherwise it returns a writer, whose blob the caller publishes with those references.
+    pub async fn import(&self, info: BlobInfo) -> Result<Option<Writer>, Error> {
+        let references = i64::try_from(info.references).unwrap_or(i64::MAX);
+        let add = |txn| async move { catalog::count(&txn, &[info.id], references).await };
+        if self.0.db.transact(add).await? {
+            return Ok(None);
+        }
+        Writer::begin(self, info.id, info.redundancy).await.map(Some)
+    }
+
+    /// Answers a call from another node's store.
+    pub async fn serve(&self, request: Bytes) -> Bytes {
+        self.activate();
+        match Request::decode(request) {
+            Ok(request) => self.answer(request).await.encode(),
+            Err(error) => Response::Failed(error.to_string()).encode(),
+        }
+    }
+
+    /// All members.
+    pub async fn members(&self) -> Vec<Member> {
+        self.0.cluster.members().await
+    }
+
+    /// Asks every member for its status.
+    pub async fn survey(&self) -> Vec<(Member, Option<NodeStatus>)> {
+        self.poll().await.into_iter().map(|node| (node.member, node.status)).collect()
+    }
+
+    /// The statuses of the last poll, by node. It is empty until the store is used.
+    pub fn statuses(&self) -> BTreeMap<u64, NodeStatus> {
+        locked(&self.0.statuses).clone()
+    }
+
+    /// How many damaged fragments this node has found, and how many it has rebuilt.
+    pub fn repairs(&self) -> (u64, u64) {
+        (self.0.volumes.get().map_or(0, |volumes| volumes.damaged()), self.0.rebuilt.load(SeqCst))
+    }
+
+    /// Starts the background tasks, unless they run.
+    pub(crate) fn activate(&self) {
+        if !self.0.active.swap(true, SeqCst) {
+            maintenance::spawn(self);
+        }
+    }
+
+    pub(crate) fn pin(&self, blobs: Vec<BlobId>) -> Pin {
+        let mut pins = locked(&self.0.pins);
+        blobs.iter().for_each(|blob| *pins.entry(*blob).or_default() += 1);
+        Pin { store: self.clone(), blobs }
+    }
+
+    /// The members with the statuses of the last poll.
+    pub(crate) async fn nodes(&self) -> Vec<Node> {
+        let members = self.members().await;
+        let statuses = locked(&self.0.statuses);
+        let node = |member: Member| Node {
+            status: statuses.get(&member.id).copied().filter(|_| member.alive),
+            member,
+        };
+        members.into_iter().map(node).collect()
+    }
+
+    /// The members with their current statuses.
+    pub(crate) async fn poll(&self) -> Vec<Node> {
+        let ask = |member: Member| async move {
+            let answer = self.call(member.id, Request::Status);
+            let status = match if member.alive { answer.await } else { Response::Missing } {
+                Response::Status(status) => Some(status),
+                _ => None,
+            };
+            Node { member, status }
+        };
+        let nodes = join_all(self.members().await.into_iter().map(ask)).await;
+        let answered = nodes.iter().filter_map(|node| Some((node.member.id, node.status?)));
+        *locked(&self.0.statuses) = answered.collect();
+        nodes
+    }
+
+    /// Calls a node, which may be this one. Nothing is sent before the future is polled.
+    pub(crate) fn call(&self, node: u64, request: Request) -> Later<Response> {
+        let store = self.clone();
+        Box::pin(async move {
+            if node == store.0.cluster.node() {
+                return store.answer(request).await;
+            }
+            let timeout = Duration::from_secs(match request {
+                Request::Status => 5,
+                Request::Rebuild(..) => 120,
+                _ => 20,
+            });
+            let answer = store.0.cluster.call(node, request.encode(), timeout).await;
+            let answer =
+                answer.and_then(|bytes| Response::decode(bytes).map_err(|e| e.to_string()));
+            answer.unwrap_or_else(Response::Failed)
+        })
+    }
+
+    /// This node's volumes. The first call reads their indexes.
+    pub(crate) async fn volumes(&self) -> io::Result<&Arc<Volumes>> {
+        let Shared { disk, options, db, volumes, .. } = &*self.0;
+        let open = || {
+            let (disk, size, seed) = (Arc::clone(disk), options.volume_bytes, db.random());
+            self.blocking(move || Volumes::open(disk, size, seed).map(Arc::new))
+        };
+        volumes.get_or_try_init(open).await
+    }
+
+    /// Runs disk work on this node's volumes.
+    pub(crate) async fn on_volumes<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Volumes) -> io::Result<T> + Send + 'static,
+    ) -> io::Result<T> {
+        let volumes = Arc::clone(self.volumes().await?);
+        self.blocking(move || work(&volumes)).await
+    }
+
+    /// Stores a fragment on this node.
+    pub(crate) async fn put(&self, fragment: Fragment) -> io::Result<()> {
+        let (disk, reserve) = (Arc::clone(&self.0.disk), self.0.options.reserve_bytes);
+        let put = move |volumes: &Volumes| {
+            if disk.space()?.0 < reserve.saturating_add(fragment.bytes.len() as u64) {
+                return Err(io::ErrorKind::StorageFull.into());
+            }
+            volumes.put(&fragment)
+        };
+        self.on_volumes(put).await
+    }
+
+    async fn answer(&self, request: Request) -> Response {
+        match self.try_answer(request).await {
+            Ok(response) => response,
+            Err(error) if error.kind() == io::ErrorKind::StorageFull => Response::Full,
+            Err(error) => Response::Failed(error.to_string()),
+        }
+    }
+
+    async fn try_answer(&self, request: Request) -> io::Result<Response> {
+        Ok(match request {
+            Request::Put(fragment) => self.put(fragment).await.map(|()| Response::Done)?,
+            Request::Get(id) => {
+                let found = self.on_volumes(move |volumes| volumes.get(id)).await?;
+                found.map_or(Response::Missing, Response::Fragment)
+            }
+            Request::Status => Response::Status(self.status().await?),
+            Request::Pinned(blobs) => {
+                let pins = locked(&self.0.pins);
+                Response::Flags(blobs.iter().map(|blob| pins.contains_key(blob)).collect())
+            }
+            Request::Sweep(blobs) => {
+                locked(&self.0.to_sweep).extend(blobs);
+                Response::Done
+            }
+            Request::Check(ends) => {
+                let volumes = self.volumes().await?;
+                let has =
+                    |end: FragmentId| volumes.missing(end.blob, end.slot, end.chunk).is_empty();
+                Response::Flags(ends.into_iter().map(has).collect())
+            }
+            Request::Rebuild(blob, slot) => repair::rebuild(self, blob, slot).await?,
+        })
+    }
+
+    async fn status(&self) -> io::Result<NodeStatus> {
+        let (volumes, (free, disk_bytes)) = (self.volumes().await?, self.0.disk.space()?);
+        let usage = volumes.usage();
+        Ok(NodeStatus {
+            free_bytes: free.saturating_sub(self.0.options.reserve_bytes),
+            disk_bytes,
+            volume_bytes: usage.size,
+            live_bytes: usage.live,
+            repair_token: self.0.repair_token.load(SeqCst).wrapping_add(volumes.damaged()),
+            health: *locked(&self.0.health),
+        })
+    }
+
+    async fn blocking<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> io::Result<T> + Send + 'static,
+    ) -> io::Result<T> {
+        if self.0.disk.blocks() { tokio::task::spawn_blocking(work).await? } else { work() }
+    }
+
+    /// A random number spreads the rows over shards, and the time makes a repeat less likely still.
+    async fn new_id(&self) -> Result<BlobId, Error> {
+        let time = self.0.db.time().await?.as_nanos() as u64;
+        Ok(BlobId(u128::from(self.0.db.random()) << 64 | u128::from(time)))
+    }
+}
+
+impl Drop for Pin {
+    fn drop(&mut self) {
+        let mut pins = locked(&self.store.0.pins);
+        for blob in &self.blobs {
+            let count = pins.get_mut(blob).expect("a pin is counted");
+            *count -= 1;
+            if *count == 0 {
+                pins.remove(blob);
+            }
+        }
+    }
+}

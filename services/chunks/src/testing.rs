@@ -1,0 +1,201 @@
+//! A cluster of stores in memory, with disks that lose, tear and corrupt writes.
+
+use crate::disk::{Appender, Disk};
+use crate::{Cluster, Member, Options, Store, locked};
+use base::Random;
+use bytes::Bytes;
+use handle::Later;
+use handle::db::Database;
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::atomic::Ordering::SeqCst;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+/// The size of every disk, unless a test changes it.
+const DISK_BYTES: u64 = 1 << 40;
+
+/// A disk in memory.
+#[derive(Clone, Default)]
+pub struct MemoryDisk(Arc<Mutex<Contents>>);
+
+#[derive(Clone, Default)]
+struct Contents {
+    /// Each file's bytes, and how many of them are synced.
+    files: BTreeMap<String, (Vec<u8>, usize)>,
+    capacity: Option<u64>,
+    failing_syncs: bool,
+}
+
+impl MemoryDisk {
+    /// The disk after a power failure: what was not synced is lost, torn or garbled.
+    #[must_use]
+    pub fn after_crash(&self, random: &mut Random) -> MemoryDisk {
+        let mut contents = locked(&self.0).clone();
+        for (bytes, synced) in contents.files.values_mut() {
+            let kept = random.u64() as usize % (bytes.len() - *synced + 1);
+            bytes.truncate(*synced + kept);
+            if kept > 0 && random.u64().is_multiple_of(2) {
+                bytes[*synced + random.u64() as usize % kept] ^= 0xff;
+            }
+            *synced = bytes.len();
+        }
+        contents.failing_syncs = false;
+        MemoryDisk(Arc::new(Mutex::new(contents)))
+    }
+
+    /// Flips a byte in every file.
+    pub fn corrupt(&self, random: &mut Random) {
+        for (bytes, _) in locked(&self.0).files.values_mut().filter(|(bytes, _)| !bytes.is_empty())
+        {
+            let at = random.u64() as usize % bytes.len();
+            bytes[at] ^= 0xff;
+        }
+    }
+
+    /// Makes syncs fail, or work again.
+    pub fn fail_syncs(&self, failing: bool) {
+        locked(&self.0).failing_syncs = failing;
+    }
+
+    /// Sets the disk's size.
+    pub fn set_capacity(&self, bytes: u64) {
+        locked(&self.0).capacity = Some(bytes);
+    }
+
+    /// The size of all files.
+    pub fn used(&self) -> u64 {
+        locked(&self.0).files.values().map(|(bytes, _)| bytes.len() as u64).sum()
+    }
+}
+
+impl Disk for MemoryDisk {
+    fn list(&self) -> io::Result<Vec<(String, u64)>> {
+        let contents = locked(&self.0);
+        Ok(contents.files.iter().map(|(name, file)| (name.clone(), file.0.len() as u64)).collect())
+    }
+
+    fn append_to(&self, name: &str) -> io::Result<Arc<dyn Appender>> {
+        locked(&self.0).files.entry(name.to_owned()).or_default();
+        Ok(Arc::new((self.clone(), name.to_owned())))
+    }
+
+    fn read(&self, name: &str, offset: u64, length: usize) -> io::Result<Vec<u8>> {
+        let contents = locked(&self.0);
+        let (bytes, _) = contents.files.get(name).ok_or(io::ErrorKind::NotFound)?;
+        let rest = bytes.get(offset as usize..).unwrap_or_default();
+        Ok(rest[..length.min(rest.len())].to_vec())
+    }
+
+    fn remove(&self, name: &str) -> io::Result<()> {
+        locked(&self.0).files.remove(name);
+        Ok(())
+    }
+
+    fn space(&self) -> io::Result<(u64, u64)> {
+        let capacity = locked(&self.0).capacity.unwrap_or(DISK_BYTES);
+        Ok((capacity.saturating_sub(self.used()), capacity))
+    }
+
+    fn blocks(&self) -> bool {
+        false
+    }
+}
+
+impl Appender for (MemoryDisk, String) {
+    fn append(&self, bytes: &[u8]) -> io::Result<()> {
+        if let Some((file, _)) = locked(&self.0.0).files.get_mut(&self.1) {
+            file.extend_from_slice(bytes);
+        }
+        Ok(())
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        let mut contents = locked(&self.0.0);
+        if contents.failing_syncs {
+            return Err(io::Error::other("the sync failed"));
+        }
+        if let Some((file, synced)) = contents.files.get_mut(&self.1) {
+            *synced = file.len();
+        }
+        Ok(())
+    }
+}
+
+/// Stores that call each other in memory. Nodes are numbered from 1.
+#[derive(Clone)]
+pub struct MemoryCluster {
+    options: Options,
+    nodes: Arc<Mutex<BTreeMap<u64, MemoryNode>>>,
+}
+
+struct MemoryNode {
+    member: Member,
+    disk: MemoryDisk,
+    store: Store,
+}
+
+impl MemoryCluster {
+    /// Starts `count` nodes with empty disks.
+    pub fn new(db: &Database, count: u64, options: Options) -> MemoryCluster {
+        let cluster = MemoryCluster { options, nodes: Arc::default() };
+        (1..=count).for_each(|node| cluster.start(db, node, MemoryDisk::default()));
+        cluster
+    }
+
+    /// Starts or restarts a node on a disk.
+    pub fn start(&self, db: &Database, id: u64, disk: MemoryDisk) {
+        let (links, options) = (Arc::new((self.clone(), id)), self.options.clone());
+        let store = Store::start(db.clone(), links, Arc::new(disk.clone()), options);
+        let member = Member { id, zone: String::new(), alive: true, draining: false };
+        if let Some(old) = locked(&self.nodes).insert(id, MemoryNode { member, disk, store }) {
+            old.store.0.stopped.store(true, SeqCst);
+        }
+    }
+
+    /// Stops a node.
+    pub fn kill(&self, node: u64) {
+        self.store(node).0.stopped.store(true, SeqCst);
+        locked(&self.nodes).entry(node).and_modify(|node| node.member.alive = false);
+    }
+
+    /// Marks a node as draining.
+    pub fn drain(&self, node: u64) {
+        locked(&self.nodes).entry(node).and_modify(|node| node.member.draining = true);
+    }
+
+    /// A node's store.
+    pub fn store(&self, node: u64) -> Store {
+        locked(&self.nodes)[&node].store.clone()
+    }
+
+    /// A node's disk.
+    pub fn disk(&self, node: u64) -> MemoryDisk {
+        locked(&self.nodes)[&node].disk.clone()
+    }
+}
+
+impl Cluster for (MemoryCluster, u64) {
+    fn node(&self) -> u64 {
+        self.1
+    }
+
+    fn members(&self) -> Later<Vec<Member>> {
+        let members = locked(&self.0.nodes).values().map(|node| node.member.clone()).collect();
+        Box::pin(std::future::ready(members))
+    }
+
+    fn call(&self, node: u64, request: Bytes, _: Duration) -> Later<Result<Bytes, String>> {
+        let store = self.0.store(node);
+        Box::pin(async move {
+            let delay = Duration::from_millis(store.0.db.random() % 20);
+            store.0.db.sleep(delay).await;
+            let is_up = || (!store.0.stopped.load(SeqCst)).then_some(()).ok_or("the node is down");
+            is_up()?;
+            let answer = store.serve(request).await;
+            store.0.db.sleep(delay).await;
+            is_up()?;
+            Ok(answer)
+        })
+    }
+}

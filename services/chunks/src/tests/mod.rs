@@ -1,0 +1,251 @@
+//! Whole clusters of stores on a virtual clock.
+
+mod world;
+
+use crate::blob::{Fragment, FragmentId};
+use crate::testing::{MemoryCluster, MemoryDisk};
+use crate::volumes::Volumes;
+use crate::*;
+use base::Random;
+use handle::db::Database;
+use std::sync::Arc;
+use std::time::Duration;
+
+fn options() -> Options {
+    Options {
+        volume_bytes: 200_000,
+        reserve_bytes: 0,
+        rebuild_after: Duration::from_secs(30),
+        scrub_interval: Duration::from_secs(5),
+        ..Options::default()
+    }
+}
+
+fn run(seed: u64, nodes: u64, test: impl AsyncFnOnce(Database, MemoryCluster)) {
+    world::run(seed, async |db| test(db.clone(), MemoryCluster::new(&db, nodes, options())).await);
+}
+
+fn bytes(seed: u64, size: usize) -> Vec<u8> {
+    let mut random = Random::new(seed);
+    let pattern: Vec<u8> = (0..251).map(|_| random.u64() as u8).collect();
+    pattern.repeat(size / 251 + 1)[..size].to_vec()
+}
+
+async fn put(store: &Store, redundancy: &str, bytes: &[u8]) -> Result<Extent, Error> {
+    let mut writer = store.writer(redundancy.parse().unwrap()).await?;
+    writer.write(bytes).await?;
+    let written = &writer.finish().await?;
+    store.0.db.transact(|txn| async move { written.publish(&txn, 1).await }).await?;
+    Ok(written.extent())
+}
+
+async fn drain(mut reader: Reader) -> Result<Vec<u8>, Error> {
+    let mut all = Vec::new();
+    while let Some(bytes) = reader.next().await? {
+        all.extend_from_slice(&bytes);
+    }
+    Ok(all)
+}
+
+async fn get(store: &Store, extent: Extent) -> Result<Vec<u8>, Error> {
+    drain(store.reader(&[extent], 0..extent.size).await?.expect("it is referenced")).await
+}
+
+async fn release(store: &Store, extent: Extent) {
+    store.0.db.transact(|txn| async move { store.release(&txn, &[extent]).await }).await.unwrap();
+}
+
+async fn settle(db: &Database) {
+    db.sleep(Duration::from_secs(25)).await;
+}
+
+async fn health(store: &Store) -> Health {
+    store.survey().await.into_iter().find_map(|(_, status)| status?.health).unwrap()
+}
+
+#[test]
+fn ranges_cross_fragments_chunks_and_blobs() {
+    run(1, 3, async |_, cluster| {
+        let store = cluster.store(1);
+        let parts = [bytes(1, (2 << 20) + 3), bytes(2, 1), bytes(3, (1 << 20) + 1)];
+        let mut extents = Vec::new();
+        for (part, redundancy) in parts.iter().zip(["2+1", "2+1", "3"]) {
+            extents.push(put(&store, redundancy, part).await.unwrap());
+        }
+        let all = parts.concat();
+        for range in [0..all.len(), 5..5, (1 << 20) - 1..(2 << 20) + 5, all.len() - 2..all.len()] {
+            let reader = store.reader(&extents, range.start as u64..range.end as u64).await;
+            assert!(drain(reader.unwrap().unwrap()).await.unwrap() == all[range]);
+        }
+    });
+}
+
+#[test]
+fn four_plus_two_survives_any_two_nodes_and_no_third() {
+    for (first, second) in (2..=6).flat_map(|a| (a + 1..=6).map(move |b| (a, b))) {
+        run(1, 6, async |_, cluster| {
+            let (store, data) = (cluster.store(1), bytes(first, 10_001));
+            let extent = put(&store, "4+2", &data).await.unwrap();
+            cluster.kill(first);
+            cluster.kill(second);
+            assert_eq!(get(&store, extent).await.unwrap(), data);
+            assert!(matches!(put(&store, "4+2", &data).await, Err(Error::Unavailable(_))));
+            cluster.kill((2..=6).find(|node| ![first, second].contains(node)).unwrap());
+            assert!(matches!(get(&store, extent).await, Err(Error::Unavailable(_))));
+        });
+    }
+}
+
+#[test]
+fn readers_shares_and_holds_keep_a_blob_and_then_its_space_returns() {
+    run(1, 3, async |db, cluster| {
+        let (store, data) = (&cluster.store(2), bytes(1, 50_000));
+        let extent = put(store, "3", &data).await.unwrap();
+        db.transact(|txn| async move { store.share(&txn, &[extent]).await }).await.unwrap();
+        release(store, extent).await;
+        settle(&db).await;
+        let reader = cluster.store(3).reader(&[extent], 0..extent.size).await.unwrap().unwrap();
+        release(store, extent).await;
+        settle(&db).await;
+        assert!(store.reader(&[extent], 0..1).await.unwrap().is_none());
+        store.hold(7, Duration::from_secs(600)).await.unwrap();
+        assert_eq!(drain(reader).await.unwrap(), data);
+        settle(&db).await;
+        let exported = store.export(extent, 0..extent.size).await.unwrap().unwrap();
+        assert_eq!(drain(exported).await.unwrap(), data);
+        store.hold(7, Duration::ZERO).await.unwrap();
+        settle(&db).await;
+        assert_eq!([1, 2, 3].map(|node| cluster.disk(node).used()), [0; 3]);
+    });
+}
+
+#[test]
+fn a_slow_upload_is_kept_and_one_of_a_dead_node_cannot_be_published() {
+    run(1, 3, async |db, cluster| {
+        let mut uploads = Vec::new();
+        for node in [2, 3] {
+            let mut writer = cluster.store(node).writer("3".parse().unwrap()).await.unwrap();
+            writer.write(b"slow").await.unwrap();
+            uploads.push(writer.finish().await.unwrap());
+        }
+        cluster.kill(3);
+        db.sleep(Duration::from_secs(4_000)).await;
+        for (written, is_kept) in uploads.iter().zip([true, false]) {
+            let published = db.transact(|txn| async move { written.publish(&txn, 1).await }).await;
+            assert_eq!(published.is_ok(), is_kept);
+        }
+        assert_eq!(get(&cluster.store(1), uploads[0].extent()).await.unwrap(), b"slow");
+    });
+}
+
+#[test]
+fn slots_leave_lost_and_draining_nodes_and_fill_new_ones() {
+    run(1, 1, async |db, cluster| {
+        let data = bytes(1, 30_000);
+        let extent = put(&cluster.store(1), "3", &data).await.unwrap();
+        (2..=3).for_each(|node| cluster.start(&db, node, MemoryDisk::default()));
+        settle(&db).await;
+        cluster.kill(1);
+        cluster.drain(2);
+        settle(&db).await;
+        let expected = Health { checking: false, degraded: 1, unavailable: 0, draining: 1 };
+        assert_eq!(health(&cluster.store(3)).await, expected);
+        (4..=5).for_each(|node| cluster.start(&db, node, MemoryDisk::default()));
+        settle(&db).await;
+        assert_eq!(health(&cluster.store(3)).await, Health::default());
+        assert_eq!(cluster.disk(2).used(), 0);
+        (2..=4).for_each(|node| cluster.kill(node));
+        assert_eq!(get(&cluster.store(5), extent).await.unwrap(), data);
+    });
+}
+
+#[test]
+fn full_disks_refuse_writes_until_something_is_deleted() {
+    run(1, 3, async |db, cluster| {
+        (1..=3).for_each(|node| cluster.disk(node).set_capacity(100_000));
+        let (store, data) = (cluster.store(1), bytes(1, 60_000));
+        let extent = put(&store, "3", &data).await.unwrap();
+        assert_eq!(put(&store, "3", &data).await, Err(Error::Full));
+        assert_eq!(get(&store, extent).await.unwrap(), data);
+        release(&store, extent).await;
+        settle(&db).await;
+        put(&store, "3", &data).await.unwrap();
+    });
+}
+
+#[test]
+fn a_write_needs_syncs_on_a_majority() {
+    run(1, 3, async |_, cluster| {
+        cluster.disk(1).fail_syncs(true);
+        put(&cluster.store(1), "3", b"two of three").await.unwrap();
+        cluster.disk(2).fail_syncs(true);
+        assert!(put(&cluster.store(1), "3", b"one of three").await.is_err());
+    });
+}
+
+#[test]
+fn damage_anywhere_in_a_volume_costs_one_record() {
+    let fragment =
+        |chunk| Fragment::new(FragmentId { blob: BlobId(1), slot: 0, chunk }, bytes(1, 40).into());
+    for seed in 0..300 {
+        let disk = MemoryDisk::default();
+        let volumes = Volumes::open(Arc::new(disk.clone()), 1 << 20, seed).unwrap();
+        (0..3).for_each(|chunk| volumes.put(&fragment(chunk)).unwrap());
+        disk.corrupt(&mut Random::new(seed));
+        let volumes = Volumes::open(Arc::new(disk), 1 << 20, seed + 1).unwrap();
+        let intact =
+            (0..3).map(fragment).filter(|it| volumes.get(it.id).unwrap() == Some(it.clone()));
+        assert_eq!(intact.count(), 2, "seed {seed}");
+    }
+}
+
+/// In each round one node suffers a fault during uploads and deletes. Every few rounds, all nodes
+/// lose power. What was acknowledged must read back, and repair must finish between rounds.
+#[test]
+fn acknowledged_blobs_survive_random_faults() {
+    for seed in 0..8 {
+        let (nodes, redundancy) = [(4, "3"), (6, "4+2")][seed as usize % 2];
+        run(seed, nodes, async |db, cluster| {
+            let random = &mut Random::new(seed);
+            let mut acknowledged: Vec<(Extent, Vec<u8>)> = Vec::new();
+            for round in 0..8 {
+                let upload = |_| {
+                    let store = cluster.store(1 + random.u64() % nodes);
+                    let data = bytes(random.u64(), 1 + random.u64() as usize % 20_000);
+                    db.spawn(
+                        async move { Some((put(&store, redundancy, &data).await.ok()?, data)) },
+                    )
+                };
+                let uploads: Vec<_> = (0..4).map(upload).collect();
+                db.sleep(Duration::from_millis(random.u64() % 40)).await;
+                let victim = 1 + random.u64() % nodes;
+                let disk = cluster.disk(victim);
+                match random.u64() % 4 {
+                    0 => cluster.start(&db, victim, MemoryDisk::default()),
+                    1 => disk.corrupt(random),
+                    2 => disk.fail_syncs(true),
+                    _ => cluster.kill(victim),
+                }
+                for upload in uploads {
+                    acknowledged.extend(upload.await);
+                }
+                for node in (1..=nodes).filter(|node| *node == victim || round % 3 == 0) {
+                    cluster.start(&db, node, cluster.disk(node).after_crash(random));
+                }
+                let store = cluster.store(1 + random.u64() % nodes);
+                let deleted = random.u64() as usize % acknowledged.len();
+                release(&store, acknowledged.swap_remove(deleted).0).await;
+                for (extent, data) in &acknowledged {
+                    assert!(get(&store, *extent).await.as_ref() == Ok(data), "seed {seed}/{round}");
+                }
+                settle(&db).await;
+                assert_eq!(health(&store).await, Health::default(), "seed {seed}/{round}");
+            }
+            for (extent, _) in acknowledged {
+                release(&cluster.store(1), extent).await;
+            }
+            settle(&db).await;
+            assert_eq!((1..=nodes).map(|node| cluster.disk(node).used()).sum::<u64>(), 0, "{seed}");
+        });
+    }
+}

@@ -1,0 +1,349 @@
+//! The fragments that one node stores: an index in memory over append-only volume files.
+//!
+//! All methods but the lookups block on the disk. One volume is open for appending, and concurrent
+//! writers share its syncs. A volume is never appended to after an error or a restart, so a torn
+//! record can only be at its end.
+//!
+//! Forgetting a fragment changes only the index. After a restart the fragment is back until the
+//! next sweep forgets it again, so volumes need no tombstones.
+
+use crate::blob::{BlobId, Fragment, FragmentId};
+use crate::disk::{Appender, Disk};
+use crate::locked;
+use crate::volume::{self, Location, Records, VolumeId};
+use base::Random;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::ops::Bound;
+use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+use std::sync::{Arc, Mutex};
+
+/// Linux's error number for a sector that cannot be read.
+const EIO: i32 = 5;
+
+/// One node's fragments.
+pub struct Volumes {
+    disk: Arc<dyn Disk>,
+    volume_bytes: u64,
+    /// Locked before `index` when both are needed.
+    tail: Mutex<Tail>,
+    index: Mutex<Index>,
+    /// How many damaged fragments have been found since the start.
+    damaged: AtomicU64,
+}
+
+struct Tail {
+    open: Option<(Arc<OpenVolume>, Records)>,
+    random: Random,
+}
+
+struct OpenVolume {
+    id: VolumeId,
+    file: Arc<dyn Appender>,
+    appended: AtomicU64,
+    /// How many bytes are durable. `None` after a failed sync, since a later one proves nothing.
+    synced: Mutex<Option<u64>>,
+}
+
+#[derive(Default)]
+struct Index {
+    fragments: BTreeMap<FragmentId, Location>,
+    usage: BTreeMap<VolumeId, Usage>,
+    /// While a sweep reads rows: the blobs that were written or claimed since it began.
+    claimed: Option<BTreeSet<BlobId>>,
+}
+
+/// The bytes of volume files, and how many of them the index refers to.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Usage {
+    pub size: u64,
+    pub live: u64,
+}
+
+impl Volumes {
+    /// Builds the index from the files. It writes nothing if there are none.
+    pub fn open(disk: Arc<dyn Disk>, volume_bytes: u64, seed: u64) -> io::Result<Volumes> {
+        let files = BTreeMap::from_iter(disk.list()?);
+        let mut index = Index::default();
+        for (name, size) in &files {
+            let Some(id) = VolumeId::of_file(name) else { continue };
+            let cached = files.get(&id.index_file());
+            let records = match cached.and_then(|size| volume::read_index(&*disk, id, *size)) {
+                Some(records) => records,
+                None => match recover(&*disk, id, *size) {
+                    Ok(records) => records,
+                    Err(error) => {
+                        tracing::error!(file = name, %error, "skipping an unreadable volume");
+                        continue;
+                    }
+                },
+            };
+            index.usage.insert(id, Usage { size: *size, live: 0 });
+            records.into_iter().for_each(|(id, at)| index.insert(id, at));
+        }
+        let tail = Mutex::new(Tail { open: None, random: Random::new(seed) });
+        Ok(Volumes { disk, volume_bytes, tail, index: Mutex::new(index), damaged: 0.into() })
+    }
+
+    /// Stores a fragment durably.
+    pub fn put(&self, fragment: &Fragment) -> io::Result<()> {
+        let (volume, at) = {
+            let mut tail = locked(&self.tail);
+            let (volume, at) = self.append(&mut tail, fragment)?;
+            // Indexed before the tail is unlocked, so that compaction cannot overlook the record.
+            let mut index = locked(&self.index);
+            index.insert(fragment.id, at);
+            index.claim(fragment.id.blob);
+            (volume, at)
+        };
+        let synced = volume.sync_to(u64::from(at.offset) + at.record_bytes());
+        if synced.is_err() {
+            locked(&self.index).remove_at(fragment.id, at);
+        }
+        synced
+    }
+
+    /// Reads and verifies a fragment. A damaged one is forgotten, so that repair replaces it.
+    pub fn get(&self, id: FragmentId) -> io::Result<Option<Fragment>> {
+        loop {
+            let Some(at) = self.locate(id) else { return Ok(None) };
+            match volume::read(&*self.disk, at) {
+                Ok(Some(fragment)) if fragment.id == id => return Ok(Some(fragment)),
+                Err(error) if !is_damage(&error) => return Err(error),
+                _ => {}
+            }
+            // If the index has another location by now, compaction has moved the fragment.
+            if locked(&self.index).remove_at(id, at) {
+                self.damaged.fetch_add(1, SeqCst);
+                let (file, offset) = (at.volume.file(), at.offset);
+                tracing::warn!(file, offset, "a fragment is damaged, and is left to repair");
+            }
+        }
+    }
+
+    /// The chunks below `chunks` whose fragment of this slot is not here.
+    pub fn missing(&self, blob: BlobId, slot: u8, chunks: u32) -> Vec<u32> {
+        let index = locked(&self.index);
+        let absent =
+            |&chunk: &u32| !index.fragments.contains_key(&FragmentId { blob, slot, chunk });
+        (0..chunks).filter(absent).collect()
+    }
+
+    /// Protects a blob from a sweep that has already read its row.
+    pub fn claim(&self, blob: BlobId) {
+        locked(&self.index).claim(blob);
+    }
+
+    /// The first `limit` blobs after `after` that have fragments here.
+    pub fn blobs(&self, mut after: Option<BlobId>, limit: usize) -> Vec<BlobId> {
+        let index = locked(&self.index);
+        let next = || {
+            let start = after.map_or(Bound::Unbounded, |blob| Bound::Excluded(last_of(blob)));
+            after = Some(index.fragments.range((start, Bound::Unbounded)).next()?.0.blob);
+            after
+        };
+        std::iter::from_fn(next).take(limit).collect()
+    }
+
+    /// Call this before reading the rows that [`Volumes::finish_sweep`] acts on.
+    pub fn begin_sweep(&self) {
+        locked(&self.index).claimed = Some(BTreeSet::new());
+    }
+
+    /// Forgets all fragments of each blob but those of the slot given with it. Returns the blobs
+    /// that it skipped because they were written or claimed during the sweep.
+    pub fn finish_sweep(&self, keep: Vec<(BlobId, Option<u8>)>) -> Vec<BlobId> {
+        let mut index = locked(&self.index);
+        let claimed = index.claimed.take().expect("a sweep has begun");
+        let mut skipped = Vec::new();
+        for (blob, slot) in keep {
+            let all = index.fragments.range(FragmentId { blob, slot: 0, chunk: 0 }..=last_of(blob));
+            let unwanted = all.filter(|(id, _)| Some(id.slot) != slot);
+            let unwanted: Records = unwanted.map(|(id, at)| (*id, *at)).collect();
+            if claimed.contains(&blob) && !unwanted.is_empty() {
+                skipped.push(blob);
+                continue;
+            }
+            for (id, at) in unwanted {
+                index.remove_at(id, at);
+            }
+        }
+        skipped
+    }
+
+    /// Removes the volume with the least live data, if a third of it is garbage, after copying
+    /// that data to the open volume. Returns whether there was one.
+    pub fn compact(&self) -> io::Result<bool> {
+        let Some(id) = self.most_wasteful() else { return Ok(false) };
+        {
+            let mut tail = locked(&self.tail);
+            if tail.open.as_ref().is_some_and(|(volume, _)| volume.id == id) {
+                self.seal(&mut tail);
+            }
+        }
+        let mut copies = Vec::new();
+        for (fragment, from) in self.records_in(id) {
+            let Some(fragment) = self.get(fragment)? else { continue };
+            let (volume, to) = self.append(&mut locked(&self.tail), &fragment)?;
+            copies.push((fragment.id, from, to, volume));
+        }
+        for (fragment, from, to, volume) in copies {
+            volume.sync_to(u64::from(to.offset) + to.record_bytes())?;
+            let mut index = locked(&self.index);
+            if index.fragments.get(&fragment) == Some(&from) {
+                index.insert(fragment, to);
+            }
+        }
+        self.disk.remove(&id.index_file())?;
+        self.disk.remove(&id.file())?;
+        locked(&self.index).usage.remove(&id);
+        Ok(true)
+    }
+
+    /// All volumes.
+    pub fn ids(&self) -> Vec<VolumeId> {
+        locked(&self.index).usage.keys().copied().collect()
+    }
+
+    /// The live records of a volume, in the order of the file.
+    pub fn records_in(&self, volume: VolumeId) -> Records {
+        let (mut records, mut start) = (Records::new(), Bound::Unbounded);
+        // The index is unlocked between batches, so that reads and writes go on.
+        loop {
+            let index = locked(&self.index);
+            let mut batch = index.fragments.range((start, Bound::Unbounded)).take(4096).peekable();
+            if batch.peek().is_none() {
+                break;
+            }
+            for (id, at) in batch {
+                records.extend((at.volume == volume).then_some((*id, *at)));
+                start = Bound::Excluded(*id);
+            }
+        }
+        records.sort_by_key(|(_, at)| at.offset);
+        records
+    }
+
+    /// The sum over all volumes.
+    pub fn usage(&self) -> Usage {
+        let add = |sum: Usage, one: &Usage| Usage {
+            size: sum.size + one.size,
+            live: sum.live + one.live,
+        };
+        locked(&self.index).usage.values().fold(Usage::default(), add)
+    }
+
+    pub fn damaged(&self) -> u64 {
+        self.damaged.load(SeqCst)
+    }
+
+    fn locate(&self, id: FragmentId) -> Option<Location> {
+        locked(&self.index).fragments.get(&id).copied()
+    }
+
+    fn most_wasteful(&self) -> Option<VolumeId> {
+        let index = locked(&self.index);
+        let wasteful = index.usage.iter().filter(|(_, usage)| usage.live * 3 <= usage.size * 2);
+        wasteful.min_by_key(|(_, usage)| usage.live).map(|(id, _)| *id)
+    }
+
+    fn append(
+        &self,
+        tail: &mut Tail,
+        fragment: &Fragment,
+    ) -> io::Result<(Arc<OpenVolume>, Location)> {
+        let is_finished = |(volume, _): &(Arc<OpenVolume>, Records)| {
+            let has_failed = volume.synced.try_lock().is_ok_and(|synced| synced.is_none());
+            has_failed || volume.appended.load(SeqCst) >= self.volume_bytes
+        };
+        if tail.open.as_ref().is_some_and(is_finished) {
+            self.seal(tail);
+        }
+        let (volume, records) = match &mut tail.open {
+            Some(open) => open,
+            none => {
+                let id = VolumeId(tail.random.u64());
+                let (file, synced) = (self.disk.append_to(&id.file())?, Mutex::new(Some(0)));
+                let volume = OpenVolume { id, file, appended: 0.into(), synced };
+                none.insert((Arc::new(volume), Records::new()))
+            }
+        };
+        let offset = volume.appended.load(SeqCst) as u32;
+        let at = Location { volume: volume.id, offset, length: fragment.bytes.len() as u32 };
+        let written = volume.file.append(&volume::header(fragment, at));
+        let written = written.and_then(|()| volume.file.append(&fragment.bytes));
+        locked(&self.index).usage.entry(volume.id).or_default().size += at.record_bytes();
+        if let Err(error) = written {
+            self.seal(tail);
+            return Err(error);
+        }
+        volume.appended.fetch_add(at.record_bytes(), SeqCst);
+        records.push((fragment.id, at));
+        Ok((Arc::clone(volume), at))
+    }
+
+    /// Stops appending to the open volume.
+    fn seal(&self, tail: &mut Tail) {
+        let Some((volume, records)) = tail.open.take() else { return };
+        // Writers learn of a failed sync from their own call, and the index file is only a cache.
+        if volume.sync_to(volume.appended.load(SeqCst)).is_ok() {
+            drop(volume::write_index(&*self.disk, volume.id, &records));
+        }
+    }
+}
+
+impl OpenVolume {
+    fn sync_to(&self, end: u64) -> io::Result<()> {
+        let mut synced = locked(&self.synced);
+        if synced.ok_or_else(|| io::Error::other("an earlier sync of the volume failed"))? < end {
+            let appended = self.appended.load(SeqCst);
+            *synced = None;
+            self.file.sync()?;
+            *synced = Some(appended);
+        }
+        Ok(())
+    }
+}
+
+impl Index {
+    fn insert(&mut self, id: FragmentId, at: Location) {
+        self.usage.entry(at.volume).or_default().live += at.record_bytes();
+        if let Some(old) = self.fragments.insert(id, at) {
+            self.usage.entry(old.volume).or_default().live -= old.record_bytes();
+        }
+    }
+
+    /// Removes a fragment if it is still at this location, and returns whether it was.
+    fn remove_at(&mut self, id: FragmentId, at: Location) -> bool {
+        let is_there = self.fragments.get(&id) == Some(&at);
+        if is_there {
+            self.fragments.remove(&id);
+            self.usage.entry(at.volume).or_default().live -= at.record_bytes();
+        }
+        is_there
+    }
+
+    fn claim(&mut self, blob: BlobId) {
+        if let Some(claimed) = &mut self.claimed {
+            claimed.insert(blob);
+        }
+    }
+}
+
+/// Reads a volume that was open when the node stopped, and gives it an index.
+fn recover(disk: &dyn Disk, id: VolumeId, size: u64) -> io::Result<Records> {
+    // After a crash of the process alone, its end may be only in the page cache.
+    disk.append_to(&id.file())?.sync()?;
+    let records = volume::scan(disk, id, size)?;
+    drop(volume::write_index(disk, id, &records));
+    Ok(records)
+}
+
+/// Whether an error says that the bytes are gone, and not that the process lacks a resource.
+fn is_damage(error: &io::Error) -> bool {
+    error.kind() == io::ErrorKind::NotFound || error.raw_os_error() == Some(EIO)
+}
+
+fn last_of(blob: BlobId) -> FragmentId {
+    FragmentId { blob, slot: u8::MAX, chunk: u32::MAX }
+}

@@ -1,0 +1,209 @@
+//! Writes a blob.
+
+use crate::blob::{BlobId, Extent, Fragment, FragmentId, Redundancy};
+use crate::catalog::{self, CHUNKS, Row};
+use crate::message::{Request, Response};
+use crate::placement::{self, Node};
+use crate::store::{Pin, Store};
+use crate::{Error, erasure, locked};
+use base::Random;
+use bytes::Bytes;
+use futures_util::stream::{FuturesUnordered, StreamExt};
+use handle::Task;
+use handle::db::Transaction;
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::atomic::Ordering::SeqCst;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+/// How many bytes of a blob may be on their way to the disks. At least two chunks are.
+const WINDOW_BYTES: usize = 4 << 20;
+/// How long a chunk waits for its remaining nodes once it has a quorum.
+const GRACE: Duration = Duration::from_secs(2);
+
+/// A blob that is being written. If it is dropped, the collector removes what it wrote.
+pub struct Writer {
+    target: Arc<Target>,
+    buffer: Vec<u8>,
+    size: u64,
+    chunks: u32,
+    in_flight: VecDeque<Task<Result<(), Error>>>,
+}
+
+/// A blob whose bytes are durable. It is collected unless it is published before this is dropped.
+pub struct Written {
+    target: Arc<Target>,
+    size: u64,
+}
+
+/// Where a blob goes. Chunks in flight share it, so the blob stays pinned until they are done.
+struct Target {
+    store: Store,
+    id: BlobId,
+    row: Row,
+    quorum: usize,
+    /// Whether the cluster should have had nodes for more slots.
+    is_short: bool,
+    /// Slots that have missed a chunk. They are left to repair, unless the quorum needs them.
+    lagging: Mutex<BTreeSet<usize>>,
+    _pin: Pin,
+}
+
+impl Writer {
+    pub(crate) async fn begin(
+        store: &Store,
+        id: BlobId,
+        redundancy: Redundancy,
+    ) -> Result<Writer, Error> {
+        store.activate();
+        let mut nodes = store.nodes().await;
+        if nodes.iter().any(|node| node.member.alive && node.room() == 0) {
+            nodes = store.poll().await;
+        }
+        let (mut taken, mut random) = (Vec::new(), Random::new(store.0.db.random()));
+        while taken.len() < redundancy.slots()
+            && let Some(node) = placement::choose(&nodes, &taken, &mut random)
+        {
+            taken.push(node.member.id);
+        }
+        let quorum = redundancy.quorum(nodes.len());
+        if taken.len() < quorum {
+            return Err(too_few(&nodes, redundancy, quorum));
+        }
+        let is_short = taken.len() < redundancy.slots_wanted(nodes.len());
+        let nodes = (0..redundancy.slots()).map(|slot| taken.get(slot).copied()).collect();
+        let row = Row { references: 0, size: 0, redundancy, nodes, moving: None };
+        let _pin = store.pin(vec![id]);
+        store.0.db.set(&CHUNKS, catalog::key(catalog::UNREFERENCED, id), row.encode()).await?;
+        let (store, lagging) = (store.clone(), Mutex::default());
+        let target = Arc::new(Target { store, id, row, quorum, is_short, lagging, _pin });
+        Ok(Writer { target, buffer: Vec::new(), size: 0, chunks: 0, in_flight: VecDeque::new() })
+    }
+
+    /// Appends bytes. It waits while too many are in flight.
+    pub async fn write(&mut self, mut bytes: &[u8]) -> Result<(), Error> {
+        let chunk_bytes = self.target.row.redundancy.chunk_bytes();
+        self.size += bytes.len() as u64;
+        while !bytes.is_empty() {
+            let (now, later) = bytes.split_at(bytes.len().min(chunk_bytes - self.buffer.len()));
+            self.buffer.extend_from_slice(now);
+            bytes = later;
+            if self.buffer.len() == chunk_bytes {
+                self.wait_until((WINDOW_BYTES / chunk_bytes).max(2) - 1).await?;
+                self.send();
+                self.buffer.reserve_exact(chunk_bytes);
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits until every chunk is durable on a quorum.
+    pub async fn finish(mut self) -> Result<Written, Error> {
+        if !self.buffer.is_empty() {
+            self.send();
+        }
+        self.wait_until(0).await?;
+        Ok(Written { target: self.target, size: self.size })
+    }
+
+    fn send(&mut self) {
+        let (target, chunk) = (Arc::clone(&self.target), self.chunks);
+        let bytes = std::mem::take(&mut self.buffer).into();
+        let write = async move { target.write_chunk(chunk, bytes).await };
+        self.in_flight.push_back(self.target.store.0.db.spawn(write));
+        self.chunks += 1;
+    }
+
+    async fn wait_until(&mut self, in_flight_max: usize) -> Result<(), Error> {
+        while self.in_flight.len() > in_flight_max
+            && let Some(oldest) = self.in_flight.pop_front()
+        {
+            oldest.await?;
+        }
+        Ok(())
+    }
+}
+
+impl Written {
+    /// What a manifest stores.
+    pub fn extent(&self) -> Extent {
+        Extent { blob: self.target.id, size: self.size }
+    }
+
+    /// Gives the blob its first references, in the transaction that stores the manifest.
+    pub async fn publish(&self, txn: &Transaction, references: u64) -> Result<(), Error> {
+        let Target { id, row, .. } = &*self.target;
+        let unreferenced = catalog::key(catalog::UNREFERENCED, *id);
+        if txn.get(&CHUNKS, &unreferenced).await? != Some(row.encode()) {
+            let why = "the upload was collected while its node was unreachable; send it again";
+            return Err(Error::Unavailable(why.into()));
+        }
+        txn.delete(&CHUNKS, unreferenced);
+        let row = Row { references, size: self.size, ..row.clone() };
+        txn.set(&CHUNKS, catalog::key(catalog::REFERENCED, *id), row.encode());
+        Ok(())
+    }
+}
+
+impl Drop for Written {
+    /// Repair sees only published blobs, so this is the time to ask for it.
+    fn drop(&mut self) {
+        if self.target.is_short || !locked(&self.target.lagging).is_empty() {
+            self.target.store.0.repair_token.fetch_add(1, SeqCst);
+        }
+    }
+}
+
+impl Target {
+    async fn write_chunk(&self, chunk: u32, bytes: Bytes) -> Result<(), Error> {
+        let fragments = erasure::split(self.row.redundancy, bytes)?;
+        let put = |(slot, node): (usize, u64)| {
+            let id = FragmentId { blob: self.id, slot: slot as u8, chunk };
+            let put = Request::Put(Fragment::new(id, fragments[slot].clone()));
+            let answer = self.store.call(node, put);
+            async move { (slot, node, answer.await) }
+        };
+        let slots = self.row.nodes.iter().enumerate();
+        let slots = slots.filter_map(|(slot, node)| Some((slot, (*node)?)));
+        let lagging = locked(&self.lagging).clone();
+        let (mut spare, first): (Vec<_>, Vec<_>) =
+            slots.clone().partition(|(slot, _)| lagging.contains(slot));
+        let mut calls: FuturesUnordered<_> = first.into_iter().map(put).collect();
+        let (mut stored, mut error) = (BTreeSet::new(), None);
+        loop {
+            if stored.len() + calls.len() < self.quorum {
+                calls.extend(spare.drain(..).map(put));
+            }
+            let answer = if stored.len() < self.quorum {
+                calls.next().await
+            } else {
+                self.store.0.db.within(GRACE, calls.next()).await.flatten()
+            };
+            match answer {
+                None => break,
+                Some((slot, _, Response::Done)) => drop(stored.insert(slot)),
+                Some((_, _, Response::Full)) => error = Some(Error::Full),
+                Some((_, node, other)) => {
+                    let why = format!("too few nodes stored a chunk; node {node} said {other:?}");
+                    error.get_or_insert(Error::Unavailable(why));
+                }
+            }
+        }
+        let missed = slots.map(|(slot, _)| slot).filter(|slot| !stored.contains(slot));
+        locked(&self.lagging).extend(missed);
+        match error {
+            _ if stored.len() >= self.quorum => Ok(()),
+            error => Err(error.expect("a chunk lacks a quorum only after a failure")),
+        }
+    }
+}
+
+fn too_few(nodes: &[Node], redundancy: Redundancy, quorum: usize) -> Error {
+    let reachable = nodes.iter().filter(|node| node.status.is_some()).count();
+    if reachable >= quorum {
+        return Error::Full;
+    }
+    Error::Unavailable(format!(
+        "the redundancy {redundancy} needs {quorum} nodes for a write, and {reachable} answer"
+    ))
+}
