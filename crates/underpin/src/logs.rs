@@ -4,7 +4,9 @@ use std::collections::VecDeque;
 use std::io::Write;
 use std::sync::{Arc, Mutex, MutexGuard};
 use tracing::Level;
+use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::fmt::MakeWriter;
+use tracing_subscriber::layer::SubscriberExt;
 
 /// Lines that the tape keeps.
 const LINES_MAX: usize = 500;
@@ -35,8 +37,10 @@ impl Tape {
             .with_target(false)
             .with_ansi(false)
             .with_writer(self.clone());
+        // The S3 library logs an error for each request that it refuses, with the request's headers.
+        let targets = Targets::new().with_default(level).with_target("s3s", LevelFilter::OFF);
         // A second call in one process (tests) keeps the first one's place.
-        drop(tracing::subscriber::set_global_default(subscriber.finish()));
+        drop(tracing::subscriber::set_global_default(subscriber.finish().with(targets)));
     }
 
     /// Follows it, after the last `lines`, or stops following. Returns which.

@@ -1,6 +1,57 @@
 //! Files, on S3's API.
+//!
+//! An object is a row in an ordered system bucket. The row holds a small body itself, and names
+//! blobs in the chunk store for a larger one. An upload writes its blobs first. One transaction
+//! then checks the request's conditions and stores the row, and from that moment the object exists
+//! for every node.
+//!
+//! | module | what it does |
+//! | --- | --- |
+//! | `s3` | HTTP, signatures, permissions, and one function for each of S3's operations |
+//! | `namespace` | buckets, objects, versions and multipart uploads as rows and transactions |
+//! | `rules` | what users configure on a bucket: policy, CORS and lifecycle |
+//! | `checksum` | S3's checksum algorithms |
+//! | `routes` | the HTTP port: S3 with the cluster's login, the status, and blobs for backups |
+//! | `peers` | connects the chunk store to the other nodes |
 
-use kit::Service;
+mod checksum;
+mod error;
+mod metrics;
+mod namespace;
+mod peers;
+mod routes;
+mod rules;
+mod s3;
+mod settings;
+
+use kit::{Context, Listener, Service, Started};
+use namespace::Namespace;
+
+const S3: Listener = Listener { name: "s3", protocol: "S3", default_port: 9000 };
 
 /// What this service adds to the binary.
-pub const SERVICE: Service = Service { name: "files", ..Service::EMPTY };
+pub const SERVICE: Service = Service {
+    name: "files",
+    settings: settings::SETTINGS,
+    listeners: &[S3],
+    actions: s3::access::ACTIONS,
+    start,
+    ..Service::EMPTY
+};
+
+fn start(context: &Context) -> Result<Started, String> {
+    let settings = context.settings();
+    let namespace = Namespace {
+        db: context.database().clone(),
+        chunks: peers::start_store(context, settings::store_options(settings)),
+        redundancy: settings.choice("redundancy").parse()?,
+    };
+    let metrics = metrics::Metrics::start(context, &namespace.chunks);
+    rules::lifecycle::spawn(context, &namespace);
+    let front = s3::Front::new(s3::Api { context: context.clone(), namespace, metrics });
+    Ok(Started {
+        http: routes::routes(front.clone()),
+        streams: vec![(S3.name, s3::connection::handler(front))],
+        ..Started::default()
+    })
+}

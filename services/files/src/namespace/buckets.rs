@@ -1,0 +1,100 @@
+//! Creates, changes and deletes buckets.
+
+use super::rows::Row;
+use super::{Bucket, FILES, Namespace, Versions, bucket_key, head_key};
+use crate::error::{Code, Error, Result, ensure};
+use handle::db::{self, Range, Transaction, Version, Write};
+
+impl Namespace {
+    pub async fn bucket(&self, name: &str) -> Result<Option<Bucket>> {
+        let found = self.db.get(&FILES, bucket_key(name)).await?;
+        Ok(found.map(|found| Bucket::decode(found.value)).transpose()?)
+    }
+
+    /// All buckets, by name.
+    pub async fn buckets(&self) -> Result<Vec<Bucket>> {
+        let rows = self.db.range(&FILES, &Range::prefix(bucket_key(""))).await?;
+        rows.into_iter().map(|(_, value)| Ok(Bucket::decode(value)?)).collect()
+    }
+
+    pub async fn create_bucket(&self, name: &str) -> Result<()> {
+        let created_ms = self.now_ms().await?;
+        let row =
+            Write::set(Bucket { name: name.into(), created_ms, ..Bucket::default() }.encode());
+        match self.db.compare_and_set(&FILES, bucket_key(name), Version::ABSENT, row).await {
+            Err(db::Error::Conflict) => Err(Bucket::exists()),
+            result => Ok(result.map(drop)?),
+        }
+    }
+
+    pub async fn change_bucket(
+        &self,
+        name: &str,
+        change: &(dyn Fn(&mut Bucket) + Sync),
+    ) -> Result<()> {
+        let update = |txn: Transaction| async move {
+            let mut bucket = read(&txn, name).await?;
+            change(&mut bucket);
+            txn.set(&FILES, bucket_key(name), bucket.encode());
+            Ok(())
+        };
+        self.db.transact(update).await
+    }
+
+    /// Deletes a bucket that has no versions and no delete markers, and aborts its uploads.
+    pub async fn delete_bucket(&self, name: &str) -> Result<()> {
+        let delete = |txn: Transaction| async move {
+            read(&txn, name).await?;
+            let objects = txn.range(&FILES, &Range::prefix(head_key(name, "")).limit(1)).await?;
+            let why = "The bucket is not empty. Delete all objects and their versions first.";
+            ensure(objects.is_empty(), Code::BucketNotEmpty, why)?;
+            let uploads = Range::prefix(format!("u{name}\0")).limit(1);
+            let Some((key, value)) = txn.range(&FILES, &uploads).await?.pop() else {
+                txn.delete(&FILES, bucket_key(name));
+                return Ok::<_, Error>(true);
+            };
+            self.discard_upload(&txn, key, &Row::decode(value)?).await?;
+            Ok(false)
+        };
+        while !self.db.transact(delete).await? {}
+        Ok(())
+    }
+
+    /// Call this after a write that may have created `key`. It undoes the write if the bucket was
+    /// deleted meanwhile.
+    ///
+    /// Writes do not read the bucket's row in their transaction, because all writes to the bucket
+    /// would then lock that one row. Either the deletion sees the key, or this sees the deletion.
+    pub(super) async fn confirm_bucket(&self, bucket: &Bucket, key: &str) -> Result<()> {
+        if self.db.get(&FILES, bucket_key(&bucket.name)).await?.is_some() {
+            return Ok(());
+        }
+        let undo = |txn: Transaction| async move {
+            if txn.get(&FILES, bucket_key(&bucket.name)).await?.is_none() {
+                let mut versions = Versions::load(self, &txn, bucket, key).await?;
+                while let Some(version) = versions.latest().map(|latest| latest.version()) {
+                    versions.remove(version).await?;
+                }
+            }
+            Ok::<_, Error>(())
+        };
+        self.db.transact(undo).await?;
+        Err(Bucket::missing())
+    }
+}
+
+impl Bucket {
+    /// The error for creating a bucket that exists.
+    pub fn exists() -> Error {
+        Error::new(Code::BucketAlreadyOwnedByYou, "The bucket exists already.")
+    }
+
+    /// The error for a bucket that does not exist.
+    pub fn missing() -> Error {
+        Error::new(Code::NoSuchBucket, "The bucket does not exist.")
+    }
+}
+
+pub async fn read(txn: &Transaction, name: &str) -> Result<Bucket> {
+    Ok(Bucket::decode(txn.get(&FILES, bucket_key(name)).await?.ok_or_else(Bucket::missing)?)?)
+}

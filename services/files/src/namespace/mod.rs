@@ -1,0 +1,78 @@
+//! Buckets, objects and multipart uploads as rows of one system bucket.
+//!
+//! | key | value |
+//! | --- | --- |
+//! | `b` bucket | a [`Bucket`] |
+//! | `o` bucket 0 key | a [`Head`]: the latest version of a key, which may be a delete marker |
+//! | `v` bucket 0 key 0 sequence | an older [`Object`]; the sequence is inverted, so newest first |
+//! | `u` bucket 0 key 0 upload | an [`Upload`] |
+//! | `p` upload number | a [`Part`] |
+//!
+//! Neither names nor keys contain a zero byte, so rows are in the order that listings need, and the
+//! history of a key does not slow down a listing of objects. Each row that names a blob owns one
+//! reference to it, and gives that up in the transaction that deletes the row.
+
+mod buckets;
+pub mod listing;
+pub mod multipart;
+pub mod objects;
+pub mod rows;
+mod versions;
+
+use crate::error::Result;
+use bytes::Bytes;
+use chunks::{Redundancy, Store};
+use handle::db::{self, Database};
+pub use rows::{Bucket, Content, Head, Object, Part, Upload, VersionId, Versioning};
+pub use versions::Versions;
+
+const FILES: db::Bucket = db::Bucket::system("_files");
+
+/// All buckets and objects. It checks no permissions, and is cheap to clone.
+#[derive(Clone)]
+pub struct Namespace {
+    pub db: Database,
+    pub chunks: Store,
+    /// For buckets that name none.
+    pub redundancy: Redundancy,
+}
+
+impl Namespace {
+    /// The cluster's time.
+    pub async fn now_ms(&self) -> Result<u64> {
+        Ok(self.db.time().await?.as_millis() as u64)
+    }
+
+    /// How new objects of a bucket are stored.
+    pub fn redundancy_of(&self, bucket: &Bucket) -> Redundancy {
+        bucket.redundancy.unwrap_or(self.redundancy)
+    }
+}
+
+fn bucket_key(bucket: &str) -> Bytes {
+    format!("b{bucket}").into()
+}
+
+fn head_key(bucket: &str, key: &str) -> Bytes {
+    format!("o{bucket}\0{key}").into()
+}
+
+fn history_prefix(bucket: &str, key: &str) -> Bytes {
+    format!("v{bucket}\0{key}\0").into()
+}
+
+fn version_key(bucket: &str, key: &str, sequence: u64) -> Bytes {
+    [&history_prefix(bucket, key)[..], &(!sequence).to_be_bytes()].concat().into()
+}
+
+fn upload_key(bucket: &str, key: &str, upload: &str) -> Bytes {
+    format!("u{bucket}\0{key}\0{upload}").into()
+}
+
+fn parts_prefix(upload: &str) -> Bytes {
+    format!("p{upload}").into()
+}
+
+fn part_key(upload: &str, number: u16) -> Bytes {
+    [&parts_prefix(upload)[..], &number.to_be_bytes()].concat().into()
+}

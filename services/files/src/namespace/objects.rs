@@ -1,0 +1,210 @@
+//! Reads, writes, copies, renames and deletes objects.
+
+use super::rows::Pairs;
+use super::{Bucket, Content, FILES, Namespace, Object, VersionId, Versions, head_key};
+use crate::error::{Code, Error, Result};
+use bytes::Bytes;
+use chunks::Written;
+use handle::db::Transaction;
+use std::ops::Range;
+
+/// What must be true of the current object at the moment at which a write takes effect.
+#[derive(Clone, Debug, Default)]
+pub struct Condition {
+    /// It exists, and this `If-Match` header matches it.
+    pub matches: Option<String>,
+    /// It does not exist.
+    pub absent: bool,
+}
+
+/// A version of a key, or its latest one.
+#[derive(Clone, Copy, Debug)]
+pub struct Source<'a> {
+    pub bucket: &'a Bucket,
+    pub key: &'a str,
+    pub version: Option<VersionId>,
+}
+
+/// A range of an object's bytes.
+pub enum Download {
+    Inline(Option<Bytes>),
+    Blobs(chunks::Reader),
+}
+
+impl Condition {
+    pub fn check(&self, current: Option<&Object>) -> Result<()> {
+        match (current, &self.matches) {
+            (Some(_), _) if self.absent => Err(Error::precondition_failed()),
+            (Some(object), Some(list)) if !object.matches(list) => {
+                Err(Error::precondition_failed())
+            }
+            (None, Some(_)) => Err(Error::no_such_key()),
+            _ => Ok(()),
+        }
+    }
+}
+
+impl Object {
+    /// Whether a list of ETags, with or without quotes, names this object.
+    pub fn matches(&self, list: &str) -> bool {
+        let mut etags = list.split(',').map(str::trim);
+        etags.any(|etag| etag == "*" || etag.trim_matches('"') == self.etag)
+    }
+}
+
+impl Download {
+    /// The next bytes, or `None` at the end.
+    pub async fn next(&mut self) -> Result<Option<Bytes>, chunks::Error> {
+        match self {
+            Download::Inline(bytes) => Ok(bytes.take()),
+            Download::Blobs(reader) => reader.next().await,
+        }
+    }
+}
+
+impl Namespace {
+    /// Finds a version, which may be a delete marker.
+    pub async fn find(&self, source: Source<'_>) -> Result<Option<Object>> {
+        let find = |txn: Transaction| async move {
+            Versions::load(self, &txn, source.bucket, source.key).await?.get(source.version).await
+        };
+        self.db.transact(find).await
+    }
+
+    /// Opens a range of an object that was found in `source`. Returns `None` if it has been
+    /// replaced or deleted since, and its bytes may be gone.
+    pub async fn open(
+        &self,
+        source: Source<'_>,
+        object: &Object,
+        range: Range<u64>,
+    ) -> Result<Option<Download>> {
+        if let Content::Inline(bytes) = &object.content {
+            let bytes = bytes.slice(range.start as usize..range.end as usize);
+            return Ok(Some(Download::Inline(Some(bytes))));
+        }
+        if let Some(reader) = self.chunks.reader(object.extents(), range).await? {
+            return Ok(Some(Download::Blobs(reader)));
+        }
+        if self.find(source).await?.is_some_and(|now| now.sequence == object.sequence) {
+            let why = "The object's bytes are missing. If a restore was interrupted, repeat it.";
+            return Err(Error::new(Code::InternalError, why));
+        }
+        Ok(None)
+    }
+
+    /// Stores an object whose bytes are inline or in `blob`, and returns it as stored.
+    pub async fn put(
+        &self,
+        bucket: &Bucket,
+        key: &str,
+        object: &Object,
+        blob: Option<&Written>,
+        condition: &Condition,
+    ) -> Result<Object> {
+        let put = |txn: Transaction| async move {
+            let mut versions = Versions::load(self, &txn, bucket, key).await?;
+            condition.check(versions.current())?;
+            if let Some(blob) = blob {
+                blob.publish(&txn, 1).await?;
+            }
+            versions.push(object.clone()).await
+        };
+        let stored = self.db.transact(put).await?;
+        self.confirm_bucket(bucket, key).await.map(|()| stored)
+    }
+
+    /// Stores `copy`, which names the blobs of the object that was found in `source` and has its
+    /// sequence. Returns `None` if that object has been replaced or deleted since.
+    pub async fn copy(
+        &self,
+        source: Source<'_>,
+        bucket: &Bucket,
+        key: &str,
+        copy: &Object,
+        condition: &Condition,
+    ) -> Result<Option<Object>> {
+        let put = |txn: Transaction| async move {
+            let sources = Versions::load(self, &txn, source.bucket, source.key).await?;
+            if sources.get(source.version).await?.is_none_or(|now| now.sequence != copy.sequence) {
+                return Ok(None);
+            }
+            let mut versions = Versions::load(self, &txn, bucket, key).await?;
+            condition.check(versions.current())?;
+            self.chunks.share(&txn, copy.extents()).await?;
+            versions.push(copy.clone()).await.map(Some)
+        };
+        let stored = self.db.transact(put).await?;
+        self.confirm_bucket(bucket, key).await.map(|()| stored)
+    }
+
+    /// Renames objects in one transaction, in the order of the list. Each target must meet
+    /// `condition`.
+    pub async fn rename(
+        &self,
+        bucket: &Bucket,
+        renames: &[(String, String)],
+        condition: &Condition,
+    ) -> Result<()> {
+        let rename = |txn: Transaction| async move {
+            let keys = renames.iter().flat_map(|(from, to)| [from, to]);
+            txn.get_many(&FILES, keys.map(|key| head_key(&bucket.name, key)).collect()).await?;
+            for (from, to) in renames {
+                let object = Versions::load(self, &txn, bucket, from).await?.take().await?;
+                let missing = || Error::new(Code::NoSuchKey, format!("{from:?} does not exist."));
+                let object = object.ok_or_else(missing)?;
+                let mut target = Versions::load(self, &txn, bucket, to).await?;
+                condition.check(if from == to { Some(&object) } else { target.current() })?;
+                target.push(object).await?;
+            }
+            Ok(())
+        };
+        self.db.transact(rename).await
+    }
+
+    /// Deletes keys or versions in one transaction, each only if its ETag matches where one is
+    /// given. For each it returns the removed version or the new delete marker, or its refusal.
+    pub async fn delete(
+        &self,
+        bucket: &Bucket,
+        targets: &[(Source<'_>, Option<&str>)],
+    ) -> Result<Vec<Result<Option<Object>>>> {
+        let delete = |txn: Transaction| async move {
+            let keys = targets.iter().map(|(target, _)| head_key(&bucket.name, target.key));
+            txn.get_many(&FILES, Vec::from_iter(keys)).await?;
+            let mut results = Vec::new();
+            for (target, etag) in targets {
+                let mut versions = Versions::load(self, &txn, bucket, target.key).await?;
+                let found = versions.get(target.version).await?.filter(|it| !it.is_delete_marker());
+                let condition = Condition { matches: etag.map(str::to_owned), absent: false };
+                results.push(match (condition.check(found.as_ref()), target.version) {
+                    (Err(refusal), _) => Err(refusal),
+                    (Ok(()), Some(version)) => Ok(versions.remove(version).await?),
+                    (Ok(()), None) => Ok(versions.delete().await?),
+                });
+            }
+            Ok::<_, Error>(results)
+        };
+        let results = self.db.transact(delete).await?;
+        for ((target, _), result) in targets.iter().zip(&results) {
+            if target.version.is_none() && matches!(result, Ok(Some(_))) {
+                self.confirm_bucket(bucket, target.key).await?;
+            }
+        }
+        Ok(results)
+    }
+
+    /// Replaces the tags of a version, unless it is a delete marker. Returns the version.
+    pub async fn set_tags(&self, target: Source<'_>, tags: &Pairs) -> Result<Option<Object>> {
+        let set = |txn: Transaction| async move {
+            let mut versions = Versions::load(self, &txn, target.bucket, target.key).await?;
+            let mut found = versions.get(target.version).await?;
+            if let Some(object) = found.as_mut().filter(|object| !object.is_delete_marker()) {
+                object.attributes.tags.clone_from(tags);
+                versions.replace(object.clone());
+            }
+            Ok(found)
+        };
+        self.db.transact(set).await
+    }
+}

@@ -1,0 +1,365 @@
+//! The values of the rows. Each begins with a format byte.
+
+use crate::checksum::{Algorithm, Checksum};
+use base::codec::{DecodeError, Reader, Writer};
+use bytes::Bytes;
+use chunks::{BlobId, Extent, Redundancy};
+use std::fmt;
+
+const FORMAT: u8 = 1;
+
+type Decoded<T> = Result<T, DecodeError>;
+
+/// Names with values: headers, metadata or tags.
+pub type Pairs = Vec<(String, String)>;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Bucket {
+    pub name: String,
+    pub created_ms: u64,
+    pub versioning: Versioning,
+    pub redundancy: Option<Redundancy>,
+    pub tags: Pairs,
+    /// JSON, as the user sent it.
+    pub policy: Option<String>,
+    /// S3's XML.
+    pub cors: Option<String>,
+    /// S3's XML.
+    pub lifecycle: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Versioning {
+    #[default]
+    NeverEnabled = 0,
+    Enabled = 1,
+    Suspended = 2,
+}
+
+/// The latest version of a key.
+#[derive(Clone, Debug)]
+pub struct Head {
+    pub latest: Object,
+    /// How many older versions there are.
+    pub older: u64,
+    /// The sequence of the `null` version, if it is among the older ones.
+    pub null_sequence: Option<u64>,
+}
+
+/// One version of a key.
+#[derive(Clone, Debug, Default)]
+pub struct Object {
+    /// Orders the versions of a key.
+    pub sequence: u64,
+    /// Whether it was written while versioning was not enabled. A key has at most one such version.
+    pub is_null: bool,
+    pub modified_ms: u64,
+    /// When it stopped being the latest version.
+    pub superseded_ms: u64,
+    /// Without quotes.
+    pub etag: String,
+    pub checksum: Option<Checksum>,
+    /// The multipart upload that made it. Each extent is one part then.
+    pub upload: Option<String>,
+    pub attributes: Attributes,
+    pub content: Content,
+}
+
+/// What a client says about an object.
+#[derive(Clone, Debug, Default)]
+pub struct Attributes {
+    /// Standard headers, such as `content-type`.
+    pub headers: Pairs,
+    /// The `x-amz-meta-` headers, without that prefix.
+    pub metadata: Pairs,
+    pub tags: Pairs,
+}
+
+#[derive(Clone, Debug, Default)]
+pub enum Content {
+    #[default]
+    DeleteMarker,
+    Inline(Bytes),
+    Blobs(Redundancy, Vec<Extent>),
+}
+
+/// How a client names a version.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum VersionId {
+    Null,
+    Sequence(u64),
+}
+
+/// A multipart upload that is neither completed nor aborted.
+#[derive(Clone, Debug)]
+pub struct Upload {
+    /// 32 hexadecimal digits, which begin with the time.
+    pub id: String,
+    pub started_ms: u64,
+    pub redundancy: Redundancy,
+    pub algorithm: Option<Algorithm>,
+    /// Whether the object's checksum covers its bytes, and not its parts' checksums.
+    pub full_object: bool,
+    pub attributes: Attributes,
+}
+
+#[derive(Clone, Debug)]
+pub struct Part {
+    pub number: u16,
+    pub modified_ms: u64,
+    pub md5: [u8; 16],
+    pub checksum: Option<Checksum>,
+    pub extent: Extent,
+}
+
+impl Object {
+    pub fn size(&self) -> u64 {
+        match &self.content {
+            Content::Inline(bytes) => bytes.len() as u64,
+            _ => self.extents().iter().map(|extent| extent.size).sum(),
+        }
+    }
+
+    pub fn extents(&self) -> &[Extent] {
+        match &self.content {
+            Content::Blobs(_, extents) => extents,
+            Content::DeleteMarker | Content::Inline(_) => &[],
+        }
+    }
+
+    pub fn is_delete_marker(&self) -> bool {
+        matches!(self.content, Content::DeleteMarker)
+    }
+
+    pub fn version(&self) -> VersionId {
+        if self.is_null { VersionId::Null } else { VersionId::Sequence(self.sequence) }
+    }
+}
+
+impl VersionId {
+    pub fn parse(text: &str) -> Option<VersionId> {
+        match text {
+            "null" => Some(VersionId::Null),
+            _ if text.len() == 16 => u64::from_str_radix(text, 16).ok().map(VersionId::Sequence),
+            _ => None,
+        }
+    }
+}
+
+impl fmt::Display for VersionId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            VersionId::Null => f.write_str("null"),
+            VersionId::Sequence(sequence) => write!(f, "{sequence:016x}"),
+        }
+    }
+}
+
+/// A value of a row.
+pub trait Row: Sized {
+    fn write(&self, out: &mut Writer);
+
+    fn read(from: &mut Reader) -> Decoded<Self>;
+
+    fn encode(&self) -> Bytes {
+        let mut out = Writer::new();
+        out.u8(FORMAT);
+        self.write(&mut out);
+        out.finish()
+    }
+
+    fn decode(value: Bytes) -> Decoded<Self> {
+        let mut from = Reader::new(value);
+        match from.u8()? {
+            FORMAT => Self::read(&mut from).and_then(|row| from.end().map(|()| row)),
+            other => Err(DecodeError::unknown("format", other)),
+        }
+    }
+}
+
+impl Row for Bucket {
+    fn write(&self, out: &mut Writer) {
+        write_text(out, &self.name);
+        out.varint(self.created_ms);
+        out.u8(self.versioning as u8);
+        out.option(self.redundancy, |out, redundancy| redundancy.encode(out));
+        write_pairs(out, &self.tags);
+        for document in [&self.policy, &self.cors, &self.lifecycle] {
+            out.option(document.as_deref(), write_text);
+        }
+    }
+
+    fn read(from: &mut Reader) -> Decoded<Bucket> {
+        Ok(Bucket {
+            name: read_text(from)?,
+            created_ms: from.varint()?,
+            versioning: match from.u8()? {
+                0 => Versioning::NeverEnabled,
+                1 => Versioning::Enabled,
+                2 => Versioning::Suspended,
+                other => return Err(DecodeError::unknown("versioning", other)),
+            },
+            redundancy: from.option(Redundancy::decode)?,
+            tags: read_pairs(from)?,
+            policy: from.option(read_text)?,
+            cors: from.option(read_text)?,
+            lifecycle: from.option(read_text)?,
+        })
+    }
+}
+
+impl Row for Head {
+    fn write(&self, out: &mut Writer) {
+        out.varint(self.older);
+        out.option(self.null_sequence, Writer::u64);
+        self.latest.write(out);
+    }
+
+    fn read(from: &mut Reader) -> Decoded<Head> {
+        let (older, null_sequence) = (from.varint()?, from.option(Reader::u64)?);
+        Ok(Head { older, null_sequence, latest: Object::read(from)? })
+    }
+}
+
+impl Row for Object {
+    fn write(&self, out: &mut Writer) {
+        out.u64(self.sequence);
+        out.bool(self.is_null);
+        out.varint(self.modified_ms);
+        out.varint(self.superseded_ms);
+        write_text(out, &self.etag);
+        out.option(self.checksum.as_ref(), write_checksum);
+        out.option(self.upload.as_deref(), write_text);
+        write_attributes(out, &self.attributes);
+        match &self.content {
+            Content::DeleteMarker => out.u8(0),
+            Content::Inline(bytes) => {
+                out.u8(1);
+                out.blob(bytes);
+            }
+            Content::Blobs(redundancy, extents) => {
+                out.u8(2);
+                redundancy.encode(out);
+                out.varint(extents.len() as u64);
+                extents.iter().for_each(|extent| write_extent(out, extent));
+            }
+        }
+    }
+
+    fn read(from: &mut Reader) -> Decoded<Object> {
+        Ok(Object {
+            sequence: from.u64()?,
+            is_null: from.bool()?,
+            modified_ms: from.varint()?,
+            superseded_ms: from.varint()?,
+            etag: read_text(from)?,
+            checksum: from.option(read_checksum)?,
+            upload: from.option(read_text)?,
+            attributes: read_attributes(from)?,
+            content: match from.u8()? {
+                0 => Content::DeleteMarker,
+                1 => Content::Inline(from.blob()?),
+                2 => Content::Blobs(
+                    Redundancy::decode(from)?,
+                    (0..from.varint()?).map(|_| read_extent(from)).collect::<Decoded<_>>()?,
+                ),
+                other => return Err(DecodeError::unknown("content", other)),
+            },
+        })
+    }
+}
+
+impl Row for Upload {
+    fn write(&self, out: &mut Writer) {
+        write_text(out, &self.id);
+        out.varint(self.started_ms);
+        self.redundancy.encode(out);
+        out.option(self.algorithm.map(|algorithm| algorithm as u8), Writer::u8);
+        out.bool(self.full_object);
+        write_attributes(out, &self.attributes);
+    }
+
+    fn read(from: &mut Reader) -> Decoded<Upload> {
+        Ok(Upload {
+            id: read_text(from)?,
+            started_ms: from.varint()?,
+            redundancy: Redundancy::decode(from)?,
+            algorithm: from.option(read_algorithm)?,
+            full_object: from.bool()?,
+            attributes: read_attributes(from)?,
+        })
+    }
+}
+
+impl Row for Part {
+    fn write(&self, out: &mut Writer) {
+        out.u16(self.number);
+        out.varint(self.modified_ms);
+        out.raw(&self.md5);
+        out.option(self.checksum.as_ref(), write_checksum);
+        write_extent(out, &self.extent);
+    }
+
+    fn read(from: &mut Reader) -> Decoded<Part> {
+        Ok(Part {
+            number: from.u16()?,
+            modified_ms: from.varint()?,
+            md5: from.u128()?.to_le_bytes(),
+            checksum: from.option(read_checksum)?,
+            extent: read_extent(from)?,
+        })
+    }
+}
+
+fn write_text(out: &mut Writer, text: &str) {
+    out.blob(text.as_bytes());
+}
+
+fn read_text(from: &mut Reader) -> Decoded<String> {
+    String::from_utf8(from.blob()?.to_vec()).map_err(|_| DecodeError::Invalid("UTF-8"))
+}
+
+fn write_pairs(out: &mut Writer, pairs: &Pairs) {
+    out.varint(pairs.len() as u64);
+    for (name, value) in pairs {
+        write_text(out, name);
+        write_text(out, value);
+    }
+}
+
+fn read_pairs(from: &mut Reader) -> Decoded<Pairs> {
+    (0..from.varint()?).map(|_| Ok((read_text(from)?, read_text(from)?))).collect()
+}
+
+fn write_attributes(out: &mut Writer, Attributes { headers, metadata, tags }: &Attributes) {
+    [headers, metadata, tags].into_iter().for_each(|pairs| write_pairs(out, pairs));
+}
+
+fn read_attributes(from: &mut Reader) -> Decoded<Attributes> {
+    let (headers, metadata) = (read_pairs(from)?, read_pairs(from)?);
+    Ok(Attributes { headers, metadata, tags: read_pairs(from)? })
+}
+
+fn write_extent(out: &mut Writer, extent: &Extent) {
+    out.u128(extent.blob.0);
+    out.varint(extent.size);
+}
+
+fn read_extent(from: &mut Reader) -> Decoded<Extent> {
+    Ok(Extent { blob: BlobId(from.u128()?), size: from.varint()? })
+}
+
+fn write_checksum(out: &mut Writer, checksum: &Checksum) {
+    out.u8(checksum.algorithm as u8);
+    write_text(out, &checksum.value);
+}
+
+fn read_checksum(from: &mut Reader) -> Decoded<Checksum> {
+    Ok(Checksum { algorithm: read_algorithm(from)?, value: read_text(from)? })
+}
+
+fn read_algorithm(from: &mut Reader) -> Decoded<Algorithm> {
+    let number = from.u8()?;
+    let known = Algorithm::ALL.into_iter().find(|algorithm| *algorithm as u8 == number);
+    known.ok_or(DecodeError::unknown("checksum algorithm", number))
+}

@@ -1,0 +1,167 @@
+//! The versions of one key, within a transaction.
+
+use super::rows::Row;
+use super::{Bucket, FILES, Head, Namespace, Object, VersionId, Versioning};
+use super::{head_key, history_prefix, version_key};
+use crate::error::Result;
+use base::codec::DecodeError;
+use handle::db::{Range, Transaction};
+
+/// A key's head, with the operations that keep it and the older versions consistent.
+pub struct Versions<'a> {
+    namespace: &'a Namespace,
+    txn: &'a Transaction,
+    bucket: &'a Bucket,
+    key: &'a str,
+    head: Option<Head>,
+}
+
+impl<'a> Versions<'a> {
+    pub async fn load(
+        namespace: &'a Namespace,
+        txn: &'a Transaction,
+        bucket: &'a Bucket,
+        key: &'a str,
+    ) -> Result<Versions<'a>> {
+        let head = txn.get(&FILES, head_key(&bucket.name, key)).await?;
+        Ok(Versions { namespace, txn, bucket, key, head: head.map(Head::decode).transpose()? })
+    }
+
+    /// The latest version, which may be a delete marker.
+    pub fn latest(&self) -> Option<&Object> {
+        self.head.as_ref().map(|head| &head.latest)
+    }
+
+    /// The object that a read without a version finds.
+    pub fn current(&self) -> Option<&Object> {
+        self.latest().filter(|latest| !latest.is_delete_marker())
+    }
+
+    pub fn has_history(&self) -> bool {
+        self.head.as_ref().is_some_and(|head| head.older > 0)
+    }
+
+    /// A version, or the latest one.
+    pub async fn get(&self, version: Option<VersionId>) -> Result<Option<Object>> {
+        let Some(head) = &self.head else { return Ok(None) };
+        let Some(version) = version.filter(|version| *version != head.latest.version()) else {
+            return Ok(Some(head.latest.clone()));
+        };
+        let Some(sequence) = head.sequence_of(version) else { return Ok(None) };
+        let older =
+            self.txn.get(&FILES, version_key(&self.bucket.name, self.key, sequence)).await?;
+        Ok(older.map(Object::decode).transpose()?.filter(|older| older.version() == version))
+    }
+
+    /// Makes `object` the latest version, and returns it as stored. Its row takes over the caller's
+    /// references to its blobs.
+    pub async fn push(&mut self, mut object: Object) -> Result<Object> {
+        let (now, db) = (self.namespace.db.time().await?, &self.namespace.db);
+        // The time keeps the ID of a deleted version from being used again.
+        let fresh = (now.as_micros() as u64) << 10 | db.random() >> 54;
+        object.sequence = fresh.max(self.latest().map_or(0, |latest| latest.sequence + 1));
+        object.is_null = self.bucket.versioning != Versioning::Enabled;
+        let replaces_latest = object.is_null && self.latest().is_some_and(|latest| latest.is_null);
+        if object.is_null && !replaces_latest {
+            self.remove(VersionId::Null).await?;
+        }
+        let mut head = Head { latest: object.clone(), older: 0, null_sequence: None };
+        if let Some(Head { latest: mut previous, older, null_sequence }) = self.head.take() {
+            (head.older, head.null_sequence) = (older, null_sequence);
+            if replaces_latest {
+                self.namespace.chunks.release(self.txn, previous.extents()).await?;
+            } else {
+                previous.superseded_ms = now.as_millis() as u64;
+                self.write_older(&previous);
+                head.older += 1;
+                head.null_sequence =
+                    null_sequence.or(previous.is_null.then_some(previous.sequence));
+            }
+        }
+        self.write_head(Some(head));
+        Ok(object)
+    }
+
+    /// Deletes the key as a request without a version does. Returns the delete marker, if any.
+    pub async fn delete(&mut self) -> Result<Option<Object>> {
+        if !self.keeps_deleted() {
+            return self.remove(VersionId::Null).await.map(|_| None);
+        }
+        let modified_ms = self.namespace.now_ms().await?;
+        self.push(Object { modified_ms, ..Object::default() }).await.map(Some)
+    }
+
+    /// Deletes the key, and gives the caller a reference to each blob of its current object.
+    pub async fn take(&mut self) -> Result<Option<Object>> {
+        let Some(object) = self.current().cloned() else { return Ok(None) };
+        if self.keeps_deleted() {
+            self.namespace.chunks.share(self.txn, object.extents()).await?;
+            self.delete().await?;
+        } else {
+            self.write_head(None);
+        }
+        Ok(Some(object))
+    }
+
+    /// Deletes a version for good, and returns it.
+    pub async fn remove(&mut self, version: VersionId) -> Result<Option<Object>> {
+        let Some(object) = self.get(Some(version)).await? else { return Ok(None) };
+        let mut head = self.head.take().expect("a version has a head");
+        self.namespace.chunks.release(self.txn, object.extents()).await?;
+        if head.older == 0 {
+            self.write_head(None);
+            return Ok(Some(object));
+        }
+        let mut leaves_history = object.sequence;
+        if object.sequence == head.latest.sequence {
+            let newest = Range::prefix(history_prefix(&self.bucket.name, self.key)).limit(1);
+            let newest = self.txn.range(&FILES, &newest).await?.pop();
+            head.latest = Object::decode(newest.ok_or(DecodeError::Invalid("history"))?.1)?;
+            leaves_history = head.latest.sequence;
+        }
+        self.txn.delete(&FILES, version_key(&self.bucket.name, self.key, leaves_history));
+        head.older -= 1;
+        head.null_sequence.take_if(|sequence| *sequence == leaves_history);
+        self.write_head(Some(head));
+        Ok(Some(object))
+    }
+
+    /// Stores a version that [`Versions::get`] returned, with changed attributes.
+    pub fn replace(&mut self, object: Object) {
+        match self.head.take_if(|head| head.latest.sequence == object.sequence) {
+            Some(head) => self.write_head(Some(Head { latest: object, ..head })),
+            None => self.write_older(&object),
+        }
+    }
+
+    /// The bucket was read before the transaction, so versioning may have been enabled since.
+    fn keeps_deleted(&self) -> bool {
+        self.bucket.versioning != Versioning::NeverEnabled
+            || self.head.as_ref().is_some_and(|head| head.older > 0 || !head.latest.is_null)
+    }
+
+    fn write_older(&self, object: &Object) {
+        let key = version_key(&self.bucket.name, self.key, object.sequence);
+        self.txn.set(&FILES, key, object.encode());
+    }
+
+    fn write_head(&mut self, head: Option<Head>) {
+        let key = head_key(&self.bucket.name, self.key);
+        match &head {
+            Some(head) => self.txn.set(&FILES, key, head.encode()),
+            None => self.txn.delete(&FILES, key),
+        }
+        self.head = head;
+    }
+}
+
+impl Head {
+    /// The sequence that a version has if it exists.
+    pub fn sequence_of(&self, version: VersionId) -> Option<u64> {
+        match version {
+            VersionId::Null if self.latest.is_null => Some(self.latest.sequence),
+            VersionId::Null => self.null_sequence,
+            VersionId::Sequence(sequence) => Some(sequence),
+        }
+    }
+}

@@ -1,0 +1,44 @@
+//! Runs the chunk store on this node's directory and its calls to other nodes.
+
+use bytes::Bytes;
+use chunks::{Cluster, Directory, Member, Options, Store};
+use handle::Later;
+use kit::{Context, Node, Peers};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Starts this node's store, and answers the other nodes' calls with it.
+pub fn start_store(context: &Context, options: Options) -> Store {
+    let (links, disk) = (Links(context.peers()), Directory(context.directory_path()));
+    let store = Store::start(context.database().clone(), Arc::new(links), Arc::new(disk), options);
+    let served = store.clone();
+    context.peers().serve(move |_, request| {
+        let store = served.clone();
+        async move { store.serve(request).await }
+    });
+    store
+}
+
+struct Links(Peers);
+
+impl Cluster for Links {
+    fn node(&self) -> u64 {
+        self.0.node()
+    }
+
+    fn members(&self) -> Later<Vec<Member>> {
+        let nodes = self.0.nodes();
+        let member = |Node { id, zone, alive, draining, .. }: &Node| Member {
+            id: *id,
+            zone: zone.clone(),
+            alive: *alive,
+            draining: *draining,
+        };
+        Box::pin(async move { nodes.await.iter().map(member).collect() })
+    }
+
+    fn call(&self, node: u64, request: Bytes, timeout: Duration) -> Later<Result<Bytes, String>> {
+        let answer = self.0.call(node, request, timeout);
+        Box::pin(async { answer.await.map_err(|error| error.to_string()) })
+    }
+}

@@ -1,0 +1,162 @@
+//! The routes on the HTTP port.
+
+use crate::error::{Code, Error, Result, ensure};
+use crate::namespace::objects::Download;
+use crate::s3::access::{BACKUP, STATUS};
+use crate::s3::{self, Front};
+use axum::body::Body;
+use axum::extract::{Path, Query, Request, State};
+use axum::http::header::{self, HeaderValue};
+use axum::http::request::Parts;
+use axum::http::{StatusCode, Uri};
+use axum::response::{IntoResponse, Response};
+use axum::routing::{any, get, put};
+use axum::{Json, Router};
+use chunks::{BlobId, BlobInfo, Extent};
+use futures_util::StreamExt;
+use kit::{Action, Connection, Denied};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use std::time::Duration;
+
+const S3_PATH: &str = "/v1/files/s3";
+/// A backup renews its hold long before this.
+const HOLD: Duration = Duration::from_secs(600);
+
+pub fn routes(front: Front) -> Router {
+    Router::new()
+        .route("/v1/files/s3/", any(s3))
+        .route("/v1/files/s3/{*path}", any(s3))
+        .route("/v1/files/status", get(status))
+        .route("/v1/files/holds/{number}", put(hold).delete(hold))
+        .route("/v1/files/blobs/{id}", get(export).put(import))
+        .with_state(front)
+}
+
+/// The S3 API for clients that have the cluster's login, and no access key.
+async fn s3(State(front): State<Front>, request: Request) -> Result<Response, Denied> {
+    let (mut head, body) = request.into_parts();
+    let caller = front.api.context.login_request(&head.headers, &head.extensions).await?;
+    let connection = head.extensions.remove::<Connection>().ok_or(Denied::Login)?;
+    let rest = head.uri.path_and_query().and_then(|all| all.as_str().strip_prefix(S3_PATH));
+    head.uri = rest.and_then(|rest| Uri::try_from(rest).ok()).unwrap_or_default();
+    head.headers.remove(header::AUTHORIZATION);
+    head.headers.remove(header::ORIGIN);
+    head.headers.insert(header::HOST, HeaderValue::from_static("underpin"));
+    let request = Request::from_parts(head, s3s::Body::http_body_unsync(body));
+    let mut response = front.call(request, connection, Some(caller)).await.map(Body::new);
+    // This origin holds the web page's login, so stored HTML and scripts must never run in it.
+    for (name, value) in [
+        (header::CONTENT_SECURITY_POLICY, "sandbox; default-src 'none'"),
+        (header::CONTENT_DISPOSITION, "attachment"),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        (header::CACHE_CONTROL, "no-store"),
+    ] {
+        response.headers_mut().insert(name, HeaderValue::from_static(value));
+    }
+    let kind = HeaderValue::from_static("application/octet-stream");
+    response.headers_mut().insert(header::CONTENT_TYPE, kind);
+    Ok(response)
+}
+
+async fn status(State(front): State<Front>, head: Parts) -> Result<Json<Value>, Denied> {
+    authorize(&front, &head, &STATUS).await?;
+    let nodes = front.api.namespace.chunks.survey().await;
+    let health = nodes.iter().find_map(|(_, status)| status.as_ref()?.health);
+    let show = |(member, status): &(chunks::Member, Option<chunks::NodeStatus>)| {
+        json!({
+            "id": member.id,
+            "zone": member.zone,
+            "draining": member.draining,
+            "reachable": status.is_some(),
+            "disk_bytes": status.map(|status| status.disk_bytes),
+            "free_bytes": status.map(|status| status.free_bytes),
+            "volume_bytes": status.map(|status| status.volume_bytes),
+            "live_bytes": status.map(|status| status.live_bytes),
+        })
+    };
+    let known = health.unwrap_or_default();
+    Ok(Json(json!({
+        "checking": health.is_none_or(|health| health.checking),
+        "degraded_blobs": known.degraded,
+        "unavailable_blobs": known.unavailable,
+        "draining_blobs": known.draining,
+        "nodes": Vec::from_iter(nodes.iter().map(show)),
+    })))
+}
+
+async fn hold(State(front): State<Front>, Path(number): Path<u64>, head: Parts) -> Result<()> {
+    authorize(&front, &head, &BACKUP).await?;
+    let time = if head.method == "PUT" { HOLD } else { Duration::ZERO };
+    Ok(front.api.namespace.chunks.hold(number, time).await?)
+}
+
+#[derive(Deserialize)]
+struct Export {
+    size: u64,
+    #[serde(default)]
+    from: u64,
+}
+
+async fn export(
+    State(front): State<Front>,
+    Path(id): Path<String>,
+    Query(Export { size, from }): Query<Export>,
+    head: Parts,
+) -> Result<Body> {
+    authorize(&front, &head, &BACKUP).await?;
+    let blob = Extent { blob: parse_id(&id)?, size };
+    let reader = front.api.namespace.chunks.export(blob, from..size).await?;
+    let reader = reader.ok_or_else(|| Error::new(Code::NoSuchKey, "The blob does not exist."))?;
+    Ok(Body::from_stream(s3::stream(Download::Blobs(reader), Default::default()).await?))
+}
+
+#[derive(Deserialize)]
+struct Import {
+    size: u64,
+    redundancy: String,
+    references: u64,
+}
+
+async fn import(
+    State(front): State<Front>,
+    Path(id): Path<String>,
+    Query(Import { size, redundancy, references }): Query<Import>,
+    request: Request,
+) -> Result<()> {
+    let (head, body) = request.into_parts();
+    authorize(&front, &head, &BACKUP).await?;
+    ensure(references > 0, Code::InvalidArgument, "A blob needs a reference.")?;
+    let redundancy = redundancy.parse().map_err(|why| Error::new(Code::InvalidArgument, why))?;
+    let info = BlobInfo { id: parse_id(&id)?, size, redundancy, references };
+    let mut writer = front.api.namespace.chunks.import(info).await?;
+    let (mut body, mut received) = (body.into_data_stream(), 0);
+    while let Some(Ok(bytes)) = body.next().await {
+        received += bytes.len() as u64;
+        if let Some(writer) = &mut writer {
+            writer.write(&bytes).await?;
+        }
+    }
+    ensure(received == size, Code::IncompleteBody, "The body does not have the blob's size.")?;
+    let Some(writer) = writer else { return Ok(()) };
+    let written = &writer.finish().await?;
+    let publish = |txn| async move { written.publish(&txn, references).await };
+    Ok(front.api.namespace.db.transact(publish).await?)
+}
+
+async fn authorize(front: &Front, head: &Parts, action: &Action) -> Result<(), Denied> {
+    let caller = front.api.context.login_request(&head.headers, &head.extensions).await?;
+    front.api.context.authorize(&caller, action, "cluster")
+}
+
+fn parse_id(text: &str) -> Result<BlobId> {
+    let invalid = |_| Error::new(Code::InvalidArgument, "A blob's ID is 32 hexadecimal digits.");
+    u128::from_str_radix(text, 16).map(BlobId).map_err(invalid)
+}
+
+impl IntoResponse for Error {
+    fn into_response(self) -> Response {
+        let status = self.0.status_code().unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+        (status, format!("{}\n", self.0.message().unwrap_or_default())).into_response()
+    }
+}

@@ -1,0 +1,242 @@
+//! Expires objects, old versions, delete markers and abandoned uploads.
+//!
+//! The live node with the lowest number applies the rules. Each deletion is a transaction that
+//! judges the version again, so a key that was just rewritten stays, and two nodes do no harm.
+
+use super::from_xml;
+use crate::error::{Code, Error, Result, ensure};
+use crate::namespace::listing::Query;
+use crate::namespace::multipart::UploadName;
+use crate::namespace::{Bucket, Namespace, Object, Upload, Versions};
+use crate::s3::time;
+use handle::db::Transaction;
+use kit::Context;
+use s3s::dto::{BucketLifecycleConfiguration, LifecycleRule, Tag};
+use std::time::Duration;
+
+const DAY_MS: u64 = 86_400_000;
+const PAGE: usize = 500;
+
+/// An enabled rule.
+#[derive(Debug, Default)]
+pub struct Rule {
+    prefix: String,
+    tags: Vec<Tag>,
+    larger_than: Option<i64>,
+    smaller_than: Option<i64>,
+    days: Option<i32>,
+    date_ms: Option<u64>,
+    removes_markers: bool,
+    noncurrent_days: Option<i32>,
+    /// How many noncurrent versions stay whatever their age.
+    noncurrent_kept: i32,
+    upload_days: Option<i32>,
+}
+
+/// Checks a configuration, and returns its enabled rules.
+pub fn parse(configuration: BucketLifecycleConfiguration) -> Result<Vec<Rule>> {
+    let why = "A lifecycle configuration needs a rule.";
+    ensure(!configuration.rules.is_empty(), Code::MalformedXML, why)?;
+    let mut enabled = Vec::new();
+    for rule in configuration.rules {
+        let status = rule.status.as_str().to_owned();
+        let why = "A rule's Status must be Enabled or Disabled.";
+        ensure(status == "Enabled" || status == "Disabled", Code::MalformedXML, why)?;
+        enabled.extend(Some(Rule::parse(rule)?).filter(|_| status == "Enabled"));
+    }
+    Ok(enabled)
+}
+
+/// Starts the task that applies all buckets' rules.
+pub fn spawn(context: &Context, namespace: &Namespace) {
+    let interval = Duration::from_millis(context.settings().number("lifecycle_interval_ms"));
+    let abandoned_ms = context.settings().number("abandoned_upload_ms");
+    let (context, namespace) = (context.clone(), namespace.clone());
+    namespace.db.clone().spawn(async move {
+        loop {
+            namespace.db.sleep(interval).await;
+            let first = context.nodes().await.iter().find(|node| node.alive).map(|node| node.id);
+            if first != Some(context.node()) {
+                continue;
+            }
+            for bucket in namespace.buckets().await.unwrap_or_default() {
+                let applied = async {
+                    apply(&namespace, &bucket, namespace.now_ms().await?, abandoned_ms).await
+                };
+                if let Err(Error(error)) = applied.await {
+                    tracing::debug!(bucket = bucket.name, %error, "lifecycle rules were interrupted");
+                }
+            }
+        }
+    });
+}
+
+/// Applies a bucket's rules as of `now_ms`.
+pub async fn apply(
+    namespace: &Namespace,
+    bucket: &Bucket,
+    now_ms: u64,
+    abandoned_ms: u64,
+) -> Result<()> {
+    let rules = bucket.lifecycle.as_deref().map(|xml| parse(from_xml(xml)?)).transpose()?;
+    let rules = rules.unwrap_or_default();
+    let is_abandoned = |key: &str, upload: &Upload| {
+        let applies = |rule: &Rule| {
+            key.starts_with(&rule.prefix) && is_due(upload.started_ms, rule.upload_days, now_ms)
+        };
+        now_ms.saturating_sub(upload.started_ms) >= abandoned_ms || rules.iter().any(applies)
+    };
+    abort_uploads(namespace, bucket, &is_abandoned).await?;
+    for rule in rules.iter().filter(|rule| rule.expires_versions()) {
+        expire_versions(namespace, bucket, rule, now_ms).await?;
+    }
+    Ok(())
+}
+
+async fn abort_uploads(
+    namespace: &Namespace,
+    bucket: &Bucket,
+    is_abandoned: &(dyn Fn(&str, &Upload) -> bool + Sync),
+) -> Result<()> {
+    let (mut marker, mut after) = (String::new(), None);
+    loop {
+        let query =
+            Query { bucket: &bucket.name, marker: &marker, limit: PAGE, ..Query::default() };
+        let page = namespace.list_uploads(query, after.as_deref()).await?;
+        for (key, upload) in &page.entries {
+            if is_abandoned(key, upload) {
+                namespace.abort_upload(UploadName { bucket, key, id: &upload.id }).await?;
+            }
+        }
+        let Some((key, last)) = page.next() else { return Ok(()) };
+        (marker, after) = (key.to_owned(), last.map(|upload| upload.id.clone()));
+    }
+}
+
+async fn expire_versions(
+    namespace: &Namespace,
+    bucket: &Bucket,
+    rule: &Rule,
+    now_ms: u64,
+) -> Result<()> {
+    let (mut marker, mut after, mut newer_noncurrent) = (String::new(), None, 0);
+    loop {
+        let (prefix, limit) = (&rule.prefix, PAGE);
+        let query = Query { bucket: &bucket.name, prefix, marker: &marker, limit, delimiter: "" };
+        let page = namespace.list_versions(query, after).await?;
+        for (key, (object, is_latest)) in &page.entries {
+            let rank = (!*is_latest).then_some(newer_noncurrent);
+            newer_noncurrent = rank.map_or(0, |rank| rank + 1);
+            if rule.expires(object, rank, now_ms) {
+                expire(
+                    namespace,
+                    bucket,
+                    key,
+                    object,
+                    &|now| rule.expires(now, rank, now_ms),
+                    rank,
+                )
+                .await?;
+            }
+        }
+        // A long run must not go on with rules that have been changed.
+        let is_current = namespace.bucket(&bucket.name).await?.as_ref() == Some(bucket);
+        let Some((key, last)) = page.next().filter(|_| is_current) else { return Ok(()) };
+        (marker, after) = (key.to_owned(), last.map(|(object, _)| object.version()));
+    }
+}
+
+async fn expire(
+    namespace: &Namespace,
+    bucket: &Bucket,
+    key: &str,
+    listed: &Object,
+    is_expired: &(dyn Fn(&Object) -> bool + Sync),
+    noncurrent_rank: Option<i32>,
+) -> Result<()> {
+    let expire = |txn: Transaction| async move {
+        let mut versions = Versions::load(namespace, &txn, bucket, key).await?;
+        let now = versions.get(Some(listed.version())).await?;
+        let is_latest = versions.latest().is_some_and(|it| it.sequence == listed.sequence);
+        let is_unchanged =
+            now.is_some_and(|now| now.sequence == listed.sequence && is_expired(&now));
+        if !is_unchanged || is_latest != noncurrent_rank.is_none() {
+            return Ok(None);
+        }
+        match (is_latest, listed.is_delete_marker()) {
+            (true, false) => versions.delete().await,
+            (true, true) if versions.has_history() => Ok(None),
+            _ => versions.remove(listed.version()).await,
+        }
+    };
+    namespace.db.transact(expire).await.map(drop)
+}
+
+impl Rule {
+    fn parse(rule: LifecycleRule) -> Result<Rule> {
+        if rule.transitions.is_some() || rule.noncurrent_version_transitions.is_some() {
+            return Err(Error::not_implemented("transitions to other storage classes"));
+        }
+        let mut filter = rule.filter.unwrap_or_default();
+        let and = filter.and.take().unwrap_or_default();
+        let expiration = rule.expiration.unwrap_or_default();
+        let noncurrent = rule.noncurrent_version_expiration.unwrap_or_default();
+        let prefixes =
+            Vec::from_iter([rule.prefix, filter.prefix, and.prefix].into_iter().flatten());
+        ensure(prefixes.len() <= 1, Code::MalformedXML, "A rule may have only one Prefix.")?;
+        let rule = Rule {
+            prefix: prefixes.concat(),
+            tags: and.tags.into_iter().flatten().chain(filter.tag).collect(),
+            larger_than: filter.object_size_greater_than.or(and.object_size_greater_than),
+            smaller_than: filter.object_size_less_than.or(and.object_size_less_than),
+            days: expiration.days,
+            date_ms: expiration.date.as_ref().map(time::unix_ms),
+            removes_markers: expiration.expired_object_delete_marker == Some(true),
+            noncurrent_days: noncurrent.noncurrent_days,
+            noncurrent_kept: noncurrent.newer_noncurrent_versions.unwrap_or(0),
+            upload_days: rule
+                .abort_incomplete_multipart_upload
+                .and_then(|it| it.days_after_initiation),
+        };
+        let mut days = [rule.days, rule.noncurrent_days, rule.upload_days].into_iter().flatten();
+        ensure(days.all(|days| days > 0), Code::InvalidArgument, "Days must be positive.")?;
+        let has_action = rule.expires_versions()
+            || rule.upload_days.is_some()
+            || expiration.expired_object_delete_marker.is_some();
+        ensure(has_action, Code::InvalidRequest, "A rule needs an action with days or a date.")?;
+        Ok(rule)
+    }
+
+    fn expires_versions(&self) -> bool {
+        self.days.or(self.noncurrent_days).is_some()
+            || self.date_ms.is_some()
+            || self.removes_markers
+    }
+
+    /// `noncurrent_rank` counts the newer noncurrent versions, and is `None` for the latest one.
+    fn expires(&self, object: &Object, noncurrent_rank: Option<i32>, now_ms: u64) -> bool {
+        let has_tag = |tag: &Tag| {
+            let (key, value) = (tag.key.clone(), tag.value.clone());
+            object.attributes.tags.contains(&(key.unwrap_or_default(), value.unwrap_or_default()))
+        };
+        let size = object.size() as i64;
+        let is_selected = self.tags.iter().all(has_tag)
+            && self.larger_than.is_none_or(|bound| size > bound)
+            && self.smaller_than.is_none_or(|bound| size < bound);
+        let is_old = is_due(object.modified_ms, self.days, now_ms)
+            || self.date_ms.is_some_and(|date_ms| date_ms <= now_ms);
+        is_selected
+            && match noncurrent_rank {
+                None => is_old || self.removes_markers && object.is_delete_marker(),
+                Some(rank) => {
+                    rank >= self.noncurrent_kept
+                        && is_due(object.superseded_ms, self.noncurrent_days, now_ms)
+                }
+            }
+    }
+}
+
+/// S3 rounds the end of a period up to the next midnight in UTC.
+fn is_due(since_ms: u64, days: Option<i32>, now_ms: u64) -> bool {
+    days.is_some_and(|days| (since_ms + days as u64 * DAY_MS).next_multiple_of(DAY_MS) <= now_ms)
+}

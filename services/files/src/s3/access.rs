@@ -1,0 +1,160 @@
+//! Who a client is, and what it may do.
+//!
+//! A request is allowed if the user's rules or the bucket's policy allow it, unless the policy
+//! denies it. The resource of a rule is `BUCKET/KEY`, `BUCKET/PREFIX` for a listing, and `BUCKET/`
+//! for the bucket itself, so that `%S~files:*:photos/*` covers all of one bucket.
+
+use super::front::Arrival;
+use super::{Api, Operations};
+use crate::error::{Code, Error, Result, ensure};
+use crate::namespace::Bucket;
+use crate::rules::policy::{Effect, Policy};
+use kit::{AccessKey, Action, Caller};
+use s3s::access::{S3Access, S3AccessContext};
+use s3s::auth::{S3Auth, SecretKey};
+use s3s::{S3Request, S3Result};
+
+pub const READ: Action = action("read", "Download objects (BUCKET/KEY)", false);
+pub const WRITE: Action = action("write", "Upload and tag objects (BUCKET/KEY)", false);
+pub const DELETE: Action = action("delete", "Delete objects and versions (BUCKET/KEY)", false);
+pub const LIST: Action = action("list", "List the keys with a prefix (BUCKET/PREFIX)", false);
+pub const MANAGE: Action =
+    action("manage", "Create, configure and delete a bucket (BUCKET/)", true);
+pub const STATUS: Action = action("status", "See capacity and repair (cluster)", false);
+pub const BACKUP: Action = action("backup", "Save and restore all files' bytes (cluster)", false);
+pub const ACTIONS: &[Action] = &[READ, WRITE, DELETE, LIST, MANAGE, STATUS, BACKUP];
+
+/// An action of the cluster's rules, with the operation's name in bucket policies.
+pub type Permission = (Action, &'static str);
+
+/// A client with the bucket that it addresses.
+pub struct Visit<'a> {
+    api: &'a Api,
+    /// `None` without a login.
+    caller: Option<Caller>,
+    name: String,
+    bucket: Option<Bucket>,
+    policy: Option<Policy>,
+}
+
+impl Api {
+    /// Checks a permission, and returns the bucket.
+    pub(super) async fn admit(
+        &self,
+        who: &Credentials,
+        permission: Permission,
+        bucket: &str,
+        key: &str,
+    ) -> Result<Bucket> {
+        self.visit(who, bucket).await?.admit(permission, key).cloned()
+    }
+
+    /// Identifies the client and reads a bucket, for several checks.
+    pub(super) async fn visit(&self, who: &Credentials, name: &str) -> Result<Visit<'_>> {
+        let (caller, bucket) = (self.caller(who).await?, self.namespace.bucket(name).await?);
+        let policy = bucket.as_ref().and_then(|bucket| bucket.policy.as_ref());
+        let policy = policy.map(|json| Policy::parse(json, name)).transpose()?;
+        Ok(Visit { api: self, caller, name: name.to_owned(), bucket, policy })
+    }
+
+    pub(super) async fn caller(&self, who: &Credentials) -> Result<Option<Caller>> {
+        let Some(id) = &who.access_key else { return Ok(who.arrival.caller.clone()) };
+        let user = self.access_key(id).await?.user;
+        Ok(Some(self.context.users().finish_login(&who.arrival.connection, &user, true)?))
+    }
+
+    async fn access_key(&self, id: &str) -> Result<AccessKey> {
+        let why = "The access key does not exist. An administrator can create one for a user.";
+        let key = self.context.users().access_key(id).await?;
+        key.ok_or_else(|| Error::new(Code::InvalidAccessKeyId, why))
+    }
+}
+
+/// What identifies a request's client.
+pub struct Credentials {
+    pub arrival: Arrival,
+    /// The key whose signature the library has verified.
+    access_key: Option<String>,
+}
+
+impl Credentials {
+    pub fn is_anonymous(&self) -> bool {
+        self.access_key.is_none() && self.arrival.caller.is_none()
+    }
+}
+
+/// Extracts the credentials of a request.
+pub fn who<T>(request: &S3Request<T>) -> Credentials {
+    let arrival = request.extensions.get::<Arrival>().expect("the front adds it").clone();
+    Credentials {
+        arrival,
+        access_key: request.credentials.as_ref().map(|it| it.access_key.clone()),
+    }
+}
+
+impl Visit<'_> {
+    /// Checks a permission, and then that the bucket exists.
+    pub fn admit(&self, permission: Permission, key: &str) -> Result<&Bucket> {
+        self.check(permission, key)?;
+        self.bucket()
+    }
+
+    /// The bucket, without a check.
+    pub fn bucket(&self) -> Result<&Bucket> {
+        self.bucket.as_ref().ok_or_else(Bucket::missing)
+    }
+
+    /// Checks a permission.
+    pub fn check(&self, (action, operation): Permission, key: &str) -> Result<()> {
+        ensure(key.len() <= 1_024, Code::KeyTooLongError, "A key may have 1,024 bytes.")?;
+        ensure(!key.contains('\0'), Code::InvalidArgument, "A key may not contain a zero byte.")?;
+        let resource = format!("{}/{key}", self.name);
+        let in_policy = if key.is_empty() || action == LIST { &self.name } else { &resource };
+        let user = self.caller.as_ref().map(|caller| &caller.user[..]);
+        let effect = self.policy.as_ref().and_then(|it| it.effect(user, operation, in_policy));
+        // A policy cannot lock out those who could repair it.
+        match (effect.filter(|_| action != MANAGE || !operation.ends_with("Policy")), &self.caller)
+        {
+            (Some(Effect::Deny), _) => {
+                let why = format!("The bucket's policy denies {operation}.");
+                Err(Error::new(Code::AccessDenied, why))
+            }
+            (Some(Effect::Allow), _) if action != MANAGE => Ok(()),
+            (_, Some(caller)) => Ok(self.api.context.authorize(caller, &action, &resource)?),
+            (_, None) => Err(unsigned()),
+        }
+    }
+
+    /// Checks that the client may know of the bucket. Clients ask about it before they use it, so
+    /// a user who is confined to a prefix must get an answer too.
+    pub fn admit_any(&self, operation: &'static str) -> Result<&Bucket> {
+        match self.caller {
+            Some(_) => self.bucket(),
+            None => self.admit((LIST, operation), ""),
+        }
+    }
+}
+
+/// The error for a request that needs a login and has none.
+pub fn unsigned() -> Error {
+    Error::new(Code::AccessDenied, "The request is not signed with an access key.")
+}
+
+#[async_trait::async_trait]
+impl S3Auth for Operations {
+    async fn get_secret_key(&self, id: &str) -> S3Result<SecretKey> {
+        Ok(self.0.access_key(id).await?.secret.into())
+    }
+}
+
+/// The library's default refuses anonymous requests. Here each operation decides.
+#[async_trait::async_trait]
+impl S3Access for Operations {
+    async fn check(&self, _: &mut S3AccessContext<'_>) -> S3Result<()> {
+        Ok(())
+    }
+}
+
+const fn action(name: &'static str, about: &'static str, audited: bool) -> Action {
+    Action { name, about, audited }
+}

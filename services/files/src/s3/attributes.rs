@@ -1,0 +1,110 @@
+//! What a request says about the object that it writes: headers, metadata, tags and conditions.
+
+use super::{header, tags};
+use crate::error::{Code, Error, Result, ensure};
+use crate::namespace::objects::Condition;
+use crate::namespace::rows::{Attributes, Pairs};
+use axum::http::{HeaderMap, HeaderName, HeaderValue};
+use s3s::dto::{AccessControlPolicy, Grant, Grantee, Metadata, Owner, Permission, Type};
+
+const METADATA_BYTES_MAX: usize = 2 << 10;
+const HEADERS_BYTES_MAX: usize = 8 << 10;
+
+/// The [`Attributes`] in one of the S3 library's inputs, which share no trait.
+macro_rules! attributes_of {
+    ($input:expr) => {
+        $crate::s3::attributes::build(
+            [
+                ("cache-control", $input.cache_control.take()),
+                ("content-disposition", $input.content_disposition.take()),
+                ("content-encoding", $input.content_encoding.take()),
+                ("content-language", $input.content_language.take()),
+                ("content-type", $input.content_type.take()),
+                ("expires", $input.expires.as_ref().map($crate::s3::time::http_date)),
+            ],
+            $input.metadata.take(),
+            $input.tagging.as_deref(),
+        )
+    };
+}
+pub(super) use attributes_of;
+
+pub fn build(
+    headers: [(&str, Option<String>); 6],
+    metadata: Option<Metadata>,
+    tagging: Option<&str>,
+) -> Result<Attributes> {
+    let stored = |(name, value): (&str, Option<String>)| {
+        let value = if name == "content-encoding" { without_framing(&value?) } else { value? };
+        (!value.is_empty()).then(|| (name.to_owned(), value))
+    };
+    let headers: Pairs = headers.into_iter().filter_map(stored).collect();
+    let mut metadata = Pairs::from_iter(metadata.unwrap_or_default());
+    metadata.sort();
+    let size = |pairs: &Pairs| pairs.iter().map(|it| it.0.len() + it.1.len()).sum::<usize>();
+    let why = "An object may have 2 KiB of metadata and 8 KiB of other headers.";
+    let fits = size(&metadata) <= METADATA_BYTES_MAX && size(&headers) <= HEADERS_BYTES_MAX;
+    ensure(fits, Code::MetadataTooLarge, why)?;
+    // The fields of a form have not passed an HTTP parser.
+    let is_valid = headers.iter().all(|(_, value)| HeaderValue::try_from(value).is_ok())
+        && metadata.iter().all(|(name, value)| {
+            HeaderName::try_from(name).is_ok() && HeaderValue::try_from(value).is_ok()
+        });
+    ensure(is_valid, Code::InvalidArgument, "A field is not valid as an HTTP header.")?;
+    Ok(Attributes { headers, metadata, tags: tags::of_header(tagging.unwrap_or_default())? })
+}
+
+/// The conditions of a write.
+pub fn condition(headers: &HeaderMap) -> Result<Condition> {
+    let absent = match header(headers, "if-none-match") {
+        None => false,
+        Some("*") => true,
+        Some(_) => return Err(Error::not_implemented("If-None-Match with an ETag for writes")),
+    };
+    Ok(Condition { matches: header(headers, "if-match").map(str::to_owned), absent })
+}
+
+/// Objects are private, and only rules and policies change that.
+pub fn check_acl(acl: Option<&str>) -> Result<()> {
+    match acl {
+        None | Some("" | "private" | "bucket-owner-full-control") => Ok(()),
+        Some(other) => {
+            Err(Error::not_implemented(&format!("the ACL {other}; use a bucket policy")))
+        }
+    }
+}
+
+/// Accepts only the access control list that [`private_grants`] shows.
+pub fn check_grants(policy: Option<&AccessControlPolicy>) -> Result<()> {
+    let grantee =
+        |grant: &Grant| (grant.grantee.as_ref()?.id.clone(), grant.permission.clone()).into();
+    let grants = policy.and_then(|policy| policy.grants.as_deref()).unwrap_or_default();
+    let private: Option<(_, _)> = grantee(&private_grants()[0]);
+    if grants.iter().all(|grant| grantee(grant) == private) {
+        return Ok(());
+    }
+    Err(Error::not_implemented("grants to other users; use a bucket policy"))
+}
+
+pub fn check_storage_class(class: Option<&str>) -> Result<()> {
+    let is_standard = matches!(class, None | Some("" | "STANDARD"));
+    ensure(is_standard, Code::InvalidStorageClass, "The only storage class is STANDARD.")
+}
+
+/// The cluster owns every bucket and object.
+pub fn owner() -> Owner {
+    Owner { display_name: Some("underpin".into()), id: Some("underpin".into()) }
+}
+
+pub fn private_grants() -> Vec<Grant> {
+    let (Owner { display_name, id }, type_) = (owner(), Type::from_static(Type::CANONICAL_USER));
+    let grantee = Grantee { display_name, id, type_, email_address: None, uri: None };
+    let permission = Permission::from_static(Permission::FULL_CONTROL);
+    vec![Grant { grantee: Some(grantee), permission: Some(permission) }]
+}
+
+/// `aws-chunked` describes the request, and not the object.
+fn without_framing(encoding: &str) -> String {
+    let kept = encoding.split(',').filter(|coding| coding.trim() != "aws-chunked");
+    Vec::from_iter(kept).join(",").trim().to_owned()
+}

@@ -1,0 +1,171 @@
+//! What happens to a request before and after the S3 library.
+
+use super::{Api, Operations, body, header, screen};
+use crate::error::{Code, Error, Result, ensure};
+use crate::rules::cors;
+use axum::http::header::{CONNECTION, CONTENT_RANGE, CONTENT_TYPE, VARY};
+use axum::http::request::Parts;
+use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
+use hyper::body::Body as _;
+use kit::{Caller, Connection};
+use percent_encoding::percent_decode_str;
+use s3s::config::{S3Config, StaticConfigProvider};
+use s3s::host::{S3Host, VirtualHost};
+use s3s::service::{S3Service, S3ServiceBuilder};
+use s3s::{Body, HttpRequest, HttpResponse, S3Result};
+use std::sync::Arc;
+use tokio::sync::Semaphore;
+
+/// The library holds a form's file in memory, so its size and their sum are limited.
+const FORM_BYTES_MAX: u32 = 64 << 20;
+const ALL_FORMS_BYTES_MAX: usize = 128 << 20;
+
+/// The whole S3 API as one function. It is cheap to clone.
+#[derive(Clone)]
+pub struct Front {
+    pub api: Arc<Api>,
+    service: S3Service,
+    domains: Domains,
+    form_memory: Arc<Semaphore>,
+}
+
+/// What operations know of a request besides its input. It is an extension of every request.
+#[derive(Clone, Debug)]
+pub struct Arrival {
+    pub connection: Connection,
+    /// Who logged in on the HTTP port.
+    pub caller: Option<Caller>,
+    pub bucket: String,
+    pub key: String,
+    /// The name of the file in a form.
+    pub filename: Option<String>,
+}
+
+/// The domains whose subdomains are buckets. Under any other name, the path begins with the bucket.
+#[derive(Clone)]
+struct Domains(Arc<[String]>);
+
+impl Front {
+    pub fn new(api: Api) -> Front {
+        let domains = Domains(api.context.settings().list("domains").into());
+        let operations = Operations(Arc::new(api));
+        let mut config = S3Config::default();
+        config.xml_max_body_size = body::DOCUMENT_BYTES_MAX;
+        config.post_object_max_file_size = FORM_BYTES_MAX.into();
+        config.form_max_fields_size = body::FORM_FIELDS_BYTES_MAX;
+        let mut builder = S3ServiceBuilder::new(operations.clone());
+        builder.set_config(Arc::new(StaticConfigProvider::new(Arc::new(config))));
+        builder.set_host(domains.clone());
+        builder.set_auth(operations.clone());
+        builder.set_access(operations.clone());
+        builder.set_route(operations.clone());
+        let form_memory = Arc::new(Semaphore::new(ALL_FORMS_BYTES_MAX));
+        Front { api: operations.0, service: builder.build(), domains, form_memory }
+    }
+
+    /// Answers a request. With a `caller`, it needs no signature.
+    pub async fn call(
+        &self,
+        request: HttpRequest,
+        connection: Connection,
+        caller: Option<Caller>,
+    ) -> HttpResponse {
+        let (db, (head, body)) = (&self.api.namespace.db, request.into_parts());
+        let (began, method, has_body) = (db.now(), head.method.clone(), !body.is_end_stream());
+        let (bucket, key) = self.domains.target(&head);
+        let cors = self.cors(&head, &bucket).await;
+        let arrival = Arrival { connection, caller, bucket, key, filename: None };
+        let result = match method {
+            Method::OPTIONS => {
+                let why = "No CORS rule of the bucket allows this origin, method and headers.";
+                ensure(cors.is_some(), Code::AccessDenied, why).map(|()| HttpResponse::default())
+            }
+            _ => self.dispatch(head, body, arrival).await,
+        };
+        let mut response =
+            result.unwrap_or_else(|Error(error)| error.to_http_response().unwrap_or_else(failed));
+        if response.status() == StatusCode::OK && response.headers().contains_key(CONTENT_RANGE) {
+            *response.status_mut() = StatusCode::PARTIAL_CONTENT;
+        }
+        let (status, headers) = (response.status(), response.headers_mut());
+        if status.as_u16() >= 400 {
+            headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/xml"));
+            if has_body {
+                // The body may be unread, and then the connection cannot carry another request.
+                headers.insert(CONNECTION, HeaderValue::from_static("close"));
+            }
+        }
+        headers.extend(cors.unwrap_or_default());
+        headers.insert(VARY, HeaderValue::from_static("Origin"));
+        headers.insert("x-amz-request-id", db.random().into());
+        self.api.metrics.answered(&method, status, db.now() - began);
+        response
+    }
+
+    async fn dispatch(
+        &self,
+        mut head: Parts,
+        mut body: Body,
+        mut arrival: Arrival,
+    ) -> Result<HttpResponse> {
+        let is_document = screen::check(&mut head, &arrival)?;
+        let content_type = header(&head.headers, "content-type").unwrap_or_default();
+        let mut _memory = None;
+        if head.method == Method::POST && content_type.to_lowercase().starts_with("multipart/") {
+            let length = body::declared_length(&head.headers)?;
+            let why = "A form may have 64 MiB. Upload larger files with a presigned PUT.";
+            ensure(length <= FORM_BYTES_MAX.into(), Code::EntityTooLarge, why)?;
+            _memory = Some(self.form_memory.acquire_many(length as u32).await);
+            (body, arrival.filename) = body::read_form(body, length as usize).await?;
+        } else if is_document {
+            body = body::read_document(&head, body).await?;
+        }
+        head.extensions.insert(arrival);
+        Ok(self.service.call(HttpRequest::from_parts(head, body)).await.unwrap_or_else(failed))
+    }
+
+    async fn cors(&self, head: &Parts, bucket: &str) -> Option<HeaderMap> {
+        let origin = header(&head.headers, "origin")?;
+        let method = match head.method {
+            Method::OPTIONS => header(&head.headers, "access-control-request-method")?,
+            _ => head.method.as_str(),
+        };
+        let asked = header(&head.headers, "access-control-request-headers").unwrap_or_default();
+        cors::allow(&self.api.namespace.bucket(bucket).await.ok()??, origin, method, asked)
+    }
+}
+
+impl Domains {
+    fn bucket<'a>(&self, host: &'a str) -> Option<&'a str> {
+        let name = host.split(':').next()?;
+        let domains = self.0.iter().filter(|domain| name.ends_with(domain.as_str()));
+        name.strip_suffix(domains.max_by_key(|domain| domain.len())?.as_str())?.strip_suffix('.')
+    }
+
+    /// The bucket and the key of a request, as the library finds them. Either may be empty.
+    fn target(&self, head: &Parts) -> (String, String) {
+        let path = percent_decode_str(head.uri.path()).decode_utf8_lossy();
+        let path = path.strip_prefix('/').unwrap_or(&path);
+        let (bucket, key) = match header(&head.headers, "host").and_then(|host| self.bucket(host)) {
+            Some(bucket) => (bucket, path),
+            None => path.split_once('/').unwrap_or((path, "")),
+        };
+        (bucket.to_owned(), key.to_owned())
+    }
+}
+
+impl S3Host for Domains {
+    fn parse_host_header<'a>(&'a self, host: &'a str) -> S3Result<VirtualHost<'a>> {
+        Ok(match self.bucket(host) {
+            Some(bucket) => VirtualHost::new(host).with_bucket(bucket),
+            None => VirtualHost::new(host),
+        })
+    }
+}
+
+fn failed(error: impl std::fmt::Debug) -> HttpResponse {
+    tracing::error!(?error, "an S3 answer cannot be written");
+    let mut response = HttpResponse::default();
+    *response.status_mut() = StatusCode::INTERNAL_SERVER_ERROR;
+    response
+}

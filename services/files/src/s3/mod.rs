@@ -1,0 +1,119 @@
+//! S3's API. The library `s3s` routes requests, checks signatures and reads and writes XML.
+//!
+//! | module | what it does |
+//! | --- | --- |
+//! | `connection` | serves HTTP/1.1 on the listener |
+//! | `front`, `screen` | what happens before and after the library: CORS, refusals, metrics |
+//! | `access` | who the client is, and what it may do |
+//! | `body`, `attributes` | receive and verify what a client uploads |
+//! | `buckets`, `reads`, `writes`, `uploads`, `lists`, `tags`, `rename` | the operations |
+//!
+//! An operation that is not listed below is answered with `NotImplemented`.
+
+pub mod access;
+mod attributes;
+mod body;
+mod buckets;
+pub mod connection;
+mod front;
+mod lists;
+mod reads;
+mod rename;
+mod screen;
+mod tags;
+pub mod time;
+mod uploads;
+mod writes;
+
+pub use front::Front;
+pub use reads::stream;
+
+use crate::error::Result;
+use crate::metrics::Metrics;
+use crate::namespace::Namespace;
+use axum::http::HeaderMap;
+use s3s::dto::*;
+use s3s::{S3Request, S3Response, S3Result};
+use std::sync::Arc;
+
+/// What every operation works with.
+pub struct Api {
+    pub context: kit::Context,
+    pub namespace: Namespace,
+    pub metrics: Metrics,
+}
+
+/// The library's view of the [`Api`].
+#[derive(Clone)]
+struct Operations(Arc<Api>);
+
+type Answer<T> = Result<S3Response<T>>;
+
+/// Implements each operation by the function of the same name in a module.
+macro_rules! operations {
+    ($($module:ident::$name:ident($input:ty) -> $output:ty;)*) => {
+        #[async_trait::async_trait]
+        impl s3s::S3 for Operations {
+            $(async fn $name(&self, request: S3Request<$input>) -> S3Result<S3Response<$output>> {
+                Ok($module::$name(&self.0, request).await?)
+            })*
+        }
+    };
+}
+
+operations! {
+    buckets::create_bucket(CreateBucketInput) -> CreateBucketOutput;
+    buckets::delete_bucket(DeleteBucketInput) -> DeleteBucketOutput;
+    buckets::head_bucket(HeadBucketInput) -> HeadBucketOutput;
+    buckets::list_buckets(ListBucketsInput) -> ListBucketsOutput;
+    buckets::get_bucket_location(GetBucketLocationInput) -> GetBucketLocationOutput;
+    buckets::get_bucket_acl(GetBucketAclInput) -> GetBucketAclOutput;
+    buckets::put_bucket_acl(PutBucketAclInput) -> PutBucketAclOutput;
+    buckets::get_bucket_versioning(GetBucketVersioningInput) -> GetBucketVersioningOutput;
+    buckets::put_bucket_versioning(PutBucketVersioningInput) -> PutBucketVersioningOutput;
+    buckets::get_bucket_policy(GetBucketPolicyInput) -> GetBucketPolicyOutput;
+    buckets::put_bucket_policy(PutBucketPolicyInput) -> PutBucketPolicyOutput;
+    buckets::delete_bucket_policy(DeleteBucketPolicyInput) -> DeleteBucketPolicyOutput;
+    buckets::get_bucket_cors(GetBucketCorsInput) -> GetBucketCorsOutput;
+    buckets::put_bucket_cors(PutBucketCorsInput) -> PutBucketCorsOutput;
+    buckets::delete_bucket_cors(DeleteBucketCorsInput) -> DeleteBucketCorsOutput;
+    buckets::get_bucket_lifecycle_configuration(GetBucketLifecycleConfigurationInput)
+        -> GetBucketLifecycleConfigurationOutput;
+    buckets::put_bucket_lifecycle_configuration(PutBucketLifecycleConfigurationInput)
+        -> PutBucketLifecycleConfigurationOutput;
+    buckets::delete_bucket_lifecycle(DeleteBucketLifecycleInput) -> DeleteBucketLifecycleOutput;
+    reads::get_object(GetObjectInput) -> GetObjectOutput;
+    reads::head_object(HeadObjectInput) -> HeadObjectOutput;
+    reads::get_object_acl(GetObjectAclInput) -> GetObjectAclOutput;
+    writes::put_object(PutObjectInput) -> PutObjectOutput;
+    writes::put_object_acl(PutObjectAclInput) -> PutObjectAclOutput;
+    writes::copy_object(CopyObjectInput) -> CopyObjectOutput;
+    writes::delete_object(DeleteObjectInput) -> DeleteObjectOutput;
+    writes::delete_objects(DeleteObjectsInput) -> DeleteObjectsOutput;
+    uploads::create_multipart_upload(CreateMultipartUploadInput) -> CreateMultipartUploadOutput;
+    uploads::upload_part(UploadPartInput) -> UploadPartOutput;
+    uploads::upload_part_copy(UploadPartCopyInput) -> UploadPartCopyOutput;
+    uploads::complete_multipart_upload(CompleteMultipartUploadInput)
+        -> CompleteMultipartUploadOutput;
+    uploads::abort_multipart_upload(AbortMultipartUploadInput) -> AbortMultipartUploadOutput;
+    uploads::list_parts(ListPartsInput) -> ListPartsOutput;
+    lists::list_objects(ListObjectsInput) -> ListObjectsOutput;
+    lists::list_objects_v2(ListObjectsV2Input) -> ListObjectsV2Output;
+    lists::list_object_versions(ListObjectVersionsInput) -> ListObjectVersionsOutput;
+    lists::list_multipart_uploads(ListMultipartUploadsInput) -> ListMultipartUploadsOutput;
+    tags::get_object_tagging(GetObjectTaggingInput) -> GetObjectTaggingOutput;
+    tags::put_object_tagging(PutObjectTaggingInput) -> PutObjectTaggingOutput;
+    tags::delete_object_tagging(DeleteObjectTaggingInput) -> DeleteObjectTaggingOutput;
+    tags::get_bucket_tagging(GetBucketTaggingInput) -> GetBucketTaggingOutput;
+    tags::put_bucket_tagging(PutBucketTaggingInput) -> PutBucketTaggingOutput;
+    tags::delete_bucket_tagging(DeleteBucketTaggingInput) -> DeleteBucketTaggingOutput;
+}
+
+fn answer<T>(output: T) -> Answer<T> {
+    Ok(S3Response::new(output))
+}
+
+/// A header's value, if it is text.
+fn header<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+    str::from_utf8(headers.get(name)?.as_bytes()).ok()
+}

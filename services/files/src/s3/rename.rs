@@ -1,0 +1,86 @@
+//! Atomic renames that copy no bytes.
+//!
+//! `PUT /BUCKET/KEY?renameObject` is Amazon's RenameObject. `POST /BUCKET?renameObjects` is our
+//! own: it renames many objects in one transaction, which publishes a job's output all at once.
+
+use super::access::{READ, who};
+use super::writes::{PUT, permission_to_delete};
+use super::{Answer, Api, Operations, answer, attributes, header};
+use crate::error::{Code, Error, Result, ensure};
+use crate::namespace::objects::Condition;
+use axum::http::{Extensions, HeaderMap, Method, Uri};
+use percent_encoding::percent_decode_str;
+use s3s::route::S3Route;
+use s3s::{Body, S3Request, S3Response, S3Result};
+use serde::Deserialize;
+
+const RENAMES_MAX: usize = 1_000;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Batch {
+    renames: Vec<Rename>,
+    overwrite: Option<bool>,
+}
+
+#[derive(Deserialize)]
+struct Rename {
+    from: String,
+    to: String,
+}
+
+#[async_trait::async_trait]
+impl S3Route for Operations {
+    fn is_match(&self, method: &Method, uri: &Uri, _: &HeaderMap, _: &mut Extensions) -> bool {
+        let mut query = form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes());
+        !method.is_safe() && query.any(|(name, _)| name.starts_with("renameObject"))
+    }
+
+    async fn check_access(&self, _: &mut S3Request<Body>) -> S3Result<()> {
+        Ok(())
+    }
+
+    async fn call(&self, request: S3Request<Body>) -> S3Result<S3Response<Body>> {
+        Ok(rename(&self.0, request).await?)
+    }
+}
+
+async fn rename(api: &Api, mut request: S3Request<Body>) -> Answer<Body> {
+    // Neither a signature of version 2 nor that of a form covers the query.
+    let is_form = header(&request.headers, "content-type")
+        .is_some_and(|kind| kind.to_lowercase().starts_with("multipart/"));
+    let is_covered = request.credentials.is_none() || request.region.is_some() && !is_form;
+    ensure(is_covered, Code::AccessDenied, "A rename needs signature version 4.")?;
+    let who = who(&request);
+    let (bucket, key) = (&who.arrival.bucket, &who.arrival.key);
+    let (renames, condition) = if request.method == Method::PUT {
+        let from = source(header(&request.headers, "x-amz-rename-source"), bucket)?;
+        (vec![(from, key.clone())], attributes::condition(&request.headers)?)
+    } else {
+        let json = request.input.store_all_limited(usize::MAX).await.unwrap_or_default();
+        let Batch { renames, overwrite } = serde_json::from_slice(&json).map_err(|error| {
+            Error::new(Code::InvalidRequest, format!("The list of renames is invalid: {error}."))
+        })?;
+        let renames = renames.into_iter().map(|Rename { from, to }| (from, to)).collect();
+        (renames, Condition { matches: None, absent: overwrite == Some(false) })
+    };
+    let why = "A request may have 1 to 1,000 renames.";
+    ensure((1..=RENAMES_MAX).contains(&renames.len()), Code::InvalidRequest, why)?;
+    let visit = api.visit(&who, bucket).await?;
+    for (from, to) in &renames {
+        ensure(!from.is_empty() && !to.is_empty(), Code::InvalidArgument, "A key is empty.")?;
+        visit.check((READ, "s3:GetObject"), from)?;
+        visit.check(permission_to_delete(&None), from)?;
+        visit.check(PUT, to)?;
+    }
+    api.namespace.rename(visit.bucket()?, &renames, &condition).await?;
+    answer(Body::empty())
+}
+
+/// The key in `x-amz-rename-source`.
+fn source(header: Option<&str>, bucket: &str) -> Result<String> {
+    let path = percent_decode_str(header.unwrap_or_default()).decode_utf8().unwrap_or_default();
+    let key = path.strip_prefix('/').unwrap_or(&path).strip_prefix(&format!("{bucket}/"));
+    let why = "x-amz-rename-source must be BUCKET/KEY, in the bucket of the request.";
+    key.map(str::to_owned).ok_or_else(|| Error::new(Code::InvalidArgument, why))
+}

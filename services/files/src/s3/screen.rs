@@ -1,0 +1,147 @@
+//! Refuses requests that the S3 library would misread, or let through without their effect.
+//!
+//! The library takes `PUT /bucket/key?unknown` for an upload and `DELETE /bucket?versioning` for
+//! the deletion of the bucket. It also accepts headers that the signature does not cover, with
+//! which the holder of an upload link could copy any object that its signer may read.
+
+use super::front::Arrival;
+use super::{attributes, header};
+use crate::checksum::Algorithm;
+use crate::error::{Code, Error, Result, ensure};
+use axum::http::request::Parts;
+use axum::http::{HeaderName, HeaderValue, Method};
+
+/// How long a presigned link may last.
+const LINK_SECONDS_MAX: u64 = 7 * 86_400;
+
+/// The query parameters that carry a signature, in lower case.
+const SIGNATURE_PARAMETERS: &[&str] = &[
+    "awsaccesskeyid",
+    "expires",
+    "signature",
+    "x-amz-algorithm",
+    "x-amz-content-sha256",
+    "x-amz-credential",
+    "x-amz-date",
+    "x-amz-expires",
+    "x-amz-signature",
+    "x-amz-signedheaders",
+];
+
+/// Beginnings of headers that ask for features that we lack.
+const UNSUPPORTED_HEADERS: &[&str] = &[
+    "x-amz-copy-source-server-side-encryption",
+    "x-amz-grant-",
+    "x-amz-if-match-",
+    "x-amz-mfa",
+    "x-amz-object-lock-",
+    "x-amz-rename-source-if-",
+    "x-amz-server-side-encryption",
+    "x-amz-website-redirect-location",
+    "x-amz-write-offset-bytes",
+];
+
+/// Checks a request, and turns the headers that a link carries in its query into real ones.
+/// Returns whether its body is a document, and not the bytes of an object.
+pub fn check(head: &mut Parts, arrival: &Arrival) -> Result<bool> {
+    let query = head.uri.query().unwrap_or_default().as_bytes();
+    let query: Vec<(String, String)> = form_urlencoded::parse(query).into_owned().collect();
+    check_signature_form(head, &query)?;
+    let mut resources = Vec::new();
+    for (name, value) in &query {
+        let lower = name.to_ascii_lowercase();
+        // JavaScript's SDK puts the checksum of an empty body into every upload link.
+        if SIGNATURE_PARAMETERS.contains(&&lower[..]) || name == "x-id" || is_ignored(&lower) {
+            continue;
+        }
+        if !(lower.starts_with("x-amz-") || lower == "content-type" || lower == "content-md5") {
+            resources.push(name.as_str());
+        } else if let (Ok(name), Ok(value)) =
+            (HeaderName::try_from(lower), HeaderValue::try_from(value))
+        {
+            head.headers.entry(name).or_insert(value);
+        }
+    }
+    resources.sort_unstable();
+    check_resources(&head.method, arrival.key.is_empty(), &resources)?;
+    check_headers(head)?;
+    let is_upload = matches!(resources[..], [] | ["partNumber", "uploadId"]);
+    Ok(!(head.method == Method::PUT && !arrival.key.is_empty() && is_upload))
+}
+
+fn is_ignored(parameter: &str) -> bool {
+    parameter.starts_with("x-amz-checksum-") || parameter == "x-amz-sdk-checksum-algorithm"
+}
+
+fn check_signature_form(head: &Parts, query: &[(String, String)]) -> Result<()> {
+    let parameter = |name| query.iter().find(|(it, _)| it == name).map(|(_, value)| &value[..]);
+    let authorization = header(&head.headers, "authorization").unwrap_or_default();
+    let why = "Signature version 2 is accepted only in links and forms. Use AWS4-HMAC-SHA256.";
+    ensure(!authorization.starts_with("AWS "), Code::InvalidRequest, why)?;
+    let lasts = parameter("X-Amz-Expires").and_then(|seconds| seconds.parse::<u64>().ok());
+    let why = "X-Amz-Expires must be at most 604800 seconds, which is a week.";
+    ensure(lasts <= Some(LINK_SECONDS_MAX), Code::AuthorizationQueryParametersError, why)?;
+    let in_header =
+        authorization.split_once("SignedHeaders=").and_then(|it| it.1.split(',').next());
+    for signed in [in_header, parameter("X-Amz-SignedHeaders")].into_iter().flatten() {
+        let is_covered = |name: &str| {
+            !name.starts_with("x-amz-")
+                || name == "x-amz-content-sha256"
+                || signed.split(';').any(|signed| signed == name)
+        };
+        if let Some(name) = head.headers.keys().find(|name| !is_covered(name.as_str())) {
+            return Err(Error::new(
+                Code::AccessDenied,
+                format!("The header {name} is not signed."),
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn check_resources(method: &Method, is_bucket: bool, resources: &[&str]) -> Result<()> {
+    let is_known = match (method.as_str(), is_bucket, resources) {
+        // The library knows all older subresources, and reads of objects ignore other parameters.
+        ("GET", true, ["abac" | "metadataConfiguration"]) => false,
+        ("GET" | "HEAD", ..) | (_, _, []) => true,
+        ("PUT" | "DELETE", true, ["cors" | "lifecycle" | "policy" | "tagging"]) => true,
+        ("PUT", true, ["acl" | "versioning"]) => true,
+        ("POST", true, ["delete" | "renameObjects"]) => true,
+        ("PUT" | "DELETE", false, ["tagging"] | ["tagging", "versionId"]) => true,
+        ("PUT", false, ["acl" | "renameObject"] | ["acl", "versionId"]) => true,
+        ("PUT", false, ["partNumber", "uploadId"]) => true,
+        ("DELETE", false, ["uploadId" | "versionId"]) => true,
+        ("POST", false, ["uploadId" | "uploads"]) => true,
+        _ => false,
+    };
+    if is_known {
+        return Ok(());
+    }
+    Err(Error::not_implemented(&format!("{method} with ?{}", resources.join("&"))))
+}
+
+fn check_headers(head: &Parts) -> Result<()> {
+    for (name, value) in &head.headers {
+        let (name, value) = (name.as_str(), value.to_str().unwrap_or_default());
+        if UNSUPPORTED_HEADERS.iter().any(|start| name.starts_with(start))
+            || name == "x-amz-bucket-object-lock-enabled" && value.eq_ignore_ascii_case("true")
+        {
+            return Err(Error::not_implemented(&format!("the header {name}")));
+        }
+        match name.strip_prefix("x-amz-").unwrap_or_default() {
+            "acl" => attributes::check_acl(Some(value))?,
+            "storage-class" => attributes::check_storage_class(Some(value))?,
+            "content-sha256" => {
+                let is_hash = value.len() == 64 && value.bytes().all(|it| it.is_ascii_hexdigit());
+                let is_valid =
+                    is_hash || value == "UNSIGNED-PAYLOAD" || value.starts_with("STREAMING-");
+                let why =
+                    "x-amz-content-sha256 must be a SHA-256, UNSIGNED-PAYLOAD or STREAMING-….";
+                ensure(is_valid, Code::InvalidArgument, why)?;
+            }
+            "checksum-algorithm" | "checksum-mode" | "checksum-type" => {}
+            other => drop(other.strip_prefix("checksum-").map(Algorithm::parse).transpose()?),
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,142 @@
+//! The tags of objects and buckets.
+
+use super::access::{Credentials, MANAGE, READ, WRITE, who};
+use super::reads::{self, parse_version, shown_version};
+use super::{Answer, Api, answer};
+use crate::error::{Code, Error, Result, ensure};
+use crate::namespace::objects::Source;
+use crate::namespace::rows::Pairs;
+use chunks::Redundancy;
+use s3s::S3Request;
+use s3s::dto::{DeleteBucketTaggingInput, DeleteBucketTaggingOutput, Tag};
+use s3s::dto::{DeleteObjectTaggingInput, DeleteObjectTaggingOutput};
+use s3s::dto::{GetBucketTaggingInput, GetBucketTaggingOutput};
+use s3s::dto::{GetObjectTaggingInput, GetObjectTaggingOutput};
+use s3s::dto::{PutBucketTaggingInput, PutBucketTaggingOutput};
+use s3s::dto::{PutObjectTaggingInput, PutObjectTaggingOutput};
+use std::collections::BTreeSet;
+
+/// The bucket's tag that says how new objects are stored. Every S3 tool can set a tag.
+const REDUNDANCY: &str = "underpin:redundancy";
+const OBJECT_TAGS_MAX: usize = 10;
+const BUCKET_TAGS_MAX: usize = 50;
+
+pub async fn get_object_tagging(
+    api: &Api,
+    request: S3Request<GetObjectTaggingInput>,
+) -> Answer<GetObjectTaggingOutput> {
+    let GetObjectTaggingInput { bucket, key, version_id, .. } = &request.input;
+    let bucket = api.admit(&who(&request), (READ, "s3:GetObjectTagging"), bucket, key).await?;
+    let version = parse_version(version_id.as_deref())?;
+    let object = reads::find(api, Source { bucket: &bucket, key, version }).await?;
+    let version_id = shown_version(&bucket, &object);
+    answer(GetObjectTaggingOutput { tag_set: show(object.attributes.tags), version_id })
+}
+
+pub async fn put_object_tagging(
+    api: &Api,
+    request: S3Request<PutObjectTaggingInput>,
+) -> Answer<PutObjectTaggingOutput> {
+    let PutObjectTaggingInput { bucket, key, version_id, tagging, .. } = &request.input;
+    let tags = checked(of_xml(&tagging.tag_set), OBJECT_TAGS_MAX)?;
+    let change = ("s3:PutObjectTagging", tags);
+    let version_id = tag_object(api, &who(&request), bucket, key, version_id, change).await?;
+    answer(PutObjectTaggingOutput { version_id })
+}
+
+pub async fn delete_object_tagging(
+    api: &Api,
+    request: S3Request<DeleteObjectTaggingInput>,
+) -> Answer<DeleteObjectTaggingOutput> {
+    let DeleteObjectTaggingInput { bucket, key, version_id, .. } = &request.input;
+    let change = ("s3:DeleteObjectTagging", Pairs::new());
+    let version_id = tag_object(api, &who(&request), bucket, key, version_id, change).await?;
+    answer(DeleteObjectTaggingOutput { version_id })
+}
+
+pub async fn get_bucket_tagging(
+    api: &Api,
+    request: S3Request<GetBucketTaggingInput>,
+) -> Answer<GetBucketTaggingOutput> {
+    let permission = (MANAGE, "s3:GetBucketTagging");
+    let bucket = api.admit(&who(&request), permission, &request.input.bucket, "").await?;
+    ensure(!bucket.tags.is_empty(), Code::NoSuchTagSet, "The bucket has no tags.")?;
+    answer(GetBucketTaggingOutput { tag_set: show(bucket.tags) })
+}
+
+pub async fn put_bucket_tagging(
+    api: &Api,
+    request: S3Request<PutBucketTaggingInput>,
+) -> Answer<PutBucketTaggingOutput> {
+    let tags = checked(of_xml(&request.input.tagging.tag_set), BUCKET_TAGS_MAX)?;
+    tag_bucket(api, &who(&request), &request.input.bucket, tags).await?;
+    answer(Default::default())
+}
+
+pub async fn delete_bucket_tagging(
+    api: &Api,
+    request: S3Request<DeleteBucketTaggingInput>,
+) -> Answer<DeleteBucketTaggingOutput> {
+    tag_bucket(api, &who(&request), &request.input.bucket, Pairs::new()).await?;
+    answer(Default::default())
+}
+
+/// Reads `x-amz-tagging`.
+pub fn of_header(header: &str) -> Result<Pairs> {
+    checked(form_urlencoded::parse(header.as_bytes()).into_owned().collect(), OBJECT_TAGS_MAX)
+}
+
+async fn tag_object(
+    api: &Api,
+    who: &Credentials,
+    bucket: &str,
+    key: &str,
+    version: &Option<String>,
+    (operation, tags): (&'static str, Pairs),
+) -> Result<Option<String>> {
+    let bucket = api.admit(who, (WRITE, operation), bucket, key).await?;
+    let target = Source { bucket: &bucket, key, version: parse_version(version.as_deref())? };
+    let object = reads::existing(api.namespace.set_tags(target, &tags).await?, target)?;
+    Ok(shown_version(&bucket, &object))
+}
+
+async fn tag_bucket(api: &Api, who: &Credentials, name: &str, tags: Pairs) -> Result<()> {
+    api.admit(who, (MANAGE, "s3:PutBucketTagging"), name, "").await?;
+    let asked = tags.iter().find(|(key, _)| key == REDUNDANCY).map(|(_, value)| value.parse());
+    let redundancy: Option<Redundancy> =
+        asked.transpose().map_err(|why| Error::new(Code::InvalidTag, why))?;
+    let nodes = api.context.nodes().await.len();
+    if let Some(code) = redundancy.filter(|it| it.is_erasure_code() && it.slots() > nodes) {
+        let why = format!("{code} needs {} nodes, and the cluster has {nodes}.", code.slots());
+        return Err(Error::new(Code::InvalidTag, why));
+    }
+    let change = |bucket: &mut crate::namespace::Bucket| {
+        (bucket.tags, bucket.redundancy) = (tags.clone(), redundancy);
+    };
+    api.namespace.change_bucket(name, &change).await
+}
+
+fn of_xml(tags: &[Tag]) -> Pairs {
+    let text = |text: &Option<String>| text.clone().unwrap_or_default();
+    tags.iter().map(|tag| (text(&tag.key), text(&tag.value))).collect()
+}
+
+fn checked(mut tags: Pairs, count_max: usize) -> Result<Pairs> {
+    if tags.len() > count_max {
+        let why = format!("There are {} tags, and the limit is {count_max}.", tags.len());
+        return Err(Error::new(Code::InvalidTag, why));
+    }
+    let fits = |(key, value): &(String, String)| {
+        (1..=128).contains(&key.chars().count()) && value.chars().count() <= 256
+    };
+    let why = "A tag's key has 1 to 128 characters, and its value at most 256.";
+    ensure(tags.iter().all(fits), Code::InvalidTag, why)?;
+    let keys: BTreeSet<&String> = tags.iter().map(|(key, _)| key).collect();
+    ensure(keys.len() == tags.len(), Code::InvalidTag, "Two tags have the same key.")?;
+    tags.sort();
+    Ok(tags)
+}
+
+fn show(tags: Pairs) -> Vec<Tag> {
+    tags.into_iter().map(|(key, value)| Tag { key: Some(key), value: Some(value) }).collect()
+}

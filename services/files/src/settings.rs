@@ -1,0 +1,76 @@
+//! The `[files]` section of the configuration.
+
+use kit::{Setting, SettingKind, Settings};
+use std::time::Duration;
+
+const YEAR_MS: u64 = 365 * 86_400_000;
+
+/// The declarations.
+pub const SETTINGS: &[Setting] = &[
+    Setting {
+        key: "redundancy",
+        kind: SettingKind::Choice(&["1", "2", "3", "5", "2+1", "3+2", "4+2", "6+3", "8+3", "8+4"]),
+        default: "3",
+        dev: None,
+        about: &[
+            "How files are stored in buckets without the tag underpin:redundancy: a number of",
+            "copies, or an erasure code of data and parity fragments.",
+        ],
+    },
+    Setting {
+        key: "domains",
+        kind: SettingKind::List(check_domain),
+        default: "localhost",
+        dev: None,
+        about: &["The domains below which S3 clients may address a bucket as BUCKET.DOMAIN."],
+    },
+    Setting {
+        key: "reserve_bytes",
+        kind: SettingKind::Bytes(0, u64::MAX >> 1),
+        default: "1073741824",
+        dev: Some("268435456"),
+        about: &["A node stores no more files when its disk has less free space than this."],
+    },
+    Setting {
+        key: "scrub_bytes_per_second",
+        kind: SettingKind::Bytes(1 << 10, 1 << 40),
+        default: "16777216",
+        dev: None,
+        about: &["How fast a node reads its volume files to find damage."],
+    },
+    time("scrub_interval_ms", "604800000", &["The pause between two scrubs of a node's volumes."]),
+    time(
+        "rebuild_after_ms",
+        "600000",
+        &["How long a node may be down before its part of the files is rebuilt on other nodes."],
+    ),
+    time("lifecycle_interval_ms", "600000", &["The pause between two runs of lifecycle rules."]),
+    time(
+        "abandoned_upload_ms",
+        "604800000",
+        &["A multipart upload is aborted if it is still incomplete after this time."],
+    ),
+];
+
+/// The chunk store's options, from the values of the settings.
+pub fn store_options(settings: &Settings) -> chunks::Options {
+    chunks::Options {
+        reserve_bytes: settings.number("reserve_bytes"),
+        rebuild_after: Duration::from_millis(settings.number("rebuild_after_ms")),
+        scrub_interval: Duration::from_millis(settings.number("scrub_interval_ms")),
+        scrub_bytes_per_second: settings.number("scrub_bytes_per_second"),
+        ..chunks::Options::default()
+    }
+}
+
+fn check_domain(domain: &str) -> Result<(), String> {
+    let is_allowed = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.');
+    if domain.bytes().all(is_allowed) {
+        return Ok(());
+    }
+    Err("expected a domain in lower case without a port, such as s3.example.com".into())
+}
+
+const fn time(key: &'static str, default: &'static str, about: &'static [&'static str]) -> Setting {
+    Setting { key, kind: SettingKind::Number(100, YEAR_MS), default, dev: None, about }
+}
