@@ -36,6 +36,7 @@ pub mod cluster;
 pub mod control;
 pub mod crowd;
 pub mod database;
+pub mod files;
 pub mod http;
 pub mod ids;
 pub mod jobs;

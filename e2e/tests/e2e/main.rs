@@ -15,6 +15,7 @@ mod copies;
 mod damage;
 mod dev;
 mod failover;
+mod files;
 mod full;
 mod growing;
 mod growth;

@@ -1,0 +1,96 @@
+//! Files while nodes are killed, disks are lost and bytes are flipped.
+
+use std::fs;
+use std::process::Stdio;
+use std::time::Duration;
+use underpin_e2e::cluster::{self, Cluster};
+use underpin_e2e::files::{FileServers, succeed};
+use underpin_e2e::place::Folder;
+use underpin_e2e::process::Process;
+use underpin_e2e::wait;
+
+const PATIENCE: Duration = Duration::from_secs(180);
+
+#[test]
+fn three_copies_survive_kills_a_lost_disk_and_flipped_bytes() {
+    survive(3, "3", &[&[0, 1]]);
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_erasure_coding_survives_kills_a_lost_disk_and_flipped_bytes() {
+    survive(6, "4+2", &[&[0, 3], &[4, 5]]);
+}
+
+/// `proofs` are sets of nodes that lose their volumes afterwards, so that only repaired fragments
+/// can keep the objects readable.
+fn survive(count: u16, redundancy: &str, proofs: &[&[usize]]) {
+    let mut nodes = FileServers::start(count, "");
+    let keys = write_during_kills(&mut nodes, redundancy);
+    let verify = |nodes: &FileServers| {
+        succeed(nodes.python().args(["load.py", "verify"]).args(&keys));
+        wait_for_repair(nodes);
+    };
+    wait_for_repair(&nodes);
+
+    let (flipped, replaced) = (1, 2);
+    nodes.servers.kill(flipped);
+    for path in nodes.volume_files(flipped) {
+        let mut bytes = fs::read(&path).unwrap();
+        bytes.iter_mut().skip(10).step_by(70_001).for_each(|byte| *byte ^= 0x55);
+        fs::write(path, bytes).unwrap();
+    }
+    nodes.servers.start(flipped);
+    nodes.servers.kill(replaced);
+    fs::remove_dir_all(nodes.servers.data(replaced)).unwrap();
+    cluster::ready(&nodes.servers);
+    nodes.servers.bring_back(replaced, "replace");
+    nodes.servers.start(replaced);
+    cluster::ready(&nodes.servers);
+    nodes.key = nodes.create_key("default");
+    verify(&nodes);
+
+    for proof in proofs {
+        nodes.servers.kill_all();
+        let files = proof.iter().flat_map(|node| nodes.volume_files(*node));
+        files.for_each(|path| fs::remove_file(path).unwrap());
+        (0..count.into()).for_each(|node| nodes.servers.start(node));
+        cluster::ready(&nodes.servers);
+        verify(&nodes);
+    }
+
+    succeed(nodes.python().args(["load.py", "delete"]));
+    wait::until("the space of deleted objects", PATIENCE, || {
+        (0..count.into()).all(|node| nodes.volume_files(node).is_empty()).then_some(())
+    });
+}
+
+/// Returns the keys whose uploads were acknowledged.
+fn write_during_kills(nodes: &mut FileServers, redundancy: &str) -> Vec<String> {
+    let (folder, mut command) = (Folder::new("files-load"), nodes.python());
+    command.args(["load.py", "write", redundancy]);
+    let mut load = Process::start_reading(&mut command, &folder.join("log"), Stdio::piped());
+    let mut wait_for_uploads = || {
+        let before = load.out().lines().count();
+        wait::until("more uploads", PATIENCE, || {
+            assert_eq!(load.ended(), None, "{}", load.log());
+            (load.out().lines().count() >= before + 4).then_some(())
+        });
+    };
+    for node in [0, 2] {
+        wait_for_uploads();
+        nodes.servers.kill(node);
+        wait_for_uploads();
+        nodes.servers.start(node);
+        cluster::ready(&nodes.servers);
+    }
+    load.end_input();
+    assert!(load.wait(PATIENCE).success(), "{}", load.log());
+    load.out().lines().map(str::to_owned).collect()
+}
+
+fn wait_for_repair(nodes: &FileServers) {
+    wait::until("full redundancy", PATIENCE, || {
+        nodes.status().filter(|status| status["checking"] == false && status["degraded_blobs"] == 0)
+    });
+}
