@@ -36,6 +36,9 @@ const CLIENTS: &[&str] = &[
     "grpcio-health-checking==1.86.0",
     "grpcio-reflection==1.86.0",
     "thriftpy2==0.7.1",
+    "fastavro==1.14.0",
+    "jsonschema==4.26.0",
+    "confluent-kafka[avro,json,protobuf,schemaregistry]==2.16.2",
     "pytest==9.2.0",
     "websockets==17.4",
     "Flask==3.1.3",
@@ -146,7 +149,8 @@ pub fn python() -> Result<PathBuf, String> {
     let folder = target().join("e2e-python");
     let python = folder.join("bin/python");
     let script = "import sys, importlib.metadata as have\n\
-                  for one in sys.argv[1:]: assert have.version(one.split('==')[0]) == one.split('==')[1]";
+                  for name, version in (one.split('==') for one in sys.argv[1:]): \
+                  assert have.version(name.split('[')[0]) == version";
     if works(&python.to_string_lossy(), &[&["-c", script][..], CLIENTS].concat()) {
         return Ok(python);
     }

@@ -46,6 +46,7 @@ mod recover;
 mod redis_py;
 mod reference;
 mod rpc;
+mod schemas;
 mod sdk;
 mod serial;
 mod sessions;

@@ -1,0 +1,124 @@
+//! `underpin schema encode` and `decode`. The conversion runs in the command, not in the cluster.
+
+use super::{format_of, items, path, read, read_text, usage};
+use crate::formats::{Format, Import, Schema, split_frame};
+use crate::registry::IMPORTS_MAX;
+use kit::cli::Remote;
+use kit::cli::report::{self, Failed};
+use serde_json::Value;
+use std::collections::BTreeSet;
+use std::io::Write;
+use std::path::PathBuf;
+
+#[derive(Debug, clap::Args)]
+pub struct Conversion {
+    /// The file with one record, or - for standard input
+    #[arg(default_value = "-")]
+    input: PathBuf,
+    /// A schema's file. The record then has no header, and no cluster is needed
+    #[arg(long, value_name = "FILE", group = "source")]
+    schema: Option<PathBuf>,
+    /// A registered schema. The record then begins with this id, as in Confluent's clients
+    #[arg(long, group = "source")]
+    id: Option<u32>,
+    /// Like --id, with the latest version of this subject
+    #[arg(long, group = "source")]
+    subject: Option<String>,
+    /// The record has no header although its schema is a registered one
+    #[arg(long, requires = "source")]
+    raw: bool,
+    /// The language of the schema's file [default: by its ending: .avsc, .proto or .json]
+    #[arg(long = "type", value_name = "TYPE", requires = "schema")]
+    format: Option<Format>,
+    /// A file that the schema's file refers to; name each after those that it needs itself
+    #[arg(long = "import", value_name = "[NAME=]FILE", requires = "schema")]
+    imports: Vec<String>,
+    /// The Protobuf message [default: the first one, or the one that the header names]
+    #[arg(long)]
+    message: Option<String>,
+}
+
+impl Conversion {
+    pub fn encode(&self, remote: &dyn Remote) -> Result<(), Failed> {
+        let (schema, id) = self.chosen(remote)?.ok_or_else(|| {
+            usage("no schema is given".into()).help("add --schema, --id or --subject")
+        })?;
+        let record = serde_json::from_str(&read_text(&self.input)?);
+        let record =
+            record.map_err(|why| usage(format!("the input is not one JSON value: {why}")))?;
+        let bytes = schema.encode(&record, self.message.as_deref(), id).map_err(misfit)?;
+        let mut out = std::io::stdout();
+        out.write_all(&bytes).and_then(|()| out.flush()).map_err(|error| Failed::stdout(&error))
+    }
+
+    pub fn decode(&self, remote: &dyn Remote) -> Result<(), Failed> {
+        let (chosen, bytes) = (self.chosen(remote)?, read(&self.input)?);
+        let record = match chosen {
+            Some((schema, None)) => schema.decode(&bytes, self.message.as_deref()),
+            _ => {
+                let (id, rest) = split_frame(&bytes).map_err(|why| {
+                    usage(format!("the record has no header: {why}"))
+                        .help("add --schema FILE, or --id ID --raw")
+                })?;
+                if let Some(wanted) = self.id.filter(|wanted| *wanted != id) {
+                    return Err(usage(format!("the record has schema {id}, not {wanted}")));
+                }
+                fetch(remote, &format!("/schemas/ids/{id}"))?.0.decode_framed(rest)
+            }
+        };
+        report::put(&record.map_err(misfit)?.to_string())
+    }
+
+    /// The schema that the flags name, and the id for the header if there is one.
+    fn chosen(&self, remote: &dyn Remote) -> Result<Option<(Schema, Option<u32>)>, Failed> {
+        if let Some(file) = &self.schema {
+            let import = |flag: &String| {
+                let (name, file) = flag.split_once('=').unwrap_or((flag, flag));
+                Ok(Import { name: name.to_owned(), text: read_text(file.as_ref())? })
+            };
+            let imports: Vec<_> = self.imports.iter().map(import).collect::<Result<_, Failed>>()?;
+            let schema = Schema::parse(format_of(file, self.format)?, &read_text(file)?, &imports);
+            let schema = schema.map_err(|why| usage(format!("{}: {why}", file.display())))?;
+            return Ok(Some((schema, None)));
+        }
+        let by_id = self.id.map(|id| format!("/schemas/ids/{id}"));
+        let target = by_id.or(self.subject.as_ref().map(|subject| path(subject, Some("latest"))));
+        let found = target.map(|target| fetch(remote, &target)).transpose()?;
+        Ok(found.map(|(schema, id)| (schema, id.filter(|_| !self.raw))))
+    }
+}
+
+fn fetch(remote: &dyn Remote, target: &str) -> Result<(Schema, Option<u32>), Failed> {
+    let (found, mut imports) = (remote.http("GET", target, None)?.json()?, Vec::new());
+    fetch_imports(remote, &found, &mut BTreeSet::new(), &mut imports)?;
+    let format = serde_json::from_value(found["schemaType"].clone()).unwrap_or_default();
+    let schema = Schema::parse(format, &string(&found["schema"]), &imports).map_err(usage)?;
+    Ok((schema, found["id"].as_u64().and_then(|id| id.try_into().ok())))
+}
+
+fn fetch_imports(
+    remote: &dyn Remote,
+    schema: &Value,
+    seen: &mut BTreeSet<String>,
+    imports: &mut Vec<Import>,
+) -> Result<(), Failed> {
+    for reference in items(&schema["references"]) {
+        let name = string(&reference["name"]);
+        if seen.len() < IMPORTS_MAX && seen.insert(name.clone()) {
+            let target =
+                path(&string(&reference["subject"]), Some(&reference["version"].to_string()));
+            let found = remote.http("GET", &format!("{target}?deleted=true"), None)?.json()?;
+            fetch_imports(remote, &found, seen, imports)?;
+            imports.push(Import { name, text: string(&found["schema"]) });
+        }
+    }
+    Ok(())
+}
+
+fn string(value: &Value) -> String {
+    value.as_str().unwrap_or_default().to_owned()
+}
+
+fn misfit(why: String) -> Failed {
+    usage(format!("the record does not fit its schema: {why}"))
+}

@@ -1,0 +1,69 @@
+//! Records in Confluent's framing, for services that display or validate messages.
+
+use crate::error::{Code, Error};
+use crate::formats::split_frame;
+use crate::registry::Registry;
+use handle::db::Database;
+use serde_json::Value;
+use std::fmt;
+
+/// Decodes records by the schemas in the registry. Keep one: it caches the schemas that it has read.
+/// It checks no permissions.
+#[derive(Clone, Debug)]
+pub struct Decoder(Registry);
+
+/// A record that fits its schema.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Decoded {
+    /// The id of its schema.
+    pub id: u32,
+    /// Its content.
+    pub json: Value,
+}
+
+/// Why a record was not decoded.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum DecodeError {
+    /// It has no frame, names an unknown schema, or does not fit its schema.
+    Invalid(String),
+    /// The registry could not be read. The record may be valid.
+    Unavailable(String),
+}
+
+impl Decoder {
+    /// A decoder on a cluster. It reads nothing until it meets a framed record.
+    pub fn new(db: Database) -> Decoder {
+        Decoder(Registry::new(db))
+    }
+
+    /// Decodes and validates a record that begins with a zero byte and its schema's id.
+    pub async fn decode(&self, record: &[u8]) -> Result<Decoded, DecodeError> {
+        let (id, rest) = split_frame(record).map_err(DecodeError::Invalid)?;
+        let json = self.0.schema(id).await?.decode_framed(rest);
+        let invalid = |why| DecodeError::Invalid(format!("it does not fit schema {id}: {why}"));
+        Ok(Decoded { id, json: json.map_err(invalid)? })
+    }
+
+    /// Whether a schema is a version of a subject, such as `orders-value`.
+    pub async fn belongs_to(&self, id: u32, subject: &str) -> Result<bool, DecodeError> {
+        Ok(self.0.subject(subject).await?.visible(false).any(|version| version.id == id))
+    }
+}
+
+impl From<Error> for DecodeError {
+    fn from(error: Error) -> DecodeError {
+        match error.code {
+            Code::Store | Code::Unavailable => DecodeError::Unavailable(error.message),
+            _ => DecodeError::Invalid(error.message),
+        }
+    }
+}
+
+impl fmt::Display for DecodeError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (DecodeError::Invalid(why) | DecodeError::Unavailable(why)) = self;
+        f.write_str(why)
+    }
+}
+
+impl std::error::Error for DecodeError {}

@@ -1,0 +1,187 @@
+//! The three schema languages. Nothing here does I/O: a schema can refer only to the texts that its
+//! caller passes in, never to a file or a URL.
+
+mod avro;
+mod json;
+mod position;
+mod protobuf;
+#[cfg(test)]
+mod tests;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+/// The longest schema.
+pub const SCHEMA_BYTES_MAX: usize = 1 << 20;
+/// How deeply types and records may be nested.
+const DEPTH_MAX: usize = 100;
+/// The most reasons that a compatibility check reports.
+const PROBLEMS_MAX: usize = 20;
+
+/// A schema language.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
+#[serde(rename_all = "UPPERCASE")]
+pub enum Format {
+    #[default]
+    Avro,
+    Protobuf,
+    Json,
+}
+
+/// A schema that another one refers to.
+#[derive(Clone, Debug)]
+pub struct Import {
+    /// The name of an Avro type, the path of a Protobuf import, or the target of a `$ref`.
+    pub name: String,
+    pub text: String,
+}
+
+/// A valid schema, together with everything that it refers to.
+#[derive(Debug)]
+pub enum Schema {
+    Avro(avro::Schema),
+    Protobuf(protobuf::Schema),
+    Json(json::Schema),
+}
+
+impl Schema {
+    /// Parses a schema. Each import must come after those that it needs itself.
+    pub fn parse(format: Format, text: &str, imports: &[Import]) -> Result<Schema, String> {
+        if text.len() > SCHEMA_BYTES_MAX {
+            let size = text.len();
+            return Err(format!("it has {size} bytes, and the limit is {SCHEMA_BYTES_MAX}"));
+        }
+        let text = text.trim_start_matches('\u{feff}');
+        match format {
+            Format::Avro => avro::Schema::parse(text, imports).map(Schema::Avro),
+            Format::Protobuf => protobuf::Schema::parse(text, imports).map(Schema::Protobuf),
+            Format::Json => json::Schema::parse(text, imports).map(Schema::Json),
+        }
+    }
+
+    pub fn format(&self) -> Format {
+        match self {
+            Schema::Avro(_) => Format::Avro,
+            Schema::Protobuf(_) => Format::Protobuf,
+            Schema::Json(_) => Format::Json,
+        }
+    }
+
+    /// The text that clients get.
+    pub fn text(&self) -> &str {
+        match self {
+            Schema::Avro(schema) => &schema.text,
+            Schema::Protobuf(schema) => &schema.text,
+            Schema::Json(schema) => &schema.text,
+        }
+    }
+
+    /// The same for `format=serialized`, which makes a difference only for Protobuf.
+    pub fn serialized(&self) -> String {
+        match self {
+            Schema::Protobuf(schema) => schema.serialized(),
+            Schema::Avro(_) | Schema::Json(_) => self.text().to_owned(),
+        }
+    }
+
+    /// The text in lines, for people and for diffs.
+    pub fn pretty(&self) -> String {
+        match self {
+            Schema::Protobuf(_) => self.text().to_owned(),
+            Schema::Avro(_) | Schema::Json(_) => position::reformat(self.text(), true),
+        }
+    }
+
+    /// A text that is equal for schemas that differ only in spelling. Stored ids are found by its
+    /// hash, so it must not change between releases.
+    pub fn canonical(&self) -> String {
+        match self {
+            Schema::Avro(schema) => schema.text.clone(),
+            Schema::Protobuf(schema) => schema.canonical(),
+            Schema::Json(schema) => schema.canonical(),
+        }
+    }
+
+    /// Why this schema cannot read all data of `writer`. It is empty if it can.
+    pub fn problems_reading(&self, writer: &Schema) -> Vec<String> {
+        let mut problems = match (self, writer) {
+            (Schema::Avro(reader), Schema::Avro(writer)) => avro::problems(reader, writer),
+            (Schema::Protobuf(reader), Schema::Protobuf(writer)) => {
+                protobuf::problems(reader, writer)
+            }
+            (Schema::Json(reader), Schema::Json(writer)) => json::problems(reader, writer),
+            _ => vec![format!("{:?} cannot read {:?}", self.format(), writer.format())],
+        };
+        problems.truncate(PROBLEMS_MAX);
+        problems
+    }
+
+    /// Encodes a record, after Confluent's header if `id` is given. `message` names a Protobuf
+    /// message; the default is the file's first one.
+    pub fn encode(
+        &self,
+        record: &Value,
+        message: Option<&str>,
+        id: Option<u32>,
+    ) -> Result<Vec<u8>, String> {
+        let mut out = id.map(|id| [&[0], &id.to_be_bytes()[..]].concat()).unwrap_or_default();
+        match self {
+            Schema::Avro(schema) => avro::encode(schema, record, &mut out)?,
+            Schema::Protobuf(schema) => schema.encode(record, message, id.is_some(), &mut out)?,
+            Schema::Json(schema) => {
+                json::validate(schema, record)?;
+                out.extend(record.to_string().bytes());
+            }
+        }
+        Ok(out)
+    }
+
+    /// Decodes a record that has no header.
+    pub fn decode(&self, bytes: &[u8], message: Option<&str>) -> Result<Value, String> {
+        match self {
+            Schema::Avro(schema) => avro::decode(schema, bytes),
+            Schema::Protobuf(schema) => schema.decode(bytes, message),
+            Schema::Json(schema) => {
+                let record = position::parse(bytes)?;
+                json::validate(schema, &record).map(|()| record)
+            }
+        }
+    }
+
+    /// Decodes what follows the schema's id in Confluent's framing.
+    pub fn decode_framed(&self, bytes: &[u8]) -> Result<Value, String> {
+        match self {
+            Schema::Protobuf(schema) => schema.decode_indexed(bytes),
+            Schema::Avro(_) | Schema::Json(_) => self.decode(bytes, None),
+        }
+    }
+}
+
+/// Splits a record in Confluent's framing into its schema's id and the rest.
+pub fn split_frame(record: &[u8]) -> Result<(u32, &[u8]), String> {
+    match record {
+        [0, a, b, c, d, rest @ ..] => Ok((u32::from_be_bytes([*a, *b, *c, *d]), rest)),
+        _ => Err("it does not begin with a zero byte and a schema id of four bytes".into()),
+    }
+}
+
+/// Appends a zigzag varint, as Avro and Confluent's message indexes use them.
+fn put_zigzag(number: i64, out: &mut Vec<u8>) {
+    prost::encoding::encode_varint(((number << 1) ^ (number >> 63)).cast_unsigned(), out);
+}
+
+fn take_zigzag(input: &mut &[u8]) -> Result<i64, String> {
+    let raw = prost::encoding::decode_varint(input).map_err(|_| "a number is cut off")?;
+    Ok((raw >> 1).cast_signed() ^ -(raw & 1).cast_signed())
+}
+
+/// The beginning of a value, for an error message.
+fn excerpt(value: &Value) -> String {
+    let text = match value {
+        Value::Array(items) if !items.is_empty() => return "an array".into(),
+        Value::Object(entries) if !entries.is_empty() => return "an object".into(),
+        Value::String(text) => Value::from(text.chars().take(60).collect::<String>()).to_string(),
+        other => other.to_string(),
+    };
+    text.replace(char::is_control, " ")
+}

@@ -1,0 +1,96 @@
+//! Converts between Protobuf's binary encoding and its JSON mapping.
+
+use super::Schema;
+use crate::formats::{DEPTH_MAX, put_zigzag, take_zigzag};
+use prost::Message;
+use prost_reflect::{
+    DynamicMessage, MessageDescriptor, ReflectMessage, SerializeOptions, Value as Proto,
+};
+use serde_json::Value;
+
+impl Schema {
+    /// With `indexed`, the message's path in the file comes first, as in Confluent's framing.
+    pub fn encode(
+        &self,
+        record: &Value,
+        name: Option<&str>,
+        indexed: bool,
+        out: &mut Vec<u8>,
+    ) -> Result<(), String> {
+        let descriptor = self.message(name)?;
+        if indexed {
+            // A descriptor's path alternates between field numbers and indexes.
+            let path: Vec<i32> = descriptor.path().iter().copied().skip(1).step_by(2).collect();
+            let path = if path == [0] { &[] } else { &path[..] };
+            put_zigzag(path.len() as i64, out);
+            path.iter().for_each(|index| put_zigzag((*index).into(), out));
+        }
+        let message = DynamicMessage::deserialize(descriptor, record);
+        out.extend(message.map_err(|error| error.to_string())?.encode_to_vec());
+        Ok(())
+    }
+
+    pub fn decode(&self, bytes: &[u8], name: Option<&str>) -> Result<Value, String> {
+        to_json(self.message(name)?, bytes)
+    }
+
+    /// Decodes a record that begins with its message's path.
+    pub fn decode_indexed(&self, mut bytes: &[u8]) -> Result<Value, String> {
+        let mut message: Option<MessageDescriptor> = None;
+        for _ in 0..take_zigzag(&mut bytes)? {
+            let index = usize::try_from(take_zigzag(&mut bytes)?).unwrap_or(usize::MAX);
+            let inner = match &message {
+                Some(outer) => outer.child_messages().nth(index),
+                None => self.file.messages().nth(index),
+            };
+            message = Some(inner.ok_or("its message indexes name no message of the schema")?);
+        }
+        to_json(message.map_or_else(|| self.message(None), Ok)?, bytes)
+    }
+
+    fn message(&self, name: Option<&str>) -> Result<MessageDescriptor, String> {
+        let Some(name) = name else {
+            return Ok(self.file.messages().next().ok_or("the schema has no message")?);
+        };
+        let all = self.messages();
+        let found = all.iter().find(|message| message.full_name() == name);
+        let found = found.or_else(|| all.iter().find(|message| message.name() == name));
+        found.cloned().ok_or_else(|| format!("the schema has no message named {name}"))
+    }
+}
+
+fn to_json(descriptor: MessageDescriptor, bytes: &[u8]) -> Result<Value, String> {
+    let message = DynamicMessage::decode(descriptor, bytes).map_err(|error| error.to_string())?;
+    check_depth(&message, 0)?;
+    let options = SerializeOptions::new().use_proto_field_name(true);
+    let json = message.serialize_with_options(serde_json::value::Serializer, &options);
+    json.map_err(|error| error.to_string())
+}
+
+/// The decoder limits nesting, but the JSON mapping opens each `Any` with a new allowance.
+fn check_depth(message: &DynamicMessage, depth: usize) -> Result<(), String> {
+    if depth > DEPTH_MAX / 2 {
+        return Err(format!("the record is nested more than {} levels deep", DEPTH_MAX / 2));
+    }
+    if let Some(packed) = unpack_any(message) {
+        return check_depth(&packed, depth + 1);
+    }
+    let values = message.fields().map(|it| it.1).chain(message.extensions().map(|it| it.1));
+    for value in values {
+        let items = match value {
+            Proto::List(items) => items.iter().collect(),
+            Proto::Map(entries) => entries.values().collect(),
+            single => vec![single],
+        };
+        let mut inner = items.into_iter().filter_map(Proto::as_message);
+        inner.try_for_each(|inner| check_depth(inner, depth + 1))?;
+    }
+    Ok(())
+}
+
+fn unpack_any(message: &DynamicMessage) -> Option<DynamicMessage> {
+    let any = Some(message.descriptor()).filter(|it| it.full_name() == "google.protobuf.Any")?;
+    let (url, value) = (message.get_field_by_number(1)?, message.get_field_by_number(2)?);
+    let inner = any.parent_pool().get_message_by_name(url.as_str()?.rsplit('/').next()?)?;
+    DynamicMessage::decode(inner, value.as_bytes()?.clone()).ok()
+}

@@ -1,0 +1,185 @@
+//! Protobuf schemas, given as `.proto` text or as a `FileDescriptorProto` in base64.
+
+mod codec;
+mod compatibility;
+mod printer;
+
+pub use compatibility::problems;
+
+use super::Import;
+use prost::Message;
+use prost_reflect::{DescriptorPool, DynamicMessage, FileDescriptor, MessageDescriptor, Value};
+use protox::file::{File, FileResolver, GoogleFileResolver};
+use std::collections::BTreeMap;
+
+/// The name of the schema's own file. Confluent's registry uses the same.
+const ROOT: &str = "default";
+const BUILTIN: &str = include_str!("builtin.txt");
+/// The parser of option values recurses without a limit of its own.
+const BRACKETS_MAX: usize = 48;
+
+#[derive(Debug)]
+pub struct Schema {
+    pub text: String,
+    file: FileDescriptor,
+}
+
+impl Schema {
+    pub fn parse(text: &str, imports: &[Import]) -> Result<Schema, String> {
+        let texts = imports.iter().map(|import| (import.name.as_str(), import.text.as_str()));
+        let mut files = BTreeMap::new();
+        for (name, text) in texts.chain([(ROOT, text)]) {
+            files.insert(name.to_owned(), open(name, text)?);
+        }
+        let was_text = files[ROOT].source().is_some();
+        let mut compiler = protox::Compiler::with_file_resolver(Files(files));
+        compiler.open_file(ROOT).map_err(|error| explain(&error))?;
+        let pool = compiler.descriptor_pool();
+        pool.all_messages().try_for_each(|message| check_map_entry(&message))?;
+        let file = pool.get_file_by_name(ROOT).ok_or("the file was not compiled")?;
+        let text = if was_text { text.to_owned() } else { printer::print(&file, false) };
+        Ok(Schema { text, file })
+    }
+
+    /// Comments, spelling and the order of fields do not count. The order of messages does, because
+    /// records name their message by its index.
+    pub fn canonical(&self) -> String {
+        let messages = self.messages().into_iter().map(|message| message.full_name().to_owned());
+        printer::print(&self.file, true) + &messages.collect::<Vec<_>>().join(" ")
+    }
+
+    pub fn serialized(&self) -> String {
+        let descriptor = decode_descriptor(&self.file.encode_to_vec());
+        let mut descriptor = descriptor.expect("a compiled file can be decoded");
+        descriptor.clear_field_by_name("source_code_info");
+        base::base64::encode(&descriptor.encode_to_vec())
+    }
+
+    /// All messages of the file, the outer ones first.
+    fn messages(&self) -> Vec<MessageDescriptor> {
+        let (mut all, mut next): (Vec<_>, _) = (self.file.messages().collect(), 0);
+        while let Some(message) = all.get(next).cloned() {
+            all.extend(message.child_messages());
+            next += 1;
+        }
+        all
+    }
+}
+
+/// Serves imports from memory only.
+struct Files(BTreeMap<String, File>);
+
+impl FileResolver for Files {
+    fn open_file(&self, name: &str) -> Result<File, protox::Error> {
+        if let Some(file) = self.0.get(name) {
+            return Ok(file.clone());
+        }
+        let mut builtin = BUILTIN.split("\n// file ").skip(1).filter_map(|it| it.split_once('\n'));
+        match builtin.find(|(known, _)| *known == name) {
+            Some((_, source)) => File::from_source(name, source),
+            None => GoogleFileResolver::new().open_file(name),
+        }
+    }
+}
+
+fn open(name: &str, text: &str) -> Result<File, String> {
+    let bytes = base::base64::decode(text.trim()).filter(|bytes| !bytes.is_empty());
+    let Some(mut descriptor) = bytes.and_then(|bytes| decode_descriptor(&bytes)) else {
+        check_brackets(text)?;
+        return File::from_source(name, text).map_err(|error| explain(&error));
+    };
+    check_descriptor(&descriptor, 0)?;
+    descriptor.set_field_by_name("name", Value::String(name.to_owned()));
+    descriptor.clear_field_by_name("source_code_info");
+    File::decode_file_descriptor_proto(&descriptor.encode_to_vec()[..])
+        .map_err(|error| error.to_string())
+}
+
+/// Unlike the generated type, a dynamic message keeps custom options.
+fn decode_descriptor(bytes: &[u8]) -> Option<DynamicMessage> {
+    let pool = DescriptorPool::global();
+    DynamicMessage::decode(pool.get_message_by_name("google.protobuf.FileDescriptorProto")?, bytes)
+        .ok()
+}
+
+/// Refuses what no compiler produces, and what the libraries therefore do not expect.
+fn check_descriptor(message: &DynamicMessage, depth: usize) -> Result<(), String> {
+    if depth > BRACKETS_MAX {
+        return Err(format!("the descriptor is nested more than {BRACKETS_MAX} levels deep"));
+    }
+    for (field, value) in message.fields() {
+        if field.name() == "uninterpreted_option" {
+            return Err("the descriptor has uninterpreted options; compile it first".into());
+        }
+        let items = value.as_list().unwrap_or(std::slice::from_ref(value));
+        let mut inner = items.iter().filter_map(Value::as_message);
+        inner.try_for_each(|inner| check_descriptor(inner, depth + 1))?;
+    }
+    Ok(())
+}
+
+fn check_map_entry(message: &MessageDescriptor) -> Result<(), String> {
+    let is_single = |number| {
+        message
+            .get_field(number)
+            .is_some_and(|field| field.cardinality() != prost_reflect::Cardinality::Repeated)
+    };
+    let has_key = || {
+        use prost_reflect::Kind::{Bytes, Double, Enum, Float, Message};
+        let key = message.map_entry_key_field().kind();
+        !matches!(key, Bytes | Double | Float | Enum(_) | Message(_))
+    };
+    if message.is_map_entry() && !(is_single(1) && is_single(2) && has_key()) {
+        return Err(format!("{} is not a valid map entry", message.full_name()));
+    }
+    Ok(())
+}
+
+fn check_brackets(text: &str) -> Result<(), String> {
+    let (mut rest, mut depth) = (text.as_bytes(), 0_usize);
+    while let [next, tail @ ..] = rest {
+        let past = |end: &[u8]| {
+            let found = tail[1..].windows(end.len()).position(|window| window == end);
+            found.map_or(tail.len(), |at| 1 + at + end.len())
+        };
+        let skip = match (next, tail.first()) {
+            (b'/', Some(b'/')) => past(b"\n"),
+            (b'/', Some(b'*')) => past(b"*/"),
+            (b'"' | b'\'', _) => {
+                let mut at = 0;
+                while tail.get(at).is_some_and(|byte| byte != next) {
+                    at += 1 + usize::from(tail[at] == b'\\');
+                }
+                at + 1
+            }
+            (b'{' | b'<' | b'[', _) => {
+                depth += 1;
+                0
+            }
+            (b'}' | b'>' | b']', _) => {
+                depth = depth.saturating_sub(1);
+                0
+            }
+            _ => 0,
+        };
+        if depth > BRACKETS_MAX {
+            let line = text.as_bytes()[..text.len() - tail.len()].split(|it| *it == b'\n').count();
+            return Err(format!("line {line}: brackets are nested more than {BRACKETS_MAX} deep"));
+        }
+        rest = tail.get(skip..).unwrap_or_default();
+    }
+    Ok(())
+}
+
+/// The compiler's debug form is `file:line:column: message`.
+fn explain(error: &protox::Error) -> String {
+    let text = format!("{error:?}");
+    let own = text.strip_prefix(ROOT).and_then(|rest| rest.strip_prefix(':')).unwrap_or(&text);
+    let message = match own.splitn(3, ':').collect::<Vec<_>>()[..] {
+        [line, column, what] if line.parse::<u32>().is_ok() => {
+            format!("line {line}, column {column}:{what}")
+        }
+        _ => own.trim_start().to_owned(),
+    };
+    message + if error.is_file_not_found() { "; add a reference with this name" } else { "" }
+}

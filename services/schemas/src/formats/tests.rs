@@ -1,0 +1,216 @@
+//! The expectations come from the Avro specification, the Protobuf language guide and JSON Schema's
+//! validation rules. The end-to-end tests compare encodings with other libraries.
+
+use super::Format::{Avro, Json, Protobuf};
+use super::*;
+use serde_json::json;
+
+fn parse(format: Format, text: &str) -> Schema {
+    Schema::parse(format, text, &[]).unwrap_or_else(|why| panic!("{text}: {why}"))
+}
+
+fn refusal(format: Format, text: &str) -> String {
+    Schema::parse(format, text, &[]).map(drop).expect_err(text)
+}
+
+/// Each line is `WRITER => READER` if the reader can read the writer's data, or else has `!>`.
+fn check(format: Format, wrap: fn(&str) -> String, table: &str) {
+    for line in table.lines().map(str::trim).filter(|line| !line.is_empty()) {
+        let (old, new) = line.split_once("=>").or(line.split_once("!>")).unwrap();
+        let problems = parse(format, &wrap(new)).problems_reading(&parse(format, &wrap(old)));
+        assert_eq!(problems.is_empty(), line.contains("=>"), "{line}: {problems:?}");
+    }
+}
+
+#[test]
+fn avro_follows_the_rules_of_resolution() {
+    let record = |fields: &str| format!(r#"{{"type":"record","name":"R","fields":[{fields}]}}"#);
+    let fields = r#"
+        => {"name":"a","type":"int","default":1}
+        !> {"name":"a","type":"int"}
+        {"name":"a","type":"int"} =>
+        {"name":"a","type":"int"} => {"name":"b","aliases":["a"],"type":"double"}
+        {"name":"a","type":["null","R"]} => {"name":"a","type":["R","null","int"]}
+    "#;
+    check(Avro, record, fields);
+    let types = r#"
+        "long" !> "int"
+        "string" => "bytes"
+        "int" => ["null","long"]
+        ["null","int"] !> "int"
+        {"type":"array","items":"float"} => {"type":"array","items":"double"}
+        {"type":"map","values":"float"} !> {"type":"map","values":"long"}
+        {"type":"enum","name":"E","symbols":["A","B"]} !> {"type":"enum","name":"E","symbols":["A"]}
+        {"type":"enum","name":"E","symbols":["B"]} => {"type":"enum","name":"E","symbols":["A"],"default":"A"}
+        {"type":"fixed","name":"F","size":1} !> {"type":"fixed","name":"F","size":2}
+        {"type":"fixed","name":"F","size":1} !> {"type":"fixed","name":"G","size":1}
+        {"type":"fixed","name":"F","size":1} => {"type":"fixed","name":"G","aliases":["F"],"size":1}
+    "#;
+    check(Avro, str::to_owned, types);
+}
+
+#[test]
+fn protobuf_compares_fields_by_number() {
+    let table = "
+        int32 a = 1; => uint64 renamed = 1; string b = 2;
+        int32 a = 1; !> sint32 a = 1;
+        string a = 1; => repeated bytes a = 1;
+        optional int32 a = 1; !> repeated int32 a = 1;
+        int32 a = 1; => E a = 1; enum E { X = 0; }
+        M a = 1; !> string a = 1;
+        map<string, int32> a = 1; !> map<string, string> a = 1;
+        map<string, int32> a = 1; => map<string, int64> b = 1;
+        message N {} !>
+        int32 a = 1; => oneof o { int32 a = 1; int32 b = 2; }
+        int32 a = 1; int32 b = 2; !> oneof o { int32 a = 1; int32 b = 2; }
+        oneof o { int32 a = 1; int32 b = 2; } !> oneof o { int32 a = 1; }
+        optional int32 a = 1; =>
+    ";
+    check(Protobuf, |body| format!("syntax = \"proto3\"; message M {{ {body} }}"), table);
+    let table = "
+        message M {} !> message M { required int32 a = 1; }
+        message M { required int32 a = 1; } !> message M {}
+        package a; !> package b;
+    ";
+    check(Protobuf, str::to_owned, table);
+}
+
+#[test]
+fn a_json_schema_must_accept_all_earlier_data() {
+    let table = r##"
+        {"type":"integer","maximum":5} => {"type":["number","null"],"exclusiveMaximum":6}
+        {"type":"number"} !> {"type":"integer"}
+        {"minimum":1} !> {"exclusiveMinimum":1}
+        {"maxLength":5} !> {"maxLength":4}
+        {"enum":["a"]} => {"enum":["a","b"]}
+        {"enum":["a","b"]} !> {"const":"a"}
+        {"required":["a"]} => {}
+        {} !> {"required":["a"]}
+        {} !> {"properties":{"a":{"type":"string"}}}
+        {"additionalProperties":false} => {"properties":{"a":{"type":"string"}}}
+        {"properties":{"a":{"type":"string"}}} => {}
+        {"properties":{"a":{}},"additionalProperties":false} !> {"additionalProperties":false}
+        {"type":"string"} => {"oneOf":[{"type":"null"},{"type":"string"}]}
+        {"anyOf":[{"type":"null"},{"type":"string"}]} !> {"type":"string"}
+        {"oneOf":[{"type":"null"},{"type":"string"}]} => {"type":["null","string"]}
+        {"items":{"type":"string"}} !> {"items":{"type":"null"}}
+        {"items":{"$ref":"#"},"maxItems":1} => {"items":{"$ref":"#"},"maxItems":2}
+        {"$ref":"#/$defs/a","$defs":{"a":{"type":"null"}}} => {"type":"null"}
+        {"type":"string"} !> {"$ref":"#/$defs/a","$defs":{"a":{"type":"null"}}}
+        {"pattern":"a"} !> {"pattern":"b"}
+    "##;
+    check(Json, str::to_owned, table);
+}
+
+#[test]
+fn spelling_does_not_make_another_schema() {
+    assert_eq!(parse(Avro, r#"{"type": "string"}"#).text(), r#""string""#);
+    let nested = |namespace: &str, reference: &str| {
+        let inner = format!(r#"{{"type":"fixed","name":"F",{namespace}"size":1}}"#);
+        let fields =
+            format!(r#"{{"name":"a","type":{inner}}},{{"name":"b","type":"{reference}"}}"#);
+        parse(Avro, &format!(r#"{{"type":"record","name":"n.R","fields":[{fields}]}}"#)).canonical()
+    };
+    assert_eq!(nested("", "F"), nested(r#""namespace":"n","#, "n.F"));
+    let proto = |text| parse(Protobuf, text).canonical();
+    assert_eq!(
+        proto("message M { optional M a = 1; optional int32 b = 2; }"),
+        proto("message M { optional int32 b = 2; /* c */ optional .M a = 1; }"),
+    );
+    assert_ne!(proto("message A {} message B {}"), proto("message B {} message A {}"));
+}
+
+#[test]
+fn a_descriptor_becomes_text_with_the_same_meaning() {
+    let text = r#"
+        syntax = "proto2"; package p;
+        import "confluent/meta.proto"; import "google/type/money.proto";
+        import "google/protobuf/timestamp.proto";
+        option java_package = "a\"b";
+        message M {
+          message Before {}
+          map<string, google.type.Money> prices = 9;
+          message After {}
+          required E e = 1 [default = B, (confluent.field_meta) = { tags: "x" params { key: "k" } }];
+          optional group G = 2 { optional bytes b = 1 [default = "\001", json_name = "B"]; }
+          oneof o { google.protobuf.Timestamp at = 3; double d = 4 [deprecated = true]; }
+          reserved 5 to 7; reserved "old"; extensions 100 to max;
+        }
+        enum E { B = 2; A = 1; }
+        extend M { optional int32 more = 100; }
+        service S { rpc Call(stream M) returns (M); }
+    "#;
+    let original = parse(Protobuf, text);
+    let from_descriptor = parse(Protobuf, &original.serialized());
+    assert_eq!(from_descriptor.canonical(), original.canonical());
+    assert_eq!(parse(Protobuf, from_descriptor.text()).canonical(), original.canonical());
+    assert!(from_descriptor.text().contains(r#"tags: "x""#), "{}", from_descriptor.text());
+}
+
+#[test]
+fn errors_have_a_line_and_a_column() {
+    let avro = "{\"type\": \"record\", \"name\": \"R\", \"fields\": [\n{\"name\": \"a\", \"type\": \"nt\"}]}";
+    assert!(refusal(Avro, avro).starts_with("line 2, column 26: the type \"nt\" is unknown"));
+    assert!(refusal(Avro, "{\n]").starts_with("line 2, column 1: this is not JSON"));
+    assert!(refusal(Json, "{\n\"type\": 7}").starts_with("line 2, column 9: type is 7"));
+    let proto = refusal(Protobuf, "message M {\n optional Nope a = 1; }");
+    assert!(proto.starts_with("line 2, column 11:"), "{proto}");
+}
+
+#[test]
+fn a_schema_reads_no_file_and_fetches_no_url() {
+    assert!(refusal(Protobuf, "import \"Cargo.toml\";").contains("not found"));
+    assert!(refusal(Json, r#"{"$ref": "https://example.com/a.json"}"#).contains("does not fetch"));
+    assert!(refusal(Json, r#"{"$ref": "Cargo.toml"}"#).contains("does not fetch"));
+}
+
+#[test]
+fn deep_and_expanding_input_is_refused() {
+    assert!(refusal(Avro, &"[".repeat(100_000)).contains("recursion limit"));
+    assert!(
+        refusal(Protobuf, &format!("option (a) = {}", "{a".repeat(100_000))).contains("nested")
+    );
+    let mut nulls = Vec::new();
+    put_zigzag(i64::MAX, &mut nulls);
+    let array = parse(Avro, r#"{"type":"array","items":"null"}"#);
+    assert!(array.decode(&nulls, None).unwrap_err().contains("expands"));
+    let endless = parse(Avro, r#"{"type":"record","name":"R","fields":[{"name":"r","type":"R"}]}"#);
+    assert!(endless.decode(&[], None).unwrap_err().contains("nested"));
+    let circle = parse(Json, r##"{"anyOf":[{"$ref":"#"},{"$ref":"#"}]}"##);
+    assert!(circle.decode(b"1", None).unwrap_err().contains("steps"));
+}
+
+#[test]
+fn avro_encodes_the_examples_of_the_specification() {
+    let fields = r#"[{"name":"a","type":"long"},{"name":"b","type":"string"}]"#;
+    let record = format!(r#"{{"type":"record","name":"test","fields":{fields}}}"#);
+    for (schema, value, bytes) in [
+        (&*record, json!({"a": 27, "b": "foo"}), &b"\x36\x06foo"[..]),
+        (r#"{"type":"array","items":"long"}"#, json!([3, 27]), b"\x04\x06\x36\x00"),
+        (r#"["null","string"]"#, json!("a"), b"\x02\x02a"),
+        (r#"["int","string"]"#, json!({"int": -64}), b"\x00\x7f"),
+    ] {
+        let schema = parse(Avro, schema);
+        assert_eq!(schema.encode(&value, None, None).unwrap(), bytes);
+        assert_eq!(schema.decode(bytes, None).unwrap(), value);
+    }
+}
+
+#[test]
+fn damaged_descriptors_and_records_cause_no_panic() {
+    let text = "message M { map<int32, M> m = 1; oneof o { E e = 2; } enum E { A = 0; } }";
+    let schema = parse(Protobuf, text);
+    let descriptor = base::base64::decode(&schema.serialized()).unwrap();
+    let (mut random, mut valid) = (base::Random::new(1), 0);
+    for _ in 0..2_000 {
+        let mut bytes = descriptor.clone();
+        let at = random.u64() as usize % bytes.len();
+        bytes[at] = random.u64() as u8 % 20;
+        if let Ok(damaged) = Schema::parse(Protobuf, &base::base64::encode(&bytes), &[]) {
+            valid += 1;
+            let _ = (damaged.canonical(), damaged.problems_reading(&schema));
+            let _ = damaged.decode_framed(&[0, 10, 4, 8, 1, 18, 0, 16, 0]);
+        }
+    }
+    assert!(valid > 0);
+}
