@@ -47,7 +47,9 @@ impl Drop for Folder {
 /// The folder that cargo built this program into; cargo marks it.
 pub fn target() -> PathBuf {
     let program = env::current_exe().expect("a program knows where it is");
-    let marked = program.ancestors().find(|folder| folder.join("CACHEDIR.TAG").exists());
+    // Cargo writes the tag only into a folder that it has created itself.
+    let marks = ["CACHEDIR.TAG", ".rustc_info.json"];
+    let marked = program.ancestors().find(|folder| marks.iter().any(|it| folder.join(it).exists()));
     marked.expect("cargo built this program").to_path_buf()
 }
 
