@@ -102,7 +102,9 @@ impl Value {
         if self.is_null() {
             return Ok(None);
         }
-        let read = self.read_time(cx);
+        // A string beyond the range is limited to it, but a number is refused.
+        let is_string = self.as_bytes().is_some();
+        let read = self.read_time(cx).filter(|(time, _)| is_string || *time == time.clamped());
         if read.is_none_or(|(time, has_garbage)| has_garbage || time != time.clamped()) {
             cx.warn(Error::truncated("time", &self.to_bytes(cx)))?;
         }

@@ -185,7 +185,11 @@ impl Target<'_> {
         };
         if parsed.has_garbage {
             complain(self.truncated())?;
-        } else if ty.kind == Kind::Date && parsed.value.time().micros != 0 {
+        } else if ty.kind == Kind::Date
+            && rounded
+                .and_then(|date| date.round(0, cx.mode))
+                .is_some_and(|date| date.time().micros != 0)
+        {
             cx.record(Level::Note, self.incorrect(1292, name, &value.to_bytes(cx)));
         }
         Ok(stored)
@@ -193,7 +197,8 @@ impl Target<'_> {
 
     fn time(&self, value: &Value) -> Result<Value> {
         let cx = self.cx;
-        let (time, is_bad) = value.read_time(cx).unwrap_or((Time::default(), true));
+        let is_blank = value.as_bytes().is_some_and(|text| text.is_empty());
+        let (time, is_bad) = value.read_time(cx).unwrap_or((Time::default(), !is_blank));
         let time = time.round(self.ty.scale, cx.mode);
         if is_bad || time != time.clamped() {
             cx.warn(match (cx.strict, is_bad) {

@@ -68,7 +68,8 @@ def main() -> None:
     plane = [*range(0xD800), *range(0xE000, 0x10000)]
     old = from_server(port, "utf8mb4_unicode_ci", plane, 4)
     # Implicit weights, whose second half is the code point, are computed and not stored.
-    write("uca-4.0.0", {x: w for x, w in old.items() if w[1:] != [x | 0x8000]})
+    implicit = {x for x, w in old.items() if w[1:] == [x | 0x8000] and not 0xFA0E <= x <= 0xFA29}
+    write("uca-4.0.0", {x: w for x, w in old.items() if x not in implicit})
     write("general", from_server(port, "utf8mb4_general_ci", plane, 4))
     latin1 = [ord(bytes([byte]).decode("cp1252", "ignore") or chr(byte)) for byte in range(256)]
     write("latin1-swedish", from_server(port, "latin1_swedish_ci", latin1, 2))

@@ -125,11 +125,15 @@ impl Scheme {
         let base = match (self, point) {
             (Scheme::Swedish | Scheme::Latin1General, _) => return out.push(u16::from(b'?')),
             (Scheme::General, _) | (Scheme::Uca400, 0x10000..) => return out.push(0xFFFD),
-            (_, 0xAC00..=0xD7A3) if modern => {
+            (_, 0xAC00..=0xD7AF) if modern => {
                 let index = point - 0xAC00;
                 let jamo = [0x1100 + index / 588, 0x1161 + index % 588 / 28, 0x11A7 + index % 28];
                 for part in jamo.into_iter().filter(|&part| part != 0x11A7) {
-                    out.extend_from_slice(table.get(part).unwrap_or_default());
+                    // MySQL tells the syllables from U+D700 on from their letters, at the third level.
+                    let rise = u16::from(level == 2 && point >= 0xD700);
+                    out.extend(
+                        table.get(part).unwrap_or_default().iter().map(|weight| weight + rise),
+                    );
                 }
                 return;
             }

@@ -201,5 +201,10 @@ fn bitwise(c: &Call, combine: fn(u64, u64) -> u64) -> Result<Value> {
 pub(crate) fn bit_pattern(value: &Value, cx: &Context) -> Result<u64> {
     let is_signed = matches!(value, Value::Float(_) | Value::Double(_) | Value::Decimal(_));
     let high = if is_signed { i64::MAX.into() } else { u64::MAX.into() };
-    Ok(value.to_i128(cx)?.clamp(i64::MIN.into(), high) as u64)
+    let integer = value.to_i128(cx)?;
+    let limited = integer.clamp(i64::MIN.into(), high);
+    if limited != integer && matches!(value, Value::Decimal(_)) {
+        cx.warn(Error::truncated("DECIMAL", &value.to_bytes(cx)))?;
+    }
+    Ok(limited as u64)
 }

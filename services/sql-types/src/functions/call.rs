@@ -101,6 +101,7 @@ impl Call<'_> {
     pub fn bytes(&self, at: usize) -> Bytes {
         match self.site.collation {
             Collation::Binary => self.encoded(at),
+            _ if matches!(self[at], Value::Binary(_) | Value::Bits(_)) => self.text(at).into(),
             _ => self[at].display(&self.site.types[at], self.cx).unwrap_or_default(),
         }
     }

@@ -118,11 +118,12 @@ fn add_time(c: &Call, sign: i64) -> Result<Value> {
     }
     let Some(start) = c[0].to_time(c.cx)? else { return Ok(Value::Null) };
     let micros = start.micros + sign * amount.micros;
-    let sum = Time { micros, digits: if micros % SECOND == 0 { 0 } else { 6 } };
+    let mut sum = Time { micros, digits: if micros % SECOND == 0 { 0 } else { 6 } };
     if c.ty.kind == Kind::Time {
         return time_result(c, Some(sum));
     }
     if sum != sum.clamped() {
+        sum.digits = 0;
         c.cx.warn(Error::truncated("time", sum.to_string().as_bytes()))?;
     }
     Ok(sum.clamped().to_string().into())

@@ -36,20 +36,28 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         |b| text(b.characters(0) * 6 + 2),
         |c| match &c[0] {
             Value::Text(_) | Value::Enum(..) => Ok(quote(&c.text(0)).into()),
+            Value::Binary(_) => Err(Json::binary_error()),
             _ => Err(wrong_type(c)),
         },
     ),
     define("json_pretty", (1, 1), long_text, |c| Ok(format!("{:#}", c.document(0)?).into())),
-    define("json_valid", (1, 1), boolean, |c| Ok(c.document(0).is_ok().into())),
+    define("json_valid", (1, 1), boolean, |c| match c.document(0) {
+        Err(too_deep) if too_deep.code == 3157 => Err(too_deep),
+        parsed => Ok(parsed.is_ok().into()),
+    }),
     define("json_type", (1, 1), |_| text(17), |c| Ok(type_name(&*c.document(0)?).into())),
     define("json_depth", (1, 1), nullable_integer, |c| {
         Ok(Value::Int(c.document(0)?.depth() as i64))
     }),
     define("json_length", (1, 2), nullable_integer, |c| {
-        inspect(c, 1, |json| match json {
-            Json::Array(_) | Json::Object(_) => Value::Int(json.children().count() as i64),
-            _ => Value::Int(1),
-        })
+        let length = |json: &Json| match json {
+            Json::Array(_) | Json::Object(_) => json.children().count() as i64,
+            _ => 1,
+        };
+        match c.count() {
+            1 => Ok(length(&*c.document(0)?).into()),
+            _ => Ok(extract(c)?.as_ref().map(length).into()),
+        }
     }),
     define("json_keys", (1, 2), document, |c| {
         inspect(c, 1, |json| match json {

@@ -25,7 +25,7 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     define("ceil,ceiling", (1, 1), whole_type, |c| whole(c, f64::ceil, 1)),
     define("round", (1, 2), rounded_type, |c| round(c, f64::round_ties_even, Decimal::round)),
     define("truncate", (2, 2), rounded_type, |c| round(c, f64::trunc, Decimal::truncate)),
-    define("pi", (0, 0), |_| Ok(Type::double().not_null()), |_| Ok(PI.into())),
+    define("pi", (0, 0), |_| Ok(Type { scale: 6, ..Type::double().not_null() }), |_| Ok(PI.into())),
     define("pow,power", (2, 2), nullable_double, |c| {
         c.checked_double(c.double(0)?.powf(c.double(1)?))
     }),

@@ -57,8 +57,8 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         |c| repeat(c, &c.bytes(0), c.integer(1)?),
     ),
     define("space", (1, 1), |b| b.text(size(b, 0)), |c| repeat(c, b" ", c.integer(0)?)),
-    define("replace", (3, 3), |b| b.string(.., b.characters(0) * b.characters(2).max(1)), replace),
-    define("insert", (4, 4), joined_type, insert),
+    define("replace", (3, 3), |b| b.string(..1, b.characters(0) * b.characters(2).max(1)), replace),
+    define("insert", (4, 4), |b| b.string(..1, b.characters(0) + b.characters(3)), insert),
     define(
         "locate,position",
         (2, 3),

@@ -32,7 +32,8 @@ fn common_number(types: &[&Type], scale: u8) -> Type {
     let has = |kind| types.iter().any(|ty| ty.kind == kind);
     let digits = types.iter().map(|ty| ty.whole_digits()).max().unwrap_or(1);
     if has(Kind::Double) || has(Kind::Float) {
-        let wide = [Kind::Double, Kind::Int, Kind::Decimal, Kind::Bit].into_iter().any(has);
+        let wide =
+            [Kind::Double, Kind::Int, Kind::BigInt, Kind::Decimal, Kind::Bit].into_iter().any(has);
         return Type { scale, ..Type::new(if wide { Kind::Double } else { Kind::Float }) };
     }
     let unsigned = types.iter().all(|ty| ty.unsigned);

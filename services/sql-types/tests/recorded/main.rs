@@ -1,0 +1,127 @@
+//! Compares with answers that `record.py` took from MySQL 8.4.
+//!
+//! Each line of a file is a question, a tab, and MySQL's answer. A line that begins with `!` is a
+//! known difference; the test also fails when one of those disappears.
+
+mod expression;
+
+use expression::Parser;
+use underpin_sql_types::{Collation, Context, Result, SqlMode, Type, Value, key, row, store};
+
+/// The answer is the type's number, the value, and whether there was a warning.
+#[test]
+fn expressions_give_what_mysql_gives() {
+    check("expressions", |question| {
+        let cx = context();
+        let result = Parser::new(question, &cx).expression()?;
+        let value = result.constant.unwrap();
+        assert!(result.ty.nullable || !value.is_null(), "{question} is NULL but not nullable");
+        assert_survives_storage(&value);
+        let code = match result.ty.wire(Collation::DEFAULT).code {
+            249..=254 if result.ty.is_text() => "text".to_owned(),
+            249..=254 => "binary".to_owned(),
+            code => code.to_string(),
+        };
+        Ok(format!("{code} {}", show(&value, &result.ty, &cx)))
+    });
+}
+
+/// The question is `mode | column type | value`, and the answer is the column's normal form, the
+/// stored value, and whether there was a warning.
+#[test]
+fn columns_store_what_mysql_stores() {
+    check("columns", |question| {
+        let [mode, column, literal] = question.splitn(3, " | ").collect::<Vec<_>>()[..] else {
+            panic!("{question} does not have three parts");
+        };
+        let mut cx = context();
+        let ty = Type::declare("c", Parser::new(column, &cx).declaration())?;
+        let value = Parser::new(literal, &cx).expression()?.constant.unwrap();
+        cx.strict = mode == "strict";
+        if !cx.strict {
+            cx.mode = SqlMode(0);
+        }
+        let stored = store(value, &ty, "c", 1, &cx)?;
+        assert_survives_storage(&stored);
+        Ok(format!("{} {}", ty.sql(), show(&stored, &ty, &cx)))
+    });
+}
+
+/// The question is `column type | value, value, ...`, and the answer is the rank of each value.
+#[test]
+fn keys_sort_as_mysql_sorts() {
+    check("orders", |question| {
+        let (column, literals) = question.split_once(" | ").unwrap();
+        let cx = context();
+        let ty = Type::declare("c", Parser::new(column, &cx).declaration())?;
+        let mut keys = Vec::new();
+        for argument in Parser::new(literals, &cx).list()? {
+            let value = store(argument.constant.unwrap(), &ty, "c", 1, &cx)?;
+            let [ascending, descending] = [false, true].map(|descending| {
+                let mut out = Vec::new();
+                key::encode(&value, &ty, descending, None, &mut out);
+                out
+            });
+            keys.push((ascending, descending, value));
+        }
+        let comparator = underpin_sql_types::Comparator::of(&ty);
+        for (a, b) in keys.iter().flat_map(|a| keys.iter().map(move |b| (a, b))) {
+            assert_eq!(a.0.cmp(&b.0), b.1.cmp(&a.1));
+            assert!(a.0 == b.0 || !b.0.starts_with(&a.0), "{:?} begins {:?}", a.2, b.2);
+            if let (Some(order), None) = (comparator.compare(&a.2, &b.2, &cx)?, &ty.labels) {
+                assert_eq!(order, a.0.cmp(&b.0), "{column}: {:?} and {:?}", a.2, b.2);
+            }
+        }
+        let rank = |own: &Vec<u8>| 1 + keys.iter().filter(|other| other.0 < *own).count();
+        Ok(keys.iter().map(|key| rank(&key.0).to_string()).collect::<Vec<_>>().join(" "))
+    });
+}
+
+/// The question is a collation and a block of 4096 code points, and the answer is the CRC-32 of
+/// their weights.
+#[test]
+fn characters_weigh_what_they_weigh_in_mysql() {
+    check("weights", |question| {
+        let (name, block) = question.split_once(' ').unwrap();
+        let (collation, first) = (Collation::from_name(name)?, block.parse::<u32>().unwrap() << 12);
+        let mut checksum = crc32fast::Hasher::new();
+        for character in (first..first + 4096).filter_map(char::from_u32) {
+            checksum.update(&collation.weight_string(character.to_string().as_bytes()));
+            checksum.update(b",");
+        }
+        Ok(checksum.finalize().to_string())
+    });
+}
+
+fn check(name: &str, answer: impl Fn(&str) -> Result<String>) {
+    let path = format!("{}/tests/recorded/{name}.txt", env!("CARGO_MANIFEST_DIR"));
+    let text = std::fs::read_to_string(path).unwrap();
+    let mut failures = Vec::new();
+    for line in text.lines() {
+        let (question, expected) = line.trim_start_matches('!').split_once('\t').unwrap();
+        let seen = answer(question).unwrap_or_else(|error| format!("error {}", error.code));
+        if (seen == expected) == line.starts_with('!') {
+            failures.push(format!("{line}\there: {seen}"));
+        }
+    }
+    assert!(!text.is_empty());
+    assert!(failures.is_empty(), "{} lines of {name}:\n{}", failures.len(), failures.join("\n"));
+}
+
+/// The recording session has the same time and zone.
+fn context() -> Context {
+    Context::new(1_700_000_000_000_000, 0)
+}
+
+fn show(value: &Value, ty: &Type, cx: &Context) -> String {
+    let text = value.display(ty, cx).map(|bytes| format!("[{}]", bytes.escape_ascii()));
+    let warned = if cx.warning_count() > 0 { " warning" } else { "" };
+    format!("{}{warned}", text.unwrap_or("NULL".to_owned()))
+}
+
+fn assert_survives_storage(value: &Value) {
+    let bytes = row::encode([(7, value), (300, value)]).into();
+    let mut decoded = [Value::Int(-1)];
+    row::decode(&bytes, |id| (id == 300).then_some(0), &mut decoded).unwrap();
+    assert_eq!(decoded[0], *value);
+}
