@@ -10,15 +10,19 @@
 //! | [`records`] | records, batches and their compression |
 //! | `partition` | producing to a partition and reading it |
 //! | `groups` | consumer groups and their offsets |
+//! | [`held`] | delayed messages and half messages |
+//! | [`queue`] | consuming single messages: invisibility, retries and dead letters |
 //! | [`permissions`] | what users can be allowed |
 
 mod catalog;
 mod config;
 mod error;
 mod groups;
+pub mod held;
 mod janitor;
 mod partition;
 pub mod permissions;
+pub mod queue;
 pub mod records;
 #[cfg(test)]
 mod tests;

@@ -61,10 +61,19 @@ impl Partition {
     /// Checks a producer's batch and appends it. A transactional batch needs its transaction's number.
     pub async fn append(&self, batch: Batch, transaction: Option<u64>) -> Result<Appended> {
         let latest_ms = self.check(&batch)?;
+        // Some clients leave the header's largest timestamp unset, and lookups by time need it.
+        self.append_checked(batch.with_timestamp(latest_ms, false), transaction).await
+    }
+
+    /// Appends a batch that was checked earlier, whatever the configuration has become since.
+    pub(crate) async fn append_checked(
+        &self,
+        batch: Batch,
+        transaction: Option<u64>,
+    ) -> Result<Appended> {
         let batch = match self.topic.config.uses_append_time() {
             true => batch.with_timestamp(self.topics.now_ms().await? as i64, true),
-            // Some clients leave the header's largest timestamp unset, and lookups by time need it.
-            false => batch.with_timestamp(latest_ms, false),
+            false => batch,
         };
         let producer = batch.producer().map(|producer| log::Producer {
             id: producer.id as u64,
@@ -89,7 +98,21 @@ impl Partition {
     /// Reads up to `records_max` records from an offset on. If there are none, it waits up to
     /// `wait_ms`. An offset before the start reads from the start.
     pub async fn fetch(&self, offset: u64, records_max: usize, wait_ms: u32) -> Result<Fetched> {
-        let mut read = Read { offset, bytes_max: 1 << 20, committed: true, wait_ms };
+        self.fetch_by(Read { offset, bytes_max: 1 << 20, committed: true, wait_ms }, records_max)
+            .await
+    }
+
+    /// Like [`Partition::fetch`], but it does not wait, and it reads about `bytes_max` or one batch.
+    pub async fn fetch_some(
+        &self,
+        offset: u64,
+        records_max: usize,
+        bytes_max: u32,
+    ) -> Result<Fetched> {
+        self.fetch_by(Read { offset, bytes_max, committed: true, wait_ms: 0 }, records_max).await
+    }
+
+    async fn fetch_by(&self, mut read: Read, records_max: usize) -> Result<Fetched> {
         let found = loop {
             match self.read(read).await {
                 Err(Error::Rejected(Rejection::OutOfRange(bounds)))
@@ -161,7 +184,7 @@ impl Partition {
 
     /// Checks every record, so that consumers never meet one that they cannot read. Returns the
     /// largest timestamp.
-    fn check(&self, batch: &Batch) -> Result<i64> {
+    pub(crate) fn check(&self, batch: &Batch) -> Result<i64> {
         let invalid = |why: &str| Err(BatchError::Invalid(why.into()).into());
         let (size, limit) = (batch.bytes().len(), self.topic.config.batch_bytes_max());
         if size > limit {

@@ -1,0 +1,80 @@
+//! Asks producers what became of their half messages, and parks those that nobody decides.
+
+use super::rows::{self, BUCKET, Clock, Timer};
+use super::{Held, State, Waiting};
+use crate::{Record, Result, Topic};
+use futures_util::future::BoxFuture;
+use handle::db::Transaction;
+
+/// How often a half message is checked.
+#[derive(Clone, Copy, Debug)]
+pub struct CheckPolicy {
+    /// The time between two checks, and between the last one and parking.
+    pub interval_ms: u64,
+    /// How many checks must have reached a producer before the message is parked.
+    pub checks_max: u32,
+}
+
+/// The way to producers.
+pub trait Checker: Send + Sync + 'static {
+    /// Asks for a decision, which arrives as a call of [`Held::decide`]. Returns whether the
+    /// question has reached a producer.
+    fn ask<'a>(
+        &'a self,
+        topic: &'a Topic,
+        half: &'a Waiting,
+        record: Record,
+    ) -> BoxFuture<'a, bool>;
+
+    /// Learns that this node has parked a message.
+    fn parked(&self, topic: &Topic, half: &Waiting);
+}
+
+impl Held {
+    pub(super) async fn check(
+        &self,
+        topic: &Topic,
+        timer: Timer,
+        checker: &dyn Checker,
+        policy: CheckPolicy,
+    ) -> Result<()> {
+        let key = &rows::key(State::Half.tag(), topic.id, timer.id);
+        let Some(row) = self.db().get(&BUCKET, key).await? else { return Ok(()) };
+        let half = &Waiting::decode(State::Half, row.value.clone())?;
+        if half.due_ms != timer.due_ms {
+            return Ok(());
+        }
+        let next = &if half.checks >= policy.checks_max {
+            Waiting { state: State::Parked, due_ms: self.topics.now_ms().await?, ..half.clone() }
+        } else {
+            let Some(record) = self.record(topic, half).await? else { return Ok(()) };
+            let checks = half.checks + u32::from(checker.ask(topic, half, record).await);
+            let due_ms = self.topics.now_ms().await? + policy.interval_ms;
+            Waiting { checks, due_ms, ..half.clone() }
+        };
+        let read = Some(&row.value);
+        let advance = |txn: Transaction| async move {
+            let is_unchanged = txn.get(&BUCKET, key).await?.as_ref() == read;
+            if is_unchanged {
+                rows::remove(&txn, topic.id, half);
+                rows::insert(&txn, topic.id, next);
+            }
+            Result::Ok(is_unchanged)
+        };
+        if self.db().transact(advance).await? && next.state == State::Parked {
+            checker.parked(topic, next);
+        }
+        Ok(())
+    }
+
+    /// Deletes a timer of a deleted topic, with the rows that may have been written since.
+    pub(super) async fn discard(&self, clock: Clock, timer: Timer) -> Result<()> {
+        let discard = |txn: Transaction| async move {
+            txn.delete(&BUCKET, timer.key(clock));
+            rows::keys_of(timer.topic, timer.id).for_each(|key| txn.delete(&BUCKET, key));
+            timer.delete_body(&txn);
+            Ok(())
+        };
+        self.db().transact(discard).await
+    }
+}

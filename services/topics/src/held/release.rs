@@ -1,0 +1,162 @@
+//! Appends due messages to their partition, exactly once.
+//!
+//! Rows and logs share no transaction. So each partition has one *release row* with a producer id
+//! and a sequence number, and a release takes three steps:
+//!
+//! 1. A transaction writes the list of messages into the release row. They cannot be recalled now.
+//! 2. They are appended as one batch of that producer, with that sequence number.
+//! 3. A transaction deletes their timers and records, and advances the sequence number.
+//!
+//! The timers stay until the last step, so any node finds an interrupted release and repeats it from
+//! the second step. The log recognises the repeated batch. No step relies on a lease or a clock.
+
+use super::rows::{self, BUCKET, Clock, Timer};
+use super::{Decision, Held, State, Waiting};
+use crate::catalog::{decode_row, encode_row};
+use crate::records::{Batch, Compression, Producer};
+use crate::{Error, Partition, Result};
+use bytes::Bytes;
+use handle::db::Transaction;
+use handle::db::log::Rejection;
+
+/// A batch takes more messages only while it stays below this size.
+const BATCH_BYTES: u32 = 512 << 10;
+/// A new producer takes over long before the sequence number would wrap.
+const SEQUENCE_MAX: u32 = 1 << 30;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Release {
+    producer: u64,
+    sequence: u32,
+    batch: Vec<Timer>,
+}
+
+impl Held {
+    /// Releases these due messages of one partition, in order.
+    pub(super) async fn release(&self, to: &Partition, mut due: &[Timer]) -> Result<()> {
+        while !due.is_empty() {
+            let mut bytes = due[0].bytes;
+            let more = due[1..].iter().take_while(|timer| {
+                bytes += timer.bytes;
+                bytes <= BATCH_BYTES
+            });
+            let (next, rest) = due.split_at(1 + more.count());
+            let (release, is_ours) = self.claim(to, next).await?;
+            if !release.batch.is_empty() {
+                self.finish(to, &release).await?;
+            }
+            if is_ours {
+                due = rest;
+            }
+        }
+        Ok(())
+    }
+
+    /// Begins a release of those timers that still exist, unless another one is under way.
+    async fn claim(&self, to: &Partition, due: &[Timer]) -> Result<(Release, bool)> {
+        let claim = |txn: Transaction| async move {
+            let timers = due.iter().map(|timer| timer.key(Clock::Release));
+            let delayed = due.iter().map(|it| rows::key(State::Delayed.tag(), it.topic, it.id));
+            let keys = timers.chain(delayed).chain([key(to)]).collect();
+            let mut found = txn.get_many(&BUCKET, keys).await?;
+            let mut release = match found.pop().flatten() {
+                Some(row) => Release::decode(row)?,
+                None => self.new_producer(Vec::new()),
+            };
+            if !release.batch.is_empty() {
+                return Ok((release, false));
+            }
+            let delayed = found.split_off(due.len());
+            for ((timer, exists), delayed) in due.iter().zip(found).zip(delayed) {
+                if exists.is_none() {
+                    continue;
+                }
+                release.batch.push(*timer);
+                if let Some(row) = delayed {
+                    let waiting = Waiting::decode(State::Delayed, row)?;
+                    txn.delete(&BUCKET, rows::key(State::Delayed.tag(), timer.topic, timer.id));
+                    rows::remember(&txn, timer.topic, &waiting, Decision::Commit);
+                }
+            }
+            if !release.batch.is_empty() {
+                txn.set(&BUCKET, key(to), release.encode());
+            }
+            Ok((release, true))
+        };
+        self.db().transact(claim).await
+    }
+
+    async fn finish(&self, to: &Partition, release: &Release) -> Result<()> {
+        let Some(records) = rows::records(self.db(), &release.batch).await? else {
+            // Another node has finished this release, unless the rows are damaged.
+            let current = self.db().get(&BUCKET, key(to)).await?;
+            return match current.is_some_and(|row| row.value == release.encode()) {
+                true => Err(Error::Unreadable("a held record".into())),
+                false => Ok(()),
+            };
+        };
+        let (id, sequence) = (release.producer.cast_signed(), release.sequence.cast_signed());
+        let batch = Batch::encode(&records, Compression::None);
+        let batch = batch.produced_by(Producer { id, epoch: 0, sequence }, false);
+        let sequence = release.sequence + batch.record_count();
+        match to.append_checked(batch, None).await {
+            Ok(_) => {}
+            // Either this node is far behind, and then the row has changed. Or the log was restored
+            // without its producers, and the batch needs a new one.
+            Err(Error::Rejected(Rejection::OutOfSequence { .. })) => {
+                self.replace(to, release, &self.new_producer(release.batch.clone())).await?;
+                return Err(Error::Failed(handle::db::Error::Conflict));
+            }
+            Err(error) => return Err(error),
+        }
+        let next = match sequence < SEQUENCE_MAX {
+            true => Release { producer: release.producer, sequence, batch: Vec::new() },
+            false => self.new_producer(Vec::new()),
+        };
+        self.replace(to, release, &next).await
+    }
+
+    /// Replaces the release row if it is unchanged. If the new one is empty, the messages are done.
+    async fn replace(&self, to: &Partition, old: &Release, new: &Release) -> Result<()> {
+        let replace = |txn: Transaction| async move {
+            if txn.get(&BUCKET, key(to)).await? == Some(old.encode()) {
+                txn.set(&BUCKET, key(to), new.encode());
+                for timer in old.batch.iter().filter(|_| new.batch.is_empty()) {
+                    txn.delete(&BUCKET, timer.key(Clock::Release));
+                    timer.delete_body(&txn);
+                }
+            }
+            Ok(())
+        };
+        self.db().transact(replace).await
+    }
+
+    /// Kafka's producers count their ids from 0, so these lie in the upper half of the positive ones.
+    fn new_producer(&self, batch: Vec<Timer>) -> Release {
+        Release { producer: 1 << 62 | self.random_id() as u64 >> 2, sequence: 0, batch }
+    }
+}
+
+impl Release {
+    fn encode(&self) -> Bytes {
+        encode_row(|row| {
+            row.u64(self.producer);
+            row.u32(self.sequence);
+            self.batch.iter().for_each(|timer| timer.write(row));
+        })
+    }
+
+    fn decode(row: Bytes) -> Result<Release> {
+        decode_row("a release", row, |row| {
+            let (producer, sequence, mut batch) = (row.u64()?, row.u32()?, Vec::new());
+            while row.left() > 0 {
+                batch.push(Timer::read(row)?);
+            }
+            Ok(Release { producer, sequence, batch })
+        })
+    }
+}
+
+fn key(to: &Partition) -> Bytes {
+    rows::key(rows::RELEASE, to.topic().id, to.index().into())
+}

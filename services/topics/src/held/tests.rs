@@ -1,0 +1,181 @@
+use super::timers::Scanner;
+use super::*;
+use crate::tests::{partition, record};
+use futures_util::future::{self, BoxFuture};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::SeqCst};
+use std::task::Poll;
+use std::time::Duration;
+
+const POLICY: CheckPolicy = CheckPolicy { interval_ms: 30_000, checks_max: 3 };
+const MINUTE: Duration = Duration::from_secs(60);
+
+/// Producers that never answer.
+#[derive(Default)]
+struct Silent {
+    connected: AtomicBool,
+    asked: AtomicU32,
+}
+
+impl Checker for Silent {
+    fn ask<'a>(&'a self, _: &'a Topic, _: &'a Waiting, _: Record) -> BoxFuture<'a, bool> {
+        let connected = self.connected.load(SeqCst);
+        self.asked.fetch_add(connected.into(), SeqCst);
+        Box::pin(future::ready(connected))
+    }
+
+    fn parked(&self, _: &Topic, _: &Waiting) {}
+}
+
+/// Held messages on two nodes that run their timers.
+async fn running(cluster: &kit::testing::Cluster) -> (Held, Partition, Arc<Silent>) {
+    let (topics, producers) = (Topics::new(&cluster.database()), Arc::new(Silent::default()));
+    for node in [1, 2] {
+        let context = cluster.context(&crate::SERVICE, node);
+        let held = Held::new(&Topics::new(context.database()));
+        context.database().spawn(held.run(context.peers(), producers.clone(), POLICY));
+    }
+    let topic = topics.catalog().create("orders", 1, crate::Config::default()).await.unwrap();
+    (Held::new(&topics), topics.partition(&topic, 0).unwrap(), producers)
+}
+
+async fn keys(partition: &Partition) -> Vec<String> {
+    let records = partition.fetch(0, usize::MAX, 0).await.unwrap().records;
+    records.iter().map(|it| String::from_utf8_lossy(it.key.as_ref().unwrap()).into()).collect()
+}
+
+fn releaser(held: &Held) -> Scanner {
+    let checker = Arc::new(Silent::default());
+    Scanner { held: held.clone(), clock: Clock::Release, checker, policy: POLICY }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_first_decision_wins_and_ends_the_checks() {
+    let cluster = kit::testing::Cluster::new(2);
+    let (held, to, producers) = running(&cluster).await;
+    producers.connected.store(true, SeqCst);
+    for (id, key) in [(1, "dropped"), (2, "kept"), (2, "retried")] {
+        held.prepare(&to, id, &record(key, "v", 0), 1_000, "").await.unwrap();
+    }
+    held.db().sleep(Duration::from_secs(5)).await;
+    assert_eq!((producers.asked.load(SeqCst), keys(&to).await.len()), (2, 0));
+
+    let decide = async |id, decision| held.decide(to.topic(), id, decision).await.unwrap();
+    assert_eq!(decide(1, Decision::Rollback).await, Outcome::Done);
+    assert_eq!(decide(1, Decision::Commit).await, Outcome::Decided(Decision::Rollback));
+    let again = held.prepare(&to, 1, &record("dropped", "v", 0), 1_000, "").await;
+    assert_eq!(again, Ok(Outcome::Decided(Decision::Rollback)));
+    let twice = future::join(decide(2, Decision::Commit), decide(2, Decision::Commit)).await;
+    assert_eq!(twice, (Outcome::Done, Outcome::Done));
+    held.db().sleep(MINUTE).await;
+    assert_eq!(decide(2, Decision::Commit).await, Outcome::Done);
+    assert_eq!(decide(2, Decision::Rollback).await, Outcome::Decided(Decision::Commit));
+    assert_eq!(decide(3, Decision::Commit).await, Outcome::NotFound);
+    held.db().sleep(MINUTE).await;
+    assert_eq!((producers.asked.load(SeqCst), keys(&to).await), (2, vec!["kept".into()]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_delivered_checks_count_and_a_parked_message_can_be_resumed() {
+    let cluster = kit::testing::Cluster::new(2);
+    let (held, to, producers) = running(&cluster).await;
+    let listed = async |state| held.list(to.topic(), state, None, 10).await.unwrap();
+    // The producer's clock says 1970, and the first wait is longer than all checks together.
+    producers.connected.store(true, SeqCst);
+    held.prepare(&to, 1, &record("a", "v", 0), 300_000, "").await.unwrap();
+    held.db().sleep(4 * MINUTE).await;
+    producers.connected.store(false, SeqCst);
+    held.db().sleep(10 * MINUTE).await;
+    assert_eq!((producers.asked.load(SeqCst), listed(State::Half).await[0].checks), (0, 0));
+
+    producers.connected.store(true, SeqCst);
+    held.db().sleep(10 * MINUTE).await;
+    assert_eq!((producers.asked.load(SeqCst), listed(State::Parked).await[0].checks), (3, 3));
+    assert_eq!(held.check_again(to.topic(), 1).await, Ok(Outcome::Done));
+    held.db().sleep(10 * MINUTE).await;
+    assert_eq!(producers.asked.load(SeqCst), 6);
+    assert_eq!(held.decide(to.topic(), 1, Decision::Commit).await, Ok(Outcome::Done));
+    held.db().sleep(MINUTE).await;
+    assert_eq!((keys(&to).await, listed(State::Parked).await), (vec!["a".into()], vec![]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn delayed_messages_come_on_time_also_after_a_node_has_died() {
+    let cluster = kit::testing::Cluster::new(2);
+    let (held, to, _) = running(&cluster).await;
+    let now_ms = held.topics.now_ms().await.unwrap();
+    for (id, key, delay_ms) in [(1, "late", 9_000), (2, "recalled", 5_000), (3, "early", 3_000)] {
+        held.delay(&to, id, &record(key, "v", 0), now_ms + delay_ms).await.unwrap();
+    }
+    assert_eq!(held.decide(to.topic(), 2, Decision::Rollback).await, Ok(Outcome::Done));
+    for (pause_ms, expected) in [(2_900, &[][..]), (200, &["early"]), (5_800, &["early"])] {
+        held.db().sleep(Duration::from_millis(pause_ms)).await;
+        assert_eq!(keys(&to).await, expected);
+    }
+    cluster.stop(1);
+    held.db().sleep(Duration::from_secs(1)).await;
+    assert_eq!(keys(&to).await, ["early", "late"]);
+    let recall = held.decide(to.topic(), 1, Decision::Rollback).await;
+    assert_eq!(recall, Ok(Outcome::Decided(Decision::Commit)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_release_that_stalls_or_dies_at_any_step_happens_once() {
+    for (steps, resumes) in (0..).flat_map(|steps| [(steps, false), (steps, true)]) {
+        let (topics, to) = partition(&[]).await;
+        let (held, mut expected) = (Held::new(&topics), vec!["first".to_owned()]);
+        held.delay(&to, 0, &record("first", "v", 0), 0).await.unwrap();
+        let (scanner, now_ms) = (releaser(&held), topics.now_ms().await.unwrap());
+        let mut stalled = Box::pin(scanner.fire(0, now_ms));
+        for _ in 0..steps {
+            if future::poll_fn(|cx| Poll::Ready(stalled.as_mut().poll(cx).is_ready())).await {
+                return assert!(steps > 5, "the release could not be interrupted");
+            }
+            tokio::task::yield_now().await;
+        }
+        // Another node goes on, for longer than the log remembers a producer's batches.
+        for id in 1..8 {
+            expected.push(id.to_string());
+            held.delay(&to, id, &record(&id.to_string(), "v", 0), 0).await.unwrap();
+            scanner.fire(0, now_ms).await.unwrap();
+        }
+        if resumes {
+            stalled.await.unwrap();
+        }
+        assert_eq!(scanner.fire(0, now_ms).await, Ok(u64::MAX));
+        assert_eq!(keys(&to).await, expected, "after {steps} steps");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn releases_go_on_in_a_log_that_was_restored_without_its_producers() {
+    let (topics, to) = partition(&[]).await;
+    let (held, now_ms) = (Held::new(&topics), topics.now_ms().await.unwrap());
+    held.delay(&to, 1, &record("before", "v", 0), 0).await.unwrap();
+    releaser(&held).fire(0, now_ms).await.unwrap();
+    topics.database().delete_logs(to.topic().id).await.unwrap();
+    let large = Record { value: Some(vec![7; 4 << 20].into()), ..record("after", "", 0) };
+    held.delay(&to, 2, &large, 0).await.unwrap();
+    while releaser(&held).fire(0, now_ms).await != Ok(u64::MAX) {}
+    assert!(to.fetch(0, 10, 0).await.unwrap().records == [large]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_repeated_kafka_batch_is_delayed_once_by_its_headers() {
+    let (topics, to) = partition(&[]).await;
+    let (held, now_ms) = (Held::new(&topics), topics.now_ms().await.unwrap());
+    let batch = |delay: &'static str| {
+        let headers = vec![(DELAY_HEADER.into(), Some(delay.into()))];
+        let records =
+            [Record { headers, ..record("a", "v", 0) }, record("b", "v", 0), record("c", "v", 0)];
+        let by = crate::records::Producer { id: 1, epoch: 0, sequence: 0 };
+        Batch::encode(&records, Compression::None).produced_by(by, false)
+    };
+    assert!(held.delay_batch(&to, &batch("soon")).await.is_err());
+    for _ in 0..2 {
+        held.delay_batch(&to, &batch("500")).await.unwrap();
+        assert_eq!(releaser(&held).fire(0, now_ms).await, Ok(now_ms + 500));
+    }
+    releaser(&held).fire(0, now_ms + 500).await.unwrap();
+    assert_eq!(keys(&to).await, ["b", "c", "a"]);
+}

@@ -1,0 +1,101 @@
+use super::*;
+use crate::tests::{partition, record};
+use crate::{Partition, Record};
+use std::time::Duration;
+
+const REQUEST: Request = Request {
+    count: 10,
+    invisible_ms: 10_000,
+    wait: Duration::from_secs(1),
+    attempts_max: 2,
+    filter: &|_| true,
+};
+
+/// A group's queue on two nodes, with one message for each `KEY=VALUE`.
+async fn queues(kind: &str, messages: &str) -> ([Queue; 2], Partition) {
+    let (topics, to) = partition(&[("message.type", kind)]).await;
+    for (key, value) in messages.split_whitespace().filter_map(|it| it.split_once('=')) {
+        to.produce(&[record(key, value, 0)]).await.unwrap();
+    }
+    ([(); 2].map(|()| Queues::new(&topics).queue(to.topic(), "workers").unwrap()), to)
+}
+
+async fn receive(queue: &Queue, expected: &str) -> Vec<Receipt> {
+    let found = queue.receive(REQUEST).await.unwrap();
+    let value = |it: &Delivery| String::from_utf8_lossy(it.record.value.as_ref().unwrap()).into();
+    assert_eq!(found.iter().map(value).collect::<Vec<String>>().join(" "), expected);
+    found.iter().map(|delivery| delivery.receipt).collect()
+}
+
+async fn pass(queue: &Queue, seconds: u64) {
+    queue.db().sleep(Duration::from_secs(seconds)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_message_comes_again_until_it_is_acknowledged() {
+    let ([one, other], _) = queues("normal", "k=1 k=2 k=3").await;
+    let first = receive(&one, "1 2 3").await;
+    receive(&other, "").await;
+    assert_eq!(other.settle(&first[..1], Settlement::Acknowledge).await, Ok(vec![true]));
+    assert_eq!(one.settle(&first[1..2], Settlement::Hide(60_000)).await, Ok(vec![true]));
+    assert_eq!(one.settle(&first[1..2], Settlement::Renew(0)).await, Ok(vec![false]));
+    pass(&one, 10).await;
+    let second = receive(&other, "3").await;
+    assert_eq!(one.settle(&first, Settlement::Acknowledge).await, Ok(vec![true, true, false]));
+    assert_eq!(one.settle(&second, Settlement::Acknowledge).await, Ok(vec![true]));
+    pass(&one, 100).await;
+    receive(&one, "").await;
+    assert_eq!(one.db().range(&BUCKET, &one.keys.all()).await.unwrap().len(), 1, "the cursor");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_key_is_delivered_in_order_and_holds_up_no_other() {
+    let ([one, other], to) = queues("fifo", "a=a1 a=a2 b=b1 a=a3").await;
+    let first = receive(&one, "a1 b1").await;
+    other.settle(&first[1..], Settlement::Acknowledge).await.unwrap();
+    to.produce(&[record("b", "b2", 0), record("a", "a4", 0)]).await.unwrap();
+    other.settle(&receive(&other, "b2").await, Settlement::Acknowledge).await.unwrap();
+    pass(&one, 10).await;
+    for (expected, how) in [("a1", Settlement::Reject), ("a2", Settlement::Acknowledge)] {
+        other.settle(&receive(&one, expected).await, how).await.unwrap();
+    }
+    one.settle(&receive(&other, "a3").await, Settlement::Acknowledge).await.unwrap();
+    receive(&one, "a4").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_dead_letter_can_be_replayed_after_retention_has_deleted_the_original() {
+    let ([queue, _], to) = queues("normal", "k=poison").await;
+    for expected in ["poison", "poison", ""] {
+        receive(&queue, expected).await;
+        pass(&queue, 10).await;
+    }
+    let dead = queue.dead_letters(None, 10).await.unwrap();
+    assert_eq!(dead.iter().map(|letter| letter.attempts).collect::<Vec<_>>(), [2]);
+    to.delete_before(1).await.unwrap();
+    assert_eq!(queue.resolve(&[dead[0].position], true).await, Ok(1));
+    assert_eq!(queue.resolve(&[dead[0].position], true).await, Ok(0));
+    receive(&queue, "poison").await;
+    let progress = Progress { group: "workers".into(), backlog: 0, unacknowledged: 1, dead: 0 };
+    assert_eq!(queue.queues.progress(to.topic()).await, Ok(vec![progress]));
+    queue.reset().await.unwrap();
+    assert_eq!(queue.queues.progress(to.topic()).await, Ok(vec![]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn competing_consumers_get_each_wanted_message_once() {
+    let ([one, other], to) = queues("normal", "").await;
+    let consume = async |queue: &Queue| {
+        let request = Request { count: 3, filter: &|it: &Record| it.offset % 300 < 10, ..REQUEST };
+        let mut offsets = Vec::new();
+        while let found @ [_, ..] = &queue.receive(request).await.unwrap()[..] {
+            offsets.extend(found.iter().map(|delivery| delivery.record.offset));
+        }
+        offsets
+    };
+    let records = vec![record("k", "v", 0); 900];
+    let (mine, theirs, _) = tokio::join!(consume(&one), consume(&other), to.produce(&records));
+    let mut all = [mine, theirs].concat();
+    all.sort_unstable();
+    assert_eq!(all, (0..900).filter(|offset| offset % 300 < 10).collect::<Vec<_>>());
+}
