@@ -19,6 +19,7 @@
 //! with a barrier, which the crate `underpin-participant` and the Python package provide.
 
 mod api;
+mod check_back;
 mod cli;
 mod coordinator;
 mod driver;
@@ -70,6 +71,7 @@ fn start(context: &Context) -> Result<Started, String> {
     let scans = !allowed.is_empty();
     let calls_max = usize::try_from(settings.number("calls_per_destination")).unwrap_or(1);
     let network = Arc::new(Network::new(Guard::new(allowed, context.clone()), calls_max)?);
+    check_back::serve(context, network.clone());
     let (db, options) = (context.database().clone(), settings::options(settings));
     let coordinator = Coordinator::new(Driver::new(db, options, network, context.metrics()));
     if scans {

@@ -78,6 +78,22 @@ impl Network {
         })
     }
 
+    /// Asks over HTTP whether the local transaction of a message has committed.
+    pub async fn query_prepared(
+        &self,
+        url: &str,
+        gid: &str,
+    ) -> std::result::Result<Outcome, Failure> {
+        let uri = Address::parse(url, Protocol::Http)?.uri;
+        let fields = [("gid", gid), ("trans_type", "msg"), ("branch_id", "00"), ("op", "msg")];
+        let query = form_urlencoded::Serializer::new(String::new()).extend_pairs(fields).finish();
+        let separator = if uri.query().is_some() { '&' } else { '?' };
+        let request = Request::get(format!("{uri}{separator}{query}"));
+        let request = request.header(kit::OUTBOUND_HEADER, "coordinator").body(Full::default())?;
+        let (status, _, body) = read(self.http1.request(request).await?).await?;
+        Ok(answer::http(status, &body))
+    }
+
     fn permits(&self, destination: String) -> Arc<Semaphore> {
         let mut destinations = self.destinations.lock().expect("nothing panics under the lock");
         destinations.get(&destination).and_then(Weak::upgrade).unwrap_or_else(|| {
