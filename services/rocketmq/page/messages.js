@@ -1,0 +1,100 @@
+// The Messages tab: a topic's held messages and queue groups, and a group's dead letters.
+
+import { button, quoted } from "./action.js";
+import { ask } from "./api.js";
+import { h, line, table } from "./dom.js";
+import { lookAgain, view } from "./view.js";
+
+const STATES = { transaction: ["parked", "half"], delay: ["delayed"] };
+const TIMES = { parked: "parked at", half: "next check", delayed: "due" };
+
+const address = (query) => `#/messages?${new URLSearchParams(query)}`;
+const link = (query, text) => h("a", { href: address(query), class: "data" }, line(text));
+const path = (topic) => `/v1/messages/${encodeURIComponent(topic)}`;
+const time = (ms) => new Date(ms).toISOString().replace("T", " ").replace("Z", " UTC");
+const body = (message) => ({ data: message.body ?? `${message.bytes} bytes` });
+const none = (text) => h("p", { class: "faint" }, text);
+
+export default function messages(query) {
+  const place = Object.fromEntries(query);
+  const draw = place.group ? deadLetters : place.topic ? topicView : topicList;
+  return view((again) => draw(place, again));
+}
+
+/** Calls the API, and turns its JSON errors into their messages. */
+async function call(target, request) {
+  try {
+    return await ask(target, request);
+  } catch (error) {
+    if (error.message.startsWith("{")) error.message = JSON.parse(error.message).message;
+    throw error;
+  }
+}
+
+async function topicList(place, again) {
+  const rows = (await call("/v1/messages")).map((it) => [link({ topic: it.name }, it.name), it.type]);
+  return [
+    h("h1", {}, "Messages"),
+    h("div", { class: "row" }, lookAgain(again)),
+    rows.length > 0 ? table(["topic", "type"], rows) : none("There are no topics."),
+  ];
+}
+
+async function topicView(place, again) {
+  const { topic } = place;
+  const [all, groups] = await Promise.all([call("/v1/messages"), call(`${path(topic)}/groups`)]);
+  const states = STATES[all.find((it) => it.name === topic)?.type] ?? [];
+  const rows = groups.map((it) =>
+    [link({ topic, group: it.group }, it.group), it.backlog, it.unacknowledged, it.dead]);
+  return [
+    h("p", {}, h("a", { href: "#/messages" }, "All topics")),
+    h("h1", {}, line(topic)),
+    h("div", { class: "row" }, lookAgain(again)),
+    ...(await Promise.all(states.map((state) => held(place, state, again)))).flat(),
+    h("h2", {}, "Groups"),
+    rows.length > 0
+      ? table(["group", "backlog", "unacknowledged", "dead letters"], rows)
+      : none("No group has received single messages from this topic."),
+  ];
+}
+
+async function held(place, state, again) {
+  const { topic } = place;
+  const page = await call(`${path(topic)}/held?${new URLSearchParams({ state, after: place[state] ?? "" })}`);
+  const action = (name, verb, id, confirm) => button(name, () => ({
+    cli: `underpin message ${verb} -- ${quoted(topic)} ${id}`,
+    run: () => call(`${path(topic)}/held/${id}/${verb}`, {}),
+  }), { confirm, then: again });
+  const rows = page.messages.map((it) => [
+    { data: it.key ?? "" }, body(it), time(it.due_ms), it.checks,
+    h("div", { class: "row" },
+      state !== "delayed" && action("Check again", "check", it.id),
+      action(state === "delayed" ? "Deliver now" : "Commit", "commit", it.id, "Deliver this message?"),
+      action("Drop", "rollback", it.id, "Drop this message for good?")),
+  ]);
+  return [
+    h("h2", {}, `${state[0].toUpperCase()}${state.slice(1)} messages`),
+    rows.length > 0 ? table(["key", "body", TIMES[state], "checks", "actions"], rows) : none("There are none."),
+    page.next && h("p", {}, link({ topic, [state]: page.next }, "Next page")),
+  ];
+}
+
+async function deadLetters({ topic, group, after = "" }, again) {
+  const target = `${path(topic)}/groups/${encodeURIComponent(group)}/dead`;
+  const page = await call(`${target}?${new URLSearchParams({ after })}`);
+  const action = (name, id, confirm) => button(name, () => ({
+    cli: `underpin message ${name.toLowerCase()} -- ${quoted(topic)} ${quoted(group)} ${id}`,
+    run: () => call(target, { ids: [id], replay: name === "Replay" }),
+  }), { confirm, then: again });
+  const rows = page.messages.map((it) => [
+    it.id, { data: it.key ?? "" }, body(it), it.attempts, time(it.died_ms),
+    h("div", { class: "row" }, action("Replay", it.id), action("Discard", it.id, "Take it off the list?")),
+  ]);
+  return [
+    h("p", {}, link({ topic }, topic)),
+    h("h1", {}, `Dead letters of ${line(group)}`),
+    h("div", { class: "row" }, lookAgain(again)),
+    rows.length > 0 ? table(["id", "key", "body", "attempts", "given up", "actions"], rows) : none("There are none."),
+    page.next && h("p", {}, link({ topic, group, after: page.next }, "Next page")),
+  ];
+}

@@ -1,0 +1,131 @@
+//! The gRPC service. Errors travel in each response's `status`, not in gRPC's.
+
+mod codec;
+mod consumer;
+mod login;
+mod producer;
+mod telemetry;
+
+use crate::broker::Broker;
+use crate::check_back::ClientId;
+use crate::error::Result;
+use crate::message::BODY_BYTES_MAX;
+use crate::proto::{Code, HeartbeatResponse, Resource, Status};
+use axum::Router;
+use axum::extract::{Request, State};
+use axum::http::{Response, request::Parts};
+use axum::routing::post;
+use bytes::Bytes;
+use futures_util::StreamExt;
+use futures_util::stream::{self, BoxStream};
+use kit::Caller;
+use prost::Message;
+use std::sync::Arc;
+use tonic::Streaming;
+
+const REQUEST_BYTES_MAX: usize = BODY_BYTES_MAX + (1 << 20);
+
+type Responses = BoxStream<'static, Bytes>;
+
+/// A call whose client has logged in.
+struct Call {
+    broker: Arc<Broker>,
+    caller: Caller,
+    client: ClientId,
+    namespace: String,
+}
+
+pub fn routes(broker: &Arc<Broker>) -> Router {
+    let path = "/apache.rocketmq.v2.MessagingService/{method}";
+    Router::new().route(path, post(serve)).with_state(broker.clone())
+}
+
+async fn serve(State(broker): State<Arc<Broker>>, request: Request) -> Response<tonic::body::Body> {
+    let (head, body) = request.into_parts();
+    let request = Request::from_parts(head.clone(), body);
+    // On the wire, a unary call is two streams of one message each.
+    let (broker, head) = (&broker, &head);
+    let service = tower::service_fn(|request: tonic::Request<Streaming<Bytes>>| async move {
+        let responses = dispatch(broker, head, request.into_inner()).await;
+        let responses = responses.unwrap_or_else(|error| one(&status_only(Some(error))));
+        Ok(tonic::Response::new(responses.map(Ok)))
+    });
+    let mut grpc =
+        tonic::server::Grpc::new(codec::Raw).max_decoding_message_size(REQUEST_BYTES_MAX);
+    grpc.streaming(service, request).await
+}
+
+async fn dispatch(
+    broker: &Arc<Broker>,
+    head: &Parts,
+    mut input: Streaming<Bytes>,
+) -> Result<Responses> {
+    // The login comes first, so that a stranger's message is never buffered.
+    let caller = login::login(&broker.context, head).await?;
+    let client = (caller.user.clone(), login::header(head, "x-mq-client-id").to_owned());
+    if client.1.is_empty() {
+        return Err(Code::ClientIdRequired.because("the metadata x-mq-client-id is missing"));
+    }
+    broker.renewals.touch(&client, broker.db().now());
+    let namespace = login::header(head, "x-mq-namespace").to_owned();
+    let call = Call { broker: broker.clone(), caller, client, namespace };
+    let method = head.uri.path().rsplit('/').next().unwrap_or_default();
+    if method == "Telemetry" {
+        return Ok(telemetry::open(call, input));
+    }
+    let bytes = input.message().await.map_err(|error| match error.code() {
+        tonic::Code::OutOfRange => Code::MessageBodyTooLarge.because(format!(
+            "a request may have {REQUEST_BYTES_MAX} bytes, and a body {BODY_BYTES_MAX}"
+        )),
+        _ => Code::BadRequest.because(error.message()),
+    })?;
+    let bytes = bytes.unwrap_or_default();
+    let done = |()| one(&status_only(Status::ok()));
+    Ok(match method {
+        "QueryRoute" => one(&producer::route(&call, decode(bytes)?).await?),
+        "SendMessage" => one(&producer::send(&call, decode(bytes)?).await?),
+        "EndTransaction" => done(producer::end_transaction(&call, decode(bytes)?).await?),
+        "RecallMessage" => one(&producer::recall(&call, decode(bytes)?).await?),
+        "QueryAssignment" => one(&consumer::assignment(&call, decode(bytes)?).await?),
+        "ReceiveMessage" => consumer::receive(&call, decode(bytes)?).await?,
+        "AckMessage" => one(&consumer::acknowledge(&call, decode(bytes)?).await?),
+        "ChangeInvisibleDuration" => one(&consumer::hide(&call, decode(bytes)?).await?),
+        "ForwardMessageToDeadLetterQueue" => done(consumer::reject(&call, decode(bytes)?).await?),
+        "Heartbeat" => done(()),
+        "NotifyClientTermination" => {
+            broker.renewals.release_all(&call.client);
+            done(())
+        }
+        other => return Err(Code::NotImplemented.because(format!("{other} is not supported"))),
+    })
+}
+
+impl Call {
+    /// The name of a topic or a group. As in RocketMQ, a namespace goes in front with a `%`.
+    fn name(&self, resource: Option<&Resource>) -> String {
+        let Some(Resource { resource_namespace: own, name }) = resource else {
+            return String::new();
+        };
+        // Node's client leaves the namespace out of some resources.
+        match if own.is_empty() { &self.namespace } else { own } {
+            namespace if namespace.is_empty() => name.clone(),
+            namespace => match name.strip_prefix("%DLQ%") {
+                Some(group) => format!("%DLQ%{namespace}%{group}"),
+                None => format!("{namespace}%{name}"),
+            },
+        }
+    }
+}
+
+/// Every response has its status in field 1, so this one can stand for any of them.
+fn status_only(status: Option<Status>) -> HeartbeatResponse {
+    HeartbeatResponse { status }
+}
+
+fn one(response: &impl Message) -> Responses {
+    stream::iter([Bytes::from(response.encode_to_vec())]).boxed()
+}
+
+fn decode<T: Message + Default>(bytes: Bytes) -> Result<T> {
+    T::decode(bytes).map_err(|why| Code::BadRequest.because(why.to_string()))
+}
