@@ -1,6 +1,57 @@
-//! Kafka's protocol on topics.
+//! Kafka's protocol on [topics].
+//!
+//! Every node with a `kafka` listener is a broker, and any of them serves any partition. A Produce
+//! request goes through `frames`, `connection`, `wire` and `api::produce` to the partition's log.
+//!
+//! | module | what it is about |
+//! | --- | --- |
+//! | `wire` | the encoding, the messages, and the table of APIs and versions |
+//! | `frames`, `connection` | one client's requests, and the order of their answers |
+//! | `sasl` | logins with PLAIN and SCRAM |
+//! | `api` | what each request means, and which permission it needs |
+//! | `errors` | which code a failure gets |
+//! | `groups` | the group coordinator, for the classic protocol and that of KIP-848 |
+//! | `transactions` | the transaction coordinator |
+//! | `sweeper` | timeouts and expiry |
+//! | `broker`, `brokers` | what a node's connections share, and which nodes are brokers |
 
-use kit::Service;
+mod api;
+mod broker;
+mod brokers;
+mod connection;
+mod errors;
+mod frames;
+mod groups;
+mod metrics;
+mod sasl;
+mod settings;
+mod stored;
+mod sweeper;
+#[cfg(test)]
+mod tests;
+mod transactions;
+mod wire;
+
+use broker::Broker;
+use kit::{Context, Listener, Service, Started, StreamHandler};
+use std::sync::Arc;
+
+const LISTENER: Listener = Listener { name: "kafka", protocol: "Kafka", default_port: 9092 };
 
 /// What this service adds to the binary.
-pub const SERVICE: Service = Service { name: "kafka", ..Service::EMPTY };
+pub const SERVICE: Service = Service {
+    name: "kafka",
+    settings: settings::SETTINGS,
+    listeners: &[LISTENER],
+    start,
+    ..Service::EMPTY
+};
+
+fn start(context: &Context) -> Result<Started, String> {
+    let broker = Arc::new(Broker::new(context));
+    broker.db.spawn(sweeper::transactions(broker.clone()));
+    broker.db.spawn(sweeper::groups(broker.clone()));
+    let serve: StreamHandler =
+        Arc::new(move |stream, client| Box::pin(connection::serve(broker.clone(), stream, client)));
+    Ok(Started { streams: vec![(LISTENER.name, serve)], ..Started::default() })
+}

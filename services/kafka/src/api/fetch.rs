@@ -1,0 +1,261 @@
+//! Fetch.
+//!
+//! A consumer asks for all its partitions several times a second, and most of them are usually idle.
+//! So a connection keeps one *poll* for each partition that it has read to the end: a read that
+//! returns no batches and waits at the log's leader. While a poll is unanswered its partition has
+//! nothing new, and a fetch costs it no request. Fetch sessions are declined.
+
+use super::Call;
+use crate::errors::Refusal;
+use crate::wire::*;
+use futures_util::FutureExt;
+use futures_util::future::{join_all, poll_fn};
+use handle::Task;
+use handle::db::log::{self, Bounds, Content, LogId, Read};
+use std::collections::BTreeMap;
+use std::task::Poll::{Pending, Ready};
+use std::time::Duration;
+use topics::Partition;
+use topics::permissions::READ;
+use topics::records::Batch;
+
+/// The most bytes of batches in one answer, unless its first batch is larger.
+const ANSWER_BYTES_MAX: usize = 8 << 20;
+/// How many partitions are read at once. Each may bring a whole batch beyond the limit.
+const WAVE: usize = 16;
+const WAIT_MAX: Duration = Duration::from_secs(30);
+const POLL_WAIT_MS: u32 = 10_000;
+/// A partition without a leader holds up the others for this long.
+const READ_TIMEOUT: Duration = Duration::from_secs(4);
+/// The most polls of one connection. Further partitions are read by each fetch.
+const POLLS_MAX: usize = 10_000;
+
+/// A connection's unanswered polls.
+#[derive(Debug, Default)]
+pub struct Polls(BTreeMap<LogId, Poll>);
+
+#[derive(Debug)]
+struct Poll {
+    offset: u64,
+    committed: bool,
+    /// The bounds when it began.
+    bounds: Bounds,
+    task: Task<()>,
+}
+
+/// One partition of a fetch.
+struct Cursor {
+    /// It is `None` after an error, and when the partition's part of the answer is full.
+    source: Option<(LogId, Partition)>,
+    offset: u64,
+    bytes_max: usize,
+    records: Vec<u8>,
+    answer: FetchedPartition,
+}
+
+pub async fn fetch(call: &Call, request: FetchRequest, polls: &mut Polls) -> FetchResponse {
+    if request.session != 0 && request.session_epoch > 0 {
+        return FetchResponse { error: Code::FETCH_SESSION_ID_NOT_FOUND, ..default() };
+    }
+    let (db, committed) = (&call.broker.db, request.isolation == 1);
+    let deadline = db.now() + millis(request.wait_ms).min(WAIT_MAX);
+    let bytes_max = (request.bytes_max.max(0) as usize).min(ANSWER_BYTES_MAX);
+    let mut cursors = Vec::new();
+    for asked in &request.topics {
+        let topic = call.topic(&asked.name, asked.id, Some(&READ)).await;
+        for part in &asked.partitions {
+            cursors.push(Cursor::new(part, call.partition(&topic, part.index).await));
+        }
+    }
+    let mut fetch =
+        Fetch { call, committed, polls, bytes: 0, bytes_max, trusts_polls: request.wait_ms > 0 };
+    fetch.polls.0.retain(|_, poll| (&mut poll.task).now_or_never().is_none());
+    loop {
+        fetch.read_all(&mut cursors).await;
+        let is_final = fetch.bytes >= (request.bytes_min.max(0) as usize).min(bytes_max.max(1))
+            || cursors.iter().any(|cursor| cursor.source.is_none());
+        let time_left = deadline.saturating_sub(db.now());
+        if is_final
+            || time_left.is_zero()
+            || db.within(time_left, fetch.polls.any_answer()).await.is_none()
+        {
+            break;
+        }
+    }
+    call.broker.metrics.fetched_bytes.add(fetch.bytes as u64);
+    let mut answers = cursors
+        .into_iter()
+        .map(|cursor| FetchedPartition { records: cursor.records.into(), ..cursor.answer });
+    let answer = |asked: FetchTopic| FetchedTopic {
+        partitions: answers.by_ref().take(asked.partitions.len()).collect(),
+        name: asked.name,
+        id: asked.id,
+    };
+    FetchResponse { topics: request.topics.into_iter().map(answer).collect(), ..default() }
+}
+
+struct Fetch<'a> {
+    call: &'a Call,
+    committed: bool,
+    polls: &'a mut Polls,
+    bytes: usize,
+    bytes_max: usize,
+    /// A poll's answer takes a moment, so a fetch that may not wait reads for itself.
+    trusts_polls: bool,
+}
+
+impl Fetch<'_> {
+    /// Reads every partition that may have something new.
+    async fn read_all(&mut self, cursors: &mut [Cursor]) {
+        let mut due = Vec::new();
+        for cursor in cursors {
+            match self.poll_of(cursor).filter(|_| self.trusts_polls) {
+                Some(poll) => cursor.set_bounds(poll.bounds),
+                None => due.extend(cursor.source.is_some().then_some(cursor)),
+            }
+        }
+        for wave in due.chunks_mut(WAVE) {
+            let reads = Vec::from_iter(wave.iter().map(|cursor| self.read(cursor)));
+            for (cursor, result) in wave.iter_mut().zip(join_all(reads).await) {
+                match result {
+                    Ok(found) => self.take(cursor, found),
+                    Err(refusal) => cursor.fail(refusal),
+                }
+            }
+        }
+    }
+
+    fn read(&self, cursor: &Cursor) -> impl Future<Output = Result<log::Records, Refusal>> + use<> {
+        let room = self.room(cursor).max(usize::from(self.bytes == 0));
+        let read = Read {
+            offset: cursor.offset,
+            bytes_max: room as u32,
+            committed: self.committed,
+            wait_ms: 0,
+        };
+        let (db, source) = (self.call.broker.db.clone(), cursor.source.clone());
+        async move {
+            let (_, partition) = source.ok_or(Code::UNKNOWN_SERVER_ERROR)?;
+            Ok(db
+                .within(READ_TIMEOUT, partition.read(read))
+                .await
+                .ok_or(Code::REQUEST_TIMED_OUT)??)
+        }
+    }
+
+    /// Adds what a read has found to the answer, as far as it fits.
+    fn take(&mut self, cursor: &mut Cursor, found: log::Records) {
+        cursor.set_bounds(found.bounds);
+        for stored in &found.batches {
+            let body = match &stored.content {
+                Content::Records(body) => body.clone(),
+                Content::Marker(end) => {
+                    Batch::marker(end.producer as i64, end.epoch as i16, end.commit, stored.time)
+                        .bytes()
+                        .clone()
+                }
+            };
+            // The answer's first batch always goes, or a consumer could be stuck behind it.
+            if self.bytes > 0 && body.len() > self.room(cursor) {
+                break;
+            }
+            self.serve(cursor, &body, stored.offset, stored.end());
+        }
+        if found.batches.is_empty() && found.next > cursor.offset {
+            // Compaction has emptied these offsets, and only a batch moves a consumer on.
+            let count = (found.next - cursor.offset).min(i32::MAX as u64);
+            let (from, until) = (cursor.offset, cursor.offset + count);
+            self.serve(cursor, Batch::empty(count as u32).bytes(), from, until);
+        }
+        if self.committed {
+            let aborted = cursor.answer.aborted.get_or_insert_default();
+            aborted.extend(found.aborted.iter().filter(|one| one.first < cursor.offset).map(
+                |one| AbortedTransaction {
+                    producer_id: one.producer as i64,
+                    first_offset: one.first as i64,
+                },
+            ));
+            aborted.sort_by_key(|one| one.first_offset);
+            aborted.dedup();
+        }
+        let visible_end = if self.committed { found.bounds.stable } else { found.bounds.end };
+        if cursor.offset < visible_end {
+            cursor.source = None;
+        } else if self.poll_of(cursor).is_none() {
+            self.start_poll(cursor, found.bounds);
+        }
+    }
+
+    fn serve(&mut self, cursor: &mut Cursor, body: &[u8], offset: u64, end: u64) {
+        Batch::serve(body, offset, &mut cursor.records);
+        self.bytes += body.len();
+        cursor.offset = end;
+    }
+
+    fn room(&self, cursor: &Cursor) -> usize {
+        let own = cursor.bytes_max.saturating_sub(cursor.records.len());
+        own.min(self.bytes_max.saturating_sub(self.bytes))
+    }
+
+    fn poll_of(&self, cursor: &Cursor) -> Option<&Poll> {
+        let poll = self.polls.0.get(&cursor.source.as_ref()?.0)?;
+        (poll.offset == cursor.offset && poll.committed == self.committed).then_some(poll)
+    }
+
+    fn start_poll(&mut self, cursor: &Cursor, bounds: Bounds) {
+        let Some((log, _)) = cursor.source.as_ref().filter(|_| self.polls.0.len() < POLLS_MAX)
+        else {
+            return;
+        };
+        let (db, offset, committed) = (&self.call.broker.db, cursor.offset, self.committed);
+        let (handle, read) =
+            (db.log(*log), Read { offset, bytes_max: 0, committed, wait_ms: POLL_WAIT_MS });
+        // If it fails, the next read reports why.
+        let task = db.spawn(async move { drop(handle.read(read).await) });
+        self.polls.0.insert(*log, Poll { offset, committed, bounds, task });
+    }
+}
+
+impl Polls {
+    /// Waits until a poll is answered, and forgets all that are.
+    async fn any_answer(&mut self) {
+        poll_fn(|context| {
+            let count = self.0.len();
+            self.0.retain(|_, poll| poll.task.poll_unpin(context).is_pending());
+            if self.0.len() < count { Ready(()) } else { Pending }
+        })
+        .await;
+    }
+}
+
+impl Cursor {
+    fn new(asked: &FetchPartition, partition: Result<Partition, Refusal>) -> Cursor {
+        let mut cursor = Cursor {
+            source: None,
+            // A negative offset lies beyond every end this way.
+            offset: asked.offset as u64,
+            bytes_max: asked.bytes_max.max(0) as usize,
+            records: Vec::new(),
+            answer: FetchedPartition { index: asked.index, ..default() },
+        };
+        match partition {
+            Ok(partition) => cursor.source = Some((partition.id(), partition)),
+            Err(refusal) => cursor.fail(refusal),
+        }
+        cursor
+    }
+
+    fn set_bounds(&mut self, bounds: Bounds) {
+        self.answer.start_offset = bounds.start as i64;
+        self.answer.stable_offset = bounds.stable as i64;
+        self.answer.end_offset = bounds.end as i64;
+    }
+
+    /// Ends the partition's part. If that has batches, the next fetch will meet the error again.
+    fn fail(&mut self, refusal: Refusal) {
+        self.source = None;
+        if self.records.is_empty() {
+            self.answer.error = refusal.for_reader();
+        }
+    }
+}

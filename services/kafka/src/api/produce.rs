@@ -1,0 +1,167 @@
+//! Produce. Whatever `acks` says, a batch is answered when it is on the disks of a majority.
+
+use super::{Call, all};
+use crate::connection::{Answer, Close};
+use crate::errors::Refusal;
+use crate::transactions::state::{Identity, Phase, State};
+use crate::wire::*;
+use futures_util::FutureExt;
+use handle::db::log::LogId;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tokio::sync::{OnceCell, oneshot};
+use topics::Topic;
+use topics::permissions::{TRANSACT, WRITE};
+use topics::records::Batch;
+
+/// Keeps a connection's batches for each partition in order. It holds the end of the last one.
+#[derive(Debug, Default)]
+pub struct Order(BTreeMap<(String, u128, i32), oneshot::Receiver<()>>);
+
+/// A batch's place in that order. Dropping it lets the next batch go.
+struct Turn {
+    previous: Option<oneshot::Receiver<()>>,
+    _done: oneshot::Sender<()>,
+}
+
+/// What the partitions of one request share.
+struct Producing<'a> {
+    call: &'a Call,
+    request: &'a ProduceRequest,
+    transaction: OnceCell<Result<State, Code>>,
+}
+
+/// Gives a request's batches their places at once, and returns the work of appending them.
+pub fn begin(
+    call: Call,
+    request: ProduceRequest,
+    order: &mut Order,
+) -> impl Future<Output = Answer> + use<> {
+    // A busy connection is never without a request, so finished turns are dropped here.
+    if order.0.len() > 10_000 {
+        order.0.retain(|_, end| end.try_recv() == Err(oneshot::error::TryRecvError::Empty));
+    }
+    let mut turns = Vec::new();
+    for topic in &request.topics {
+        for partition in &topic.partitions {
+            let (done, end) = oneshot::channel();
+            // No topic has a longer name, and each turn copies it.
+            let name = topic.name[..topic.name.floor_char_boundary(256)].to_owned();
+            let previous = order.0.insert((name, topic.id, partition.index), end);
+            turns.push(Turn { previous, _done: done });
+        }
+    }
+    async move {
+        let began = call.broker.db.now();
+        let producing = Producing { call: &call, request: &request, transaction: OnceCell::new() };
+        let response = producing.run(turns).await;
+        call.broker.metrics.produce_time.observe(call.broker.db.now().saturating_sub(began));
+        let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
+        match request.acks {
+            // A closed connection is the only way to tell such a producer of an error.
+            0 if partitions.any(|partition| partition.error != Code::NONE) => Err(Close::Quietly),
+            0 => Ok(Vec::new()),
+            _ => Ok(call.header.answer(response)),
+        }
+    }
+}
+
+impl Producing<'_> {
+    async fn run(&self, turns: Vec<Turn>) -> ProduceResponse {
+        let mut topics = Vec::new();
+        for asked in &self.request.topics {
+            topics.push(self.call.topic(&asked.name, asked.id, Some(&WRITE)).await);
+        }
+        let (mut work, mut turns) = (Vec::new(), turns.into_iter());
+        for (asked, topic) in self.request.topics.iter().zip(&topics) {
+            for (partition, turn) in asked.partitions.iter().zip(&mut turns) {
+                work.push(self.answer(topic, partition, turn).boxed());
+            }
+        }
+        let mut answers = all(work).await.into_iter();
+        let answer = |asked: &ProduceTopic| ProducedTopic {
+            name: asked.name.clone(),
+            id: asked.id,
+            partitions: answers.by_ref().take(asked.partitions.len()).collect(),
+        };
+        ProduceResponse { topics: self.request.topics.iter().map(answer).collect(), throttle_ms: 0 }
+    }
+
+    async fn answer(
+        &self,
+        topic: &Result<Arc<Topic>, Refusal>,
+        asked: &ProducePartition,
+        mut turn: Turn,
+    ) -> ProducedPartition {
+        if let Some(previous) = turn.previous.take() {
+            previous.await.ok();
+        }
+        self.append(topic, asked).await.unwrap_or_else(|Refusal { error, message }| {
+            self.call.broker.metrics.refused_batches.add(1);
+            let message = message.map(|text| text[..text.floor_char_boundary(512)].into());
+            ProducedPartition { index: asked.index, error, message, ..default() }
+        })
+    }
+
+    async fn append(
+        &self,
+        topic: &Result<Arc<Topic>, Refusal>,
+        asked: &ProducePartition,
+    ) -> Result<ProducedPartition, Refusal> {
+        if !(-1..=1).contains(&self.request.acks) {
+            return Err(Code::INVALID_REQUIRED_ACKS.into());
+        }
+        let partition = self.call.partition(topic, asked.index).await?;
+        let batch = Batch::parse(asked.records.clone()).map_err(topics::Error::from)?;
+        let transaction = match batch.is_transactional() {
+            true => Some(self.transaction_of(&batch, partition.id()).await?),
+            false => None,
+        };
+        let count = batch.record_count();
+        let appended = partition.append(batch, transaction).await?;
+        let metrics = &self.call.broker.metrics;
+        metrics.produced_records.add(count.into());
+        metrics.produced_bytes.add(asked.records.len() as u64);
+        Ok(ProducedPartition {
+            index: asked.index,
+            base_offset: appended.offset as i64,
+            append_time_ms: if partition.topic().config.uses_append_time() {
+                appended.time
+            } else {
+                -1
+            },
+            start_offset: appended.start as i64,
+            ..default()
+        })
+    }
+
+    /// The number of the batch's transaction. That must be open and include the partition, since no
+    /// marker would follow otherwise.
+    async fn transaction_of(&self, batch: &Batch, log: LogId) -> Result<u64, Refusal> {
+        let (Some(id), Some(by)) = (&self.request.transactional_id, batch.producer()) else {
+            return Err(Refusal::new(
+                Code::INVALID_RECORD,
+                "a transactional batch needs a transactional id",
+            ));
+        };
+        self.call.authorize(&TRANSACT, id)?;
+        let read = || self.call.broker.transactions.get(id);
+        let state =
+            self.transaction.get_or_init(read).await.as_ref().map_err(|code| match *code {
+                Code::COORDINATOR_NOT_AVAILABLE => Code::REQUEST_TIMED_OUT,
+                code => code,
+            })?;
+        state.check(&Identity { id: by.id, epoch: by.epoch }).map_err(|code| match code {
+            Code::PRODUCER_FENCED => Code::INVALID_PRODUCER_EPOCH,
+            code => code,
+        })?;
+        let is_added = state.partitions.binary_search_by_key(&log, |one| one.log()).is_ok();
+        if state.phase != Phase::Ongoing || !is_added {
+            return Err(Refusal::new(
+                Code::INVALID_TXN_STATE,
+                "the partition is in no open transaction",
+            ));
+        }
+        Ok(state.number)
+    }
+}

@@ -1,0 +1,63 @@
+//! What all connections of a node share.
+
+use crate::groups::Coordinator;
+use crate::metrics::Metrics;
+use crate::settings::Options;
+use crate::stored::{self, KAFKA};
+use crate::transactions::Transactions;
+use handle::db::Database;
+use kit::Context;
+use std::sync::Arc;
+use tokio::sync::{Notify, OnceCell, Semaphore};
+use topics::Topics;
+
+/// How many bytes of large requests a node holds at once. Further ones wait in their sockets.
+const REQUEST_MEMORY_BYTES: usize = 256 << 20;
+
+/// One node's part in the service.
+pub struct Broker {
+    /// Its permissions are those of the service `topics`.
+    pub context: Context,
+    pub db: Database,
+    pub options: Options,
+    pub topics: Topics,
+    pub groups: Coordinator,
+    pub transactions: Transactions,
+    pub metrics: Metrics,
+    pub request_memory: Arc<Semaphore>,
+    /// Wakes the sweeper when a client connects.
+    pub first_client: Notify,
+    cluster_id: OnceCell<String>,
+}
+
+impl Broker {
+    pub fn new(context: &Context) -> Broker {
+        let (db, options) = (context.database().clone(), Options::new(context.settings()));
+        let (topics, metrics) = (Topics::new(&db), Metrics::new(context.metrics()));
+        Broker {
+            context: topics::permissions::context(context),
+            groups: Coordinator::new(topics.clone(), context.peers(), options.session_timeout),
+            transactions: Transactions::new(topics.clone(), metrics.transactions.clone()),
+            request_memory: Arc::new(Semaphore::new(REQUEST_MEMORY_BYTES)),
+            first_client: Notify::new(),
+            cluster_id: OnceCell::new(),
+            db,
+            options,
+            topics,
+            metrics,
+        }
+    }
+
+    /// The cluster's id, which the first client's request chooses.
+    pub async fn cluster_id(&self) -> topics::Result<String> {
+        let choose = |txn: handle::db::Transaction| async move {
+            if let Some(row) = txn.get(&KAFKA, "cluster_id").await? {
+                return stored::decode(row);
+            }
+            let id = format!("underpin-{:013x}", self.db.random() >> 12);
+            txn.set(&KAFKA, "cluster_id", stored::encode(id.clone()));
+            Ok(id)
+        };
+        self.cluster_id.get_or_try_init(|| self.db.transact(choose)).await.cloned()
+    }
+}

@@ -1,0 +1,178 @@
+//! One client's connection.
+//!
+//! Answers leave in the order of the requests. Produce requests run side by side, so that a
+//! producer's partitions share one sync; only the batches of one partition wait for each other. Any
+//! other request waits for those before it, and runs alone.
+
+use crate::api::{self, Call, fetch::Polls, produce::Order};
+use crate::broker::Broker;
+use crate::frames::{FRAME_BYTES_MAX, Frame, Frames, SMALL_FRAME_BYTES};
+use crate::sasl::Login;
+use crate::transactions::channel::Origin;
+use crate::wire::codec::Malformed;
+use crate::wire::{Api, Request};
+use handle::Task;
+use kit::{Connection, Stream};
+use std::collections::VecDeque;
+use std::future::pending;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::io::AsyncWriteExt;
+
+/// How many Produce requests of one connection run at once.
+const PRODUCING_MAX: usize = 64;
+/// How long a connection may stay silent, as in Kafka.
+const IDLE: Duration = Duration::from_secs(600);
+/// How long a client may take to log in, to send one large request, or to take one answer.
+const STALLED: Duration = Duration::from_secs(60);
+
+/// Why a connection ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Close {
+    /// The client has gone, or it is to connect again.
+    Quietly,
+    /// The client has broken the protocol, which has no answer for that.
+    Malformed(Malformed),
+}
+
+impl From<Malformed> for Close {
+    fn from(why: Malformed) -> Close {
+        Close::Malformed(why)
+    }
+}
+
+/// An answer's frame. It is empty if the request gets none.
+pub type Answer = Result<Vec<u8>, Close>;
+
+struct Session {
+    broker: Arc<Broker>,
+    stream: Box<dyn Stream>,
+    connection: Connection,
+    origin: Origin,
+    login: Login,
+    frames: Frames,
+    producing: VecDeque<Task<Answer>>,
+    order: Order,
+    polls: Polls,
+}
+
+/// Serves a connection until it ends.
+pub async fn serve(broker: Arc<Broker>, stream: Box<dyn Stream>, connection: Connection) {
+    broker.first_client.notify_one();
+    let mut session = Session {
+        origin: Origin::new(&broker.db).await,
+        login: Login::default(),
+        frames: Frames::new(broker.request_memory.clone()),
+        producing: VecDeque::new(),
+        order: Order::default(),
+        polls: Polls::default(),
+        broker,
+        stream,
+        connection,
+    };
+    let Err(close) = session.run().await;
+    if let Close::Malformed(Malformed(why)) = close {
+        session.broker.metrics.malformed.add(1);
+        tracing::debug!(client = %session.connection.address, why, "closed a Kafka connection");
+    }
+}
+
+impl Session {
+    async fn run(&mut self) -> Result<std::convert::Infallible, Close> {
+        let db = self.broker.db.clone();
+        let mut active_at = db.now();
+        loop {
+            let is_known = self.login.is_done();
+            let bytes_max = if is_known { FRAME_BYTES_MAX } else { SMALL_FRAME_BYTES };
+            let was_holding = self.frames.is_holding_memory();
+            let patience = if is_known && !was_holding { IDLE } else { STALLED };
+            let has_room = self.producing.len() < PRODUCING_MAX;
+            let oldest = async {
+                match self.producing.front_mut() {
+                    Some(task) => task.await,
+                    None => pending().await,
+                }
+            };
+            tokio::select! {
+                biased;
+                answer = oldest => {
+                    self.producing.pop_front();
+                    self.send(answer?).await?;
+                }
+                frame = self.frames.advance(&mut self.stream, bytes_max), if has_room => {
+                    match frame? {
+                        Some(frame) => Box::pin(self.handle(frame)).await?,
+                        None if was_holding == self.frames.is_holding_memory() => continue,
+                        None => {}
+                    }
+                }
+                () = db.sleep((active_at + patience).saturating_sub(db.now())) => {
+                    return Err(Close::Quietly);
+                }
+            }
+            active_at = db.now();
+        }
+    }
+
+    async fn handle(&mut self, Frame { bytes, permit }: Frame) -> Result<(), Close> {
+        let (broker, connection) = (self.broker.clone(), self.connection.clone());
+        broker.metrics.requests.add(1);
+        if self.login.expects_bare_token() {
+            let answer = self.login.bare_token(&broker.context, &connection, &bytes).await;
+            return self.send(answer?).await;
+        }
+        let mut request = Request::parse(bytes)?;
+        let header = request.header;
+        if header.api != Api::Produce {
+            while let Some(task) = self.producing.pop_front() {
+                self.send(task.await?).await?;
+            }
+        }
+        if self.producing.is_empty() {
+            self.order = Order::default();
+        }
+        let answer = match header.api {
+            Api::ApiVersions => {
+                self.login.try_without_credentials(&broker.context, &connection).await;
+                header.answer(api::cluster::api_versions(header.is_supported))
+            }
+            Api::SaslHandshake => {
+                header.answer(self.login.handshake(request.body()?, header.version))
+            }
+            Api::SaslAuthenticate => header.answer(
+                self.login.authenticate(&broker.context, &connection, request.body()?).await?,
+            ),
+            _ => {
+                self.login.try_without_credentials(&broker.context, &connection).await;
+                let call = Call {
+                    caller: self.login.caller().ok_or(Close::Quietly)?,
+                    client_id: std::mem::take(&mut request.client_id),
+                    origin: self.origin,
+                    tls: connection.tls,
+                    broker,
+                    header,
+                };
+                if header.api == Api::Produce {
+                    let produce = api::produce::begin(call, request.body()?, &mut self.order);
+                    self.producing
+                        .push_back(self.broker.db.spawn(async { (produce.await, permit).0 }));
+                    return Ok(());
+                }
+                api::answer(&call, request, &mut self.polls).await?
+            }
+        };
+        self.send(answer).await?;
+        if self.login.has_failed() { Err(Close::Quietly) } else { Ok(()) }
+    }
+
+    async fn send(&mut self, frame: Vec<u8>) -> Result<(), Close> {
+        let write = async {
+            self.stream.write_all(&frame).await?;
+            self.stream.flush().await
+        };
+        match self.broker.db.within(STALLED, write).await {
+            Some(Ok(())) => Ok(()),
+            Some(Err(_)) | None => Err(Close::Quietly),
+        }
+    }
+}

@@ -1,0 +1,101 @@
+//! Which of Kafka's codes a failure gets. The code decides whether the client tries again.
+
+use crate::wire::Code;
+use handle::db::{self, log::Rejection};
+use topics::Error;
+use topics::records::BatchError;
+
+/// An error code with a text, for the APIs that have room for one.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Refusal {
+    pub error: Code,
+    pub message: Option<String>,
+}
+
+impl Refusal {
+    pub fn new(error: Code, message: impl ToString) -> Refusal {
+        Refusal { error, message: Some(message.to_string()) }
+    }
+
+    /// The code for an API that reads partitions. Not every client retries a timeout there.
+    pub fn for_reader(self) -> Code {
+        match self.error {
+            Code::REQUEST_TIMED_OUT | Code::KAFKA_STORAGE_ERROR => Code::NOT_LEADER_OR_FOLLOWER,
+            error => error,
+        }
+    }
+
+    /// What a result puts into a response.
+    pub fn of<T>(result: Result<T, Refusal>) -> Refusal {
+        result.err().unwrap_or_default()
+    }
+}
+
+impl From<Code> for Refusal {
+    fn from(error: Code) -> Refusal {
+        Refusal { error, message: None }
+    }
+}
+
+impl From<Error> for Refusal {
+    fn from(error: Error) -> Refusal {
+        Refusal::new(code(&error), error)
+    }
+}
+
+/// The code of a failure in an API that changes topics.
+fn code(error: &Error) -> Code {
+    match error {
+        Error::NoSuchTopic(_) | Error::NoSuchPartition(..) => Code::UNKNOWN_TOPIC_OR_PARTITION,
+        Error::TopicExists(_) => Code::TOPIC_ALREADY_EXISTS,
+        Error::InvalidName(_) => Code::INVALID_TOPIC,
+        Error::InvalidPartitions(_) => Code::INVALID_PARTITIONS,
+        Error::InvalidConfig(_) => Code::INVALID_CONFIG,
+        Error::TooLarge(..) | Error::Batch(BatchError::TooLarge) => Code::MESSAGE_TOO_LARGE,
+        Error::Batch(BatchError::Corrupt(_)) => Code::CORRUPT_MESSAGE,
+        Error::Batch(BatchError::Invalid(_)) => Code::INVALID_RECORD,
+        Error::Rejected(rejection) => match rejection {
+            Rejection::NoSuchLog => Code::NOT_LEADER_OR_FOLLOWER,
+            Rejection::OutOfRange(_) => Code::OFFSET_OUT_OF_RANGE,
+            Rejection::TooLarge => Code::MESSAGE_TOO_LARGE,
+            Rejection::Malformed | Rejection::Stale => Code::INVALID_RECORD,
+            Rejection::Fenced => Code::INVALID_PRODUCER_EPOCH,
+            Rejection::OutOfSequence { .. } => Code::OUT_OF_ORDER_SEQUENCE_NUMBER,
+            Rejection::TransactionEnded | Rejection::TransactionOpen => Code::INVALID_TXN_STATE,
+        },
+        Error::NoSuchGroup(_) => Code::GROUP_ID_NOT_FOUND,
+        Error::GroupInUse(_) => Code::NON_EMPTY_GROUP,
+        Error::Unreadable(_) => Code::UNKNOWN_SERVER_ERROR,
+        Error::Failed(db::Error::Refused(_)) => Code::KAFKA_STORAGE_ERROR,
+        Error::Failed(db::Error::NotDone(_) | db::Error::Unknown(_) | db::Error::Conflict) => {
+            Code::REQUEST_TIMED_OUT
+        }
+    }
+}
+
+/// The code of a failure in a coordinator. Clients look for the coordinator again and retry.
+impl From<Error> for Code {
+    fn from(error: Error) -> Code {
+        match error {
+            Error::Failed(_) | Error::Rejected(_) => Code::COORDINATOR_NOT_AVAILABLE,
+            Error::InvalidName(_) => Code::INVALID_GROUP_ID,
+            error => code(&error),
+        }
+    }
+}
+
+impl From<db::Error> for Code {
+    fn from(error: db::Error) -> Code {
+        Error::Failed(error).into()
+    }
+}
+
+/// The code of a refusal in a coordinator.
+impl From<Refusal> for Code {
+    fn from(refusal: Refusal) -> Code {
+        match refusal.error {
+            Code::REQUEST_TIMED_OUT | Code::KAFKA_STORAGE_ERROR => Code::COORDINATOR_NOT_AVAILABLE,
+            error => error,
+        }
+    }
+}

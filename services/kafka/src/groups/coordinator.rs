@@ -1,0 +1,212 @@
+//! Keeps this node's groups in memory, runs their timers, and stores their changes.
+//!
+//! Heartbeats touch only memory. Every change that a member may act on is written to the group's
+//! row before anybody is answered, by a compare-and-set on the version that was loaded. Offset
+//! commits depend on that version too. So if two nodes both believe that they coordinate a group,
+//! only one of them can start a generation, and the other can no longer commit for an older one.
+//! A node that loses a compare-and-set drops the group, and its members look for the coordinator.
+
+use super::{Effects, Group, Reply, Ticket};
+use crate::brokers;
+use crate::wire::Code;
+use handle::db::{Database, Version};
+use kit::Peers;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::sync::{Notify, oneshot};
+use topics::Topics;
+
+/// How often a group's timer checks that this node still coordinates it, and that its row is ours.
+const RECHECK: Duration = Duration::from_secs(2);
+
+/// The groups that this node coordinates. It is cheap to clone.
+#[derive(Clone)]
+pub struct Coordinator {
+    topics: Topics,
+    peers: Peers,
+    session_timeout: Duration,
+    slots: Arc<Mutex<BTreeMap<String, Arc<Slot>>>>,
+}
+
+/// A group's place in memory. It has a timer task for as long as it is in the map.
+#[derive(Default)]
+struct Slot {
+    /// A step takes the group out and puts it back when its changes are stored. If the step fails
+    /// or is dropped, the group is gone and the next step loads it again.
+    group: tokio::sync::Mutex<Option<Loaded>>,
+    changed: Notify,
+}
+
+struct Loaded {
+    group: Group,
+    version: Version,
+    waiting: BTreeMap<Ticket, oneshot::Sender<Reply>>,
+    tickets: u64,
+}
+
+/// What a request can do with its group.
+pub struct Step<'a> {
+    pub group: &'a mut Group,
+    pub now: Duration,
+    pub effects: &'a mut Effects,
+    /// The version of the row from which the group came.
+    pub version: Version,
+}
+
+impl Coordinator {
+    pub fn new(topics: Topics, peers: Peers, session_timeout: Duration) -> Coordinator {
+        Coordinator { topics, peers, session_timeout, slots: Arc::default() }
+    }
+
+    /// Whether this node believes that it coordinates a group.
+    pub async fn coordinates(&self, name: &str) -> bool {
+        brokers::coordinator(&self.peers.nodes().await, name) == Some(self.peers.node())
+    }
+
+    /// Applies a request to a group, and returns its result when the group's changes are stored.
+    pub async fn step<T>(
+        &self,
+        name: &str,
+        work: impl FnOnce(Step) -> Result<T, Code>,
+    ) -> Result<T, Code> {
+        self.run(name, |loaded, now, effects| {
+            work(Step { group: &mut loaded.group, now, effects, version: loaded.version })
+        })
+        .await?
+    }
+
+    /// Like [`step`](Coordinator::step), for a request whose answer may depend on other members.
+    pub async fn wait(
+        &self,
+        name: &str,
+        work: impl FnOnce(Step, Ticket) -> Result<(), Code>,
+    ) -> Reply {
+        let (sender, receiver) = oneshot::channel();
+        let begun = self.run(name, |loaded, now, effects| {
+            loaded.tickets += 1;
+            let (ticket, version) = (Ticket(loaded.tickets), loaded.version);
+            work(Step { group: &mut loaded.group, now, effects, version }, ticket)?;
+            loaded.waiting.insert(ticket, sender);
+            Ok(())
+        });
+        match begun.await.flatten() {
+            Ok(()) => receiver.await.unwrap_or(Reply::Refused(Code::NOT_COORDINATOR)),
+            Err(error) => Reply::Refused(error),
+        }
+    }
+
+    /// Drops a group from memory if another node has written its row.
+    pub async fn refresh(&self, name: &str) -> Result<(), Code> {
+        let slot = self.slot(name);
+        let Some(own) = slot.group.lock().await.as_ref().map(|loaded| loaded.version) else {
+            return Ok(());
+        };
+        let stored = self.topics.groups().get(name).await?;
+        if stored.map_or(Version::ABSENT, |(_, version)| version) != own {
+            // If the version has moved on meanwhile, that write was ours.
+            slot.group.lock().await.take_if(|loaded| loaded.version == own);
+        }
+        Ok(())
+    }
+
+    async fn run<T>(
+        &self,
+        name: &str,
+        work: impl FnOnce(&mut Loaded, Duration, &mut Effects) -> T,
+    ) -> Result<T, Code> {
+        topics::Group::check_name(name)?;
+        if !self.coordinates(name).await {
+            return Err(Code::NOT_COORDINATOR);
+        }
+        let slot = self.slot(name);
+        let mut place = slot.group.lock().await;
+        let mut loaded = match place.take() {
+            Some(loaded) => loaded,
+            None => self.load(name).await?,
+        };
+        let (now, mut effects) = (self.db().now(), Effects::default());
+        let due_before = loaded.group.deadline(now);
+        let result = work(&mut loaded, now, &mut effects);
+        self.settle(name, &mut loaded, effects).await?;
+        if let Some(due) = loaded.group.deadline(now) {
+            *place = Some(loaded);
+            if due_before.is_none_or(|before| due < before) {
+                slot.changed.notify_one();
+            }
+        }
+        Ok(result)
+    }
+
+    async fn load(&self, name: &str) -> Result<Loaded, Code> {
+        let (row, version) = self.topics.groups().get(name).await?.unwrap_or_default();
+        let group = Group::restore(&row, self.db().now(), self.session_timeout)?;
+        Ok(Loaded { group, version, waiting: BTreeMap::new(), tickets: 0 })
+    }
+
+    /// Stores the group if it has changed, and then sends the answers.
+    async fn settle(&self, name: &str, loaded: &mut Loaded, effects: Effects) -> Result<(), Code> {
+        if effects.store {
+            let row =
+                topics::Group { changed_ms: self.topics.now_ms().await?, ..loaded.group.row() };
+            loaded.version = self.topics.groups().store(name, &row, loaded.version).await?;
+        }
+        for (ticket, reply) in effects.replies {
+            if let Some(sender) = loaded.waiting.remove(&ticket) {
+                // The client may have gone. Its session will expire.
+                drop(sender.send(reply));
+            }
+        }
+        Ok(())
+    }
+
+    fn slot(&self, name: &str) -> Arc<Slot> {
+        let mut slots = self.slots();
+        if let Some(slot) = slots.get(name) {
+            return slot.clone();
+        }
+        let slot = slots.entry(name.into()).or_default().clone();
+        self.db().spawn(self.clone().keep_time(name.into(), slot.clone()));
+        slot
+    }
+
+    /// A slot's timer. It ends when the slot is empty and no request uses it.
+    async fn keep_time(self, name: String, slot: Arc<Slot>) {
+        let mut recheck_at = self.db().now() + RECHECK;
+        loop {
+            let now = self.db().now();
+            let due =
+                slot.group.lock().await.as_ref().and_then(|loaded| loaded.group.deadline(now));
+            let pause = due.map_or(recheck_at, |due| due.min(recheck_at)).saturating_sub(now);
+            self.db().within(pause, slot.changed.notified()).await;
+            let mut is_ours = self.coordinates(&name).await;
+            if is_ours && recheck_at <= self.db().now() {
+                // A node that cannot read the row is cut off, and must not expire members.
+                is_ours = self.refresh(&name).await.is_ok();
+            }
+            if recheck_at <= self.db().now() {
+                recheck_at = self.db().now() + RECHECK;
+            }
+            let mut place = slot.group.lock().await;
+            if let Some(mut loaded) = place.take().filter(|_| is_ours) {
+                let (now, mut effects) = (self.db().now(), Effects::default());
+                loaded.group.tick(now, &mut effects);
+                let is_stored = self.settle(&name, &mut loaded, effects).await.is_ok();
+                *place = Some(loaded).filter(|own| is_stored && own.group.deadline(now).is_some());
+            }
+            let mut slots = self.slots();
+            if place.is_none() && Arc::strong_count(&slot) == 2 {
+                slots.remove(&name);
+                return;
+            }
+        }
+    }
+
+    fn slots(&self) -> MutexGuard<'_, BTreeMap<String, Arc<Slot>>> {
+        self.slots.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn db(&self) -> &Database {
+        self.topics.database()
+    }
+}

@@ -1,0 +1,184 @@
+//! The group coordinator.
+//!
+//! | file | what it is about |
+//! | --- | --- |
+//! | `classic` | the classic protocol, in which a member computes the assignment |
+//! | `consumer` | the protocol of KIP-848, in which the coordinator does |
+//! | `assignor` | how it does that |
+//! | `coordinator` | keeps groups in memory, runs their timers, and stores their changes |
+//!
+//! The protocols are pure: they take the time and a request, and return [`Effects`].
+
+mod assignor;
+pub mod classic;
+pub mod consumer;
+mod coordinator;
+
+pub use coordinator::{Coordinator, Step};
+
+use crate::stored;
+use crate::wire::{Code, JoinGroupResponse, SyncGroupResponse};
+use classic::ClassicGroup;
+use consumer::ConsumerGroup;
+use std::time::Duration;
+
+/// The most members of a group.
+const MEMBERS_MAX: usize = 2_000;
+/// The most bytes of all members' metadata. With the assignments it must fit in one value.
+const GROUP_BYTES_MAX: usize = 2 << 20;
+
+/// A group of either protocol. It can change the protocol while it is empty.
+#[derive(Debug)]
+pub enum Group {
+    Classic(ClassicGroup),
+    Consumer(ConsumerGroup),
+}
+
+/// Names a request that waits for its answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Ticket(u64);
+
+/// The answer to a request that may have waited.
+#[derive(Debug)]
+pub enum Reply {
+    Join(JoinGroupResponse),
+    Sync(SyncGroupResponse),
+    Refused(Code),
+}
+
+/// What must follow a step of a group.
+#[derive(Debug, Default)]
+pub struct Effects {
+    /// The group must be stored before anybody is answered.
+    store: bool,
+    replies: Vec<(Ticket, Reply)>,
+}
+
+/// What administrators see of a member's process.
+#[derive(Clone, Debug, Default)]
+pub struct Client {
+    pub id: String,
+    pub host: String,
+}
+
+/// Who commits offsets.
+#[derive(Clone, Debug)]
+pub struct Committer {
+    pub member: String,
+    pub instance: Option<String>,
+    /// The generation or the member's epoch. It is negative for a consumer outside the group.
+    pub generation: i32,
+    pub transactional: bool,
+}
+
+impl Effects {
+    fn reply(&mut self, ticket: Ticket, reply: Reply) {
+        self.replies.push((ticket, reply));
+    }
+}
+
+impl Group {
+    /// The group in a row.
+    pub fn restore(
+        row: &topics::Group,
+        now: Duration,
+        session_timeout: Duration,
+    ) -> Result<Group, Code> {
+        let details = row.details.clone();
+        Ok(match row.kind.as_str() {
+            "" => Group::Classic(ClassicGroup::default()),
+            "classic" => Group::Classic(ClassicGroup::restore(stored::decode(details)?, now)),
+            "consumer" => Group::Consumer(ConsumerGroup::restore(
+                stored::decode(details)?,
+                now,
+                session_timeout,
+            )),
+            _ => return Err(Code::GROUP_ID_NOT_FOUND),
+        })
+    }
+
+    /// Its row, without the time.
+    pub fn row(&self) -> topics::Group {
+        let (kind, protocol_type, state, details) = match self {
+            Group::Classic(group) => {
+                ("classic", group.protocol_type(), group.state(), stored::encode(group.stored()))
+            }
+            Group::Consumer(group) => {
+                ("consumer", "consumer", group.state(), stored::encode(group.stored()))
+            }
+        };
+        let (kind, protocol_type, state) = (kind.into(), protocol_type.into(), state.into());
+        topics::Group {
+            kind,
+            protocol_type,
+            state,
+            members: self.member_count() as u32,
+            changed_ms: 0,
+            details,
+        }
+    }
+
+    pub fn member_count(&self) -> usize {
+        match self {
+            Group::Classic(group) => group.member_count(),
+            Group::Consumer(group) => group.member_count(),
+        }
+    }
+
+    /// The group for a member of the classic protocol, unless others use it.
+    pub fn classic(&mut self) -> Option<&mut ClassicGroup> {
+        if self.member_count() == 0 && !matches!(self, Group::Classic(_)) {
+            *self = Group::Classic(ClassicGroup::default());
+        }
+        if let Group::Classic(group) = self { Some(group) } else { None }
+    }
+
+    /// The group for a member of the consumer protocol, unless others use it.
+    pub fn consumer(&mut self) -> Option<&mut ConsumerGroup> {
+        if self.member_count() == 0 && !matches!(self, Group::Consumer(_)) {
+            *self = Group::Consumer(ConsumerGroup::default());
+        }
+        if let Group::Consumer(group) = self { Some(group) } else { None }
+    }
+
+    pub fn is_subscribed(&self, topic: &str) -> bool {
+        match self {
+            Group::Classic(group) => group.is_subscribed(topic),
+            Group::Consumer(group) => group.is_subscribed(topic),
+        }
+    }
+
+    /// Whether offsets may be committed. A consumer outside the group may while it is empty, and a
+    /// transactional producer that names no member always may.
+    pub fn check_commit(&self, by: &Committer) -> Result<(), Code> {
+        let Committer { member, instance, generation, transactional } = by;
+        let is_anonymous = *transactional && member.is_empty() && instance.is_none();
+        if *generation < 0 && (self.member_count() == 0 || is_anonymous) {
+            return Ok(());
+        }
+        match self {
+            Group::Classic(group) => {
+                group.check_commit(member, instance, *generation, *transactional)
+            }
+            Group::Consumer(group) => match group.check_commit(member, *generation) {
+                Err(Code::STALE_MEMBER_EPOCH) if *transactional => Err(Code::ILLEGAL_GENERATION),
+                result => result,
+            },
+        }
+    }
+
+    fn tick(&mut self, now: Duration, effects: &mut Effects) {
+        match self {
+            Group::Classic(group) => group.tick(now, effects),
+            Group::Consumer(group) => group.tick(now, effects),
+        }
+    }
+
+    /// When to call [`tick`](Group::tick). A group without a deadline need not stay in memory.
+    fn deadline(&self, now: Duration) -> Option<Duration> {
+        match self {
+            Group::Classic(group) => group.deadline(now),
+            Group::Consumer(group) => group.deadline(),
+        }
+    }
+}

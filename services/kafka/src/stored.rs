@@ -1,0 +1,30 @@
+//! The coordinators' rows. They use Kafka's encoding behind a format byte, which is their version.
+
+use crate::wire::codec::{Codec, Field};
+use bytes::Bytes;
+use handle::db::Bucket;
+
+/// | key | value |
+/// | --- | --- |
+/// | `cluster_id` | what Metadata calls the cluster |
+/// | `producer_ids` | a counter: the last producer id |
+/// | `challenges` | a counter that orders connections, see [`crate::transactions::channel`] |
+/// | `transaction/ID` | the state of a transactional id |
+/// | `open/ID` | the deadline of a transaction that has not ended in all its partitions |
+/// | `staged/` length, group, producer id | offsets that a transaction will commit |
+pub const KAFKA: Bucket = Bucket::system("_kafka");
+
+const FORMAT: i8 = 1;
+
+pub fn encode<T: Field>(mut value: T) -> Bytes {
+    let mut out = Codec::writer(FORMAT.into(), true);
+    out.write(&mut { FORMAT });
+    out.write(&mut value);
+    out.finish().into()
+}
+
+pub fn decode<T: Field>(row: Bytes) -> topics::Result<T> {
+    let mut input = Codec::stored_reader(row, FORMAT.into());
+    let value = (input.read() == Ok(FORMAT)).then(|| input.read().ok()).flatten();
+    value.ok_or_else(|| topics::Error::Unreadable("the state of a group or transaction".into()))
+}

@@ -1,0 +1,87 @@
+use super::*;
+use tokio::time::Instant;
+
+fn fetch(offsets: &[i64], wait_ms: i32) -> FetchRequest {
+    let part = |(index, &offset)| FetchPartition { index, offset, bytes_max: 1 << 20, ..default() };
+    let topics = vec![FetchTopic { name: TOPIC.into(), id: 0, partitions: (0..).zip(offsets).map(part).collect() }];
+    FetchRequest { wait_ms, bytes_min: 1, bytes_max: 1 << 20, topics, ..default() }
+}
+
+async fn sizes(client: &mut Client, request: FetchRequest) -> Vec<usize> {
+    let response: FetchResponse = client.call(Api::Fetch, 12, request).await;
+    response.topics[0].partitions.iter().map(|partition| partition.records.len()).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn pipelined_batches_keep_their_order_and_acks_zero_gets_no_answer() {
+    let brokers = Brokers::start().await;
+    let mut client = brokers.connect(1).await;
+    for number in 0..200 {
+        let request = produce(0, batch(&number.to_string()).bytes());
+        client.send(Api::Produce, 9, ProduceRequest { acks: number % 2, ..request }).await;
+    }
+    for number in (1..200).step_by(2) {
+        let response: ProduceResponse = client.receive(Api::Produce, 9).await.unwrap();
+        assert_eq!(response.topics[0].partitions[0].base_offset, number);
+    }
+    assert_eq!(brokers.committed_values().await.0, Vec::from_iter((0..200).map(|n| n.to_string())));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_idempotent_producer_may_repeat_but_not_skip() {
+    let brokers = Brokers::start().await;
+    let (mut first, mut second) = (brokers.connect(1).await, brokers.connect(2).await);
+    let from = |epoch, sequence| batch("a").produced_by(Producer { id: 5, epoch, sequence }, false);
+    assert_eq!(first.produce(None, &from(1, 0)).await, (Code::NONE, 0));
+    assert_eq!(first.produce(None, &from(1, 1)).await, (Code::NONE, 1));
+    assert_eq!(second.produce(None, &from(1, 0)).await, (Code::NONE, 0));
+    assert_eq!(second.produce(None, &from(1, 3)).await.0, Code::OUT_OF_ORDER_SEQUENCE_NUMBER);
+    assert_eq!(second.produce(None, &from(0, 2)).await.0, Code::INVALID_PRODUCER_EPOCH);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_waiting_fetch_is_answered_by_a_batch_or_at_its_time() {
+    let brokers = Brokers::start().await;
+    let (mut consumer, mut producer) = (brokers.connect(1).await, brokers.connect(2).await);
+    for _ in 0..3 {
+        let began = Instant::now();
+        assert_eq!(sizes(&mut consumer, fetch(&[0; 4], 7_000)).await, [0; 4]);
+        assert_eq!(began.elapsed().as_secs(), 7);
+    }
+    let (began, size) = (Instant::now(), batch("a").bytes().len());
+    let slowly = async {
+        for partition in [2, 3] {
+            pass(1).await;
+            producer.call::<ProduceResponse>(Api::Produce, 9, produce(partition, batch("a").bytes())).await;
+        }
+    };
+    let two_batches = FetchRequest { bytes_min: size as i32 + 1, ..fetch(&[0; 4], 20_000) };
+    assert_eq!(tokio::join!(sizes(&mut consumer, two_batches), slowly).0, [0, 0, size, size]);
+    assert_eq!(began.elapsed().as_secs(), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_the_first_batch_may_exceed_the_limit_of_a_fetch() {
+    let brokers = Brokers::start().await;
+    let (mut client, big) = (brokers.connect(1).await, batch(&"x".repeat(1000)));
+    for partition in [1, 1, 2] {
+        client.call::<ProduceResponse>(Api::Produce, 9, produce(partition, big.bytes())).await;
+    }
+    let small = FetchRequest { bytes_max: 10, ..fetch(&[0; 3], 100) };
+    assert_eq!(sizes(&mut client, small).await, [0, big.bytes().len(), 0]);
+    let response: FetchResponse = client.call(Api::Fetch, 12, fetch(&[-1, 3, 1, 0, 0], 100)).await;
+    let errors = Vec::from_iter(response.topics[0].partitions.iter().map(|one| one.error.0));
+    assert_eq!(errors, [1, 1, 0, 0, 3]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_fetch_crosses_offsets_that_hold_nothing() {
+    let brokers = Brokers::start().await;
+    let log = handle::db::log::LogId { set: brokers.topic_id, partition: 0 };
+    let mut client = brokers.connect(1).await;
+    client.produce(None, &batch("a")).await;
+    brokers.topics.database().log(log).skip_to(50).await.unwrap();
+    let response: FetchResponse = client.call(Api::Fetch, 12, fetch(&[1], 100)).await;
+    let served = Batch::parse(response.topics[0].partitions[0].records.clone()).unwrap();
+    assert_eq!((served.record_count(), served.offset_count()), (0, 49));
+}

@@ -1,0 +1,157 @@
+//! The state of one transactional id, and its transitions. They are pure.
+
+use super::channel::Channel;
+use crate::wire::Code;
+use crate::wire::codec::{Codec, Field, Malformed, message};
+use handle::db::log::{LogId, Marker};
+use std::collections::BTreeSet;
+
+/// The most partitions and groups in one transaction.
+const PARTICIPANTS_MAX: usize = 20_000;
+
+/// Where a transaction is. The names are Kafka's.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Phase {
+    #[default]
+    Empty,
+    Ongoing,
+    /// It is decided, and some partitions may lack their marker.
+    PrepareCommit,
+    PrepareAbort,
+    CompleteCommit,
+    CompleteAbort,
+}
+
+message! {
+    /// The row of a transactional id.
+    State {
+        producer: Identity,
+        // Who may still ask for the current epoch: its first answer may have been lost, or its
+        // transaction has timed out.
+        predecessor: Identity,
+        timeout_ms: i32,
+        phase: Phase,
+        // Counts the producer's transactions from 1. The partitions fence by it.
+        number: u64,
+        started_ms: u64,
+        partitions: Vec<Participant>,
+        groups: Vec<String>,
+        channels: Vec<Channel>,
+    }
+    /// A producer in one epoch. The default is nobody.
+    Identity { id: i64 = -1, epoch: i16 = -1 }
+    Participant { topic: u128, index: i32 }
+}
+
+impl Phase {
+    /// All of them, in the order of their stored numbers.
+    pub const ALL: [Phase; 6] = {
+        use Phase::*;
+        [Empty, Ongoing, PrepareCommit, PrepareAbort, CompleteCommit, CompleteAbort]
+    };
+
+    pub fn is_decided(self) -> bool {
+        matches!(self, Phase::PrepareCommit | Phase::PrepareAbort)
+    }
+}
+
+impl Field for Phase {
+    fn code(&mut self, codec: &mut Codec) -> Result<(), Malformed> {
+        let mut number = *self as i8;
+        number.code(codec)?;
+        *self = *Phase::ALL.get(number as usize).ok_or(Malformed("an unknown phase"))?;
+        Ok(())
+    }
+}
+
+impl Participant {
+    pub fn log(&self) -> LogId {
+        LogId { set: self.topic, partition: self.index as u32 }
+    }
+}
+
+impl State {
+    /// Whether a request comes from the current producer.
+    pub fn check(&self, producer: &Identity) -> Result<(), Code> {
+        if self.producer.id < 0 || producer.id != self.producer.id {
+            return Err(Code::INVALID_PRODUCER_ID_MAPPING);
+        }
+        if producer.epoch == self.producer.epoch { Ok(()) } else { Err(Code::PRODUCER_FENCED) }
+    }
+
+    /// Whether the producer needs a new id. The last epoch is kept for aborting its transaction.
+    pub fn needs_id(&self) -> bool {
+        self.producer.id < 0 || self.producer.epoch >= i16::MAX - 1
+    }
+
+    /// Fences the current producer, and aborts its transaction.
+    pub fn raise_epoch(&mut self, predecessor: Identity) {
+        self.producer.epoch = self.producer.epoch.saturating_add(1);
+        self.predecessor = predecessor;
+        self.channels.clear();
+        self.phase = if self.phase == Phase::Ongoing { Phase::PrepareAbort } else { Phase::Empty };
+    }
+
+    /// Adds partitions and a group to the transaction, which begins if there is none.
+    pub fn add(&mut self, now_ms: u64, logs: &[LogId], group: Option<&str>) -> Result<(), Code> {
+        if self.phase.is_decided() {
+            return Err(Code::CONCURRENT_TRANSACTIONS);
+        }
+        if self.phase != Phase::Ongoing {
+            (self.phase, self.number, self.started_ms) = (Phase::Ongoing, self.number + 1, now_ms);
+        }
+        let all: BTreeSet<_> =
+            self.partitions.iter().map(Participant::log).chain(logs.iter().copied()).collect();
+        let participant = |log: LogId| Participant { topic: log.set, index: log.partition as i32 };
+        self.partitions = all.into_iter().map(participant).collect();
+        if let Some(group) = group.filter(|group| !self.has_group(group)) {
+            self.groups.push(group.into());
+        }
+        let is_small = self.partitions.len() + self.groups.len() <= PARTICIPANTS_MAX;
+        if is_small { Ok(()) } else { Err(Code::INVALID_REQUEST) }
+    }
+
+    pub fn has_group(&self, group: &str) -> bool {
+        self.groups.iter().any(|name| name == group)
+    }
+
+    /// Decides the transaction. Repeating the decision succeeds, and contradicting it fails.
+    pub fn end(&mut self, commit: bool) -> Result<(), Code> {
+        self.phase = match (self.phase, commit) {
+            (Phase::Ongoing, true) => Phase::PrepareCommit,
+            (Phase::Ongoing, false) => Phase::PrepareAbort,
+            (Phase::PrepareCommit | Phase::CompleteCommit, true)
+            | (Phase::PrepareAbort | Phase::CompleteAbort | Phase::Empty, false) => self.phase,
+            _ => return Err(Code::INVALID_TXN_STATE),
+        };
+        Ok(())
+    }
+
+    /// What the partitions of a decided transaction must get.
+    pub fn marker(&self) -> Marker {
+        Marker {
+            producer: self.producer.id as u64,
+            epoch: self.producer.epoch as u16,
+            transaction: self.number,
+            commit: self.phase == Phase::PrepareCommit,
+        }
+    }
+
+    /// Notes that all partitions have their marker.
+    pub fn complete(&mut self) {
+        let is_commit = self.phase == Phase::PrepareCommit;
+        self.phase = if is_commit { Phase::CompleteCommit } else { Phase::CompleteAbort };
+        self.partitions.clear();
+        self.groups.clear();
+    }
+
+    /// When the transaction needs the sweeper, if it is open. A decided one is left to its own node
+    /// for a moment.
+    pub fn deadline_ms(&self, now_ms: u64) -> Option<u64> {
+        match self.phase {
+            Phase::Ongoing => Some(self.started_ms + self.timeout_ms as u64),
+            Phase::PrepareCommit | Phase::PrepareAbort => Some(now_ms + 2_000),
+            Phase::Empty | Phase::CompleteCommit | Phase::CompleteAbort => None,
+        }
+    }
+}
