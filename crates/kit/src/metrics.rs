@@ -1,7 +1,8 @@
 //! Counters, gauges and histograms that `/metrics` shows in Prometheus' text format.
 //!
-//! Register each series once, when the service starts, and keep the returned value. Labels therefore
-//! never come from clients, and the number of series is bounded.
+//! Register each series once, when the service starts, and keep the returned value. Labels
+//! therefore never come from clients, and the number of series is bounded. Only a [`GaugeSet`] has
+//! labels that change, and its owner must bound them.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -31,6 +32,7 @@ enum Series {
     Counter(Counter),
     Gauge(Gauge),
     Histogram(Histogram),
+    GaugeSet(GaugeSet),
 }
 
 /// A number that only grows.
@@ -40,6 +42,10 @@ pub struct Counter(Arc<AtomicU64>);
 /// A number that goes up and down.
 #[derive(Clone, Debug, Default)]
 pub struct Gauge(Arc<AtomicU64>);
+
+/// Gauges whose labels are known only at run time, such as one for each consumer group.
+#[derive(Clone, Debug, Default)]
+pub struct GaugeSet(Arc<Mutex<Vec<(String, u64)>>>);
 
 /// How long something took, counted in buckets.
 #[derive(Clone, Debug, Default)]
@@ -71,6 +77,19 @@ impl Gauge {
     }
 }
 
+impl GaugeSet {
+    /// Replaces all its gauges. Each has a value for every label name, which may be any text.
+    pub fn replace<const N: usize>(&self, names: [&str; N], gauges: &[([String; N], u64)]) {
+        let label = |(name, value): (&&str, &String)| {
+            let value = value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
+            format!("{name}=\"{value}\",")
+        };
+        let labels = |values: &[String; N]| names.iter().zip(values).map(label).collect();
+        let gauges = gauges.iter().map(|(values, number)| (labels(values), *number)).collect();
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = gauges;
+    }
+}
+
 impl Histogram {
     /// Counts one duration.
     pub fn observe(&self, time: Duration) {
@@ -91,6 +110,11 @@ impl Registry {
         self.register(name, help, labels, Series::Gauge)
     }
 
+    /// Registers a set of gauges, which is empty at first.
+    pub fn gauge_set(&self, name: &'static str, help: &'static str) -> GaugeSet {
+        self.register(name, help, &[], Series::GaugeSet)
+    }
+
     /// Registers a histogram. Its name ends in `_seconds`.
     pub fn histogram(&self, name: &'static str, help: &'static str, labels: Labels) -> Histogram {
         self.register(name, help, labels, Series::Histogram)
@@ -102,7 +126,7 @@ impl Registry {
         for (name, family) in self.0.lock().unwrap_or_else(PoisonError::into_inner).iter() {
             let kind = match family.series[0].1 {
                 Series::Counter(_) => "counter",
-                Series::Gauge(_) => "gauge",
+                Series::Gauge(_) | Series::GaugeSet(_) => "gauge",
                 Series::Histogram(_) => "histogram",
             };
             text += &format!("# HELP {name} {}\n# TYPE {name} {kind}\n", family.help);
@@ -134,6 +158,16 @@ impl Series {
         let observations = match self {
             Series::Counter(Counter(value)) | Series::Gauge(Gauge(value)) => {
                 return format!("{name}{{{labels}}} {}\n", value.load(Relaxed));
+            }
+            Series::GaugeSet(GaugeSet(gauges)) => {
+                let line =
+                    |(own, value): &(String, u64)| format!("{name}{{{own}{labels}}} {value}\n");
+                return gauges
+                    .lock()
+                    .unwrap_or_else(PoisonError::into_inner)
+                    .iter()
+                    .map(line)
+                    .collect();
             }
             Series::Histogram(Histogram(observations)) => observations,
         };
