@@ -6,8 +6,8 @@
 //! | `id/ID` | its name |
 //! | `deleted/ID` | when a topic was deleted, until its logs and offsets are certainly gone |
 //!
-//! A topic's row is written first and its logs follow. The row says *pending* until they match it, so
-//! any node can finish what a crashed one began.
+//! A topic's row is written first and its logs follow. The row says *pending* until they match it,
+//! so any node can finish what a crashed one began.
 
 use crate::{Config, Error, Result};
 use base::codec::{DecodeError, Reader, Writer};

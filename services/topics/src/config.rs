@@ -81,6 +81,18 @@ pub const CONFIG_KEYS: &[ConfigKey] = &[
         "normal",
         "The kind of messages that RocketMQ's clients may send.",
     ),
+    key(
+        "confluent.key.schema.validation",
+        BOOLEAN,
+        "false",
+        "Whether keys need a schema of TOPIC-key.",
+    ),
+    key(
+        "confluent.value.schema.validation",
+        BOOLEAN,
+        "false",
+        "Whether values need a schema of TOPIC-value.",
+    ),
     ignored("compression.type", Choice(CODECS), "producer"),
     ignored("file.delete.delay.ms", Number(0), "60000"),
     ignored("flush.messages", Number(1), "1"),

@@ -1,29 +1,77 @@
-//! Work on topics that no client asks for. The live node with the lowest number does it. All of it
-//! is safe on several nodes at once, so it needs no election.
+//! Work on topics that no client asks for. All of it is safe on several nodes at once, so it needs
+//! no election. Each node compacts the logs that it leads, and the live node with the lowest number
+//! does the rest.
 
+use crate::compaction::{self, CHECKPOINTS};
+use crate::lag::Survey;
 use crate::{Result, Topics};
+use handle::db::Range;
 use kit::Context;
+use kit::metrics::{Gauge, GaugeSet, Registry};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The pause between two rounds.
-const PAUSE: Duration = Duration::from_secs(30);
+const PAUSE: Duration = Duration::from_secs(15);
 /// By this time after a topic's deletion, no node is still creating its logs.
 const DELETION_SETTLES_MS: u64 = 120_000;
+/// The most pairs of a group and a topic whose lag is reported. Those with the most lag come first.
+const LAG_SERIES_MAX: usize = 1_000;
 
-pub async fn run(context: Context, topics: Topics) {
+/// The metrics of lag. Only the node that tidies reports any.
+pub struct LagMetrics {
+    by_group: GaugeSet,
+    largest: Gauge,
+}
+
+pub fn start(context: &Context, topics: &Topics) {
+    let db = context.database();
+    db.spawn(keep_tidy(context.clone(), topics.clone(), LagMetrics::new(context.metrics())));
+    db.spawn(keep_compact(context.node(), topics.clone()));
+}
+
+async fn keep_tidy(context: Context, topics: Topics, metrics: LagMetrics) {
     loop {
         context.database().sleep(PAUSE).await;
         let first = context.nodes().await.iter().find(|node| node.alive).map(|node| node.id);
-        if first == Some(context.node())
-            && let Err(error) = tidy(&topics).await
+        if first != Some(context.node()) {
+            metrics.report(Vec::new());
+            continue;
+        }
+        for error in [tidy(&topics).await, metrics.measure(&topics).await]
+            .into_iter()
+            .filter_map(Result::err)
         {
-            tracing::debug!(%error, "could not tidy the topics");
+            tracing::debug!(%error, "could not tidy the topics or measure their lag");
+        }
+    }
+}
+
+async fn keep_compact(node: u64, topics: Topics) {
+    loop {
+        topics.database().sleep(PAUSE).await;
+        let logs = topics.database().list_logs(None).await.unwrap_or_default();
+        let led = Vec::from_iter(
+            logs.into_iter().filter(|log| log.leader == Some(node)).map(|at| at.log),
+        );
+        if led.is_empty() {
+            continue;
+        }
+        let all = topics.catalog().list().await.unwrap_or_default();
+        let compacted = all.iter().filter(|topic| topic.config.is_compacted());
+        for partition in Vec::from_iter(compacted.flat_map(|topic| topics.partitions(topic))) {
+            if led.binary_search(&partition.id()).is_ok()
+                && let Err(error) = compaction::compact(&topics, &partition).await
+            {
+                let (topic, partition) = (&partition.topic().name, partition.index());
+                tracing::info!(topic, partition, %error, "a pass of compaction was interrupted");
+            }
         }
     }
 }
 
 /// Finishes the creations, changes and deletions that were interrupted.
-pub async fn tidy(topics: &Topics) -> Result<()> {
+async fn tidy(topics: &Topics) -> Result<()> {
     let (catalog, groups) = (topics.catalog(), topics.groups());
     let settled_ms = topics.now_ms().await?.saturating_sub(DELETION_SETTLES_MS);
     let deleted = catalog.deleted_before(settled_ms).await?;
@@ -33,10 +81,78 @@ pub async fn tidy(topics: &Topics) -> Result<()> {
         }
     }
     for id in deleted {
+        topics.database().delete_range(&CHECKPOINTS, &Range::prefix(&id.to_be_bytes())).await?;
         catalog.purge(id).await?;
     }
     for topic in catalog.list().await?.iter().filter(|topic| topic.pending) {
         catalog.provision(&topic.name).await?;
     }
     Ok(())
+}
+
+impl LagMetrics {
+    fn new(registry: &Registry) -> LagMetrics {
+        LagMetrics {
+            by_group: registry.gauge_set(
+                "underpin_topics_consumer_lag",
+                "How far a consumer group is behind in a topic. One node reports it.",
+            ),
+            largest: registry.gauge(
+                "underpin_topics_consumer_lag_max",
+                "The largest lag of any consumer group in any topic. One node reports it.",
+                &[],
+            ),
+        }
+    }
+
+    async fn measure(&self, topics: &Topics) -> Result<()> {
+        let (groups, mut lags) = (topics.groups().list().await?, BTreeMap::new());
+        if !groups.is_empty() {
+            let mut survey = Survey::new(topics).await?;
+            for (group, _) in groups {
+                for position in survey.positions(&group).await? {
+                    *lags.entry([group.clone(), position.topic.name.clone()]).or_default() +=
+                        position.lag();
+                }
+            }
+        }
+        self.report(lags.into_iter().collect());
+        Ok(())
+    }
+
+    fn report(&self, mut lags: Vec<([String; 2], u64)>) {
+        lags.sort_by_key(|(_, lag)| u64::MAX - lag);
+        lags.truncate(LAG_SERIES_MAX);
+        self.largest.set(lags.first().map_or(0, |(_, lag)| *lag));
+        self.by_group.replace(["group", "topic"], &lags);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::tests::{partition, record};
+    use crate::{Offset, Offsets, SERVICE};
+    use std::time::Duration;
+
+    #[tokio::test(start_paused = true)]
+    async fn lag_is_reported_and_the_offsets_of_a_deleted_topic_go() {
+        let (topics, partition) = partition(&[]).await;
+        let context = kit::testing::context(&SERVICE, topics.database().clone());
+        super::start(&context, &topics);
+        partition.produce(&vec![record("k", "v", 0); 10]).await.unwrap();
+        let offsets = Offsets::from([(partition.id(), Offset { offset: 3, ..Offset::default() })]);
+        topics.groups().reset("a\"b\n", &offsets).await.unwrap();
+        tokio::time::sleep(Duration::from_secs(20)).await;
+        let text = context.metrics().text(1);
+        assert!(
+            text.contains(r#"consumer_lag{group="a\"b\n",topic="orders",node="1"} 7"#),
+            "{text}"
+        );
+        assert!(text.contains(r#"consumer_lag_max{node="1"} 7"#), "{text}");
+
+        topics.catalog().delete("orders", None).await.unwrap();
+        tokio::time::sleep(Duration::from_secs(150)).await;
+        assert!(!context.metrics().text(1).contains("orders"));
+        assert_eq!(topics.groups().offsets("a\"b\n").await.unwrap(), Offsets::new());
+    }
 }

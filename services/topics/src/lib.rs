@@ -12,14 +12,23 @@
 //! | `groups` | consumer groups and their offsets |
 //! | [`held`] | delayed messages and half messages |
 //! | [`queue`] | consuming single messages: invisibility, retries and dead letters |
+//! | `validation` | checking records against the schema registry |
+//! | `compaction` | keeping only the last record of each key |
+//! | `lag` | how far groups are behind |
+//! | `janitor` | what runs in the background: compaction, the metrics of lag, unfinished changes |
 //! | [`permissions`] | what users can be allowed |
+//! | `http`, `cli` | the HTTP API, and the commands that use it |
 
 mod catalog;
+mod cli;
+mod compaction;
 mod config;
 mod error;
 mod groups;
 pub mod held;
+mod http;
 mod janitor;
+mod lag;
 mod partition;
 pub mod permissions;
 pub mod queue;
@@ -27,6 +36,7 @@ pub mod records;
 #[cfg(test)]
 mod tests;
 mod topics;
+mod validation;
 
 pub use catalog::{Catalog, Topic};
 pub use config::{CONFIG_KEYS, Config, ConfigKey, ConfigKind, TopicType};
@@ -36,14 +46,25 @@ pub use partition::{Fetched, Partition};
 pub use records::Record;
 pub use topics::Topics;
 
-use kit::{Context, Service, Started};
+use kit::{Context, Service, Started, Tab};
 
 /// What this service adds to the binary.
-pub const SERVICE: Service =
-    Service { name: "topics", actions: permissions::ALL, start, ..Service::EMPTY };
+pub const SERVICE: Service = Service {
+    name: "topics",
+    actions: permissions::ALL,
+    tab: Some(Tab {
+        id: "topics",
+        title: "Topics",
+        files: &[("topics.js", include_str!("../page/topics.js"))],
+    }),
+    openapi: include_str!("http/openapi.json"),
+    commands: cli::COMMANDS,
+    start,
+    ..Service::EMPTY
+};
 
 fn start(context: &Context) -> std::result::Result<Started, String> {
     let topics = Topics::new(context.database());
-    context.database().spawn(janitor::run(context.clone(), topics));
-    Ok(Started::default())
+    janitor::start(context, &topics);
+    Ok(Started { http: http::routes(context, &topics), ..Started::default() })
 }

@@ -1,7 +1,7 @@
 //! Writing and reading one partition.
 
 use crate::records::{Batch, BatchError, Compression, DECOMPRESSED_BYTES_MAX, Record};
-use crate::{Error, Result, Topic, Topics};
+use crate::{Error, Result, Topic, Topics, validation};
 use handle::db::log::{
     self, Aborted, Appended, Bounds, Content, Log, LogError, LogId, Read, Rejection,
 };
@@ -58,9 +58,11 @@ impl Partition {
         self.append(Batch::encode(records, Compression::None), None).await
     }
 
-    /// Checks a producer's batch and appends it. A transactional batch needs its transaction's number.
+    /// Checks a producer's batch and appends it. A transactional batch needs its transaction's
+    /// number.
     pub async fn append(&self, batch: Batch, transaction: Option<u64>) -> Result<Appended> {
         let latest_ms = self.check(&batch)?;
+        validation::check(&self.topics.decoder, &self.topic, &batch).await?;
         // Some clients leave the header's largest timestamp unset, and lookups by time need it.
         self.append_checked(batch.with_timestamp(latest_ms, false), transaction).await
     }

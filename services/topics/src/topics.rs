@@ -10,6 +10,7 @@ pub struct Topics {
     db: Database,
     catalog: Catalog,
     groups: Groups,
+    pub(crate) decoder: schemas::Decoder,
     /// Held while missing logs are created, so that a topic's partitions don't all do that at once.
     pub(crate) repairing: Arc<tokio::sync::Mutex<()>>,
 }
@@ -18,7 +19,8 @@ impl Topics {
     /// The topics in a database. Nothing is read before the first call.
     pub fn new(db: &Database) -> Topics {
         let (catalog, groups) = (Catalog::new(db.clone()), Groups::new(db.clone()));
-        Topics { db: db.clone(), catalog, groups, repairing: Arc::default() }
+        let decoder = schemas::Decoder::new(db.clone());
+        Topics { db: db.clone(), catalog, groups, decoder, repairing: Arc::default() }
     }
 
     /// The database.

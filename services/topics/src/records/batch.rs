@@ -116,7 +116,7 @@ impl Batch {
         Batch::encode(&[record], Compression::None).produced_by(producer, true).flagged(CONTROL)
     }
 
-    /// The same batch from an idempotent producer.
+    /// The same batch from another producer. One with the id -1 is no producer.
     #[must_use]
     pub fn produced_by(&self, producer: Producer, transactional: bool) -> Batch {
         let mut bytes = self.0.to_vec();
@@ -124,7 +124,7 @@ impl Batch {
         set(&mut bytes, PRODUCER_EPOCH, &producer.epoch.to_be_bytes());
         set(&mut bytes, BASE_SEQUENCE, &producer.sequence.to_be_bytes());
         let flag = if transactional { TRANSACTIONAL } else { 0 };
-        set(&mut bytes, ATTRIBUTES, &(self.attributes() | flag).to_be_bytes());
+        set(&mut bytes, ATTRIBUTES, &(self.attributes() & !TRANSACTIONAL | flag).to_be_bytes());
         Batch::seal(bytes)
     }
 

@@ -1,4 +1,5 @@
-//! The four codecs of record batches. Decompression stops at a fixed size, whatever the input claims.
+//! The four codecs of record batches. Decompression stops at a fixed size, whatever the input
+//! claims.
 
 use super::BatchError;
 use bytes::Bytes;

@@ -1,0 +1,113 @@
+//! Consumer groups: their lag, resetting their offsets, and deleting them.
+
+use super::{Answer, Session, parse};
+use crate::lag::{Position, Survey};
+use crate::permissions::{GROUP, READ};
+use crate::{Error, Group, Offset, Offsets};
+use axum::Json;
+use axum::body::Body;
+use axum::extract::Path;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Reset {
+    topic: String,
+    /// Without it, all partitions.
+    partition: Option<u32>,
+    to: Target,
+}
+
+#[derive(Clone, Copy, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Target {
+    Earliest,
+    Latest,
+    Offset(u64),
+    TimeMs(i64),
+}
+
+pub(super) async fn list(session: Session) -> Answer {
+    let (mut survey, mut groups) = (Survey::new(&session.topics).await?, Vec::new());
+    for (name, group) in session.topics.groups().list().await? {
+        if session.context.may(&session.caller, &GROUP, &name) {
+            groups.push(summary(&name, &group, &visible(&session, &mut survey, &name).await?));
+        }
+    }
+    Ok(Json(json!({"groups": groups})))
+}
+
+pub(super) async fn show(session: Session, Path(name): Path<String>) -> Answer {
+    session.authorize(&GROUP, &name)?;
+    let found = session.topics.groups().get(&name).await?;
+    let (group, _) = found.ok_or_else(|| Error::NoSuchGroup(name.clone()))?;
+    let positions = visible(&session, &mut Survey::new(&session.topics).await?, &name).await?;
+    let describe = |position: &Position| {
+        json!({
+            "topic": position.topic.name,
+            "partition": position.partition,
+            "offset": position.committed.as_ref().map(|one| one.offset),
+            "end": position.bounds.end,
+            "lag": position.lag(),
+        })
+    };
+    let mut answer = summary(&name, &group, &positions);
+    answer["offsets"] = positions.iter().map(describe).collect();
+    Ok(Json(answer))
+}
+
+pub(super) async fn reset(session: Session, Path(name): Path<String>, body: Body) -> Answer {
+    let (Reset { topic, partition, to }, topics) = (parse(body).await?, &session.topics);
+    session.authorize(&GROUP, &name)?;
+    session.authorize(&READ, &topic)?;
+    let (topic, committed_ms) = (topics.catalog().get(&topic).await?, topics.now_ms().await?);
+    let mut offsets = Offsets::new();
+    for index in partition.map_or(0..=topic.partitions - 1, |one| one..=one) {
+        let partition = topics.partition(&topic, index)?;
+        let bounds = partition.bounds().await?;
+        let offset = match to {
+            Target::Earliest => bounds.start,
+            Target::Latest => bounds.stable,
+            Target::Offset(offset) => offset.clamp(bounds.start, bounds.end),
+            Target::TimeMs(time_ms) => {
+                partition.at_time(time_ms).await?.map_or(bounds.stable, |first| first.offset)
+            }
+        };
+        offsets.insert(
+            partition.id(),
+            Offset { offset: offset as i64, metadata: String::new(), committed_ms },
+        );
+    }
+    topics.groups().reset(&name, &offsets).await?;
+    show(session, Path(name)).await
+}
+
+pub(super) async fn delete(session: Session, Path(name): Path<String>) -> Answer {
+    session.authorize(&GROUP, &name)?;
+    session.topics.groups().delete(&name).await?;
+    Ok(Json(json!({"name": name})))
+}
+
+async fn visible(
+    session: &Session,
+    survey: &mut Survey<'_>,
+    group: &str,
+) -> crate::Result<Vec<Position>> {
+    let mut positions = survey.positions(group).await?;
+    positions.retain(|position| session.may_see(&position.topic.name));
+    Ok(positions)
+}
+
+fn summary(name: &str, group: &Group, positions: &[Position]) -> Value {
+    let mut topics = Vec::from_iter(positions.iter().map(|position| &position.topic.name));
+    topics.dedup();
+    json!({
+        "name": name,
+        "protocol": group.kind,
+        "state": group.state(),
+        "members": group.members,
+        "topics": topics,
+        "lag": positions.iter().map(Position::lag).fold(0, u64::saturating_add),
+    })
+}

@@ -1,0 +1,147 @@
+//! The HTTP API, which the command line, the page and backups use.
+//!
+//! | file | what it serves |
+//! | --- | --- |
+//! | `catalog` | `/v1/topics`: listing, creating, changing and deleting topics |
+//! | `records` | producing and reading records as JSON |
+//! | `batches` | a partition's batches with their offsets, for backups |
+//! | `groups` | `/v1/consumer-groups`: lag, resetting offsets, deleting |
+
+mod batches;
+mod catalog;
+mod groups;
+mod records;
+#[cfg(test)]
+mod tests;
+
+use crate::{Error, Partition, Topics};
+use axum::body::Body;
+use axum::extract::FromRequestParts;
+use axum::http::{StatusCode, request::Parts};
+use axum::response::{IntoResponse, Response};
+use axum::routing::{get, post};
+use axum::{Json, Router};
+use handle::db;
+use kit::{Action, Caller, Context, Denied};
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+/// The largest body: the largest batch in base64, with room to spare.
+const BODY_BYTES_MAX: usize = 16 << 20;
+
+type Answer = Result<Json<Value>, Failure>;
+
+/// Why a request failed. The answer is `{"message": …}`.
+#[derive(Debug)]
+enum Failure {
+    Denied(Denied),
+    Status(StatusCode, String),
+}
+
+#[derive(Clone)]
+struct Node {
+    context: Context,
+    topics: Topics,
+}
+
+/// A request whose client has logged in.
+struct Session {
+    context: Context,
+    topics: Topics,
+    caller: Caller,
+}
+
+pub fn routes(context: &Context, topics: &Topics) -> Router {
+    Router::new()
+        .route("/v1/topics", get(catalog::list).post(catalog::create))
+        .route(
+            "/v1/topics/{topic}",
+            get(catalog::show).patch(catalog::change).delete(catalog::delete),
+        )
+        .route("/v1/topics/{topic}/records", post(records::produce))
+        .route("/v1/topics/{topic}/partitions/{partition}/records", get(records::read))
+        .route(
+            "/v1/topics/{topic}/partitions/{partition}/batches",
+            get(batches::export).post(batches::import),
+        )
+        .route("/v1/consumer-groups", get(groups::list))
+        .route("/v1/consumer-groups/{group}", get(groups::show).delete(groups::delete))
+        .route("/v1/consumer-groups/{group}/offsets", post(groups::reset))
+        .with_state(Node { context: context.clone(), topics: topics.clone() })
+}
+
+impl FromRequestParts<Node> for Session {
+    type Rejection = Denied;
+
+    async fn from_request_parts(parts: &mut Parts, node: &Node) -> Result<Session, Denied> {
+        let caller = node.context.login_request(&parts.headers, &parts.extensions).await?;
+        Ok(Session { context: node.context.clone(), topics: node.topics.clone(), caller })
+    }
+}
+
+impl Session {
+    fn authorize(&self, action: &Action, resource: &str) -> Result<(), Failure> {
+        self.context.authorize(&self.caller, action, resource).map_err(Failure::Denied)
+    }
+
+    fn may_see(&self, topic: &str) -> bool {
+        crate::permissions::may_see(&self.context, &self.caller, topic)
+    }
+
+    async fn partition(
+        &self,
+        action: &Action,
+        topic: &str,
+        index: u32,
+    ) -> Result<Partition, Failure> {
+        self.authorize(action, topic)?;
+        Ok(self.topics.partition(&self.topics.catalog().get(topic).await?, index)?)
+    }
+}
+
+async fn parse<T: DeserializeOwned>(body: Body) -> Result<T, Failure> {
+    let too_large = format!("the body is cut short or has more than {BODY_BYTES_MAX} bytes");
+    let bytes = axum::body::to_bytes(body, BODY_BYTES_MAX).await;
+    let bytes = bytes.map_err(|_| Failure::Status(StatusCode::PAYLOAD_TOO_LARGE, too_large))?;
+    serde_json::from_slice(&bytes)
+        .map_err(|error| invalid(format!("the body is not the expected JSON: {error}")))
+}
+
+fn invalid(message: impl Into<String>) -> Failure {
+    Failure::Status(StatusCode::BAD_REQUEST, message.into())
+}
+
+impl<E: Into<Error>> From<E> for Failure {
+    fn from(error: E) -> Failure {
+        let error = error.into();
+        let status = match &error {
+            Error::NoSuchTopic(_) | Error::NoSuchPartition(..) | Error::NoSuchGroup(_) => {
+                StatusCode::NOT_FOUND
+            }
+            Error::TopicExists(_) | Error::GroupInUse(_) => StatusCode::CONFLICT,
+            Error::InvalidName(_)
+            | Error::InvalidPartitions(_)
+            | Error::InvalidConfig(_)
+            | Error::Batch(_)
+            | Error::Rejected(_) => StatusCode::BAD_REQUEST,
+            Error::TooLarge(..) => StatusCode::PAYLOAD_TOO_LARGE,
+            Error::Unreadable(_) => StatusCode::INTERNAL_SERVER_ERROR,
+            Error::Failed(db::Error::Unknown(_)) => StatusCode::GATEWAY_TIMEOUT,
+            Error::Failed(db::Error::NotDone(_) | db::Error::Conflict | db::Error::Refused(_)) => {
+                StatusCode::SERVICE_UNAVAILABLE
+            }
+        };
+        Failure::Status(status, error.to_string())
+    }
+}
+
+impl IntoResponse for Failure {
+    fn into_response(self) -> Response {
+        match self {
+            Failure::Denied(denied) => denied.into_response(),
+            Failure::Status(status, message) => {
+                (status, Json(json!({"message": message}))).into_response()
+            }
+        }
+    }
+}

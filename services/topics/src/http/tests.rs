@@ -1,0 +1,84 @@
+use crate::tests::{offsets, partition, record, transact};
+use crate::{SERVICE, Topics};
+use axum::Router;
+use axum::body::Body;
+use axum::http::Request;
+use serde_json::{Value, json};
+use tower_service::Service;
+
+fn router(topics: &Topics) -> Router {
+    super::routes(&kit::testing::context(&SERVICE, topics.database().clone()), topics)
+}
+
+async fn call(router: &mut Router, method: &str, target: &str, body: Value) -> (u16, Value) {
+    let request =
+        Request::builder().method(method).uri(target).extension(kit::testing::connection());
+    let response = router.call(request.body(Body::from(body.to_string())).unwrap()).await.unwrap();
+    let status = response.status().as_u16();
+    let body = axum::body::to_bytes(response.into_body(), usize::MAX).await.unwrap();
+    (status, serde_json::from_slice(&body).unwrap_or_default())
+}
+
+#[tokio::test]
+async fn records_keep_their_bytes_and_bad_requests_say_what_is_wrong() {
+    let router = &mut router(&partition(&[]).await.0);
+    let sent = json!({
+        "key": {"base64": "/wA="}, "value": "grüß", "headers": [["h", null]], "timestamp_ms": 5,
+    });
+    let (_, placed) =
+        call(router, "POST", "/v1/topics/orders/records", json!({"records": [{}, sent]})).await;
+    assert_eq!(placed["records"][1], json!({"partition": 0, "offset": 1}));
+    let (_, read) =
+        call(router, "GET", "/v1/topics/orders/partitions/0/records?offset=1", json!(0)).await;
+    sent.as_object()
+        .unwrap()
+        .iter()
+        .for_each(|(field, value)| assert_eq!(&read["records"][0][field], value));
+
+    for (method, target, body, status, says) in [
+        ("POST", "/v1/topics", json!({"name": "orders"}), 409, "already exists"),
+        ("POST", "/v1/topics", json!({"name": "a b"}), 400, "letters, digits"),
+        ("POST", "/v1/topics", json!({"name": "a", "partition": 1}), 400, "unknown field"),
+        ("PATCH", "/v1/topics/orders", json!({"config": {"retention.ms": "-2"}}), 400, "from -1"),
+        (
+            "POST",
+            "/v1/topics/orders/records",
+            json!({"records": [{"partition": 1}]}),
+            404,
+            "no partition 1",
+        ),
+        (
+            "POST",
+            "/v1/topics/orders/records",
+            json!({"records": [{"value": 1}]}),
+            400,
+            "expected a text",
+        ),
+        ("DELETE", "/v1/consumer-groups/none", json!(0), 404, "no group"),
+    ] {
+        let answer = call(router, method, target, body).await;
+        assert!(
+            answer.0 == status && answer.1["message"].as_str().unwrap().contains(says),
+            "{answer:?}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn an_import_restores_committed_records_at_their_offsets_and_can_be_repeated() {
+    let (topics, partition) = partition(&[]).await;
+    partition.produce(&[record("a", "1", 0), record("b", "2", 0)]).await.unwrap();
+    transact(&partition, 1, record("c", "aborted", 0), Some(false)).await;
+    transact(&partition, 2, record("d", "3", 0), Some(true)).await;
+    partition.delete_before(1).await.unwrap();
+    let (router, target) = (&mut router(&topics), "/v1/topics/orders/partitions/0/batches");
+    let (_, page) = call(router, "GET", target, json!(0)).await;
+    topics.database().delete_logs(partition.topic().id).await.unwrap();
+    for appended in [2, 0] {
+        assert_eq!(
+            call(router, "POST", target, page.clone()).await,
+            (200, json!({"appended": appended}))
+        );
+        assert_eq!(offsets(&partition, 0, 10).await, (vec![1, 4], 6));
+    }
+}
