@@ -25,6 +25,10 @@ const CLIENTS: &[&str] = &[
     "types-PyMySQL==1.2.4.20261216",
     "types-grpcio==1.85.0.20261028",
     "types-protobuf==7.37.0.20261218",
+    "kafka-python==3.0.13",
+    "lz4==4.4.5",
+    "python-snappy==0.7.3",
+    "zstandard==0.26.0",
     "redis==5.2.1",
     "redlock-py==1.0.8",
     "kazoo==2.11.0",
@@ -54,6 +58,7 @@ const NODE_CLIENTS: &[&str] = &[
     "@grpc/proto-loader@0.8.1",
     "redis@4.7.1",
     "ioredis@5.11.1",
+    "kafkajs@2.2.4",
     "connect-redis@8.1.0",
     "express@5.3.0",
     "express-session@1.19.0",
@@ -95,6 +100,7 @@ pub fn prepare() -> Result<Strangers, String> {
     need("ip", &["-V"], "iproute2")?;
     need("nft", &["--version"], "nftables")?;
     need("dig", &["-v"], "bind9-dnsutils")?;
+    need("kcat", &["-V"], "kcat")?;
     need("nginx", &["-v"], "nginx-light")?;
     need("haproxy", &["-v"], "haproxy")?;
     need("h2load", &["--version"], "nghttp2-client")?;

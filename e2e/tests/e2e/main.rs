@@ -26,6 +26,7 @@ mod ids;
 mod importing;
 mod jobs;
 mod k2v;
+mod kafka;
 mod keys;
 mod kill;
 mod kubernetes;

@@ -1,9 +1,9 @@
 //! Fetch.
 //!
-//! A consumer asks for all its partitions several times a second, and most of them are usually idle.
-//! So a connection keeps one *poll* for each partition that it has read to the end: a read that
-//! returns no batches and waits at the log's leader. While a poll is unanswered its partition has
-//! nothing new, and a fetch costs it no request. Fetch sessions are declined.
+//! A consumer asks for all its partitions several times a second, and most of them are usually
+//! idle. So a connection keeps one *poll* for each partition that it has read to the end: a read
+//! that returns no batches and waits at the log's leader. While a poll is unanswered its partition
+//! has nothing new, and a fetch costs it no request. Fetch sessions are declined.
 
 use super::Call;
 use crate::errors::Refusal;

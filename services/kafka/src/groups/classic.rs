@@ -1,10 +1,11 @@
 //! The classic group protocol, as a pure state machine.
 //!
-//! A rebalance has two steps. While the group is *preparing*, every member sends JoinGroup and waits.
-//! When all have, or the rebalance timeout is over, the generation goes up and the joins are
+//! A rebalance has two steps. While the group is *preparing*, every member sends JoinGroup and
+//! waits. When all have, or the rebalance timeout is over, the generation goes up and the joins are
 //! answered. While it is *completing*, the leader computes the assignment and sends it with
-//! SyncGroup, and the other members wait for their parts. Cooperative rebalancing needs nothing more
-//! from the coordinator: its members join again with new metadata after they have revoked partitions.
+//! SyncGroup, and the other members wait for their parts. Cooperative rebalancing needs nothing
+//! more from the coordinator: its members join again with new metadata after they have revoked
+//! partitions.
 
 use super::{Client, Effects, GROUP_BYTES_MAX, MEMBERS_MAX, Reply, Ticket};
 use crate::wire::codec::{Codec, message};
@@ -83,7 +84,8 @@ pub struct Join {
 }
 
 impl ClassicGroup {
-    /// The group as a new coordinator finds it. Every member gets a whole session to find that node.
+    /// The group as a new coordinator finds it. Every member gets a whole session to find that
+    /// node.
     pub fn restore(stored: StoredGroup, now: Duration) -> ClassicGroup {
         let StoredGroup { state, generation, protocol_type, protocol, leader, members } = stored;
         let mut group =

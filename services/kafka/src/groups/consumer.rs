@@ -2,8 +2,8 @@
 //!
 //! The coordinator computes a *target* assignment whenever the members or their topics change, and
 //! moves each member towards it with the answers to its heartbeats. A member first gives up what it
-//! must lose. It then gets the group's epoch, and each new partition as soon as nobody else holds it.
-//! So no partition has two owners, and members whose partitions stay never pause.
+//! must lose. It then gets the group's epoch, and each new partition as soon as nobody else holds
+//! it. So no partition has two owners, and members whose partitions stay never pause.
 
 use super::assignor::{self, Partitions, Subscriber};
 use super::{Client, Effects, MEMBERS_MAX};
@@ -73,7 +73,8 @@ pub struct Heartbeat<'a> {
 }
 
 impl ConsumerGroup {
-    /// The group as a new coordinator finds it. Every member gets a whole session to find that node.
+    /// The group as a new coordinator finds it. Every member gets a whole session to find that
+    /// node.
     pub fn restore(stored: StoredGroup, now: Duration, session_timeout: Duration) -> ConsumerGroup {
         let restore = |stored: StoredMember| {
             let (expires, revoke_by) =

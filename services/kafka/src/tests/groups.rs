@@ -1,10 +1,14 @@
 use super::*;
-use crate::groups::consumer::{ConsumerGroup, Heartbeat, SubscribedTopic};
 use crate::groups::Effects;
+use crate::groups::consumer::{ConsumerGroup, Heartbeat, SubscribedTopic};
 use base::Random;
 use std::collections::{BTreeMap, BTreeSet};
 
-pub fn join_request(member: &str, instance: Option<&str>, metadata: &'static str) -> JoinGroupRequest {
+pub fn join_request(
+    member: &str,
+    instance: Option<&str>,
+    metadata: &'static str,
+) -> JoinGroupRequest {
     JoinGroupRequest {
         group: GROUP.into(),
         session_timeout_ms: 10_000,
@@ -30,16 +34,22 @@ pub fn first_heartbeat(member: &str) -> ConsumerGroupHeartbeatRequest {
 
 impl Client {
     async fn join(&mut self, member: &str, instance: Option<&str>) -> JoinGroupResponse {
-        let first: JoinGroupResponse = self.call(Api::JoinGroup, 9, join_request(member, instance, "m")).await;
+        let first: JoinGroupResponse =
+            self.call(Api::JoinGroup, 9, join_request(member, instance, "m")).await;
         match first.error {
-            Code::MEMBER_ID_REQUIRED => self.call(Api::JoinGroup, 9, join_request(&first.member, None, "m")).await,
+            Code::MEMBER_ID_REQUIRED => {
+                self.call(Api::JoinGroup, 9, join_request(&first.member, None, "m")).await
+            }
             _ => first,
         }
     }
 
     /// As the leader, it assigns each member its own id.
     async fn sync(&mut self, joined: &JoinGroupResponse) -> SyncGroupResponse {
-        let assign = |one: &JoinedMember| MemberAssignment { member: one.member.clone(), assignment: one.member.clone().into() };
+        let assign = |one: &JoinedMember| MemberAssignment {
+            member: one.member.clone(),
+            assignment: one.member.clone().into(),
+        };
         let request = SyncGroupRequest {
             group: GROUP.into(),
             generation: joined.generation,
@@ -58,7 +68,12 @@ impl Client {
 
     async fn beat(&mut self, joined: &JoinGroupResponse, instance: Option<&str>) -> Code {
         let (member, instance) = (joined.member.clone(), instance.map(Into::into));
-        let request = HeartbeatRequest { group: GROUP.into(), generation: joined.generation, member, instance };
+        let request = HeartbeatRequest {
+            group: GROUP.into(),
+            generation: joined.generation,
+            member,
+            instance,
+        };
         self.call::<HeartbeatResponse>(Api::Heartbeat, 4, request).await.error
     }
 }
@@ -119,7 +134,8 @@ async fn of_two_coordinators_the_outdated_one_can_neither_commit_nor_start_a_gen
     // The others take the node for dead, while it still runs and reaches the database.
     brokers.cluster.network().update(brokers.coordinator().await, |node| node.alive = false);
     let mut new = brokers.at_coordinator().await;
-    let leave = LeaveGroupRequest { group: GROUP.into(), member: zombie.member.clone(), ..default() };
+    let leave =
+        LeaveGroupRequest { group: GROUP.into(), member: zombie.member.clone(), ..default() };
     new.call::<LeaveGroupResponse>(Api::LeaveGroup, 1, leave).await;
     let owner = new.enter("", None).await;
     assert_eq!(new.commit(&owner.member, owner.generation, 20).await, Code::NONE);
@@ -158,17 +174,23 @@ fn the_consumer_protocol_never_gives_a_partition_two_owners_and_ends_balanced() 
         let (mut members, mut partitions) = (BTreeMap::<String, Model>::new(), 7);
         let assignor = Some(["uniform", "range"][seed as usize % 2].to_owned());
         for step in 0..300 {
-            let (id, is_calm) = (format!("m{}", if step < 250 { random.below(5) } else { step % 5 }), step >= 250);
+            let (id, is_calm) =
+                (format!("m{}", if step < 250 { random.below(5) } else { step % 5 }), step >= 250);
             partitions += i32::from(!is_calm && random.chance(1, 60));
             let member = members.entry(id.clone()).or_default();
             let leaves = !is_calm && member.epoch > 0 && random.chance(1, 8);
             let request = ConsumerGroupHeartbeatRequest {
                 epoch: if leaves { -1 } else { member.epoch },
-                owned: Some(vec![TopicPartitions { id: 1, partitions: member.owned.iter().copied().collect() }]),
+                owned: Some(vec![TopicPartitions {
+                    id: 1,
+                    partitions: member.owned.iter().copied().collect(),
+                }]),
                 assignor: assignor.clone(),
                 ..first_heartbeat(&id)
             };
-            let resolve = &|_: &[String], _: &str| Ok(vec![SubscribedTopic { id: 1, name: TOPIC.into(), partitions }]);
+            let resolve = &|_: &[String], _: &str| {
+                Ok(vec![SubscribedTopic { id: 1, name: TOPIC.into(), partitions }])
+            };
             let session_timeout = Duration::from_secs(45);
             let heartbeat = Heartbeat { request, client: default(), session_timeout, resolve };
             let answer = group.heartbeat(Duration::ZERO, heartbeat, &mut Effects::default());
@@ -190,7 +212,10 @@ fn the_consumer_protocol_never_gives_a_partition_two_owners_and_ends_balanced() 
         }
         let loads = Vec::from_iter(members.values().map(|member| member.owned.len()));
         assert_eq!(loads.iter().sum::<usize>(), partitions as usize, "seed {seed}");
-        assert!(loads.iter().max().unwrap() - loads.iter().min().unwrap() <= 1, "seed {seed}: {loads:?}");
+        assert!(
+            loads.iter().max().unwrap() - loads.iter().min().unwrap() <= 1,
+            "seed {seed}: {loads:?}"
+        );
         assert_eq!(group.state(), "Stable");
     }
 }

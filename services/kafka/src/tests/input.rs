@@ -14,7 +14,8 @@ async fn a_client_that_is_too_new_learns_our_versions_in_the_oldest_format() {
 #[tokio::test(start_paused = true)]
 async fn absurd_lengths_close_the_connection_at_once() {
     let brokers = Brokers::start().await;
-    let many = MetadataRequest { topics: Some(vec![default(); codec::ELEMENTS_MAX + 1]), ..default() };
+    let many =
+        MetadataRequest { topics: Some(vec![default(); codec::ELEMENTS_MAX + 1]), ..default() };
     for bytes in [
         frame(Api::Metadata, 1, i32::MAX),
         frame(Api::Metadata, 1, many),
@@ -54,19 +55,52 @@ fn seed(api: Api, version: i16) -> Vec<u8> {
     let mut bytes = match api {
         Api::Produce => frame(api, version, produce(0, batch("a").bytes())),
         Api::Fetch => {
-            let topics = vec![FetchTopic { name: TOPIC.into(), id: 0, partitions: vec![default()] }];
+            let topics =
+                vec![FetchTopic { name: TOPIC.into(), id: 0, partitions: vec![default()] }];
             frame(api, version, FetchRequest { topics, ..default() })
         }
-        Api::ListOffsets => frame(api, version, ListOffsetsRequest { topics: of_topic(default()), ..default() }),
-        Api::DeleteRecords => frame(api, version, DeleteRecordsRequest { topics: of_topic(default()), ..default() }),
-        Api::OffsetCommit => frame(api, version, OffsetCommitRequest { group, generation: -1, topics: of_topic(default()), ..default() }),
-        Api::OffsetFetch => frame(api, version, OffsetFetchRequest { group, topics: Some(of_topic(0)), groups: vec![default()], ..default() }),
+        Api::ListOffsets => {
+            frame(api, version, ListOffsetsRequest { topics: of_topic(default()), ..default() })
+        }
+        Api::DeleteRecords => {
+            frame(api, version, DeleteRecordsRequest { topics: of_topic(default()), ..default() })
+        }
+        Api::OffsetCommit => frame(
+            api,
+            version,
+            OffsetCommitRequest { group, generation: -1, topics: of_topic(default()), ..default() },
+        ),
+        Api::OffsetFetch => frame(
+            api,
+            version,
+            OffsetFetchRequest {
+                group,
+                topics: Some(of_topic(0)),
+                groups: vec![default()],
+                ..default()
+            },
+        ),
         Api::JoinGroup => frame(api, version, groups::join_request("", Some("i"), "a")),
-        Api::LeaveGroup => frame(api, version, LeaveGroupRequest { group, members: vec![default()], ..default() }),
-        Api::ConsumerGroupHeartbeat => frame(api, version, ConsumerGroupHeartbeatRequest { group: "new".into(), pattern: Some("o.*".into()), ..groups::first_heartbeat("m") }),
-        Api::InitProducerId => frame(api, version, InitProducerIdRequest { transactional_id: Some(id), timeout_ms: 1000, ..default() }),
+        Api::LeaveGroup => {
+            frame(api, version, LeaveGroupRequest { group, members: vec![default()], ..default() })
+        }
+        Api::ConsumerGroupHeartbeat => frame(
+            api,
+            version,
+            ConsumerGroupHeartbeatRequest {
+                group: "new".into(),
+                pattern: Some("o.*".into()),
+                ..groups::first_heartbeat("m")
+            },
+        ),
+        Api::InitProducerId => frame(
+            api,
+            version,
+            InitProducerIdRequest { transactional_id: Some(id), timeout_ms: 1000, ..default() },
+        ),
         Api::CreateTopics => {
-            let configs = vec![ConfigValue { name: "retention.ms".into(), value: Some("1".into()) }];
+            let configs =
+                vec![ConfigValue { name: "retention.ms".into(), value: Some("1".into()) }];
             let topics = vec![NewTopic { name: "new".into(), configs, ..default() }];
             frame(api, version, CreateTopicsRequest { topics, ..default() })
         }
@@ -94,11 +128,18 @@ async fn mutated_requests_of_every_version_never_panic() {
             let task = tokio::spawn(serve(Box::new(server), kit::testing::connection()));
             let mut client = Client { stream };
             client.stream.write_all(&bytes).await.unwrap();
-            let answer = tokio::time::timeout(Duration::from_millis(100), client.next_frame()).await;
+            let answer =
+                tokio::time::timeout(Duration::from_millis(100), client.next_frame()).await;
             answered += usize::from(matches!(answer, Ok(Some(_))));
-            assert!(round > 0 || matches!(answer, Ok(Some(_))) || api == Api::JoinGroup, "{api:?} {version}");
+            assert!(
+                round > 0 || matches!(answer, Ok(Some(_))) || api == Api::JoinGroup,
+                "{api:?} {version}"
+            );
             task.abort();
-            assert!(!task.await.is_err_and(|error| error.is_panic()), "{api:?} {version}: {bytes:?}");
+            assert!(
+                !task.await.is_err_and(|error| error.is_panic()),
+                "{api:?} {version}: {bytes:?}"
+            );
         }
     }
     assert!(answered > 2_000, "only {answered} requests got past the codec");
@@ -107,6 +148,7 @@ async fn mutated_requests_of_every_version_never_panic() {
 #[tokio::test(start_paused = true)]
 async fn a_user_needs_a_login_and_a_rule_for_each_topic_and_group() {
     let brokers = Brokers::start().await;
+    brokers.cluster.users().add("default", "locked", &[]);
     brokers.cluster.users().add("ann", "secret", &["topics:read:orders"]);
     let mut anonymous = brokers.connect(1).await;
     anonymous.send(Api::Metadata, 1, MetadataRequest::default()).await;
@@ -117,7 +159,10 @@ async fn a_user_needs_a_login_and_a_rule_for_each_topic_and_group() {
         let plain = SaslHandshakeRequest { mechanism: "PLAIN".into() };
         client.call::<SaslHandshakeResponse>(Api::SaslHandshake, 1, plain).await;
         let request = SaslAuthenticateRequest { token: token.into() };
-        (client.call::<SaslAuthenticateResponse>(Api::SaslAuthenticate, 1, request).await.error, client)
+        (
+            client.call::<SaslAuthenticateResponse>(Api::SaslAuthenticate, 1, request).await.error,
+            client,
+        )
     };
     for token in ["\0ann\0wrong", "default\0ann\0secret", "ann"] {
         let (error, mut client) = log_in(token).await;

@@ -1,6 +1,7 @@
 //! The whole service on nodes in memory and a paused clock, through its own wire.
 //!
-//! These tests use our codec on both sides. That it is Kafka's is shown by the real clients in `e2e`.
+//! These tests use our codec on both sides. That it is Kafka's is shown by the real clients in
+//! `e2e`.
 
 mod groups;
 mod input;
@@ -37,7 +38,9 @@ impl Brokers {
         let cluster = Cluster::new(3);
         let start = |node| {
             let address = Address { host: "broker".into(), port: node as u16 };
-            cluster.network().update(node, |own| drop(own.listeners.insert("kafka".into(), address)));
+            cluster
+                .network()
+                .update(node, |own| drop(own.listeners.insert("kafka".into(), address)));
             crate::start(&cluster.context(&crate::SERVICE, node)).unwrap().streams.remove(0).1
         };
         let (handlers, topics) = ((1..=3).map(start).collect(), Topics::new(&cluster.database()));
@@ -48,7 +51,10 @@ impl Brokers {
     /// A connection that has been through ApiVersions, as every client's has.
     async fn connect(&self, node: u64) -> Client {
         let (stream, server) = tokio::io::duplex(1 << 20);
-        tokio::spawn(self.handlers[node as usize - 1](Box::new(server), kit::testing::connection()));
+        tokio::spawn(self.handlers[node as usize - 1](
+            Box::new(server),
+            kit::testing::connection(),
+        ));
         let mut client = Client { stream };
         client.call::<ApiVersionsResponse>(Api::ApiVersions, 0, false).await;
         client
@@ -59,7 +65,9 @@ impl Brokers {
         let nodes = self.cluster.context(&crate::SERVICE, 1).nodes().await;
         let others = self.cluster.context(&crate::SERVICE, 2).nodes().await;
         // A node counts itself as alive even if it is not.
-        let nodes = Vec::from_iter(nodes.iter().zip(&*others).map(|(a, b)| if a.alive { b.clone() } else { a.clone() }));
+        let nodes = Vec::from_iter(
+            nodes.iter().zip(&*others).map(|(a, b)| if a.alive { b.clone() } else { a.clone() }),
+        );
         crate::brokers::coordinator(&nodes, GROUP).unwrap()
     }
 
@@ -71,7 +79,10 @@ impl Brokers {
     async fn committed_values(&self) -> (Vec<Bytes>, u64) {
         let topic = self.topics.catalog().get(TOPIC).await.unwrap();
         let fetched = self.topics.partition(&topic, 0).unwrap().fetch(0, 1000, 0).await.unwrap();
-        (fetched.records.into_iter().filter_map(|record| record.value).collect(), fetched.bounds.stable)
+        (
+            fetched.records.into_iter().filter_map(|record| record.value).collect(),
+            fetched.bounds.stable,
+        )
     }
 }
 
@@ -121,20 +132,36 @@ impl Client {
     }
 
     async fn produce(&mut self, transactional_id: Option<&str>, batch: &Batch) -> (Code, i64) {
-        let request = ProduceRequest { transactional_id: transactional_id.map(Into::into), ..produce(0, batch.bytes()) };
+        let request = ProduceRequest {
+            transactional_id: transactional_id.map(Into::into),
+            ..produce(0, batch.bytes())
+        };
         let response: ProduceResponse = self.call(Api::Produce, 9, request).await;
         (response.topics[0].partitions[0].error, response.topics[0].partitions[0].base_offset)
     }
 
     async fn commit(&mut self, member: &str, generation: i32, offset: i64) -> Code {
         let topics = of_topic(OffsetToCommit { offset, ..default() });
-        let request = OffsetCommitRequest { group: GROUP.into(), member: member.into(), generation, topics, ..default() };
-        self.call::<OffsetCommitResponse>(Api::OffsetCommit, 9, request).await.topics[0].partitions[0].error
+        let request = OffsetCommitRequest {
+            group: GROUP.into(),
+            member: member.into(),
+            generation,
+            topics,
+            ..default()
+        };
+        self.call::<OffsetCommitResponse>(Api::OffsetCommit, 9, request).await.topics[0].partitions
+            [0]
+        .error
     }
 
     /// The group's offset in partition 0, as a consumer that wants no pending one gets it.
     async fn offset(&mut self) -> Result<i64, Code> {
-        let request = OffsetFetchRequest { group: GROUP.into(), topics: Some(of_topic(0)), require_stable: true, ..default() };
+        let request = OffsetFetchRequest {
+            group: GROUP.into(),
+            topics: Some(of_topic(0)),
+            require_stable: true,
+            ..default()
+        };
         let response: OffsetFetchResponse = self.call(Api::OffsetFetch, 7, request).await;
         let found = &response.topics[0].partitions[0];
         if found.error == Code::NONE { Ok(found.offset) } else { Err(found.error) }
@@ -146,12 +173,19 @@ fn of_topic<P>(partition: P) -> Vec<ByTopic<P>> {
 }
 
 fn batch(value: &str) -> Batch {
-    Batch::encode(&[Record { value: Some(value.to_owned().into()), ..default() }], Compression::None)
+    Batch::encode(
+        &[Record { value: Some(value.to_owned().into()), ..default() }],
+        Compression::None,
+    )
 }
 
 fn produce(index: i32, records: &Bytes) -> ProduceRequest {
     let partitions = vec![ProducePartition { index, records: records.clone() }];
-    ProduceRequest { acks: -1, topics: vec![ProduceTopic { name: TOPIC.into(), id: 0, partitions }], ..default() }
+    ProduceRequest {
+        acks: -1,
+        topics: vec![ProduceTopic { name: TOPIC.into(), id: 0, partitions }],
+        ..default()
+    }
 }
 
 async fn pass(seconds: u64) {

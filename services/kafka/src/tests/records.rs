@@ -3,7 +3,11 @@ use tokio::time::Instant;
 
 fn fetch(offsets: &[i64], wait_ms: i32) -> FetchRequest {
     let part = |(index, &offset)| FetchPartition { index, offset, bytes_max: 1 << 20, ..default() };
-    let topics = vec![FetchTopic { name: TOPIC.into(), id: 0, partitions: (0..).zip(offsets).map(part).collect() }];
+    let topics = vec![FetchTopic {
+        name: TOPIC.into(),
+        id: 0,
+        partitions: (0..).zip(offsets).map(part).collect(),
+    }];
     FetchRequest { wait_ms, bytes_min: 1, bytes_max: 1 << 20, topics, ..default() }
 }
 
@@ -52,7 +56,9 @@ async fn a_waiting_fetch_is_answered_by_a_batch_or_at_its_time() {
     let slowly = async {
         for partition in [2, 3] {
             pass(1).await;
-            producer.call::<ProduceResponse>(Api::Produce, 9, produce(partition, batch("a").bytes())).await;
+            producer
+                .call::<ProduceResponse>(Api::Produce, 9, produce(partition, batch("a").bytes()))
+                .await;
         }
     };
     let two_batches = FetchRequest { bytes_min: size as i32 + 1, ..fetch(&[0; 4], 20_000) };

@@ -22,8 +22,14 @@ impl Writer {
     }
 
     async fn raise_epoch(&mut self) -> Code {
-        let request = InitProducerIdRequest { transactional_id: Some(ID.into()), timeout_ms: 20_000, producer_id: self.id, epoch: self.epoch };
-        let response: InitProducerIdResponse = self.link.call(Api::InitProducerId, 4, request).await;
+        let request = InitProducerIdRequest {
+            transactional_id: Some(ID.into()),
+            timeout_ms: 20_000,
+            producer_id: self.id,
+            epoch: self.epoch,
+        };
+        let response: InitProducerIdResponse =
+            self.link.call(Api::InitProducerId, 4, request).await;
         if response.error == Code::NONE {
             (self.id, self.epoch, self.sequence) = (response.producer_id, response.epoch, 0);
         }
@@ -31,9 +37,18 @@ impl Writer {
     }
 
     async fn send(&mut self, value: &str) {
-        let request = AddPartitionsToTxnRequest { transactional_id: ID.into(), producer_id: self.id, epoch: self.epoch, topics: of_topic(0) };
-        let added: TxnPartitionsResponse = self.link.call(Api::AddPartitionsToTxn, 3, request).await;
-        assert_eq!((added.topics[0].partitions[0].error, self.append(value).await), (Code::NONE, Code::NONE));
+        let request = AddPartitionsToTxnRequest {
+            transactional_id: ID.into(),
+            producer_id: self.id,
+            epoch: self.epoch,
+            topics: of_topic(0),
+        };
+        let added: TxnPartitionsResponse =
+            self.link.call(Api::AddPartitionsToTxn, 3, request).await;
+        assert_eq!(
+            (added.topics[0].partitions[0].error, self.append(value).await),
+            (Code::NONE, Code::NONE)
+        );
         self.sequence += 1;
     }
 
@@ -43,13 +58,28 @@ impl Writer {
     }
 
     async fn add_group(&mut self) {
-        let request = AddOffsetsToTxnRequest { transactional_id: ID.into(), producer_id: self.id, epoch: self.epoch, group: GROUP.into() };
-        assert_eq!(self.link.call::<TxnResponse>(Api::AddOffsetsToTxn, 3, request).await.error, Code::NONE);
+        let request = AddOffsetsToTxnRequest {
+            transactional_id: ID.into(),
+            producer_id: self.id,
+            epoch: self.epoch,
+            group: GROUP.into(),
+        };
+        assert_eq!(
+            self.link.call::<TxnResponse>(Api::AddOffsetsToTxn, 3, request).await.error,
+            Code::NONE
+        );
     }
 
     fn offset_request(&self, offset: i64) -> TxnOffsetCommitRequest {
         let topics = of_topic(TxnOffset { offset, ..default() });
-        TxnOffsetCommitRequest { transactional_id: ID.into(), group: GROUP.into(), producer_id: self.id, epoch: self.epoch, topics, ..default() }
+        TxnOffsetCommitRequest {
+            transactional_id: ID.into(),
+            group: GROUP.into(),
+            producer_id: self.id,
+            epoch: self.epoch,
+            topics,
+            ..default()
+        }
     }
 
     async fn stage(&mut self, offset: i64) -> Option<Code> {
@@ -58,7 +88,12 @@ impl Writer {
     }
 
     fn end_request(&self, commit: bool) -> EndTxnRequest {
-        EndTxnRequest { transactional_id: ID.into(), producer_id: self.id, epoch: self.epoch, commit }
+        EndTxnRequest {
+            transactional_id: ID.into(),
+            producer_id: self.id,
+            epoch: self.epoch,
+            commit,
+        }
     }
 
     /// It is `None` if the connection was closed.
@@ -75,7 +110,11 @@ async fn end(client: &mut Client, request: EndTxnRequest) -> Option<Code> {
 
 async fn stage(client: &mut Client, request: TxnOffsetCommitRequest) -> Option<Code> {
     client.send(Api::TxnOffsetCommit, 3, request).await;
-    Some(client.receive::<TxnPartitionsResponse>(Api::TxnOffsetCommit, 3).await?.topics[0].partitions[0].error)
+    Some(
+        client.receive::<TxnPartitionsResponse>(Api::TxnOffsetCommit, 3).await?.topics[0]
+            .partitions[0]
+            .error,
+    )
 }
 
 const OK: Option<Code> = Some(Code::NONE);
@@ -101,7 +140,10 @@ async fn a_late_end_from_an_old_connection_does_not_end_the_next_transaction() {
         writer.send("third").await;
         assert_eq!(writer.end(!commits_first).await, OK);
         let expected = if commits_first { vec!["first"] } else { vec!["second", "third"] };
-        assert_eq!(brokers.committed_values().await, (expected.into_iter().map(Bytes::from).collect(), 5));
+        assert_eq!(
+            brokers.committed_values().await,
+            (expected.into_iter().map(Bytes::from).collect(), 5)
+        );
     }
 }
 

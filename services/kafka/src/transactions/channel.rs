@@ -8,9 +8,10 @@
 //! Requests on one connection are in order, so a producer has one accepted connection to its
 //! transaction coordinator, and one to each group's. A request on any other connection is a
 //! *challenge*: we raise a counter, note its value, and close that connection. Every connection
-//! reads the counter before it answers its first request. One that has read at least the noted value
-//! was opened after the challenge, so it carries no old request, and it becomes the accepted one. A
-//! live client thus loses one reconnect when it changes nodes, and a late request is dropped.
+//! reads the counter before it answers its first request. One that has read at least the noted
+//! value was opened after the challenge, so it carries no old request, and it becomes the accepted
+//! one. A live client thus loses one reconnect when it changes nodes, and a late request is
+//! dropped.
 
 use crate::stored::KAFKA;
 use crate::wire::codec::message;

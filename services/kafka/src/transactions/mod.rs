@@ -1,7 +1,7 @@
 //! The transaction coordinator.
 //!
-//! A transactional id is one row, and every request is one database transaction on it. No node keeps
-//! anything in memory, so any node serves any producer and there is nothing to take over.
+//! A transactional id is one row, and every request is one database transaction on it. No node
+//! keeps anything in memory, so any node serves any producer and there is nothing to take over.
 //!
 //! A transaction ends in three steps: the decision is stored together with the consumer's offsets,
 //! every partition gets a marker, and the row says that it is complete. Whoever finds a decided row

@@ -1,7 +1,8 @@
 //! Offsets that a transaction will commit.
 //!
-//! They wait in a row of their own. The database transaction that decides the Kafka transaction also
-//! commits or drops them, so there is no state in memory that a failover could replay differently.
+//! They wait in a row of their own. The database transaction that decides the Kafka transaction
+//! also commits or drops them, so there is no state in memory that a failover could replay
+//! differently.
 
 use crate::stored::{self, KAFKA};
 use crate::wire::Code;

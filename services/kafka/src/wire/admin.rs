@@ -33,7 +33,12 @@ message! {
     }
     TopicToDelete { name: Option<String>, id: u128 }
     DeleteTopicsResponse { throttle_ms: i32, topics: Vec<DeletedTopic> }
-    DeletedTopic { name: Option<String>, id: u128 [6..], error: Code, message: Option<String> [5..] }
+    DeletedTopic {
+        name: Option<String>,
+        id: u128 [6..],
+        error: Code,
+        message: Option<String> [5..],
+    }
 
     CreatePartitionsRequest { topics: Vec<NewPartitions>, timeout_ms: i32, validate_only: bool }
     NewPartitions { name: String, count: i32, assignments: Option<Vec<NewReplicas>> }

@@ -1,0 +1,161 @@
+//! Kafka's real clients. The checks are in the programs of `e2e/kafka`.
+
+use serde_json::Value;
+use std::fs;
+use std::process::{Command, Stdio};
+use underpin_e2e::cluster::{self, Cluster, Servers};
+use underpin_e2e::process::Process;
+use underpin_e2e::{http, place, resp, wait};
+
+const ROOT: &str = env!("CARGO_MANIFEST_DIR");
+
+#[test]
+fn confluent_kafka_produces_consumes_and_administers() {
+    succeed(&mut Brokers::start(3).python("with_confluent.py"));
+}
+
+#[test]
+fn kafka_python_kcat_and_kafkajs_produce_consume_and_administer() {
+    let brokers = Brokers::start(3);
+    succeed(&mut brokers.python("with_others.py"));
+    succeed(Command::new("node").arg(format!("{ROOT}/node/kafka.js")).arg(&brokers.addresses));
+}
+
+#[test]
+fn operators_have_schemas_commands_and_a_tab() {
+    succeed(&mut Brokers::start(1).python("operators.py"));
+}
+
+#[test]
+fn clients_log_in_with_sasl_and_tls_and_obey_the_rules_for_topics() {
+    let (mut brokers, port) = (Brokers::formatted(1), place::ports(1));
+    brokers.servers.tell(0, &["cert", "create", "localhost"]);
+    for setting in [
+        &format!("tls.kafka=127.0.0.1:{port}"),
+        &format!("tls.kafka_advertised=localhost:{port}"),
+        "tls.certificate=certs/localhost.pem",
+        "tls.key=certs/localhost.key",
+    ] {
+        brokers.servers = brokers.servers.set(setting);
+    }
+    brokers.servers = brokers.servers.started();
+    let rules = ["read", "write", "group"].map(|action| format!("%S~topics:{action}:shop-*"));
+    let words = ["ACL", "SETUSER", "shop", "on", ">secret", &rules[0], &rules[1], &rules[2]];
+    assert_eq!(resp::ask(brokers.servers.address(0), &words).unwrap().text(), "OK");
+    let authority = brokers.servers.home(0).join("certs/ca.pem");
+    succeed(brokers.python("logins.py").arg(format!("localhost:{port}")).arg(authority));
+}
+
+#[test]
+fn a_pipeline_is_exactly_once_while_a_node_and_workers_are_killed() {
+    pipeline(&[Fault::Kill]);
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_a_pipeline_is_exactly_once_under_many_faults() {
+    pipeline(&[Fault::Kill, Fault::Freeze, Fault::Kill, Fault::Kill, Fault::KillAll].repeat(2));
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Fault {
+    Kill,
+    /// To the others, a frozen node looks like one behind a network partition. When it wakes, it
+    /// acts on old requests and on an old view of the cluster.
+    Freeze,
+    KillAll,
+}
+
+/// Runs `pipeline.py`, which must make progress during and after each fault.
+fn pipeline(faults: &[Fault]) {
+    let mut brokers = Brokers::start(3);
+    let log = brokers.servers.home(0).join("pipeline.log");
+    let mut program =
+        Process::start_reading(&mut brokers.python("pipeline.py"), &log, Stdio::piped());
+    let servers = &mut brokers.servers;
+    await_progress(servers, 0, &program);
+    for (round, fault) in faults.iter().enumerate() {
+        let (node, other) = (round % 3, (round + 1) % 3);
+        match fault {
+            Fault::Kill => servers.kill(node),
+            Fault::Freeze => servers.freeze(node),
+            Fault::KillAll => {
+                servers.kill_all();
+                (0..3).filter(|one| *one != node).for_each(|one| Cluster::start(servers, one));
+            }
+        }
+        await_progress(servers, other, &program);
+        match fault {
+            Fault::Kill | Fault::KillAll => Cluster::start(servers, node),
+            Fault::Freeze => servers.thaw(node),
+        }
+        cluster::ready(servers);
+    }
+    program.end_input();
+    assert!(program.wait(4 * wait::READY).success(), "{}", program.log());
+    println!("{}", program.out());
+}
+
+/// Waits until the pipeline's group has committed new offsets twice.
+fn await_progress(servers: &Servers, node: usize, program: &Process) {
+    let mut seen = Vec::new();
+    let moved = wait::within(4 * wait::READY, || {
+        std::thread::sleep(std::time::Duration::from_millis(200));
+        let answer = http::get(servers.http(node), "/v1/consumer-groups/pipeline").ok()?;
+        let group: Value = serde_json::from_str(&answer[answer.find('{')?..]).ok()?;
+        let offsets = group["offsets"].as_array()?.iter().filter_map(|one| one["offset"].as_u64());
+        seen.push(offsets.sum::<u64>());
+        seen.dedup();
+        (seen.len() > 2).then_some(())
+    });
+    assert!(moved.is_some(), "the pipeline stands still at {seen:?}:\n{}", program.log());
+}
+
+/// Servers with a `kafka` listener.
+struct Brokers {
+    servers: Servers,
+    /// The listeners, separated by commas.
+    addresses: String,
+}
+
+impl Brokers {
+    fn start(count: u16) -> Brokers {
+        let brokers = Brokers::formatted(count);
+        Brokers { servers: brokers.servers.started(), ..brokers }
+    }
+
+    fn formatted(count: u16) -> Brokers {
+        let servers = Servers::formatted(count)
+            .set("kafka.initial_rebalance_delay_ms=0")
+            .set("kafka.heartbeat_interval_ms=200");
+        let first = place::ports(count);
+        let addresses =
+            Vec::from_iter((first..first + count).map(|port| format!("127.0.0.1:{port}")));
+        for (node, address) in addresses.iter().enumerate() {
+            let path = servers.home(node).join("underpin.toml");
+            let listen = format!("[listen]\nkafka = \"{address}\"\n");
+            fs::write(&path, fs::read_to_string(&path).unwrap().replace("[listen]\n", &listen))
+                .unwrap();
+        }
+        Brokers { servers, addresses: addresses.join(",") }
+    }
+
+    fn python(&self, script: &str) -> Command {
+        let mut command = Command::new(place::python());
+        command
+            .arg(format!("{ROOT}/kafka/{script}"))
+            .env("PYTHONDONTWRITEBYTECODE", "1")
+            .env("UNDERPIN_BIN", place::underpin())
+            .env("UNDERPIN_ENDPOINT", self.servers.address(0).to_string())
+            .env("UNDERPIN_HTTP", format!("http://{}", self.servers.http(0)))
+            .env("UNDERPIN_KAFKA", &self.addresses);
+        command
+    }
+}
+
+fn succeed(command: &mut Command) {
+    let output = command.output().expect("the program runs");
+    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    assert!(output.status.success(), "{:?} failed:\n{said}", command.get_args());
+    println!("{said}");
+}
