@@ -1,1 +1,38 @@
-//! The parser, planner and executor of SQL.
+//! The parser, planner and executor of SQL, with MySQL's semantics.
+//!
+//! A statement passes through four stages:
+//!
+//! 1. [`syntax`] parses its bytes.
+//! 2. `bind` resolves names, checks privileges and gives every expression a type.
+//! 3. `plan` chooses the order of joins and the indexes, and yields a tree of operators.
+//! 4. `exec` pulls rows through that tree, and `write` changes rows and their index entries.
+//!
+//! Operators do not pass rows to each other. A running statement has one array of *slots*, and
+//! every column of every table reference has its own slot. A scan writes the current row into its
+//! slots, and expressions read them. So a correlated subquery, a lateral table and the inner side
+//! of a join all see the outer row in the same way. An operator that keeps rows, such as a sort,
+//! saves the slots that are needed later and restores them when it returns a row.
+//!
+//! The crate knows neither sockets nor the stored catalog. It reaches both through [`Session`].
+
+mod bind;
+mod errors;
+mod exec;
+mod explain;
+mod expr;
+pub mod layout;
+mod plan;
+pub mod schema;
+mod session;
+mod statement;
+pub mod syntax;
+mod write;
+
+pub use bind::row::{ExpressionInfo, describe_expression};
+pub use errors::store_error;
+pub use session::{
+    Environment, Outcome, Privilege, Relation, ResultColumn, RowSink, Session, Settings,
+    VariableScope,
+};
+pub use statement::{Plan, Statement, evaluate, parse};
+pub use write::{OnDuplicate, StoredRow, TableWriter};

@@ -61,6 +61,11 @@ impl Scan {
         Ok(std::mem::take(&mut self.ready).into())
     }
 
+    /// Whether it is known, without another request, that nothing is left.
+    pub fn is_finished(&self) -> bool {
+        self.ready.is_empty() && self.rest.is_empty()
+    }
+
     /// All that is left.
     pub async fn collect(mut self) -> Result<Vec<(Bytes, Bytes)>> {
         let mut all = Vec::new();

@@ -94,7 +94,7 @@ impl Context {
     }
 
     /// A context with the same settings, for conversions whose warnings nobody should see.
-    pub(crate) fn quiet(&self) -> Context {
+    pub fn quiet(&self) -> Context {
         Context { mode: self.mode, zone: self.zone.clone(), ..Context::new(self.now_micros, 0) }
     }
 

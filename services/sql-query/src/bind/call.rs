@@ -1,0 +1,213 @@
+//! Binds calls of functions and operators.
+
+use sql_types::{Aggregate, Argument, Cast, Charset, Error, Function, Result, Type, Value};
+use sqlparser::ast;
+
+use super::Binder;
+use super::expression::{coalesce, column_path, conditional};
+use crate::expr::{Expr, Op};
+use crate::schema::ColumnDefault;
+use crate::syntax::tree::{self, arguments_of, as_call, as_text, name_of};
+
+/// Functions whose result may differ between two calls in one statement.
+const VOLATILE: [&str; 5] = ["rand", "uuid", "uuid_short", "sysdate", "random_bytes"];
+
+impl<'a> Binder<'a> {
+    pub(super) fn call(&mut self, call: &'a ast::Function) -> Result<Expr> {
+        let (name, args) = (name_of(call), arguments_of(call));
+        if let Some(over) = &call.over {
+            return self.window_call(call, over);
+        }
+        let text = |expr| as_text(expr).unwrap_or_default();
+        match (name, &args[..]) {
+            ("and", _) => Ok(Expr::logical(Op::And, self.expressions(&args)?)),
+            ("or", _) => Ok(Expr::logical(Op::Or, self.expressions(&args)?)),
+            ("=" | "<>" | "<" | "<=" | ">" | ">=" | "<=>", [left, right]) => {
+                let (left, right) = (self.row(left)?, self.row(right)?);
+                self.compare(name, left, right)
+            }
+            ("in", [left, items @ ..]) => self.in_list(left, items),
+            (tree::ANY | tree::ALL, [operator, left, ast::Expr::Subquery(query)]) => {
+                self.quantified(text(operator), name == tree::ALL, left, query)
+            }
+            ("exists", [ast::Expr::Subquery(query)]) => self.exists(query),
+            ("+", [date, step] | [step, date]) | ("date_add" | "adddate", [date, step])
+                if is_interval(step) =>
+            {
+                self.add_interval("date_add", date, step)
+            }
+            ("-" | "date_sub" | "subdate", [date, step]) if is_interval(step) => {
+                self.add_interval("date_sub", date, step)
+            }
+            ("adddate", [date, days]) => self.add_interval("date_add", date, days),
+            ("subdate", [date, days]) => self.add_interval("date_sub", date, days),
+            (tree::INTERVAL | "date_add" | "date_sub", _) => {
+                Err(Error::syntax("an INTERVAL must be added to a date or subtracted from one"))
+            }
+            (tree::DEFAULT, _) => Err(Error::syntax("DEFAULT can only be assigned to a column")),
+            (tree::CAST, [value, target @ ..]) => self.cast(value, target),
+            (tree::SYSTEM_VARIABLE, path) => self.system_variable(path),
+            (tree::TEMPORAL_LITERAL, [kind, value]) => {
+                self.temporal_literal(text(kind), text(value))
+            }
+            (tree::ASSIGN, [variable, value]) => {
+                let value = self.expression(value)?;
+                self.assignment(text(variable), value)
+            }
+            ("default" | "values", [column]) if let Some(path) = column_path(column) => {
+                if name == "default" { self.default_of(path) } else { self.inserted_value(path) }
+            }
+            ("if", [_, _, _]) => conditional(self.expressions(&args)?, name),
+            ("ifnull", [_, _]) | ("coalesce", [_, ..]) => coalesce(self.expressions(&args)?, name),
+            ("any_value", [value]) => {
+                let value = self.expression(value)?;
+                let ty = value.ty.clone();
+                Ok(Expr::new(Op::AnyValue, vec![value], ty))
+            }
+            ("grouping", [_, ..]) if self.scope().clause.allows_aggregates() => {
+                Ok(Expr::new(Op::Grouping, self.expressions(&args)?, Type::bigint().not_null()))
+            }
+            ("grouping", [_, ..]) => Err(Error::new(1111, "Invalid use of group function")),
+            ("ifnull" | "any_value" | "adddate" | "subdate", _) => Err(wrong_count(name)),
+            _ if matches!(name, "if" | "coalesce" | "default" | "values" | "grouping")
+                || super::window::is_window_function(name) =>
+            {
+                Err(Error::syntax(format_args!("wrong use of {}", name.to_uppercase())))
+            }
+            _ if Aggregate::exists(name) => self.aggregate(call),
+            _ => {
+                let args = self.expressions(&args)?;
+                match self.session_function(name, &args)? {
+                    Some(call) => Ok(call),
+                    None => self.function(name, args),
+                }
+            }
+        }
+    }
+
+    /// Binds a call of a function or operator of `sql_types`.
+    pub(super) fn function(&mut self, name: &str, args: Vec<Expr>) -> Result<Expr> {
+        let arguments = args
+            .iter()
+            .map(|arg| Argument { ty: arg.ty.clone(), constant: arg.as_constant().cloned() });
+        let function = Function::resolve(name, &arguments.collect::<Vec<_>>(), self.cx)?;
+        let ty = function.ty.clone();
+        if let ("-", [operand]) = (name, &args[..])
+            && let Some(number) = operand.as_constant().filter(|_| operand.ty.is_numeric())
+        {
+            return Ok(Expr::constant(function.call(std::slice::from_ref(number), self.cx)?, ty));
+        }
+        let volatile = VOLATILE.contains(&name);
+        self.bindings.volatile_count += usize::from(volatile);
+        // RAND(seed) keeps its generator in the function, so each run needs a new one.
+        self.bindings.reads_variables |= volatile && !args.is_empty();
+        Ok(Expr::with_volatility(Op::Call(name.to_owned(), function), args, ty, volatile))
+    }
+
+    fn session_function(&mut self, name: &str, args: &[Expr]) -> Result<Option<Expr>> {
+        let Some(session) = self.session.as_ref().filter(|_| name.len() > 3) else {
+            return Ok(None);
+        };
+        let types: Vec<Type> = args.iter().map(|arg| arg.ty.clone()).collect();
+        let Some(ty) = session.function_type(name, &types) else { return Ok(None) };
+        // Those with arguments, such as SLEEP and GET_LOCK, have effects.
+        let volatile = !args.is_empty() || name == "release_all_locks";
+        self.bindings.volatile_count += usize::from(volatile);
+        Ok(Some(Expr::with_volatility(Op::Session(name.to_owned()), args.to_vec(), ty?, volatile)))
+    }
+
+    /// `step` is an INTERVAL or a number of days.
+    fn add_interval(
+        &mut self,
+        name: &str,
+        date: &'a ast::Expr,
+        step: &'a ast::Expr,
+    ) -> Result<Expr> {
+        let date = self.expression(date)?;
+        self.shift_date(name, date, step)
+    }
+
+    pub(super) fn shift_date(
+        &mut self,
+        name: &str,
+        date: Expr,
+        step: &'a ast::Expr,
+    ) -> Result<Expr> {
+        let mut args = vec![date];
+        match as_call(step, tree::INTERVAL) {
+            Some(interval) => args.extend(self.expressions(&interval)?),
+            None => args.extend([self.expression(step)?, self.constant(Value::from("DAY"))]),
+        }
+        self.function(name, args)
+    }
+
+    fn cast(&mut self, value: &'a ast::Expr, target: &[&ast::Expr]) -> Result<Expr> {
+        let part = |at: usize| target.get(at).and_then(|part| as_text(part));
+        let number = |at| part(at).map(|digits| digits.parse().unwrap_or(u32::MAX));
+        let small = |at| number(at).map_or(0, |number| u8::try_from(number).unwrap_or(u8::MAX));
+        let cast = match part(0).unwrap_or_default() {
+            "BINARY" => Cast::Binary(number(1)),
+            "CHAR" => Cast::Char(number(1), part(3).map(Charset::from_name).transpose()?),
+            "NCHAR" => Cast::Char(number(1), Some(Charset::Utf8mb3)),
+            "DATE" => Cast::Date,
+            "DATETIME" => Cast::DateTime(small(1)),
+            "TIME" => Cast::Time(small(1)),
+            "DEC" | "DECIMAL" => Cast::Decimal(number(1).unwrap_or(10), small(2)),
+            "FLOAT" if small(1) <= 24 => Cast::Float,
+            "FLOAT" | "DOUBLE" | "REAL" => Cast::Double,
+            "JSON" => Cast::Json,
+            "SIGNED" => Cast::Signed,
+            "UNSIGNED" => Cast::Unsigned,
+            "YEAR" => Cast::Year,
+            other => return Err(Error::unsupported(format_args!("CAST AS {other}"))),
+        };
+        let value = self.expression(value)?;
+        let function = Function::cast(&value.ty, cast, self.cx)?;
+        let ty = function.ty.clone();
+        Ok(Expr::new(Op::Call("cast".into(), function), vec![value], ty))
+    }
+
+    /// Binds `DEFAULT(column)`.
+    fn default_of(&mut self, path: &[ast::Ident]) -> Result<Expr> {
+        let item = self.column(path)?;
+        let Some((table, at)) = &item.origin else { return Err(Error::no_default(&item.name)) };
+        let column = &table.columns[*at];
+        let value = match &column.default {
+            Some(ColumnDefault::Value(value)) => value.clone(),
+            Some(ColumnDefault::Expression(_)) => {
+                let message = "DEFAULT function cannot be used with default value expressions";
+                return Err(Error::new(3774, message));
+            }
+            _ if column.ty.nullable => Value::Null,
+            None if column.auto_increment.is_none() => return Err(Error::no_default(&column.name)),
+            _ => column.ty.zero(),
+        };
+        Ok(Expr::constant(value, column.ty.clone()))
+    }
+
+    /// Binds `VALUES(column)`, which is NULL outside ON DUPLICATE KEY UPDATE.
+    fn inserted_value(&mut self, path: &[ast::Ident]) -> Result<Expr> {
+        let Some(existing) = self.upserted.clone() else {
+            return self.column(path).map(|_| Expr::null());
+        };
+        // The name may also be that of a column of the new row's alias or of the SELECT.
+        let name = path.last().map_or("", |name| &name.value);
+        let fields = self.scopes.iter().flat_map(|scope| &scope.fields);
+        let mut named = fields.filter(|field| crate::schema::same_name(&field.item.name, name));
+        let found = named.find_map(|field| {
+            let slot = field.item.expr.as_slot().filter(|slot| existing.contains(slot))?;
+            Some(Expr::slot(slot + existing.len(), field.item.expr.ty.clone()).nullable())
+        });
+        let value = found.ok_or_else(|| Error::unknown_column(name, "field list"))?;
+        self.note(&value);
+        Ok(value)
+    }
+}
+
+pub(super) fn is_interval(expr: &ast::Expr) -> bool {
+    as_call(expr, tree::INTERVAL).is_some()
+}
+
+pub(super) fn wrong_count(name: &str) -> Error {
+    Error::new(1582, format!("Incorrect parameter count in the call to native function '{name}'"))
+}

@@ -1,0 +1,162 @@
+//! Binds comparisons of rows, IN, EXISTS, ANY and ALL.
+
+use std::sync::Arc;
+
+use sql_types::{Comparator, Error, Kind, Result, Type};
+use sqlparser::ast;
+
+use super::Binder;
+use super::expression::wrong_width;
+use crate::expr::{CacheId, Comparison, Expr, InList, Op};
+use crate::plan::Limit;
+use crate::plan::logical::{Block, Item, SourceKind};
+
+/// A longer list of constants is searched through a hash table.
+const SHORT_LIST_MAX: usize = 8;
+
+impl<'a> Binder<'a> {
+    /// Rewrites a comparison of rows into comparisons of their columns.
+    pub(super) fn compare(
+        &mut self,
+        name: &str,
+        left: Vec<Expr>,
+        right: Vec<Expr>,
+    ) -> Result<Expr> {
+        if left.len() != right.len() {
+            return Err(wrong_width(left.len()));
+        }
+        let pairs: Vec<Vec<Expr>> = left.into_iter().zip(right).map(|(a, b)| vec![a, b]).collect();
+        if matches!(name, "=" | "<=>" | "<>") || pairs.len() == 1 {
+            let each = pairs.into_iter().map(|pair| self.function(name, pair));
+            let mut each = each.collect::<Result<Vec<Expr>>>()?;
+            let op = if name == "<>" { Op::Or } else { Op::And };
+            return Ok(if each.len() == 1 { each.remove(0) } else { Expr::logical(op, each) });
+        }
+        // (a, b) <= (x, y) is a < x OR (a = x AND b <= y).
+        let (mut equal, mut alternatives) = (Vec::new(), Vec::new());
+        for (at, pair) in pairs.iter().enumerate() {
+            let operator = if at + 1 == pairs.len() { name } else { &name[..1] };
+            let mut conditions = equal.clone();
+            conditions.push(self.function(operator, pair.clone())?);
+            alternatives.extend(Expr::all(conditions));
+            equal.push(self.function("=", pair.clone())?);
+        }
+        Ok(Expr::logical(Op::Or, alternatives))
+    }
+
+    pub(super) fn in_list(&mut self, left: &'a ast::Expr, items: &[&'a ast::Expr]) -> Result<Expr> {
+        let mut left = self.row(left)?;
+        if left.len() > 1 {
+            let each = items.iter().map(|item| {
+                let right = self.row(item)?;
+                self.compare("=", left.clone(), right)
+            });
+            return Ok(Expr::logical(Op::Or, each.collect::<Result<_>>()?));
+        }
+        let items = self.expressions(items)?;
+        let Some(common) = hashable_type(&items) else {
+            left.extend(items);
+            return self.function("in", left);
+        };
+        let comparator = Comparator::new(&left[0].ty, common)?;
+        let nullable = left.iter().chain(&items).any(|operand| operand.ty.nullable);
+        let list = Arc::new(InList { id: CacheId::new(), items, comparator });
+        Ok(Expr::new(Op::InList(list), left, Type::boolean().with_nullable(nullable)))
+    }
+
+    pub(super) fn exists(&mut self, query: &'a ast::Query) -> Result<Expr> {
+        self.session("a subquery")?;
+        let (block, dependencies) = self.tracked(|binder| binder.query(query))?;
+        let subquery = self.plan_subquery(first_row_of(block), dependencies);
+        Ok(Expr::new(Op::Exists(subquery), Vec::new(), Type::boolean().not_null()))
+    }
+
+    /// Binds `left operator ANY (query)`, which includes IN, or the same with ALL.
+    pub(super) fn quantified(
+        &mut self,
+        operator: &str,
+        all: bool,
+        left: &'a ast::Expr,
+        query: &'a ast::Query,
+    ) -> Result<Expr> {
+        self.session("a subquery")?;
+        let comparison = Comparison::named(operator);
+        let comparison = comparison.ok_or_else(|| Error::syntax("<=> cannot take ANY or ALL"))?;
+        // All rows pass a comparison unless any row fails it.
+        let comparison = if all { comparison.negated() } else { comparison };
+        let left = self.row(left)?;
+        let (block, dependencies) = self.tracked(|binder| binder.query(query))?;
+        if left.len() > 1 && comparison != Comparison::Equal {
+            return Err(wrong_width(1));
+        }
+        if block.items.len() != left.len() {
+            return Err(wrong_width(left.len()));
+        }
+        let pairs = left.iter().zip(&block.items).map(|(a, b)| (&a.ty, &b.expr.ty));
+        let nullable = pairs.clone().any(|(a, b)| a.nullable || b.nullable);
+        let comparators = pairs.map(|(a, b)| Comparator::new(a, b)).collect::<Result<_>>()?;
+        let any = if comparison == Comparison::Equal && !nullable && is_lookup(&block, &left) {
+            self.lookup(left, block, dependencies)?
+        } else {
+            let subquery = self.plan_subquery(block, dependencies);
+            let ty = Type::boolean().with_nullable(nullable);
+            Expr::new(Op::Any(subquery, comparison, comparators), left, ty)
+        };
+        if all { self.function("not", vec![any]) } else { Ok(any) }
+    }
+
+    /// Turns `x IN (SELECT y …)` into `EXISTS (SELECT … WHERE y = x)`. Neither may be NULL.
+    fn lookup(
+        &mut self,
+        left: Vec<Expr>,
+        mut block: Block,
+        mut dependencies: super::Dependencies,
+    ) -> Result<Expr> {
+        dependencies.outer.extend(crate::expr::slots_of(&left));
+        for (value, item) in left.into_iter().zip(&block.items) {
+            block.from.conditions.push(self.function("=", vec![item.expr.clone(), value])?);
+        }
+        let subquery = self.plan_subquery(first_row_of(block), dependencies);
+        Ok(Expr::new(Op::Exists(subquery), Vec::new(), Type::boolean().not_null()))
+    }
+}
+
+/// Returns whether IN had better search its subquery for each value than read all of it. That is so
+/// for a whole table with an index on the column.
+fn is_lookup(block: &Block, left: &[Expr]) -> bool {
+    let ([source], Some(slot)) = (&block.from.sources()[..], block.items[0].expr.as_slot()) else {
+        return false;
+    };
+    let SourceKind::Stored(table) = &source.kind else { return false };
+    let mut leading = table.layout.indexes.iter().filter_map(|index| index.parts.first());
+    block.is_simple()
+        && block.from.conditions.is_empty()
+        && !left.iter().any(|value| value.volatile)
+        && leading.any(|part| source.slots.start + part.column == slot)
+}
+
+/// Drops what does not matter for whether a query has a row.
+fn first_row_of(mut block: Block) -> Block {
+    if block.limit.is_none() {
+        block.limit = Some(Limit { count: Expr::integer(1), offset: None });
+        block.order.clear();
+        block.distinct = false;
+        block.items = vec![Item::computed(Expr::integer(1), "1".into())];
+    }
+    block
+}
+
+/// Returns the common type of a long list of constants and parameters that all compare alike.
+fn hashable_type(items: &[Expr]) -> Option<&Type> {
+    let is_plain = |item: &Expr| matches!(item.op, Op::Constant(_) | Op::Parameter(_));
+    if items.len() <= SHORT_LIST_MAX || !items.iter().all(is_plain) {
+        return None;
+    }
+    let mut types = items.iter().map(|item| &item.ty).filter(|ty| ty.kind != Kind::Null);
+    let first = types.next()?;
+    let alike = |ty: &Type| {
+        (ty.is_integer() && first.is_integer())
+            || (ty.kind == first.kind && ty.collation == first.collation)
+    };
+    types.all(alike).then_some(first)
+}

@@ -1,0 +1,227 @@
+//! Binds common table expressions (WITH).
+//!
+//! A definition is bound where it is used. A simple one is merged like a derived table. Any other
+//! is computed once, and all references read that result.
+
+use std::sync::Arc;
+
+use sql_types::{Error, Result};
+use sqlparser::ast::{self, SetOperator};
+
+use super::Binder;
+use super::query::{Filled, append, common_types, different_widths, operands_of, tail_of};
+use super::scope::{Clause, Scope};
+use super::select::Tail;
+use super::table::rename;
+use crate::expr::{CacheId, Expr, Op, Subquery};
+use crate::plan::logical::{Block, Item, Joined};
+use crate::plan::{Node, Operator, Recursive, Rows};
+use crate::session::ResultColumn;
+
+pub(super) struct Cte<'a> {
+    definition: &'a ast::Cte,
+    recursive: bool,
+    /// How many scopes enclose the WITH.
+    depth: usize,
+    state: State,
+}
+
+enum State {
+    Unbound,
+    /// The first part of a recursive definition is being bound.
+    Anchoring,
+    /// A later part is being bound, which has referred to the definition this often.
+    Recursing {
+        id: CacheId,
+        columns: Vec<ResultColumn>,
+        references: usize,
+    },
+    Shared(Arc<Subquery>),
+}
+
+impl<'a> Binder<'a> {
+    pub(super) fn declare_ctes(&mut self, with: Option<&'a ast::With>) -> Result<()> {
+        let Some(with) = with else { return Ok(()) };
+        let (first, depth) = (self.ctes.len(), self.scopes.len());
+        for definition in &with.cte_tables {
+            let name = &definition.alias.name.value;
+            if self.ctes[first..].iter().any(|cte| cte.definition.alias.name.value == *name) {
+                return Err(super::from::duplicate_alias(name));
+            }
+            self.ctes.push(Cte {
+                definition,
+                recursive: with.recursive,
+                depth,
+                state: State::Unbound,
+            });
+        }
+        Ok(())
+    }
+
+    /// Binds a reference to the common table expression `name`, if there is one.
+    pub(super) fn cte_reference(&mut self, name: &str, alias: &str) -> Result<Option<Joined>> {
+        let named = |cte: &Cte| cte.definition.alias.name.value == name;
+        let Some(at) = self.ctes.iter().rposition(named) else { return Ok(None) };
+        if let State::Unbound = self.ctes[at].state {
+            let (block, dependencies) = self.tracked(|binder| binder.definition(at))?;
+            if super::table::is_mergeable(&block, &dependencies) {
+                return self.derived(block, dependencies, alias, "").map(Some);
+            }
+            self.ctes[at].state = State::Shared(self.plan_subquery(block, dependencies));
+        }
+        let (alias, first) = (alias.to_owned(), self.bindings.slots.count());
+        let directly = self.scopes.len() == self.ctes[at].depth + 1;
+        let (operator, columns, outer, stable) = match &mut self.ctes[at].state {
+            State::Shared(query) => {
+                let operator =
+                    Operator::Shared { query: query.clone(), alias: alias.clone(), first };
+                (operator, query.rows.columns.clone(), query.outer.clone(), true)
+            }
+            State::Recursing { id, columns, references } if directly && *references == 0 => {
+                *references += 1;
+                let operator = Operator::Working { id: *id, alias: alias.clone(), first };
+                (operator, columns.clone(), Vec::new(), false)
+            }
+            State::Recursing { .. } => {
+                return Err(Error::new(
+                    3577,
+                    format!(
+                        "In recursive query block of Recursive Common Table Expression '{name}', the \
+                     recursive table must be referenced only once, and not in any subquery"
+                    ),
+                ));
+            }
+            State::Unbound | State::Anchoring => {
+                let has_union = operands_of(&self.ctes[at].definition.query.body).len() > 1;
+                return Err(match has_union {
+                    true => misordered(name),
+                    false => fault(3573, name, "should contain a UNION"),
+                });
+            }
+        };
+        self.bindings.resolved.extend(&outer);
+        let rows = if let Operator::Shared { query, .. } = &operator {
+            query.rows.node.rows
+        } else {
+            10.0
+        };
+        let (names, types): (Vec<_>, _) = columns.into_iter().map(|c| (c.name, c.ty)).unzip();
+        let (first, items) = self.new_columns(names.into_iter(), types);
+        let filled = Filled { node: Node::new(operator, rows), first, items };
+        let (source, fields) = filled.into_source(alias, outer, stable);
+        self.add_fields(fields)?;
+        Ok(Some(Joined::of(source)))
+    }
+
+    /// Binds a definition with only the names that are visible where it stands.
+    fn definition(&mut self, at: usize) -> Result<Block> {
+        let Cte { definition, recursive, depth, .. } = self.ctes[at];
+        let scopes = self.scopes.split_off(depth);
+        let ctes = self.ctes.split_off(at + usize::from(recursive));
+        let mut block = self.apart(|binder| match recursive {
+            true => binder.nested(|binder| binder.recursive_definition(at)),
+            false => binder.query(&definition.query),
+        })?;
+        self.scopes.extend(scopes);
+        self.ctes.extend(ctes);
+        self.ctes[at].state = State::Unbound;
+        rename(&mut block.items, definition.alias.columns.iter().map(|column| &column.name.value))?;
+        Ok(block)
+    }
+
+    fn recursive_definition(&mut self, at: usize) -> Result<Block> {
+        let ast::Cte { alias, query, .. } = self.ctes[at].definition;
+        let (name, operands) = (&alias.name.value, operands_of(&query.body));
+        self.ctes[at].state = State::Anchoring;
+        if operands.len() == 1 || operands.iter().any(|part| part.operator != SetOperator::Union) {
+            return self.query(query);
+        }
+        let (id, known) = (CacheId::new(), self.ctes.len());
+        self.declare_ctes(query.with.as_ref())?;
+        let (mut anchors, mut steps): (Vec<Rows>, Vec<Rows>) = (Vec::new(), Vec::new());
+        let mut items = Vec::new();
+        let ((), dependencies) = self.tracked(|binder| {
+            for operand in &operands {
+                let mut grouped = false;
+                let part = binder.planned(|binder| {
+                    let bound = binder.body(operand.body, Tail::default())?;
+                    grouped = bound.0.grouping.is_some() || !bound.0.windows.is_empty();
+                    Ok(bound)
+                })?;
+                if let State::Recursing { references: 1.., .. } = binder.ctes[at].state {
+                    if grouped {
+                        let what = "can contain neither aggregation nor window functions in \
+                                    recursive query block";
+                        return Err(fault(3575, name, what));
+                    }
+                    steps.push(part);
+                } else if steps.is_empty() {
+                    anchors.push(part);
+                } else {
+                    return Err(misordered(name));
+                }
+                // Only the parts that are not recursive decide the types.
+                let types = common_types(anchors.iter().map(|part| &part.outputs[..]), "UNION")?;
+                let named = types.into_iter().zip(&anchors[0].columns);
+                let null =
+                    |ty: sql_types::Type| Expr::constant(sql_types::Value::Null, ty).nullable();
+                items = named
+                    .map(|(ty, column)| Item::computed(null(ty), column.name.clone()))
+                    .collect();
+                rename(&mut items, alias.columns.iter().map(|column| &column.name.value))?;
+                let columns = items.iter().cloned().map(Item::into_column).collect();
+                binder.ctes[at].state = State::Recursing { id, columns, references: 0 };
+            }
+            Ok(())
+        })?;
+        self.ctes.truncate(known);
+        let tail = tail_of(query)?;
+        if steps.is_empty() {
+            return self.query(query);
+        }
+        if !tail.order.is_empty() {
+            return Err(Error::unsupported(
+                "ORDER BY over UNION in recursive Common Table Expression",
+            ));
+        }
+        if steps.iter().any(|step| step.outputs.len() != items.len()) {
+            return Err(different_widths());
+        }
+
+        let (names, types): (Vec<_>, _) =
+            items.into_iter().map(|i| (i.name, i.expr.ty.clone())).unzip();
+        let (first, items) = self.new_columns(names.into_iter(), types);
+        let fill = |parts: Vec<Rows>, convert: fn(Expr, &Item) -> Expr| {
+            let nodes = parts.into_iter().map(|part| {
+                let outputs = part.outputs.into_iter().zip(&items).map(|(a, b)| convert(a, b));
+                part.node.project((first..).zip(outputs).collect())
+            });
+            append(nodes.collect())
+        };
+        let recursive = Recursive {
+            id,
+            anchor: fill(anchors, |value, column| value.converted(&column.expr.ty)),
+            step: fill(steps, |value, column| {
+                Expr::new(Op::Fit(column.name.clone()), vec![value], column.expr.ty.clone())
+            }),
+            columns: items.iter().map(|item| item.expr.clone()).collect(),
+            distinct: operands.iter().any(|operand| !operand.all),
+        };
+        let node = Node::new(Operator::Recursive(Box::new(recursive)), 100.0);
+        let filled = Filled { node, first, items };
+        let (source, fields) = filled.into_source(String::new(), dependencies.outer, false);
+        self.scopes.push(Scope { fields, ..Scope::new(Clause::Items) });
+        self.wildcard(&[])?;
+        Ok(self.finish(Block { from: Joined::of(source), ..Block::default() }, false, tail)?.0)
+    }
+}
+
+fn fault(code: u16, name: &str, what: &str) -> Error {
+    Error::new(code, format!("Recursive Common Table Expression '{name}' {what}"))
+}
+
+fn misordered(name: &str) -> Error {
+    let what = "should have one or more non-recursive query blocks followed by one or more \
+                recursive ones";
+    fault(3574, name, what)
+}

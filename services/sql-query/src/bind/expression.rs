@@ -1,0 +1,149 @@
+//! Binds expressions.
+
+use std::sync::Arc;
+
+use sql_types::{Collation, Error, Result, Type};
+use sqlparser::ast::{self, CaseWhen};
+
+use super::{Binder, with_stack};
+use crate::expr::{CacheId, Expr, Op, Subquery};
+use crate::syntax::tree::{USER_VARIABLE, parts_of};
+use crate::syntax::{DEPTH_MAX, too_deep};
+
+/// Merged views and aliases can make an expression larger than the parser saw it.
+const HEIGHT_MAX: usize = DEPTH_MAX + 64;
+const SIZE_MAX: usize = 1 << 22;
+
+impl<'a> Binder<'a> {
+    pub(super) fn expression(&mut self, expr: &'a ast::Expr) -> Result<Expr> {
+        let bound = match expr {
+            ast::Expr::Value(literal) => return self.literal(&literal.value),
+            _ => with_stack(|| self.compound(expr))?,
+        };
+        if bound.height > HEIGHT_MAX {
+            return Err(too_deep("levels in an expression", HEIGHT_MAX));
+        }
+        if bound.size > SIZE_MAX {
+            return Err(too_deep("terms in an expression", SIZE_MAX));
+        }
+        Ok(bound)
+    }
+
+    pub(super) fn expressions(&mut self, exprs: &[&'a ast::Expr]) -> Result<Vec<Expr>> {
+        exprs.iter().map(|expr| self.expression(expr)).collect()
+    }
+
+    fn compound(&mut self, expr: &'a ast::Expr) -> Result<Expr> {
+        if let Some(path) = column_path(expr) {
+            return Ok(self.column(path)?.expr);
+        }
+        match expr {
+            ast::Expr::Identifier(variable) => self.user_variable(&variable.value),
+            ast::Expr::Function(function) => self.call(function),
+            ast::Expr::Named { expr, .. } => self.expression(expr),
+            ast::Expr::Prefixed { prefix, value } => self.introduced(&prefix.value, value),
+            ast::Expr::Collate { expr, collation } => {
+                let operand = self.expression(expr)?;
+                let ty =
+                    operand.ty.collate(Collation::from_name(&parts_of(collation).join("."))?)?;
+                Ok(Expr::new(Op::Retype, vec![operand], ty))
+            }
+            ast::Expr::Case { operand, conditions, else_result, .. } => {
+                self.case(operand.as_deref(), conditions, else_result.as_deref())
+            }
+            ast::Expr::Subquery(_) | ast::Expr::Tuple(_) => {
+                let mut columns = self.row(expr)?;
+                if columns.len() == 1 { Ok(columns.remove(0)) } else { Err(wrong_width(1)) }
+            }
+            _ => Err(Error::syntax("an expression has a form that MySQL does not have")),
+        }
+    }
+
+    /// Binds something that may have several columns.
+    pub(super) fn row(&mut self, expr: &'a ast::Expr) -> Result<Vec<Expr>> {
+        match expr {
+            ast::Expr::Tuple(parts) => {
+                let parts = parts.iter().map(|part| with_stack(|| self.row(part)));
+                Ok(parts.collect::<Result<Vec<_>>>()?.concat())
+            }
+            ast::Expr::Subquery(query) => {
+                let subquery = self.subquery(query)?;
+                let columns = subquery.rows.outputs.iter().enumerate().map(|(at, output)| {
+                    let ty = output.ty.clone().with_nullable(true);
+                    Expr::new(Op::Scalar(subquery.clone(), at), Vec::new(), ty)
+                });
+                Ok(columns.collect())
+            }
+            _ => Ok(vec![self.expression(expr)?]),
+        }
+    }
+
+    pub(super) fn subquery(&mut self, query: &'a ast::Query) -> Result<Arc<Subquery>> {
+        self.session("a subquery")?;
+        let (block, dependencies) = self.tracked(|binder| binder.query(query))?;
+        Ok(self.plan_subquery(block, dependencies))
+    }
+
+    fn case(
+        &mut self,
+        operand: Option<&'a ast::Expr>,
+        branches: &'a [CaseWhen],
+        otherwise: Option<&'a ast::Expr>,
+    ) -> Result<Expr> {
+        let mut operand = operand.map(|operand| self.expression(operand)).transpose()?.map(once);
+        let mut args = Vec::new();
+        for branch in branches {
+            let mut condition = self.expression(&branch.condition)?;
+            if let Some((next, later)) = &mut operand {
+                let operand = std::mem::replace(next, later.clone());
+                condition = self.function("=", vec![operand, condition])?;
+            }
+            args.extend([condition, self.expression(&branch.result)?]);
+        }
+        args.push(otherwise.map_or(Ok(Expr::null()), |result| self.expression(result))?);
+        conditional(args, "case")
+    }
+}
+
+/// Returns the name of the column that `expr` is.
+pub(super) fn column_path(expr: &ast::Expr) -> Option<&[ast::Ident]> {
+    match expr {
+        ast::Expr::Identifier(name) if name.quote_style != Some(USER_VARIABLE) => {
+            Some(std::slice::from_ref(name))
+        }
+        ast::Expr::CompoundIdentifier(path) => Some(path),
+        _ => None,
+    }
+}
+
+pub(super) fn wrong_width(expected: usize) -> Error {
+    Error::new(1241, format!("Operand should contain {expected} column(s)"))
+}
+
+/// Returns an expression for the first use of `expr`, and one for later uses of the same value.
+fn once(expr: Expr) -> (Expr, Expr) {
+    if !expr.volatile {
+        return (expr.clone(), expr);
+    }
+    let (id, ty) = (CacheId::new(), expr.ty.clone());
+    let kept = Expr::with_volatility(Op::Kept(id), Vec::new(), ty.clone(), true);
+    (Expr::new(Op::Keep(id), vec![expr], ty), kept)
+}
+
+/// Makes a CASE from pairs of a condition and a result, followed by the ELSE.
+pub(super) fn conditional(args: Vec<Expr>, name: &str) -> Result<Expr> {
+    let last = args.len() - 1;
+    let is_result = |at: usize| at % 2 == 1 || at == last;
+    let results = args.iter().enumerate().filter(|(at, _)| is_result(*at));
+    let types: Vec<Type> = results.map(|(_, result)| result.ty.clone()).collect();
+    let ty = Type::unify(&types, name)?.with_nullable(types.iter().any(|ty| ty.nullable));
+    let args = args.into_iter().enumerate();
+    let args = args.map(|(at, arg)| if is_result(at) { arg.converted(&ty) } else { arg });
+    Ok(Expr::new(Op::Case, args.collect(), ty))
+}
+
+pub(super) fn coalesce(args: Vec<Expr>, name: &str) -> Result<Expr> {
+    let types: Vec<Type> = args.iter().map(|arg| arg.ty.clone()).collect();
+    let ty = Type::unify(&types, name)?.with_nullable(types.iter().all(|ty| ty.nullable));
+    Ok(Expr::new(Op::Coalesce, args.into_iter().map(|arg| arg.converted(&ty)).collect(), ty))
+}

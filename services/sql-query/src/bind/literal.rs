@@ -1,0 +1,146 @@
+//! Literals, parameters and variables.
+
+use bytes::Bytes;
+use sql_types::{
+    Cast, Charset, Coercibility, Collation, Context, Error, Function, Kind, Result, Type, Value,
+};
+use sqlparser::ast;
+
+use super::Binder;
+use crate::expr::{Expr, Op};
+use crate::session::VariableScope;
+use crate::syntax::tree::as_text;
+
+/// Returns the type of a parameter. It does not depend on the value's size, so that a plan can be
+/// reused with other values.
+pub(crate) fn parameter_type(value: &Value, collation: Collation) -> Type {
+    let mut ty = Type::of(value, collation).with_nullable(true);
+    match value {
+        Value::Int(_) | Value::UInt(_) => ty.length = 21,
+        Value::Decimal(_) => ty.length = 65,
+        Value::Double(_) => ty.length = 23,
+        Value::Text(_) => ty.length = ty.length.max(16383),
+        Value::Binary(_) => ty.length = ty.length.max(65535),
+        _ => {}
+    }
+    ty
+}
+
+/// Returns the type of a user variable after a value of type `ty` is assigned to it.
+pub(crate) fn variable_type(ty: &Type) -> Type {
+    let text = |collation| Type { collation, ..Type::new(Kind::MediumText) };
+    match ty.kind {
+        _ if ty.is_integer() => Type::bigint().with_unsigned(ty.unsigned),
+        Kind::Year | Kind::Bit => Type::unsigned_bigint(),
+        Kind::Decimal => Type::decimal(65, ty.scale),
+        Kind::Float | Kind::Double => Type::double(),
+        Kind::Null => text(Collation::Binary),
+        _ if ty.is_string() => text(ty.collation),
+        _ => text(Collation::DEFAULT),
+    }
+}
+
+impl<'a> Binder<'a> {
+    pub(super) fn constant(&self, value: Value) -> Expr {
+        let ty = Type::of(&value, self.cx.collation).with_nullable(value.is_null());
+        Expr::constant(value, ty)
+    }
+
+    pub(super) fn literal(&self, literal: &ast::Value) -> Result<Expr> {
+        if let ast::Value::Placeholder(name) = literal {
+            let at: usize = name[1..].parse().map_err(Error::internal)?;
+            let ty = self.bindings.parameters.get(at);
+            let ty = ty.ok_or_else(|| Error::syntax("a parameter (?) has no value"))?;
+            return Ok(Expr::new(Op::Parameter(at), Vec::new(), ty.clone()));
+        }
+        if let ast::Value::Boolean(truth) = literal {
+            return Ok(Expr::constant(Value::from(*truth), Type::boolean().not_null()));
+        }
+        Ok(self.constant(literal_value(literal)?))
+    }
+
+    /// Binds a string with an introducer, such as `_binary'…'`.
+    pub(super) fn introduced(&self, charset: &str, literal: &ast::Expr) -> Result<Expr> {
+        let ast::Expr::Value(literal) = literal else {
+            return Err(Error::syntax(format_args!("a string must follow _{charset}")));
+        };
+        let charset = Charset::from_name(charset)?;
+        let bytes = literal_value(&literal.value)?.to_bytes(self.cx);
+        let value = match charset {
+            Charset::Binary => Value::Binary(bytes),
+            _ => Value::string(Bytes::copy_from_slice(&charset.decode(&bytes))),
+        };
+        let ty = Type::of(&value, charset.default_collation()).not_null();
+        Ok(Expr::constant(value, ty))
+    }
+
+    /// Binds `DATE '…'`, `TIME '…'` or `TIMESTAMP '…'`.
+    pub(super) fn temporal_literal(&self, kind: &str, text: &str) -> Result<Expr> {
+        let digits = text.rsplit_once('.').map_or(0, |(_, fraction)| fraction.len().min(6) as u8);
+        let (cast, name) = match kind {
+            "date" => (Cast::Date, "DATE"),
+            "time" => (Cast::Time(digits), "TIME"),
+            _ => (Cast::DateTime(digits), "DATETIME"),
+        };
+        let mut strict = Context::new(self.cx.now_micros, 0);
+        (strict.mode, strict.strict) = (self.cx.mode, true);
+        let function = Function::cast(&Type::new(Kind::Text), cast, &strict)?;
+        match function.call(&[Value::from(text)], &strict) {
+            Ok(value) if !value.is_null() => Ok(Expr::constant(value, function.ty.not_null())),
+            _ => Err(Error::new(1525, format!("Incorrect {name} value: '{text}'"))),
+        }
+    }
+
+    pub(super) fn system_variable(&mut self, path: &[&ast::Expr]) -> Result<Expr> {
+        let path: Vec<String> =
+            path.iter().filter_map(|part| as_text(part)).map(str::to_lowercase).collect();
+        let (scope, name) = match &path[..] {
+            [scope, name] if scope == "global" => (VariableScope::Global, name.clone()),
+            [scope, name] if scope == "session" || scope == "local" => {
+                (VariableScope::Session, name.clone())
+            }
+            _ => (VariableScope::Default, path.join(".")),
+        };
+        self.bindings.reads_variables = true;
+        let value = self.session("a variable")?.system_variable(scope, &name)?;
+        let mut ty = parameter_type(&value, Collation::Utf8mb3GeneralCi);
+        if ty.is_string() {
+            ty.coercibility = Coercibility::System;
+        }
+        Ok(Expr::constant(value, ty))
+    }
+
+    pub(super) fn user_variable(&mut self, name: &str) -> Result<Expr> {
+        let name = name.to_lowercase();
+        let stored = self.session("a variable")?.user_variable(&name).map(|(_, ty)| ty);
+        let assigned = self.bindings.assigned.get(&name).filter(|ty| ty.kind != Kind::Null);
+        let ty = variable_type(assigned.or(stored.as_ref()).unwrap_or(&Type::null()));
+        self.bindings.reads_variables = true;
+        let volatile = self.bindings.assigns;
+        self.bindings.volatile_count += usize::from(volatile);
+        Ok(Expr::with_volatility(Op::UserVariable(name), Vec::new(), ty, volatile))
+    }
+
+    pub(super) fn assignment(&mut self, name: &str, value: Expr) -> Result<Expr> {
+        self.session("a variable")?;
+        let (name, ty) = (name.to_lowercase(), value.ty.clone());
+        self.bindings.assigned.insert(name.clone(), ty.clone());
+        self.bindings.volatile_count += 1;
+        Ok(Expr::new(Op::Assign(name), vec![value], ty))
+    }
+}
+
+pub(super) fn literal_value(literal: &ast::Value) -> Result<Value> {
+    Ok(match literal {
+        ast::Value::Null => Value::Null,
+        ast::Value::Boolean(truth) => Value::from(*truth),
+        ast::Value::Number(digits, _) => Value::number(digits)?,
+        ast::Value::SingleQuotedString(text) => Value::from(text.as_str()),
+        ast::Value::SingleQuotedByteStringLiteral(bytes) => {
+            Value::Binary(bytes.chars().map(|byte| byte as u8).collect())
+        }
+        ast::Value::HexStringLiteral(digits) => Value::hex_literal(digits)?,
+        ast::Value::SingleQuotedRawStringLiteral(digits) => Value::bit_literal(digits)?,
+        other => return Err(Error::syntax(format_args!("{other} is not a literal"))),
+    })
+}

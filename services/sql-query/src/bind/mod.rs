@@ -1,0 +1,199 @@
+//! The binder resolves the names of a parsed statement and gives its expressions types.
+//!
+//! It allocates slots for each table reference, and notes which slots are read. Subqueries are
+//! planned as soon as they are bound. Simple derived tables and views are merged into the query
+//! that uses them, so that its conditions can use their indexes.
+
+mod aggregate;
+mod call;
+mod compare;
+mod cte;
+mod expression;
+mod from;
+mod grouping;
+mod json_table;
+mod literal;
+mod query;
+pub(crate) mod row;
+mod scope;
+mod select;
+mod table;
+mod window;
+mod write;
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use sql_types::{Context, Error, Result, Type};
+
+use crate::expr::{CacheId, Expr, Slot, Subquery};
+use crate::plan::logical::Block;
+use crate::plan::{Lock, Slots, plan_block};
+use crate::schema::{Table, TableId, TableName};
+use crate::session::Session;
+use crate::syntax::too_deep;
+
+pub(crate) use literal::{parameter_type, variable_type};
+pub(crate) use scope::Clause;
+
+/// Limits on what views and common table expressions can expand to.
+const QUERY_DEPTH_MAX: usize = 63;
+const QUERIES_MAX: usize = 20_000;
+const SLOTS_MAX: usize = 1 << 20;
+
+/// What all binders of one statement share. Each view has a binder of its own.
+#[derive(Default)]
+pub(crate) struct Bindings {
+    pub slots: Slots,
+    pub parameters: Vec<Type>,
+    /// The stored tables, each with whether it is written.
+    pub tables: Vec<(Arc<Table>, bool)>,
+    /// Whether the plan depends on the values or types of variables.
+    pub reads_variables: bool,
+    /// Whether user variables may change while the statement runs.
+    pub assigns: bool,
+    /// The lock on tables that have no locking clause.
+    default_lock: Option<Lock>,
+    /// The types of the user variables that the statement has assigned so far.
+    assigned: HashMap<String, Type>,
+    /// Every slot that a name has resolved to, in order.
+    resolved: Vec<Slot>,
+    /// How many volatile expressions and queries there are so far.
+    volatile_count: usize,
+    query_count: usize,
+    query_depth: usize,
+}
+
+impl Bindings {
+    pub fn new(parameters: Vec<Type>, assigns: bool) -> Bindings {
+        Bindings { parameters, assigns, ..Bindings::default() }
+    }
+
+    pub fn add_table(&mut self, table: &Arc<Table>, written: bool) {
+        match self.tables.iter_mut().find(|(known, _)| known.id == table.id) {
+            Some((_, known)) => *known |= written,
+            None => self.tables.push((table.clone(), written)),
+        }
+    }
+}
+
+pub(crate) struct Binder<'a> {
+    /// There is none for the expressions of a table's definition.
+    session: Option<&'a mut dyn Session>,
+    cx: &'a Context,
+    bindings: &'a mut Bindings,
+    database: Option<String>,
+    /// The enclosing queries, innermost last.
+    scopes: Vec<scope::Scope<'a>>,
+    ctes: Vec<cte::Cte<'a>>,
+    /// A view reads its tables with the privileges of its definer.
+    in_view: bool,
+    /// While the tables of an UPDATE or DELETE are bound, the privileges that they need are not
+    /// known yet. Their names and slots are collected here.
+    unchecked: Option<Vec<(TableName, std::ops::Range<Slot>)>>,
+    /// The tables that the statement changes, which its subqueries may not read.
+    targets: Vec<(TableId, String)>,
+    /// In ON DUPLICATE KEY UPDATE: the slots of the existing row, which those of the new follow.
+    upserted: Option<std::ops::Range<Slot>>,
+}
+
+/// What a part of a statement depends on.
+struct Dependencies {
+    /// The slots that it reads and that belong to something else.
+    outer: Vec<Slot>,
+    volatile: bool,
+}
+
+impl<'a> Binder<'a> {
+    pub fn new(
+        session: Option<&'a mut dyn Session>,
+        cx: &'a Context,
+        bindings: &'a mut Bindings,
+    ) -> Binder<'a> {
+        let database = session.as_ref().and_then(|session| session.database().map(String::from));
+        Binder {
+            session,
+            cx,
+            bindings,
+            database,
+            scopes: Vec::new(),
+            ctes: Vec::new(),
+            in_view: false,
+            unchecked: None,
+            targets: Vec::new(),
+            upserted: None,
+        }
+    }
+
+    /// Binds an expression that belongs to no query.
+    pub fn lone_expression(&mut self, expr: &'a sqlparser::ast::Expr) -> Result<Expr> {
+        self.scopes.push(scope::Scope::new(Clause::Assignment));
+        let bound = self.expression(expr)?;
+        self.scopes.pop();
+        Ok(bound)
+    }
+
+    /// `what` is the construct that needs the session.
+    fn session(&mut self, what: &str) -> Result<&mut (dyn Session + 'a)> {
+        self.session.as_deref_mut().ok_or_else(|| {
+            Error::new(3102, format!("An expression of a table's definition cannot contain {what}"))
+        })
+    }
+
+    /// Notes that the statement reads `expr`, which a name resolved to.
+    fn note(&mut self, expr: &Expr) {
+        expr.visit_slots(&mut |slot| {
+            self.bindings.slots.mark_used(slot);
+            self.bindings.resolved.push(slot);
+        });
+    }
+
+    fn tracked<T>(
+        &mut self,
+        bind: impl FnOnce(&mut Self) -> Result<T>,
+    ) -> Result<(T, Dependencies)> {
+        let first_own = self.bindings.slots.count();
+        let (mark, volatile_count) = (self.bindings.resolved.len(), self.bindings.volatile_count);
+        let bound = bind(self)?;
+        // An aggregate in a subquery may belong to an enclosing query.
+        let is_outer = |slot: &Slot| {
+            *slot < first_own || self.scopes.iter().any(|scope| scope.has_aggregate(*slot))
+        };
+        let mut outer: Vec<Slot> =
+            self.bindings.resolved[mark..].iter().copied().filter(is_outer).collect();
+        outer.sort_unstable();
+        outer.dedup();
+        let volatile = self.bindings.volatile_count > volatile_count;
+        Ok((bound, Dependencies { outer, volatile }))
+    }
+
+    /// Binds one level of a query, within the limits on size and depth.
+    fn nested<T>(&mut self, bind: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        if self.bindings.query_depth > QUERY_DEPTH_MAX {
+            return Err(Error::new(1473, "Too high level of nesting for select"));
+        }
+        self.bindings.query_count += 1;
+        if self.bindings.query_count > QUERIES_MAX {
+            return Err(too_deep("queries, counting those of views", QUERIES_MAX));
+        }
+        if self.bindings.slots.count() > SLOTS_MAX {
+            return Err(too_deep("columns in the tables that it reads", SLOTS_MAX));
+        }
+        self.bindings.query_depth += 1;
+        let bound = with_stack(|| bind(self));
+        self.bindings.query_depth -= 1;
+        bound
+    }
+
+    fn plan_subquery(&mut self, block: Block, dependencies: Dependencies) -> Arc<Subquery> {
+        let Dependencies { outer, volatile } = dependencies;
+        let rows = plan_block(block, !outer.is_empty(), &mut self.bindings.slots);
+        Arc::new(Subquery { id: CacheId::new(), rows, outer, volatile })
+    }
+}
+
+/// Runs one level of a recursion, on a new stack if little is left. What is left is enough to walk
+/// or evaluate an expression of the greatest height.
+pub(crate) fn with_stack<T>(run: impl FnOnce() -> T) -> T {
+    stacker::maybe_grow(768 << 10, 4 << 20, run)
+}

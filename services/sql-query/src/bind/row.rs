@@ -1,0 +1,67 @@
+//! Binds the expressions of a table's definition: defaults, generated columns and checks.
+//!
+//! Their slots are the positions of the table's columns, so they are evaluated on a row itself.
+
+use std::sync::Arc;
+
+use sql_types::{Context, Result, SqlMode, Type};
+
+use super::scope::{Clause, Scope};
+use super::table::table_fields;
+use super::{Binder, Bindings};
+use crate::expr::{Expr, Op, slots_of};
+use crate::schema::Table;
+use crate::syntax::statement::parse_expression;
+
+/// What [`describe_expression`] found.
+#[derive(Clone, Debug)]
+pub struct ExpressionInfo {
+    /// The type of the result.
+    pub ty: Type,
+    /// The positions of the columns that it reads, in ascending order.
+    pub columns: Vec<usize>,
+    /// Whether the result depends on nothing but those columns.
+    pub deterministic: bool,
+}
+
+/// Checks an expression for use in the definition of `table`. Subqueries, variables and aggregates
+/// are refused.
+pub fn describe_expression(sql: &str, table: &Table, cx: &Context) -> Result<ExpressionInfo> {
+    fn is_deterministic(expr: &Expr) -> bool {
+        !matches!(&expr.op, Op::Call(_, function) if !function.deterministic)
+            && expr.args.iter().all(is_deterministic)
+    }
+    let expr = row_expression(sql, &Arc::new(table.clone()), cx)?;
+    let (ty, deterministic) = (expr.ty.clone(), is_deterministic(&expr));
+    Ok(ExpressionInfo { ty, columns: slots_of([&expr]), deterministic })
+}
+
+pub(crate) fn row_expression(sql: &str, table: &Arc<Table>, cx: &Context) -> Result<Expr> {
+    // What the expression means must not depend on the session that evaluates it.
+    let mut neutral = Context::new(cx.now_micros, 0);
+    neutral.zone = cx.zone.clone();
+    let syntax = parse_expression(sql.as_bytes(), SqlMode::default())?;
+    let mut bindings = Bindings::default();
+    bindings.slots.allocate(table.columns.len());
+    let mut binder = Binder::new(None, &neutral, &mut bindings);
+    let fields = table_fields(table, &table.name.name, 0);
+    binder.scopes.push(Scope { fields, ..Scope::new(Clause::Assignment) });
+    binder.expression(&syntax)
+}
+
+/// Returns the generated columns by position, in the order in which they are computed.
+pub(crate) fn generated_columns(
+    table: &Arc<Table>,
+    cx: &Context,
+    only_virtual: bool,
+) -> Result<Vec<(usize, Expr)>> {
+    let mut computed = Vec::new();
+    for (at, column) in table.columns.iter().enumerate() {
+        if let Some(generated) = column.generated.as_ref().filter(|g| !(only_virtual && g.stored)) {
+            let value = row_expression(&generated.expression, table, cx)?;
+            let store = Op::Store(column.name.clone());
+            computed.push((at, Expr::new(store, vec![value], column.ty.clone())));
+        }
+    }
+    Ok(computed)
+}

@@ -1,0 +1,254 @@
+//! The names that a query can see, and the rules by which they resolve.
+
+use sql_types::{Error, Result};
+use sqlparser::ast::{Ident, NamedWindowDefinition};
+
+use super::Binder;
+use crate::expr::{Expr, Slot};
+use crate::plan::logical::Item;
+use crate::plan::{AggregateCall, WindowCalls};
+use crate::schema::same_name;
+
+/// The clause that is being bound.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Clause {
+    From,
+    On,
+    Where,
+    Items,
+    Group,
+    Having,
+    Order,
+    /// SET and VALUES.
+    Assignment,
+}
+
+impl Clause {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Clause::From => "from clause",
+            Clause::On => "on clause",
+            Clause::Where => "where clause",
+            Clause::Items | Clause::Assignment => "field list",
+            Clause::Group => "group statement",
+            Clause::Having => "having clause",
+            Clause::Order => "order clause",
+        }
+    }
+
+    pub(super) fn allows_aggregates(self) -> bool {
+        matches!(self, Clause::Items | Clause::Having | Clause::Order)
+    }
+}
+
+/// A column of a table in the FROM clause.
+#[derive(Clone)]
+pub(super) struct Field {
+    pub item: Item,
+    /// Empty for a derived table.
+    pub database: String,
+    /// Its position in its table.
+    pub ordinal: usize,
+    /// `*` leaves it out.
+    pub invisible: bool,
+    /// USING has merged it with another column, so it needs its table's name.
+    pub shadowed: bool,
+    /// A result column takes the spelling of the definition, as for views.
+    pub keeps_spelling: bool,
+}
+
+impl Field {
+    pub fn new(item: Item, database: &str, ordinal: usize) -> Field {
+        let database = database.to_owned();
+        Field { item, database, ordinal, invisible: false, shadowed: false, keeps_spelling: false }
+    }
+
+    /// `qualifiers` is empty, a table, or a database and a table.
+    pub fn belongs_to(&self, qualifiers: &[&str]) -> bool {
+        // The names in information_schema have no case.
+        let same = |known: &str, given: &str| {
+            known == given || (self.database == "information_schema" && same_name(known, given))
+        };
+        match qualifiers {
+            [] => !self.shadowed,
+            [table] => same(&self.item.table_alias, table),
+            [database, table] => same(&self.database, database) && self.belongs_to(&[table]),
+            _ => false,
+        }
+    }
+}
+
+/// One SELECT, or the tables of one write.
+pub(super) struct Scope<'a> {
+    pub clause: Clause,
+    /// The fields in the order of `SELECT *`.
+    pub fields: Vec<Field>,
+    /// Fields before this position are out of sight, as tables outside a join are for its ON.
+    pub first_visible: usize,
+    pub items: Vec<Item>,
+    pub group_keys: Vec<Expr>,
+    pub aggregates: Vec<AggregateCall>,
+    pub in_aggregate: bool,
+    /// How often a name has resolved to this scope.
+    pub references: usize,
+    pub named_windows: &'a [NamedWindowDefinition],
+    pub windows: Vec<WindowCalls>,
+    pub in_window: bool,
+    pub early: Vec<(Slot, Expr)>,
+    pub late: Vec<(Slot, Expr)>,
+}
+
+impl Scope<'_> {
+    pub fn new(clause: Clause) -> Self {
+        Scope {
+            clause,
+            fields: Vec::new(),
+            first_visible: 0,
+            items: Vec::new(),
+            group_keys: Vec::new(),
+            aggregates: Vec::new(),
+            in_aggregate: false,
+            references: 0,
+            named_windows: &[],
+            windows: Vec::new(),
+            in_window: false,
+            early: Vec::new(),
+            late: Vec::new(),
+        }
+    }
+
+    pub fn has_aggregate(&self, slot: Slot) -> bool {
+        self.aggregates.iter().any(|call| call.slot == slot)
+    }
+
+    pub fn has_window(&self, slot: Slot) -> bool {
+        self.windows.iter().flat_map(|window| &window.calls).any(|call| call.slot == slot)
+    }
+
+    pub fn field(&self, path: &[&str]) -> Result<Option<&Field>> {
+        let Some((name, qualifiers)) = path.split_last() else { return Ok(None) };
+        let mut found = self.fields[self.first_visible..]
+            .iter()
+            .filter(|field| same_name(&field.item.name, name) && field.belongs_to(qualifiers));
+        match (found.next(), found.next()) {
+            (Some(_), Some(_)) => Err(ambiguous(&path.join("."), self.clause)),
+            (field, _) => Ok(field),
+        }
+    }
+
+    /// Returns the position of the select item with this name.
+    pub fn item(&self, name: &str) -> Result<Option<usize>> {
+        let named = self.items.iter().enumerate().filter(|(_, item)| same_name(&item.name, name));
+        let mut named = named.map(|(at, item)| (at, &item.expr));
+        let Some((at, first)) = named.next() else { return Ok(None) };
+        if named.any(|(_, other)| !other.is_same(first)) {
+            return Err(ambiguous(name, self.clause));
+        }
+        Ok(Some(at))
+    }
+}
+
+pub(super) fn ambiguous(name: &str, clause: Clause) -> Error {
+    Error::new(1052, format!("Column '{name}' in {} is ambiguous", clause.name()))
+}
+
+pub(super) fn names(path: &[Ident]) -> Vec<&str> {
+    path.iter().map(|part| part.value.as_str()).collect()
+}
+
+enum Resolved {
+    Field(Field),
+    Item(usize),
+}
+
+impl<'a> Binder<'a> {
+    pub(super) fn scope(&mut self) -> &mut Scope<'a> {
+        self.scopes.last_mut().expect("expressions are bound within a scope")
+    }
+
+    /// Resolves a column's name, from the innermost query outwards.
+    pub(super) fn column(&mut self, path: &[Ident]) -> Result<Item> {
+        let path = names(path);
+        for depth in (0..self.scopes.len()).rev() {
+            let innermost = depth + 1 == self.scopes.len();
+            let mut item = match resolve(&self.scopes[depth], &path, innermost)? {
+                None => continue,
+                Some(Resolved::Item(at)) => self.select_item(depth, at)?,
+                Some(Resolved::Field(mut field)) => {
+                    if !field.keeps_spelling {
+                        path[path.len() - 1].clone_into(&mut field.item.name);
+                    }
+                    field.item
+                }
+            };
+            self.scopes[depth].references += 1;
+            self.note(&item.expr);
+            if !innermost {
+                item.origin = None;
+            }
+            return Ok(item);
+        }
+        Err(Error::unknown_column(&path.join("."), self.scope().clause.name()))
+    }
+
+    /// Returns a select item for use in another clause.
+    pub(super) fn select_item(&mut self, depth: usize, at: usize) -> Result<Item> {
+        let scope = &mut self.scopes[depth];
+        let Item { expr, name, .. } = scope.items[at].clone();
+        let windowed = expr.reads(|slot| scope.has_window(slot));
+        let aggregated = expr.reads(|slot| scope.has_aggregate(slot));
+        if scope.clause == Clause::Group && (windowed || aggregated) {
+            return Err(Error::new(1056, format!("Can't group on '{name}'")));
+        }
+        if windowed && (scope.clause != Clause::Order || scope.in_aggregate || scope.in_window) {
+            let message = format!(
+                "You cannot use the alias '{name}' of an expression containing a window function \
+                 in this context.'"
+            );
+            return Err(Error::new(3594, message));
+        }
+        if aggregated && scope.in_aggregate {
+            return Err(Error::new(1111, "Invalid use of group function"));
+        }
+        if expr.volatile && !windowed {
+            let slot = self.bindings.slots.allocate_used();
+            scope.items[at].expr = Expr::slot(slot, expr.ty.clone());
+            let early = scope.clause == Clause::Group || scope.in_aggregate;
+            if early { &mut scope.early } else { &mut scope.late }.push((slot, expr));
+        }
+        Ok(scope.items[at].clone())
+    }
+}
+
+fn resolve(scope: &Scope, path: &[&str], innermost: bool) -> Result<Option<Resolved>> {
+    let item = || match path {
+        [name] => Ok(scope.item(name)?.map(Resolved::Item)),
+        _ => Ok(None),
+    };
+    let found = |field: &Field| Ok(Some(Resolved::Field(field.clone())));
+    if scope.clause == Clause::Having && innermost && !scope.in_aggregate {
+        // HAVING sees only grouping keys and select items, and prefers the keys.
+        let field = scope.field(path);
+        let same = |expr: &Expr| matches!(field, Ok(Some(field)) if field.item.expr.is_same(expr));
+        if !scope.group_keys.iter().any(same) {
+            if let Some(item) = item()? {
+                return Ok(Some(item));
+            }
+            if !scope.items.iter().any(|item| same(&item.expr)) {
+                return field.map(|_| None);
+            }
+        }
+        return field?.map_or(Ok(None), found);
+    }
+    let sees_items = match scope.clause {
+        Clause::Group | Clause::Having | Clause::Order => true,
+        Clause::Items => !innermost,
+        _ => false,
+    };
+    match scope.field(path) {
+        Ok(Some(field)) => found(field),
+        Ok(None) if sees_items => item(),
+        Err(ambiguity) if sees_items => item()?.map(Some).ok_or(ambiguity),
+        other => other.map(|_| None),
+    }
+}

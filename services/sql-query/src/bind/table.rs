@@ -1,0 +1,269 @@
+//! Binds references to tables, views and derived tables.
+
+use std::sync::Arc;
+
+use sql_types::{Error, Result, SqlMode};
+use sqlparser::ast::{self, TableIndexDirective, TableIndexHintType};
+
+use super::scope::Field;
+use super::{Binder, Dependencies};
+use crate::expr::{Expr, Slot};
+use crate::layout::Layout;
+use crate::plan::logical::{Block, Item, Joined, Source, SourceKind, Stored};
+use crate::plan::plan_block;
+use crate::schema::{IndexState, Table, TableName, View, same_name};
+use crate::session::{Privilege, Relation};
+use crate::syntax::statement::parse_query;
+
+impl<'a> Binder<'a> {
+    pub(super) fn table_name(&self, path: &[&str]) -> Result<TableName> {
+        let (database, name) = match *path {
+            [name] => (self.database.clone().ok_or_else(Error::no_database)?, name),
+            [database, name] => (database.to_owned(), name),
+            _ => return Err(Error::syntax(format_args!("'{}' names no table", path.join(".")))),
+        };
+        Ok(TableName { database, name: name.to_owned() })
+    }
+
+    pub(super) fn check_privilege(&mut self, privilege: Privilege, name: &TableName) -> Result<()> {
+        self.session("a subquery")?.check_privilege(privilege, name)
+    }
+
+    pub(super) fn named_table(
+        &mut self,
+        path: &[&str],
+        alias: Option<&str>,
+        hints: &[TableIndexDirective],
+    ) -> Result<Joined> {
+        let alias = alias.or(path.last().copied()).unwrap_or_default();
+        if let [name] = path
+            && let Some(joined) = self.cte_reference(name, alias)?
+        {
+            return Ok(joined);
+        }
+        let name = self.table_name(path)?;
+        let deferred = self.unchecked.is_some() && self.bindings.query_depth == 0;
+        if !self.in_view && !deferred {
+            self.check_privilege(Privilege::Select, &name)?;
+        }
+        let first = self.bindings.slots.count();
+        let joined = match self.session("a subquery")?.relation(&name)? {
+            None => return Err(Error::no_such_table(&name.database, &name.name)),
+            Some(Relation::Table(table)) => self.stored_table(table, alias, hints)?,
+            Some(Relation::View(view)) => self.view(&view, alias)?,
+            Some(Relation::Virtual(table)) => {
+                let slots = self.bindings.slots.allocate(table.columns.len());
+                let mut fields = table_fields(&table, alias, slots.start);
+                fields.iter_mut().for_each(|field| field.keeps_spelling = true);
+                self.add_fields(fields)?;
+                let (alias, kind) = (alias.to_owned(), SourceKind::Virtual(table));
+                Joined::of(Source { alias, slots, outer: Vec::new(), keys: Vec::new(), kind })
+            }
+        };
+        if let Some(unchecked) = self.unchecked.as_mut().filter(|_| deferred) {
+            unchecked.push((name, first..self.bindings.slots.count()));
+        }
+        Ok(joined)
+    }
+
+    fn stored_table(
+        &mut self,
+        table: Arc<Table>,
+        alias: &str,
+        hints: &[TableIndexDirective],
+    ) -> Result<Joined> {
+        if let Some((_, target)) = self.targets.iter().find(|(id, _)| *id == table.id) {
+            let message =
+                format!("You can't specify target table '{target}' for update in FROM clause");
+            return Err(Error::new(1093, message));
+        }
+        self.bindings.add_table(&table, false);
+        let slots = self.bindings.slots.allocate(table.columns.len() + 1);
+        self.add_fields(table_fields(&table, alias, slots.start))?;
+        let layout = Arc::new(Layout::new(table.clone()));
+        let unique = layout.indexes.iter().filter(|index| {
+            index.unique && index.parts.iter().all(|part| !table.columns[part.column].ty.nullable)
+        });
+        let keys =
+            unique.map(|index| index.parts.iter().map(|part| slots.start + part.column).collect());
+        let keys = keys.collect();
+        let (usable, forced) = apply_hints(&layout, alias, hints)?;
+        let stored = Stored {
+            computed: super::row::generated_columns(&table, self.cx, true)?,
+            usable,
+            forced,
+            lock: self.bindings.default_lock,
+            statistics: self.session("a subquery")?.statistics(&table),
+            layout,
+        };
+        let (alias, kind) = (alias.to_owned(), SourceKind::Stored(stored));
+        Ok(Joined::of(Source { alias, slots, outer: Vec::new(), keys, kind }))
+    }
+
+    fn view(&mut self, view: &View, alias: &str) -> Result<Joined> {
+        let TableName { database, name } = &view.name;
+        let invalid = || {
+            Error::new(
+                1356,
+                format!(
+                    "View '{database}.{name}' references invalid table(s) or column(s) or function(s) \
+                 or definer/invoker of view lack rights to use them"
+                ),
+            )
+        };
+        let query = parse_query(view.query.as_bytes(), SqlMode::default())?;
+        let bound = self.tracked(|outer| {
+            let session = outer.session.as_deref_mut().map(|session| session as _);
+            let mut binder = Binder::new(session, outer.cx, outer.bindings);
+            (binder.database, binder.in_view) = (view.default_database.clone(), true);
+            binder.query(&query)
+        });
+        let (mut block, dependencies) = bound
+            .map_err(|error| if matches!(error.code, 1146 | 1054) { invalid() } else { error })?;
+        if block.items.len() != view.columns.len() {
+            // A table has gained columns since `*` was expanded for the view's definition.
+            let named = |name: &String| block.items.iter().find(|item| same_name(&item.name, name));
+            let items = view.columns.iter().map(|name| named(name).cloned());
+            block.items = items.collect::<Option<_>>().ok_or_else(invalid)?;
+        }
+        rename(&mut block.items, view.columns.iter())?;
+        let known = self.scope().fields.len();
+        let joined = self.derived(block, dependencies, alias, database)?;
+        self.scope().fields[known..].iter_mut().for_each(|field| field.keeps_spelling = true);
+        Ok(joined)
+    }
+
+    pub(super) fn derived_table(
+        &mut self,
+        query: &'a ast::Query,
+        alias: &ast::TableAlias,
+        lateral: bool,
+    ) -> Result<Joined> {
+        let scope = self.scope();
+        scope.first_visible = if lateral { 0 } else { scope.fields.len() };
+        let (mut block, dependencies) = self.tracked(|binder| binder.apart(|b| b.query(query)))?;
+        self.scope().first_visible = 0;
+        rename(&mut block.items, alias.columns.iter().map(|column| &column.name.value))?;
+        self.derived(block, dependencies, &alias.name.value, "")
+    }
+
+    /// Binds a query that may read the tables that the statement changes.
+    pub(super) fn apart<T>(&mut self, bind: impl FnOnce(&mut Self) -> T) -> T {
+        let targets = std::mem::take(&mut self.targets);
+        let bound = bind(self);
+        self.targets = targets;
+        bound
+    }
+
+    /// Adds a bound query to the current scope as a table.
+    pub(super) fn derived(
+        &mut self,
+        block: Block,
+        dependencies: Dependencies,
+        alias: &str,
+        database: &str,
+    ) -> Result<Joined> {
+        let (joined, items) = if is_mergeable(&block, &dependencies) {
+            (block.from, block.items)
+        } else {
+            let key = result_key(&block);
+            let correlated = !dependencies.outer.is_empty();
+            let rows = plan_block(block, correlated, &mut self.bindings.slots);
+            let filled = self.fill(rows);
+            let keys = key.map(|key| key.iter().map(|at| filled.first + at).collect());
+            let (source, fields) = filled.into_source(alias.to_owned(), dependencies.outer, true);
+            let source = Source { keys: keys.into_iter().collect(), ..source };
+            (Joined::of(source), fields.into_iter().map(|field| field.item).collect())
+        };
+        let fields = items.into_iter().enumerate().map(|(ordinal, mut item)| {
+            alias.clone_into(&mut item.table_alias);
+            Field::new(item, database, ordinal)
+        });
+        self.add_fields(fields.collect())?;
+        Ok(joined)
+    }
+}
+
+/// Returns whether a query's tables can become those of the query that uses it.
+pub(super) fn is_mergeable(block: &Block, dependencies: &Dependencies) -> bool {
+    let is_planned_once = |source: &&Source| match source.kind {
+        // The result of a set operation must be kept if it is read many times.
+        SourceKind::Planned { stable, .. } => stable,
+        _ => true,
+    };
+    let sources = block.from.sources();
+    block.is_simple()
+        && block.order.is_empty()
+        && !dependencies.volatile
+        && !sources.is_empty()
+        && sources.iter().all(is_planned_once)
+}
+
+/// Returns the positions of the items that determine a row of a grouped query.
+fn result_key(block: &Block) -> Option<Vec<usize>> {
+    let grouping = block.grouping.as_ref().filter(|grouping| grouping.rollup.is_none())?;
+    let item_of = |key: &Expr| block.items.iter().position(|item| item.expr.is_same(key));
+    grouping.keys.iter().map(item_of).collect()
+}
+
+/// Gives the items the listed names, if there are any, and checks that their names differ.
+pub(super) fn rename<'n>(
+    items: &mut [Item],
+    names: impl ExactSizeIterator<Item = &'n String>,
+) -> Result<()> {
+    if names.len() != 0 && names.len() != items.len() {
+        let message = "In definition of view, derived table or common table expression, SELECT \
+                       list and column names list have different column counts";
+        return Err(Error::new(1353, message));
+    }
+    items.iter_mut().zip(names).for_each(|(item, name)| item.name.clone_from(name));
+    let mut seen = std::collections::HashSet::new();
+    match items.iter().find(|item| !seen.insert(item.name.to_lowercase())) {
+        Some(item) => Err(Error::new(1060, format!("Duplicate column name '{}'", item.name))),
+        None => Ok(()),
+    }
+}
+
+pub(super) fn table_fields(table: &Arc<Table>, alias: &str, first: Slot) -> Vec<Field> {
+    let fields = table.columns.iter().enumerate().map(|(at, column)| {
+        let item = Item {
+            expr: Expr::slot(first + at, column.ty.clone()),
+            name: column.name.clone(),
+            table_alias: alias.to_owned(),
+            origin: Some((table.clone(), at)),
+        };
+        Field { invisible: column.invisible, ..Field::new(item, &table.name.database, at) }
+    });
+    fields.collect()
+}
+
+/// Returns which indexes may be used, and whether one of them must be.
+fn apply_hints(
+    layout: &Layout,
+    alias: &str,
+    hints: &[TableIndexDirective],
+) -> Result<(Vec<bool>, bool)> {
+    let (mut listed, mut ignored, mut forced) = (None, Vec::new(), false);
+    for hint in hints {
+        let TableIndexDirective::MySql(hint) = hint else { continue };
+        let list = match hint.hint_type {
+            TableIndexHintType::Ignore => &mut ignored,
+            _ => listed.get_or_insert_with(Vec::new),
+        };
+        forced |= hint.hint_type == TableIndexHintType::Force;
+        for name in &hint.index_names {
+            let found = layout.indexes.iter().position(|index| {
+                let exists = !index.parts.is_empty() && index.state == IndexState::Public;
+                exists && !index.invisible && same_name(&index.name, &name.value)
+            });
+            let message = || format!("Key '{}' doesn't exist in table '{alias}'", name.value);
+            list.push(found.ok_or_else(|| Error::new(1176, message()))?);
+        }
+    }
+    let usable = layout.indexes.iter().enumerate().map(|(at, index)| {
+        !index.invisible
+            && !ignored.contains(&at)
+            && listed.as_ref().is_none_or(|list| list.contains(&at))
+    });
+    Ok((usable.collect(), forced))
+}

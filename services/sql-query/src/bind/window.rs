@@ -1,0 +1,249 @@
+//! Binds calls of window functions.
+
+use sql_types::{Aggregate, Comparator, Error, Result, Type};
+use sqlparser::ast::{
+    self, NamedWindowExpr, WindowFrame, WindowFrameBound, WindowFrameUnits, WindowSpec, WindowType,
+};
+
+use super::Binder;
+use super::call::is_interval;
+use super::scope::Clause;
+use super::select::is_descending;
+use crate::expr::{Expr, Op, all_same};
+use crate::plan::{Edge, SortKey, WindowCall, WindowCalls, WindowFunction};
+use crate::schema::same_name;
+use crate::syntax::too_deep;
+use crate::syntax::tree::{arguments_of, name_of};
+
+const WINDOWS_MAX: usize = 32;
+
+pub(super) fn is_window_function(name: &str) -> bool {
+    matches!(name, "row_number" | "rank" | "dense_rank" | "percent_rank" | "cume_dist" | "ntile")
+        || matches!(name, "lag" | "lead" | "first_value" | "last_value" | "nth_value")
+}
+
+/// A window with what it inherits from named windows.
+#[derive(Default)]
+struct Specification<'a> {
+    partition: &'a [ast::Expr],
+    order: &'a [ast::OrderByExpr],
+    frame: Option<&'a WindowFrame>,
+}
+
+impl<'a> Binder<'a> {
+    pub(super) fn window_call(
+        &mut self,
+        call: &'a ast::Function,
+        over: &'a WindowType,
+    ) -> Result<Expr> {
+        let (name, scope) = (name_of(call), self.scope());
+        if !matches!(scope.clause, Clause::Items | Clause::Order)
+            || scope.in_aggregate
+            || scope.in_window
+        {
+            let message = format!("You cannot use the window function '{name}' in this context.'");
+            return Err(Error::new(3593, message));
+        }
+        scope.in_window = true;
+        let window = match over {
+            WindowType::WindowSpec(spec) => self.specification(spec, 0)?,
+            WindowType::NamedWindow(name) => self.named_window(&name.value, 0)?,
+        };
+        let (function, args, ty) = self.window_function(call)?;
+        let partition = self.expressions(&window.partition.iter().collect::<Vec<_>>())?;
+        let mut order = Vec::new();
+        for key in window.order {
+            order.push(SortKey {
+                expr: self.expression(&key.expr)?,
+                descending: is_descending(key)?,
+            });
+        }
+        let (start, end) = self.frame(window.frame, &order)?;
+        let slot = self.bindings.slots.allocate_used();
+        let call = WindowCall { name: name.to_owned(), function, args, start, end, slot };
+
+        let scope = self.scope();
+        scope.in_window = false;
+        let same_key =
+            |(a, b): (&SortKey, &SortKey)| a.descending == b.descending && a.expr.is_same(&b.expr);
+        let same = scope.windows.iter_mut().find(|known| {
+            all_same(&known.partition, &partition)
+                && known.order.len() == order.len()
+                && known.order.iter().zip(&order).all(same_key)
+        });
+        match same {
+            Some(known) => known.calls.push(call),
+            None => scope.windows.push(WindowCalls { partition, order, calls: vec![call] }),
+        }
+        if scope.windows.len() > WINDOWS_MAX {
+            return Err(too_deep("different windows in one query", WINDOWS_MAX));
+        }
+        Ok(Expr::slot(slot, ty))
+    }
+
+    fn named_window(&mut self, name: &str, depth: usize) -> Result<Specification<'a>> {
+        let windows = self.scope().named_windows;
+        if depth > WINDOWS_MAX {
+            return Err(Error::new(3580, "There is a circularity in the window dependency graph."));
+        }
+        match windows.iter().find(|window| same_name(&window.0.value, name)).map(|found| &found.1) {
+            Some(NamedWindowExpr::WindowSpec(spec)) => self.specification(spec, depth + 1),
+            Some(NamedWindowExpr::NamedWindow(other)) => self.named_window(&other.value, depth + 1),
+            None => Err(Error::new(3579, format!("Window name '{name}' is not defined."))),
+        }
+    }
+
+    fn specification(&mut self, spec: &'a WindowSpec, depth: usize) -> Result<Specification<'a>> {
+        let mut window =
+            Specification { partition: &spec.partition_by, ..Specification::default() };
+        if let Some(base) = &spec.window_name {
+            window = self.named_window(&base.value, depth)?;
+            if !spec.partition_by.is_empty() {
+                let message = "A window which depends on another cannot define partitioning.";
+                return Err(Error::new(3581, message));
+            }
+            if window.frame.is_some() {
+                let message = format!(
+                    "Window '{}' has a frame definition, so cannot be referenced by another window.",
+                    base.value
+                );
+                return Err(Error::new(3582, message));
+            }
+            if !window.order.is_empty() && !spec.order_by.is_empty() {
+                let message = format!(
+                    "A window cannot inherit '{}' since both contain an ORDER BY clause.",
+                    base.value
+                );
+                return Err(Error::new(3583, message));
+            }
+        }
+        if !spec.order_by.is_empty() {
+            window.order = &spec.order_by;
+        }
+        window.frame = spec.window_frame.as_ref();
+        Ok(window)
+    }
+
+    fn window_function(
+        &mut self,
+        call: &'a ast::Function,
+    ) -> Result<(WindowFunction, Vec<Expr>, Type)> {
+        let name = name_of(call);
+        if Aggregate::exists(name) {
+            let call = self.aggregate_call(call)?;
+            if name == "group_concat" {
+                return Err(Error::unsupported("group_concat as window function"));
+            }
+            if call.distinct {
+                return Err(Error::unsupported("<window function>(DISTINCT ..)"));
+            }
+            let ty = call.aggregate.ty.clone();
+            return Ok((WindowFunction::Aggregate(call.aggregate), call.args, ty));
+        }
+        let mut args = self.expressions(&arguments_of(call))?;
+        let (count, fraction) = (Type::unsigned_bigint().not_null(), Type::double().not_null());
+        let value = args.first().map_or_else(Type::null, |arg| arg.ty.clone().with_nullable(true));
+        let (function, ty) = match (name, args.len()) {
+            ("row_number", 0) => (WindowFunction::RowNumber, count),
+            ("rank", 0) => (WindowFunction::Rank, count),
+            ("dense_rank", 0) => (WindowFunction::DenseRank, count),
+            ("percent_rank", 0) => (WindowFunction::PercentRank, fraction),
+            ("cume_dist", 0) => (WindowFunction::CumeDist, fraction),
+            ("ntile", 1) if args[0].is_fixed() => (WindowFunction::Ntile, Type::unsigned_bigint()),
+            ("first_value", 1) => (WindowFunction::FirstValue, value),
+            ("last_value", 1) => (WindowFunction::LastValue, value),
+            ("nth_value", 2) if args[1].is_fixed() => (WindowFunction::NthValue, value),
+            ("lag" | "lead", 1..=3) if args.get(1).is_none_or(Expr::is_fixed) => {
+                let distance = args.get(1).cloned().unwrap_or_else(|| Expr::integer(1));
+                let default = args.get(2).cloned().unwrap_or_else(Expr::null);
+                let nullable = args[0].ty.nullable || default.ty.nullable;
+                let ty = Type::unify(&[value, default.ty.clone()], name)?.with_nullable(nullable);
+                args = vec![args[0].clone().converted(&ty), distance, default.converted(&ty)];
+                (if name == "lag" { WindowFunction::Lag } else { WindowFunction::Lead }, ty)
+            }
+            _ => return Err(Error::syntax(format_args!("wrong use of {name} with OVER"))),
+        };
+        Ok((function, args, ty))
+    }
+
+    fn frame(&mut self, frame: Option<&'a WindowFrame>, order: &[SortKey]) -> Result<(Edge, Edge)> {
+        let Some(frame) = frame else { return Ok((Edge::Unbounded, Edge::Peers)) };
+        let (start, end) = (&frame.start_bound, frame.end_bound.as_ref());
+        let end = end.unwrap_or(&WindowFrameBound::CurrentRow);
+        let fault =
+            |code, text| Err(Error::new(code, format!("Window '<unnamed window>': {text}")));
+        match (start, end) {
+            (WindowFrameBound::Following(None), _) => {
+                fault(3584, "frame start cannot be UNBOUNDED FOLLOWING.")
+            }
+            (_, WindowFrameBound::Preceding(None)) => {
+                fault(3585, "frame end cannot be UNBOUNDED PRECEDING.")
+            }
+            (WindowFrameBound::CurrentRow, WindowFrameBound::Preceding(_))
+            | (WindowFrameBound::Following(_), WindowFrameBound::CurrentRow)
+            | (WindowFrameBound::Following(_), WindowFrameBound::Preceding(_)) => {
+                fault(3586, "frame start or end is negative, NULL or of non-integral type")
+            }
+            _ => Ok((self.edge(frame.units, start, order)?, self.edge(frame.units, end, order)?)),
+        }
+    }
+
+    fn edge(
+        &mut self,
+        units: WindowFrameUnits,
+        bound: &'a WindowFrameBound,
+        order: &[SortKey],
+    ) -> Result<Edge> {
+        let rows = match units {
+            WindowFrameUnits::Rows => true,
+            WindowFrameUnits::Range => false,
+            WindowFrameUnits::Groups => return Err(Error::unsupported("GROUPS")),
+        };
+        let (distance, preceding) = match bound {
+            WindowFrameBound::CurrentRow if rows => {
+                return Ok(Edge::Rows { count: Expr::integer(0), preceding: true });
+            }
+            WindowFrameBound::CurrentRow => return Ok(Edge::Peers),
+            WindowFrameBound::Preceding(Some(distance)) => (&**distance, true),
+            WindowFrameBound::Following(Some(distance)) => (&**distance, false),
+            _ => return Ok(Edge::Unbounded),
+        };
+        if !is_interval(distance) && !matches!(distance, ast::Expr::Value(_)) {
+            return Err(Error::syntax("the bound of a frame must be a number or an INTERVAL"));
+        }
+        if rows {
+            let count = self.expression(distance)?;
+            if !count.ty.is_integer() && !matches!(count.op, Op::Parameter(_)) {
+                return Err(Error::new(3586, "The bound of a ROWS frame must be an integer"));
+            }
+            return Ok(Edge::Rows { count, preceding });
+        }
+        let key = match order {
+            [key] if key.expr.ty.is_numeric() || key.expr.ty.is_temporal() => key,
+            _ => {
+                let message = "Window '<unnamed window>' with RANGE N PRECEDING/FOLLOWING frame \
+                               requires exactly one ORDER BY expression, of numeric or temporal type";
+                return Err(Error::new(3587, message));
+            }
+        };
+        let subtracts = preceding != key.descending;
+        let limit = match (key.expr.ty.is_temporal(), is_interval(distance)) {
+            (true, true) => {
+                let name = if subtracts { "date_sub" } else { "date_add" };
+                self.shift_date(name, key.expr.clone(), distance)?
+            }
+            (false, false) => {
+                // A decimal cannot overflow at the ends of an integer's range.
+                let mut distance = self.expression(distance)?;
+                if distance.ty.is_integer() {
+                    distance = distance.converted(&Type::decimal(20, 0));
+                }
+                self.function(if subtracts { "-" } else { "+" }, vec![key.expr.clone(), distance])?
+            }
+            (true, false) => return Err(Error::new(3588, "A RANGE over times needs an INTERVAL")),
+            (false, true) => return Err(Error::new(3589, "A RANGE over numbers needs a number")),
+        };
+        let comparator = Comparator::new(&key.expr.ty, &limit.ty)?;
+        Ok(Edge::Range(limit, comparator))
+    }
+}

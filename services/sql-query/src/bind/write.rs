@@ -1,0 +1,402 @@
+//! Binds INSERT, REPLACE, UPDATE and DELETE.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use sql_types::{Error, Result, Type};
+use sqlparser::ast;
+
+use super::Binder;
+use super::scope::{Clause, Field, Scope, names};
+use super::select::Tail;
+use crate::expr::{Expr, Slot, slots_of};
+use crate::plan::logical::{Block, Item, Joined, SourceKind};
+use crate::plan::{Lock, OnConflict, Strength, plan_block};
+use crate::schema::{Table, TableName};
+use crate::session::Privilege;
+use crate::syntax::statement::{Action, Change, Insert, InsertSource, Path};
+use crate::syntax::tree::{self, as_call};
+use crate::write::{
+    Assignment, ChangePlan, ChangeTarget, InsertPlan, NewRows, OnDuplicate, TableWriter, Upsert,
+};
+
+const SOURCE_LOCK: Lock = Lock { strength: Strength::Source, conflict: OnConflict::Wait };
+
+/// A stored table that a statement writes.
+struct Written {
+    table: Arc<Table>,
+    /// The slots of its columns, and then of its row's key.
+    slots: Range<Slot>,
+}
+
+impl<'a> Binder<'a> {
+    pub(crate) fn insert(&mut self, insert: &'a Insert) -> Result<InsertPlan> {
+        self.bindings.default_lock = Some(SOURCE_LOCK);
+        self.scopes.push(Scope::new(Clause::Assignment));
+        self.unchecked = Some(Vec::new());
+        let path = names(&insert.table);
+        let name = self.table_name(&path)?;
+        self.check_privilege(Privilege::Insert, &name)?;
+        let from = self.named_table(&path, None, &[])?;
+        self.unchecked = None;
+        let not_insertable = || {
+            let message =
+                format!("The target table {} of the INSERT is not insertable-into", name.name);
+            Error::new(1471, message)
+        };
+        let [source] = from.sources()[..] else { return Err(not_insertable()) };
+        let target = written(&from, source.slots.start).ok_or_else(not_insertable)?;
+        // The row that was to be inserted follows the existing one.
+        let existing = target.slots.start..self.bindings.slots.count();
+        self.bindings.slots.allocate(existing.len());
+
+        let mut needed = vec![Privilege::Insert];
+        needed.extend(insert.replace.then_some(Privilege::Delete));
+        needed.extend((!insert.updates.is_empty()).then_some(Privilege::Update));
+        for privilege in needed {
+            self.check_privilege(privilege, &name)?;
+            self.check_privilege(privilege, &target.table.name)?;
+        }
+        let columns =
+            self.insert_columns(insert, &target).and_then(|c| c.ok_or_else(not_insertable))?;
+        let (rows, updates) = match &insert.source {
+            InsertSource::Rows(rows) => {
+                self.targets = vec![(target.table.id, name.name.clone())];
+                let rows = self.insert_rows(rows, &columns, &target, insert.columns.is_some())?;
+                self.add_new_row(insert, &columns, &existing, &target)?;
+                (rows, self.upsert(insert, &target, existing, Vec::new())?)
+            }
+            InsertSource::Query(query) => {
+                self.insert_select(insert, query, &columns, &target, existing)?
+            }
+        };
+        let changes_rows = insert.replace || updates.is_some();
+        let writer = self.writer(&target.table, changes_rows)?;
+        let on_duplicate = match (insert.replace, insert.ignore) {
+            (true, _) => OnDuplicate::Replace,
+            (_, true) => OnDuplicate::Ignore,
+            _ => OnDuplicate::Fail,
+        };
+        Ok(InsertPlan { writer, columns, rows, on_duplicate, upsert: updates })
+    }
+
+    /// Returns the positions of the columns, or `None` if one is a view's expression.
+    fn insert_columns(&mut self, insert: &Insert, target: &Written) -> Result<Option<Vec<usize>>> {
+        let scope = self.scope();
+        let fields: Vec<&Field> = match &insert.columns {
+            None => scope.fields.iter().filter(|field| !field.invisible).collect(),
+            Some(paths) => {
+                paths.iter().map(|path| assigned_field(scope, path)).collect::<Result<_>>()?
+            }
+        };
+        let mut seen = vec![false; target.table.columns.len()];
+        let mut columns = Vec::new();
+        for field in fields {
+            let Some(slot) = field.item.expr.as_slot() else { return Ok(None) };
+            let at = slot - target.slots.start;
+            if std::mem::replace(&mut seen[at], true) {
+                return Err(Error::new(
+                    1110,
+                    format!("Column '{}' specified twice", field.item.name),
+                ));
+            }
+            columns.push(at);
+        }
+        Ok(Some(columns))
+    }
+
+    fn insert_rows(
+        &mut self,
+        rows: &'a [Vec<ast::Expr>],
+        columns: &[usize],
+        target: &Written,
+        listed: bool,
+    ) -> Result<NewRows> {
+        let all_defaults = !listed && rows.iter().all(Vec::is_empty);
+        let mut bound = Vec::with_capacity(rows.len());
+        for (number, row) in (1..).zip(rows) {
+            if row.len() != columns.len() && !all_defaults {
+                return Err(wrong_value_count(number));
+            }
+            let values =
+                row.iter().zip(columns).map(|(value, &at)| self.assigned(value, target, at));
+            bound.push(values.collect::<Result<Vec<_>>>()?);
+        }
+        let reads_row = self.bindings.slots.used_in(target.slots.clone()).next().is_some();
+        Ok(NewRows::Values { rows: bound, row_slot: reads_row.then_some(target.slots.start) })
+    }
+
+    fn insert_select(
+        &mut self,
+        insert: &'a Insert,
+        query: &'a ast::Query,
+        columns: &[usize],
+        target: &Written,
+        existing: Range<Slot>,
+    ) -> Result<(NewRows, Option<Upsert>)> {
+        let own = std::mem::take(&mut self.scopes);
+        let (mut block, fields) = self.query_with_fields(query, Tail::default())?;
+        self.scopes = own;
+        if block.items.len() != columns.len() {
+            return Err(wrong_value_count(1));
+        }
+        if let Some(&at) = columns.iter().find(|&&at| target.table.columns[at].generated.is_some())
+        {
+            return Err(generated_column(&target.table, at));
+        }
+        let visible = if block.grouping.is_none() && !block.distinct { fields } else { Vec::new() };
+        let mut upsert = self.upsert(insert, target, existing, visible)?;
+        if let Some(upsert) = &mut upsert {
+            let values =
+                upsert.assignments.iter().filter_map(|assignment| assignment.value.as_ref());
+            upsert.carried = slots_of(values).into_iter().filter(|&s| block.from.owns(s)).collect();
+            block.items.extend(upsert.carried.iter().map(|&slot| carrier(slot)));
+        }
+        Ok((NewRows::Query(plan_block(block, false, &mut self.bindings.slots)), upsert))
+    }
+
+    /// Makes the new row visible under its alias.
+    fn add_new_row(
+        &mut self,
+        insert: &Insert,
+        columns: &[usize],
+        existing: &Range<Slot>,
+        target: &Written,
+    ) -> Result<()> {
+        let Some((alias, renamed)) = &insert.alias else { return Ok(()) };
+        let all = super::table::table_fields(&target.table, &alias.value, existing.end);
+        let mut items: Vec<Item> = columns.iter().map(|&at| all[at].item.clone()).collect();
+        super::table::rename(&mut items, renamed.iter().map(|path| &path[0].value))?;
+        let fields = items.into_iter().enumerate().map(|(at, item)| Field::new(item, "", at));
+        self.add_fields(fields.collect())
+    }
+
+    /// Binds ON DUPLICATE KEY UPDATE, which also sees the fields `selected`.
+    fn upsert(
+        &mut self,
+        insert: &'a Insert,
+        target: &Written,
+        existing: Range<Slot>,
+        selected: Vec<Field>,
+    ) -> Result<Option<Upsert>> {
+        if insert.updates.is_empty() {
+            return Ok(None);
+        }
+        let is_own = |field: &&Field| field.item.expr.reads(|slot| target.slots.contains(&slot));
+        let fields = self.scope().fields.iter().filter(is_own).cloned().collect();
+        let own = Scope { fields, ..Scope::new(Clause::Assignment) };
+        self.scope().fields.extend(selected);
+        let (existing_slot, new_slot) = (existing.start, existing.end);
+        self.upserted = Some(existing);
+        let resolved = self.bindings.resolved.len();
+        let mut assignments = Vec::new();
+        for (path, value) in &insert.updates {
+            let column = assigned_slot(&own, path)? - target.slots.start;
+            assignments.push(Assignment { column, value: self.assigned(value, target, column)? });
+        }
+        if self.bindings.resolved[resolved..].iter().any(|slot| target.slots.contains(slot)) {
+            self.check_privilege(Privilege::Select, &target.table.name)?;
+        }
+        Ok(Some(Upsert { existing_slot, new_slot, assignments, carried: Vec::new() }))
+    }
+
+    /// Binds a value for a column. `None` stands for DEFAULT.
+    fn assigned(
+        &mut self,
+        value: &'a ast::Expr,
+        target: &Written,
+        at: usize,
+    ) -> Result<Option<Expr>> {
+        if as_call(value, tree::DEFAULT).is_some() {
+            return Ok(None);
+        }
+        if target.table.columns[at].generated.is_some() {
+            return Err(generated_column(&target.table, at));
+        }
+        self.expression(value).map(Some)
+    }
+
+    pub(crate) fn change(&mut self, change: &'a Change) -> Result<ChangePlan> {
+        self.bindings.default_lock = Some(SOURCE_LOCK);
+        self.declare_ctes(change.with.as_ref())?;
+        self.scopes.push(Scope::new(Clause::From));
+        self.unchecked = Some(Vec::new());
+        let mut from = self.from(&change.from)?;
+        let named = self.unchecked.take().unwrap_or_default();
+        let single = change.from.len() == 1 && change.from[0].joins.is_empty();
+        let deletes = matches!(change.action, Action::Delete(_));
+        let targets = self.change_targets(&change.action, &from, &named)?;
+        self.targets = targets.iter().map(|t| (t.table.id, t.table.name.name.clone())).collect();
+
+        self.scope().clause = Clause::Assignment;
+        let mut assignments: Vec<Vec<Assignment>> = targets.iter().map(|_| Vec::new()).collect();
+        if let Action::Update(updates) = &change.action {
+            for (path, value) in updates {
+                let slot = assigned_slot(self.scope(), path)?;
+                let at = targets.iter().position(|target| target.slots.contains(&slot));
+                let at = at.expect("each assigned column has made its table a target");
+                let column = slot - targets[at].slots.start;
+                assignments[at].push(Assignment {
+                    column,
+                    value: self.assigned(value, &targets[at], column)?,
+                });
+            }
+        }
+        self.condition(change.condition.as_ref(), &mut from)?;
+        for (clause, given) in
+            [("ORDER BY", !change.order.is_empty()), ("LIMIT", change.limit.is_some())]
+        {
+            if given && !single {
+                return Err(Error::new(1221, format!("Incorrect usage of UPDATE and {clause}")));
+            }
+        }
+        let order = self.order_by(&change.order)?;
+        if !self.scope().aggregates.is_empty() || !self.scope().windows.is_empty() {
+            return Err(Error::new(1111, "Invalid use of group function"));
+        }
+        let limit = change.limit.as_ref().map(|count| self.limit(count, None)).transpose()?;
+        self.check_change(
+            &named,
+            &targets,
+            if deletes { Privilege::Delete } else { Privilege::Update },
+        )?;
+
+        let values =
+            assignments.iter().flatten().filter_map(|assignment| assignment.value.as_ref());
+        let mut needed = slots_of(values);
+        needed.extend(targets.iter().flat_map(|target| target.slots.clone()));
+        needed.iter().for_each(|&slot| self.bindings.slots.mark_used(slot));
+        for source in from.sources_mut() {
+            if let SourceKind::Stored(table) = &mut source.kind
+                && targets.iter().any(|target| target.slots == source.slots)
+            {
+                table.lock = Some(Lock { strength: Strength::Exclusive, ..SOURCE_LOCK });
+            }
+        }
+        let joins = from.sources().len() > 1;
+        let items = needed.into_iter().map(carrier).collect();
+        let block = Block { from, order, limit, items, ..Block::default() };
+        let node = plan_block(block, false, &mut self.bindings.slots).node;
+        let targets = targets.iter().zip(assignments).map(|(target, assignments)| {
+            let writer = self.writer(&target.table, true)?;
+            Ok(ChangeTarget { writer, first: target.slots.start, assignments })
+        });
+        let targets = targets.collect::<Result<_>>()?;
+        Ok(ChangePlan { node, targets, deletes, joins, ignore: change.ignore })
+    }
+
+    fn change_targets(
+        &mut self,
+        action: &Action,
+        from: &Joined,
+        named: &[(TableName, Range<Slot>)],
+    ) -> Result<Vec<Written>> {
+        let scope = self.scope();
+        let (verb, slots): (&str, Vec<Slot>) = match action {
+            Action::Update(updates) => {
+                let slots = updates.iter().map(|(path, _)| assigned_slot(scope, path));
+                ("UPDATE", slots.collect::<Result<_>>()?)
+            }
+            Action::Delete(paths) if paths.is_empty() => {
+                ("DELETE", from.sources().iter().map(|source| source.slots.start).collect())
+            }
+            Action::Delete(paths) => {
+                let slots = paths.iter().map(|path| {
+                    let own = scope.fields.iter().filter(|field| field.belongs_to(&names(path)));
+                    own.into_iter().find_map(|field| field.item.expr.as_slot()).ok_or_else(|| {
+                        let name = names(path).join(".");
+                        Error::new(1109, format!("Unknown table '{name}' in MULTI DELETE"))
+                    })
+                });
+                ("DELETE", slots.collect::<Result<_>>()?)
+            }
+        };
+        let ambiguous =
+            matches!(action, Action::Delete(paths) if paths.is_empty()) && slots.len() != 1;
+        let refusal = |slot: Option<Slot>| {
+            let field = scope
+                .fields
+                .iter()
+                .find(|field| slot.is_none() || field.item.expr.as_slot() == slot);
+            let alias = field.map_or("", |field| &field.item.table_alias);
+            Error::new(1288, format!("The target table {alias} of the {verb} is not updatable"))
+        };
+        if ambiguous {
+            return Err(refusal(None));
+        }
+        let mut targets: Vec<Written> = Vec::new();
+        for slot in slots {
+            // A derived table is not updatable, even if it was merged.
+            let is_named = named.iter().any(|(_, slots)| slots.contains(&slot));
+            let target =
+                written(from, slot).filter(|_| is_named).ok_or_else(|| refusal(Some(slot)))?;
+            if targets.iter().all(|known| known.slots != target.slots) {
+                targets.push(target);
+            }
+        }
+        Ok(targets)
+    }
+
+    /// A table needs SELECT unless it is a target and none of its columns is read.
+    fn check_change(
+        &mut self,
+        named: &[(TableName, Range<Slot>)],
+        targets: &[Written],
+        privilege: Privilege,
+    ) -> Result<()> {
+        for (name, slots) in named {
+            let is_target = targets.iter().any(|target| slots.contains(&target.slots.start));
+            if is_target {
+                self.check_privilege(privilege, name)?;
+            }
+            if !is_target || self.bindings.slots.used_in(slots.clone()).next().is_some() {
+                self.check_privilege(Privilege::Select, name)?;
+            }
+        }
+        // A view does not lend its definer's privileges to writes.
+        targets.iter().try_for_each(|target| self.check_privilege(privilege, &target.table.name))
+    }
+
+    fn writer(&mut self, table: &Arc<Table>, changes_rows: bool) -> Result<TableWriter> {
+        let cx = self.cx;
+        let writer = TableWriter::build(table.clone(), self.session("a write")?, cx, changes_rows)?;
+        writer.tables().for_each(|(table, written)| self.bindings.add_table(table, written));
+        Ok(writer)
+    }
+}
+
+/// Returns the stored table that has this slot.
+fn written(from: &Joined, slot: Slot) -> Option<Written> {
+    let source = from.sources().into_iter().find(|source| source.slots.contains(&slot))?;
+    let SourceKind::Stored(stored) = &source.kind else { return None };
+    Some(Written { table: stored.layout.table.clone(), slots: source.slots.clone() })
+}
+
+fn assigned_field<'s>(scope: &'s Scope, path: &Path) -> Result<&'s Field> {
+    let path = names(path);
+    scope.field(&path)?.ok_or_else(|| Error::unknown_column(&path.join("."), "field list"))
+}
+
+fn assigned_slot(scope: &Scope, path: &Path) -> Result<Slot> {
+    let Item { expr, name, .. } = &assigned_field(scope, path)?.item;
+    expr.as_slot().ok_or_else(|| Error::new(1348, format!("Column '{name}' is not updatable")))
+}
+
+/// Returns an item that only keeps a slot alive through sorts.
+fn carrier(slot: Slot) -> Item {
+    Item::computed(Expr::slot(slot, Type::null()), String::new())
+}
+
+fn generated_column(table: &Table, at: usize) -> Error {
+    let (column, table) = (&table.columns[at].name, &table.name.name);
+    Error::new(
+        3105,
+        format!(
+            "The value specified for generated column '{column}' in table '{table}' is not allowed."
+        ),
+    )
+}
+
+pub(super) fn wrong_value_count(row: usize) -> Error {
+    Error::new(1136, format!("Column count doesn't match value count at row {row}"))
+}

@@ -1,0 +1,28 @@
+//! MySQL's errors for failures of the store.
+
+use sql_types::Error;
+
+/// Returns MySQL's error for a failure of the store. The number is 1213 exactly when the whole
+/// transaction has been rolled back.
+pub fn store_error(error: sql_store::Error) -> Error {
+    use sql_store::Error as Store;
+    match error {
+        Store::LockTimeout => Error::lock_wait_timeout(),
+        Store::WouldWait => Error::new(
+            3572,
+            "Statement aborted because lock(s) could not be acquired immediately and NOWAIT is set.",
+        ),
+        Store::Deadlock => Error::deadlock(),
+        Store::Aborted(why) => {
+            Error::new(1213, format!("Transaction aborted: {why}; try restarting transaction"))
+        }
+        Store::Unavailable(_) => Error::new(1297, format!("Got temporary error: {error}")),
+        Store::Unknown(_) => Error::new(1180, format!("Got error during COMMIT: {error}")),
+        Store::TooLarge { what: "key", .. } => Error::new(1071, format!("Key too long: {error}")),
+        Store::TooLarge { what: "value", .. } => {
+            Error::new(1118, format!("Row size too large: {error}"))
+        }
+        Store::TooLarge { .. } => Error::new(1197, format!("Transaction too large: {error}")),
+        Store::Trimmed { .. } | Store::Internal(_) => Error::internal(error),
+    }
+}

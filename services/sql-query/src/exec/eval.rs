@@ -1,0 +1,189 @@
+//! Evaluates expressions.
+//!
+//! Most expressions need no waiting and are computed by plain recursion. Those with a subquery or a
+//! function of the session take an asynchronous path. Both share the rules for which arguments are
+//! evaluated (`Lazy`) and what is done with them (`apply`).
+
+use futures_util::future::BoxFuture;
+use sql_types::{Context, Error, Result, Value, convert, store};
+
+use super::Run;
+use crate::bind::variable_type;
+use crate::expr::{Expr, Op};
+
+impl Run<'_> {
+    pub async fn evaluate(&mut self, expr: &Expr) -> Result<Value> {
+        if expr.waits { self.evaluate_waiting(expr).await } else { self.compute(expr) }
+    }
+
+    pub async fn evaluate_all(&mut self, exprs: &[Expr]) -> Result<Vec<Value>> {
+        let mut values = Vec::with_capacity(exprs.len());
+        for expr in exprs {
+            values.push(self.evaluate(expr).await?);
+        }
+        Ok(values)
+    }
+
+    /// Returns whether a condition is true, rather than false or NULL.
+    pub async fn holds(&mut self, condition: &Expr) -> Result<bool> {
+        Ok(self.evaluate(condition).await?.truth(self.cx)? == Some(true))
+    }
+
+    /// Evaluates an expression of a table's definition on one of its rows.
+    pub fn compute_on(&mut self, row: &mut Vec<Value>, expr: &Expr) -> Result<Value> {
+        std::mem::swap(&mut self.slots, row);
+        let value = self.compute(expr);
+        std::mem::swap(&mut self.slots, row);
+        value
+    }
+
+    /// Computes generated columns, in order.
+    pub fn generate(&mut self, row: &mut Vec<Value>, columns: &[(usize, Expr)]) -> Result<()> {
+        for (at, expr) in columns {
+            row[*at] = self.compute_on(row, expr)?;
+        }
+        Ok(())
+    }
+
+    /// Computes the virtual columns of a stored row. Their warnings were given when it was written.
+    pub fn regenerate(&mut self, row: &mut Vec<Value>, columns: &[(usize, Expr)]) -> Result<()> {
+        if columns.is_empty() {
+            return Ok(());
+        }
+        let quiet = self.cx.quiet();
+        let cx = std::mem::replace(self.cx, quiet);
+        let result = self.generate(row, columns);
+        *self.cx = cx;
+        result
+    }
+
+    /// Evaluates an expression that does not wait.
+    pub fn compute(&mut self, expr: &Expr) -> Result<Value> {
+        match (&expr.op, &expr.args[..]) {
+            (Op::Slot(slot), _) => Ok(self.slots[*slot].clone()),
+            (Op::Constant(value), _) => Ok(value.clone()),
+            (Op::And | Op::Or | Op::Case | Op::Coalesce, args) => {
+                let mut lazy = Lazy::default();
+                loop {
+                    let value = self.compute(&args[lazy.next])?;
+                    if let Some(result) = lazy.take(expr, value, self.cx)? {
+                        return Ok(result);
+                    }
+                }
+            }
+            (_, [a]) => {
+                let values = [self.compute(a)?];
+                self.apply(expr, &values)
+            }
+            (_, [a, b]) => {
+                let values = [self.compute(a)?, self.compute(b)?];
+                self.apply(expr, &values)
+            }
+            (_, args) => {
+                let mut values = Vec::with_capacity(args.len());
+                for arg in args {
+                    values.push(self.compute(arg)?);
+                }
+                self.apply(expr, &values)
+            }
+        }
+    }
+
+    fn evaluate_waiting<'e>(&'e mut self, expr: &'e Expr) -> BoxFuture<'e, Result<Value>> {
+        Box::pin(async move {
+            if let Op::And | Op::Or | Op::Case | Op::Coalesce = expr.op {
+                let mut lazy = Lazy::default();
+                loop {
+                    let value = self.evaluate(&expr.args[lazy.next]).await?;
+                    if let Some(result) = lazy.take(expr, value, self.cx)? {
+                        return Ok(result);
+                    }
+                }
+            }
+            let values = self.evaluate_all(&expr.args).await?;
+            match &expr.op {
+                Op::Session(name) => self.session.call(name, &values).await,
+                op if op.subquery().is_some() => Box::pin(self.subquery_value(op, &values)).await,
+                _ => self.apply(expr, &values),
+            }
+        })
+    }
+
+    fn apply(&mut self, expr: &Expr, values: &[Value]) -> Result<Value> {
+        let first = || values[0].clone();
+        match &expr.op {
+            Op::Call(_, function) => function.call(values, self.cx),
+            Op::Parameter(at) => Ok(self.parameters[*at].clone()),
+            Op::Convert => convert(first(), &expr.ty, self.cx),
+            Op::Store(column) => store(first(), &expr.ty, column, 1, self.cx),
+            Op::Fit(column) => {
+                let strict = self.cx.strict || self.cx.mode.is_strict();
+                let strict = std::mem::replace(&mut self.cx.strict, strict);
+                let value = store(first(), &expr.ty, column, 1, self.cx);
+                self.cx.strict = strict;
+                value
+            }
+            Op::Retype | Op::AnyValue => Ok(first()),
+            Op::Present => Ok(Value::from(!values[0].is_null())),
+            Op::Keep(id) => {
+                self.kept.insert(*id, first());
+                Ok(first())
+            }
+            Op::Kept(id) => Ok(self.kept.get(id).cloned().unwrap_or_default()),
+            Op::InList(list) => self.in_list(list, &values[0]),
+            Op::UserVariable(name) => match self.session.user_variable(name) {
+                // The statement itself may have assigned a value of another type.
+                Some((value, ty)) if ty.kind == expr.ty.kind => Ok(value),
+                Some((value, _)) => convert(value, &expr.ty, self.cx),
+                None => Ok(Value::Null),
+            },
+            Op::Assign(name) => {
+                self.assign_variable(name, first(), &expr.ty)?;
+                Ok(first())
+            }
+            _ => Err(Error::internal("an expression was evaluated in a place where it cannot be")),
+        }
+    }
+
+    pub fn assign_variable(
+        &mut self,
+        name: &str,
+        value: Value,
+        ty: &sql_types::Type,
+    ) -> Result<()> {
+        let ty = variable_type(ty);
+        self.session.set_user_variable(name, convert(value, &ty, self.cx)?, ty);
+        Ok(())
+    }
+}
+
+/// Decides which argument of AND, OR, CASE or COALESCE is evaluated next.
+#[derive(Default)]
+struct Lazy {
+    next: usize,
+    saw_null: bool,
+}
+
+impl Lazy {
+    /// Takes the value of argument `next`, and returns the result if that decides it.
+    fn take(&mut self, expr: &Expr, value: Value, cx: &Context) -> Result<Option<Value>> {
+        let (at, last) = (self.next, self.next + 1 == expr.args.len());
+        self.next += 1;
+        match expr.op {
+            Op::Coalesce => Ok((last || !value.is_null()).then_some(value)),
+            Op::Case if last || at % 2 == 1 => Ok(Some(value)),
+            Op::Case => {
+                self.next += usize::from(value.truth(cx)? != Some(true));
+                Ok(None)
+            }
+            _ => {
+                let decisive = matches!(expr.op, Op::Or);
+                match value.truth(cx)? {
+                    Some(truth) if truth == decisive => return Ok(Some(Value::from(decisive))),
+                    truth => self.saw_null |= truth.is_none(),
+                }
+                Ok(last.then(|| Value::from((!self.saw_null).then_some(!decisive))))
+            }
+        }
+    }
+}

@@ -1,0 +1,116 @@
+//! Nested-loop joins.
+//!
+//! An index join would wait for the store once for each outer row. So it reads ahead a batch of
+//! outer rows and starts all their lookups together. Batches begin small, for the sake of LIMIT.
+
+use std::collections::VecDeque;
+
+use futures_util::future::try_join_all;
+use sql_types::{Result, Value};
+
+use super::scan::ScanCursor;
+use super::{Advance, Cursor, Next, Run};
+use crate::expr::Slot;
+use crate::plan::{Node, Operator};
+
+const BATCH_ROWS_FIRST: usize = 8;
+const BATCH_ROWS_MAX: usize = 128;
+
+pub(super) struct Join<'p> {
+    left: Cursor<'p>,
+    right: &'p Node,
+    current: Option<Cursor<'p>>,
+    /// The left side's slots, if it may be read ahead.
+    saved: Option<&'p [Slot]>,
+    /// The last of these is the row at which the left side stands.
+    ahead: VecDeque<(Vec<Value>, Cursor<'p>)>,
+    batch_rows: usize,
+}
+
+impl<'p> Join<'p> {
+    pub fn new(left: &'p Node, right: &'p Node, saved: Option<&'p [Slot]>) -> Join<'p> {
+        let (left, ahead) = (Cursor::new(left), VecDeque::new());
+        Join { left, right, current: None, saved, ahead, batch_rows: BATCH_ROWS_FIRST }
+    }
+
+    async fn read_ahead(&mut self, saved: &[Slot], run: &mut Run<'_>) -> Result<()> {
+        let inner = match &self.right.operator {
+            Operator::Outer { input, .. } => input,
+            _ => self.right,
+        };
+        let Operator::Scan(scan) = &inner.operator else { unreachable!("only scans are batched") };
+        let (mut rows, mut scans) = (Vec::new(), Vec::new());
+        while rows.len() < self.batch_rows && self.left.next(run).await? {
+            let mut cursor = ScanCursor::new(scan);
+            cursor.start(run).await?;
+            rows.push(run.save(saved));
+            scans.push(cursor);
+        }
+        self.batch_rows = (self.batch_rows * 4).min(BATCH_ROWS_MAX);
+        let transaction = run.transaction;
+        try_join_all(scans.iter_mut().map(|scan| scan.prefetch(transaction))).await?;
+        for (row, scan) in rows.into_iter().zip(scans) {
+            let mut cursor = Cursor::with_state(inner, scan);
+            if let Operator::Outer { slots, matched, .. } = &self.right.operator {
+                cursor = Cursor::with_state(self.right, Outer::new(cursor, slots, *matched));
+            }
+            self.ahead.push_back((row, cursor));
+        }
+        Ok(())
+    }
+}
+
+impl Advance for Join<'_> {
+    fn advance<'a>(&'a mut self, run: &'a mut Run<'_>) -> Next<'a> {
+        Box::pin(async move {
+            loop {
+                if let Some(right) = &mut self.current
+                    && right.next(run).await?
+                {
+                    return Ok(true);
+                }
+                let Some(saved) = self.saved else {
+                    if !self.left.next(run).await? {
+                        return Ok(false);
+                    }
+                    self.current = Some(Cursor::new(self.right));
+                    continue;
+                };
+                if self.ahead.is_empty() {
+                    Box::pin(self.read_ahead(saved, run)).await?;
+                }
+                let Some((row, right)) = self.ahead.pop_front() else { return Ok(false) };
+                run.restore(saved, row);
+                self.current = Some(right);
+            }
+        })
+    }
+}
+
+pub(super) struct Outer<'p> {
+    input: Cursor<'p>,
+    slots: &'p [Slot],
+    matched: Slot,
+    returned: bool,
+}
+
+impl<'p> Outer<'p> {
+    pub fn new(input: Cursor<'p>, slots: &'p [Slot], matched: Slot) -> Outer<'p> {
+        Outer { input, slots, matched, returned: false }
+    }
+}
+
+impl Advance for Outer<'_> {
+    fn advance<'a>(&'a mut self, run: &'a mut Run<'_>) -> Next<'a> {
+        Box::pin(async move {
+            let found = self.input.next(run).await?;
+            let returned = std::mem::replace(&mut self.returned, true);
+            if found {
+                run.slots[self.matched] = Value::Int(1);
+            } else if !returned {
+                run.restore(self.slots, std::iter::repeat(Value::Null));
+            }
+            Ok(found || !returned)
+        })
+    }
+}

@@ -1,0 +1,224 @@
+//! The tables of hash joins and of common table expressions.
+//!
+//! A table that outgrows its memory becomes a sorted file with a sparse index. A lookup then reads
+//! one block of that file, so the join keeps streaming and keeps the order of its outer rows.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use sql_types::{Result, Value};
+
+use super::memory::{Memory, Reservation, row_bytes};
+use super::sorter::Sorter;
+use super::spill::{self, SpillFile, SpillReader};
+use super::{Advance, Cursor, Next, Run};
+use crate::expr::{Expr, Slot, Subquery};
+use crate::plan::{JoinKey, Lookup};
+
+const BLOCK_BYTES: usize = 4 << 10;
+const USER: &str = "a hash join";
+
+pub(super) struct RowTable {
+    /// The positions in `buckets` by key.
+    positions: HashMap<Vec<u8>, usize>,
+    buckets: Vec<Vec<Vec<Value>>>,
+    spilled: Option<(SpillFile, Vec<Block>)>,
+    reservation: Reservation,
+}
+
+/// The first key and the offset of a part of a file.
+type Block = (Vec<u8>, u64);
+
+struct Builder {
+    table: RowTable,
+    overflow: Option<Sorter>,
+}
+
+impl Builder {
+    fn new(memory: &Memory) -> Builder {
+        let (positions, reservation) = (HashMap::new(), memory.reserve());
+        let table = RowTable { positions, buckets: Vec::new(), spilled: None, reservation };
+        Builder { table, overflow: None }
+    }
+
+    fn push(&mut self, key: Vec<u8>, row: Vec<Value>) -> Result<()> {
+        if let Some(sorter) = &mut self.overflow {
+            return sorter.push(key, row);
+        }
+        let RowTable { positions, buckets, reservation, .. } = &mut self.table;
+        let full = reservation.grow(row_bytes(&key, &row), USER)?;
+        let position = *positions.entry(key).or_insert(buckets.len());
+        buckets.resize_with(positions.len(), Vec::new);
+        buckets[position].push(row);
+        if full {
+            reservation.release();
+            let sorter = self.overflow.insert(Sorter::new(&reservation.memory, None));
+            let mut buckets = std::mem::take(buckets);
+            for (key, position) in std::mem::take(positions) {
+                let (key, rows) = (Bytes::from(key), std::mem::take(&mut buckets[position]));
+                rows.into_iter().try_for_each(|row| sorter.push(key.clone(), row))?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn finish(self, run: &mut Run<'_>) -> Result<Arc<RowTable>> {
+        let Builder { mut table, overflow } = self;
+        if let (Some(sorter), Some(directory)) = (overflow, run.memory.directory.clone()) {
+            let (mut rows, mut file) = (sorter.finish()?, SpillFile::create(&directory)?);
+            let mut blocks: Vec<Block> = Vec::new();
+            while let Some((key, row)) = rows.next()? {
+                let is_full = |(_, start): &(_, u64)| file.end() - start >= BLOCK_BYTES as u64;
+                if blocks.last().is_none_or(|last| is_full(last) && last.0 != key) {
+                    table.reservation.require(key.len() + 32, USER)?;
+                    blocks.push((key.to_vec(), file.end()));
+                }
+                file.append(&key, &row)?;
+                run.pause().await?;
+            }
+            file.flush()?;
+            table.spilled = Some((file, blocks));
+        }
+        Ok(Arc::new(table))
+    }
+}
+
+/// The rows of a table that have one key.
+enum Matches {
+    None,
+    Memory { table: Arc<RowTable>, bucket: usize, position: usize },
+    Disk { reader: SpillReader, key: Vec<u8> },
+}
+
+impl Matches {
+    fn new(table: Arc<RowTable>, key: Vec<u8>) -> Matches {
+        if let Some((file, blocks)) = &table.spilled {
+            // Rows with the key may begin in the block before the first that starts with it.
+            let block = blocks.partition_point(|(first, _)| *first < key).saturating_sub(1);
+            let start = blocks.get(block).map_or(0, |(_, offset)| *offset);
+            return Matches::Disk { reader: file.read(start..file.end(), 2 * BLOCK_BYTES), key };
+        }
+        match table.positions.get(&key).copied() {
+            Some(bucket) => Matches::Memory { table, bucket, position: 0 },
+            None => Matches::None,
+        }
+    }
+
+    fn next(&mut self) -> Result<Option<Vec<Value>>> {
+        match self {
+            Matches::None => Ok(None),
+            Matches::Memory { table, bucket, position } => {
+                *position += 1;
+                Ok(table.buckets[*bucket].get(*position - 1).cloned())
+            }
+            Matches::Disk { reader, key } => loop {
+                match reader.next()? {
+                    Some((found, _)) if found[..] < key[..] => {}
+                    Some((found, row)) if found[..] == key[..] => {
+                        return spill::decode(&row).map(Some);
+                    }
+                    _ => return Ok(None),
+                }
+            },
+        }
+    }
+}
+
+pub(super) struct LookupCursor<'p> {
+    lookup: &'p Lookup,
+    matches: Option<Matches>,
+}
+
+impl<'p> LookupCursor<'p> {
+    pub fn new(lookup: &'p Lookup) -> LookupCursor<'p> {
+        LookupCursor { lookup, matches: None }
+    }
+
+    async fn find(lookup: &Lookup, run: &mut Run<'_>) -> Result<Matches> {
+        let Some(key) = join_key(&lookup.keys, |key| &key.probe, run).await? else {
+            return Ok(Matches::None);
+        };
+        if let Some(table) = run.tables.get(lookup.id, &lookup.outer, &run.slots) {
+            return Ok(Matches::new(table.clone(), key));
+        }
+        run.tables.0.remove(&lookup.id);
+        let (mut input, mut builder) = (Cursor::new(&lookup.input), Builder::new(&run.memory));
+        while input.next(run).await? {
+            if let Some(key) = join_key(&lookup.keys, |key| &key.build, run).await? {
+                builder.push(key, run.save(&lookup.saved))?;
+            }
+        }
+        let table = builder.finish(run).await?;
+        run.tables.0.insert(lookup.id, (run.save(&lookup.outer), table.clone()));
+        Ok(Matches::new(table, key))
+    }
+}
+
+impl Advance for LookupCursor<'_> {
+    fn advance<'a>(&'a mut self, run: &'a mut Run<'_>) -> Next<'a> {
+        Box::pin(async move {
+            let matches = match &mut self.matches {
+                Some(matches) => matches,
+                none => none.insert(Box::pin(Self::find(self.lookup, run)).await?),
+            };
+            Ok(matches.next()?.map(|row| run.restore(&self.lookup.saved, row)).is_some())
+        })
+    }
+}
+
+/// Returns `None` if a value is NULL, which equals nothing.
+async fn join_key(
+    keys: &[JoinKey],
+    side: fn(&JoinKey) -> &Expr,
+    run: &mut Run<'_>,
+) -> Result<Option<Vec<u8>>> {
+    let mut bytes = Vec::new();
+    for key in keys {
+        match run.evaluate(side(key)).await? {
+            Value::Null => return Ok(None),
+            value => key.comparator.hash_key(&value, run.cx, &mut bytes)?,
+        }
+    }
+    Ok(Some(bytes))
+}
+
+pub(super) struct SharedCursor<'p> {
+    query: &'p Subquery,
+    first: Slot,
+    rows: Option<Matches>,
+}
+
+impl<'p> SharedCursor<'p> {
+    pub fn new(query: &'p Subquery, first: Slot) -> SharedCursor<'p> {
+        SharedCursor { query, first, rows: None }
+    }
+
+    async fn table(query: &Subquery, run: &mut Run<'_>) -> Result<Arc<RowTable>> {
+        if let Some(table) = run.tables.get(query.id, &query.outer, &run.slots) {
+            return Ok(table.clone());
+        }
+        let (mut input, mut builder) = (Cursor::new(&query.rows.node), Builder::new(&run.memory));
+        while input.next(run).await? {
+            builder.push(Vec::new(), run.evaluate_all(&query.rows.outputs).await?)?;
+        }
+        let table = builder.finish(run).await?;
+        run.tables.0.insert(query.id, (run.save(&query.outer), table.clone()));
+        Ok(table)
+    }
+}
+
+impl Advance for SharedCursor<'_> {
+    fn advance<'a>(&'a mut self, run: &'a mut Run<'_>) -> Next<'a> {
+        Box::pin(async move {
+            let rows = match &mut self.rows {
+                Some(rows) => rows,
+                none => none.insert(Matches::new(
+                    Box::pin(Self::table(self.query, run)).await?,
+                    Vec::new(),
+                )),
+            };
+            Ok(rows.next()?.map(|row| run.fill(self.first, row)).is_some())
+        })
+    }
+}

@@ -1,0 +1,261 @@
+//! The executor pulls rows through a plan, one at a time.
+//!
+//! Each operator has a [`Cursor`] that leaves its current row in the slots of the [`Run`]. Rows
+//! stream unless an operator must keep them. Sorts, hash joins, grouping and DISTINCT move to
+//! temporary files at the memory limit; the other operators fail there.
+
+mod aggregate;
+mod eval;
+mod join;
+mod json_table;
+mod lookup;
+pub(crate) mod memory;
+mod ranges;
+mod scan;
+mod sets;
+mod simple;
+pub(crate) mod sorter;
+mod spill;
+mod subquery;
+mod window;
+
+use std::collections::HashMap;
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use sql_store::Transaction;
+use sql_types::{Context, Error, Result, Value, key};
+use tokio::time::Instant;
+
+use crate::bind::with_stack;
+use crate::expr::{CacheId, Expr, Slot};
+use crate::plan::{Limit, Node, Operator, SortKey};
+use crate::session::{Environment, Session, Settings};
+use memory::Memory;
+
+/// After this many rows, a statement checks whether it was cancelled and lets other tasks run.
+const ROWS_BETWEEN_PAUSES: u32 = 512;
+
+/// The state of one running statement.
+pub(crate) struct Run<'a> {
+    pub session: &'a mut dyn Session,
+    pub transaction: &'a Transaction,
+    pub cx: &'a mut Context,
+    pub settings: Settings,
+    pub slots: Vec<Value>,
+    pub memory: Memory,
+    pub rows_examined: u64,
+    /// For EXPLAIN ANALYZE: what each operator did, by its address.
+    pub profile: Option<HashMap<usize, Measured>>,
+    parameters: &'a [Value],
+    rows_since_pause: u32,
+    kept: HashMap<CacheId, Value>,
+    results: Cache<Option<Vec<Value>>>,
+    sets: Cache<Arc<subquery::RowSet>>,
+    tables: Cache<Arc<lookup::RowTable>>,
+    /// The rows that the last round of each recursive query added.
+    working: HashMap<CacheId, Arc<Vec<Vec<Value>>>>,
+}
+
+/// Results, each with the values of the outer slots for which it was computed.
+struct Cache<T>(HashMap<CacheId, (Vec<Value>, T)>);
+
+impl<T> Cache<T> {
+    fn get(&self, id: CacheId, outer: &[Slot], slots: &[Value]) -> Option<&T> {
+        let (values, result) = self.0.get(&id)?;
+        outer.iter().zip(values).all(|(&slot, value)| slots[slot] == *value).then_some(result)
+    }
+}
+
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Measured {
+    pub rows: u64,
+    pub loops: u64,
+    pub first_rows: Duration,
+    pub time: Duration,
+}
+
+impl<'a> Run<'a> {
+    pub fn new<'e: 'a>(
+        environment: Environment<'e>,
+        parameters: &'a [Value],
+        slot_count: usize,
+    ) -> Run<'a> {
+        let Environment { session, transaction, context } = environment;
+        let settings = session.settings();
+        Run {
+            session,
+            transaction,
+            cx: context,
+            memory: Memory::new(&settings),
+            settings,
+            slots: vec![Value::Null; slot_count],
+            rows_examined: 0,
+            profile: None,
+            parameters,
+            rows_since_pause: 0,
+            kept: HashMap::new(),
+            results: Cache(HashMap::new()),
+            sets: Cache(HashMap::new()),
+            tables: Cache(HashMap::new()),
+            working: HashMap::new(),
+        }
+    }
+
+    /// Must be called for each row by any loop that does not get its rows from a cursor.
+    pub async fn pause(&mut self) -> Result<()> {
+        self.rows_since_pause += 1;
+        if self.rows_since_pause >= ROWS_BETWEEN_PAUSES {
+            self.rows_since_pause = 0;
+            tokio::task::yield_now().await;
+            self.session.check_cancelled()?;
+        }
+        Ok(())
+    }
+
+    pub fn save(&self, slots: &[Slot]) -> Vec<Value> {
+        slots.iter().map(|&slot| self.slots[slot].clone()).collect()
+    }
+
+    pub fn restore(&mut self, slots: &[Slot], values: impl IntoIterator<Item = Value>) {
+        slots.iter().zip(values).for_each(|(&slot, value)| self.slots[slot] = value);
+    }
+
+    /// Writes values to consecutive slots.
+    pub fn fill(&mut self, first: Slot, values: impl IntoIterator<Item = Value>) {
+        self.slots[first..].iter_mut().zip(values).for_each(|(slot, value)| *slot = value);
+    }
+
+    /// Returns the count and the offset.
+    pub fn limit(&mut self, limit: &Limit) -> Result<(u64, u64)> {
+        let offset = limit.offset.as_ref().map_or(Ok(0), |offset| self.count(offset, "LIMIT"))?;
+        Ok((self.count(&limit.count, "LIMIT")?, offset))
+    }
+
+    /// Returns how many rows must be produced for a limit.
+    fn rows_for(&mut self, limit: Option<&Limit>) -> Result<Option<usize>> {
+        let Some(limit) = limit else { return Ok(None) };
+        let (count, offset) = self.limit(limit)?;
+        Ok(usize::try_from(count.saturating_add(offset)).ok())
+    }
+
+    /// Evaluates a number that may not be NULL or negative.
+    fn count(&mut self, number: &Expr, user: &str) -> Result<u64> {
+        let value = self.compute(number)?;
+        if value.is_null() || value.to_i64(self.cx)? < 0 {
+            return Err(Error::wrong_arguments(user));
+        }
+        value.to_u64(self.cx)
+    }
+
+    /// Returns bytes that are equal exactly when the values are not distinct.
+    async fn group_key(&mut self, exprs: &[Expr]) -> Result<Vec<u8>> {
+        let mut bytes = Vec::new();
+        for expr in exprs {
+            key::encode(&self.evaluate(expr).await?, &expr.ty, false, None, &mut bytes);
+        }
+        Ok(bytes)
+    }
+
+    async fn sort_key(&mut self, keys: &[SortKey]) -> Result<Vec<u8>> {
+        let mut bytes = Vec::new();
+        for SortKey { expr, descending } in keys {
+            key::encode(&self.evaluate(expr).await?, &expr.ty, *descending, None, &mut bytes);
+        }
+        Ok(bytes)
+    }
+}
+
+type Next<'a> = BoxFuture<'a, Result<bool>>;
+
+/// The state of an opened operator.
+trait Advance: Send {
+    /// Puts the next row into the slots, or returns false. It is not called again after that.
+    fn advance<'a>(&'a mut self, run: &'a mut Run<'_>) -> Next<'a>;
+}
+
+/// An operator that is being read. It does nothing until its first row is asked for.
+pub(crate) struct Cursor<'p> {
+    node: &'p Node,
+    state: Option<Box<dyn Advance + 'p>>,
+    started: bool,
+    finished: bool,
+}
+
+impl<'p> Cursor<'p> {
+    pub fn new(node: &'p Node) -> Cursor<'p> {
+        Cursor { node, state: None, started: false, finished: false }
+    }
+
+    fn with_state(node: &'p Node, state: impl Advance + 'p) -> Cursor<'p> {
+        Cursor { state: Some(Box::new(state)), ..Cursor::new(node) }
+    }
+
+    /// Puts the next row into the slots, or returns false at the end.
+    pub async fn next(&mut self, run: &mut Run<'_>) -> Result<bool> {
+        if self.finished {
+            return Ok(false);
+        }
+        run.pause().await?;
+        let start = run.profile.is_some().then(Instant::now);
+        let mut next = self.state.get_or_insert_with(|| open(self.node)).advance(run);
+        let found = poll_fn(move |cx| with_stack(|| next.as_mut().poll(cx))).await?;
+        if let (Some(profile), Some(start)) = (&mut run.profile, start) {
+            let measured = profile.entry(self.node.address()).or_default();
+            measured.rows += u64::from(found);
+            measured.time += start.elapsed();
+            if !self.started {
+                measured.loops += 1;
+                measured.first_rows += start.elapsed();
+            }
+        }
+        (self.started, self.finished) = (true, !found);
+        if !found {
+            self.state = None;
+        }
+        Ok(found)
+    }
+}
+
+fn open<'p>(node: &'p Node) -> Box<dyn Advance + 'p> {
+    use simple::{Filter, Guard, Limited, Project, Values, Virtual};
+    let read = Cursor::new;
+    match &node.operator {
+        Operator::Values { rows, first } => Box::new(Values { rows: rows.iter(), first: *first }),
+        Operator::Scan(scan) => Box::new(scan::ScanCursor::new(scan)),
+        Operator::Virtual { table, first, equal, .. } => {
+            Box::new(Virtual { table, first: *first, equal, rows: None })
+        }
+        Operator::JsonTable(table) => Box::new(json_table::JsonCursor::new(table)),
+        Operator::Shared { query, first, .. } => Box::new(lookup::SharedCursor::new(query, *first)),
+        Operator::Working { id, first, .. } => {
+            Box::new(sets::Working { id: *id, first: *first, position: 0 })
+        }
+        Operator::Filter { input, condition } => Box::new(Filter { input: read(input), condition }),
+        Operator::Guard { input, condition } => {
+            Box::new(Guard { input: read(input), condition: Some(condition) })
+        }
+        Operator::Project { input, outputs } => Box::new(Project { input: read(input), outputs }),
+        Operator::Join { left, right, batch } => {
+            Box::new(join::Join::new(left, right, batch.as_deref()))
+        }
+        Operator::Outer { input, slots, matched } => {
+            Box::new(join::Outer::new(read(input), slots, *matched))
+        }
+        Operator::Lookup(lookup) => Box::new(lookup::LookupCursor::new(lookup)),
+        Operator::Aggregate(aggregation) => Box::new(aggregate::AggregateCursor::new(aggregation)),
+        Operator::Window(window) => Box::new(window::WindowCursor::new(window)),
+        Operator::Sort(sort) => Box::new(simple::Sorting { sort, sorted: None }),
+        Operator::Distinct { input, keys, saved } => {
+            Box::new(sets::Distinct::new(input, keys, saved))
+        }
+        Operator::Limit { input, limit } => {
+            Box::new(Limited { input: read(input), limit, left: None })
+        }
+        Operator::Append(inputs) => Box::new(sets::Append { inputs: inputs.iter(), current: None }),
+        Operator::Difference(difference) => Box::new(sets::DifferenceCursor::new(difference)),
+        Operator::Recursive(recursive) => Box::new(sets::RecursiveCursor::new(recursive)),
+    }
+}

@@ -1,0 +1,165 @@
+//! Computes the ranges of keys that the probes of a scan stand for.
+
+use bytes::Bytes;
+use sql_store::KeyRange;
+use sql_types::{Result, Value, key};
+
+use super::Run;
+use crate::layout::{Layout, Part};
+use crate::plan::{Bound, Choice, Probe, Scan};
+
+/// Lists for several parts of an index are not combined into more keys than this.
+const COMBINATIONS_MAX: usize = 10_000;
+
+/// Keys of one index.
+pub(super) struct Span {
+    pub index: usize,
+    pub range: KeyRange,
+    /// Whether `range.start` is the only key that can exist in the range.
+    pub point: bool,
+}
+
+/// Returns disjoint spans in the order of their keys.
+pub(super) async fn spans(scan: &Scan, run: &mut Run<'_>) -> Result<Vec<Span>> {
+    let mut spans = Vec::new();
+    for probe in &scan.probes {
+        add_spans(&scan.layout, probe, &mut spans, run).await?;
+    }
+    spans.retain(|span| !span.range.is_empty());
+    spans.sort_by(|a, b| a.range.start.cmp(&b.range.start));
+    spans.dedup_by(|next, kept| {
+        let overlaps = kept.range.contains(&next.range.start);
+        if overlaps {
+            // Every range lies within one index, and so has an end.
+            kept.range.end = kept.range.end.take().max(next.range.end.take());
+            kept.point &= next.point;
+        }
+        overlaps
+    });
+    Ok(spans)
+}
+
+async fn add_spans(
+    layout: &Layout,
+    probe: &Probe,
+    spans: &mut Vec<Span>,
+    run: &mut Run<'_>,
+) -> Result<()> {
+    let index = &layout.indexes[probe.index];
+    // Each prefix comes with whether it has a NULL, which a unique index allows many times.
+    let mut prefixes = vec![(index.prefix.to_vec(), false)];
+    let mut matched = 0;
+    for (choice, &part) in probe.equal.iter().zip(&index.parts) {
+        let Some(values) = choice_values(layout, part, choice, run).await? else { break };
+        if prefixes.len().min(values.len()) > 1 && prefixes.len() * values.len() > COMBINATIONS_MAX
+        {
+            break;
+        }
+        let longer = prefixes.iter().flat_map(|(prefix, has_null)| {
+            values.iter().map(move |value| {
+                (extend(layout, prefix, part, value), *has_null || value.is_null())
+            })
+        });
+        prefixes = longer.collect();
+        matched += 1;
+    }
+    let mut bounds = Vec::new();
+    for bound in probe.bounds.iter().filter(|_| matched == probe.equal.len()) {
+        let value = match bound {
+            Bound::Lower { value, .. } | Bound::Upper { value, .. } | Bound::Pattern(value) => {
+                match run.evaluate(value).await? {
+                    Value::Null => return Ok(()),
+                    value => value,
+                }
+            }
+            Bound::NotNull => Value::Null,
+        };
+        bounds.push((bound, value));
+    }
+    for (prefix, has_null) in prefixes {
+        let mut range = KeyRange::of_prefix(&prefix);
+        for (bound, value) in &bounds {
+            narrow(&mut range, layout, &prefix, index.parts[matched], bound, value, run);
+        }
+        let point = index.unique && matched == index.parts.len() && !has_null;
+        spans.push(Span { index: probe.index, range, point });
+    }
+    Ok(())
+}
+
+/// Returns the values to look up, or `None` if one of them has no exact key.
+async fn choice_values(
+    layout: &Layout,
+    part: Part,
+    choice: &Choice,
+    run: &mut Run<'_>,
+) -> Result<Option<Vec<Value>>> {
+    let mut values = match choice {
+        Choice::List(values) => run.evaluate_all(values).await?,
+        Choice::NullSafe(value) => match run.evaluate(value).await? {
+            Value::Null => return Ok(Some(vec![Value::Null])),
+            value => vec![value],
+        },
+        Choice::Subquery(subquery, comparator) => {
+            let set = Box::pin(run.row_set(subquery, std::slice::from_ref(comparator))).await?;
+            set.complete.concat()
+        }
+    };
+    values.retain(|value| !value.is_null());
+    let ty = &layout.table.columns[part.column].ty;
+    Ok(values.iter().map(|value| key::probe(value, ty, run.cx)).collect())
+}
+
+fn extend(layout: &Layout, prefix: &[u8], part: Part, value: &Value) -> Vec<u8> {
+    let mut key = prefix.to_vec();
+    layout.encode_part(part, value, &mut key);
+    key
+}
+
+fn narrow(
+    range: &mut KeyRange,
+    layout: &Layout,
+    prefix: &[u8],
+    part: Part,
+    bound: &Bound,
+    value: &Value,
+    run: &Run<'_>,
+) {
+    let mut limit = |value: &Value, lower: bool, inclusive: bool| {
+        let equal = KeyRange::of_prefix(&extend(layout, prefix, part, value));
+        let after = equal.end.unwrap_or_else(|| Bytes::from_static(b"u"));
+        *range = range.and(&match lower != part.descending {
+            true => KeyRange { start: if inclusive { equal.start } else { after }, end: None },
+            false => KeyRange {
+                start: Bytes::new(),
+                end: Some(if inclusive { after } else { equal.start }),
+            },
+        });
+    };
+    limit(&Value::Null, true, false);
+    let exact = || key::probe(value, &layout.table.columns[part.column].ty, run.cx);
+    match bound {
+        Bound::Lower { inclusive, .. } => exact().iter().for_each(|v| limit(v, true, *inclusive)),
+        Bound::Upper { inclusive, .. } => exact().iter().for_each(|v| limit(v, false, *inclusive)),
+        Bound::Pattern(_) => {
+            let pattern = value.to_bytes(run.cx);
+            *range =
+                range.and(&KeyRange::of_prefix(&pattern_prefix(layout, prefix, part, &pattern)));
+        }
+        Bound::NotNull => {}
+    }
+}
+
+/// Returns bytes with which the keys of all strings that match a LIKE pattern begin: what the keys
+/// of its literal beginning have in common when different characters follow.
+fn pattern_prefix(layout: &Layout, prefix: &[u8], part: Part, pattern: &[u8]) -> Vec<u8> {
+    let length = pattern.iter().position(|byte| b"%_\\".contains(byte)).unwrap_or(pattern.len());
+    let literal = pattern[..length].trim_ascii_end();
+    let key =
+        |ending: &[u8]| extend(layout, prefix, part, &Value::string([literal, ending].concat()));
+    let mut common = key(b"");
+    for other in [key(b"\t"), key(b"z"), key("\u{fffd}".as_bytes())] {
+        common.truncate(common.iter().zip(&other).take_while(|(a, b)| a == b).count());
+    }
+    common
+}

@@ -1,0 +1,363 @@
+//! Reads a stored table, with or without locks.
+//!
+//! A plain read sees the transaction's snapshot. A locking read sees the newest rows. Under
+//! REPEATABLE READ it first locks the ranges that it reads, gaps included, and then the rows that a
+//! secondary index points to. Under READ COMMITTED, and with SKIP LOCKED, it reads without locks,
+//! locks the rows that match, and checks them again.
+
+use std::collections::{HashSet, VecDeque};
+
+use bytes::Bytes;
+use futures_util::future::try_join_all;
+use sql_store::{Direction, Isolation, Locked, Mode, Transaction, View, Wait};
+use sql_types::{Result, Value};
+
+use super::ranges::{Span, spans};
+use super::{Advance, Next, Run};
+use crate::errors::store_error;
+use crate::layout::PRIMARY;
+use crate::plan::{Lock, OnConflict, Scan, Strength};
+
+/// How many keys one request reads or locks, and how many ranges are read at once.
+const KEYS_PER_REQUEST: usize = 512;
+const RANGES_AT_ONCE: usize = 32;
+/// The first page of a range that is read together with others.
+const SHORT_PAGE_ROWS: usize = 32;
+
+pub(super) struct ScanCursor<'p> {
+    scan: &'p Scan,
+    started: bool,
+    spans: VecDeque<Span>,
+    /// Ranges that have been opened, each with its index and with what was read ahead.
+    opened: VecDeque<(usize, Entries, sql_store::Scan)>,
+    /// Rows that still need their lock.
+    candidates: VecDeque<Found>,
+    ready: VecDeque<Found>,
+    /// The keys of the rows so far, if a row could be found twice.
+    seen: Option<HashSet<Bytes>>,
+    locking: Option<Locking>,
+    /// Whether index entries may be out of date. An entry of the snapshot is, if the transaction
+    /// has changed a row that another had changed since the snapshot.
+    verifies: bool,
+    /// How many more rows the query is expected to take.
+    wanted: Option<usize>,
+    /// How many keys the last request with a limit took. Requests grow while rows fail to match.
+    step: usize,
+}
+
+#[derive(Clone, Copy)]
+struct Locking {
+    mode: Mode,
+    wait: Wait,
+    gaps: bool,
+}
+
+struct Found {
+    key: Bytes,
+    /// The stored row, or the columns in its index entry.
+    data: Bytes,
+    /// The secondary index and the key under which it was found.
+    entry: Option<(usize, Bytes)>,
+    /// Whether `data` is the stored row.
+    whole: bool,
+}
+
+impl<'p> ScanCursor<'p> {
+    pub fn new(scan: &'p Scan) -> ScanCursor<'p> {
+        ScanCursor {
+            scan,
+            started: false,
+            spans: VecDeque::new(),
+            opened: VecDeque::new(),
+            candidates: VecDeque::new(),
+            ready: VecDeque::new(),
+            seen: None,
+            locking: None,
+            verifies: false,
+            wanted: None,
+            step: 0,
+        }
+    }
+
+    /// Computes the keys to read from the current outer row.
+    pub async fn start(&mut self, run: &mut Run<'_>) -> Result<()> {
+        let (scan, isolation) = (self.scan, run.transaction.isolation());
+        self.started = true;
+        self.spans = spans(scan, run).await?.into();
+        if scan.backward {
+            self.spans.make_contiguous().reverse();
+        }
+        self.wanted = run.rows_for(scan.limit.as_ref())?;
+        self.locking = scan.lock.and_then(|lock| Locking::new(lock, run));
+        self.verifies = self.locking.is_none()
+            && isolation == Isolation::RepeatableRead
+            && run.transaction.has_writes();
+        let rows_move = self.locking.is_some_and(|locking| !locking.gaps);
+        if rows_move || scan.probes.iter().any(|probe| probe.index != scan.probes[0].index) {
+            self.seen = Some(HashSet::new());
+        }
+        Ok(())
+    }
+
+    /// Reads the first rows of a scan without locks.
+    pub async fn prefetch(&mut self, transaction: &Transaction) -> Result<()> {
+        self.step = SHORT_PAGE_ROWS;
+        self.fetch(transaction).await
+    }
+
+    fn view(&self) -> View {
+        if self.locking.is_some() { View::Newest } else { View::Snapshot }
+    }
+
+    /// Returns how many keys to read next.
+    fn next_step(&mut self) -> usize {
+        let wanted = self.wanted.unwrap_or(KEYS_PER_REQUEST).max(1);
+        self.step = wanted.max(2 * self.step).min(KEYS_PER_REQUEST);
+        self.step
+    }
+
+    /// Reads some more rows into `ready` or `candidates`.
+    async fn fetch(&mut self, transaction: &Transaction) -> Result<()> {
+        let points = self.opened.is_empty() && self.spans.front().is_some_and(|span| span.point);
+        let read = if points {
+            self.read_points(transaction).await?
+        } else {
+            self.read_page(transaction).await?
+        };
+        let Some((index, entries)) = read else { return Ok(()) };
+        let mut rows = Vec::with_capacity(entries.len());
+        for (key, data) in entries {
+            let found = match index {
+                PRIMARY => Found { key, data, entry: None, whole: true },
+                _ => {
+                    let (row_key, data) = self.scan.layout.decode_entry(&data)?;
+                    Found { key: row_key, data, entry: Some((index, key)), whole: false }
+                }
+            };
+            rows.push(found);
+        }
+        let entries_locked = self.locking.is_some_and(|locking| points || locking.gaps);
+        if index != PRIMARY && !entries_locked && (!self.scan.covering || self.verifies) {
+            let keys: Vec<Bytes> = rows.iter().map(|row| row.key.clone()).collect();
+            let stored = transaction.get_many(&keys, self.view()).await.map_err(store_error)?;
+            if self.locking.is_none() && !self.verifies && stored.iter().any(Option::is_none) {
+                return Err(self.scan.layout.corrupt("an index entry has no row"));
+            }
+            rows = with_rows(rows, stored).collect();
+        }
+        match self.locking.is_none() || (entries_locked && index == PRIMARY) {
+            true => self.ready.extend(rows),
+            false => self.candidates.extend(rows),
+        }
+        Ok(())
+    }
+
+    async fn read_points(&mut self, transaction: &Transaction) -> Result<Option<Page>> {
+        let (index, step) = (self.spans[0].index, self.next_step());
+        let count =
+            self.spans.iter().take(step).take_while(|s| s.point && s.index == index).count();
+        let keys: Vec<Bytes> = self.spans.drain(..count).map(|span| span.range.start).collect();
+        let values = match self.locking {
+            Some(locking) => locking.lock_and_get(&keys, transaction).await?,
+            None => transaction.get_many(&keys, View::Snapshot).await.map_err(store_error)?,
+        };
+        let found = keys.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?)));
+        Ok(Some((index, found.collect())))
+    }
+
+    async fn read_page(&mut self, transaction: &Transaction) -> Result<Option<Page>> {
+        if self.opened.is_empty() && !self.spans.is_empty() {
+            Box::pin(self.open_ranges(transaction)).await?;
+        }
+        let Some((index, ahead, scan)) = self.opened.front_mut() else { return Ok(None) };
+        let (index, mut page) = (*index, std::mem::take(ahead));
+        if page.is_empty() {
+            page = scan.next_page().await.map_err(store_error)?;
+        }
+        if page.is_empty() {
+            self.opened.pop_front();
+        }
+        // Short ranges share one request for their rows.
+        while self.opened.front().is_some_and(|(_, _, scan)| scan.is_finished()) && !page.is_empty()
+        {
+            self.opened.pop_front();
+            match self.opened.front_mut() {
+                Some((next, ahead, _)) if *next == index => page.append(ahead),
+                _ => break,
+            }
+        }
+        Ok(Some((index, page)))
+    }
+
+    async fn open_ranges(&mut self, transaction: &Transaction) -> Result<()> {
+        let direction = if self.scan.backward { Direction::Backward } else { Direction::Forward };
+        let (view, prefetches) = (self.view(), self.step > 0 && self.wanted.is_none());
+        let gaps = self.locking.filter(|locking| locking.gaps);
+        let at_once = if gaps.is_some() && self.wanted.is_some() { 1 } else { RANGES_AT_ONCE };
+        let count = self.spans.iter().take(at_once).take_while(|span| !span.point).count();
+        let page_rows = match self.next_step() {
+            step if count > 1 || prefetches => step.min(SHORT_PAGE_ROWS),
+            step => step,
+        };
+        let mut spans: Vec<Span> = self.spans.drain(..count).collect();
+        if gaps.is_some() && self.wanted.is_some() {
+            // A query with a limit locks its range only as far as it is likely to read.
+            let Span { index, range, .. } = &mut spans[0];
+            let mut peek = transaction.scan(range.clone(), direction, view).expecting(page_rows);
+            if let Some((last, _)) = peek.next_page().await.map_err(store_error)?.pop()
+                && !peek.is_finished()
+            {
+                let mut rest = range.clone();
+                if self.scan.backward {
+                    (rest.end, range.start) = (Some(last.clone()), last);
+                } else {
+                    rest.start = [&last[..], &[0]].concat().into();
+                    range.end = Some(rest.start.clone());
+                }
+                self.spans.push_front(Span { index: *index, range: rest, point: false });
+            }
+        }
+        if let Some(Locking { mode, wait, .. }) = gaps {
+            for span in &spans {
+                transaction
+                    .lock_range(span.range.clone(), mode, wait)
+                    .await
+                    .map_err(store_error)?;
+            }
+        }
+        let opened = spans.into_iter().map(|span| async move {
+            let mut scan = transaction.scan(span.range, direction, view).expecting(page_rows);
+            Ok((span.index, scan.next_page().await?, scan))
+        });
+        self.opened = try_join_all(opened).await.map_err(store_error)?.into();
+        Ok(())
+    }
+
+    /// Locks the next candidates, and makes their newest versions ready.
+    async fn lock_candidates(&mut self, locking: Locking, run: &mut Run<'_>) -> Result<()> {
+        let filter = self.scan.filter.as_ref().filter(|filter| !filter.volatile);
+        let mut rows = Vec::new();
+        while rows.len() < self.wanted.unwrap_or(KEYS_PER_REQUEST).clamp(1, KEYS_PER_REQUEST) {
+            let Some(row) = self.candidates.pop_front() else { break };
+            if let Some(filter) = filter.filter(|_| row.whole) {
+                self.load(&row, run)?;
+                run.pause().await?;
+                if !run.holds(filter).await? {
+                    run.rows_examined += 1;
+                    continue;
+                }
+            }
+            rows.push(row);
+        }
+        let keys: Vec<Bytes> = rows.iter().map(|row| row.key.clone()).collect();
+        let newest = locking.lock_and_get(&keys, run.transaction).await?;
+        self.ready.extend(with_rows(rows, newest));
+        Ok(())
+    }
+
+    /// Puts a row into the slots.
+    fn load(&self, row: &Found, run: &mut Run<'_>) -> Result<()> {
+        let Scan { first, decoder, computed, layout, .. } = self.scan;
+        let columns = *first..first + layout.table.columns.len();
+        decoder.decode(&row.data, &mut run.slots[columns.clone()])?;
+        if row.whole && !computed.is_empty() {
+            let mut values = run.slots[columns.clone()].to_vec();
+            run.regenerate(&mut values, computed)?;
+            run.fill(*first, values);
+        }
+        if self.scan.lock.is_some() {
+            run.slots[columns.end] = Value::Binary(row.key.clone());
+        }
+        Ok(())
+    }
+
+    async fn accepts(&mut self, row: Found, run: &mut Run<'_>) -> Result<bool> {
+        run.rows_examined += 1;
+        self.load(&row, run)?;
+        if let Some((index, key)) = row.entry.filter(|_| self.verifies)
+            && !key.starts_with(&self.scan.layout.parts_key(index, &run.slots[self.scan.first..]))
+        {
+            return Ok(false);
+        }
+        if self.seen.as_ref().is_some_and(|seen| seen.contains(&row.key)) {
+            return Ok(false);
+        }
+        if let Some(filter) = &self.scan.filter
+            && !run.holds(filter).await?
+        {
+            return Ok(false);
+        }
+        if let Some(seen) = &mut self.seen {
+            seen.insert(Bytes::copy_from_slice(&row.key));
+        }
+        self.wanted = self.wanted.map(|wanted| wanted.saturating_sub(1));
+        Ok(true)
+    }
+}
+
+type Entries = Vec<(Bytes, Bytes)>;
+/// Keys and values with the index that they belong to.
+type Page = (usize, Entries);
+
+/// Gives each row its stored value, and drops those that have none.
+fn with_rows(rows: Vec<Found>, stored: Vec<Option<Bytes>>) -> impl Iterator<Item = Found> {
+    rows.into_iter()
+        .zip(stored)
+        .filter_map(|(row, data)| Some(Found { data: data?, whole: true, ..row }))
+}
+
+impl Advance for ScanCursor<'_> {
+    fn advance<'a>(&'a mut self, run: &'a mut Run<'_>) -> Next<'a> {
+        Box::pin(async move {
+            if !self.started {
+                Box::pin(self.start(run)).await?;
+            }
+            loop {
+                if let Some(row) = self.ready.pop_front() {
+                    if self.accepts(row, run).await? {
+                        return Ok(true);
+                    }
+                    run.pause().await?;
+                } else if let Some(locking) = self.locking.filter(|_| !self.candidates.is_empty()) {
+                    Box::pin(self.lock_candidates(locking, run)).await?;
+                } else if self.spans.is_empty() && self.opened.is_empty() {
+                    return Ok(false);
+                } else {
+                    Box::pin(self.fetch(run.transaction)).await?;
+                }
+            }
+        })
+    }
+}
+
+impl Locking {
+    fn new(lock: Lock, run: &Run<'_>) -> Option<Locking> {
+        let read_committed = run.transaction.isolation() == Isolation::ReadCommitted;
+        let mode = match lock.strength {
+            Strength::Source if read_committed => return None,
+            Strength::Source | Strength::Shared => Mode::Shared,
+            Strength::Exclusive => Mode::Exclusive,
+        };
+        let wait = match lock.conflict {
+            OnConflict::Wait => Wait::For(run.settings.lock_wait),
+            OnConflict::Fail => Wait::No,
+            OnConflict::Skip => Wait::Skip,
+        };
+        Some(Locking { mode, wait, gaps: !read_committed && wait != Wait::Skip })
+    }
+
+    /// A key that is skipped has no value.
+    async fn lock_and_get(
+        self,
+        keys: &[Bytes],
+        transaction: &Transaction,
+    ) -> Result<Vec<Option<Bytes>>> {
+        let locked =
+            transaction.lock_and_get(keys, self.mode, self.wait).await.map_err(store_error)?;
+        let values = locked.into_iter().map(|locked| match locked {
+            Locked::Value(value) => value,
+            Locked::Skipped => None,
+        });
+        Ok(values.collect())
+    }
+}

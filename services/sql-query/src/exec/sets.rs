@@ -1,0 +1,225 @@
+//! DISTINCT, UNION, INTERSECT, EXCEPT and recursive queries.
+
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+
+use sql_types::{Error, Result, Value};
+
+use super::memory::{Reservation, row_bytes};
+use super::simple::Replay;
+use super::sorter::Sorter;
+use super::{Advance, Cursor, Next, Run};
+use crate::expr::{CacheId, Expr, Slot};
+use crate::plan::{Difference, Node, Recursive};
+
+/// Streams rows while their keys fit into memory. Later rows are sorted by key to drop the
+/// duplicates among them, and then by their position to get their order back.
+pub(super) struct Distinct<'p> {
+    input: Cursor<'p>,
+    keys: &'p [Expr],
+    saved: &'p [Slot],
+    seen: HashSet<Vec<u8>>,
+    reservation: Option<Reservation>,
+    full: bool,
+    rest: Option<Replay<'p>>,
+}
+
+impl<'p> Distinct<'p> {
+    pub fn new(input: &'p Node, keys: &'p [Expr], saved: &'p [Slot]) -> Distinct<'p> {
+        let (input, seen) = (Cursor::new(input), HashSet::new());
+        Distinct { input, keys, saved, seen, reservation: None, full: false, rest: None }
+    }
+
+    async fn sort_rest(&mut self, run: &mut Run<'_>) -> Result<Replay<'p>> {
+        let (mut by_key, mut position) = (Sorter::new(&run.memory, None), 0u64);
+        while self.input.next(run).await? {
+            let key = run.group_key(self.keys).await?;
+            if !self.seen.contains(&key) {
+                position += 1;
+                by_key.push(key, [run.save(self.saved), vec![Value::UInt(position)]].concat())?;
+            }
+        }
+        (self.seen, self.reservation) = (HashSet::new(), None);
+        let (mut by_key, mut by_position) = (by_key.finish()?, Sorter::new(&run.memory, None));
+        let mut last = None;
+        while let Some((key, mut row)) = by_key.next()? {
+            if last.replace(key.clone()) != Some(key)
+                && let Some(Value::UInt(position)) = row.pop()
+            {
+                by_position.push(position.to_be_bytes().to_vec(), row)?;
+            }
+            run.pause().await?;
+        }
+        Ok(Replay { rows: by_position.finish()?, slots: self.saved.into() })
+    }
+}
+
+impl Advance for Distinct<'_> {
+    fn advance<'a>(&'a mut self, run: &'a mut Run<'_>) -> Next<'a> {
+        Box::pin(async move {
+            if self.full && self.rest.is_none() {
+                self.rest = Some(Box::pin(self.sort_rest(run)).await?);
+            }
+            if let Some(rest) = &mut self.rest {
+                return rest.advance(run).await;
+            }
+            while self.input.next(run).await? {
+                let key = run.group_key(self.keys).await?;
+                let bytes = row_bytes(&key, &[]);
+                if self.seen.insert(key) {
+                    let reservation = self.reservation.get_or_insert_with(|| run.memory.reserve());
+                    self.full = reservation.grow(bytes, "DISTINCT")?;
+                    return Ok(true);
+                }
+            }
+            Ok(false)
+        })
+    }
+}
+
+pub(super) struct Append<'p> {
+    pub inputs: std::slice::Iter<'p, Node>,
+    pub current: Option<Cursor<'p>>,
+}
+
+impl Advance for Append<'_> {
+    fn advance<'a>(&'a mut self, run: &'a mut Run<'_>) -> Next<'a> {
+        Box::pin(async move {
+            loop {
+                if let Some(input) = &mut self.current
+                    && input.next(run).await?
+                {
+                    return Ok(true);
+                }
+                let Some(input) = self.inputs.next() else { return Ok(false) };
+                self.current = Some(Cursor::new(input));
+            }
+        })
+    }
+}
+
+pub(super) struct DifferenceCursor<'p> {
+    difference: &'p Difference,
+    left: Cursor<'p>,
+    /// How many rows of the right side with each key are still unmatched.
+    counts: HashMap<Vec<u8>, u64>,
+    reservation: Option<Reservation>,
+}
+
+impl<'p> DifferenceCursor<'p> {
+    pub fn new(difference: &'p Difference) -> DifferenceCursor<'p> {
+        let left = Cursor::new(&difference.left);
+        DifferenceCursor { difference, left, counts: HashMap::new(), reservation: None }
+    }
+}
+
+impl Advance for DifferenceCursor<'_> {
+    fn advance<'a>(&'a mut self, run: &'a mut Run<'_>) -> Next<'a> {
+        Box::pin(async move {
+            let Difference { right, keys, intersect, all, .. } = self.difference;
+            if self.reservation.is_none() {
+                let reservation = self.reservation.insert(run.memory.reserve());
+                let mut right = Cursor::new(right);
+                while right.next(run).await? {
+                    let key = run.group_key(keys).await?;
+                    if !self.counts.contains_key(&key) {
+                        reservation.require(row_bytes(&key, &[]), "INTERSECT or EXCEPT")?;
+                    }
+                    *self.counts.entry(key).or_default() += 1;
+                }
+            }
+            while self.left.next(run).await? {
+                let count = self.counts.get_mut(&run.group_key(keys).await?);
+                let matched =
+                    count.filter(|count| **count > 0).map(|count| *count -= u64::from(*all));
+                if matched.is_some() == *intersect {
+                    return Ok(true);
+                }
+            }
+            Ok(false)
+        })
+    }
+}
+
+pub(super) struct RecursiveCursor<'p> {
+    recursive: &'p Recursive,
+    input: Cursor<'p>,
+    round: u64,
+    /// The rows of this round, which the next one reads.
+    added: Vec<Vec<Value>>,
+    seen: HashSet<Vec<u8>>,
+    /// For `seen`, for `added`, and for the rows of the round before.
+    reservations: Option<[Reservation; 3]>,
+}
+
+impl<'p> RecursiveCursor<'p> {
+    pub fn new(recursive: &'p Recursive) -> RecursiveCursor<'p> {
+        let (input, seen) = (Cursor::new(&recursive.anchor), HashSet::new());
+        RecursiveCursor { recursive, input, round: 0, added: Vec::new(), seen, reservations: None }
+    }
+}
+
+impl Advance for RecursiveCursor<'_> {
+    fn advance<'a>(&'a mut self, run: &'a mut Run<'_>) -> Next<'a> {
+        const USER: &str = "a recursive query";
+        Box::pin(async move {
+            let Recursive { id, step, columns, distinct, .. } = self.recursive;
+            let reserve = || std::array::from_fn(|_| run.memory.reserve());
+            let [seen_bytes, added_bytes, working_bytes] =
+                self.reservations.get_or_insert_with(reserve);
+            loop {
+                if !self.input.next(run).await? {
+                    if self.added.is_empty() {
+                        run.working.remove(id);
+                        return Ok(false);
+                    }
+                    self.round += 1;
+                    if self.round > run.settings.recursion_depth_max {
+                        return Err(too_many_rounds(self.round));
+                    }
+                    run.working.insert(*id, Arc::new(std::mem::take(&mut self.added)));
+                    working_bytes.release();
+                    std::mem::swap(added_bytes, working_bytes);
+                    self.input = Cursor::new(step);
+                    continue;
+                }
+                if *distinct {
+                    let key = run.group_key(columns).await?;
+                    let bytes = row_bytes(&key, &[]);
+                    if !self.seen.insert(key) {
+                        continue;
+                    }
+                    seen_bytes.require(bytes, USER)?;
+                }
+                let row = run.evaluate_all(columns).await?;
+                added_bytes.require(row_bytes(&[], &row), USER)?;
+                self.added.push(row);
+                return Ok(true);
+            }
+        })
+    }
+}
+
+fn too_many_rounds(rounds: u64) -> Error {
+    Error::new(
+        3636,
+        format!(
+            "Recursive query aborted after {rounds} iterations. Try increasing \
+         @@cte_max_recursion_depth to a larger value."
+        ),
+    )
+}
+
+pub(super) struct Working {
+    pub id: CacheId,
+    pub first: Slot,
+    pub position: usize,
+}
+
+impl Advance for Working {
+    fn advance<'a>(&'a mut self, run: &'a mut Run<'_>) -> Next<'a> {
+        let row = run.working.get(&self.id).and_then(|rows| rows.get(self.position)).cloned();
+        self.position += 1;
+        Box::pin(std::future::ready(Ok(row.map(|row| run.fill(self.first, row)).is_some())))
+    }
+}

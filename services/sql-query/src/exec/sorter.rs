@@ -1,0 +1,115 @@
+//! A stable external merge sort of rows by key.
+
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+use std::ops::Range;
+
+use bytes::Bytes;
+use sql_types::{Result, Value};
+
+use super::memory::{Memory, Reservation, row_bytes};
+use super::spill::{self, SpillFile, SpillReader};
+
+const MERGE_CHUNK_BYTES: usize = 32 << 10;
+const USER: &str = "a sort";
+
+pub(crate) type Record = (Bytes, Vec<Value>);
+
+pub(crate) struct Sorter {
+    rows: Vec<Record>,
+    /// How many of the first rows are wanted.
+    limit: usize,
+    reservation: Reservation,
+    file: Option<SpillFile>,
+    /// The sorted runs in the file, oldest first.
+    runs: Vec<Range<u64>>,
+}
+
+pub(crate) struct Sorted(Source);
+
+enum Source {
+    Memory {
+        rows: std::vec::IntoIter<Record>,
+        _reservation: Reservation,
+    },
+    /// The heap has the next record of each run: its key, its run, and its values.
+    Runs {
+        readers: Vec<SpillReader>,
+        heap: BinaryHeap<Reverse<(Bytes, usize, Bytes)>>,
+    },
+}
+
+impl Sorter {
+    pub fn new(memory: &Memory, limit: Option<usize>) -> Sorter {
+        let (limit, reservation) = (limit.unwrap_or(usize::MAX), memory.reserve());
+        Sorter { rows: Vec::new(), limit, reservation, file: None, runs: Vec::new() }
+    }
+
+    pub fn push(&mut self, key: impl Into<Bytes>, values: Vec<Value>) -> Result<()> {
+        let key = key.into();
+        let mut bytes = row_bytes(&key, &values);
+        self.rows.push((key, values));
+        if self.rows.len() / 2 > self.limit.max(32) {
+            self.sort();
+            self.reservation.release();
+            bytes = self.rows.iter().map(|(key, values)| row_bytes(key, values)).sum();
+        }
+        if self.reservation.grow(bytes, USER)? { self.spill() } else { Ok(()) }
+    }
+
+    pub fn finish(mut self) -> Result<Sorted> {
+        if self.runs.is_empty() {
+            self.sort();
+            let rows = self.rows.into_iter();
+            return Ok(Sorted(Source::Memory { rows, _reservation: self.reservation }));
+        }
+        self.spill()?;
+        let (mut readers, mut heap) = (Vec::new(), BinaryHeap::new());
+        let file = self.file.expect("there is a run");
+        for (at, run) in self.runs.into_iter().enumerate() {
+            let mut reader = file.read(run, MERGE_CHUNK_BYTES);
+            heap.extend(reader.next()?.map(|(key, values)| Reverse((key, at, values))));
+            readers.push(reader);
+        }
+        Ok(Sorted(Source::Runs { readers, heap }))
+    }
+
+    fn sort(&mut self) {
+        self.rows.sort_by(|a, b| a.0.cmp(&b.0));
+        self.rows.truncate(self.limit);
+    }
+
+    fn spill(&mut self) -> Result<()> {
+        self.sort();
+        let file = match (&mut self.file, &self.reservation.memory.directory) {
+            (Some(file), _) => file,
+            (none, Some(directory)) => none.insert(SpillFile::create(directory)?),
+            (None, None) => unreachable!("nothing spills without a directory"),
+        };
+        let start = file.end();
+        self.rows.drain(..).try_for_each(|(key, values)| file.append(&key, &values))?;
+        file.flush()?;
+        self.runs.push(start..file.end());
+        self.reservation.release();
+        Ok(())
+    }
+}
+
+impl Sorted {
+    pub fn next(&mut self) -> Result<Option<Record>> {
+        match &mut self.0 {
+            Source::Memory { rows, .. } => Ok(rows.next()),
+            Source::Runs { readers, heap } => {
+                let Some(Reverse((key, at, values))) = heap.pop() else { return Ok(None) };
+                heap.extend(readers[at].next()?.map(|(key, values)| Reverse((key, at, values))));
+                Ok(Some((key, spill::decode(&values)?)))
+            }
+        }
+    }
+
+    /// Returns the values of up to `count` rows.
+    pub fn next_batch(&mut self, count: usize) -> Result<Vec<Vec<Value>>> {
+        let records = std::iter::from_fn(|| self.next().transpose()).take(count);
+        records.map(|record| Ok(record?.1)).collect()
+    }
+}

@@ -1,0 +1,151 @@
+//! Evaluates subqueries and long IN lists. A result is kept until an outer value changes.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use sql_types::{Comparator, Context, Error, Result, Value};
+
+use super::memory::{Reservation, row_bytes};
+use super::{Cursor, Run};
+use crate::expr::{Comparison, InList, Op, Subquery};
+
+/// The distinct rows on the right of IN or ANY.
+pub(super) struct RowSet {
+    keys: HashSet<Vec<u8>>,
+    /// The rows without NULL.
+    pub complete: Vec<Vec<Value>>,
+    /// The rows with a NULL.
+    partial: Vec<Vec<Value>>,
+    reservation: Reservation,
+}
+
+impl RowSet {
+    fn new(reservation: Reservation) -> RowSet {
+        RowSet { keys: HashSet::new(), complete: Vec::new(), partial: Vec::new(), reservation }
+    }
+
+    fn insert(&mut self, row: Vec<Value>, comparators: &[Comparator], cx: &Context) -> Result<()> {
+        let key = set_key(&row, comparators, cx)?;
+        let bytes = row_bytes(&key, &row);
+        if self.keys.insert(key) {
+            let partial = row.iter().any(Value::is_null);
+            if partial { &mut self.partial } else { &mut self.complete }.push(row);
+            self.reservation.require(bytes, "the rows of IN, ANY or ALL")?;
+        }
+        Ok(())
+    }
+
+    /// Returns whether `left` compares as asked with any row, or NULL if that is unknown.
+    fn any(
+        &self,
+        left: &[Value],
+        comparison: Comparison,
+        comparators: &[Comparator],
+        cx: &Context,
+    ) -> Result<Value> {
+        let hashed = comparison == Comparison::Equal && !left.iter().any(Value::is_null);
+        if hashed && self.keys.contains(&set_key(left, comparators, cx)?) {
+            return Ok(Value::from(true));
+        }
+        // Only a comparison other than equality can still hold.
+        let can_hold = comparison != Comparison::Equal && !left[0].is_null();
+        let mut unknown = false;
+        for row in self.partial.iter().chain(if hashed { &[][..] } else { &self.complete }) {
+            let mut outcome = Some(true);
+            for ((a, b), comparator) in left.iter().zip(row).zip(comparators) {
+                match comparator.compare(a, b, cx)? {
+                    Some(order) if comparison.holds(order) => {}
+                    Some(_) => outcome = Some(false),
+                    None => outcome = outcome.filter(|holds| !holds),
+                }
+            }
+            match outcome {
+                Some(true) => return Ok(Value::from(true)),
+                None if !can_hold => return Ok(Value::Null),
+                outcome => unknown |= outcome.is_none(),
+            }
+        }
+        Ok(Value::from((!unknown).then_some(false)))
+    }
+}
+
+fn set_key(row: &[Value], comparators: &[Comparator], cx: &Context) -> Result<Vec<u8>> {
+    let mut key = Vec::new();
+    for (value, comparator) in row.iter().zip(comparators) {
+        key.push(u8::from(value.is_null()));
+        if !value.is_null() {
+            comparator.hash_key(value, cx, &mut key)?;
+        }
+    }
+    Ok(key)
+}
+
+impl Run<'_> {
+    pub(super) fn in_list(&mut self, list: &InList, left: &Value) -> Result<Value> {
+        let comparators = [list.comparator];
+        if !self.sets.0.contains_key(&list.id) {
+            let mut set = RowSet::new(self.memory.reserve());
+            for item in &list.items {
+                set.insert(vec![self.compute(item)?], &comparators, self.cx)?;
+            }
+            self.sets.0.insert(list.id, (Vec::new(), Arc::new(set)));
+        }
+        let (_, set) = &self.sets.0[&list.id];
+        set.any(std::slice::from_ref(left), Comparison::Equal, &comparators, self.cx)
+    }
+
+    pub(super) async fn subquery_value(&mut self, op: &Op, left: &[Value]) -> Result<Value> {
+        match op {
+            Op::Exists(subquery) => {
+                Ok(Value::from(self.first_row(subquery, false).await?.is_some()))
+            }
+            Op::Scalar(subquery, column) => {
+                let row = self.first_row(subquery, true).await?;
+                Ok(row.map_or(Value::Null, |mut row| row.swap_remove(*column)))
+            }
+            Op::Any(subquery, comparison, comparators) => self
+                .row_set(subquery, comparators)
+                .await?
+                .any(left, *comparison, comparators, self.cx),
+            _ => Err(Error::internal("an expression is not a subquery")),
+        }
+    }
+
+    /// If `scalar`, it returns the row's values and fails if there is a second row.
+    async fn first_row(&mut self, subquery: &Subquery, scalar: bool) -> Result<Option<Vec<Value>>> {
+        let known = self.results.get(subquery.id, &subquery.outer, &self.slots);
+        if let Some(row) = known.filter(|_| !subquery.volatile) {
+            return Ok(row.clone());
+        }
+        let mut cursor = Cursor::new(&subquery.rows.node);
+        let mut row = cursor.next(self).await?.then(Vec::new);
+        if scalar && row.is_some() {
+            row = Some(self.evaluate_all(&subquery.rows.outputs).await?);
+            if cursor.next(self).await? {
+                return Err(Error::new(1242, "Subquery returns more than 1 row"));
+            }
+        }
+        self.results.0.insert(subquery.id, (self.save(&subquery.outer), row.clone()));
+        Ok(row)
+    }
+
+    pub(super) async fn row_set(
+        &mut self,
+        subquery: &Subquery,
+        comparators: &[Comparator],
+    ) -> Result<Arc<RowSet>> {
+        let known = self.sets.get(subquery.id, &subquery.outer, &self.slots);
+        if let Some(set) = known.filter(|_| !subquery.volatile) {
+            return Ok(set.clone());
+        }
+        self.sets.0.remove(&subquery.id);
+        let mut set = RowSet::new(self.memory.reserve());
+        let mut cursor = Cursor::new(&subquery.rows.node);
+        while cursor.next(self).await? {
+            set.insert(self.evaluate_all(&subquery.rows.outputs).await?, comparators, self.cx)?;
+        }
+        let set = Arc::new(set);
+        self.sets.0.insert(subquery.id, (self.save(&subquery.outer), set.clone()));
+        Ok(set)
+    }
+}

@@ -1,0 +1,327 @@
+//! EXPLAIN in MySQL's three formats, and EXPLAIN ANALYZE.
+
+use std::collections::{HashMap, HashSet};
+
+use sql_types::{Collation, Json, Kind, Type, Value};
+
+use crate::bind::with_stack;
+use crate::exec::Measured;
+use crate::expr::{Expr, Op};
+use crate::layout::PRIMARY;
+use crate::plan::{Choice, Node, Operator, Scan};
+use crate::session::ResultColumn;
+use crate::statement::Action;
+use crate::syntax::statement::Explain;
+use crate::write::NewRows;
+
+/// One line of the tree, in the order in which lines are printed.
+struct Line<'p> {
+    depth: usize,
+    text: String,
+    node: Option<&'p Node>,
+    /// The number and the kind of the query that it belongs to.
+    query: (u64, &'static str),
+}
+
+pub(crate) fn columns(format: Explain) -> Vec<ResultColumn> {
+    let column = |name: &str| {
+        let ty = match name {
+            "EXPLAIN" => Type::new(Kind::LongText),
+            "id" | "rows" => Type::unsigned_bigint(),
+            "filtered" => Type { length: 5, scale: 2, ..Type::double() },
+            _ => Type::varchar(255, Collation::DEFAULT),
+        };
+        ResultColumn { name: name.into(), ty, table_alias: String::new(), origin: None }
+    };
+    let names = match format {
+        Explain::Table => {
+            "id select_type table partitions type possible_keys key key_len ref rows filtered Extra"
+        }
+        _ => "EXPLAIN",
+    };
+    names.split(' ').map(column).collect()
+}
+
+pub(crate) fn rows(
+    action: &Action,
+    format: Explain,
+    profile: Option<&HashMap<usize, Measured>>,
+) -> Vec<Vec<Value>> {
+    let mut walk = Walk { lines: Vec::new(), queries: 1, seen: HashSet::new() };
+    walk.action(action);
+    let text = match format {
+        Explain::Table => return table(&walk.lines),
+        Explain::Json => json(&mut walk.lines.iter().peekable()).to_string(),
+        Explain::Tree | Explain::Analyze => {
+            walk.lines.iter().map(|line| tree_line(line, profile)).collect()
+        }
+    };
+    vec![vec![Value::from(text)]]
+}
+
+struct Walk<'p> {
+    lines: Vec<Line<'p>>,
+    queries: u64,
+    /// The subqueries that have been listed, by address.
+    seen: HashSet<usize>,
+}
+
+impl<'p> Walk<'p> {
+    fn action(&mut self, action: &'p Action) {
+        let (text, kind, node, exprs) = match action {
+            Action::Query(query) => {
+                (String::new(), "SIMPLE", Some(&query.rows.node), &query.rows.outputs[..])
+            }
+            Action::Do(exprs) => ("Evaluate expressions".into(), "SIMPLE", None, &exprs[..]),
+            Action::Change(change) if change.deletes => {
+                ("Delete rows".into(), "DELETE", Some(&change.node), &[][..])
+            }
+            Action::Change(change) => ("Update rows".into(), "UPDATE", Some(&change.node), &[][..]),
+            Action::Insert(insert) => match &insert.rows {
+                NewRows::Query(rows) => {
+                    ("Insert rows".into(), "SIMPLE", Some(&rows.node), &rows.outputs[..])
+                }
+                NewRows::Values { .. } => ("Insert rows".into(), "INSERT", None, &[][..]),
+            },
+        };
+        let (depth, query) = (usize::from(!text.is_empty()), (1, kind));
+        if depth > 0 {
+            self.lines.push(Line { depth: 0, text, node: None, query });
+        }
+        if let Some(node) = node {
+            self.node(node, depth, query);
+        }
+        exprs.iter().for_each(|expr| self.subqueries(expr, 1));
+    }
+
+    fn node(&mut self, node: &'p Node, depth: usize, query: (u64, &'static str)) {
+        let (text, inputs, exprs) = describe(node);
+        if let Operator::Project { input, .. } = &node.operator {
+            with_stack(|| self.node(input, depth, query));
+        } else {
+            self.lines.push(Line { depth, text, node: Some(node), query });
+            inputs.into_iter().for_each(|input| with_stack(|| self.node(input, depth + 1, query)));
+        }
+        exprs.into_iter().for_each(|expr| self.subqueries(expr, depth + 1));
+        if let Operator::Shared { query, .. } = &node.operator {
+            self.query(&query.rows.node, &query.rows.outputs, depth + 1, "DERIVED");
+        }
+    }
+
+    fn subqueries(&mut self, expr: &'p Expr, depth: usize) {
+        if let Some(subquery) = expr.op.subquery() {
+            let kind = if subquery.outer.is_empty() { "SUBQUERY" } else { "DEPENDENT SUBQUERY" };
+            self.query(&subquery.rows.node, &subquery.rows.outputs, depth, kind);
+        }
+        expr.args.iter().filter(|arg| arg.waits).for_each(|arg| self.subqueries(arg, depth));
+    }
+
+    fn query(&mut self, node: &'p Node, outputs: &'p [Expr], depth: usize, kind: &'static str) {
+        if self.seen.insert(node.address()) {
+            self.queries += 1;
+            let query = (self.queries, kind);
+            let text = format!("Select #{} ({})", query.0, kind.to_lowercase());
+            self.lines.push(Line { depth, text, node: None, query });
+            with_stack(|| self.node(node, depth + 1, query));
+            outputs.iter().for_each(|output| with_stack(|| self.subqueries(output, depth + 1)));
+        }
+    }
+}
+
+/// Returns what an operator does, its inputs, and the expressions that may have subqueries.
+fn describe(node: &Node) -> (String, Vec<&Node>, Vec<&Expr>) {
+    let (text, inputs, exprs): (&str, Vec<&Node>, Vec<&Expr>) = match &node.operator {
+        Operator::Scan(scan) => {
+            return (describe_scan(scan), Vec::new(), scan.filter.iter().collect());
+        }
+        Operator::Virtual { alias, .. } => {
+            return (format!("Table scan on {alias}"), Vec::new(), Vec::new());
+        }
+        Operator::Shared { alias, .. } => {
+            return (format!("Read CTE {alias}"), Vec::new(), Vec::new());
+        }
+        Operator::Working { alias, .. } => {
+            return (format!("Scan new rows of {alias}"), Vec::new(), Vec::new());
+        }
+        Operator::JsonTable(table) => {
+            return (
+                format!("Expand JSON_TABLE {}", table.alias),
+                Vec::new(),
+                vec![&table.document],
+            );
+        }
+        Operator::Values { rows, .. } => {
+            ("Constant rows", Vec::new(), rows.iter().flatten().collect())
+        }
+        Operator::Filter { input, condition } => ("Filter", vec![input], vec![condition]),
+        Operator::Guard { input, condition } => ("Check once", vec![input], vec![condition]),
+        Operator::Project { input, outputs } => {
+            ("", vec![input], outputs.iter().map(|(_, e)| e).collect())
+        }
+        Operator::Join { left, right, batch: None } => {
+            ("Nested loop", vec![left, right], Vec::new())
+        }
+        Operator::Join { left, right, .. } => {
+            ("Nested loop, batched", vec![left, right], Vec::new())
+        }
+        Operator::Outer { input, .. } => ("Outer join: NULL if no row", vec![input], Vec::new()),
+        Operator::Lookup(lookup) if lookup.keys.is_empty() => {
+            ("Materialize", vec![&lookup.input], Vec::new())
+        }
+        Operator::Lookup(lookup) => ("Hash lookup", vec![&lookup.input], Vec::new()),
+        Operator::Aggregate(plan) => {
+            let text = if plan.sorted { "Aggregate" } else { "Aggregate using a hash table" };
+            (
+                text,
+                vec![&plan.input],
+                plan.grouping.calls.iter().flat_map(|call| call.exprs()).collect(),
+            )
+        }
+        Operator::Window(window) => ("Window", vec![&window.input], window.calls.exprs().collect()),
+        Operator::Sort(sort) => {
+            let text = if sort.limit.is_some() { "Sort, keeping the first rows" } else { "Sort" };
+            (text, vec![&sort.input], sort.keys.iter().map(|key| &key.expr).collect())
+        }
+        Operator::Distinct { input, .. } => ("Remove duplicates", vec![input], Vec::new()),
+        Operator::Limit { input, .. } => ("Limit", vec![input], Vec::new()),
+        Operator::Append(inputs) => ("Append", inputs.iter().collect(), Vec::new()),
+        Operator::Difference(both) => (
+            if both.intersect { "Intersect" } else { "Except" },
+            vec![&both.left, &both.right],
+            Vec::new(),
+        ),
+        Operator::Recursive(both) => {
+            ("Repeat until no new rows", vec![&both.anchor, &both.step], Vec::new())
+        }
+    };
+    (text.to_owned(), inputs, exprs)
+}
+
+/// Returns the value of EXPLAIN's column `type`.
+fn access_type(scan: &Scan) -> &'static str {
+    let [probe, others @ ..] = &scan.probes[..] else { return "ALL" };
+    let index = &scan.layout.indexes[probe.index];
+    let values = probe.equal.iter().map(|choice| match choice {
+        Choice::List(values) if values.len() == 1 => Some(&values[0]),
+        Choice::NullSafe(value) => Some(value),
+        _ => None,
+    });
+    let values: Option<Vec<&Expr>> = values.collect();
+    let values = match values {
+        _ if others.iter().any(|other| other.index != probe.index) => return "index_merge",
+        Some(values) if others.is_empty() && probe.bounds.is_empty() => values,
+        _ => return "range",
+    };
+    let null = values.iter().any(|value| matches!(value.op, Op::Constant(Value::Null)));
+    match values.len() {
+        0 if probe.index == PRIMARY => "ALL",
+        0 => "index",
+        count if !index.unique || count < index.parts.len() || null => "ref",
+        _ if values.iter().all(|value| value.is_fixed()) => "const",
+        _ => "eq_ref",
+    }
+}
+
+fn index_names(scan: &Scan) -> String {
+    let names = scan.probes.iter().map(|probe| scan.layout.indexes[probe.index].name.as_str());
+    let names: std::collections::BTreeSet<&str> = names.collect();
+    names.into_iter().collect::<Vec<_>>().join(",")
+}
+
+fn describe_scan(scan: &Scan) -> String {
+    let (method, alias) = (access_type(scan), &scan.alias);
+    let mut text = match method {
+        "ALL" => format!("Table scan on {alias}"),
+        "index" => format!("Index scan on {alias} using {}", index_names(scan)),
+        "const" | "eq_ref" => {
+            format!("Single-row index lookup on {alias} using {}", index_names(scan))
+        }
+        "ref" => format!("Index lookup on {alias} using {}", index_names(scan)),
+        _ => format!("Index range scan on {alias} using {}", index_names(scan)),
+    };
+    let notes = [
+        (scan.covering, ", covering"),
+        (scan.backward, ", backward"),
+        (scan.lock.is_some(), ", locking"),
+    ];
+    text.extend(notes.into_iter().filter(|(holds, _)| *holds).map(|(_, note)| note));
+    text
+}
+
+fn tree_line(line: &Line, profile: Option<&HashMap<usize, Measured>>) -> String {
+    let mut text = format!("{}-> {}", "    ".repeat(line.depth), line.text);
+    if let Some(node) = line.node {
+        text += &format!("  (rows={:.0})", node.rows);
+        match profile.map(|profile| profile.get(&node.address())) {
+            None => {}
+            Some(None) => text += " (never executed)",
+            Some(Some(Measured { rows, loops, first_rows, time })) => {
+                let count = (*loops).max(1) as f64;
+                let [first, all] = [first_rows, time].map(|time| time.as_secs_f64() * 1e3 / count);
+                let rows = (*rows as f64 * 100.0 / count).round() / 100.0;
+                text += &format!(" (actual time={first:.3}..{all:.3} rows={rows} loops={loops})");
+            }
+        }
+    }
+    text + "\n"
+}
+
+/// Takes one line and those below it.
+fn json(lines: &mut std::iter::Peekable<std::slice::Iter<Line>>) -> Json {
+    let Some(line) = lines.next() else { return Json::Null };
+    let (mut inputs, mut members) = (Vec::new(), Vec::new());
+    while lines.peek().is_some_and(|next| next.depth > line.depth) {
+        inputs.push(with_stack(|| json(lines)));
+    }
+    if !inputs.is_empty() {
+        members.push(("inputs".into(), Json::Array(inputs)));
+    }
+    members.push(("operation".into(), Json::String(line.text.clone())));
+    members.extend(line.node.map(|node| ("estimated_rows".into(), Json::UInt(node.rows as u64))));
+    Json::Object(members)
+}
+
+fn table(lines: &[Line]) -> Vec<Vec<Value>> {
+    let (mut rows, mut extra) = (Vec::new(), Vec::new());
+    for Line { node, query: (id, kind), .. } in lines {
+        let Some(node) = node else { continue };
+        let (alias, scan) = match &node.operator {
+            Operator::Scan(scan) => (&scan.alias, Some(scan)),
+            Operator::Virtual { alias, .. } | Operator::Shared { alias, .. } => (alias, None),
+            other => {
+                extra.extend(match other {
+                    Operator::Sort(_) => Some("Using filesort"),
+                    Operator::Distinct { .. } => Some("Using temporary"),
+                    Operator::Aggregate(plan) if !plan.sorted => Some("Using temporary"),
+                    Operator::Lookup(_) => Some("Using join buffer (hash join)"),
+                    _ => None,
+                });
+                continue;
+            }
+        };
+        let method = scan.map_or("ALL", |scan| access_type(scan));
+        let key = Value::from(scan.filter(|_| method != "ALL").map(|scan| index_names(scan)));
+        if let Some(scan) = scan {
+            let notes = [
+                (scan.covering, "Using index"),
+                (scan.backward, "Backward index scan"),
+                (scan.filter.is_some(), "Using where"),
+            ];
+            extra.extend(notes.into_iter().filter(|(holds, _)| *holds).map(|(_, note)| note));
+        }
+        let notes: Vec<&str> = extra.drain(..).rev().collect();
+        let notes = Value::from((!notes.is_empty()).then(|| notes.join("; ")));
+        let place =
+            [Value::UInt(*id), Value::from(*kind), Value::from(alias.as_str()), Value::Null];
+        let access = [Value::from(method), key.clone(), key, Value::Null, Value::Null];
+        let estimate = [Value::UInt(node.rows.ceil() as u64), Value::Double(100.0), notes];
+        rows.push(place.into_iter().chain(access).chain(estimate).collect());
+    }
+    if rows.is_empty() {
+        let mut row = vec![Value::Null; 12];
+        (row[0], row[1]) = (Value::UInt(1), Value::from(lines.first().map(|line| line.query.1)));
+        row[11] = Value::from("No tables used");
+        rows.push(row);
+    }
+    rows
+}

@@ -1,0 +1,342 @@
+//! Expressions whose names are resolved and whose types are known.
+
+use std::collections::BTreeSet;
+use std::ops::Deref;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use sql_types::{Comparator, Function, Type, Value};
+
+use crate::bind::with_stack;
+use crate::plan::{Node, Rows};
+
+/// An index into the values of a running statement.
+pub(crate) type Slot = usize;
+
+/// Names something that a running statement computes once and keeps.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(crate) struct CacheId(u64);
+
+impl CacheId {
+    pub fn new() -> CacheId {
+        static NEXT: AtomicU64 = AtomicU64::new(0);
+        CacheId(NEXT.fetch_add(1, Ordering::Relaxed))
+    }
+}
+
+/// An expression. Clones share their nodes.
+#[derive(Clone)]
+pub(crate) struct Expr(Arc<Term>);
+
+#[derive(Clone)]
+pub(crate) struct Term {
+    pub op: Op,
+    pub args: Vec<Expr>,
+    pub ty: Type,
+    /// Whether evaluation may wait, for a subquery or for the session.
+    pub waits: bool,
+    /// Whether two evaluations on the same row may differ or have effects.
+    pub volatile: bool,
+    pub height: usize,
+    /// The number of nodes, counting shared ones each time.
+    pub size: usize,
+}
+
+#[derive(Clone)]
+pub(crate) enum Op {
+    Constant(Value),
+    Parameter(usize),
+    Slot(Slot),
+    /// An operator or function of `sql_types`, by its lower-case name.
+    Call(String, Function),
+    And,
+    Or,
+    /// Pairs of a condition and a result, then the ELSE.
+    Case,
+    Coalesce,
+    /// Whether its argument is not NULL.
+    Present,
+    /// Converts its argument to the expression's type, which `Type::unify` made.
+    Convert,
+    /// Stores its argument as if into a column of this name and of the expression's type.
+    Store(String),
+    /// Like `Store`, but in strict mode a value that does not fit is an error even in a query.
+    Fit(String),
+    /// Returns its argument under another type, as COLLATE does.
+    Retype,
+    /// Returns its argument, which need not depend on the grouping keys.
+    AnyValue,
+    /// Returns its argument, and keeps it for `Kept`.
+    Keep(CacheId),
+    Kept(CacheId),
+    /// Looks its argument up in a long list of constants and parameters.
+    InList(Arc<InList>),
+    UserVariable(String),
+    Assign(String),
+    /// A function that the session implements.
+    Session(String),
+    /// `GROUPING(…)`, until the binder has found its arguments among the keys.
+    Grouping,
+    /// One column of the only row of a subquery.
+    Scalar(Arc<Subquery>, usize),
+    Exists(Arc<Subquery>),
+    /// Compares its arguments with each row of a subquery.
+    Any(Arc<Subquery>, Comparison, Vec<Comparator>),
+}
+
+pub(crate) struct InList {
+    pub id: CacheId,
+    pub items: Vec<Expr>,
+    pub comparator: Comparator,
+}
+
+pub(crate) struct Subquery {
+    pub id: CacheId,
+    pub rows: Rows,
+    /// The slots of enclosing queries that it reads. Its result is reused while they are unchanged.
+    pub outer: Vec<Slot>,
+    pub volatile: bool,
+}
+
+impl Drop for Subquery {
+    /// Subqueries within views can nest deeper than one stack allows.
+    fn drop(&mut self) {
+        let node = std::mem::replace(&mut self.rows.node, Node::single());
+        let outputs = std::mem::take(&mut self.rows.outputs);
+        with_stack(|| drop((node, outputs)));
+    }
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Comparison {
+    Equal,
+    NotEqual,
+    Less,
+    LessOrEqual,
+    Greater,
+    GreaterOrEqual,
+}
+
+impl Comparison {
+    pub fn named(name: &str) -> Option<Comparison> {
+        Some(match name {
+            "=" => Comparison::Equal,
+            "<>" => Comparison::NotEqual,
+            "<" => Comparison::Less,
+            "<=" => Comparison::LessOrEqual,
+            ">" => Comparison::Greater,
+            ">=" => Comparison::GreaterOrEqual,
+            _ => return None,
+        })
+    }
+
+    pub fn negated(self) -> Comparison {
+        match self {
+            Comparison::Equal => Comparison::NotEqual,
+            Comparison::NotEqual => Comparison::Equal,
+            Comparison::Less => Comparison::GreaterOrEqual,
+            Comparison::LessOrEqual => Comparison::Greater,
+            Comparison::Greater => Comparison::LessOrEqual,
+            Comparison::GreaterOrEqual => Comparison::Less,
+        }
+    }
+
+    /// Returns the comparison with its sides exchanged.
+    pub fn mirrored(self) -> Comparison {
+        match self {
+            Comparison::Less => Comparison::Greater,
+            Comparison::LessOrEqual => Comparison::GreaterOrEqual,
+            Comparison::Greater => Comparison::Less,
+            Comparison::GreaterOrEqual => Comparison::LessOrEqual,
+            same => same,
+        }
+    }
+
+    pub fn holds(self, order: std::cmp::Ordering) -> bool {
+        match self {
+            Comparison::Equal => order.is_eq(),
+            Comparison::NotEqual => order.is_ne(),
+            Comparison::Less => order.is_lt(),
+            Comparison::LessOrEqual => order.is_le(),
+            Comparison::Greater => order.is_gt(),
+            Comparison::GreaterOrEqual => order.is_ge(),
+        }
+    }
+}
+
+impl Deref for Expr {
+    type Target = Term;
+
+    fn deref(&self) -> &Term {
+        &self.0
+    }
+}
+
+impl Expr {
+    pub fn new(op: Op, args: Vec<Expr>, ty: Type) -> Expr {
+        let volatile = match &op {
+            Op::Assign(_) => true,
+            other => other.subquery().is_some_and(|subquery| subquery.volatile),
+        };
+        Expr::with_volatility(op, args, ty, volatile)
+    }
+
+    pub fn with_volatility(op: Op, args: Vec<Expr>, ty: Type, mut volatile: bool) -> Expr {
+        let mut waits = matches!(op, Op::Session(_)) || op.subquery().is_some();
+        let (mut height, mut size) = (0, 1usize);
+        for arg in &args {
+            waits |= arg.waits;
+            volatile |= arg.volatile;
+            height = height.max(arg.height);
+            size = size.saturating_add(arg.size);
+        }
+        Expr(Arc::new(Term { op, args, ty, waits, volatile, height: height + 1, size }))
+    }
+
+    pub fn slot(slot: Slot, ty: Type) -> Expr {
+        Expr::new(Op::Slot(slot), Vec::new(), ty)
+    }
+
+    pub fn constant(value: Value, ty: Type) -> Expr {
+        Expr::new(Op::Constant(value), Vec::new(), ty)
+    }
+
+    pub fn null() -> Expr {
+        Expr::constant(Value::Null, Type::null())
+    }
+
+    pub fn integer(value: i64) -> Expr {
+        Expr::constant(Value::Int(value), Type::bigint().not_null())
+    }
+
+    /// Returns AND or OR of the operands.
+    pub fn logical(op: Op, operands: Vec<Expr>) -> Expr {
+        let nullable = operands.iter().any(|operand| operand.ty.nullable);
+        Expr::new(op, operands, Type::boolean().with_nullable(nullable))
+    }
+
+    /// Returns a condition that holds when all of `conditions` do, unless there are none.
+    pub fn all(mut conditions: Vec<Expr>) -> Option<Expr> {
+        if conditions.len() <= 1 {
+            return conditions.pop();
+        }
+        // Subqueries come last, since they cost the most.
+        conditions.sort_by_key(|condition| condition.waits);
+        Some(Expr::logical(Op::And, conditions))
+    }
+
+    pub fn with_type(&self, ty: Type) -> Expr {
+        Expr(Arc::new(Term { ty, ..Term::clone(self) }))
+    }
+
+    pub fn nullable(&self) -> Expr {
+        self.with_type(self.ty.clone().with_nullable(true))
+    }
+
+    /// Converts the expression to a type that `Type::unify` made.
+    pub fn converted(self, ty: &Type) -> Expr {
+        if self.ty.clone().with_nullable(ty.nullable) == *ty {
+            return self;
+        }
+        Expr::new(Op::Convert, vec![self], ty.clone())
+    }
+
+    pub fn as_slot(&self) -> Option<Slot> {
+        if let Op::Slot(slot) = self.op { Some(slot) } else { None }
+    }
+
+    pub fn as_constant(&self) -> Option<&Value> {
+        if let Op::Constant(value) = &self.op { Some(value) } else { None }
+    }
+
+    /// Returns the name and the arguments of a call.
+    pub fn as_call(&self) -> Option<(&str, &[Expr])> {
+        if let Op::Call(name, _) = &self.op { Some((name, &self.args)) } else { None }
+    }
+
+    /// Appends the conditions that are joined by AND.
+    pub fn split_into(&self, conditions: &mut Vec<Expr>) {
+        match self.op {
+            Op::And => self.args.iter().for_each(|arg| arg.split_into(conditions)),
+            _ => conditions.push(self.clone()),
+        }
+    }
+
+    /// Visits the slots that the expression reads, also through its subqueries.
+    pub fn visit_slots(&self, visit: &mut dyn FnMut(Slot)) {
+        if let Op::Slot(slot) = self.op {
+            visit(slot);
+        } else if let Some(subquery) = self.op.subquery() {
+            subquery.outer.iter().copied().for_each(&mut *visit);
+        }
+        self.args.iter().for_each(|arg| arg.visit_slots(visit));
+    }
+
+    pub fn reads(&self, mut test: impl FnMut(Slot) -> bool) -> bool {
+        let mut found = false;
+        self.visit_slots(&mut |slot| found |= test(slot));
+        found
+    }
+
+    /// Returns whether the value is the same throughout one run of the statement.
+    pub fn is_fixed(&self) -> bool {
+        !self.volatile && !self.reads(|_| true)
+    }
+
+    /// Returns whether both are written alike, as GROUP BY and DISTINCT require.
+    pub fn is_same(&self, other: &Expr) -> bool {
+        if Arc::ptr_eq(&self.0, &other.0) {
+            return true;
+        }
+        let same_type = || self.ty == other.ty.clone().with_nullable(self.ty.nullable);
+        let same_op = match (&self.op, &other.op) {
+            (Op::Constant(a), Op::Constant(b)) => a == b,
+            (Op::Parameter(a), Op::Parameter(b)) | (Op::Slot(a), Op::Slot(b)) => a == b,
+            (Op::Call(a, _), Op::Call(b, _)) => a == b && same_type(),
+            (Op::UserVariable(a), Op::UserVariable(b)) | (Op::Session(a), Op::Session(b)) => a == b,
+            (Op::InList(a), Op::InList(b)) => all_same(&a.items, &b.items),
+            (Op::Convert, Op::Convert) | (Op::Retype, Op::Retype) => same_type(),
+            (Op::And, Op::And) | (Op::Or, Op::Or) | (Op::Case, Op::Case) => true,
+            (Op::Coalesce, Op::Coalesce) | (Op::Grouping, Op::Grouping) => true,
+            _ => false,
+        };
+        same_op && all_same(&self.args, &other.args)
+    }
+
+    /// Replaces the outermost parts for which `replace` returns something.
+    pub fn rewrite(&self, replace: &mut dyn FnMut(&Expr) -> Option<Expr>) -> Expr {
+        replace(self).unwrap_or_else(|| {
+            let args: Vec<Expr> = self.args.iter().map(|arg| arg.rewrite(replace)).collect();
+            let mut changes = args.iter().zip(&self.args);
+            let nullable = changes.any(|(new, old)| new.ty.nullable && !old.ty.nullable);
+            let ty = self.ty.clone().with_nullable(self.ty.nullable || nullable);
+            Expr::with_volatility(self.op.clone(), args, ty, self.volatile)
+        })
+    }
+}
+
+impl Op {
+    pub fn subquery(&self) -> Option<&Arc<Subquery>> {
+        match self {
+            Op::Scalar(subquery, _) | Op::Exists(subquery) | Op::Any(subquery, ..) => {
+                Some(subquery)
+            }
+            _ => None,
+        }
+    }
+}
+
+pub(crate) fn all_same(a: &[Expr], b: &[Expr]) -> bool {
+    a.len() == b.len() && a.iter().zip(b).all(|(a, b)| a.is_same(b))
+}
+
+/// Returns the slots that any of the expressions reads, in ascending order.
+pub(crate) fn slots_of<'a>(exprs: impl IntoIterator<Item = &'a Expr>) -> Vec<Slot> {
+    let mut slots = BTreeSet::new();
+    for expr in exprs {
+        expr.visit_slots(&mut |slot| {
+            slots.insert(slot);
+        });
+    }
+    slots.into_iter().collect()
+}

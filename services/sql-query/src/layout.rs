@@ -1,0 +1,224 @@
+//! How rows and index entries are stored as keys and values.
+//!
+//! ```text
+//! row           t | table id | 0        | primary key or row id  ->  the row's stored columns
+//! index entry   t | table id | index id | parts | primary key    ->  entry
+//! unique entry  t | table id | index id | parts                  ->  entry
+//! entry         format 1 | length | primary key | the columns of the index and the primary key
+//! ```
+//!
+//! Ids are big-endian, and parts are sort keys, from which values cannot be recovered. An entry
+//! therefore repeats its columns, so that a query that needs no others does not read the row. An
+//! entry of a unique index has the longer key if one of its parts is NULL.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use sql_store::KeyRange;
+use sql_types::{Error, Result, Value, key, row};
+
+use crate::schema::{Index, IndexId, IndexState, Table, TableId};
+
+const ENTRY_FORMAT: u8 = 1;
+const TABLE_PREFIX_BYTES: usize = 9;
+const INDEX_PREFIX_BYTES: usize = 13;
+
+/// Returns the keys of a table's rows and indexes.
+pub fn table_range(table: TableId) -> KeyRange {
+    KeyRange::of_prefix(&index_prefix(table, IndexId::PRIMARY)[..TABLE_PREFIX_BYTES])
+}
+
+/// Returns the keys of one index, or of the rows for `IndexId::PRIMARY`.
+pub fn index_range(table: TableId, index: IndexId) -> KeyRange {
+    KeyRange::of_prefix(&index_prefix(table, index))
+}
+
+/// Returns the name of the counter of a table's AUTO_INCREMENT column.
+pub fn auto_increment_counter(table: TableId) -> Vec<u8> {
+    [&b"a"[..], &table.0.to_be_bytes()].concat()
+}
+
+/// Returns the name of the counter of a table's hidden row ids.
+pub fn row_id_counter(table: TableId) -> Vec<u8> {
+    [&b"r"[..], &table.0.to_be_bytes()].concat()
+}
+
+fn index_prefix(table: TableId, index: IndexId) -> [u8; INDEX_PREFIX_BYTES] {
+    let mut prefix = [b't'; INDEX_PREFIX_BYTES];
+    prefix[1..TABLE_PREFIX_BYTES].copy_from_slice(&table.0.to_be_bytes());
+    prefix[TABLE_PREFIX_BYTES..].copy_from_slice(&index.0.to_be_bytes());
+    prefix
+}
+
+/// A table whose indexes name columns by position.
+pub(crate) struct Layout {
+    pub table: Arc<Table>,
+    /// The first is the primary key, which has no parts if rows have hidden ids.
+    pub indexes: Vec<IndexLayout>,
+}
+
+/// The position of the primary key in [`Layout::indexes`].
+pub(crate) const PRIMARY: usize = 0;
+
+pub(crate) struct IndexLayout {
+    pub id: IndexId,
+    pub name: String,
+    pub prefix: [u8; INDEX_PREFIX_BYTES],
+    pub parts: Vec<Part>,
+    pub unique: bool,
+    pub state: IndexState,
+    pub invisible: bool,
+    /// The positions of the columns that its entries hold.
+    pub covered: Vec<usize>,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct Part {
+    pub column: usize,
+    pub prefix: Option<u32>,
+    pub descending: bool,
+}
+
+/// What one row contributes to one secondary index.
+#[derive(PartialEq)]
+pub(crate) struct Entry {
+    pub key: Bytes,
+    pub value: Bytes,
+    /// Whether another row could have the same key, which would be a duplicate.
+    pub unique: bool,
+}
+
+impl Layout {
+    pub fn new(table: Arc<Table>) -> Layout {
+        let primary = match table.primary_key() {
+            Some(index) => IndexLayout::new(&table, index, &[]),
+            None => IndexLayout {
+                id: IndexId::PRIMARY,
+                name: "PRIMARY".into(),
+                prefix: index_prefix(table.id, IndexId::PRIMARY),
+                parts: Vec::new(),
+                unique: false,
+                state: IndexState::Public,
+                invisible: false,
+                covered: Vec::new(),
+            },
+        };
+        let mut indexes = vec![primary];
+        for index in table.indexes.iter().filter(|index| index.id != IndexId::PRIMARY) {
+            indexes.push(IndexLayout::new(&table, index, &indexes[PRIMARY].parts));
+        }
+        Layout { table, indexes }
+    }
+
+    pub fn has_row_ids(&self) -> bool {
+        self.indexes[PRIMARY].parts.is_empty()
+    }
+
+    /// Appends the sort key of one part of an index.
+    pub fn encode_part(&self, part: Part, value: &Value, out: &mut Vec<u8>) {
+        key::encode(value, &self.table.columns[part.column].ty, part.descending, part.prefix, out);
+    }
+
+    /// Returns the index's prefix followed by the sort keys of the row's values.
+    pub fn parts_key(&self, index: usize, row: &[Value]) -> Vec<u8> {
+        let index = &self.indexes[index];
+        let mut key = Vec::with_capacity(48);
+        key.extend_from_slice(&index.prefix);
+        index.parts.iter().for_each(|&part| self.encode_part(part, &row[part.column], &mut key));
+        key
+    }
+
+    pub fn row_id_key(&self, row_id: u64) -> Bytes {
+        [&self.indexes[PRIMARY].prefix[..], &row_id.to_be_bytes()].concat().into()
+    }
+
+    /// Returns the value under which a row is stored.
+    pub fn encode_row(&self, row: &[Value]) -> Bytes {
+        let columns = self.table.columns.iter().zip(row).filter(|(column, _)| !column.is_virtual());
+        row::encode(columns.map(|(column, value)| (column.id.0, value))).into()
+    }
+
+    pub fn entry(&self, index: usize, row_key: &[u8], row: &[Value]) -> Entry {
+        let mut key = self.parts_key(index, row);
+        let index = &self.indexes[index];
+        let primary_key = &row_key[INDEX_PREFIX_BYTES..];
+        let unique = index.unique && index.parts.iter().all(|part| !row[part.column].is_null());
+        if !unique {
+            key.extend_from_slice(primary_key);
+        }
+        let columns = index.covered.iter().map(|&at| (self.table.columns[at].id.0, &row[at]));
+        let length = (primary_key.len() as u32).to_be_bytes();
+        let value = [&[ENTRY_FORMAT][..], &length, primary_key, &row::encode(columns)].concat();
+        Entry { key: key.into(), value: value.into(), unique }
+    }
+
+    /// Returns the key of the row that an entry points to, and the columns that the entry holds.
+    pub fn decode_entry(&self, value: &Bytes) -> Result<(Bytes, Bytes)> {
+        if let [ENTRY_FORMAT, a, b, c, d, ref rest @ ..] = value[..]
+            && let Some(primary_key) = rest.get(..u32::from_be_bytes([a, b, c, d]) as usize)
+        {
+            let key = [&self.indexes[PRIMARY].prefix[..], primary_key].concat();
+            return Ok((key.into(), value.slice(5 + primary_key.len()..)));
+        }
+        Err(self.corrupt("an index entry cannot be decoded"))
+    }
+
+    pub fn corrupt(&self, fault: &str) -> Error {
+        let name = &self.table.name.name;
+        Error::new(1712, format!("Table '{name}' is corrupted: {fault}; run CHECK TABLE"))
+    }
+}
+
+impl IndexLayout {
+    fn new(table: &Table, index: &Index, primary_key: &[Part]) -> IndexLayout {
+        let parts = index.parts.iter().map(|part| Part {
+            column: table.position(part.column),
+            prefix: part.prefix,
+            descending: part.descending,
+        });
+        let parts: Vec<Part> = parts.collect();
+        let whole = parts.iter().chain(primary_key).filter(|part| part.prefix.is_none());
+        let mut covered: Vec<usize> = whole.map(|part| part.column).collect();
+        // The order of ids does not change when a column is moved.
+        covered.sort_by_key(|&at| table.columns[at].id);
+        covered.dedup();
+        IndexLayout {
+            id: index.id,
+            name: index.name.clone(),
+            prefix: index_prefix(table.id, index.id),
+            parts,
+            unique: index.unique,
+            state: index.state,
+            invisible: index.invisible,
+            covered,
+        }
+    }
+}
+
+/// Decodes some columns of a table's rows.
+pub(crate) struct Decoder {
+    table: Arc<Table>,
+    /// Column ids with their positions, sorted by id.
+    wanted: Vec<(u32, usize)>,
+}
+
+impl Decoder {
+    pub fn new(table: &Arc<Table>, wanted: impl Fn(usize) -> bool) -> Decoder {
+        let positions = (0..table.columns.len()).filter(|&at| wanted(at));
+        let mut wanted: Vec<_> = positions.map(|at| (table.columns[at].id.0, at)).collect();
+        wanted.sort_unstable();
+        Decoder { table: table.clone(), wanted }
+    }
+
+    /// Writes the wanted columns to their positions in `row`.
+    pub fn decode(&self, bytes: &Bytes, row: &mut [Value]) -> Result<()> {
+        if self.wanted.is_empty() {
+            return Ok(());
+        }
+        for &(_, at) in &self.wanted {
+            row[at] = self.table.columns[at].absent_value.clone();
+        }
+        let find = |id| self.wanted.binary_search_by_key(&id, |wanted| wanted.0).ok();
+        row::decode(bytes, |id| find(id).map(|found| self.wanted[found].1), row)
+    }
+}

@@ -1,0 +1,188 @@
+//! A query as the binder leaves it: resolved, but with no choice of order or index.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use super::{Grouping, Limit, Lock, Node, SortKey, WindowCalls};
+use crate::expr::{Expr, Op, Slot};
+use crate::layout::Layout;
+use crate::schema::{Statistics, Table};
+use crate::session::ResultColumn;
+
+/// One SELECT. Its fields are in the order in which they apply.
+#[derive(Default)]
+pub(crate) struct Block {
+    pub from: Joined,
+    /// Volatile items that other clauses refer to, and so are computed once: before grouping.
+    pub early: Vec<(Slot, Expr)>,
+    pub grouping: Option<Grouping>,
+    /// The same, after grouping.
+    pub late: Vec<(Slot, Expr)>,
+    pub having: Option<Expr>,
+    pub windows: Vec<WindowCalls>,
+    pub distinct: bool,
+    pub order: Vec<SortKey>,
+    pub limit: Option<Limit>,
+    pub items: Vec<Item>,
+}
+
+impl Block {
+    /// Returns whether it only joins, filters and projects.
+    pub fn is_simple(&self) -> bool {
+        self.grouping.is_none()
+            && self.having.is_none()
+            && self.windows.is_empty()
+            && self.early.is_empty()
+            && !self.distinct
+            && self.limit.is_none()
+            && !self.items.iter().any(|item| item.expr.volatile)
+    }
+}
+
+#[derive(Clone)]
+pub(crate) struct Item {
+    pub expr: Expr,
+    pub name: String,
+    pub table_alias: String,
+    pub origin: Option<(Arc<Table>, usize)>,
+}
+
+impl Item {
+    pub fn computed(expr: Expr, name: String) -> Item {
+        Item { expr, name, table_alias: String::new(), origin: None }
+    }
+
+    pub fn into_column(self) -> ResultColumn {
+        let Item { expr, name, table_alias, origin } = self;
+        ResultColumn { name, ty: expr.ty.clone(), table_alias, origin }
+    }
+}
+
+/// Members that are joined by inner joins, in any order, and the conditions on them.
+///
+/// `a LEFT JOIN b ON c` has two members: `a`, and an outer member with `b` and `c` inside it.
+#[derive(Default)]
+pub(crate) struct Joined {
+    pub members: Vec<Member>,
+    pub conditions: Vec<Expr>,
+    /// Whether the members must be joined in the order given (STRAIGHT_JOIN).
+    pub straight: bool,
+}
+
+pub(crate) enum Member {
+    Source(Box<Source>),
+    /// `matched` is NULL in a row that was padded with NULLs, and 1 otherwise.
+    Outer {
+        inner: Joined,
+        matched: Slot,
+    },
+}
+
+pub(crate) struct Source {
+    pub alias: String,
+    pub slots: Range<Slot>,
+    /// The slots of other tables and enclosing queries that it reads.
+    pub outer: Vec<Slot>,
+    /// Sets of its slots whose values determine its row.
+    pub keys: Vec<Vec<Slot>>,
+    pub kind: SourceKind,
+}
+
+pub(crate) enum SourceKind {
+    Stored(Stored),
+    Virtual(Arc<Table>),
+    /// Operators that fill the source's slots. `stable` is false if their rows must not be kept.
+    Planned {
+        node: Node,
+        stable: bool,
+    },
+}
+
+pub(crate) struct Stored {
+    pub layout: Arc<Layout>,
+    /// The expressions of its virtual columns, by position.
+    pub computed: Vec<(usize, Expr)>,
+    /// For each index of the layout, whether the planner may use it.
+    pub usable: Vec<bool>,
+    pub forced: bool,
+    pub lock: Option<Lock>,
+    pub statistics: Option<Arc<Statistics>>,
+}
+
+impl Joined {
+    pub fn of(source: Source) -> Joined {
+        Joined { members: vec![Member::Source(Box::new(source))], ..Joined::default() }
+    }
+
+    pub fn absorb(&mut self, other: Joined) {
+        self.members.extend(other.members);
+        self.conditions.extend(other.conditions);
+        self.straight |= other.straight;
+    }
+
+    pub fn sources(&self) -> Vec<&Source> {
+        let sources = self.members.iter().flat_map(|member| match member {
+            Member::Source(source) => vec![&**source],
+            Member::Outer { inner, .. } => inner.sources(),
+        });
+        sources.collect()
+    }
+
+    pub fn sources_mut(&mut self) -> Vec<&mut Source> {
+        let sources = self.members.iter_mut().flat_map(|member| match member {
+            Member::Source(source) => vec![&mut **source],
+            Member::Outer { inner, .. } => inner.sources_mut(),
+        });
+        sources.collect()
+    }
+
+    pub fn owns(&self, slot: Slot) -> bool {
+        self.members.iter().any(|member| member.owns(slot))
+    }
+}
+
+impl Member {
+    pub fn owns(&self, slot: Slot) -> bool {
+        match self {
+            Member::Source(source) => source.slots.contains(&slot),
+            Member::Outer { inner, matched } => slot == *matched || inner.owns(slot),
+        }
+    }
+
+    /// Visits the slots that the member writes.
+    pub fn visit_slots(&self, visit: &mut dyn FnMut(Slot)) {
+        match self {
+            Member::Source(source) => source.slots.clone().for_each(visit),
+            Member::Outer { inner, matched } => {
+                visit(*matched);
+                inner.members.iter().for_each(|member| member.visit_slots(visit));
+            }
+        }
+    }
+
+    /// Visits the slots that the member reads, its own among them.
+    pub fn visit_inputs(&self, visit: &mut dyn FnMut(Slot)) {
+        match self {
+            Member::Source(source) => source.outer.iter().copied().for_each(visit),
+            Member::Outer { inner, .. } => {
+                inner.conditions.iter().for_each(|condition| condition.visit_slots(visit));
+                inner.members.iter().for_each(|member| member.visit_inputs(visit));
+            }
+        }
+    }
+
+    /// Returns whether `condition` fails for a row in which all of the member's slots are NULL.
+    pub fn is_required_by(&self, condition: &Expr) -> bool {
+        let own = |expr: &Expr| expr.as_slot().is_some_and(|slot| self.owns(slot));
+        match (&condition.op, condition.as_call()) {
+            (Op::And, _) => condition.args.iter().any(|arg| self.is_required_by(arg)),
+            (Op::Or, _) => condition.args.iter().all(|arg| self.is_required_by(arg)),
+            (Op::InList(_), _) | (_, Some(("in" | "between" | "like", _))) => {
+                own(&condition.args[0])
+            }
+            (_, Some(("=" | "<>" | "<" | "<=" | ">" | ">=", sides))) => sides.iter().any(own),
+            (_, Some(("not", [test]))) => matches!(test.as_call(), Some(("isnull", [x])) if own(x)),
+            _ => own(condition),
+        }
+    }
+}

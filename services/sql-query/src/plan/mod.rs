@@ -1,0 +1,443 @@
+//! The planner turns a bound query (`logical`) into a tree of operators.
+//!
+//! Every join is a nested loop whose inner side is opened again for each outer row. The inner side
+//! is either a [`Scan`] that looks the outer row up in an index, or a [`Lookup`] in a hash table
+//! that is built once. `join` orders the tables, `access` chooses an index for each, and `block`
+//! adds grouping, windows, sorting and the limit.
+//!
+//! An index only narrows what is read. Every condition is still checked on each row, so a range
+//! that is too wide costs time but cannot change a result.
+
+mod access;
+mod block;
+mod join;
+pub(crate) mod logical;
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use sql_types::{Aggregate, Comparator, Function, Type, Value};
+
+use crate::expr::{CacheId, Expr, Slot, Subquery};
+use crate::layout::{Decoder, Layout};
+use crate::schema::Table;
+use crate::session::ResultColumn;
+
+pub(crate) use block::plan_block;
+
+/// The slots of a statement, and which of them an expression reads.
+#[derive(Default)]
+pub(crate) struct Slots {
+    used: Vec<bool>,
+}
+
+impl Slots {
+    pub fn allocate(&mut self, count: usize) -> Range<Slot> {
+        let first = self.used.len();
+        self.used.resize(first + count, false);
+        first..first + count
+    }
+
+    /// Allocates one slot that is certainly read.
+    pub fn allocate_used(&mut self) -> Slot {
+        self.used.push(true);
+        self.used.len() - 1
+    }
+
+    pub fn count(&self) -> usize {
+        self.used.len()
+    }
+
+    pub fn mark_used(&mut self, slot: Slot) {
+        self.used[slot] = true;
+    }
+
+    pub fn is_used(&self, slot: Slot) -> bool {
+        self.used[slot]
+    }
+
+    pub fn used_in(&self, slots: Range<Slot>) -> impl Iterator<Item = Slot> {
+        slots.filter(|&slot| self.used[slot])
+    }
+}
+
+/// A planned query. Each time that `node` has a row, `outputs` give the result's columns.
+pub(crate) struct Rows {
+    pub node: Node,
+    pub outputs: Vec<Expr>,
+    pub columns: Vec<ResultColumn>,
+}
+
+pub(crate) struct Node {
+    pub operator: Operator,
+    /// The estimated number of rows each time that it is opened.
+    pub rows: f64,
+}
+
+pub(crate) enum Operator {
+    /// Rows of expressions, which go to the slots from `first` on.
+    Values {
+        rows: Vec<Vec<Expr>>,
+        first: Slot,
+    },
+    Scan(Box<Scan>),
+    Virtual {
+        table: Arc<Table>,
+        alias: String,
+        first: Slot,
+        equal: Vec<(usize, Expr)>,
+    },
+    JsonTable(Box<JsonTable>),
+    /// Reads a common table expression.
+    Shared {
+        query: Arc<Subquery>,
+        alias: String,
+        first: Slot,
+    },
+    /// Reads the rows that the last round of a recursive query added.
+    Working {
+        id: CacheId,
+        alias: String,
+        first: Slot,
+    },
+    Filter {
+        input: Box<Node>,
+        condition: Expr,
+    },
+    /// Opens its input only if the condition holds.
+    Guard {
+        input: Box<Node>,
+        condition: Expr,
+    },
+    Project {
+        input: Box<Node>,
+        outputs: Vec<(Slot, Expr)>,
+    },
+    /// `batch` lists the left side's slots if several of its rows may be looked up together.
+    Join {
+        left: Box<Node>,
+        right: Box<Node>,
+        batch: Option<Vec<Slot>>,
+    },
+    /// The inner side of an outer join: one row of NULLs if the input has none.
+    Outer {
+        input: Box<Node>,
+        slots: Vec<Slot>,
+        matched: Slot,
+    },
+    Lookup(Box<Lookup>),
+    Aggregate(Box<Aggregation>),
+    Window(Box<Window>),
+    Sort(Box<Sort>),
+    /// Drops rows whose keys were seen before, and keeps the order of the others.
+    Distinct {
+        input: Box<Node>,
+        keys: Vec<Expr>,
+        saved: Vec<Slot>,
+    },
+    Limit {
+        input: Box<Node>,
+        limit: Limit,
+    },
+    /// UNION ALL. The inputs write the same slots.
+    Append(Vec<Node>),
+    Difference(Box<Difference>),
+    Recursive(Box<Recursive>),
+}
+
+impl Node {
+    pub fn new(operator: Operator, rows: f64) -> Node {
+        Node { operator, rows }
+    }
+
+    /// Identifies the node within its plan.
+    pub fn address(&self) -> usize {
+        std::ptr::from_ref(self).addr()
+    }
+
+    /// Returns the one row of a query without tables.
+    pub fn single() -> Node {
+        Node::new(Operator::Values { rows: vec![Vec::new()], first: 0 }, 1.0)
+    }
+
+    /// Puts an operator above this one that returns as many rows.
+    pub fn wrap(self, operator: impl FnOnce(Box<Node>) -> Operator) -> Node {
+        let rows = self.rows;
+        Node::new(operator(Box::new(self)), rows)
+    }
+
+    pub fn filter(self, conditions: Vec<Expr>) -> Node {
+        match Expr::all(conditions) {
+            Some(condition) => self.wrap(|input| Operator::Filter { input, condition }),
+            None => self,
+        }
+    }
+
+    pub fn project(self, outputs: Vec<(Slot, Expr)>) -> Node {
+        if outputs.is_empty() {
+            return self;
+        }
+        self.wrap(|input| Operator::Project { input, outputs })
+    }
+}
+
+/// Reads a stored table.
+pub(crate) struct Scan {
+    pub layout: Arc<Layout>,
+    pub alias: String,
+    /// The slot of the first column. The slot after the last column gets the row's key.
+    pub first: Slot,
+    pub decoder: Decoder,
+    /// The virtual columns to compute, if any of them is read.
+    pub computed: Vec<(usize, Expr)>,
+    /// The rows are those that any of the probes finds.
+    pub probes: Vec<Probe>,
+    pub backward: bool,
+    /// Whether the index entries hold all columns that are read.
+    pub covering: bool,
+    pub filter: Option<Expr>,
+    pub lock: Option<Lock>,
+    /// The query's limit, if it may end the scan early.
+    pub limit: Option<Limit>,
+}
+
+/// A search in one index.
+#[derive(Clone)]
+pub(crate) struct Probe {
+    /// The position in `Layout::indexes`.
+    pub index: usize,
+    /// The values of the leading parts.
+    pub equal: Vec<Choice>,
+    /// The limits of the part after them.
+    pub bounds: Vec<Bound>,
+}
+
+/// The values that one part of an index may have.
+#[derive(Clone)]
+pub(crate) enum Choice {
+    List(Vec<Expr>),
+    /// One value, which also matches if it is NULL.
+    NullSafe(Expr),
+    /// The rows of a subquery, with the comparator of its IN.
+    Subquery(Arc<Subquery>, Comparator),
+}
+
+#[derive(Clone)]
+pub(crate) enum Bound {
+    Lower {
+        value: Expr,
+        inclusive: bool,
+    },
+    Upper {
+        value: Expr,
+        inclusive: bool,
+    },
+    /// A pattern of LIKE.
+    Pattern(Expr),
+    NotNull,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) struct Lock {
+    pub strength: Strength,
+    pub conflict: OnConflict,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Strength {
+    /// A table that a write only reads. It is locked as shared, except under READ COMMITTED.
+    Source,
+    Shared,
+    Exclusive,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum OnConflict {
+    Wait,
+    Fail,
+    Skip,
+}
+
+#[derive(Clone)]
+pub(crate) struct Limit {
+    pub count: Expr,
+    pub offset: Option<Expr>,
+}
+
+/// The inner side of a hash join. Without keys, it is a stored copy of its input.
+pub(crate) struct Lookup {
+    pub id: CacheId,
+    pub input: Node,
+    pub keys: Vec<JoinKey>,
+    pub saved: Vec<Slot>,
+    /// The table is built again when one of these slots changes.
+    pub outer: Vec<Slot>,
+}
+
+pub(crate) struct JoinKey {
+    pub build: Expr,
+    pub probe: Expr,
+    pub comparator: Comparator,
+}
+
+#[derive(Clone)]
+pub(crate) struct SortKey {
+    pub expr: Expr,
+    pub descending: bool,
+}
+
+pub(crate) struct Sort {
+    pub input: Node,
+    pub keys: Vec<SortKey>,
+    pub saved: Vec<Slot>,
+    /// Rows beyond this limit need not be kept.
+    pub limit: Option<Limit>,
+}
+
+pub(crate) struct Aggregation {
+    pub input: Node,
+    pub grouping: Grouping,
+    /// The slots that keep their values from the first row of each group.
+    pub saved: Vec<Slot>,
+    /// Whether the rows of each group arrive together.
+    pub sorted: bool,
+}
+
+pub(crate) struct Grouping {
+    pub keys: Vec<Expr>,
+    pub calls: Vec<AggregateCall>,
+    /// With ROLLUP, each key has a slot from here on that is NULL in the rows of totals. The slot
+    /// after those has the number of keys that are not rolled up.
+    pub rollup: Option<Slot>,
+}
+
+pub(crate) struct AggregateCall {
+    pub name: String,
+    pub aggregate: Aggregate,
+    pub args: Vec<Expr>,
+    pub distinct: bool,
+    pub order: Vec<SortKey>,
+    pub slot: Slot,
+}
+
+impl AggregateCall {
+    pub fn exprs(&self) -> impl Iterator<Item = &Expr> {
+        self.args.iter().chain(self.order.iter().map(|key| &key.expr))
+    }
+}
+
+/// Computes window functions over an input that is sorted by partition and order.
+pub(crate) struct Window {
+    pub input: Node,
+    pub calls: WindowCalls,
+    pub saved: Vec<Slot>,
+}
+
+/// The calls that have the same partitions and order.
+pub(crate) struct WindowCalls {
+    pub partition: Vec<Expr>,
+    pub order: Vec<SortKey>,
+    pub calls: Vec<WindowCall>,
+}
+
+impl WindowCalls {
+    pub fn exprs(&self) -> impl Iterator<Item = &Expr> {
+        let order = self.order.iter().map(|key| &key.expr);
+        let edges = self.calls.iter().flat_map(|call| [&call.start, &call.end]);
+        let edges = edges.filter_map(|edge| match edge {
+            Edge::Range(value, _) => Some(value),
+            _ => None,
+        });
+        let args = self.calls.iter().flat_map(|call| &call.args);
+        self.partition.iter().chain(order).chain(args).chain(edges)
+    }
+}
+
+pub(crate) struct WindowCall {
+    pub name: String,
+    pub function: WindowFunction,
+    pub args: Vec<Expr>,
+    pub start: Edge,
+    pub end: Edge,
+    pub slot: Slot,
+}
+
+pub(crate) enum WindowFunction {
+    RowNumber,
+    Rank,
+    DenseRank,
+    PercentRank,
+    CumeDist,
+    Ntile,
+    /// The arguments are the value, the distance and the default.
+    Lag,
+    Lead,
+    FirstValue,
+    LastValue,
+    NthValue,
+    Aggregate(Aggregate),
+}
+
+/// One end of a window's frame.
+pub(crate) enum Edge {
+    /// That end of the partition.
+    Unbounded,
+    /// That end of the rows that sort like the current one.
+    Peers,
+    /// A number of rows from the current one.
+    Rows { count: Expr, preceding: bool },
+    /// Where the sort key reaches a value that is computed from the current row.
+    Range(Expr, Comparator),
+}
+
+/// INTERSECT or EXCEPT. Both inputs write the slots that `keys` read.
+pub(crate) struct Difference {
+    pub left: Node,
+    pub right: Node,
+    pub keys: Vec<Expr>,
+    pub intersect: bool,
+    pub all: bool,
+}
+
+/// A recursive query. Both inputs write the slots that `columns` read.
+pub(crate) struct Recursive {
+    pub id: CacheId,
+    pub anchor: Node,
+    pub step: Node,
+    pub columns: Vec<Expr>,
+    pub distinct: bool,
+}
+
+pub(crate) struct JsonTable {
+    pub alias: String,
+    pub document: Expr,
+    pub rows: JsonRows,
+    pub slots: Range<Slot>,
+    /// `JSON_EXTRACT(json, text)`.
+    pub extract: Function,
+}
+
+/// One `path COLUMNS (…)` of JSON_TABLE.
+pub(crate) struct JsonRows {
+    pub path: String,
+    pub columns: Vec<JsonColumn>,
+    pub nested: Vec<JsonRows>,
+}
+
+pub(crate) struct JsonColumn {
+    pub name: String,
+    pub slot: Slot,
+    pub ty: Type,
+    pub content: JsonContent,
+}
+
+pub(crate) enum JsonContent {
+    Ordinal,
+    Exists(String),
+    /// A fallback of `None` raises an error.
+    Value {
+        path: String,
+        on_empty: Option<Value>,
+        on_error: Option<Value>,
+    },
+}

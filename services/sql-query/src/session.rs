@@ -1,0 +1,220 @@
+//! What a statement needs from the connection that runs it, and what it hands back.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use sql_store::Transaction;
+use sql_types::{Context, Error, Type, Value};
+
+use crate::schema::{Statistics, Table, TableName, View};
+
+/// The surroundings of one statement.
+pub struct Environment<'a> {
+    /// The connection.
+    pub session: &'a mut dyn Session,
+    /// The transaction. If a statement fails, the caller rolls back to its savepoint.
+    pub transaction: &'a Transaction,
+    /// The modes, the time and the warnings. The statement sets `strict` as it needs it.
+    pub context: &'a mut Context,
+}
+
+/// The connection that runs a statement. The catalog must not change during one statement.
+pub trait Session: Send {
+    /// Returns the default database.
+    fn database(&self) -> Option<&str>;
+
+    /// Returns the settings that planning and execution depend on.
+    fn settings(&self) -> Settings;
+
+    /// Looks up a table or view. Temporary tables hide others of the same name.
+    /// `Ok(None)` becomes error 1146.
+    fn relation(&mut self, name: &TableName) -> Result<Option<Relation>, Error>;
+
+    /// Returns the tables that have a foreign key to `parent`, which may include `parent` itself.
+    fn children(&mut self, parent: &TableName) -> Vec<Arc<Table>>;
+
+    /// Returns the statistics of a table, if it has been analyzed.
+    fn statistics(&mut self, _table: &Table) -> Option<Arc<Statistics>> {
+        None
+    }
+
+    /// Fails unless the user has the privilege on the table. It is called while planning.
+    fn check_privilege(&mut self, privilege: Privilege, table: &TableName) -> Result<(), Error>;
+
+    /// Returns the rows of a virtual table. `equal` lists columns, by position, that the query
+    /// compares with a constant. It is only a hint: the executor filters the rows again.
+    fn virtual_rows<'a>(
+        &'a mut self,
+        table: &'a Table,
+        equal: &'a [(usize, Value)],
+    ) -> BoxFuture<'a, Result<Vec<Vec<Value>>, Error>>;
+
+    /// Returns a system variable, whose name is in lower case. It is called while planning.
+    fn system_variable(&mut self, scope: VariableScope, name: &str) -> Result<Value, Error>;
+
+    /// Returns a user variable and its type, if it is set. The name is in lower case.
+    fn user_variable(&self, name: &str) -> Option<(Value, Type)>;
+
+    /// Sets a user variable.
+    fn set_user_variable(&mut self, name: &str, value: Value, ty: Type);
+
+    /// Returns the result type of a function that the session implements, such as DATABASE,
+    /// LAST_INSERT_ID, FOUND_ROWS, SLEEP or GET_LOCK. The name is in lower case.
+    fn function_type(&self, name: &str, arguments: &[Type]) -> Option<Result<Type, Error>>;
+
+    /// Calls a function for which `function_type` returned a type.
+    fn call<'a>(
+        &'a mut self,
+        name: &'a str,
+        arguments: &'a [Value],
+    ) -> BoxFuture<'a, Result<Value, Error>>;
+
+    /// Returns a new id for a column with `AutoIncrement::Snowflake`.
+    fn snowflake_id(&mut self) -> BoxFuture<'_, Result<u64, Error>>;
+
+    /// Fails if the statement was killed or has run out of time. It is called every few hundred
+    /// rows and must be cheap.
+    fn check_cancelled(&self) -> Result<(), Error>;
+
+    /// Receives each change of a row in statement order, if `Settings::report_changes` is set.
+    /// The effects of cascading foreign keys are left out, as in MySQL's binlog. If the statement
+    /// fails, the session discards what it received.
+    fn row_changed(
+        &mut self,
+        transaction: &Transaction,
+        table: &Arc<Table>,
+        before: Option<&[Value]>,
+        after: Option<&[Value]>,
+    ) -> Result<(), Error>;
+}
+
+/// Something that a query can name in its FROM clause.
+#[derive(Clone, Debug)]
+pub enum Relation {
+    /// A stored table.
+    Table(Arc<Table>),
+    /// A view.
+    View(Arc<View>),
+    /// A read-only table whose rows come from `Session::virtual_rows`. Only its name and the
+    /// names and types of its columns matter. Result columns take the spelling of the
+    /// definition, not of the query.
+    Virtual(Arc<Table>),
+}
+
+/// What a statement does to a table.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Privilege {
+    /// It reads rows.
+    Select,
+    /// It adds rows.
+    Insert,
+    /// It changes rows.
+    Update,
+    /// It removes rows.
+    Delete,
+}
+
+/// The scope that was written before the name of a system variable.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum VariableScope {
+    /// `@@name`
+    Default,
+    /// `@@session.name` or `@@local.name`
+    Session,
+    /// `@@global.name`
+    Global,
+}
+
+/// The session's settings, apart from those in `sql_types::Context`.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// Whether the client set CLIENT_FOUND_ROWS. Default: false.
+    pub found_rows: bool,
+    /// `foreign_key_checks`. Default: true.
+    pub foreign_key_checks: bool,
+    /// `auto_increment_increment`. Default: 1.
+    pub auto_increment_increment: u64,
+    /// `auto_increment_offset`. Default: 1.
+    pub auto_increment_offset: u64,
+    /// `sql_select_limit`. Default: no limit.
+    pub select_limit: u64,
+    /// `cte_max_recursion_depth`. Default: 1000, as in MySQL.
+    pub recursion_depth_max: u64,
+    /// `innodb_lock_wait_timeout`. Default: 50 seconds, as in MySQL.
+    pub lock_wait: Duration,
+    /// Whether `Session::row_changed` is called. Default: false.
+    pub report_changes: bool,
+    /// The memory that one statement may use for sorting, joining and grouping. Default: 256 MiB.
+    pub memory_bytes_max: usize,
+    /// The directory for temporary files. Without one, nothing spills to disk.
+    pub spill_directory: Option<Arc<PathBuf>>,
+}
+
+impl Default for Settings {
+    fn default() -> Settings {
+        Settings {
+            found_rows: false,
+            foreign_key_checks: true,
+            auto_increment_increment: 1,
+            auto_increment_offset: 1,
+            select_limit: u64::MAX,
+            recursion_depth_max: 1000,
+            lock_wait: Duration::from_secs(50),
+            report_changes: false,
+            memory_bytes_max: 256 << 20,
+            spill_directory: None,
+        }
+    }
+}
+
+/// Receives the rows of a result while the statement runs.
+pub trait RowSink: Send {
+    /// Takes one row. Returns true if `flush` must be awaited before the next row.
+    fn push(&mut self, row: &[Value]) -> Result<bool, Error>;
+
+    /// Sends the buffered rows on. It is not called after the last row.
+    fn flush(&mut self) -> BoxFuture<'_, Result<(), Error>>;
+}
+
+impl RowSink for Vec<Vec<Value>> {
+    fn push(&mut self, row: &[Value]) -> Result<bool, Error> {
+        Vec::push(self, row.to_vec());
+        Ok(false)
+    }
+
+    fn flush(&mut self) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(async { Ok(()) })
+    }
+}
+
+/// A column of a result.
+#[derive(Clone, Debug)]
+pub struct ResultColumn {
+    /// Its alias, its name, or the text of its expression.
+    pub name: String,
+    /// Its type.
+    pub ty: Type,
+    /// The alias of the table that it comes from; empty for an expression.
+    pub table_alias: String,
+    /// The table and the position of the column that it shows unchanged, if any.
+    pub origin: Option<(Arc<Table>, usize)>,
+}
+
+/// What a statement did.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Outcome {
+    /// The affected rows of the OK packet.
+    pub affected_rows: u64,
+    /// The insert id of the OK packet.
+    pub insert_id: u64,
+    /// The first id that the statement generated, which LAST_INSERT_ID() returns from now on.
+    pub generated_id: Option<u64>,
+    /// The text of the OK packet, such as `Rows matched: 1  Changed: 0  Warnings: 0`.
+    pub info: String,
+    /// What FOUND_ROWS() returns from now on, after a query.
+    pub found_rows: Option<u64>,
+    /// How many stored rows and index entries the statement read.
+    pub rows_examined: u64,
+}

@@ -1,0 +1,267 @@
+//! The entry points: parse a statement, plan it, and run the plan.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use sql_types::{Context, Error, Level, Result, SqlMode, Type, Value};
+use sqlparser::ast::SetExpr;
+
+use crate::bind::{Binder, Bindings, parameter_type, with_stack};
+use crate::exec::{Cursor, Run};
+use crate::explain;
+use crate::expr::Expr;
+use crate::plan::{Limit, Rows, plan_block};
+use crate::schema::Table;
+use crate::session::{Environment, Outcome, ResultColumn, RowSink, Session};
+use crate::syntax::statement::{Body, Explain, Syntax, parse_expression, parse_statement};
+use crate::write::{ChangePlan, InsertPlan, OnDuplicate};
+
+/// Parses a query, INSERT, REPLACE, UPDATE, DELETE or DO, or the EXPLAIN of one.
+pub fn parse(sql: &[u8], mode: SqlMode) -> Result<Statement> {
+    parse_statement(sql, mode).map(Statement)
+}
+
+/// Evaluates one expression, which may contain subqueries.
+pub async fn evaluate(
+    sql: &[u8],
+    environment: Environment<'_>,
+    parameters: &[Value],
+) -> Result<(Value, Type)> {
+    let cx = &*environment.context;
+    let syntax = parse_expression(sql, cx.mode)?;
+    let mut bindings = Bindings::new(parameter_types(parameters, cx), false);
+    let expr =
+        Binder::new(Some(environment.session), cx, &mut bindings).lone_expression(&syntax)?;
+    let mut run = Run::new(environment, parameters, bindings.slots.count());
+    Ok((run.evaluate(&expr).await?, expr.ty.clone()))
+}
+
+/// A parsed statement.
+pub struct Statement(Syntax);
+
+/// A statement that is ready to run.
+pub struct Plan {
+    action: Action,
+    explain: Option<(Explain, Vec<ResultColumn>)>,
+    slot_count: usize,
+    tables: Vec<(Arc<Table>, bool)>,
+    /// The types of the parameters that it was made for.
+    parameters: Vec<Type>,
+    collation: sql_types::Collation,
+    reusable: bool,
+}
+
+pub(crate) enum Action {
+    Query(Query),
+    Insert(InsertPlan),
+    Change(ChangePlan),
+    Do(Vec<Expr>),
+}
+
+pub(crate) struct Query {
+    pub rows: Rows,
+    /// Whether it has a LIMIT, which overrides `sql_select_limit`.
+    limited: bool,
+    /// With SQL_CALC_FOUND_ROWS the limit is applied last, so that the other rows can be counted.
+    counted: Option<Option<Limit>>,
+    into: Vec<String>,
+}
+
+impl Statement {
+    /// Returns the number of `?` in the statement.
+    pub fn parameter_count(&self) -> usize {
+        self.0.parameter_count
+    }
+
+    /// Resolves names, checks privileges and chooses indexes. Only the types of `parameters` matter;
+    /// to learn the columns before they are known, pass NULL for each.
+    pub fn plan(
+        &self,
+        session: &mut dyn Session,
+        cx: &Context,
+        parameters: &[Value],
+    ) -> Result<Plan> {
+        let mut bindings = Bindings::new(parameter_types(parameters, cx), self.0.assigns);
+        let action = with_stack(|| self.bind(session, cx, &mut bindings))?;
+        if self.0.explain == Some(Explain::Analyze) && !matches!(action, Action::Query(_)) {
+            return Err(Error::unsupported("EXPLAIN ANALYZE of a statement that is not a query"));
+        }
+        if self.0.explain.is_some() {
+            bindings.tables.iter_mut().for_each(|(_, written)| *written = false);
+        }
+        Ok(Plan {
+            action,
+            explain: self.0.explain.map(|format| (format, explain::columns(format))),
+            slot_count: bindings.slots.count(),
+            tables: bindings.tables,
+            parameters: bindings.parameters,
+            collation: cx.collation,
+            reusable: !bindings.reads_variables,
+        })
+    }
+
+    fn bind(
+        &self,
+        session: &mut dyn Session,
+        cx: &Context,
+        bindings: &mut Bindings,
+    ) -> Result<Action> {
+        let mut binder = Binder::new(Some(session), cx, bindings);
+        Ok(match &self.0.body {
+            Body::Insert(insert) => Action::Insert(binder.insert(insert)?),
+            Body::Change(change) => Action::Change(binder.change(change)?),
+            Body::Do(exprs) => Action::Do(
+                exprs.iter().map(|expr| binder.lone_expression(expr)).collect::<Result<_>>()?,
+            ),
+            Body::Query(query) => {
+                let mut block = binder.query(query)?;
+                let (into, limited) = (self.0.into.clone(), block.limit.is_some());
+                if !into.is_empty() && into.len() != block.items.len() {
+                    let message = "The used SELECT statements have a different number of columns";
+                    return Err(Error::new(1222, message));
+                }
+                let counted = counts_found_rows(&query.body).then(|| block.limit.take());
+                let rows = plan_block(block, false, &mut bindings.slots);
+                Action::Query(Query { rows, limited, counted, into })
+            }
+        })
+    }
+}
+
+fn parameter_types(parameters: &[Value], cx: &Context) -> Vec<Type> {
+    parameters.iter().map(|value| parameter_type(value, cx.collation)).collect()
+}
+
+fn counts_found_rows(mut body: &SetExpr) -> bool {
+    loop {
+        body = match body {
+            SetExpr::SetOperation { left, .. } => left,
+            SetExpr::Query(query) => &query.body,
+            SetExpr::Select(select) => {
+                return select
+                    .select_modifiers
+                    .as_ref()
+                    .is_some_and(|given| given.sql_calc_found_rows);
+            }
+            _ => return false,
+        };
+    }
+}
+
+impl Plan {
+    /// Returns the columns of the result, if the statement has one.
+    pub fn columns(&self) -> Option<&[ResultColumn]> {
+        match (&self.explain, &self.action) {
+            (Some((_, columns)), _) => Some(columns),
+            (None, Action::Query(query)) if query.into.is_empty() => Some(&query.rows.columns),
+            _ => None,
+        }
+    }
+
+    /// Returns every stored table that the statement may touch, and whether it may change it.
+    pub fn tables(&self) -> &[(Arc<Table>, bool)] {
+        &self.tables
+    }
+
+    /// Returns whether the statement changes rows.
+    pub fn writes(&self) -> bool {
+        self.tables.iter().any(|(_, written)| *written)
+    }
+
+    /// Returns whether the plan may run again with these parameters. The caller must know that the
+    /// catalog, the privileges, the default database, `sql_mode` and the collation are unchanged.
+    pub fn accepts(&self, parameters: &[Value]) -> bool {
+        let types = parameters.iter().map(|value| parameter_type(value, self.collation));
+        self.reusable && types.eq(self.parameters.iter().cloned())
+    }
+
+    /// Runs the statement. After a failure, the caller rolls back to the statement's savepoint.
+    pub async fn execute(
+        &self,
+        environment: Environment<'_>,
+        parameters: &[Value],
+        sink: &mut dyn RowSink,
+    ) -> Result<Outcome> {
+        if parameters.len() < self.parameters.len() {
+            return Err(Error::wrong_arguments("EXECUTE"));
+        }
+        let run = &mut Run::new(environment, parameters, self.slot_count);
+        let strict = run.cx.mode.is_strict();
+        run.cx.strict = false;
+        let outcome = match (&self.explain, &self.action) {
+            (Some((format, _)), _) => Box::pin(self.explain(*format, sink, run)).await,
+            (None, Action::Query(query)) if query.into.is_empty() => query.send(sink, run).await,
+            (None, Action::Query(query)) => Box::pin(query.store(run)).await,
+            (None, Action::Insert(insert)) => {
+                run.cx.strict = strict && insert.on_duplicate != OnDuplicate::Ignore;
+                Box::pin(insert.execute(run)).await
+            }
+            (None, Action::Change(change)) => {
+                run.cx.strict = strict && !change.ignore;
+                Box::pin(change.execute(run)).await
+            }
+            (None, Action::Do(exprs)) => run.evaluate_all(exprs).await.map(|_| Outcome::default()),
+        };
+        run.cx.strict = false;
+        Ok(Outcome { rows_examined: run.rows_examined, ..outcome? })
+    }
+
+    async fn explain(
+        &self,
+        format: Explain,
+        sink: &mut dyn RowSink,
+        run: &mut Run<'_>,
+    ) -> Result<Outcome> {
+        if let (Explain::Analyze, Action::Query(query)) = (format, &self.action) {
+            run.profile = Some(HashMap::new());
+            let mut cursor = Cursor::new(&query.rows.node);
+            while cursor.next(run).await? {
+                run.evaluate_all(&query.rows.outputs).await?;
+            }
+        }
+        for row in explain::rows(&self.action, format, run.profile.as_ref()) {
+            if sink.push(&row)? {
+                sink.flush().await?;
+            }
+        }
+        Ok(Outcome::default())
+    }
+}
+
+impl Query {
+    async fn send(&self, sink: &mut dyn RowSink, run: &mut Run<'_>) -> Result<Outcome> {
+        let (count, offset) = match &self.counted {
+            Some(Some(limit)) => run.limit(limit)?,
+            _ => (if self.limited { u64::MAX } else { run.settings.select_limit }, 0),
+        };
+        let (mut cursor, mut found) = (Cursor::new(&self.rows.node), 0);
+        let end = offset.saturating_add(count);
+        while (found < end || self.counted.is_some()) && cursor.next(run).await? {
+            if (offset..end).contains(&found)
+                && sink.push(&run.evaluate_all(&self.rows.outputs).await?)?
+            {
+                sink.flush().await?;
+            }
+            found += 1;
+        }
+        Ok(Outcome { found_rows: Some(found), ..Outcome::default() })
+    }
+
+    /// Runs `SELECT … INTO`.
+    async fn store(&self, run: &mut Run<'_>) -> Result<Outcome> {
+        let mut cursor = Cursor::new(&self.rows.node);
+        if !cursor.next(run).await? {
+            let message = "No data - zero rows fetched, selected, or processed";
+            run.cx.record(Level::Warning, Error::new(1329, message));
+            return Ok(Outcome { found_rows: Some(0), ..Outcome::default() });
+        }
+        let values = run.evaluate_all(&self.rows.outputs).await?;
+        for ((name, value), output) in self.into.iter().zip(values).zip(&self.rows.outputs) {
+            run.assign_variable(name, value, &output.ty)?;
+        }
+        if cursor.next(run).await? {
+            return Err(Error::new(1172, "Result consisted of more than one row"));
+        }
+        Ok(Outcome { affected_rows: 1, found_rows: Some(1), ..Outcome::default() })
+    }
+}

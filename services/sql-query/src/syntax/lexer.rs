@@ -1,0 +1,312 @@
+//! Turns the bytes of a statement into `sqlparser`'s tokens.
+
+use std::ops::Range;
+
+use sql_types::{Result, SqlMode};
+use sqlparser::keywords::Keyword;
+use sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan, Word};
+
+use super::syntax_error;
+
+/// The `quote_style` of a word that names a user variable.
+pub(crate) const USER_VARIABLE: char = '@';
+/// The `quote_style` of a word that names a system variable or its scope.
+pub(crate) const SYSTEM_VARIABLE: char = '$';
+
+/// Comments such as `/*!80400 … */` are code up to this version.
+const VERSION: u32 = 80499;
+
+/// Longer operators come before their prefixes.
+static OPERATORS: [(&str, Token); 31] = [
+    (",", Token::Comma),
+    ("(", Token::LParen),
+    (")", Token::RParen),
+    (".", Token::Period),
+    ("=", Token::Eq),
+    ("<=>", Token::Spaceship),
+    ("->>", Token::LongArrow),
+    ("->", Token::Arrow),
+    ("<=", Token::LtEq),
+    (">=", Token::GtEq),
+    ("<>", Token::Neq),
+    ("!=", Token::Neq),
+    ("<<", Token::ShiftLeft),
+    (">>", Token::ShiftRight),
+    ("&&", Token::Overlap),
+    ("||", Token::StringConcat),
+    (":=", Token::Assignment),
+    ("<", Token::Lt),
+    (">", Token::Gt),
+    ("+", Token::Plus),
+    ("-", Token::Minus),
+    ("*", Token::Mul),
+    ("/", Token::Div),
+    ("%", Token::Mod),
+    ("&", Token::Ampersand),
+    ("|", Token::Pipe),
+    ("^", Token::Caret),
+    ("~", Token::Tilde),
+    ("!", Token::ExclamationMark),
+    (";", Token::SemiColon),
+    (":", Token::Colon),
+];
+
+/// Splits `sql` into tokens, without whitespace and comments.
+///
+/// A string that is not UTF-8 becomes a `SingleQuotedByteStringLiteral` with one character for each
+/// byte, and a bit literal a `SingleQuotedRawStringLiteral`. Parameters are numbered from `?0`.
+/// `@name` is one word with the quote style `@`, and `@@name` one with the quote style `$`.
+pub fn tokenize(sql: &[u8], mode: SqlMode) -> Result<Vec<TokenWithSpan>> {
+    let mut lexer = Lexer { sql, mode, at: 0, in_code_comment: false, parameters: 0 };
+    let mut tokens: Vec<TokenWithSpan> = Vec::new();
+    while lexer.skip_space()? {
+        let start = lexer.at;
+        let adjacent = tokens.last().filter(|last| byte_range(last).end == start);
+        let token = lexer.token(adjacent.map(|last| &last.token))?;
+        let location = |offset: usize| Location { line: 1, column: offset as u64 + 1 };
+        tokens.push(TokenWithSpan::new(token, Span::new(location(start), location(lexer.at))));
+    }
+    if lexer.in_code_comment {
+        return Err(syntax_error(sql, sql.len()));
+    }
+    Ok(tokens)
+}
+
+/// Returns where a token of [`tokenize`] stands in the statement.
+pub fn byte_range(token: &TokenWithSpan) -> Range<usize> {
+    let offset = |location: Location| (location.column as usize).saturating_sub(1);
+    offset(token.span.start)..offset(token.span.end)
+}
+
+/// Returns the bytes of a string literal.
+pub fn string_bytes(token: &Token) -> Option<Vec<u8>> {
+    match token {
+        Token::SingleQuotedString(text) => Some(text.clone().into_bytes()),
+        Token::SingleQuotedByteStringLiteral(text) => Some(text.chars().map(|c| c as u8).collect()),
+        _ => None,
+    }
+}
+
+pub(super) fn string_token(bytes: Vec<u8>) -> Token {
+    match String::from_utf8(bytes) {
+        Ok(text) => Token::SingleQuotedString(text),
+        Err(error) => {
+            let text = error.as_bytes().iter().map(|&byte| char::from(byte)).collect();
+            Token::SingleQuotedByteStringLiteral(text)
+        }
+    }
+}
+
+/// Returns whether `token` is this keyword, without quotes.
+pub(super) fn is_word(token: &Token, keyword: &str) -> bool {
+    matches!(token, Token::Word(Word { value, quote_style: None, .. })
+        if value.eq_ignore_ascii_case(keyword))
+}
+
+struct Lexer<'a> {
+    sql: &'a [u8],
+    mode: SqlMode,
+    at: usize,
+    /// Whether the lexer is inside `/*! … */`.
+    in_code_comment: bool,
+    parameters: usize,
+}
+
+impl<'a> Lexer<'a> {
+    fn rest(&self) -> &'a [u8] {
+        &self.sql[self.at..]
+    }
+
+    /// Returns false at the end of the statement.
+    fn skip_space(&mut self) -> Result<bool> {
+        loop {
+            match self.rest() {
+                [] => return Ok(false),
+                [b' ' | b'\t'..=b'\r', ..] => self.at += 1,
+                [b'#', ..] | [b'-', b'-'] | [b'-', b'-', 0..=b' ', ..] => {
+                    self.take_while(|byte| byte != b'\n');
+                }
+                [b'*', b'/', ..] if self.in_code_comment => {
+                    self.in_code_comment = false;
+                    self.at += 2;
+                }
+                [b'/', b'*', body @ ..] => self.comment(body)?,
+                _ => return Ok(true),
+            }
+        }
+    }
+
+    fn comment(&mut self, body: &[u8]) -> Result<()> {
+        if let [b'!', code @ ..] = body {
+            let digits = code.iter().take(6).take_while(|byte| byte.is_ascii_digit()).count();
+            let digits = if digits < 5 { 0 } else { digits };
+            let version = code[..digits].iter().fold(0, |n, byte| n * 10 + u32::from(byte - b'0'));
+            if version <= VERSION {
+                self.in_code_comment = true;
+                self.at += 3 + digits;
+                return Ok(());
+            }
+        }
+        let end = body.windows(2).position(|pair| pair == b"*/");
+        self.at += 4 + end.ok_or_else(|| syntax_error(self.sql, self.at))?;
+        Ok(())
+    }
+
+    /// `previous` is the token before, if no space lies between.
+    fn token(&mut self, previous: Option<&Token>) -> Result<Token> {
+        let after_name = matches!(previous, Some(Token::Word(word))
+            if word.quote_style.is_some() || !super::is_reserved(&word.value));
+        match self.rest() {
+            [byte, ..] if previous == Some(&Token::Period) && is_name_byte(*byte) => {
+                let name = self.take_while(is_name_byte);
+                self.quoted_word(name.to_vec(), '`')
+            }
+            [b'"', ..] if self.mode.has(SqlMode::ANSI_QUOTES) => self.quoted_name('`'),
+            [b'\'' | b'"', ..] => self.string().map(string_token),
+            [b'`', ..] => self.quoted_name('`'),
+            [b'x' | b'X', b'\'', ..] => self.digits(16).map(Token::HexStringLiteral),
+            [b'b' | b'B', b'\'', ..] => self.digits(2).map(Token::SingleQuotedRawStringLiteral),
+            [b'n' | b'N', b'\'', ..] => {
+                self.at += 1;
+                Ok(Token::make_word("_utf8mb3", None))
+            }
+            [b'@', ..] => self.variable(),
+            [b'?', ..] => {
+                self.at += 1;
+                self.parameters += 1;
+                Ok(Token::Placeholder(format!("?{}", self.parameters - 1)))
+            }
+            [b'0'..=b'9', ..] => self.number_or_word(),
+            [b'.', b'0'..=b'9', ..] if !after_name => self.number_or_word(),
+            [b'$', b'$', ..] => Err(syntax_error(self.sql, self.at)),
+            [byte, ..] if is_name_byte(*byte) => self.word(),
+            rest => {
+                let found = OPERATORS.iter().find(|(text, _)| rest.starts_with(text.as_bytes()));
+                let (text, token) = found.ok_or_else(|| syntax_error(self.sql, self.at))?;
+                self.at += text.len();
+                Ok(token.clone())
+            }
+        }
+    }
+
+    fn take_while(&mut self, test: impl Fn(u8) -> bool) -> &'a [u8] {
+        let rest = self.rest();
+        let length = rest.iter().position(|&byte| !test(byte)).unwrap_or(rest.len());
+        self.at += length;
+        &rest[..length]
+    }
+
+    fn word(&mut self) -> Result<Token> {
+        let start = self.at;
+        let word = std::str::from_utf8(self.take_while(is_name_byte));
+        Ok(Token::make_word(word.map_err(|_| syntax_error(self.sql, start))?, None))
+    }
+
+    fn quoted_word(&self, name: Vec<u8>, style: char) -> Result<Token> {
+        let value = String::from_utf8(name).map_err(|_| syntax_error(self.sql, self.at))?;
+        Ok(Token::Word(Word { value, quote_style: Some(style), keyword: Keyword::NoKeyword }))
+    }
+
+    fn quoted_name(&mut self, style: char) -> Result<Token> {
+        let name = self.quoted(false)?;
+        self.quoted_word(name, style)
+    }
+
+    fn variable(&mut self) -> Result<Token> {
+        let system = self.rest().starts_with(b"@@");
+        let style = if system { SYSTEM_VARIABLE } else { USER_VARIABLE };
+        self.at += 1 + usize::from(system);
+        if let [b'\'' | b'"' | b'`', ..] = self.rest() {
+            return self.quoted_name(style);
+        }
+        let name = self.take_while(|byte| is_name_byte(byte) || (byte == b'.' && !system));
+        self.quoted_word(name.to_vec(), style)
+    }
+
+    fn string(&mut self) -> Result<Vec<u8>> {
+        self.quoted(!self.mode.has(SqlMode::NO_BACKSLASH_ESCAPES))
+    }
+
+    /// Reads up to the closing quote. A doubled quote stands for itself.
+    fn quoted(&mut self, escapes: bool) -> Result<Vec<u8>> {
+        let (start, quote) = (self.at, self.sql[self.at]);
+        let mut bytes = Vec::new();
+        self.at += 1;
+        loop {
+            bytes.extend(self.take_while(|byte| byte != quote && !(escapes && byte == b'\\')));
+            match *self.rest() {
+                [b'\\', escaped, ..] => match escaped {
+                    b'0' => bytes.push(0),
+                    b'b' => bytes.push(8),
+                    b'n' => bytes.push(b'\n'),
+                    b'r' => bytes.push(b'\r'),
+                    b't' => bytes.push(b'\t'),
+                    b'Z' => bytes.push(26),
+                    // These keep their backslash for the sake of LIKE.
+                    b'%' | b'_' => bytes.extend([b'\\', escaped]),
+                    other => bytes.push(other),
+                },
+                [] | [b'\\'] => return Err(syntax_error(self.sql, start)),
+                [_, second, ..] if second == quote => bytes.push(quote),
+                _ => {
+                    self.at += 1;
+                    return Ok(bytes);
+                }
+            }
+            self.at += 2;
+        }
+    }
+
+    /// Reads the digits of `x'…'` or `b'…'`.
+    fn digits(&mut self, radix: u32) -> Result<String> {
+        let start = self.at;
+        self.at += 2;
+        let digits = self.take_while(|byte| char::from(byte).is_digit(radix));
+        if !self.rest().starts_with(b"'") || (radix == 16 && digits.len() % 2 == 1) {
+            return Err(syntax_error(self.sql, start));
+        }
+        self.at += 1;
+        Ok(String::from_utf8_lossy(digits).into_owned())
+    }
+
+    /// A name may begin with digits, as `1st` does.
+    fn number_or_word(&mut self) -> Result<Token> {
+        let start = self.at;
+        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+        match self.take_while(is_name_byte) {
+            [b'0', b'x', digits @ ..] if all_digits(digits, 16) => {
+                let padding = if digits.len() % 2 == 1 { "0" } else { "" };
+                return Ok(Token::HexStringLiteral(format!("{padding}{}", text(digits))));
+            }
+            [b'0', b'b', digits @ ..] if all_digits(digits, 2) => {
+                return Ok(Token::SingleQuotedRawStringLiteral(text(digits)));
+            }
+            _ => self.at = start,
+        }
+        self.take_while(|byte| byte.is_ascii_digit());
+        let integer_end = self.at;
+        if self.rest().starts_with(b".") {
+            self.at += 1;
+            self.take_while(|byte| byte.is_ascii_digit());
+        }
+        if let [b'e' | b'E', b'0'..=b'9', ..] | [b'e' | b'E', b'+' | b'-', b'0'..=b'9', ..] =
+            self.rest()
+        {
+            self.at += 2;
+            self.take_while(|byte| byte.is_ascii_digit());
+        }
+        if self.at == integer_end && self.rest().first().is_some_and(|&byte| is_name_byte(byte)) {
+            self.at = start;
+            return self.word();
+        }
+        Ok(Token::Number(text(&self.sql[start..self.at]), false))
+    }
+}
+
+fn is_name_byte(byte: u8) -> bool {
+    byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'$' | 0x80..)
+}
+
+fn all_digits(digits: &[u8], radix: u32) -> bool {
+    !digits.is_empty() && digits.iter().all(|&byte| char::from(byte).is_digit(radix))
+}

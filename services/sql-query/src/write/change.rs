@@ -1,0 +1,179 @@
+//! Runs UPDATE and DELETE.
+//!
+//! The statement first finds and locks all its rows and computes their new values, and only then
+//! writes them. So it never meets its own changes.
+
+use std::collections::HashSet;
+
+use bytes::Bytes;
+use sql_types::{Error, Result, Value};
+
+use super::editor::{Change, Editor, Image};
+use super::ids::Ids;
+use super::values::{Place, forgive};
+use super::{Assignment, BATCH_ROWS, OWN, StoredRow, TableWriter};
+use crate::exec::memory::row_bytes;
+use crate::exec::sorter::{Sorted, Sorter};
+use crate::exec::{Cursor, Run};
+use crate::expr::Slot;
+use crate::plan::Node;
+use crate::session::Outcome;
+
+pub(crate) struct ChangePlan {
+    /// Leaves the rows of the targets in their slots.
+    pub node: Node,
+    pub targets: Vec<ChangeTarget>,
+    pub deletes: bool,
+    /// Whether the statement reads several tables, so that a row may be found more than once.
+    pub joins: bool,
+    pub ignore: bool,
+}
+
+pub(crate) struct ChangeTarget {
+    pub writer: TableWriter,
+    /// The slot of the table's first column. The slot after its last has the row's key.
+    pub first: Slot,
+    pub assignments: Vec<Assignment>,
+}
+
+impl ChangePlan {
+    pub async fn execute(&self, run: &mut Run<'_>) -> Result<Outcome> {
+        let (found, matched) = self.find(run).await?;
+        let mut changed = 0;
+        for (at, (target, mut rows)) in self.targets.iter().zip(found).enumerate() {
+            let cascades_back =
+                target.writer.targets.iter().flat_map(|t| &t.children).any(|c| c.target == OWN);
+            let mut pass = Pass {
+                plan: self,
+                target,
+                editor: Editor::new(&target.writer),
+                ids: Ids::new(target.writer.own().table()),
+                reloads: at > 0 || cascades_back,
+                number: 0,
+            };
+            loop {
+                let batch = rows.next_batch(if pass.reloads { 1 } else { BATCH_ROWS })?;
+                if batch.is_empty() {
+                    break;
+                }
+                changed += pass.write(batch, run).await?;
+            }
+            if let Some(ids) = &mut pass.ids {
+                ids.flush(run).await?;
+            }
+        }
+        if self.deletes {
+            return Ok(Outcome { affected_rows: changed, ..Outcome::default() });
+        }
+        let warnings = run.cx.warning_count();
+        Ok(Outcome {
+            affected_rows: if run.settings.found_rows { matched } else { changed },
+            info: format!("Rows matched: {matched}  Changed: {changed}  Warnings: {warnings}"),
+            ..Outcome::default()
+        })
+    }
+
+    /// Returns the rows of each target, and their number. Each row is its old values, its key, and
+    /// the values of the assignments.
+    async fn find(&self, run: &mut Run<'_>) -> Result<(Vec<Sorted>, u64)> {
+        let mut found: Vec<_> =
+            self.targets.iter().map(|_| (Sorter::new(&run.memory, None), HashSet::new())).collect();
+        let (mut cursor, mut reservation, mut matched) =
+            (Cursor::new(&self.node), run.memory.reserve(), 0);
+        while cursor.next(run).await? {
+            for (target, (rows, seen)) in self.targets.iter().zip(&mut found) {
+                let (own, first) = (target.writer.own(), target.first);
+                let mut row = run.slots[first..=first + own.table().columns.len()].to_vec();
+                // An outer join may have found no row of this table.
+                let Some(Value::Binary(key)) = row.last() else { continue };
+                if self.joins {
+                    if !seen.insert(key.to_vec()) {
+                        continue;
+                    }
+                    reservation.require(row_bytes(key, &[]), "the keys of the changed rows")?;
+                }
+                matched += 1;
+                if !self.deletes {
+                    let place = Place { number: matched, refuses_null: false };
+                    let new = own.assign(&target.assignments, first, place, run).await?;
+                    run.fill(first, row.iter().cloned());
+                    row.extend(target.assignments.iter().map(|given| new[given.column].clone()));
+                }
+                rows.push(Bytes::new(), row)?;
+            }
+        }
+        Ok((found.into_iter().map(|(rows, _)| rows.finish()).collect::<Result<_>>()?, matched))
+    }
+}
+
+/// Writes the rows of one target.
+struct Pass<'p> {
+    plan: &'p ChangePlan,
+    target: &'p ChangeTarget,
+    editor: Editor<'p>,
+    ids: Option<Ids>,
+    /// Whether a row may have changed since it was found, by a cascade or through another target.
+    reloads: bool,
+    number: u64,
+}
+
+impl Pass<'_> {
+    /// Returns how many rows it changed.
+    async fn write(&mut self, batch: Vec<Vec<Value>>, run: &mut Run<'_>) -> Result<u64> {
+        self.editor.clear();
+        let (mut images, mut failure) = (Vec::new(), Ok(()));
+        for row in batch {
+            match self.images(row, run).await {
+                Ok(pair) => images.extend(pair),
+                Err(error) => {
+                    failure = Err(error);
+                    break;
+                }
+            }
+        }
+        let changes = images.iter().map(|(old, new)| Change { old: Some(old), new: new.as_ref() });
+        let changes: Vec<Change> = changes.collect();
+        self.editor.prepare(OWN, &changes, run).await?;
+        let mut changed = 0;
+        for change in changes {
+            if !self.editor.commit_row(change, self.plan.ignore, run).await? {
+                continue;
+            }
+            changed += 1;
+            if let (Some(ids), Some(old), Some(new)) = (&mut self.ids, change.old, change.new)
+                && old.row.values[ids.column] != new.row.values[ids.column]
+            {
+                ids.note(&new.row.values, run);
+            }
+        }
+        failure.map(|()| changed)
+    }
+
+    /// Returns a row before and after, unless it stays as it is.
+    async fn images(
+        &mut self,
+        mut row: Vec<Value>,
+        run: &mut Run<'_>,
+    ) -> Result<Option<(Image, Option<Image>)>> {
+        let (own, assignments) = (self.target.writer.own(), &self.target.assignments);
+        let assigned = row.split_off(own.table().columns.len() + 1);
+        let Some(Value::Binary(key)) = row.pop() else {
+            return Err(Error::internal("a row to change has no key"));
+        };
+        self.number += 1;
+        let old = match self.reloads {
+            true => self.editor.load(OWN, &key, run).await?,
+            false => Some(Image::new(own, StoredRow { key: key.clone(), values: row })),
+        };
+        let Some(old) = old else { return Ok(None) };
+        if self.plan.deletes {
+            return Ok(Some((old, None)));
+        }
+        let mut new = old.row.values.clone();
+        assignments.iter().zip(assigned).for_each(|(given, value)| new[given.column] = value);
+        let place = Place { number: self.number, refuses_null: false };
+        let new = own.complete_update(&old.row.values, new, assignments, place, run);
+        let new = forgive(new, self.plan.ignore, run)?.flatten();
+        Ok(new.map(|new| (old, Some(Image::of_values(own, new, &key)))))
+    }
+}

@@ -1,0 +1,363 @@
+//! Writes the change of one row to its keys.
+//!
+//! Every key that a change writes is locked first, index entries too. So a locking read of an index
+//! range waits for a transaction that has changed the range, and a commit never waits for a lock.
+
+use std::collections::{HashMap, HashSet};
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use sql_store::{Isolation, Mode, View, Wait};
+use sql_types::{Error, Result, Value};
+
+use super::values::forgive;
+use super::{OWN, StoredRow, TableWriter, Target, foreign};
+use crate::errors::store_error;
+use crate::exec::Run;
+use crate::layout::{Entry, PRIMARY};
+use crate::schema::IndexState;
+
+/// A row with its index entries.
+pub(super) struct Image {
+    pub row: StoredRow,
+    /// One for each secondary index, in the layout's order.
+    entries: Vec<Entry>,
+}
+
+impl Image {
+    pub fn new(target: &Target, row: StoredRow) -> Image {
+        let secondary = PRIMARY + 1..target.layout.indexes.len();
+        let entries = secondary.map(|at| target.layout.entry(at, &row.key, &row.values)).collect();
+        Image { row, entries }
+    }
+
+    /// Makes the image of new values. `row_id_key` is the key if the table has no primary key.
+    pub fn of_values(target: &Target, values: Vec<Value>, row_id_key: &Bytes) -> Image {
+        let key = match target.layout.has_row_ids() {
+            true => row_id_key.clone(),
+            false => target.layout.parts_key(PRIMARY, &values).into(),
+        };
+        Image::new(target, StoredRow { key, values })
+    }
+}
+
+/// An insert, an update or a deletion.
+#[derive(Clone, Copy)]
+pub(super) struct Change<'c> {
+    pub old: Option<&'c Image>,
+    pub new: Option<&'c Image>,
+}
+
+impl<'c> Change<'c> {
+    /// Returns each secondary index whose entry changes, with the old entry and the new.
+    fn entries(
+        self,
+        target: &Target,
+    ) -> impl Iterator<Item = (usize, Option<&'c Entry>, Option<&'c Entry>)> {
+        let indexes = target.layout.indexes.iter().enumerate().skip(1);
+        indexes.filter_map(move |(at, index)| {
+            let entry = |image: Option<&'c Image>| image.map(|image| &image.entries[at - 1]);
+            let (old, new) = (entry(self.old), entry(self.new));
+            (old != new).then_some((at, old, new.filter(|_| index.state != IndexState::DeleteOnly)))
+        })
+    }
+
+    /// Returns the key of the new row, unless the old row has it too.
+    fn new_key(self) -> Option<&'c Bytes> {
+        let key = &self.new?.row.key;
+        self.old.is_none_or(|old| old.row.key != *key).then_some(key)
+    }
+}
+
+/// The state of one statement's writes through one writer.
+pub(super) struct Editor<'w> {
+    pub writer: &'w TableWriter,
+    /// The current values of keys that are locked exclusively.
+    known: HashMap<Bytes, Option<Bytes>>,
+    /// Keys of parent rows or of their unique entries that exist and are locked.
+    pub parents: HashSet<Bytes>,
+    /// Rows that differ from their version in the transaction's snapshot.
+    newer: HashSet<Bytes>,
+}
+
+impl<'w> Editor<'w> {
+    pub fn new(writer: &'w TableWriter) -> Editor<'w> {
+        Editor { writer, known: HashMap::new(), parents: HashSet::new(), newer: HashSet::new() }
+    }
+
+    /// Takes the locks and reads the keys that the changes will need, in few requests.
+    pub async fn prepare(
+        &mut self,
+        target: usize,
+        changes: &[Change<'_>],
+        run: &mut Run<'_>,
+    ) -> Result<()> {
+        let target = &self.writer.targets[target];
+        self.lock(target, changes, run).await?;
+        if run.settings.foreign_key_checks && !target.parents.is_empty() {
+            foreign::find_parents(self, target, changes, run).await?;
+        }
+        // A later read of the snapshot through an index finds a row under its old entries. If this
+        // transaction updates a newer version, it must write the entries of that version too.
+        let transaction = run.transaction;
+        let updates = changes.iter().filter_map(|change| change.new.and(change.old));
+        let updated: Vec<&Image> = updates.filter(|old| !old.entries.is_empty()).collect();
+        if !updated.is_empty()
+            && transaction.isolation() == Isolation::RepeatableRead
+            && transaction.snapshot_taken().is_some()
+        {
+            let keys: Vec<Bytes> = updated.iter().map(|old| old.row.key.clone()).collect();
+            let seen = transaction.get_many(&keys, View::Snapshot).await.map_err(store_error)?;
+            for (old, seen) in updated.into_iter().zip(seen) {
+                if seen != Some(target.layout.encode_row(&old.row.values)) {
+                    self.newer.insert(old.row.key.clone());
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Forgets what was read for the last batch.
+    pub fn clear(&mut self) {
+        self.known.clear();
+        self.parents.clear();
+    }
+
+    async fn lock(
+        &mut self,
+        target: &Target,
+        changes: &[Change<'_>],
+        run: &mut Run<'_>,
+    ) -> Result<()> {
+        let (mut locked, mut read) = (Vec::new(), Vec::new());
+        for change in changes {
+            locked.extend(change.new_key().cloned());
+            // A new row id cannot exist.
+            read.extend(change.new_key().filter(|_| !target.layout.has_row_ids()).cloned());
+            for (index, old, new) in change.entries(target) {
+                locked.extend(old.into_iter().chain(new).map(|entry| entry.key.clone()));
+                let checked = old.filter(|_| !is_public(target, index)).into_iter();
+                let checked = checked.chain(new.filter(|new| may_clash(target, index, old, new)));
+                read.extend(checked.filter(|entry| entry.unique).map(|entry| entry.key.clone()));
+            }
+        }
+        self.lock_and_read(&locked, read, run).await
+    }
+
+    async fn lock_and_read(
+        &mut self,
+        locked: &[Bytes],
+        mut read: Vec<Bytes>,
+        run: &mut Run<'_>,
+    ) -> Result<()> {
+        let (transaction, wait) = (run.transaction, Wait::For(run.settings.lock_wait));
+        if !locked.is_empty() {
+            transaction.lock(locked, Mode::Exclusive, wait).await.map_err(store_error)?;
+        }
+        read.retain(|key| !self.known.contains_key(key));
+        if !read.is_empty() {
+            let values = transaction.get_many(&read, View::Newest).await.map_err(store_error)?;
+            self.known.extend(read.into_iter().zip(values));
+        }
+        Ok(())
+    }
+
+    /// Locks rows and reads their newest versions for `load`.
+    pub async fn prefetch(&mut self, keys: &[Bytes], run: &mut Run<'_>) -> Result<()> {
+        self.lock_and_read(keys, keys.to_vec(), run).await
+    }
+
+    /// Locks a row and returns its newest version.
+    pub async fn load(
+        &mut self,
+        target: usize,
+        key: &Bytes,
+        run: &mut Run<'_>,
+    ) -> Result<Option<Image>> {
+        self.prefetch(std::slice::from_ref(key), run).await?;
+        let (target, Some(data)) = (&self.writer.targets[target], &self.known[key]) else {
+            return Ok(None);
+        };
+        Ok(Some(Image::new(target, target.decode(key.clone(), data, run)?)))
+    }
+
+    /// Returns the first unique index in which another row has the new values, and that row's key.
+    pub async fn duplicate(
+        &mut self,
+        target: usize,
+        change: Change<'_>,
+        run: &mut Run<'_>,
+    ) -> Result<Option<(usize, Bytes)>> {
+        let target = &self.writer.targets[target];
+        self.lock(target, &[change], run).await?;
+        if let Some(key) = change.new_key().filter(|key| self.value(key).is_some()) {
+            return Ok(Some((PRIMARY, key.clone())));
+        }
+        for (index, old, new) in change.entries(target) {
+            if let Some(new) = new.filter(|new| new.unique && may_clash(target, index, old, new))
+                && let Some(owner) = self.owner(target, new)?
+                && change.old.is_none_or(|old| old.row.key != owner)
+            {
+                return Ok(Some((index, owner)));
+            }
+        }
+        Ok(None)
+    }
+
+    fn value(&self, key: &Bytes) -> Option<&Bytes> {
+        self.known.get(key)?.as_ref()
+    }
+
+    /// Returns the key of the row that has the stored entry with this entry's key.
+    fn owner(&self, target: &Target, entry: &Entry) -> Result<Option<Bytes>> {
+        self.value(&entry.key).map(|value| Ok(target.layout.decode_entry(value)?.0)).transpose()
+    }
+
+    /// Applies a change of the statement itself, and reports it. With `ignore`, a change that breaks
+    /// a constraint is undone and gives false.
+    pub async fn commit_row(
+        &mut self,
+        change: Change<'_>,
+        ignore: bool,
+        run: &mut Run<'_>,
+    ) -> Result<bool> {
+        run.pause().await?;
+        let savepoint = run.transaction.savepoint();
+        let result = self.apply(OWN, change, 0, run).await;
+        // A duplicate is found before anything is written.
+        if result.as_ref().is_err_and(|error| ignore && error.code != 1062) {
+            run.transaction.rollback_to(savepoint);
+            self.clear();
+        }
+        if forgive(result, ignore, run)?.is_none() {
+            return Ok(false);
+        }
+        let table = self.writer.own().table();
+        if run.settings.report_changes && !table.temporary {
+            let (old, new) = (change.old.map(|old| &old.row), change.new.map(|new| &new.row));
+            let (old, new) = (old.map(|row| &row.values[..]), new.map(|row| &row.values[..]));
+            run.session.row_changed(run.transaction, table, old, new)?;
+        }
+        Ok(true)
+    }
+
+    /// Applies a change whose old row is locked. `depth` counts the cascades that led to it.
+    pub fn apply<'a>(
+        &'a mut self,
+        at: usize,
+        change: Change<'a>,
+        depth: usize,
+        run: &'a mut Run<'_>,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let target = &self.writer.targets[at];
+            if let (Some((index, _)), Some(new)) =
+                (self.duplicate(at, change, run).await?, change.new)
+            {
+                return Err(duplicate_entry(target, index, &new.row.values, run));
+            }
+            if let (Some(old), Some(new)) = (change.old, change.new)
+                && self.newer.remove(&old.row.key)
+            {
+                self.rewrite_entries(target, old, new, run).await?;
+            }
+            self.write(target, change, run)?;
+            if run.settings.foreign_key_checks
+                && !(target.children.is_empty() && target.parents.is_empty())
+            {
+                Box::pin(foreign::update_children(self, target, change, depth, run)).await?;
+                Box::pin(foreign::check_parents(self, target, change, run)).await?;
+            }
+            Ok(())
+        })
+    }
+
+    /// Writes the entries that an update leaves unchanged.
+    async fn rewrite_entries(
+        &mut self,
+        target: &Target,
+        old: &Image,
+        new: &Image,
+        run: &mut Run<'_>,
+    ) -> Result<()> {
+        for (index, (old, new)) in (1..).zip(old.entries.iter().zip(&new.entries)) {
+            if old == new && is_public(target, index) {
+                self.lock_and_read(std::slice::from_ref(&new.key), Vec::new(), run).await?;
+                self.set(&new.key, Some(new.value.clone()), run)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn write(&mut self, target: &Target, change: Change<'_>, run: &Run<'_>) -> Result<()> {
+        for (index, old, new) in change.entries(target) {
+            if let Some(old) = old.filter(|old| new.is_none_or(|new| new.key != old.key)) {
+                // While a unique index is built, its entry may be that of a duplicate row.
+                let checked = old.unique && !is_public(target, index);
+                let row_key = change.old.map(|old| old.row.key.clone());
+                if !checked || self.owner(target, old)? == row_key {
+                    self.set(&old.key, None, run)?;
+                }
+            }
+            if let Some(new) = new {
+                self.set(&new.key, Some(new.value.clone()), run)?;
+            }
+        }
+        if let Some(old) = change.old.filter(|_| change.new.is_none() || change.new_key().is_some())
+        {
+            self.set(&old.row.key, None, run)?;
+        }
+        match change.new {
+            Some(new) => {
+                self.set(&new.row.key, Some(target.layout.encode_row(&new.row.values)), run)
+            }
+            None => Ok(()),
+        }
+    }
+
+    fn set(&mut self, key: &Bytes, value: Option<Bytes>, run: &Run<'_>) -> Result<()> {
+        if let Some(known) = self.known.get_mut(key) {
+            known.clone_from(&value);
+        }
+        let written = match value {
+            Some(value) => run.transaction.put(key.clone(), value),
+            None => {
+                self.parents.remove(key);
+                run.transaction.delete(key.clone())
+            }
+        };
+        written.map_err(store_error)
+    }
+}
+
+fn is_public(target: &Target, index: usize) -> bool {
+    target.layout.indexes[index].state == IndexState::Public
+}
+
+/// Returns whether another row could hold the key of `new`.
+fn may_clash(target: &Target, index: usize, old: Option<&Entry>, new: &Entry) -> bool {
+    !is_public(target, index) || old.is_none_or(|old| old.key != new.key)
+}
+
+pub(super) fn duplicate_entry(
+    target: &Target,
+    index: usize,
+    row: &[Value],
+    run: &Run<'_>,
+) -> Error {
+    let (table, index) = (target.table(), &target.layout.indexes[index]);
+    let parts = index.parts.iter().map(|part| {
+        let (value, length) = (&row[part.column], part.prefix.map_or(usize::MAX, |n| n as usize));
+        let shown = value.display(&table.columns[part.column].ty, run.cx).unwrap_or_default();
+        if !matches!(value, Value::Binary(_) | Value::Bits(_)) {
+            return String::from_utf8_lossy(&shown).chars().take(length).collect();
+        }
+        let bytes = shown.iter().take(length).map(|&byte| match byte {
+            b' '..=b'~' => char::from(byte).to_string(),
+            _ => format!("\\x{byte:02X}"),
+        });
+        bytes.collect::<String>()
+    });
+    let entry: String = parts.collect::<Vec<_>>().join("-").chars().take(64).collect();
+    Error::duplicate_entry(&entry, &format!("{}.{}", table.name.name, index.name))
+}

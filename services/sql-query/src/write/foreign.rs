@@ -1,0 +1,325 @@
+//! Foreign keys.
+//!
+//! A child holds a shared lock on its parent's key until it commits, and whoever removes that key
+//! holds an exclusive one. So once a parent is locked, all of its children can be found.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use sql_store::{Direction, KeyRange, Locked, Mode, View, Wait};
+use sql_types::{Error, Result, Value, key};
+
+use super::editor::{Change, Editor, Image};
+use super::values::Place;
+use super::{BATCH_ROWS, Target};
+use crate::errors::store_error;
+use crate::exec::Run;
+use crate::layout::{Layout, PRIMARY};
+use crate::schema::{ForeignKey, IndexState, ReferentialAction, Table};
+use crate::session::{Relation, Session};
+
+/// MySQL's limit.
+const CASCADE_DEPTH_MAX: usize = 15;
+
+/// A foreign key, seen from its child.
+pub(super) struct Parent {
+    key: ForeignKey,
+    columns: Vec<usize>,
+    /// The parent and its index on the referenced columns. Without one, no row has a parent.
+    index: Option<(Layout, usize)>,
+}
+
+/// A foreign key, seen from its parent.
+pub(super) struct Child {
+    key: ForeignKey,
+    /// The child's position among the writer's targets.
+    pub target: usize,
+    columns: Vec<usize>,
+    referenced: Vec<usize>,
+    /// The child's index on its columns. Without one, the whole table is searched.
+    index: Option<usize>,
+}
+
+impl Parent {
+    pub fn new(child: &Table, key: &ForeignKey, session: &mut dyn Session) -> Result<Parent> {
+        let mut index = None;
+        if let Some(Relation::Table(parent)) = session.relation(&key.parent)?
+            && let Some(referenced) = referenced_columns(&parent, key)
+        {
+            let layout = Layout::new(parent);
+            index = find_index(&layout, &referenced).map(|at| (layout, at));
+        }
+        let columns = key.columns.iter().map(|&id| child.position(id)).collect();
+        Ok(Parent { key: key.clone(), columns, index })
+    }
+
+    pub fn table(&self) -> Option<&Arc<Table>> {
+        self.index.as_ref().map(|(layout, _)| &layout.table)
+    }
+
+    /// Returns the new row, if the change makes it refer to another parent.
+    fn referring<'c>(&self, change: Change<'c>) -> Option<&'c [Value]> {
+        let new = &change.new?.row.values;
+        let changed = change.old.is_none_or(|old| differ(&old.row.values, new, &self.columns));
+        (changed && self.columns.iter().all(|&at| !new[at].is_null())).then_some(new)
+    }
+
+    /// Returns how the keys of a row's parents begin, and whether that is a whole key.
+    fn search(&self, row: &[Value]) -> Option<(Bytes, bool)> {
+        let (layout, at) = self.index.as_ref()?;
+        let index = &layout.indexes[*at];
+        let exact = index.unique && index.parts.len() == self.columns.len();
+        Some((index_prefix(layout, *at, row, &self.columns).into(), exact))
+    }
+}
+
+impl Child {
+    pub fn new(parent: &Table, key: &ForeignKey, target: usize, child: &Layout) -> Option<Child> {
+        let columns: Vec<usize> = key.columns.iter().map(|&id| child.table.position(id)).collect();
+        let (referenced, index) = (referenced_columns(parent, key)?, find_index(child, &columns));
+        Some(Child { key: key.clone(), target, columns, referenced, index })
+    }
+
+    fn belongs(&self, table: &Table, child: &[Value], parent: &[Value]) -> bool {
+        self.columns.iter().zip(&self.referenced).all(|(&own, &other)| {
+            let [a, b] = [&child[own], &parent[other]].map(|value| {
+                let mut bytes = Vec::new();
+                key::encode(value, &table.columns[own].ty, false, None, &mut bytes);
+                bytes
+            });
+            a == b
+        })
+    }
+}
+
+fn referenced_columns(parent: &Table, key: &ForeignKey) -> Option<Vec<usize>> {
+    key.parent_columns.iter().map(|name| parent.column_named(name)).collect()
+}
+
+/// Returns an index that begins with the columns, preferring one that has no others.
+fn find_index(layout: &Layout, columns: &[usize]) -> Option<usize> {
+    let fitting = layout.indexes.iter().enumerate().filter(|(_, index)| {
+        let parts = index.parts.iter().take_while(|part| part.prefix.is_none());
+        index.state == IndexState::Public
+            && parts.map(|part| part.column).take(columns.len()).eq(columns.iter().copied())
+    });
+    fitting.min_by_key(|(_, index)| (index.parts.len(), !index.unique)).map(|(at, _)| at)
+}
+
+/// Encodes the `columns` of a row of another table as the leading parts of an index.
+fn index_prefix(layout: &Layout, index: usize, row: &[Value], columns: &[usize]) -> Vec<u8> {
+    let mut prefix = layout.indexes[index].prefix.to_vec();
+    for (&part, &at) in layout.indexes[index].parts.iter().zip(columns) {
+        layout.encode_part(part, &row[at], &mut prefix);
+    }
+    prefix
+}
+
+fn differ(old: &[Value], new: &[Value], columns: &[usize]) -> bool {
+    columns.iter().any(|&at| old[at] != new[at])
+}
+
+/// Locks the parents that have a unique key, and notes those that exist.
+pub(super) async fn find_parents(
+    editor: &mut Editor<'_>,
+    target: &Target,
+    changes: &[Change<'_>],
+    run: &mut Run<'_>,
+) -> Result<()> {
+    let mut keys = Vec::new();
+    for parent in &target.parents {
+        let searches =
+            changes.iter().filter_map(|&change| parent.search(parent.referring(change)?));
+        keys.extend(searches.filter(|(key, exact)| *exact && !editor.parents.contains(key)));
+    }
+    let mut keys: Vec<Bytes> = keys.into_iter().map(|(key, _)| key).collect();
+    keys.sort();
+    keys.dedup();
+    if !keys.is_empty() {
+        let wait = Wait::For(run.settings.lock_wait);
+        let found = run.transaction.lock_and_get(&keys, Mode::Shared, wait).await;
+        let found = keys.into_iter().zip(found.map_err(store_error)?);
+        let existing = found.filter(|(_, value)| matches!(value, Locked::Value(Some(_))));
+        editor.parents.extend(existing.map(|(key, _)| key));
+    }
+    Ok(())
+}
+
+/// Fails unless the new row has its parents. The row is written first, so it can be its own parent.
+pub(super) async fn check_parents(
+    editor: &mut Editor<'_>,
+    target: &Target,
+    change: Change<'_>,
+    run: &mut Run<'_>,
+) -> Result<()> {
+    find_parents(editor, target, &[change], run).await?;
+    for parent in &target.parents {
+        let Some(row) = parent.referring(change) else { continue };
+        let found = match parent.search(row) {
+            None => false,
+            Some((key, true)) => editor.parents.contains(&key),
+            Some((prefix, false)) => {
+                let (range, wait) =
+                    (KeyRange::of_prefix(&prefix), Wait::For(run.settings.lock_wait));
+                let transaction = run.transaction;
+                transaction
+                    .lock_range(range.clone(), Mode::Shared, wait)
+                    .await
+                    .map_err(store_error)?;
+                let mut scan =
+                    transaction.scan(range, Direction::Forward, View::Newest).expecting(1);
+                scan.next().await.map_err(store_error)?.is_some()
+            }
+        };
+        if !found {
+            return Err(violation(1452, "add or update a child", target.table(), &parent.key));
+        }
+    }
+    Ok(())
+}
+
+/// Carries out the actions of the foreign keys that refer to the old row.
+pub(super) async fn update_children(
+    editor: &mut Editor<'_>,
+    target: &Target,
+    change: Change<'_>,
+    depth: usize,
+    run: &mut Run<'_>,
+) -> Result<()> {
+    let Some(old) = change.old.map(|old| &old.row.values) else { return Ok(()) };
+    let new = change.new.map(|new| &new.row.values[..]);
+    for child in &target.children {
+        let unchanged = new.is_some_and(|new| !differ(old, new, &child.referenced));
+        if unchanged || child.referenced.iter().any(|&at| old[at].is_null()) {
+            continue;
+        }
+        let layout = &editor.writer.targets[child.target].layout;
+        let index = child.index.unwrap_or(PRIMARY);
+        let columns = if child.index.is_some() { &child.referenced[..] } else { &[] };
+        let range = KeyRange::of_prefix(&index_prefix(layout, index, old, columns));
+        let action = if new.is_some() { child.key.on_update } else { child.key.on_delete };
+        let restricts = matches!(action, ReferentialAction::NoAction | ReferentialAction::Restrict);
+        let scan = run.transaction.scan(range, Direction::Forward, View::Newest);
+        let mut scan = scan.expecting(if restricts { 1 } else { BATCH_ROWS });
+        loop {
+            let page = scan.next_page().await.map_err(store_error)?;
+            if page.is_empty() {
+                break;
+            }
+            let keys = page.into_iter().map(|(key, value)| match index {
+                PRIMARY => Ok(key),
+                _ => Ok(layout.decode_entry(&value)?.0),
+            });
+            let keys = keys.collect::<Result<Vec<Bytes>>>()?;
+            Cascade { child, action, old, new, depth: depth + 1 }.run(editor, &keys, run).await?;
+        }
+    }
+    Ok(())
+}
+
+/// What happens to the children of one row under one foreign key.
+struct Cascade<'c> {
+    child: &'c Child,
+    action: ReferentialAction,
+    old: &'c [Value],
+    new: Option<&'c [Value]>,
+    depth: usize,
+}
+
+impl Cascade<'_> {
+    async fn run(&self, editor: &mut Editor<'_>, keys: &[Bytes], run: &mut Run<'_>) -> Result<()> {
+        let at = self.child.target;
+        editor.prefetch(keys, run).await?;
+        let mut planned = Vec::new();
+        for key in keys {
+            planned.extend(self.change(editor, key, run).await?);
+        }
+        let changes = planned.iter().map(|(old, new)| Change { old: Some(old), new: new.as_ref() });
+        editor.prepare(at, &changes.collect::<Vec<_>>(), run).await?;
+        for (planned, _) in planned {
+            // The cascade of an earlier child may have reached this one.
+            if let Some((old, new)) = self.change(editor, &planned.row.key, run).await? {
+                editor
+                    .apply(at, Change { old: Some(&old), new: new.as_ref() }, self.depth, run)
+                    .await?;
+            }
+            run.pause().await?;
+        }
+        Ok(())
+    }
+
+    /// Returns a row and what becomes of it, if it is still a child now that it is locked.
+    async fn change(
+        &self,
+        editor: &mut Editor<'_>,
+        key: &Bytes,
+        run: &mut Run<'_>,
+    ) -> Result<Option<(Image, Option<Image>)>> {
+        let (child, target) = (self.child, &editor.writer.targets[self.child.target]);
+        let row = editor.load(child.target, key, run).await?;
+        let Some(row) = row.filter(|row| child.belongs(target.table(), &row.row.values, self.old))
+        else {
+            return Ok(None);
+        };
+        let refusal = || violation(1451, "delete or update a parent", target.table(), &child.key);
+        let parent = match (self.action, self.new) {
+            (ReferentialAction::NoAction | ReferentialAction::Restrict, _) => return Err(refusal()),
+            _ if self.depth >= CASCADE_DEPTH_MAX => {
+                let message = format!(
+                    "Foreign key cascade delete/update exceeds max depth of {CASCADE_DEPTH_MAX}."
+                );
+                return Err(Error::new(3008, message));
+            }
+            (ReferentialAction::Cascade, None) => return Ok(Some((row, None))),
+            (ReferentialAction::Cascade, new) => new,
+            (ReferentialAction::SetNull, _) => None,
+        };
+        let (mut values, place) = (row.row.values.clone(), Place { number: 1, refuses_null: true });
+        let mut strict = run.cx.quiet();
+        strict.strict = true;
+        for (&own, &other) in child.columns.iter().zip(&child.referenced) {
+            let (value, column) =
+                (parent.map(|parent| parent[other].clone()), &target.table().columns[own]);
+            let value =
+                sql_types::store(value.unwrap_or_default(), &column.ty, &column.name, 1, &strict);
+            values[own] = value
+                .ok()
+                .filter(|value| column.ty.nullable || !value.is_null())
+                .ok_or_else(refusal)?;
+        }
+        target.generate(&mut values, place, run)?;
+        Ok(Some((row, Some(Image::of_values(target, values, key)))))
+    }
+}
+
+fn violation(code: u16, what: &str, child: &Table, key: &ForeignKey) -> Error {
+    let quote = |name: &str| format!("`{}`", name.replace('`', "``"));
+    let own = key.columns.iter().map(|&id| quote(&child.columns[child.position(id)].name));
+    let own = own.collect::<Vec<_>>().join(", ");
+    let referenced =
+        key.parent_columns.iter().map(|name| quote(name)).collect::<Vec<_>>().join(", ");
+    let mut parent = quote(&key.parent.name);
+    if key.parent.database != child.name.database {
+        parent = format!("{}.{parent}", quote(&key.parent.database));
+    }
+    let actions =
+        [("DELETE", key.on_delete), ("UPDATE", key.on_update)].map(
+            |(event, action)| match action {
+                ReferentialAction::NoAction => String::new(),
+                ReferentialAction::Restrict => format!(" ON {event} RESTRICT"),
+                ReferentialAction::Cascade => format!(" ON {event} CASCADE"),
+                ReferentialAction::SetNull => format!(" ON {event} SET NULL"),
+            },
+        );
+    Error::new(
+        code,
+        format!(
+            "Cannot {what} row: a foreign key constraint fails ({}.{}, CONSTRAINT {} FOREIGN KEY \
+         ({own}) REFERENCES {parent} ({referenced}){})",
+            quote(&child.name.database),
+            quote(&child.name.name),
+            quote(&key.name),
+            actions.concat(),
+        ),
+    )
+}

@@ -1,0 +1,102 @@
+//! Gives out the ids of an AUTO_INCREMENT column within one statement.
+
+use sql_types::{Kind, Result, SqlMode, Type, Value};
+
+use crate::errors::store_error;
+use crate::exec::Run;
+use crate::layout::auto_increment_counter;
+use crate::schema::{AutoIncrement, Table};
+
+/// A statement that does not know its size reserves 1, 2, 4 and so on up to this many ids.
+const RESERVED_MAX: u64 = 65_535;
+
+pub(super) struct Ids {
+    /// The position of the column.
+    pub column: usize,
+    kind: AutoIncrement,
+    ty: Type,
+    counter: Vec<u8>,
+    /// The ids that this statement has reserved and not used.
+    next: u64,
+    end: u64,
+    /// The greatest explicit id to which the counter has not been raised yet.
+    explicit: u64,
+    last_reserved: u64,
+}
+
+impl Ids {
+    pub fn new(table: &Table) -> Option<Ids> {
+        let column = table.columns.iter().position(|column| column.auto_increment.is_some())?;
+        let (kind, ty) = (table.columns[column].auto_increment?, table.columns[column].ty.clone());
+        let counter = auto_increment_counter(table.id);
+        Some(Ids { column, kind, ty, counter, next: 0, end: 0, explicit: 0, last_reserved: 0 })
+    }
+
+    pub fn is_wanted(&self, row: &[Value], run: &Run<'_>) -> bool {
+        let value = &row[self.column];
+        value.is_null()
+            || (*value == self.ty.zero() && !run.cx.mode.has(SqlMode::NO_AUTO_VALUE_ON_ZERO))
+    }
+
+    /// Returns the id of a row as the protocol reports it.
+    pub fn of(&self, row: &[Value], run: &Run<'_>) -> u64 {
+        match &row[self.column] {
+            Value::UInt(id) => *id,
+            other => other.to_i64(run.cx).unwrap_or(0) as u64,
+        }
+    }
+
+    /// Notes an id that the statement gave itself, which later ids must exceed.
+    pub fn note(&mut self, row: &[Value], run: &Run<'_>) {
+        let id = self.of(row, run);
+        if self.kind == AutoIncrement::Sequential && (self.ty.unsigned || id as i64 > 0) {
+            self.explicit = self.explicit.max(id);
+            self.next = self.next.max(id.saturating_add(1));
+        }
+    }
+
+    /// Returns a new id. `rows_left` is how many rows the statement may still need one for.
+    pub async fn take(&mut self, rows_left: Option<u64>, run: &mut Run<'_>) -> Result<Value> {
+        let id = match self.kind {
+            AutoIncrement::Snowflake => run.session.snowflake_id().await?,
+            AutoIncrement::Sequential => self.next_in_sequence(rows_left, run).await?,
+        };
+        // Once the type is exhausted its greatest id repeats, and so is a duplicate, as in MySQL.
+        let bits = match self.ty.kind {
+            Kind::TinyInt => 8,
+            Kind::SmallInt => 16,
+            Kind::MediumInt => 24,
+            Kind::Int => 32,
+            _ => 64,
+        };
+        let greatest = u64::MAX >> (64 - bits + u32::from(!self.ty.unsigned));
+        sql_types::store(Value::UInt(id.min(greatest)), &self.ty, "", 1, run.cx)
+    }
+
+    async fn next_in_sequence(&mut self, rows_left: Option<u64>, run: &mut Run<'_>) -> Result<u64> {
+        let step = run.settings.auto_increment_increment.max(1);
+        let offset = Some(run.settings.auto_increment_offset).filter(|offset| *offset <= step);
+        let align = |id: u64| id.saturating_add((offset.unwrap_or(0) + step - id % step) % step);
+        if align(self.next) >= self.end {
+            self.flush(run).await?;
+            self.last_reserved =
+                rows_left.unwrap_or((2 * self.last_reserved).clamp(1, RESERVED_MAX));
+            let count = self.last_reserved.saturating_mul(step);
+            self.next =
+                run.transaction.next_ids(&self.counter, count).await.map_err(store_error)?;
+            self.end = self.next.saturating_add(count);
+        }
+        let id = align(self.next);
+        self.next = id.saturating_add(1);
+        Ok(id)
+    }
+
+    /// Raises the counter above the explicit ids.
+    pub async fn flush(&mut self, run: &mut Run<'_>) -> Result<()> {
+        let explicit = std::mem::take(&mut self.explicit);
+        if explicit > 0 && explicit >= self.end {
+            run.transaction.raise_counter(&self.counter, explicit).await.map_err(store_error)?;
+        }
+        Ok(())
+    }
+}

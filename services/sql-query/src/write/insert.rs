@@ -1,0 +1,363 @@
+//! Runs INSERT and REPLACE.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use sql_types::{Result, Value};
+
+use super::editor::{Change, Editor, Image};
+use super::ids::Ids;
+use super::values::{Place, forgive};
+use super::{Assignment, BATCH_ROWS, OWN, OnDuplicate, TableWriter, Target};
+use crate::errors::store_error;
+use crate::exec::sorter::Sorter;
+use crate::exec::{Cursor, Run};
+use crate::expr::{Expr, Slot};
+use crate::layout::row_id_counter;
+use crate::plan::Rows;
+use crate::session::Outcome;
+
+pub(crate) struct InsertPlan {
+    pub writer: TableWriter,
+    /// The positions of the columns that get values.
+    pub columns: Vec<usize>,
+    pub rows: NewRows,
+    pub on_duplicate: OnDuplicate,
+    pub upsert: Option<Upsert>,
+}
+
+pub(crate) enum NewRows {
+    /// `None` stands for DEFAULT. If values read the row's other columns, it is built in the slots
+    /// from `row_slot` on.
+    Values {
+        rows: Vec<Vec<Option<Expr>>>,
+        row_slot: Option<Slot>,
+    },
+    Query(Rows),
+}
+
+/// ON DUPLICATE KEY UPDATE.
+pub(crate) struct Upsert {
+    /// The first slots of the existing row, and of the row that was to be inserted.
+    pub existing_slot: Slot,
+    pub new_slot: Slot,
+    pub assignments: Vec<Assignment>,
+    /// The slots of the SELECT that the assignments read. Their values follow its columns.
+    pub carried: Vec<Slot>,
+}
+
+impl InsertPlan {
+    pub async fn execute(&self, run: &mut Run<'_>) -> Result<Outcome> {
+        let mut inserter = Inserter::new(&self.writer, self.on_duplicate, self.upsert.as_ref());
+        let fed = match &self.rows {
+            NewRows::Values { rows, row_slot } => {
+                self.feed_values(&mut inserter, rows, *row_slot, run).await
+            }
+            NewRows::Query(query) => Box::pin(self.feed_query(&mut inserter, query, run)).await,
+        };
+        let mut outcome = inserter.finish(fed, run).await?;
+        if matches!(&self.rows, NewRows::Values { rows, .. } if rows.len() == 1) {
+            outcome.info.clear();
+        }
+        Ok(outcome)
+    }
+
+    async fn feed_values(
+        &self,
+        inserter: &mut Inserter<'_>,
+        rows: &[Vec<Option<Expr>>],
+        row_slot: Option<Slot>,
+        run: &mut Run<'_>,
+    ) -> Result<()> {
+        let target = self.writer.own();
+        let width = target.table().columns.len();
+        let refuses_null = rows.len() == 1 && self.on_duplicate != OnDuplicate::Ignore;
+        inserter.row_count = Some(rows.len() as u64);
+        for (number, row) in (1..).zip(rows) {
+            let (place, mut given) = (Place { number, refuses_null }, vec![None; width]);
+            if let Some(first) = row_slot {
+                let defaults = target.table().columns.iter().enumerate().map(|(at, column)| {
+                    let default = target.constant_default(at, run);
+                    default
+                        .filter(|v| column.ty.nullable || !v.is_null())
+                        .unwrap_or_else(|| column.ty.zero())
+                });
+                run.fill(first, defaults.collect::<Vec<_>>());
+            }
+            for (value, &at) in row.iter().zip(&self.columns) {
+                let Some(value) = value else { continue };
+                let value = run.evaluate(value).await?;
+                let value = given[at].insert(target.convert(at, value, place, run)?);
+                if let Some(first) = row_slot {
+                    run.slots[first + at] = value.clone();
+                }
+            }
+            inserter.push(given, Vec::new(), place, run).await?;
+        }
+        Ok(())
+    }
+
+    /// The query runs to its end first, so that it does not see the new rows.
+    async fn feed_query(
+        &self,
+        inserter: &mut Inserter<'_>,
+        query: &Rows,
+        run: &mut Run<'_>,
+    ) -> Result<()> {
+        let (mut cursor, mut rows) = (Cursor::new(&query.node), Sorter::new(&run.memory, None));
+        while cursor.next(run).await? {
+            rows.push(Bytes::new(), run.evaluate_all(&query.outputs).await?)?;
+        }
+        let (mut rows, mut number) = (rows.finish()?, 0);
+        while let Some((_, values)) = rows.next()? {
+            number += 1;
+            inserter.push_values(&self.columns, values, number, run).await?;
+        }
+        Ok(())
+    }
+}
+
+/// Collects rows into batches and writes them.
+pub(super) struct Inserter<'w> {
+    editor: Editor<'w>,
+    on_duplicate: OnDuplicate,
+    upsert: Option<&'w Upsert>,
+    ids: Option<Ids>,
+    /// How many rows the statement has, if that is known.
+    pub row_count: Option<u64>,
+    pending: Vec<Pending>,
+    /// Generated ids of rows that were not inserted. Later rows take them, as in MySQL.
+    spare_ids: VecDeque<Value>,
+    records: u64,
+    duplicates: u64,
+    outcome: Outcome,
+}
+
+struct Pending {
+    values: Vec<Value>,
+    carried: Vec<Value>,
+    place: Place,
+    generated_id: bool,
+}
+
+impl<'w> Inserter<'w> {
+    pub fn new(
+        writer: &'w TableWriter,
+        on_duplicate: OnDuplicate,
+        upsert: Option<&'w Upsert>,
+    ) -> Inserter<'w> {
+        Inserter {
+            editor: Editor::new(writer),
+            on_duplicate,
+            upsert,
+            ids: Ids::new(writer.own().table()),
+            row_count: None,
+            pending: Vec::new(),
+            spare_ids: VecDeque::new(),
+            records: 0,
+            duplicates: 0,
+            outcome: Outcome::default(),
+        }
+    }
+
+    fn target(&self) -> &'w Target {
+        self.editor.writer.own()
+    }
+
+    fn ignores(&self) -> bool {
+        self.on_duplicate == OnDuplicate::Ignore
+    }
+
+    /// Adds a row from unconverted values for `columns`, which the carried values follow.
+    pub async fn push_values(
+        &mut self,
+        columns: &[usize],
+        mut values: Vec<Value>,
+        number: u64,
+        run: &mut Run<'_>,
+    ) -> Result<()> {
+        let (target, place) = (self.target(), Place { number, refuses_null: false });
+        let carried = values.split_off(columns.len().min(values.len()));
+        let mut given = vec![None; target.table().columns.len()];
+        for (value, &at) in values.into_iter().zip(columns) {
+            given[at] = Some(target.convert(at, value, place, run)?);
+        }
+        self.push(given, carried, place, run).await
+    }
+
+    async fn push(
+        &mut self,
+        given: Vec<Option<Value>>,
+        carried: Vec<Value>,
+        place: Place,
+        run: &mut Run<'_>,
+    ) -> Result<()> {
+        let (target, ignores) = (self.target(), self.ignores());
+        let mut values = target.complete(given, place, run)?;
+        let checked = target.check(&mut values, run);
+        if forgive(checked, ignores, run)?.is_none() {
+            return Ok(());
+        }
+        let mut generated_id = false;
+        if let Some(ids) = &mut self.ids {
+            generated_id = ids.is_wanted(&values, run);
+            if generated_id {
+                // MySQL reserves an id for each row of the statement at first.
+                let first = self.outcome.generated_id.is_none()
+                    && !self.pending.iter().any(|row| row.generated_id);
+                let left =
+                    self.row_count.map(|count| if first { count } else { count - self.records });
+                values[ids.column] = ids.take(left, run).await?;
+            } else {
+                ids.note(&values, run);
+                self.outcome.insert_id = ids.of(&values, run);
+            }
+        }
+        self.records += 1;
+        self.pending.push(Pending { values, carried, place, generated_id });
+        if self.pending.len() >= BATCH_ROWS { Box::pin(self.flush(run)).await } else { Ok(()) }
+    }
+
+    /// Writes the remaining rows. A failure among them comes before that of a later row, `fed`.
+    pub async fn finish(mut self, fed: Result<()>, run: &mut Run<'_>) -> Result<Outcome> {
+        if fed.as_ref().is_err_and(|error| matches!(error.code, 1205 | 1213 | 1297 | 1317 | 3024)) {
+            self.pending.clear();
+        }
+        self.flush(run).await?;
+        fed?;
+        let (records, duplicates, warnings) =
+            (self.records, self.duplicates, run.cx.warning_count());
+        self.outcome.info =
+            format!("Records: {records}  Duplicates: {duplicates}  Warnings: {warnings}");
+        if let Some(id) = self.outcome.generated_id {
+            self.outcome.insert_id = id;
+        } else if self.outcome.affected_rows == 0 {
+            self.outcome.insert_id = 0;
+        }
+        Ok(self.outcome)
+    }
+
+    async fn flush(&mut self, run: &mut Run<'_>) -> Result<()> {
+        let (target, mut rows) = (self.target(), std::mem::take(&mut self.pending));
+        if rows.is_empty() {
+            return Ok(());
+        }
+        let mut row_ids = 0..;
+        if target.layout.has_row_ids() {
+            let counter = row_id_counter(target.table().id);
+            let first = run.transaction.next_ids(&counter, rows.len() as u64).await;
+            row_ids.start = first.map_err(store_error)?;
+        }
+        let images = rows.iter_mut().zip(row_ids).map(|(row, row_id)| {
+            let values = std::mem::take(&mut row.values);
+            Image::of_values(target, values, &target.layout.row_id_key(row_id))
+        });
+        let images: Vec<Image> = images.collect();
+        let changes: Vec<_> =
+            images.iter().map(|new| Change { old: None, new: Some(new) }).collect();
+        self.editor.clear();
+        self.editor.prepare(OWN, &changes, run).await?;
+        for (row, image) in rows.into_iter().zip(images) {
+            self.write(row, image, run).await?;
+        }
+        match &mut self.ids {
+            Some(ids) => ids.flush(run).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn write(&mut self, row: Pending, mut image: Image, run: &mut Run<'_>) -> Result<()> {
+        let id_column = self.ids.as_ref().map(|ids| ids.column).filter(|_| row.generated_id);
+        if let Some(column) = id_column
+            && let Some(spare) = self.spare_ids.pop_front()
+        {
+            let mut values = image.row.values;
+            self.spare_ids.push_back(std::mem::replace(&mut values[column], spare));
+            image = Image::of_values(self.target(), values, &image.row.key);
+        }
+        let change = Change { old: None, new: Some(&image) };
+        let inserted = match self.upsert {
+            Some(upsert)
+                if let Some((_, key)) = self.editor.duplicate(OWN, change, run).await? =>
+            {
+                Box::pin(self.update(upsert, &key, &image, row, run)).await?;
+                false
+            }
+            _ => {
+                if self.on_duplicate == OnDuplicate::Replace {
+                    Box::pin(self.make_room(&image, run)).await?;
+                }
+                let inserted = self.editor.commit_row(change, self.ignores(), run).await?;
+                self.duplicates += u64::from(!inserted);
+                inserted
+            }
+        };
+        self.outcome.affected_rows += u64::from(inserted);
+        match (&self.ids, id_column) {
+            (Some(ids), Some(_)) if inserted => {
+                self.outcome.generated_id.get_or_insert(ids.of(&image.row.values, run));
+            }
+            (_, Some(column)) => self.spare_ids.push_front(image.row.values[column].clone()),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Deletes the rows that `new` would duplicate.
+    async fn make_room(&mut self, new: &Image, run: &mut Run<'_>) -> Result<()> {
+        let (target, change) = (self.target(), Change { old: None, new: Some(new) });
+        while let Some((index, key)) = self.editor.duplicate(OWN, change, run).await? {
+            let old = self.existing(&key, run).await?;
+            self.editor.commit_row(Change { old: Some(&old), new: None }, false, run).await?;
+            // MySQL updates in place after the last unique key, and then counts no equal row.
+            let last = target.layout.indexes[index + 1..].iter().all(|index| !index.unique);
+            if !(last && target.children.is_empty() && old.row.values == new.row.values) {
+                self.outcome.affected_rows += 1;
+                self.duplicates += 1;
+            }
+        }
+        Ok(())
+    }
+
+    async fn existing(&mut self, key: &Bytes, run: &mut Run<'_>) -> Result<Image> {
+        let row = self.editor.load(OWN, key, run).await?;
+        row.ok_or_else(|| self.target().layout.corrupt("an index entry has no row"))
+    }
+
+    async fn update(
+        &mut self,
+        upsert: &Upsert,
+        key: &Bytes,
+        wanted: &Image,
+        row: Pending,
+        run: &mut Run<'_>,
+    ) -> Result<()> {
+        let (target, old, ignores) =
+            (self.target(), self.existing(key, run).await?, self.ignores());
+        run.fill(upsert.existing_slot, old.row.values.clone());
+        run.fill(upsert.new_slot, wanted.row.values.clone());
+        run.restore(&upsert.carried, row.carried);
+        let new = target.assign(&upsert.assignments, upsert.existing_slot, row.place, run).await?;
+        let new = target.complete_update(&old.row.values, new, &upsert.assignments, row.place, run);
+        let Some(new) = forgive(new, ignores, run)? else { return Ok(()) };
+        let Some(new) = new else {
+            self.outcome.affected_rows += u64::from(run.settings.found_rows);
+            self.duplicates += u64::from(run.settings.found_rows);
+            return Ok(());
+        };
+        let new = Image::of_values(target, new, key);
+        let change = Change { old: Some(&old), new: Some(&new) };
+        self.editor.prepare(OWN, &[change], run).await?;
+        if self.editor.commit_row(change, ignores, run).await? {
+            self.outcome.affected_rows += 2;
+            if let Some(ids) = &mut self.ids {
+                self.outcome.insert_id = ids.of(&new.row.values, run);
+                if old.row.values[ids.column] != new.row.values[ids.column] {
+                    ids.note(&new.row.values, run);
+                }
+            }
+        }
+        self.duplicates += 1;
+        Ok(())
+    }
+}

@@ -1,0 +1,312 @@
+//! What bulk loads, schema changes, replication and checks need of a table.
+
+use bytes::Bytes;
+use sql_store::{Direction, KeyRange, Locked, Mode, View, Wait};
+use sql_types::{Error, Result, Value};
+
+use super::editor::{Change, Editor, Image, duplicate_entry};
+use super::ids::Ids;
+use super::insert::Inserter;
+use super::values::Place;
+use super::{BATCH_ROWS, OWN, OnDuplicate, StoredRow, TableWriter, foreign};
+use crate::errors::store_error;
+use crate::exec::Run;
+use crate::layout::{PRIMARY, index_range, row_id_counter};
+use crate::schema::{IndexId, IndexState, Statistics};
+use crate::session::{Environment, Outcome};
+
+/// `verify` stops after this many faults.
+const FAULTS_MAX: usize = 100;
+
+impl TableWriter {
+    /// Inserts rows as `INSERT INTO table (columns) VALUES rows` does. `first_row` is the number of
+    /// the first row in messages. Values for generated columns are replaced.
+    pub async fn insert(
+        &self,
+        environment: Environment<'_>,
+        columns: &[usize],
+        rows: Vec<Vec<Value>>,
+        on_duplicate: OnDuplicate,
+        first_row: u64,
+    ) -> Result<Outcome> {
+        let run = &mut Run::new(environment, &[], 0);
+        run.cx.strict = run.cx.mode.is_strict() && on_duplicate != OnDuplicate::Ignore;
+        let mut inserter = Inserter::new(self, on_duplicate, None);
+        inserter.row_count = Some(rows.len() as u64);
+        let mut fed = Ok(());
+        for (number, values) in (first_row..).zip(rows) {
+            fed = inserter.push_values(columns, values, number, run).await;
+            if fed.is_err() {
+                break;
+            }
+        }
+        inserter.finish(fed, run).await
+    }
+
+    /// Inserts, updates or deletes one whole row, as a replica does. The old row is found by its
+    /// primary key, or by all its values if the table has none.
+    pub async fn apply_row(
+        &self,
+        environment: Environment<'_>,
+        before: Option<&[Value]>,
+        after: Option<&[Value]>,
+    ) -> Result<()> {
+        let (run, target) = (&mut Run::new(environment, &[], 0), self.own());
+        let mut editor = Editor::new(self);
+        let mut old = None;
+        if let Some(before) = before {
+            let before = self.whole_row(before, run)?;
+            if let Some(key) = self.find(&before, run).await? {
+                old = editor.load(OWN, &key, run).await?;
+            }
+            if old.is_none() {
+                let message = format!("Can't find record in '{}'", target.table().name.name);
+                return Err(Error::new(1032, message));
+            }
+        }
+        let mut new = None;
+        if let Some(after) = after {
+            let mut key = old.as_ref().map(|old| old.row.key.clone()).unwrap_or_default();
+            if old.is_none() && target.layout.has_row_ids() {
+                let id = run.transaction.next_ids(&row_id_counter(target.table().id), 1).await;
+                key = target.layout.row_id_key(id.map_err(store_error)?);
+            }
+            new = Some(Image::of_values(target, self.whole_row(after, run)?, &key));
+        }
+        editor.commit_row(Change { old: old.as_ref(), new: new.as_ref() }, false, run).await?;
+        if let (Some(mut ids), Some(new)) = (Ids::new(target.table()), &new)
+            && old.is_none_or(|old| old.row.values[ids.column] != new.row.values[ids.column])
+        {
+            ids.note(&new.row.values, run);
+            ids.flush(run).await?;
+        }
+        Ok(())
+    }
+
+    fn whole_row(&self, values: &[Value], run: &mut Run<'_>) -> Result<Vec<Value>> {
+        let (target, place) = (self.own(), Place { number: 1, refuses_null: true });
+        if values.len() != target.table().columns.len() {
+            return Err(Error::new(1136, "Column count doesn't match value count at row 1"));
+        }
+        let row = values
+            .iter()
+            .enumerate()
+            .map(|(at, value)| target.convert(at, value.clone(), place, run));
+        let mut row = row.collect::<Result<Vec<Value>>>()?;
+        run.regenerate(&mut row, &target.virtuals)?;
+        Ok(row)
+    }
+
+    async fn find(&self, row: &[Value], run: &mut Run<'_>) -> Result<Option<Bytes>> {
+        let (target, layout) = (self.own(), &self.own().layout);
+        if !layout.has_row_ids() {
+            return Ok(Some(layout.parts_key(PRIMARY, row).into()));
+        }
+        let public =
+            (1..layout.indexes.len()).filter(|&at| layout.indexes[at].state == IndexState::Public);
+        let index = public.min_by_key(|&at| !layout.indexes[at].unique).unwrap_or(PRIMARY);
+        let (range, transaction) =
+            (KeyRange::of_prefix(&layout.parts_key(index, row)), run.transaction);
+        let mut scan = transaction.scan(range, Direction::Forward, View::Newest);
+        while let Some((mut key, mut data)) = scan.next().await.map_err(store_error)? {
+            if index != PRIMARY {
+                key = layout.decode_entry(&data)?.0;
+                let stored = transaction.get(&key, View::Newest).await.map_err(store_error)?;
+                let Some(stored) = stored else { continue };
+                data = stored;
+            }
+            if target.decode(key.clone(), &data, run)?.values == row {
+                return Ok(Some(key));
+            }
+            run.pause().await?;
+        }
+        Ok(None)
+    }
+
+    /// Returns up to `limit` rows after the key `after`, in the order of their keys, and fewer only
+    /// at the end. With `lock` they are the newest rows under shared locks; otherwise they are those
+    /// of the snapshot.
+    pub async fn read_rows(
+        &self,
+        environment: Environment<'_>,
+        after: Option<&[u8]>,
+        limit: usize,
+        lock: bool,
+    ) -> Result<Vec<StoredRow>> {
+        let run = &mut Run::new(environment, &[], 0);
+        let mut range = index_range(self.own().table().id, IndexId::PRIMARY);
+        if let Some(after) = after {
+            range.start = [after, &[0]].concat().into();
+        }
+        let (transaction, view) =
+            (run.transaction, if lock { View::Newest } else { View::Snapshot });
+        let mut scan = transaction.scan(range, Direction::Forward, view).expecting(limit);
+        let mut rows = Vec::new();
+        while rows.len() < limit {
+            let mut page = Vec::new();
+            while rows.len() + page.len() < limit
+                && let Some(row) = scan.next().await.map_err(store_error)?
+            {
+                page.push(row);
+            }
+            if page.is_empty() {
+                break;
+            }
+            if lock {
+                let keys: Vec<Bytes> = page.into_iter().map(|(key, _)| key).collect();
+                let wait = Wait::For(run.settings.lock_wait);
+                let newest = transaction.lock_and_get(&keys, Mode::Shared, wait).await;
+                let newest = keys.into_iter().zip(newest.map_err(store_error)?);
+                let existing = newest.filter_map(|(key, locked)| match locked {
+                    Locked::Value(data) => Some((key, data?)),
+                    Locked::Skipped => None,
+                });
+                page = existing.collect();
+            }
+            for (key, data) in page {
+                rows.push(self.own().decode(key, &data, run)?);
+            }
+        }
+        Ok(rows)
+    }
+
+    /// Adds the entries of locked rows to an index that is being built. It may be repeated.
+    pub async fn backfill(
+        &self,
+        environment: Environment<'_>,
+        index: IndexId,
+        rows: &[StoredRow],
+    ) -> Result<()> {
+        let (run, target) = (&mut Run::new(environment, &[], 0), self.own());
+        let (layout, transaction) = (&target.layout, run.transaction);
+        let index =
+            layout.indexes.iter().position(|known| known.id == index).filter(|&at| at != PRIMARY);
+        let index =
+            index.ok_or_else(|| Error::internal("the index to build is not in its table"))?;
+        let entries: Vec<_> =
+            rows.iter().map(|row| layout.entry(index, &row.key, &row.values)).collect();
+        let unique = entries.iter().filter(|entry| entry.unique).map(|entry| entry.key.clone());
+        let (unique, wait) = (unique.collect::<Vec<Bytes>>(), Wait::For(run.settings.lock_wait));
+        let stored =
+            transaction.lock_and_get(&unique, Mode::Exclusive, wait).await.map_err(store_error)?;
+        let mut stored: std::collections::HashMap<Bytes, Locked> =
+            unique.into_iter().zip(stored).collect();
+        for (row, entry) in rows.iter().zip(entries) {
+            if let Some(known) = stored.get_mut(&entry.key)
+                && let Locked::Value(Some(other)) =
+                    std::mem::replace(known, Locked::Value(Some(entry.value.clone())))
+                && layout.decode_entry(&other)?.0 != row.key
+            {
+                return Err(duplicate_entry(target, index, &row.values, run));
+            }
+            transaction.put(entry.key, entry.value).map_err(store_error)?;
+        }
+        Ok(())
+    }
+
+    /// Checks existing rows against the table's NOT NULL, CHECK and foreign key constraints.
+    pub async fn validate(&self, environment: Environment<'_>, rows: &[StoredRow]) -> Result<()> {
+        let (run, target) = (&mut Run::new(environment, &[], 0), self.own());
+        let mut images = Vec::new();
+        for mut row in rows.iter().cloned() {
+            let mut columns = target.table().columns.iter().zip(&row.values);
+            if columns.any(|(column, value)| value.is_null() && !column.ty.nullable) {
+                return Err(Error::new(1138, "Invalid use of NULL value"));
+            }
+            target.check(&mut row.values, run)?;
+            images.push(Image::new(target, row));
+        }
+        if run.settings.foreign_key_checks {
+            let changes: Vec<_> =
+                images.iter().map(|new| Change { old: None, new: Some(new) }).collect();
+            let mut editor = Editor::new(self);
+            foreign::find_parents(&mut editor, target, &changes, run).await?;
+            for change in changes {
+                foreign::check_parents(&mut editor, target, change, run).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Compares every public index with the rows of the snapshot, and returns the differences. The
+    /// transaction must have no writes.
+    pub async fn verify(&self, environment: Environment<'_>) -> Result<Vec<String>> {
+        let (run, target) = (&mut Run::new(environment, &[], 0), self.own());
+        let (layout, transaction) = (&target.layout, run.transaction);
+        let public =
+            (1..layout.indexes.len()).filter(|&at| layout.indexes[at].state == IndexState::Public);
+        let (public, mut faults, mut row_count) = (public.collect::<Vec<_>>(), Vec::new(), 0);
+        let mut scan = self.scan_index(PRIMARY, run);
+        while faults.len() < FAULTS_MAX {
+            run.session.check_cancelled()?;
+            let page = scan.next_page().await.map_err(store_error)?;
+            if page.is_empty() {
+                break;
+            }
+            row_count += page.len();
+            let rows = page.into_iter().map(|(key, data)| target.decode(key, &data, run));
+            let rows = rows.collect::<Result<Vec<_>>>()?;
+            for &index in &public {
+                let entries = rows.iter().map(|row| layout.entry(index, &row.key, &row.values));
+                let (keys, values): (Vec<_>, Vec<_>) =
+                    entries.map(|e| (e.key, Some(e.value))).unzip();
+                let stored =
+                    transaction.get_many(&keys, View::Snapshot).await.map_err(store_error)?;
+                let wrong = values.iter().zip(&stored).filter(|(a, b)| a != b).count();
+                if wrong > 0 {
+                    let name = &layout.indexes[index].name;
+                    faults.push(format!("Index '{name}' lacks the entries of {wrong} rows"));
+                }
+            }
+        }
+        for index in public.into_iter().filter(|_| faults.is_empty()).collect::<Vec<_>>() {
+            let (count, name) =
+                (self.count_distinct(index, run).await?.0, &layout.indexes[index].name);
+            if count != row_count as u64 {
+                faults.push(format!("Index '{name}' has {count} entries for {row_count} rows"));
+            }
+        }
+        Ok(faults)
+    }
+
+    /// Reads the table and its indexes, and returns statistics for the planner.
+    pub async fn analyze(&self, environment: Environment<'_>) -> Result<Statistics> {
+        let (run, mut statistics) = (&mut Run::new(environment, &[], 0), Statistics::default());
+        for (at, index) in self.own().layout.indexes.iter().enumerate() {
+            if index.state == IndexState::Public {
+                let (rows, distinct) = self.count_distinct(at, run).await?;
+                statistics.rows = rows;
+                statistics.distinct.push((index.id, distinct));
+            }
+        }
+        Ok(statistics)
+    }
+
+    fn scan_index(&self, index: usize, run: &Run<'_>) -> sql_store::Scan {
+        let layout = &self.own().layout;
+        let range = index_range(layout.table.id, layout.indexes[index].id);
+        run.transaction.scan(range, Direction::Forward, View::Snapshot).expecting(BATCH_ROWS)
+    }
+
+    /// Counts the entries of an index, and the distinct values of each of its beginnings.
+    async fn count_distinct(&self, index: usize, run: &mut Run<'_>) -> Result<(u64, Vec<u64>)> {
+        let (target, layout) = (self.own(), &self.own().layout);
+        let parts = &layout.indexes[index].parts;
+        let (mut count, mut distinct, mut last) = (0, vec![0; parts.len()], Bytes::new());
+        let mut row = vec![Value::Null; layout.table.columns.len()];
+        let mut scan = self.scan_index(index, run);
+        while let Some((key, data)) = scan.next().await.map_err(store_error)? {
+            let data = if index == PRIMARY { data } else { layout.decode_entry(&data)?.1 };
+            target.decoder.decode(&data, &mut row)?;
+            // An entry does not hold the value of a prefix, which therefore counts as distinct.
+            let mut prefix = layout.indexes[index].prefix.to_vec();
+            for (&part, distinct) in parts.iter().zip(&mut distinct) {
+                layout.encode_part(part, &row[part.column], &mut prefix);
+                *distinct += u64::from(!last.starts_with(&prefix));
+            }
+            (count, last) = (count + 1, key);
+            run.pause().await?;
+        }
+        Ok((count, distinct))
+    }
+}

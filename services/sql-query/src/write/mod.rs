@@ -1,0 +1,170 @@
+//! Changes rows, and keeps their indexes and constraints.
+//!
+//! `values` makes a complete and valid row from what a statement gives. `editor` writes one change
+//! of a row: it locks every key that the change touches, checks unique keys, and follows foreign
+//! keys (`foreign`). `insert` and `change` run the statements. They work in batches, so that the
+//! locks and checks of many rows share one request, but rows still take effect one by one and in
+//! order, as in MySQL.
+
+mod change;
+mod editor;
+mod foreign;
+mod ids;
+mod insert;
+mod maintenance;
+mod values;
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use sql_types::{Context, Result, Value};
+
+use crate::bind::row::{generated_columns, row_expression};
+use crate::expr::Expr;
+use crate::layout::{Decoder, Layout};
+use crate::schema::{ColumnDefault, ReferentialAction, Table};
+use crate::session::Session;
+use foreign::{Child, Parent};
+
+pub(crate) use change::{ChangePlan, ChangeTarget};
+pub(crate) use insert::{InsertPlan, NewRows, Upsert};
+
+/// How many rows share one request for locks.
+const BATCH_ROWS: usize = 512;
+
+/// A row with the key under which it is stored.
+#[derive(Clone, Debug)]
+pub struct StoredRow {
+    /// Its key.
+    pub key: Bytes,
+    /// The values of all columns, in their order.
+    pub values: Vec<Value>,
+}
+
+/// What an insert does with a row that would duplicate a unique key.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum OnDuplicate {
+    /// The statement fails.
+    #[default]
+    Fail,
+    /// The row is skipped with a warning, as is any row that breaks a constraint.
+    Ignore,
+    /// The existing rows are deleted first.
+    Replace,
+}
+
+/// Writes the rows of one table. It checks no privileges.
+pub struct TableWriter {
+    /// The table itself, and then those that its foreign keys can reach.
+    targets: Vec<Target>,
+}
+
+/// `column = value` in an UPDATE. A value of `None` stands for DEFAULT.
+pub(crate) struct Assignment {
+    pub column: usize,
+    pub value: Option<Expr>,
+}
+
+/// A table with its expressions bound and its foreign keys resolved.
+struct Target {
+    layout: Layout,
+    decoder: Decoder,
+    generated: Vec<(usize, Expr)>,
+    virtuals: Vec<(usize, Expr)>,
+    /// The defaults that are expressions, by position.
+    defaults: Vec<Option<Expr>>,
+    /// The enforced checks with their names, in the order of those names.
+    checks: Vec<(String, Expr)>,
+    parents: Vec<Parent>,
+    children: Vec<Child>,
+    /// False for a child table that is only searched.
+    written: bool,
+}
+
+/// The position of the writer's own table among its targets.
+const OWN: usize = 0;
+
+impl TableWriter {
+    /// Prepares to write `table`.
+    pub fn new(table: Arc<Table>, session: &mut dyn Session, cx: &Context) -> Result<TableWriter> {
+        TableWriter::build(table, session, cx, true)
+    }
+
+    /// Returns the tables that a write may touch, each with whether it may be changed.
+    pub fn tables(&self) -> impl Iterator<Item = (&Arc<Table>, bool)> {
+        let parents = self.targets.iter().flat_map(|target| &target.parents);
+        let parents = parents.filter_map(|parent| Some((parent.table()?, false)));
+        self.targets.iter().map(|target| (target.table(), target.written)).chain(parents)
+    }
+
+    /// Unless `changes_rows`, the writer can only add rows, and so needs no child tables.
+    pub(crate) fn build(
+        table: Arc<Table>,
+        session: &mut dyn Session,
+        cx: &Context,
+        changes_rows: bool,
+    ) -> Result<TableWriter> {
+        let mut pending = Vec::from_iter((changes_rows && !table.temporary).then_some(OWN));
+        let mut targets = vec![Target { written: true, ..Target::new(table, session, cx)? }];
+        while let Some(at) = pending.pop() {
+            let parent = targets[at].table().clone();
+            for child in session.children(&parent.name) {
+                let known = targets.iter().position(|target| target.table().id == child.id);
+                let target = known.unwrap_or(targets.len());
+                if known.is_none() {
+                    targets.push(Target::new(child, session, cx)?);
+                }
+                let child = targets[target].table().clone();
+                for key in child.foreign_keys.iter().filter(|key| key.parent == parent.name) {
+                    let acts = |action| {
+                        matches!(action, ReferentialAction::Cascade | ReferentialAction::SetNull)
+                    };
+                    if (acts(key.on_delete) || acts(key.on_update)) && !targets[target].written {
+                        targets[target].written = true;
+                        pending.push(target);
+                    }
+                    let link = Child::new(&parent, key, target, &targets[target].layout);
+                    targets[at].children.extend(link);
+                }
+            }
+        }
+        Ok(TableWriter { targets })
+    }
+
+    fn own(&self) -> &Target {
+        &self.targets[OWN]
+    }
+}
+
+impl Target {
+    fn new(table: Arc<Table>, session: &mut dyn Session, cx: &Context) -> Result<Target> {
+        let defaults = table.columns.iter().map(|column| match &column.default {
+            Some(ColumnDefault::Expression(sql)) => row_expression(sql, &table, cx).map(Some),
+            _ => Ok(None),
+        });
+        let checks =
+            table.checks.iter().filter(|check| check.enforced).map(|check| {
+                Ok((check.name.clone(), row_expression(&check.expression, &table, cx)?))
+            });
+        let mut checks = checks.collect::<Result<Vec<_>>>()?;
+        checks.sort_by(|a, b| a.0.cmp(&b.0));
+        let parents = table.foreign_keys.iter().map(|key| Parent::new(&table, key, session));
+        let generated = generated_columns(&table, cx, false)?;
+        let virtuals = generated.iter().filter(|(at, _)| table.columns[*at].is_virtual());
+        Ok(Target {
+            decoder: Decoder::new(&table, |_| true),
+            virtuals: virtuals.cloned().collect(),
+            generated,
+            defaults: defaults.collect::<Result<_>>()?,
+            checks,
+            parents: parents.collect::<Result<_>>()?,
+            children: Vec::new(),
+            written: false,
+            layout: Layout::new(table),
+        })
+    }
+
+    fn table(&self) -> &Arc<Table> {
+        &self.layout.table
+    }
+}

@@ -1,0 +1,209 @@
+//! Makes complete and valid rows: conversions, defaults, generated columns and checks.
+
+use bytes::Bytes;
+use sql_types::{Error, Kind, Level, Result, Value, store};
+
+use super::{Assignment, StoredRow, Target};
+use crate::exec::Run;
+use crate::expr::Slot;
+use crate::schema::ColumnDefault;
+
+/// The place of a row in its statement.
+#[derive(Clone, Copy)]
+pub(super) struct Place {
+    /// Counted from 1, for messages.
+    pub number: u64,
+    /// Whether NULL in a NOT NULL column is an error even without strict mode, as it is for an
+    /// INSERT of one row.
+    pub refuses_null: bool,
+}
+
+impl Target {
+    pub(super) fn decode(&self, key: Bytes, data: &Bytes, run: &mut Run<'_>) -> Result<StoredRow> {
+        let mut values = vec![Value::Null; self.table().columns.len()];
+        self.decoder.decode(data, &mut values)?;
+        run.regenerate(&mut values, &self.virtuals)?;
+        Ok(StoredRow { key, values })
+    }
+
+    /// Converts a value for a column. NULL passes.
+    pub(super) fn convert(
+        &self,
+        at: usize,
+        value: Value,
+        place: Place,
+        run: &Run<'_>,
+    ) -> Result<Value> {
+        let column = &self.table().columns[at];
+        store(value, &column.ty, &column.name, place.number, run.cx)
+    }
+
+    fn reject_null(&self, at: usize, value: Value, place: Place, run: &Run<'_>) -> Result<Value> {
+        let column = &self.table().columns[at];
+        if !value.is_null() || column.ty.nullable {
+            return Ok(value);
+        }
+        if place.refuses_null {
+            return Err(Error::null_in_column(&column.name));
+        }
+        run.cx.warn(Error::null_in_column(&column.name))?;
+        Ok(column.ty.zero())
+    }
+
+    /// Returns the default of a column that is not an expression.
+    pub(super) fn constant_default(&self, at: usize, run: &Run<'_>) -> Option<Value> {
+        let column = &self.table().columns[at];
+        match &column.default {
+            Some(ColumnDefault::Value(value)) => Some(value.clone()),
+            Some(ColumnDefault::Now) => self.now(at, run).ok(),
+            Some(ColumnDefault::Expression(_)) => None,
+            None if column.ty.nullable || column.generated.is_some() => Some(Value::Null),
+            None if column.auto_increment.is_some() || column.ty.kind == Kind::Enum => {
+                Some(if column.auto_increment.is_some() { Value::Null } else { column.ty.zero() })
+            }
+            None => None,
+        }
+    }
+
+    fn now(&self, at: usize, run: &Run<'_>) -> Result<Value> {
+        let column = &self.table().columns[at];
+        store(run.cx.now(column.ty.scale), &column.ty, &column.name, 1, run.cx)
+    }
+
+    fn default(
+        &self,
+        at: usize,
+        row: &mut Vec<Value>,
+        place: Place,
+        run: &mut Run<'_>,
+    ) -> Result<Value> {
+        if let Some(expr) = &self.defaults[at] {
+            let value = run.compute_on(row, expr)?;
+            return self.reject_null(at, self.convert(at, value, place, run)?, place, run);
+        }
+        if let Some(value) = self.constant_default(at, run) {
+            return Ok(value);
+        }
+        let column = &self.table().columns[at];
+        run.cx.warn(Error::no_default(&column.name))?;
+        Ok(column.ty.zero())
+    }
+
+    /// Completes a new row from converted values. An AUTO_INCREMENT column may still be NULL.
+    pub(super) fn complete(
+        &self,
+        given: Vec<Option<Value>>,
+        place: Place,
+        run: &mut Run<'_>,
+    ) -> Result<Vec<Value>> {
+        let columns = &self.table().columns;
+        let (mut row, mut missing) = (Vec::with_capacity(columns.len()), Vec::new());
+        for (at, (value, column)) in given.into_iter().zip(columns).enumerate() {
+            row.push(match value {
+                Some(value) if column.auto_increment.is_some() || column.generated.is_some() => {
+                    value
+                }
+                Some(value) => self.reject_null(at, value, place, run)?,
+                None => {
+                    missing.push(at);
+                    Value::Null
+                }
+            });
+        }
+        // An expression may read the other columns, so it comes after the constants.
+        missing.sort_by_key(|&at| self.defaults[at].is_some());
+        for at in missing {
+            row[at] = self.default(at, &mut row, place, run)?;
+        }
+        self.generate(&mut row, place, run)?;
+        Ok(row)
+    }
+
+    pub(super) fn generate(
+        &self,
+        row: &mut Vec<Value>,
+        place: Place,
+        run: &mut Run<'_>,
+    ) -> Result<()> {
+        for (at, expr) in &self.generated {
+            let value = run.compute_on(row, expr)?;
+            row[*at] = self.reject_null(*at, value, place, run)?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn check(&self, row: &mut Vec<Value>, run: &mut Run<'_>) -> Result<()> {
+        for (name, condition) in &self.checks {
+            if run.compute_on(row, condition)?.truth(run.cx)? == Some(false) {
+                return Err(Error::new(3819, format!("Check constraint '{name}' is violated.")));
+            }
+        }
+        Ok(())
+    }
+
+    /// Applies assignments to the row in the slots from `first` on. Each sees the earlier ones.
+    pub(super) async fn assign(
+        &self,
+        assignments: &[Assignment],
+        first: Slot,
+        place: Place,
+        run: &mut Run<'_>,
+    ) -> Result<Vec<Value>> {
+        let slots = first..first + self.table().columns.len();
+        for Assignment { column, value } in assignments {
+            let value = match value {
+                Some(value) => {
+                    let value = run.evaluate(value).await?;
+                    self.reject_null(
+                        *column,
+                        self.convert(*column, value, place, run)?,
+                        place,
+                        run,
+                    )?
+                }
+                None if self.table().columns[*column].auto_increment.is_some() => {
+                    self.table().columns[*column].ty.zero()
+                }
+                None => {
+                    self.default(*column, &mut run.slots[slots.clone()].to_vec(), place, run)?
+                }
+            };
+            run.slots[first + column] = value;
+        }
+        Ok(run.slots[slots].to_vec())
+    }
+
+    /// Completes and checks an updated row. Returns `None` if it equals the old one.
+    pub(super) fn complete_update(
+        &self,
+        old: &[Value],
+        mut new: Vec<Value>,
+        assignments: &[Assignment],
+        place: Place,
+        run: &mut Run<'_>,
+    ) -> Result<Option<Vec<Value>>> {
+        let columns = self.table().columns.iter().enumerate();
+        if columns.clone().all(|(at, column)| column.generated.is_some() || old[at] == new[at]) {
+            return Ok(None);
+        }
+        for (at, column) in columns {
+            if column.on_update_now && assignments.iter().all(|given| given.column != at) {
+                new[at] = self.now(at, run)?;
+            }
+        }
+        self.generate(&mut new, place, run)?;
+        self.check(&mut new, run)?;
+        Ok(Some(new))
+    }
+}
+
+/// With IGNORE, turns the violation of a constraint into a warning and `None`.
+pub(super) fn forgive<T>(result: Result<T>, ignore: bool, run: &Run<'_>) -> Result<Option<T>> {
+    match result {
+        Err(error) if ignore && matches!(error.code, 1062 | 1451 | 1452 | 3819) => {
+            run.cx.record(Level::Warning, error);
+            Ok(None)
+        }
+        other => other.map(Some),
+    }
+}
