@@ -11,6 +11,7 @@ use axum::body::Bytes;
 use axum::http;
 use report::{Exit, Failed};
 use serde_json::Value;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -51,6 +52,9 @@ pub trait Session: Send + Sync {
         extra_time: Duration,
     ) -> Result<http::Response<Bytes>, Failed>;
 
+    /// How another program can send such requests.
+    fn access(&self) -> Result<HttpAccess, Failed>;
+
     /// See [`Remote::http`].
     fn json(
         &self,
@@ -72,6 +76,22 @@ pub trait Session: Send + Sync {
             _ => Ok(response),
         }
     }
+}
+
+/// The HTTP addresses of the endpoints that answered, and the user's login.
+#[derive(Clone)]
+#[expect(missing_debug_implementations, reason = "it holds a password")]
+pub struct HttpAccess {
+    /// Such as `https://db1:8443`.
+    pub urls: Vec<String>,
+    /// The user's name.
+    pub user: Option<String>,
+    /// The password.
+    pub password: Option<String>,
+    /// The authority that signed the nodes' certificates.
+    pub ca_file: Option<PathBuf>,
+    /// The client's certificate and key.
+    pub certificate: Option<(PathBuf, PathBuf)>,
 }
 
 /// The answer to an HTTP request.

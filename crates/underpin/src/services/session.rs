@@ -9,6 +9,7 @@ use client::{Client, Options};
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;
 use kit::Stream;
+use kit::cli::HttpAccess;
 use std::error::Error;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -112,6 +113,16 @@ impl Session {
 }
 
 impl kit::cli::Session for Session {
+    fn access(&self) -> Result<HttpAccess, Failed> {
+        let url = |it: &Target| format!("http{}://{}", if it.tls { "s" } else { "" }, it.address());
+        let first = self.target()?;
+        let others = (0..self.options.endpoints.len()).filter(|other| *other != first.endpoint);
+        let others = others.filter_map(|other| Some(url(&find(other, &self.options).ok()?)));
+        let urls = std::iter::once(url(&first)).chain(others).collect();
+        let Options { user, password, ca_file, certificate, .. } = self.options.clone();
+        Ok(HttpAccess { urls, user, password, ca_file, certificate })
+    }
+
     fn send(
         &self,
         mut request: http::Request<Bytes>,
