@@ -1,0 +1,125 @@
+"""Objects as lines, through the S3 API on the HTTP port."""
+
+import gzip
+import io
+import json
+import tempfile
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from typing import IO, Any, cast
+from urllib.parse import quote, unquote_plus
+from xml.etree import ElementTree
+
+from underpin.errors import NotFound
+from underpin.jobs.connection import Connection
+
+_REQUEST_BYTES = 4 << 20
+_COMPRESSED = (".gz", ".zst", ".zstd")
+
+
+@dataclass(frozen=True)
+class Piece:
+    """The lines of an object that begin from `start` on and before `end`."""
+
+    bucket: str
+    key: str
+    etag: str
+    size: int
+    start: int
+    end: int
+
+    def lines(self, connection: Connection) -> Iterator[bytes]:
+        stream: IO[bytes] = io.BufferedReader(_Stored(connection, self), _REQUEST_BYTES)
+        offset, end = max(self.start - 1, 0), float(self.end)
+        if self.key.endswith(".gz"):
+            stream, end = cast(IO[bytes], gzip.GzipFile(fileobj=stream)), float("inf")
+        elif self.key.endswith(_COMPRESSED):
+            import zstandard
+
+            unpacked = zstandard.ZstdDecompressor().stream_reader(stream, read_across_frames=True)
+            stream, end = io.BufferedReader(unpacked), float("inf")
+        elif self.start > 0:
+            offset += len(stream.readline())
+        while offset < end and (line := stream.readline()):
+            offset += len(line)
+            yield line.removesuffix(b"\n")
+
+    def split(self, size: int) -> list["Piece"]:
+        step = max(self.size, 1) if self.key.endswith(_COMPRESSED) else size
+        starts = range(0, self.size, step)
+        return [replace(self, start=start, end=min(start + step, self.size)) for start in starts]
+
+
+class _Stored(io.RawIOBase):
+    """An object from the byte before a piece on. Each read is a request of its own."""
+
+    def __init__(self, connection: Connection, piece: Piece) -> None:
+        self._connection, self._piece, self._offset = connection, piece, max(piece.start - 1, 0)
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Any) -> int:
+        piece, start = self._piece, self._offset
+        end = min(piece.size, start + min(len(buffer), abs(piece.end - start) + 16384))
+        if end <= start:
+            return 0
+        headers = {"Range": f"bytes={start}-{end - 1}", "If-Match": piece.etag}
+        data = self._connection.request("GET", path(piece.bucket, piece.key), None, headers)
+        buffer[: len(data)] = data
+        self._offset += len(data)
+        return len(data)
+
+
+def path(bucket: str, key: str = "") -> str:
+    return f"/v1/files/s3/{quote(bucket, safe='')}" + (f"/{quote(key)}" if key else "")
+
+
+def folder(key: str) -> str:
+    return key if key == "" or key.endswith("/") else key + "/"
+
+
+def listing(connection: Connection, bucket: str, prefix: str) -> Iterator[Piece]:
+    query, token = f"?list-type=2&encoding-type=url&prefix={quote(prefix, safe='')}", ""
+    while True:
+        page = ElementTree.fromstring(connection.request("GET", path(bucket) + query + token))
+        for entry in page.iterfind("{*}Contents"):
+            key, etag, size = (entry.findtext("{*}" + it, "") for it in ("Key", "ETag", "Size"))
+            yield Piece(bucket, unquote_plus(key), etag, int(size), 0, int(size))
+        if not (following := page.findtext("{*}NextContinuationToken")):
+            return
+        token = f"&continuation-token={quote(following, safe='')}"
+
+
+def inputs(connection: Connection, bucket: str, key: str) -> list[Piece]:
+    """The object with this key, or else those in that folder whose names are not hidden."""
+    first = next(listing(connection, bucket, key), None)
+    if first and first.key == key != folder(key):
+        return [first]
+
+    def is_visible(piece: Piece) -> bool:
+        names = piece.key.removeprefix(folder(key)).split("/")
+        return names[-1] != "" and not any(name.startswith(("_", ".")) for name in names)
+
+    found = list(filter(is_visible, listing(connection, bucket, folder(key))))
+    if not found:
+        raise NotFound(f"the input s3://{bucket}/{key} matches no object")
+    return found
+
+
+def write_lines(connection: Connection, bucket: str, key: str, lines: Iterable[bytes]) -> int:
+    """Writes an object through a temporary file, and returns the number of lines."""
+    count = 0
+    with tempfile.TemporaryFile() as file:
+        for line in lines:
+            file.write(line + b"\n")
+            count += 1
+        connection.request("PUT", path(bucket, key), file)
+    return count
+
+
+def rename(connection: Connection, bucket: str, keys: Sequence[tuple[str, str]]) -> None:
+    """Renames all objects or none, and replaces nothing."""
+    renames = [{"from": source, "to": target} for source, target in keys]
+    body = json.dumps({"renames": renames, "overwrite": False}).encode()
+    connection.request("POST", path(bucket) + "?renameObjects", body, repeatable=False)

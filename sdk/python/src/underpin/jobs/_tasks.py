@@ -1,0 +1,169 @@
+"""The map and reduce tasks of `underpin job run`, for another engine to schedule and shuffle.
+
+They follow the plan that the command made, and give the same parts as its own engine.
+"""
+
+import base64
+import bisect
+import contextlib
+import hashlib
+import itertools
+import os
+import re
+import subprocess
+import tempfile
+import zlib
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import IO, Any
+
+from underpin.errors import UnderpinError
+from underpin.jobs import _objects
+from underpin.jobs.connection import Connection
+
+Shuffled = tuple[int, bytes, bytes]
+"""A line as its partition, its key and the rest, which is also the order of lines."""
+
+
+class CommandFailed(UnderpinError):
+    """A mapper, combiner or reducer did not exit with 0."""
+
+
+class Tasks:
+    def __init__(self, request: dict[str, Any]) -> None:
+        self._connection = Connection(**request["connection"])
+        self._job, self._plan = request["job"], request["plan"]
+        self._bucket, self._folder = request["temporary"]["bucket"], request["temporary"]["key"]
+        self._program = self._plan["program"]
+        self._kind = self._program["kind"]
+        self.maps: int = len(self._plan["splits"])
+        self.reducers: int = self._plan["reducers"]
+
+    def map_to_part(self, task: int) -> int:
+        """Runs a map task of a job without reducers, and returns the number of lines."""
+        return self._write(task, self._map(task))
+
+    def map_for_reducers(self, task: int) -> Iterator[Shuffled]:
+        lines = self._map(task)
+        if combiner := self._program.get("combiner"):
+            lines = self._pipe("combiner", combiner, sorted(lines, key=_split_key), task, {})
+        bounds = [bytes(bound) for bound in self._plan["bounds"]]
+        for line in lines:
+            key, rest = (line, b"") if self._kind in ("sort", "distinct") else _split_key(line)
+            by_hash = zlib.crc32(key) % self.reducers
+            yield (bisect.bisect_right(bounds, key) if bounds else by_hash), key, rest
+
+    def reduce_to_part(self, task: int, shuffled: Iterable[Shuffled]) -> int:
+        """Reduces the sorted lines of a partition, and returns the number of lines."""
+        groups = itertools.groupby(shuffled, key=lambda it: it[1])
+        lines: Iterable[bytes] = (key + rest for _, key, rest in shuffled)
+        if self._kind == "word_count":
+            lines = (b"%s\t%d" % (key, sum(int(it[2]) for it in group)) for key, group in groups)
+        elif self._kind == "distinct":
+            lines = (key for key, _ in groups)
+        elif self._kind == "join":
+            lines = (line for _, group in groups for line in _join(group))
+        elif reducer := self._program.get("reducer"):
+            lines = self._pipe("reducer", reducer, lines, task, {})
+        return self._write(task, lines)
+
+    def _write(self, task: int, lines: Iterable[bytes]) -> int:
+        key = f"{self._folder}setup-{task:05}-0"
+        return _objects.write_lines(self._connection, self._bucket, key, lines)
+
+    def _map(self, task: int) -> Iterator[bytes]:
+        for it in self._plan["splits"][task]:
+            bucket, key = it["url"]["bucket"], it["url"]["key"]
+            piece = _objects.Piece(bucket, key, it["etag"], it["size"], it["start"], it["end"])
+            lines = piece.lines(self._connection)
+            if self._kind == "word_count":
+                counts = Counter(word for line in lines for word in line.split())
+                lines = (b"%s\t%d" % pair for pair in counts.items())
+            elif self._kind == "grep":
+                lines = filter(re.compile(self._program["pattern"].encode()).search, lines)
+            elif self._kind == "join":
+                # The tag sorts a key's right lines before its left ones.
+                tag = b"\t0" if it["side"] == "right" else b"\t1"
+                lines = map(tag.join, map(_split_key, lines))
+            elif mapper := self._program.get("mapper"):
+                place = {
+                    "mapreduce_map_input_file": f"s3://{bucket}/{key}",
+                    "mapreduce_map_input_start": piece.start,
+                    "mapreduce_map_input_length": piece.end - piece.start,
+                }
+                lines = self._pipe("mapper", mapper, lines, task, place)
+            yield from lines
+
+    def _pipe(
+        self, role: str, command: str, lines: Iterable[bytes], task: int, place: dict[str, Any]
+    ) -> Iterator[bytes]:
+        variables = {
+            "mapreduce_job_id": self._job,
+            "mapreduce_job_maps": self.maps,
+            "mapreduce_job_reduces": self.reducers,
+            "mapreduce_task_ismap": "false" if role == "reducer" else "true",
+            "mapreduce_task_partition": task,
+            **place,
+            **dict(self._plan["variables"]),
+        }
+        environment = {**os.environ, **{name: str(value) for name, value in variables.items()}}
+        with (
+            tempfile.TemporaryDirectory(prefix="underpin-task-") as folder,
+            tempfile.TemporaryFile() as stderr,
+            ThreadPoolExecutor(1) as feeder,
+        ):
+            self._fetch_files(Path(folder))
+            pipe = subprocess.PIPE
+            child = subprocess.Popen(
+                command,
+                shell=True,
+                cwd=folder,
+                env=environment,
+                stdin=pipe,
+                stdout=pipe,
+                stderr=stderr,
+            )
+            assert child.stdin is not None and child.stdout is not None
+            fed = feeder.submit(_feed, lines, child.stdin)
+            with child.stdout:
+                yield from (line.removesuffix(b"\n") for line in child.stdout)
+            code = child.wait()
+            fed.result()
+            if code != 0:
+                stderr.seek(max(stderr.seek(0, os.SEEK_END) - 1000, 0))
+                where = ", ".join(f"{name}={value}" for name, value in place.items())
+                raise CommandFailed(
+                    f"the {role} `{command}` of task {task} exited with code {code}; {where}\n"
+                    + stderr.read().decode(errors="replace")
+                )
+
+    def _fetch_files(self, folder: Path) -> None:
+        for file in self._plan["files"]:
+            target = _objects.path(self._bucket, f"{self._folder}files/{file['name']}")
+            data = self._connection.request("GET", target)
+            if base64.b64encode(hashlib.sha256(data).digest()).decode() != file["digest"]:
+                raise UnderpinError(f"{file['name']} was changed after the job was submitted")
+            (folder / file["name"]).write_bytes(data)
+            (folder / file["name"]).chmod(0o700 if file["executable"] else 0o600)
+
+
+def _split_key(line: bytes) -> tuple[bytes, bytes]:
+    key, tab, value = line.partition(b"\t")
+    return key, tab + value
+
+
+def _join(group: Iterable[Shuffled]) -> Iterator[bytes]:
+    right: list[bytes] = []
+    for _, key, tagged in group:
+        if tagged.startswith(b"\t0"):
+            right.append(tagged[2:])
+        else:
+            yield from (key + tagged[2:] + other for other in right)
+
+
+def _feed(lines: Iterable[bytes], stdin: IO[bytes]) -> None:
+    """A command may stop reading early, as `head` does."""
+    with contextlib.suppress(BrokenPipeError), stdin:
+        stdin.writelines(line + b"\n" for line in lines)
