@@ -105,6 +105,23 @@ pub(super) fn may(conn: &Conn, resp: &Resp, spec: &Spec, args: &[Bytes]) -> Resu
     }
 }
 
+/// Whether this is UNDERPIN.USERS from a user who must not see verifiers and access keys. Whoever
+/// may run ACL SETUSER could give itself any of them anyway.
+pub(super) fn hides_secrets(conn: &Conn, resp: &Resp, spec: &Spec) -> bool {
+    let manages_users = || {
+        let args = ["ACL", "SETUSER", "default"].map(Bytes::from);
+        table::find(&args).is_ok_and(|set| may(conn, resp, set, &args).is_ok())
+    };
+    spec.name == "underpin.users" && !manages_users()
+}
+
+/// The answer to such a request.
+pub(super) fn users_without_secrets(resp: &Resp) -> Bytes {
+    let stored = resp.options.policy.book.as_ref().map(|book| book.users()).unwrap_or_default();
+    let shown = stored.iter().map(|(name, user)| (name.clone(), user.without_secrets()));
+    state::users::encode(&shown.collect())
+}
+
 /// A command for the leader to run, with the rules for what it calls.
 pub(super) fn command(state: &State, resp: &Resp, spec: &Spec, args: &[Bytes]) -> Vec<Bytes> {
     match resp.user(state) {

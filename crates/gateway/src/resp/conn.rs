@@ -425,6 +425,7 @@ impl Conn {
             Err(wrong) => return self.refuse(resp, wrong),
         };
         self.accepted = Some(spec);
+        let hides_secrets = access::hides_secrets(self, resp, spec);
         match &mut self.multi {
             _ if self.arrival.rehearses() && spec.name != "quit" => {
                 self.reply(resp, spec, |_, _, buffer| Out::new(buffer, false).simple("OK"));
@@ -437,6 +438,9 @@ impl Conn {
                     Err(wrong) => self.refuse(resp, wrong),
                 }
             }
+            None if hides_secrets => self.reply(resp, spec, |_, resp, buffer| {
+                Out::new(buffer, false).bulk(&access::users_without_secrets(resp));
+            }),
             _ => self.execute(resp, now, spec, args, cost, out),
         }
     }
@@ -461,6 +465,12 @@ impl Conn {
         if let Err(denied) = access::may(self, resp, spec, args) {
             resp.denied(self, now, &denied);
             return Err(access::refusal(&denied));
+        }
+        // Inside another command, the shard would answer with the whole row.
+        if access::hides_secrets(self, resp, spec)
+            && (self.multi.is_some() || self.last != spec.name)
+        {
+            return Err(access::refusal(&state::users::Denied::Command(spec.name)));
         }
         match spec.keys_of(args).find(|key| key.len() > KEY_BYTES_MAX) {
             Some(key) => Err(errors::too_large("key", key.len() as u64, KEY_BYTES_MAX as u64)),
