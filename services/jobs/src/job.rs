@@ -1,0 +1,486 @@
+//! A job's state, and the scheduling of its tasks. There is no I/O here, and time is an argument.
+//!
+//! ```text
+//! setup -> map -> reduce -> publish -> cleanup -> succeeded
+//!   any failure, or a cancellation before publish -> cleanup -> failed or cancelled
+//! ```
+//!
+//! Each phase has tasks, and each run of a task is an *attempt* with a number that is unique in its
+//! job. An attempt writes under its own number, and the first that finishes wins its task. The job's
+//! row holds only what is in progress; an attempt that has ended becomes a row of its own.
+
+use fs::Url;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// The most map tasks and the most reducers: all parts and `_SUCCESS` are published by one rename.
+pub const TASKS_MAX: u32 = fs::client::RENAMES_MAX as u32 - 1;
+/// How much of an attempt's standard error is kept.
+pub const STDERR_BYTES_MAX: usize = 4096;
+const COUNTERS_MAX: usize = 120;
+/// How often a task may lose its worker. A task that kills every worker must end its job.
+const LOSSES_MAX: u32 = 10;
+/// An attempt gets a backup once it has run this long, and twice as long as its phase's average.
+const BACKUP_AFTER_MS: u64 = 5_000;
+
+/// Counters by `GROUP.NAME`.
+pub type Counters = BTreeMap<String, i64>;
+
+/// Adds to a counter. Names beyond the limit are dropped, except those of the group `job`.
+pub fn add_counter(counters: &mut Counters, name: &str, amount: i64) {
+    let name: String = name.chars().take(100).collect();
+    let room = if name.starts_with("job.") { COUNTERS_MAX + 20 } else { COUNTERS_MAX };
+    if counters.len() < room || counters.contains_key(&name) {
+        let counter = counters.entry(name).or_default();
+        *counter = counter.saturating_add(amount);
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Phase {
+    /// The submitter stores the plan. Nobody else can do this.
+    Setup,
+    Map,
+    Reduce,
+    Publish,
+    Cleanup,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Outcome {
+    Succeeded,
+    Failed,
+    Cancelled,
+}
+
+/// What a submitter says about its job.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Submission {
+    /// A description for people.
+    pub name: String,
+    /// The folder that receives the parts.
+    pub output: Url,
+    /// Random letters. They name the temporary folder, and make a repeated submission harmless.
+    pub token: String,
+    /// How many attempts of a task may fail.
+    pub attempts_max: u32,
+    /// The submitter's name as a worker.
+    pub worker: String,
+}
+
+/// What the setup has found out.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Shape {
+    pub maps: u32,
+    pub reducers: u32,
+    /// Parts that the setup has written itself, through another engine. There are no tasks then.
+    pub ready_parts: u32,
+    /// The SHA-256 of the plan. Whoever may write objects must not be able to change the commands.
+    pub plan_digest: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Attempt {
+    pub number: u32,
+    pub phase: Phase,
+    pub task: u32,
+    pub worker: String,
+    pub started_ms: u64,
+    pub renewed_ms: u64,
+    /// How much of its input it has read.
+    pub percent: u8,
+    /// What its command reported last.
+    pub status: String,
+}
+
+/// How a worker says that an attempt has ended.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Report {
+    /// Why it failed.
+    pub error: Option<String>,
+    /// Whether it was interrupted through no fault of the task.
+    pub abandoned: bool,
+    pub stderr: String,
+    /// The size of the object that it wrote.
+    pub bytes: u64,
+    pub counters: Counters,
+    /// The result of the setup.
+    pub shape: Option<Shape>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum End {
+    /// It won its task.
+    Done,
+    Failed,
+    /// Its worker stopped or disappeared.
+    Lost,
+    /// Another attempt won, or the job is ending.
+    Superseded,
+}
+
+/// An attempt that has ended.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Ended {
+    #[serde(flatten)]
+    pub attempt: Attempt,
+    pub end: End,
+    pub ended_ms: u64,
+    pub error: String,
+    pub stderr: String,
+    pub bytes: u64,
+}
+
+/// A task that was started and is not done.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct OpenTask {
+    task: u32,
+    failures: u32,
+    losses: u32,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Job {
+    pub id: u64,
+    pub owner: String,
+    pub submission: Submission,
+    pub shape: Shape,
+    pub phase: Phase,
+    /// It is decided when the cleanup begins.
+    pub outcome: Option<Outcome>,
+    pub error: String,
+    /// The standard error of the attempt that failed the job.
+    pub stderr: String,
+    pub counters: Counters,
+    pub created_ms: u64,
+    pub finished_ms: Option<u64>,
+    pub running: Vec<Attempt>,
+    pub maps_done: u32,
+    pub reducers_done: u32,
+    attempts: u32,
+    /// The first task of this phase that was never started.
+    next_task: u32,
+    open: Vec<OpenTask>,
+    /// How long the winners of this phase took together.
+    phase_busy_ms: u64,
+}
+
+impl Job {
+    /// A job whose submitter has the lease on attempt 0, its setup.
+    pub fn new(id: u64, owner: String, submission: Submission, now_ms: u64) -> Job {
+        let worker = submission.worker.clone();
+        let mut job = Job {
+            id,
+            owner,
+            submission,
+            shape: Shape::default(),
+            phase: Phase::Setup,
+            outcome: None,
+            error: String::new(),
+            stderr: String::new(),
+            counters: Counters::new(),
+            created_ms: now_ms,
+            finished_ms: None,
+            running: Vec::new(),
+            maps_done: 0,
+            reducers_done: 0,
+            attempts: 0,
+            next_task: 0,
+            open: Vec::new(),
+            phase_busy_ms: 0,
+        };
+        job.lease(&worker, now_ms);
+        job
+    }
+
+    /// Ends the attempts whose leases have run out.
+    pub fn expire(&mut self, now_ms: u64, lease_ms: u64) -> Vec<Ended> {
+        let late = self.running.iter().filter(|it| it.renewed_ms + lease_ms < now_ms);
+        let late: Vec<_> = late.map(|it| (it.number, it.worker.clone())).collect();
+        let lose = |(number, worker)| {
+            let error = Some(format!("the worker {worker} stopped answering"));
+            self.finish(number, Report { error, abandoned: true, ..Report::default() }, now_ms)
+        };
+        late.into_iter().filter_map(lose).collect()
+    }
+
+    /// Starts an attempt on `worker`: a retry, a new task, or else a backup of a slow attempt.
+    pub fn lease(&mut self, worker: &str, now_ms: u64) -> Option<Attempt> {
+        // The cleanup waits for attempts that may still write.
+        if self.finished_ms.is_some() || self.phase == Phase::Cleanup && !self.running.is_empty() {
+            return None;
+        }
+        let mut open = self.open.iter().map(|open| open.task);
+        let task = match open.clone().find(|task| self.attempts_of(*task).next().is_none()) {
+            Some(retry) => retry,
+            None if self.next_task < self.tasks() => {
+                self.open.push(OpenTask { task: self.next_task, ..OpenTask::default() });
+                self.next_task += 1;
+                self.next_task - 1
+            }
+            None => open.find(|task| self.needs_backup(*task, worker, now_ms))?,
+        };
+        self.running.push(Attempt {
+            number: self.attempts,
+            phase: self.phase,
+            task,
+            worker: worker.to_owned(),
+            started_ms: now_ms,
+            renewed_ms: now_ms,
+            percent: 0,
+            status: String::new(),
+        });
+        self.attempts += 1;
+        self.running.last().cloned()
+    }
+
+    /// Renews an attempt's lease. Returns whether it should go on.
+    pub fn renew(&mut self, number: u32, percent: u8, status: &str, now_ms: u64) -> bool {
+        let Some(at) = self.running.iter().position(|it| it.number == number && self.wants(it))
+        else {
+            return false;
+        };
+        let attempt = &mut self.running[at];
+        (attempt.renewed_ms, attempt.percent) = (now_ms, percent.min(100));
+        attempt.status = status.chars().take(200).collect();
+        true
+    }
+
+    /// Ends an attempt, unless it has ended before.
+    pub fn finish(&mut self, number: u32, report: Report, now_ms: u64) -> Option<Ended> {
+        let attempt = self.running.remove(self.running.iter().position(|it| it.number == number)?);
+        let end = match &report.error {
+            _ if !self.wants(&attempt) => End::Superseded,
+            None => End::Done,
+            Some(_) if report.abandoned => End::Lost,
+            Some(_) => End::Failed,
+        };
+        let Report { error, stderr, bytes, counters, shape, .. } = report;
+        let error = error.unwrap_or_default();
+        let ended = Ended { attempt, end, ended_ms: now_ms, error, stderr, bytes };
+        match end {
+            End::Done => {
+                counters.iter().for_each(|(name, it)| add_counter(&mut self.counters, name, *it));
+                if let Some(shape) = shape.filter(|_| self.phase == Phase::Setup) {
+                    self.shape = shape;
+                }
+                self.task_done(&ended);
+            }
+            End::Failed | End::Lost => self.attempt_failed(&ended),
+            End::Superseded => {}
+        }
+        Some(ended)
+    }
+
+    /// Cancels it. Returns whether it will leave no output; a job that publishes cannot be stopped.
+    pub fn cancel(&mut self) -> bool {
+        if matches!(self.phase, Phase::Setup | Phase::Map | Phase::Reduce) {
+            self.conclude(Outcome::Cancelled);
+        }
+        matches!(self.outcome, Some(Outcome::Cancelled | Outcome::Failed))
+    }
+
+    /// The phase whose winners wrote what the tasks of the current phase read.
+    pub fn input_phase(&self) -> Option<Phase> {
+        match self.phase {
+            Phase::Publish if self.shape.reducers > 0 => Some(Phase::Reduce),
+            Phase::Reduce | Phase::Publish => Some(Phase::Map),
+            Phase::Setup | Phase::Map | Phase::Cleanup => None,
+        }
+    }
+
+    /// `running`, or its outcome once it has finished.
+    pub fn state(&self) -> &'static str {
+        match self.finished_ms.and(self.outcome) {
+            None => "running",
+            Some(Outcome::Succeeded) => "succeeded",
+            Some(Outcome::Failed) => "failed",
+            Some(Outcome::Cancelled) => "cancelled",
+        }
+    }
+
+    /// How much of a phase's input has been read, in hundredths of a task.
+    pub fn hundredths_read(&self, phase: Phase) -> u64 {
+        let done = if phase == Phase::Map { self.maps_done } else { self.reducers_done };
+        let open = self.open.iter().filter(|_| self.phase == phase);
+        let furthest =
+            open.filter_map(|open| self.attempts_of(open.task).map(|it| it.percent).max());
+        u64::from(done) * 100 + furthest.map(u64::from).sum::<u64>()
+    }
+
+    fn tasks(&self) -> u32 {
+        match self.phase {
+            Phase::Map => self.shape.maps,
+            Phase::Reduce => self.shape.reducers,
+            Phase::Setup | Phase::Publish | Phase::Cleanup => 1,
+        }
+    }
+
+    fn wants(&self, attempt: &Attempt) -> bool {
+        attempt.phase == self.phase && self.open.iter().any(|open| open.task == attempt.task)
+    }
+
+    fn attempts_of(&self, task: u32) -> impl Iterator<Item = &Attempt> {
+        self.running.iter().filter(move |it| it.phase == self.phase && it.task == task)
+    }
+
+    fn needs_backup(&self, task: u32, worker: &str, now_ms: u64) -> bool {
+        let done = u64::from(self.next_task) - self.open.len() as u64;
+        let Some(average_ms) = self.phase_busy_ms.checked_div(done) else { return false };
+        let slow_ms = BACKUP_AFTER_MS.max(2 * average_ms);
+        let slow = |it: &Attempt| it.worker != worker && it.started_ms + slow_ms < now_ms;
+        self.attempts_of(task).count() == 1 && self.attempts_of(task).all(slow)
+    }
+
+    fn task_done(&mut self, ended: &Ended) {
+        self.open.retain(|open| open.task != ended.attempt.task);
+        self.phase_busy_ms += ended.ended_ms.saturating_sub(ended.attempt.started_ms);
+        self.maps_done += u32::from(self.phase == Phase::Map);
+        self.reducers_done += u32::from(self.phase == Phase::Reduce);
+        while self.open.is_empty() && self.next_task == self.tasks() && self.finished_ms.is_none() {
+            match self.phase {
+                Phase::Setup => self.begin(Phase::Map),
+                Phase::Map => self.begin(Phase::Reduce),
+                Phase::Reduce => self.begin(Phase::Publish),
+                Phase::Publish => self.conclude(Outcome::Succeeded),
+                Phase::Cleanup => self.finished_ms = Some(ended.ended_ms),
+            }
+        }
+    }
+
+    fn attempt_failed(&mut self, ended: &Ended) {
+        let Attempt { task, phase, .. } = ended.attempt;
+        let open = self.open.iter_mut().find(|open| open.task == task).expect("the task is wanted");
+        open.failures += u32::from(ended.end == End::Failed);
+        open.losses += u32::from(ended.end == End::Lost);
+        let may_retry = open.failures < self.submission.attempts_max && open.losses < LOSSES_MAX;
+        if may_retry && phase != Phase::Setup {
+            return;
+        }
+        if phase == Phase::Cleanup {
+            let separator = if self.error.is_empty() { "" } else { "; " };
+            self.error += &format!("{separator}temporary data is left: {}", ended.error);
+            self.finished_ms = Some(ended.ended_ms);
+        } else {
+            self.error = format!("{} task {task} failed: {}", phase.name(), ended.error);
+            self.stderr.clone_from(&ended.stderr);
+            self.conclude(Outcome::Failed);
+        }
+    }
+
+    fn conclude(&mut self, outcome: Outcome) {
+        self.outcome = Some(outcome);
+        self.begin(Phase::Cleanup);
+    }
+
+    fn begin(&mut self, phase: Phase) {
+        (self.phase, self.next_task, self.open, self.phase_busy_ms) = (phase, 0, Vec::new(), 0);
+    }
+}
+
+impl Phase {
+    pub fn name(self) -> &'static str {
+        match self {
+            Phase::Setup => "setup",
+            Phase::Map => "map",
+            Phase::Reduce => "reduce",
+            Phase::Publish => "publish",
+            Phase::Cleanup => "cleanup",
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LEASE_MS: u64 = 15_000;
+
+    fn job(maps: u32, reducers: u32) -> Job {
+        let (name, token, worker) = (String::new(), String::new(), "submitter".into());
+        let submission =
+            Submission { name, output: Url::default(), token, attempts_max: 2, worker };
+        let mut job = Job::new(1, "alice".into(), submission, 0);
+        let shape = Some(Shape { maps, reducers, ..Shape::default() });
+        job.finish(0, Report { shape, ..Report::default() }, 0);
+        job
+    }
+
+    fn succeed(job: &mut Job, attempt: &Attempt, now_ms: u64) -> Option<End> {
+        let report = Report { counters: [("n".into(), 1)].into(), ..Report::default() };
+        Some(job.finish(attempt.number, report, now_ms)?.end)
+    }
+
+    fn run_to_the_end(job: &mut Job) -> Vec<Phase> {
+        let step = || job.lease("w", 0).inspect(|it| assert!(succeed(job, it, 0).is_some()));
+        std::iter::from_fn(step).map(|attempt| attempt.phase).collect()
+    }
+
+    #[test]
+    fn phases_follow_each_other_and_an_empty_one_is_skipped() {
+        use Phase::*;
+        let (mut full, mut map_only) = (job(2, 1), job(1, 0));
+        assert_eq!(run_to_the_end(&mut full), [Map, Map, Reduce, Publish, Cleanup]);
+        assert_eq!(run_to_the_end(&mut map_only), [Map, Publish, Cleanup]);
+        assert_eq!((full.state(), map_only.state()), ("succeeded", "succeeded"));
+    }
+
+    #[test]
+    fn a_lost_attempt_is_repeated_and_its_late_report_counts_for_nothing() {
+        let mut job = job(1, 1);
+        let first = job.lease("a", 0).unwrap();
+        assert!(job.renew(first.number, 50, "", 10_000));
+        assert!(job.expire(20_000, LEASE_MS).is_empty() && job.lease("b", 20_000).is_none());
+        assert_eq!(job.expire(30_000, LEASE_MS)[0].end, End::Lost);
+        let second = job.lease("b", 30_000).unwrap();
+        assert_eq!(second.task, first.task);
+        assert_eq!(succeed(&mut job, &first, 31_000), None);
+        assert_eq!(succeed(&mut job, &second, 31_000), Some(End::Done));
+        assert_eq!(job.counters["n"], 1);
+    }
+
+    #[test]
+    fn a_slow_attempt_gets_one_backup_on_another_worker_and_the_first_to_finish_wins() {
+        let mut job = job(2, 1);
+        let (quick, slow) = (job.lease("a", 0).unwrap(), job.lease("b", 0).unwrap());
+        succeed(&mut job, &quick, 4_000);
+        assert_eq!((job.lease("a", 7_000), job.lease("b", 9_000)), (None, None));
+        let backup = job.lease("a", 9_000).unwrap();
+        assert_eq!((backup.task, job.lease("c", 99_000)), (slow.task, None));
+        assert_eq!(succeed(&mut job, &backup, 10_000), Some(End::Done));
+        assert!(!job.renew(slow.number, 0, "", 10_000));
+        assert_eq!(succeed(&mut job, &slow, 11_000), Some(End::Superseded));
+        assert_eq!((job.phase, job.counters["n"]), (Phase::Reduce, 2));
+    }
+
+    #[test]
+    fn a_failed_job_is_cleaned_up_after_its_other_attempts_have_stopped() {
+        let mut job = job(2, 1);
+        let other = job.lease("a", 0).unwrap();
+        for _ in 0..2 {
+            let attempt = job.lease("b", 0).unwrap();
+            job.finish(
+                attempt.number,
+                Report { error: Some("boom".into()), ..Report::default() },
+                0,
+            );
+        }
+        assert_eq!((job.lease("b", 0), job.state()), (None, "running"));
+        assert_eq!(succeed(&mut job, &other, 0), Some(End::Superseded));
+        assert_eq!(run_to_the_end(&mut job), [Phase::Cleanup]);
+        assert_eq!((job.state(), &*job.error), ("failed", "map task 1 failed: boom"));
+    }
+
+    #[test]
+    fn a_job_cannot_be_cancelled_once_it_publishes() {
+        let (mut early, mut late) = (job(1, 0), job(0, 0));
+        assert!(early.cancel() && !late.cancel());
+        run_to_the_end(&mut early);
+        run_to_the_end(&mut late);
+        assert_eq!((early.state(), late.state()), ("cancelled", "succeeded"));
+    }
+}
