@@ -80,9 +80,12 @@ impl<'a> Binder<'a> {
         Ok(InsertPlan { writer, columns, rows, on_duplicate, upsert: updates })
     }
 
-    /// Returns the positions of the columns, or `None` if one is a view's expression.
+    /// Returns the positions of the columns, or `None` for a view with an expression.
     fn insert_columns(&mut self, insert: &Insert, target: &Written) -> Result<Option<Vec<usize>>> {
         let scope = self.scope();
+        if scope.fields.iter().any(|field| field.item.expr.as_slot().is_none()) {
+            return Ok(None);
+        }
         let fields: Vec<&Field> = match &insert.columns {
             None => scope.fields.iter().filter(|field| !field.invisible).collect(),
             Some(paths) => {
@@ -92,7 +95,8 @@ impl<'a> Binder<'a> {
         let mut seen = vec![false; target.table.columns.len()];
         let mut columns = Vec::new();
         for field in fields {
-            let Some(slot) = field.item.expr.as_slot() else { return Ok(None) };
+            let own = field.item.expr.as_slot().filter(|slot| target.slots.contains(slot));
+            let Some(slot) = own else { return Ok(None) };
             let at = slot - target.slots.start;
             if std::mem::replace(&mut seen[at], true) {
                 return Err(Error::new(

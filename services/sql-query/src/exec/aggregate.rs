@@ -43,7 +43,7 @@ struct Group {
     /// With ROLLUP, the values of the keys that are not rolled up.
     keys: Vec<Value>,
     states: Vec<State>,
-    /// The memory of the states, which cannot move to disk.
+    /// The memory of the states.
     reservation: Reservation,
 }
 
@@ -51,6 +51,8 @@ struct State {
     accumulator: Accumulator,
     /// For DISTINCT.
     seen: HashSet<Vec<u8>>,
+    /// The arguments that came after `seen` was full. They wait for the end of the group.
+    overflow: Option<Box<Sorter>>,
     /// For ORDER BY: arguments that wait for the end of the group.
     pending: Vec<(Vec<u8>, Vec<Value>)>,
 }
@@ -60,6 +62,7 @@ impl Group {
         let states = plan.grouping.calls.iter().map(|call| State {
             accumulator: call.aggregate.start(),
             seen: HashSet::new(),
+            overflow: None,
             pending: Vec::new(),
         });
         let (first_row, reservation) = (run.save(&plan.saved), run.memory.reserve());
@@ -73,9 +76,18 @@ impl Group {
     }
 
     /// Puts the group's row into the slots.
-    fn publish(self, plan: &Aggregation, run: &mut Run<'_>) -> Result<()> {
+    async fn publish(self, plan: &Aggregation, run: &mut Run<'_>) -> Result<()> {
         run.restore(&plan.saved, self.first_row);
         for (call, mut state) in plan.grouping.calls.iter().zip(self.states) {
+            if let Some(overflow) = state.overflow {
+                let (mut rows, mut last) = (overflow.finish()?, None);
+                while let Some((identity, args)) = rows.next()? {
+                    if last.replace(identity.clone()) != Some(identity) {
+                        state.accumulator.add(&args, run.cx)?;
+                    }
+                    run.pause().await?;
+                }
+            }
             state.pending.sort_by(|a, b| a.0.cmp(&b.0));
             state.pending.iter().try_for_each(|(_, args)| state.accumulator.add(args, run.cx))?;
             run.slots[call.slot] = state.accumulator.finish(run.cx)?;
@@ -113,10 +125,17 @@ async fn add_row(calls: &[AggregateCall], groups: &mut [Group], run: &mut Run<'_
         for Group { states, reservation, .. } in &mut *groups {
             let state = &mut states[at];
             if call.distinct {
-                if !state.seen.insert(identity.clone()) {
+                if state.seen.contains(&identity) {
                     continue;
                 }
-                reservation.require(row_bytes(&identity, &[]), USER)?;
+                if let Some(overflow) = &mut state.overflow {
+                    overflow.push(identity.clone(), args.clone())?;
+                    continue;
+                }
+                state.seen.insert(identity.clone());
+                if reservation.grow(row_bytes(&identity, &[]), USER)? && order.is_none() {
+                    state.overflow = Some(Box::new(Sorter::new(&run.memory, None)));
+                }
             }
             if let Some(order) = &order {
                 reservation.require(row_bytes(order, &args), USER)?;
@@ -237,7 +256,7 @@ impl Advance for AggregateCursor<'_> {
                 self.stream(run).await?;
             }
             let Some(group) = self.finished.pop_front() else { return Ok(false) };
-            group.publish(self.plan, run)?;
+            group.publish(self.plan, run).await?;
             Ok(true)
         })
     }

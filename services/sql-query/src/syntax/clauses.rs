@@ -35,8 +35,8 @@ enum Clause {
     ItemStart,
     Item,
     From,
-    /// In parentheses around table references.
-    NestedFrom,
+    /// In parentheses around table references, and whether after a comma.
+    NestedFrom(bool),
     /// In the list of `FOR UPDATE OF`.
     Locked(Keyword),
     Other,
@@ -47,6 +47,8 @@ pub(super) fn prepare(input: Vec<TokenWithSpan>) -> Result<(Vec<TokenWithSpan>, 
     let (mut tokens, mut found) = (Vec::with_capacity(input.len()), Found::default());
     let (mut clause, mut enclosing) = (Clause::Other, Vec::new());
     let (mut set_operators, mut joins, mut selected) = (0, 0, false);
+    // The depth and the position of each join that has no condition yet.
+    let mut open_joins: Vec<(usize, usize)> = Vec::new();
     let mut input = input.into_iter();
     while let Some(mut token) = input.next() {
         let next = input.as_slice();
@@ -64,10 +66,10 @@ pub(super) fn prepare(input: Vec<TokenWithSpan>) -> Result<(Vec<TokenWithSpan>, 
             (Token::Placeholder(_), _) => found.parameter_count += 1,
             (Token::Assignment, _) => found.assigns = true,
             (Token::LParen, _) => {
-                let nested = matches!(clause, Clause::From | Clause::NestedFrom)
+                let nested = matches!(clause, Clause::From | Clause::NestedFrom(_))
                     && tokens.last().is_some_and(precedes_table);
                 enclosing.push(clause);
-                clause = if nested { Clause::NestedFrom } else { Clause::Other };
+                clause = if nested { Clause::NestedFrom(false) } else { Clause::Other };
                 found.depth = found.depth.max(enclosing.len());
                 if enclosing.len() > DEPTH_MAX {
                     return Err(too_deep("levels of parentheses", DEPTH_MAX));
@@ -75,7 +77,16 @@ pub(super) fn prepare(input: Vec<TokenWithSpan>) -> Result<(Vec<TokenWithSpan>, 
             }
             (Token::RParen, _) => clause = enclosing.pop().unwrap_or(Clause::Other),
             (Token::Comma, _) if clause == Clause::Item => clause = Clause::ItemStart,
-            (Token::Comma, _) if clause == Clause::NestedFrom => {
+            // A comma binds weaker than the CROSS JOIN that replaces it, which matters for these.
+            (_, Keyword::RIGHT | Keyword::NATURAL | Keyword::USING)
+                if clause == Clause::NestedFrom(true) =>
+            {
+                return Err(Error::unsupported(
+                    "RIGHT JOIN, NATURAL or USING after a comma in (…)",
+                ));
+            }
+            (Token::Comma, _) if matches!(clause, Clause::NestedFrom(_)) => {
+                clause = Clause::NestedFrom(true);
                 tokens.extend([word("CROSS"), word("JOIN")]);
                 continue;
             }
@@ -86,7 +97,20 @@ pub(super) fn prepare(input: Vec<TokenWithSpan>) -> Result<(Vec<TokenWithSpan>, 
             }
             (_, Keyword::SELECT) => (clause, selected) = (Clause::ItemStart, true),
             (_, Keyword::FROM) if clause == Clause::Item => clause = Clause::From,
-            (_, Keyword::JOIN) => joins += 1,
+            (_, Keyword::JOIN | Keyword::STRAIGHT_JOIN) if clause != Clause::ItemStart => {
+                joins += 1;
+                if joins > JOINS_MAX {
+                    return Err(too_deep("joins", JOINS_MAX));
+                }
+                let mut before = tokens.iter().rev().take(3);
+                if !before.any(|token| is_word(&token.token, "NATURAL")) {
+                    open_joins.push((enclosing.len(), tokens.len()));
+                }
+            }
+            (_, Keyword::ON | Keyword::USING) => {
+                let last = open_joins.iter().rposition(|(depth, _)| *depth == enclosing.len());
+                last.map(|at| open_joins.remove(at));
+            }
             (_, Keyword::UNION | Keyword::EXCEPT | Keyword::INTERSECT) => {
                 clause = Clause::Other;
                 set_operators += 1;
@@ -119,11 +143,24 @@ pub(super) fn prepare(input: Vec<TokenWithSpan>) -> Result<(Vec<TokenWithSpan>, 
     if set_operators > SET_OPERATORS_MAX {
         return Err(too_deep("set operators", SET_OPERATORS_MAX));
     }
-    if joins > JOINS_MAX {
-        return Err(too_deep("joins", JOINS_MAX));
-    }
+    open_joins.into_iter().rev().for_each(|(_, at)| make_cross_join(&mut tokens, at));
     found.depth += joins / 4;
     Ok((tokens, found))
+}
+
+/// `sqlparser` reads `a JOIN b JOIN c ON x` as `a JOIN (b JOIN c ON x)`. In MySQL, an inner join
+/// without a condition is a cross join and binds to the left.
+fn make_cross_join(tokens: &mut Vec<TokenWithSpan>, at: usize) {
+    let Some(before) = at.checked_sub(1).filter(|_| is_word(&tokens[at].token, "JOIN")) else {
+        return;
+    };
+    let cross = TokenWithSpan::new(Token::make_keyword("CROSS"), tokens[at].span);
+    let follows = |word: &&str| is_word(&tokens[before].token, word);
+    if follows(&"INNER") {
+        tokens[before] = cross;
+    } else if !["CROSS", "LEFT", "RIGHT", "OUTER", "FOR"].iter().any(follows) {
+        tokens.insert(at, cross);
+    }
 }
 
 /// Returns the keyword of `token`, after hiding it from `sqlparser` unless MySQL has it too.

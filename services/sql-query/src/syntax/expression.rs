@@ -18,7 +18,7 @@ use super::{DEPTH_MAX, is_reserved, too_deep};
 pub(super) type Parsed<T = Expr> = Result<T, ParserError>;
 
 /// The stack that the parser needs for one level of queries, in a build without optimisation.
-const STACK_BYTES_PER_LEVEL: usize = 96 << 10;
+const STACK_BYTES_PER_LEVEL: usize = 256 << 10;
 
 /// MySQL's dialect, for the tokens of [`tokenize`](super::tokenize).
 #[derive(Debug)]
@@ -75,16 +75,17 @@ impl MySql {
             mode,
             source: if item_offsets.is_empty() { Vec::new() } else { sql.to_vec() },
             item_offsets,
-            stack_bytes: (depth + 3) * STACK_BYTES_PER_LEVEL,
+            stack_bytes: (depth + 1) * STACK_BYTES_PER_LEVEL,
             depth: Cell::new(0),
             height: Cell::new(0),
             failure: RefCell::new(None),
         }
     }
 
-    /// Runs `parse` with enough stack for the statement's deepest query.
-    pub(super) fn with_stack<T>(&self, parse: impl FnOnce() -> T) -> T {
-        stacker::maybe_grow(self.stack_bytes, 2 * self.stack_bytes, parse)
+    /// Runs `parse` with enough stack for the statement's deepest query, `times` over. A statement
+    /// starts with twice that, so that its expressions rarely need another stack.
+    pub(super) fn with_stack<T>(&self, times: usize, parse: impl FnOnce() -> T) -> T {
+        stacker::maybe_grow(times * self.stack_bytes, 3 * self.stack_bytes, parse)
     }
 
     /// Ends the parse with `error`. The parser does not try alternatives after this kind of error.
@@ -116,7 +117,7 @@ impl MySql {
         }
         let siblings = self.height.replace(0);
         self.depth.set(self.depth.get() + 1);
-        let expr = self.with_stack(|| self.operators(parser, level));
+        let expr = self.with_stack(1, || self.operators(parser, level));
         self.depth.set(self.depth.get() - 1);
         self.height.set(siblings.max(self.height.get()));
         expr

@@ -105,7 +105,7 @@ fn parse_all<T>(
     let dialect = MySql::for_statement(mode, sql, item_offsets, found.depth);
     let parser = Parser::new(&dialect).with_recursion_limit(4 * DEPTH_MAX);
     let mut parser = parser.with_tokens_with_locations(tokens);
-    let parsed = dialect.with_stack(|| {
+    let parsed = dialect.with_stack(2, || {
         let parsed = parse(&dialect, &mut parser)?;
         while parser.consume_token(&Token::SemiColon) {}
         if parser.peek_token_ref().token == Token::EOF { Ok(parsed) } else { unexpected(&parser) }

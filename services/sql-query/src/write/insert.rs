@@ -59,6 +59,10 @@ impl InsertPlan {
         if matches!(&self.rows, NewRows::Values { rows, .. } if rows.len() == 1) {
             outcome.info.clear();
         }
+        // MySQL reports no explicit id for INSERT … SELECT … ON DUPLICATE KEY UPDATE.
+        if matches!(self.rows, NewRows::Query(_)) && self.upsert.is_some() {
+            outcome.insert_id = outcome.generated_id.unwrap_or(0);
+        }
         Ok(outcome)
     }
 
@@ -130,6 +134,8 @@ pub(super) struct Inserter<'w> {
     spare_ids: VecDeque<Value>,
     records: u64,
     duplicates: u64,
+    /// Whether any row was inserted or changed.
+    wrote: bool,
     outcome: Outcome,
 }
 
@@ -156,6 +162,7 @@ impl<'w> Inserter<'w> {
             spare_ids: VecDeque::new(),
             records: 0,
             duplicates: 0,
+            wrote: false,
             outcome: Outcome::default(),
         }
     }
@@ -210,7 +217,6 @@ impl<'w> Inserter<'w> {
                 values[ids.column] = ids.take(left, run).await?;
             } else {
                 ids.note(&values, run);
-                self.outcome.insert_id = ids.of(&values, run);
             }
         }
         self.records += 1;
@@ -231,7 +237,7 @@ impl<'w> Inserter<'w> {
             format!("Records: {records}  Duplicates: {duplicates}  Warnings: {warnings}");
         if let Some(id) = self.outcome.generated_id {
             self.outcome.insert_id = id;
-        } else if self.outcome.affected_rows == 0 {
+        } else if !self.wrote {
             self.outcome.insert_id = 0;
         }
         Ok(self.outcome)
@@ -267,6 +273,9 @@ impl<'w> Inserter<'w> {
     }
 
     async fn write(&mut self, row: Pending, mut image: Image, run: &mut Run<'_>) -> Result<()> {
+        if let Some(ids) = &self.ids {
+            self.outcome.insert_id = ids.of(&image.row.values, run);
+        }
         let id_column = self.ids.as_ref().map(|ids| ids.column).filter(|_| row.generated_id);
         if let Some(column) = id_column
             && let Some(spare) = self.spare_ids.pop_front()
@@ -293,6 +302,7 @@ impl<'w> Inserter<'w> {
             }
         };
         self.outcome.affected_rows += u64::from(inserted);
+        self.wrote |= inserted;
         match (&self.ids, id_column) {
             (Some(ids), Some(_)) if inserted => {
                 self.outcome.generated_id.get_or_insert(ids.of(&image.row.values, run));
@@ -334,6 +344,9 @@ impl<'w> Inserter<'w> {
     ) -> Result<()> {
         let (target, old, ignores) =
             (self.target(), self.existing(key, run).await?, self.ignores());
+        if let Some(ids) = &self.ids {
+            self.outcome.insert_id = ids.of(&old.row.values, run);
+        }
         run.fill(upsert.existing_slot, old.row.values.clone());
         run.fill(upsert.new_slot, wanted.row.values.clone());
         run.restore(&upsert.carried, row.carried);
@@ -350,6 +363,7 @@ impl<'w> Inserter<'w> {
         self.editor.prepare(OWN, &[change], run).await?;
         if self.editor.commit_row(change, ignores, run).await? {
             self.outcome.affected_rows += 2;
+            self.wrote = true;
             if let Some(ids) = &mut self.ids {
                 self.outcome.insert_id = ids.of(&new.row.values, run);
                 if old.row.values[ids.column] != new.row.values[ids.column] {

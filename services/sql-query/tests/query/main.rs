@@ -1,0 +1,9 @@
+//! Tests of whole statements, on a store in memory.
+
+mod connection;
+mod definition;
+mod limits;
+mod plans;
+mod scripts;
+mod transactions;
+mod writer;

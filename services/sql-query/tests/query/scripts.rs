@@ -1,0 +1,62 @@
+//! Runs the scripts in `tests/scripts`. Their answers come from MySQL 8.4, through `record.py`.
+//!
+//! A line that begins with `> ` is a statement, and indented lines continue it. Its answer follows.
+//! Rows are sorted unless the statement has an ORDER BY.
+
+use crate::connection::Connection;
+
+async fn answer(connection: &mut Connection, sql: &str) -> Vec<String> {
+    let mut answer = match connection.run(sql, &[]).await {
+        Ok(answer) => answer,
+        Err(error) => return vec![format!("error {}", error.code)],
+    };
+    let Some(columns) = answer.columns else {
+        return match (answer.outcome.affected_rows, answer.outcome.insert_id) {
+            (0, 0) => Vec::new(),
+            (rows, 0) => vec![format!("affected {rows}")],
+            (rows, id) => vec![format!("affected {rows}, id {id}")],
+        };
+    };
+    if !sql.contains("ORDER BY") {
+        answer.rows.sort();
+    }
+    let names: Vec<String> = columns.into_iter().map(|column| column.name).collect();
+    let rows = answer.rows.iter().map(|row| format!("|{row}|"));
+    [format!("[{}]", names.join("|"))].into_iter().chain(rows).collect()
+}
+
+/// Runs a script with its secondary indexes, and again without them.
+async fn check(script: &str) {
+    let mut cases: Vec<(String, Vec<&str>)> = Vec::new();
+    for line in script.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
+        match (line.strip_prefix("> "), cases.last_mut()) {
+            (Some(sql), _) => cases.push((sql.into(), Vec::new())),
+            (None, Some((sql, _))) if line.starts_with("  ") => sql.push_str(&line[1..]),
+            (None, case) => case.unwrap().1.push(line),
+        }
+    }
+    for hides_indexes in [false, true] {
+        let (mut connection, mut differences) = (Connection::new(), String::new());
+        connection.hides_indexes = hides_indexes;
+        for (sql, expected) in &cases {
+            let seen = answer(&mut connection, sql).await;
+            if seen != *expected {
+                differences += &format!("\n> {sql}\n  MySQL: {expected:?}\n  seen:  {seen:?}");
+            }
+        }
+        assert!(differences.is_empty(), "with indexes hidden: {hides_indexes}{differences}");
+        connection.verify().await;
+    }
+}
+
+macro_rules! scripts {
+    ($($name:ident)*) => {$(
+        #[tokio::test]
+        async fn $name() {
+            let path = concat!("tests/scripts/", stringify!($name), ".txt");
+            check(&std::fs::read_to_string(path).unwrap()).await;
+        }
+    )*};
+}
+
+scripts!(syntax joins indexes grouping subqueries sets windows inserts changes foreign_keys);
