@@ -18,9 +18,15 @@ export const logout = () => sessionStorage.removeItem(KEPT);
 /** Who is logged in, or null. */
 export const user = () => kept()?.[0] ?? null;
 
-export async function ask(path, body, method = body === undefined ? "GET" : "POST") {
+/** The headers with which a request logs in. */
+export function loginHeaders() {
   const headers = {};
   if (kept()) headers.Authorization = `Basic ${btoa(String.fromCharCode(...new TextEncoder().encode(kept().join(":"))))}`;
+  return headers;
+}
+
+export async function ask(path, body, method = body === undefined ? "GET" : "POST") {
+  const headers = loginHeaders();
   if (body !== undefined) headers["Content-Type"] = "application/json";
   let answer;
   try {

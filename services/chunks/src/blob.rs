@@ -37,6 +37,8 @@ pub struct Redundancy {
 }
 
 impl Redundancy {
+    pub(crate) const THREE_COPIES: Redundancy = Redundancy { data: 1, parity: 2 };
+
     /// How many fragments are needed to read a chunk.
     pub fn data(self) -> usize {
         self.data.into()

@@ -8,7 +8,7 @@ use std::time::Duration;
 pub trait Cluster: Send + Sync + 'static {
     /// This node's number.
     fn node(&self) -> u64;
-    /// All nodes that have not been removed.
+    /// All nodes that have not been removed, or none while this node does not know them yet.
     fn members(&self) -> Later<Vec<Member>>;
     /// Passes a request to [`Store::serve`](crate::Store::serve) on another node.
     fn call(&self, node: u64, request: Bytes, timeout: Duration) -> Later<Result<Bytes, String>>;

@@ -27,8 +27,10 @@
 //! | `volumes`, `volume`, `disk` | one node's fragments, their file format, and the files |
 //! | `maintenance` | the background tasks, which start at the first use |
 //! | `collector`, `repair` | the two tasks that one node runs for the whole cluster |
+//! | `backup` | holds, and blobs in pieces for backups and restores |
 //! | [`testing`] | a cluster in memory whose disks lose, tear and corrupt writes |
 
+mod backup;
 mod blob;
 mod catalog;
 mod cluster;
@@ -67,6 +69,8 @@ pub enum Error {
     Full,
     /// Too few nodes or intact fragments can be reached. Trying again may help.
     Unavailable(String),
+    /// The request cannot succeed as it is.
+    Refused(String),
     /// A row cannot be read or written.
     Database(handle::db::Error),
     /// A row cannot be decoded. A newer version may have written it.
@@ -77,7 +81,7 @@ impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Error::Full => f.write_str("too few nodes have free space; delete files or add disks"),
-            Error::Unavailable(why) => f.write_str(why),
+            Error::Unavailable(why) | Error::Refused(why) => f.write_str(why),
             Error::Database(error) => error.fmt(f),
             Error::Format(error) => write!(f, "a row of the chunk store is unreadable: {error}"),
         }

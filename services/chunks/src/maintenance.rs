@@ -7,7 +7,7 @@
 use crate::blob::BlobId;
 use crate::catalog::{self, BATCH};
 use crate::message::Health;
-use crate::placement::Node;
+use crate::placement::{self, Node};
 use crate::repair::Pass;
 use crate::store::Store;
 use crate::volumes::Volumes;
@@ -63,15 +63,13 @@ async fn repair(store: Store) {
         }
         let lost = down_since.iter().filter(|(_, since)| now - **since >= options.rebuild_after);
         let lost: BTreeSet<u64> = lost.map(|(id, _)| *id).collect();
-        let describe = |node: &Node| {
-            (node.member.clone(), node.room() > 0, node.status.map(|status| status.repair_token))
-        };
-        let situation = Some((nodes.iter().map(describe).collect::<Vec<_>>(), lost.clone()));
+        let hash = placement::situation(&nodes);
+        let situation = Some((hash, lost.clone()));
         if situation == checked && now < latest {
             continue;
         }
-        let before = locked(&store.0.health).unwrap_or_default();
-        *locked(&store.0.health) = Some(Health { checking: true, ..before });
+        let (before, _) = locked(&store.0.health).unwrap_or_default();
+        *locked(&store.0.health) = Some((Health { checking: true, ..before }, hash));
         if now < earliest {
             continue;
         }
@@ -81,7 +79,7 @@ async fn repair(store: Store) {
             let blobs = outcome.health.unavailable;
             tracing::warn!(blobs, "some files have too few fragments on reachable nodes");
         }
-        *locked(&store.0.health) = Some(outcome.health);
+        *locked(&store.0.health) = Some((outcome.health, hash));
         if situation != checked {
             retry_after = options.tick;
         }

@@ -49,6 +49,8 @@ pub struct NodeStatus {
     pub repair_token: u64,
     /// The state of all blobs, if this node is the one that repairs.
     pub health: Option<Health>,
+    /// A hash of the nodes' states at the start of the pass that found this health.
+    pub(crate) checked: u64,
 }
 
 /// The state of all blobs, as the last repair pass left it.
@@ -60,7 +62,7 @@ pub struct Health {
     pub degraded: u64,
     /// Those of them that have too few complete slots to be read in full for certain.
     pub unavailable: u64,
-    /// Blobs with a slot on a draining node.
+    /// Blobs that would lack redundancy without their slots on draining nodes.
     pub draining: u64,
 }
 
@@ -175,6 +177,7 @@ fn encode_status(out: &mut Writer, status: &NodeStatus) {
     out.u64(status.volume_bytes);
     out.u64(status.live_bytes);
     out.u64(status.repair_token);
+    out.u64(status.checked);
     out.option(status.health, |out, health| {
         out.bool(health.checking);
         out.u64(health.degraded);
@@ -190,6 +193,7 @@ fn decode_status(from: &mut Reader) -> Result<NodeStatus, DecodeError> {
         volume_bytes: from.u64()?,
         live_bytes: from.u64()?,
         repair_token: from.u64()?,
+        checked: from.u64()?,
         health: from.option(|from| {
             let (checking, degraded) = (from.bool()?, from.u64()?);
             Ok(Health { checking, degraded, unavailable: from.u64()?, draining: from.u64()? })

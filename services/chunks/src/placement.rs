@@ -3,6 +3,7 @@
 use crate::cluster::Member;
 use crate::message::NodeStatus;
 use base::Random;
+use base::codec::Writer;
 
 /// A member with its last status. It has none if it is dead or did not answer.
 #[derive(Clone, Debug)]
@@ -16,6 +17,18 @@ impl Node {
     pub fn room(&self) -> u64 {
         self.status.map_or(0, |status| status.free_bytes)
     }
+}
+
+/// A hash of everything about the nodes that calls for a repair pass when it changes.
+pub fn situation(nodes: &[Node]) -> u64 {
+    let mut out = Writer::new();
+    for node in nodes {
+        out.u64(node.member.id);
+        out.bool(node.member.draining);
+        out.bool(node.room() > 0);
+        out.option(node.status.map(|status| status.repair_token), Writer::u64);
+    }
+    base::checksum::hash64(&out.finish(), 0)
 }
 
 /// A node for one more slot of a blob whose other slots are on `taken`.

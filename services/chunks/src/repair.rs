@@ -191,10 +191,14 @@ impl Pass<'_> {
 
     fn count(&self, blob: &Checked, health: &mut Health) {
         let (redundancy, complete) = (blob.row.redundancy, blob.complete.len());
-        let mut holders = blob.row.nodes.iter().flatten().filter_map(|node| self.node(*node));
+        let holder = |slot: &&u8| self.node(blob.row.nodes[usize::from(**slot)]?);
+        let is_leaving = |slot: &&u8| holder(slot).is_some_and(|node| node.member.draining);
+        let leaving = blob.complete.iter().filter(is_leaving).count();
+        let staying = self.nodes.iter().filter(|node| !node.member.draining).count();
         health.degraded += u64::from(complete < redundancy.slots_wanted(self.nodes.len()));
         health.unavailable += u64::from(complete < redundancy.data());
-        health.draining += u64::from(holders.any(|node| node.member.draining));
+        health.draining +=
+            u64::from(leaving > 0 && complete - leaving < redundancy.slots_wanted(staying));
     }
 
     fn node(&self, id: u64) -> Option<&Node> {

@@ -1,17 +1,17 @@
 //! One node's chunk store: what its users call, and what it answers to other nodes.
 
 use crate::blob::{BlobId, Extent, Fragment, FragmentId, Redundancy};
-use crate::catalog::{self, BlobInfo, CHUNKS};
+use crate::catalog::{self, CHUNKS};
 use crate::cluster::{Cluster, Member};
 use crate::disk::Disk;
 use crate::message::{Health, NodeStatus, Request, Response};
-use crate::placement::Node;
+use crate::placement::{Node, situation};
 use crate::volumes::Volumes;
 use crate::{Error, Reader, Writer, locked, maintenance, repair};
 use bytes::Bytes;
 use futures_util::future::join_all;
 use handle::Later;
-use handle::db::{Database, Transaction, Write};
+use handle::db::{Database, Transaction};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::Range;
@@ -66,7 +66,8 @@ pub(crate) struct Shared {
     statuses: Mutex<BTreeMap<u64, NodeStatus>>,
     /// Blobs whose rows may no longer assign fragments to this node.
     pub to_sweep: Mutex<BTreeSet<BlobId>>,
-    pub health: Mutex<Option<Health>>,
+    /// What the last repair pass found, and the [`situation`] in which it began.
+    pub health: Mutex<Option<(Health, u64)>>,
     /// Starts at a random number.
     pub repair_token: AtomicU64,
     pub rebuilt: AtomicU64,
@@ -111,6 +112,7 @@ impl Store {
 
     /// Begins a new blob.
     pub async fn writer(&self, redundancy: Redundancy) -> Result<Writer, Error> {
+        self.activate();
         Writer::begin(self, self.new_id().await?, redundancy).await
     }
 
@@ -144,34 +146,6 @@ impl Store {
         Ok(())
     }
 
-    /// Suspends collection for `time`, or ends the hold with this number if `time` is zero. A
-    /// backup does this. If its hold expires too early, its reads fail; they are never wrong.
-    pub async fn hold(&self, number: u64, time: Duration) -> Result<(), Error> {
-        let key = &catalog::key(catalog::HOLD, BlobId(number.into()));
-        let write = &if time.is_zero() { Write::Delete } else { Write::set_with_ttl("", time) };
-        let change = |txn: Transaction| async move {
-            txn.write(&CHUNKS, key, write.clone());
-            Ok(())
-        };
-        self.0.db.transact(change).await
-    }
-
-    /// Opens a blob for a backup, even if it has lost its references since the backup's snapshot.
-    pub async fn export(&self, blob: Extent, range: Range<u64>) -> Result<Option<Reader>, Error> {
-        Reader::open(self, &[blob], range, false).await
-    }
-
-    /// Restores a blob from a backup. If the cluster has it, this adds the backup's references.
-    /// Otherwise it returns a writer, whose blob the caller publishes with those references.
-    pub async fn import(&self, info: BlobInfo) -> Result<Option<Writer>, Error> {
-        let references = i64::try_from(info.references).unwrap_or(i64::MAX);
-        let add = |txn| async move { catalog::count(&txn, &[info.id], references).await };
-        if self.0.db.transact(add).await? {
-            return Ok(None);
-        }
-        Writer::begin(self, info.id, info.redundancy).await.map(Some)
-    }
-
     /// Answers a call from another node's store.
     pub async fn serve(&self, request: Bytes) -> Bytes {
         self.activate();
@@ -186,9 +160,18 @@ impl Store {
         self.0.cluster.members().await
     }
 
-    /// Asks every member for its status.
-    pub async fn survey(&self) -> Vec<(Member, Option<NodeStatus>)> {
-        self.poll().await.into_iter().map(|node| (node.member, node.status)).collect()
+    /// Asks every member for its status, and returns them with the health of all blobs.
+    pub async fn survey(&self) -> (Vec<(Member, Option<NodeStatus>)>, Health) {
+        let nodes = self.poll().await;
+        let reported = nodes.iter().find_map(|node| {
+            let health = node.status?.health?;
+            let is_outdated = node.status?.checked != situation(&nodes);
+            Some(Health { checking: health.checking || is_outdated, ..health })
+        });
+        // Asking another node activates it, but a single node must be active to report.
+        self.activate();
+        let health = reported.unwrap_or(Health { checking: true, ..Health::default() });
+        (nodes.into_iter().map(|node| (node.member, node.status)).collect(), health)
     }
 
     /// The statuses of the last poll, by node. It is empty until the store is used.
@@ -327,14 +310,15 @@ impl Store {
 
     async fn status(&self) -> io::Result<NodeStatus> {
         let (volumes, (free, disk_bytes)) = (self.volumes().await?, self.0.disk.space()?);
-        let usage = volumes.usage();
+        let (usage, health) = (volumes.usage(), *locked(&self.0.health));
         Ok(NodeStatus {
             free_bytes: free.saturating_sub(self.0.options.reserve_bytes),
             disk_bytes,
             volume_bytes: usage.size,
             live_bytes: usage.live,
             repair_token: self.0.repair_token.load(SeqCst).wrapping_add(volumes.damaged()),
-            health: *locked(&self.0.health),
+            health: health.map(|(health, _)| health),
+            checked: health.map_or(0, |(_, situation)| situation),
         })
     }
 

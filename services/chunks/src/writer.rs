@@ -37,7 +37,7 @@ pub struct Written {
 }
 
 /// Where a blob goes. Chunks in flight share it, so the blob stays pinned until they are done.
-struct Target {
+pub(crate) struct Target {
     store: Store,
     id: BlobId,
     row: Row,
@@ -55,28 +55,10 @@ impl Writer {
         id: BlobId,
         redundancy: Redundancy,
     ) -> Result<Writer, Error> {
-        store.activate();
-        let mut nodes = store.nodes().await;
-        if nodes.iter().any(|node| node.member.alive && node.room() == 0) {
-            nodes = store.poll().await;
-        }
-        let (mut taken, mut random) = (Vec::new(), Random::new(store.0.db.random()));
-        while taken.len() < redundancy.slots()
-            && let Some(node) = placement::choose(&nodes, &taken, &mut random)
-        {
-            taken.push(node.member.id);
-        }
-        let quorum = redundancy.quorum(nodes.len());
-        if taken.len() < quorum {
-            return Err(too_few(&nodes, redundancy, quorum));
-        }
-        let is_short = taken.len() < redundancy.slots_wanted(nodes.len());
-        let nodes = (0..redundancy.slots()).map(|slot| taken.get(slot).copied()).collect();
-        let row = Row { references: 0, size: 0, redundancy, nodes, moving: None };
-        let _pin = store.pin(vec![id]);
-        store.0.db.set(&CHUNKS, catalog::key(catalog::UNREFERENCED, id), row.encode()).await?;
-        let (store, lagging) = (store.clone(), Mutex::default());
-        let target = Arc::new(Target { store, id, row, quorum, is_short, lagging, _pin });
+        let (row, nodes) = place(store, redundancy).await?;
+        let target = Arc::new(Target::new(store, id, row, nodes));
+        let key = catalog::key(catalog::UNREFERENCED, id);
+        store.0.db.set(&CHUNKS, key, target.row.encode()).await?;
         Ok(Writer { target, buffer: Vec::new(), size: 0, chunks: 0, in_flight: VecDeque::new() })
     }
 
@@ -130,8 +112,8 @@ impl Written {
         Extent { blob: self.target.id, size: self.size }
     }
 
-    /// Gives the blob its first references, in the transaction that stores the manifest.
-    pub async fn publish(&self, txn: &Transaction, references: u64) -> Result<(), Error> {
+    /// Gives the blob its first reference, in the transaction that stores the manifest.
+    pub async fn publish(&self, txn: &Transaction) -> Result<(), Error> {
         let Target { id, row, .. } = &*self.target;
         let unreferenced = catalog::key(catalog::UNREFERENCED, *id);
         if txn.get(&CHUNKS, &unreferenced).await? != Some(row.encode()) {
@@ -139,7 +121,7 @@ impl Written {
             return Err(Error::Unavailable(why.into()));
         }
         txn.delete(&CHUNKS, unreferenced);
-        let row = Row { references, size: self.size, ..row.clone() };
+        let row = Row { references: 1, size: self.size, ..row.clone() };
         txn.set(&CHUNKS, catalog::key(catalog::REFERENCED, *id), row.encode());
         Ok(())
     }
@@ -155,7 +137,15 @@ impl Drop for Written {
 }
 
 impl Target {
-    async fn write_chunk(&self, chunk: u32, bytes: Bytes) -> Result<(), Error> {
+    /// Pins the blob. `nodes` is the size of the cluster.
+    pub fn new(store: &Store, id: BlobId, row: Row, nodes: usize) -> Target {
+        let quorum = row.redundancy.quorum(nodes);
+        let is_short = row.nodes.iter().flatten().count() < row.redundancy.slots_wanted(nodes);
+        let (lagging, _pin) = (Mutex::default(), store.pin(vec![id]));
+        Target { store: store.clone(), id, row, quorum, is_short, lagging, _pin }
+    }
+
+    pub async fn write_chunk(&self, chunk: u32, bytes: Bytes) -> Result<(), Error> {
         let fragments = erasure::split(self.row.redundancy, bytes)?;
         let put = |(slot, node): (usize, u64)| {
             let id = FragmentId { blob: self.id, slot: slot as u8, chunk };
@@ -191,11 +181,31 @@ impl Target {
         }
         let missed = slots.map(|(slot, _)| slot).filter(|slot| !stored.contains(slot));
         locked(&self.lagging).extend(missed);
-        match error {
-            _ if stored.len() >= self.quorum => Ok(()),
-            error => Err(error.expect("a chunk lacks a quorum only after a failure")),
+        if stored.len() >= self.quorum {
+            return Ok(());
         }
+        Err(error.unwrap_or_else(|| Error::Unavailable("the blob has too few nodes".into())))
     }
+}
+
+/// The row of a new blob, and the size of the cluster.
+pub(crate) async fn place(store: &Store, redundancy: Redundancy) -> Result<(Row, usize), Error> {
+    let mut nodes = store.nodes().await;
+    if nodes.iter().any(|node| node.member.alive && node.room() == 0) {
+        nodes = store.poll().await;
+    }
+    let (mut taken, mut random) = (Vec::new(), Random::new(store.0.db.random()));
+    while taken.len() < redundancy.slots()
+        && let Some(node) = placement::choose(&nodes, &taken, &mut random)
+    {
+        taken.push(node.member.id);
+    }
+    let quorum = redundancy.quorum(nodes.len());
+    if taken.len() < quorum {
+        return Err(too_few(&nodes, redundancy, quorum));
+    }
+    let slots = (0..redundancy.slots()).map(|slot| taken.get(slot).copied()).collect();
+    Ok((Row { references: 0, size: 0, redundancy, nodes: slots, moving: None }, nodes.len()))
 }
 
 fn too_few(nodes: &[Node], redundancy: Redundancy, quorum: usize) -> Error {

@@ -68,6 +68,7 @@ impl From<chunks::Error> for Error {
                 Error::custom(StatusCode::INSUFFICIENT_STORAGE, "StorageFull", error.to_string())
             }
             chunks::Error::Unavailable(why) => Error::new(Code::ServiceUnavailable, why),
+            chunks::Error::Refused(why) => Error::new(Code::InvalidRequest, why),
             chunks::Error::Database(error) => error.into(),
             chunks::Error::Format(error) => error.into(),
         }

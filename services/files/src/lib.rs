@@ -24,7 +24,9 @@ mod rules;
 mod s3;
 mod settings;
 
-use kit::{Context, Listener, Service, Started};
+pub use namespace::FILES;
+
+use kit::{Context, Listener, Service, Started, Tab};
 use namespace::Namespace;
 
 const S3: Listener = Listener { name: "s3", protocol: "S3", default_port: 9000 };
@@ -35,6 +37,12 @@ pub const SERVICE: Service = Service {
     settings: settings::SETTINGS,
     listeners: &[S3],
     actions: s3::access::ACTIONS,
+    tab: Some(Tab {
+        id: "files",
+        title: "Files",
+        files: &[("files.js", include_str!("../page/files.js"))],
+    }),
+    openapi: include_str!("openapi.json"),
     start,
     ..Service::EMPTY
 };

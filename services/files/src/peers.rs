@@ -34,7 +34,14 @@ impl Cluster for Links {
             alive: *alive,
             draining: *draining,
         };
-        Box::pin(async move { nodes.await.iter().map(member).collect() })
+        Box::pin(async move {
+            match &*nodes.await {
+                // Until a starting node has read the cluster's map, it lists only itself, without
+                // listeners. Taking that for a cluster of one would acknowledge single copies.
+                [only] if only.listeners.is_empty() && only.tls_listeners.is_empty() => Vec::new(),
+                nodes => nodes.iter().map(member).collect(),
+            }
+        })
     }
 
     fn call(&self, node: u64, request: Bytes, timeout: Duration) -> Later<Result<Bytes, String>> {

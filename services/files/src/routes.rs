@@ -13,7 +13,6 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{any, get, put};
 use axum::{Json, Router};
 use chunks::{BlobId, BlobInfo, Extent};
-use futures_util::StreamExt;
 use kit::{Action, Connection, Denied};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -61,8 +60,7 @@ async fn s3(State(front): State<Front>, request: Request) -> Result<Response, De
 
 async fn status(State(front): State<Front>, head: Parts) -> Result<Json<Value>, Denied> {
     authorize(&front, &head, &STATUS).await?;
-    let nodes = front.api.namespace.chunks.survey().await;
-    let health = nodes.iter().find_map(|(_, status)| status.as_ref()?.health);
+    let (nodes, health) = front.api.namespace.chunks.survey().await;
     let show = |(member, status): &(chunks::Member, Option<chunks::NodeStatus>)| {
         json!({
             "id": member.id,
@@ -75,12 +73,11 @@ async fn status(State(front): State<Front>, head: Parts) -> Result<Json<Value>, 
             "live_bytes": status.map(|status| status.live_bytes),
         })
     };
-    let known = health.unwrap_or_default();
     Ok(Json(json!({
-        "checking": health.is_none_or(|health| health.checking),
-        "degraded_blobs": known.degraded,
-        "unavailable_blobs": known.unavailable,
-        "draining_blobs": known.draining,
+        "checking": health.checking,
+        "degraded_blobs": health.degraded,
+        "unavailable_blobs": health.unavailable,
+        "draining_blobs": health.draining,
         "nodes": Vec::from_iter(nodes.iter().map(show)),
     })))
 }
@@ -94,19 +91,20 @@ async fn hold(State(front): State<Front>, Path(number): Path<u64>, head: Parts) 
 #[derive(Deserialize)]
 struct Export {
     size: u64,
-    #[serde(default)]
-    from: u64,
+    offset: u64,
+    length: u64,
 }
 
 async fn export(
     State(front): State<Front>,
     Path(id): Path<String>,
-    Query(Export { size, from }): Query<Export>,
+    Query(Export { size, offset, length }): Query<Export>,
     head: Parts,
 ) -> Result<Body> {
     authorize(&front, &head, &BACKUP).await?;
     let blob = Extent { blob: parse_id(&id)?, size };
-    let reader = front.api.namespace.chunks.export(blob, from..size).await?;
+    let reader =
+        front.api.namespace.chunks.export(blob, offset..offset.saturating_add(length)).await?;
     let reader = reader.ok_or_else(|| Error::new(Code::NoSuchKey, "The blob does not exist."))?;
     Ok(Body::from_stream(s3::stream(Download::Blobs(reader), Default::default()).await?))
 }
@@ -114,6 +112,7 @@ async fn export(
 #[derive(Deserialize)]
 struct Import {
     size: u64,
+    offset: u64,
     redundancy: String,
     references: u64,
 }
@@ -121,7 +120,7 @@ struct Import {
 async fn import(
     State(front): State<Front>,
     Path(id): Path<String>,
-    Query(Import { size, redundancy, references }): Query<Import>,
+    Query(Import { size, offset, redundancy, references }): Query<Import>,
     request: Request,
 ) -> Result<()> {
     let (head, body) = request.into_parts();
@@ -129,19 +128,10 @@ async fn import(
     ensure(references > 0, Code::InvalidArgument, "A blob needs a reference.")?;
     let redundancy = redundancy.parse().map_err(|why| Error::new(Code::InvalidArgument, why))?;
     let info = BlobInfo { id: parse_id(&id)?, size, redundancy, references };
-    let mut writer = front.api.namespace.chunks.import(info).await?;
-    let (mut body, mut received) = (body.into_data_stream(), 0);
-    while let Some(Ok(bytes)) = body.next().await {
-        received += bytes.len() as u64;
-        if let Some(writer) = &mut writer {
-            writer.write(&bytes).await?;
-        }
-    }
-    ensure(received == size, Code::IncompleteBody, "The body does not have the blob's size.")?;
-    let Some(writer) = writer else { return Ok(()) };
-    let written = &writer.finish().await?;
-    let publish = |txn| async move { written.publish(&txn, references).await };
-    Ok(front.api.namespace.db.transact(publish).await?)
+    let incomplete = |error| Error::new(Code::IncompleteBody, format!("{error}"));
+    let piece =
+        axum::body::to_bytes(body, info.piece_bytes() as usize).await.map_err(incomplete)?;
+    Ok(front.api.namespace.chunks.import(info, offset, piece).await?)
 }
 
 async fn authorize(front: &Front, head: &Parts, action: &Action) -> Result<(), Denied> {

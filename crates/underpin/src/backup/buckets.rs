@@ -4,6 +4,7 @@
 //! versions are kept, all that have not seen each other.
 
 use super::file::{Bucket, DUMP, Key, Output, Part, VERSIONS};
+use super::files::Collecting;
 use super::{keys, moment, written};
 use crate::report::{Exit, Failed, say};
 use crate::terminal::Progress;
@@ -24,6 +25,16 @@ pub fn system(client: &mut Client) -> Result<Option<Vec<Bucket>>, Failed> {
         Err(Error::Refused { message, .. }) if message == "syntax error" => Ok(Some(Vec::new())),
         listed => listed.map(Some).map_err(Failed::call),
     }
+}
+
+/// The buckets of users and of services.
+pub fn with_system(client: &mut Client) -> Result<Vec<Bucket>, Failed> {
+    let mut all = all(client)?;
+    match system(client)? {
+        Some(system) => all.extend(system),
+        None => say("warning: the state of services is left out; it needs `+@all ~*`"),
+    }
+    Ok(all)
 }
 
 /// The existing bucket with the name of this one.
@@ -85,7 +96,7 @@ pub fn save(
                 found.iter_mut().filter(|key| key.kind == DUMP).for_each(versions);
             }
             progress.add(found.len() as u64, 0);
-            keys::put(output, bucket.number, found)?;
+            keys::put(&mut Collecting::new(output, false), bucket.number, found)?;
             cursor = next.to_owned();
             if cursor == "0" {
                 break;

@@ -16,6 +16,7 @@
 use base::Bytes;
 use base::checksum::{crc32c, crc32c_append};
 use base::codec::{DecodeError, Reader, Writer};
+use chunks::{BlobId, BlobInfo, Redundancy};
 use client::tree::Acl;
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
@@ -58,6 +59,15 @@ pub enum Part {
     Nodes(Vec<Node>),
     /// Users, each as its line of ACL rules with the hashes of its passwords.
     Users(Vec<Bytes>),
+    /// A piece of the bytes of files. The pieces of a blob are in order.
+    Blob {
+        /// The blob.
+        info: BlobInfo,
+        /// Where in it the piece begins.
+        offset: u64,
+        /// The piece.
+        bytes: Bytes,
+    },
     /// How much there was of everything. The last block.
     End(Totals),
 }
@@ -164,7 +174,11 @@ impl Totals {
             Part::Keys { keys, .. } => self.keys += keys.len() as u64,
             Part::Namespace(_) => self.namespaces += 1,
             Part::Nodes(nodes) => self.nodes += nodes.len() as u64,
-            Part::Head { .. } | Part::Library(_) | Part::Users(_) | Part::End(_) => {}
+            Part::Head { .. }
+            | Part::Library(_)
+            | Part::Users(_)
+            | Part::Blob { .. }
+            | Part::End(_) => {}
         }
     }
 }
@@ -239,6 +253,15 @@ impl Part {
                 out.varint(lines.len() as u64);
                 lines.iter().for_each(|line| out.blob(line));
             }
+            Part::Blob { info, offset, bytes } => {
+                out.u8(20);
+                out.u128(info.id.0);
+                out.u64(info.size);
+                info.redundancy.encode(&mut out);
+                out.u64(info.references);
+                out.u64(*offset);
+                out.blob(bytes);
+            }
             Part::End(totals) => {
                 out.u8(4);
                 let Totals { buckets, keys, namespaces, nodes } = totals;
@@ -300,6 +323,12 @@ impl Part {
             }),
             6 => Part::Library(from.blob()?),
             7 => Part::Users(many(&mut from, Reader::blob)?),
+            20 => {
+                let (id, size) = (BlobId(from.u128()?), from.u64()?);
+                let redundancy = Redundancy::decode(&mut from)?;
+                let info = BlobInfo { id, size, redundancy, references: from.u64()? };
+                Part::Blob { info, offset: from.u64()?, bytes: from.blob()? }
+            }
             seen => return Err(DecodeError::unknown("block", seen)),
         };
         from.end()?;

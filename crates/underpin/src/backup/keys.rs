@@ -1,9 +1,9 @@
 //! Keys of all databases and buckets with shards, as of one moment.
 
 use super::buckets::selected;
-use super::file::{DUMP, Key, Output, Part, Place, STRING, VERSIONS};
+use super::file::{DUMP, Key, STRING, VERSIONS};
 use super::moment::Moment;
-use super::{Writing, buckets, written};
+use super::{Writing, written};
 use crate::redis::ordered::{Complaints, Ordered};
 use crate::redis::pieces::commands;
 use crate::report::{Exit, Failed, say};
@@ -41,33 +41,6 @@ pub trait Sink {
 
     /// Some more of a database or bucket.
     fn keys(&mut self, database: u32, keys: Vec<Key>) -> io::Result<()>;
-}
-
-impl Sink for Output {
-    type Place = Place;
-
-    fn place(&self) -> Place {
-        Output::place(self)
-    }
-
-    fn go_back(&mut self, place: Place) -> io::Result<bool> {
-        Output::go_back(self, place)
-    }
-
-    fn buckets(&mut self, client: &mut Client) -> Result<Vec<u32>, Failed> {
-        let mut all = buckets::all(client)?;
-        match buckets::system(client)? {
-            Some(system) => all.extend(system),
-            None => say("warning: the state of services is left out; it needs `+@all ~*`"),
-        }
-        let numbers = all.iter().map(|bucket| bucket.number).collect();
-        buckets::put(self, all)?;
-        Ok(numbers)
-    }
-
-    fn keys(&mut self, database: u32, keys: Vec<Key>) -> io::Result<()> {
-        self.put(&Part::Keys { database, keys })
-    }
 }
 
 /// What became of a copy.

@@ -6,6 +6,7 @@
 
 mod buckets;
 mod file;
+mod files;
 mod functions;
 mod ids;
 mod keys;
@@ -21,6 +22,7 @@ use client::tree::TreeClient;
 use client::{Client, Command, Options};
 use file::{Bucket, Input, Output, Part, Totals};
 pub use file::{Key, STRING};
+pub use files::has_chunks;
 pub use functions::libraries;
 pub use keys::{DATABASES, Sink, any as has_keys};
 use std::collections::BTreeMap;
@@ -68,6 +70,9 @@ struct Doors {
     /// Leave the coordination tree out
     #[arg(long)]
     without_tree: bool,
+    /// Leave files out
+    #[arg(long)]
+    without_files: bool,
     /// Leave users out
     #[arg(long)]
     without_users: bool,
@@ -223,7 +228,16 @@ fn save(
         door.open()?; // Nobody waits for the keys to be told that it can't be reached.
     }
     let mut progress = Progress::new("saved", None);
-    let saved = keys::save(options, &mut output, &mut progress)?;
+    let with_files = !args.doors.without_files;
+    // The hold must be older than the snapshot.
+    let holds = with_files && files::has_chunks(client)?;
+    let mut held = holds.then(|| files::Blobs::hold(options)).transpose()?;
+    let mut collecting = files::Collecting::new(&mut output, with_files);
+    let saved = keys::save(options, &mut collecting, &mut progress)?;
+    for blob in collecting.blobs {
+        hold(&mut held, options)?.save(blob, &mut output, &mut progress)?;
+    }
+    drop(held);
     let mut made = buckets::all(client)?;
     made.retain(|bucket| saved.buckets.contains(&bucket.number));
     buckets::save(options, &made, &mut output, &mut progress)?;
@@ -239,6 +253,17 @@ fn save(
     }
     let bytes = output.bytes();
     Ok((output.finish().map_err(written)?, bytes, saved))
+}
+
+/// The cluster's blobs, with a hold from the first call on.
+fn hold<'a>(
+    held: &'a mut Option<files::Blobs>,
+    options: &Options,
+) -> Result<&'a files::Blobs, Failed> {
+    Ok(match held {
+        Some(blobs) => blobs,
+        None => held.insert(files::Blobs::hold(options)?),
+    })
 }
 
 /// Copies the keys of all databases, as of one moment.
@@ -279,13 +304,13 @@ pub fn restore(args: &Restore) -> Done {
     if path == Path::new("-") {
         let mut input = open(path, io::stdin())?;
         if args.check {
-            return check(path, &mut input, None).map(drop);
+            return check(args, &mut input, None).map(drop);
         }
         return load(args, &mut input, None, &Contents::default());
     }
     let file = || File::open(path).map_err(|error| Failed::file("read", path, &error));
     let size = file()?.metadata().ok().map(|facts| facts.len());
-    let contents = check(path, &mut open(path, file()?)?, size)?;
+    let contents = check(args, &mut open(path, file()?)?, size)?;
     if args.check { Ok(()) } else { load(args, &mut open(path, file()?)?, size, &contents) }
 }
 
@@ -308,17 +333,28 @@ struct Contents {
 
 /// Reads and verifies the whole backup.
 fn check<R: Read>(
-    path: &Path,
+    args: &Restore,
     input: &mut Input<R>,
     size: Option<u64>,
 ) -> Result<Contents, Failed> {
-    let mut contents = Contents::default();
+    let (path, mut contents, mut blob_bytes) = (&args.file, Contents::default(), 0);
     let mut progress = Progress::new("checked", size);
     let (mut totals, mut from) = (Totals::default(), String::new());
     let mut read = 0;
     while let Some(part) = input.next().map_err(|why| wrong(path, why))? {
         match part {
-            Part::Keys { keys, .. } => progress.add(keys.len() as u64, input.bytes() - read),
+            Part::Keys { database, keys } => {
+                if let Some(bucket) = contents.buckets.iter().find(|it| it.number == database) {
+                    files::check_rows(&bucket.name, &keys)?;
+                }
+                progress.add(keys.len() as u64, input.bytes() - read)
+            }
+            Part::Blob { bytes, .. } => {
+                blob_bytes += bytes.len() as u64;
+                progress.add(0, input.bytes() - read)
+            }
+            Part::Bucket(bucket)
+                if args.doors.without_files && files::is_of_files(&bucket.name) => {}
             Part::Head { cluster, version, .. } => {
                 from = format!("cluster {cluster}, version {version}")
             }
@@ -337,7 +373,11 @@ fn check<R: Read>(
         1 => ", 1 user".to_owned(),
         count => format!(", {count} users"),
     };
-    put(&format!("{} is whole: {}{users}; of {from}", path.display(), told(totals)))?;
+    let files = match blob_bytes {
+        0 => String::new(),
+        bytes => format!(", {} in large files", kit::cli::units::size(bytes)),
+    };
+    put(&format!("{} is whole: {}{users}{files}; of {from}", path.display(), told(totals)))?;
     Ok(contents)
 }
 
@@ -359,7 +399,8 @@ fn load<R: Read>(
     if contents.users > 0 && !args.doors.without_users {
         users::check_allowed(&mut client)?;
     }
-    let mut users = Vec::new();
+    let (mut users, mut held, mut skipped) = (Vec::new(), None, Vec::new());
+    let without_files = args.doors.without_files;
     let mut writing = Writing { options, buckets: BTreeMap::new(), client: None };
     let mut rest = tree::Rest::default();
     let mut progress = Progress::new("restored", size);
@@ -374,7 +415,18 @@ fn load<R: Read>(
         }
         let mut count = 0;
         match (part, &mut tree) {
+            (Part::Bucket(bucket), _) if without_files && files::is_of_files(&bucket.name) => {
+                skipped.push(bucket.number);
+            }
+            (Part::Keys { database, .. }, _) if skipped.contains(&database) => {}
+            (Part::Blob { .. }, _) if without_files => {}
+            (Part::Blob { info, offset, bytes }, _) => {
+                hold(&mut held, &writing.options)?.load(info, offset, bytes)?;
+            }
             (Part::Keys { database, keys }, _) => {
+                if let Some(bucket) = writing.buckets.get(&database) {
+                    files::check_rows(&bucket.name, &keys)?;
+                }
                 count = keys.len() as u64;
                 keys::load(&mut writing, database, keys)?;
             }
@@ -387,6 +439,10 @@ fn load<R: Read>(
                     )?;
                 }
                 buckets::make(&mut client, &bucket)?;
+                if bucket.name == chunks::CHUNKS.name() {
+                    // Released references must not be counted before all blobs have theirs.
+                    hold(&mut held, &writing.options)?;
+                }
                 writing.buckets.insert(bucket.number, bucket);
             }
             (Part::Users(lines), _) => users.extend(lines),

@@ -120,6 +120,9 @@ impl Card {
         line(out, &format!("  export UNDERPIN_ZOOKEEPER={}", zookeeper.join(",")));
         if self.password {
             line(out, "  export UNDERPIN_PASSWORD=PASSWORD");
+        } else if self.nodes[0].services.iter().any(|(listener, _)| listener.name == "s3") {
+            let (id, secret) = crate::services::DEV_KEY;
+            line(out, &format!("  export AWS_ACCESS_KEY_ID={id} AWS_SECRET_ACCESS_KEY={secret}"));
         }
         line(out, "  underpin status             underpin kv put hello world");
         line(out, "");

@@ -1,6 +1,7 @@
 //! `underpin node`: machines that come and go, and those that return with another disk.
 
 mod bootstrap;
+mod files;
 mod join;
 mod members;
 mod replace;

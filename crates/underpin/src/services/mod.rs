@@ -20,6 +20,8 @@ mod users;
 pub use host::Access;
 pub use nodes::Advertised;
 pub use running::{Running, Sockets, Start};
+pub use session::Session;
+pub use users::DEV_KEY;
 
 use kit::{Listener, Service};
 

@@ -13,7 +13,7 @@ use std::sync::{Arc, OnceLock};
 use wire::visitor::Strangers;
 
 /// The access key of `default` in `underpin dev`, for as long as that user needs no password.
-const DEV_KEY: (&str, &str) = ("underpin", "underpin-secret");
+pub const DEV_KEY: (&str, &str) = ("underpin", "underpin-secret");
 
 /// One node's implementation of [`kit::Users`].
 #[derive(Clone)]

@@ -35,7 +35,7 @@ async fn put(store: &Store, redundancy: &str, bytes: &[u8]) -> Result<Extent, Er
     let mut writer = store.writer(redundancy.parse().unwrap()).await?;
     writer.write(bytes).await?;
     let written = &writer.finish().await?;
-    store.0.db.transact(|txn| async move { written.publish(&txn, 1).await }).await?;
+    store.0.db.transact(|txn| async move { written.publish(&txn).await }).await?;
     Ok(written.extent())
 }
 
@@ -60,7 +60,7 @@ async fn settle(db: &Database) {
 }
 
 async fn health(store: &Store) -> Health {
-    store.survey().await.into_iter().find_map(|(_, status)| status?.health).unwrap()
+    store.survey().await.1
 }
 
 #[test]
@@ -131,7 +131,7 @@ fn a_slow_upload_is_kept_and_one_of_a_dead_node_cannot_be_published() {
         cluster.kill(3);
         db.sleep(Duration::from_secs(4_000)).await;
         for (written, is_kept) in uploads.iter().zip([true, false]) {
-            let published = db.transact(|txn| async move { written.publish(&txn, 1).await }).await;
+            let published = db.transact(|txn| async move { written.publish(&txn).await }).await;
             assert_eq!(published.is_ok(), is_kept);
         }
         assert_eq!(get(&cluster.store(1), uploads[0].extent()).await.unwrap(), b"slow");

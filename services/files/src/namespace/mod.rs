@@ -17,6 +17,8 @@ pub mod listing;
 pub mod multipart;
 pub mod objects;
 pub mod rows;
+#[cfg(test)]
+mod tests;
 mod versions;
 
 use crate::error::Result;
@@ -26,7 +28,8 @@ use handle::db::{self, Database};
 pub use rows::{Bucket, Content, Head, Object, Part, Upload, VersionId, Versioning};
 pub use versions::Versions;
 
-const FILES: db::Bucket = db::Bucket::system("_files");
+/// The system bucket of buckets and objects.
+pub const FILES: db::Bucket = db::Bucket::system("_files");
 
 /// All buckets and objects. It checks no permissions, and is cheap to clone.
 #[derive(Clone)]

@@ -63,7 +63,7 @@ impl Namespace {
             if let Some(replaced) = replaced {
                 self.chunks.release(&txn, &[Part::decode(replaced)?.extent]).await?;
             }
-            blob.publish(&txn, 1).await?;
+            blob.publish(&txn).await?;
             txn.set(&FILES, key, part.encode());
             Ok(())
         };

@@ -106,7 +106,7 @@ impl Namespace {
             let mut versions = Versions::load(self, &txn, bucket, key).await?;
             condition.check(versions.current())?;
             if let Some(blob) = blob {
-                blob.publish(&txn, 1).await?;
+                blob.publish(&txn).await?;
             }
             versions.push(object.clone()).await
         };

@@ -3,7 +3,7 @@
 use super::{Api, Operations, body, header, screen};
 use crate::error::{Code, Error, Result, ensure};
 use crate::rules::cors;
-use axum::http::header::{CONNECTION, CONTENT_RANGE, CONTENT_TYPE, VARY};
+use axum::http::header::{AUTHORIZATION, CONNECTION, CONTENT_RANGE, CONTENT_TYPE, VARY};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use hyper::body::Body as _;
@@ -20,11 +20,17 @@ use tokio::sync::Semaphore;
 const FORM_BYTES_MAX: u32 = 64 << 20;
 const ALL_FORMS_BYTES_MAX: usize = 128 << 20;
 
+/// How far the time of a signed request may be from this node's clock.
+const SKEW_SECONDS_MAX: u32 = 900;
+
 /// The whole S3 API as one function. It is cheap to clone.
 #[derive(Clone)]
 pub struct Front {
     pub api: Arc<Api>,
     service: S3Service,
+    /// The library would refuse a form 15 minutes after it was signed. Its policy says how long it
+    /// lasts, so forms go to an instance without that limit.
+    form_service: S3Service,
     domains: Domains,
     form_memory: Arc<Semaphore>,
 }
@@ -49,18 +55,23 @@ impl Front {
     pub fn new(api: Api) -> Front {
         let domains = Domains(api.context.settings().list("domains").into());
         let operations = Operations(Arc::new(api));
-        let mut config = S3Config::default();
-        config.xml_max_body_size = body::DOCUMENT_BYTES_MAX;
-        config.post_object_max_file_size = FORM_BYTES_MAX.into();
-        config.form_max_fields_size = body::FORM_FIELDS_BYTES_MAX;
-        let mut builder = S3ServiceBuilder::new(operations.clone());
-        builder.set_config(Arc::new(StaticConfigProvider::new(Arc::new(config))));
-        builder.set_host(domains.clone());
-        builder.set_auth(operations.clone());
-        builder.set_access(operations.clone());
-        builder.set_route(operations.clone());
+        let build = |skew_seconds_max| {
+            let mut config = S3Config::default();
+            config.presigned_url_max_skew_time_secs = skew_seconds_max;
+            config.xml_max_body_size = body::DOCUMENT_BYTES_MAX;
+            config.post_object_max_file_size = FORM_BYTES_MAX.into();
+            config.form_max_fields_size = body::FORM_FIELDS_BYTES_MAX;
+            let mut builder = S3ServiceBuilder::new(operations.clone());
+            builder.set_config(Arc::new(StaticConfigProvider::new(Arc::new(config))));
+            builder.set_host(domains.clone());
+            builder.set_auth(operations.clone());
+            builder.set_access(operations.clone());
+            builder.set_route(operations.clone());
+            builder.build()
+        };
+        let (service, form_service) = (build(SKEW_SECONDS_MAX), build(u32::MAX));
         let form_memory = Arc::new(Semaphore::new(ALL_FORMS_BYTES_MAX));
-        Front { api: operations.0, service: builder.build(), domains, form_memory }
+        Front { api: operations.0, service, form_service, domains, form_memory }
     }
 
     /// Answers a request. With a `caller`, it needs no signature.
@@ -109,9 +120,14 @@ impl Front {
         mut arrival: Arrival,
     ) -> Result<HttpResponse> {
         let is_document = screen::check(&mut head, &arrival)?;
-        let content_type = header(&head.headers, "content-type").unwrap_or_default();
-        let mut _memory = None;
-        if head.method == Method::POST && content_type.to_lowercase().starts_with("multipart/") {
+        let (mut service, mut _memory) = (&self.service, None);
+        if is_form(&head) {
+            let why = "A form is posted to the bucket's address, without a query.";
+            let is_plain = arrival.key.is_empty() && head.uri.query().is_none_or(str::is_empty);
+            ensure(is_plain, Code::MethodNotAllowed, why)?;
+            // Without this header, the form's fields are the only signature that can be checked.
+            head.headers.remove(AUTHORIZATION);
+            service = &self.form_service;
             let length = body::declared_length(&head.headers)?;
             let why = "A form may have 64 MiB. Upload larger files with a presigned PUT.";
             ensure(length <= FORM_BYTES_MAX.into(), Code::EntityTooLarge, why)?;
@@ -121,7 +137,7 @@ impl Front {
             body = body::read_document(&head, body).await?;
         }
         head.extensions.insert(arrival);
-        Ok(self.service.call(HttpRequest::from_parts(head, body)).await.unwrap_or_else(failed))
+        Ok(service.call(HttpRequest::from_parts(head, body)).await.unwrap_or_else(failed))
     }
 
     async fn cors(&self, head: &Parts, bucket: &str) -> Option<HeaderMap> {
@@ -161,6 +177,11 @@ impl S3Host for Domains {
             None => VirtualHost::new(host),
         })
     }
+}
+
+fn is_form(head: &Parts) -> bool {
+    let kind = header(&head.headers, "content-type").unwrap_or_default();
+    head.method == Method::POST && kind.to_ascii_lowercase().starts_with("multipart/form-data")
 }
 
 fn failed(error: impl std::fmt::Debug) -> HttpResponse {

@@ -84,6 +84,7 @@ operations! {
     buckets::delete_bucket_lifecycle(DeleteBucketLifecycleInput) -> DeleteBucketLifecycleOutput;
     reads::get_object(GetObjectInput) -> GetObjectOutput;
     reads::head_object(HeadObjectInput) -> HeadObjectOutput;
+    reads::get_object_attributes(GetObjectAttributesInput) -> GetObjectAttributesOutput;
     reads::get_object_acl(GetObjectAclInput) -> GetObjectAclOutput;
     writes::put_object(PutObjectInput) -> PutObjectOutput;
     writes::put_object_acl(PutObjectAclInput) -> PutObjectAclOutput;

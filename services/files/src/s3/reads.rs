@@ -2,6 +2,7 @@
 
 use super::access::{Credentials, READ, who};
 use super::{Answer, Api, answer, attributes, header, time};
+use crate::checksum::{Checksum, checksum_fields};
 use crate::error::{Code, Error, Result, ensure};
 use crate::namespace::objects::{Download, Source};
 use crate::namespace::{Bucket, Object, VersionId, Versioning};
@@ -10,6 +11,7 @@ use bytes::Bytes;
 use futures_util::stream::{self, BoxStream, StreamExt};
 use kit::metrics::Counter;
 use s3s::dto::{self, GetObjectAclInput, GetObjectAclOutput, StreamingBlob};
+use s3s::dto::{GetObjectAttributesInput, GetObjectAttributesOutput};
 use s3s::dto::{GetObjectInput, GetObjectOutput, HeadObjectInput, HeadObjectOutput};
 use s3s::{S3Request, S3Response};
 use std::ops::Range;
@@ -53,6 +55,35 @@ pub async fn head_object(
     override_headers(&mut headers, &who(&request), request.uri.query())?;
     let metadata = Some(object.attributes.metadata.into_iter().collect());
     Ok(S3Response::with_headers(HeadObjectOutput { metadata, ..Default::default() }, headers))
+}
+
+pub async fn get_object_attributes(
+    api: &Api,
+    request: S3Request<GetObjectAttributesInput>,
+) -> Answer<GetObjectAttributesOutput> {
+    let GetObjectAttributesInput { bucket, key, version_id, object_attributes, .. } =
+        &request.input;
+    let (bucket, version) = admit_read(api, &who(&request), bucket, key, version_id).await?;
+    let object = find(api, Source { bucket: &bucket, key, version }).await?;
+    let wants = |name| object_attributes.iter().any(|asked| asked.as_str().contains(name));
+    let checksum = object.checksum.as_ref().filter(|_| wants("Checksum")).map(|checksum| {
+        let checksum_type = Some(checksum.kind().to_owned().into());
+        let mut shown = dto::Checksum { checksum_type, ..Default::default() };
+        Checksum::fill(Some(checksum), checksum_fields!(shown));
+        shown
+    });
+    let total_parts_count = Some(object.extents().len() as i32);
+    let parts = dto::GetObjectAttributesParts { total_parts_count, ..Default::default() };
+    answer(GetObjectAttributesOutput {
+        checksum,
+        e_tag: wants("ETag").then(|| dto::ETag::Strong(object.etag.clone())),
+        last_modified: Some(time::timestamp(object.modified_ms)),
+        object_parts: (wants("ObjectParts") && object.upload.is_some()).then_some(parts),
+        object_size: wants("ObjectSize").then(|| object.size() as i64),
+        storage_class: wants("StorageClass").then(|| "STANDARD".to_owned().into()),
+        version_id: shown_version(&bucket, &object),
+        ..Default::default()
+    })
 }
 
 pub async fn get_object_acl(

@@ -46,10 +46,8 @@ impl S3Route for Operations {
 }
 
 async fn rename(api: &Api, mut request: S3Request<Body>) -> Answer<Body> {
-    // Neither a signature of version 2 nor that of a form covers the query.
-    let is_form = header(&request.headers, "content-type")
-        .is_some_and(|kind| kind.to_lowercase().starts_with("multipart/"));
-    let is_covered = request.credentials.is_none() || request.region.is_some() && !is_form;
+    // A signature of version 2, which has no region, does not cover this request's query.
+    let is_covered = request.credentials.is_none() || request.region.is_some();
     ensure(is_covered, Code::AccessDenied, "A rename needs signature version 4.")?;
     let who = who(&request);
     let (bucket, key) = (&who.arrival.bucket, &who.arrival.key);

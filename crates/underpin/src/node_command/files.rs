@@ -1,0 +1,36 @@
+//! Keeps `underpin node remove` from taking out a node that files still depend on.
+
+use crate::backup::has_chunks;
+use crate::cli::Done;
+use crate::connect::Connect;
+use crate::report::say;
+use crate::services::Session;
+use kit::cli::Session as _;
+use std::time::Duration;
+
+/// Waits until the files of a draining node have their redundancy on the other nodes.
+pub fn wait_until_moved(connect: &Connect, node: u64) -> Done {
+    if !has_chunks(&mut connect.client(0)?)? {
+        return Ok(());
+    }
+    let (session, mut told) = (Session::new(connect.options(0)?), (false, false));
+    loop {
+        let status =
+            session.json("GET", "/v1/files/status", None, Duration::from_secs(10))?.json()?;
+        let mut nodes = status["nodes"].as_array().into_iter().flatten();
+        let is_known = nodes.all(|it| it["id"] != node || it["draining"] == true);
+        if !is_known || status["checking"] == true {
+            if !std::mem::replace(&mut told.0, true) {
+                say(&format!("moving the files of n{node} to other nodes"));
+            }
+        } else if status["draining_blobs"] == 0 {
+            return Ok(());
+        } else if !std::mem::replace(&mut told.1, true) {
+            say(
+                "some files cannot move yet: they need one more live node with free space. Add one, \
+                 or stop the node first to accept less redundancy",
+            );
+        }
+        std::thread::sleep(Duration::from_millis(500));
+    }
+}

@@ -1,0 +1,109 @@
+//! What clients cannot bring about on demand: races, the passing of days, and reference counts.
+
+use super::listing::Query;
+use super::objects::{Condition, Source};
+use super::*;
+use crate::error::Code;
+use crate::rules::lifecycle;
+use base::Random;
+use chunks::testing::MemoryCluster;
+use std::time::Duration;
+
+const DAY_MS: u64 = 86_400_000;
+
+async fn start(versioning: Versioning) -> (Namespace, Bucket, MemoryCluster) {
+    let db = kit::testing::database();
+    let cluster = MemoryCluster::new(&db, 1, chunks::Options::default());
+    let namespace = Namespace { db, chunks: cluster.store(1), redundancy: "1".parse().unwrap() };
+    namespace.create_bucket("b").await.unwrap();
+    let bucket = configure(&namespace, &|bucket| bucket.versioning = versioning).await;
+    (namespace, bucket, cluster)
+}
+
+async fn configure(namespace: &Namespace, change: &(dyn Fn(&mut Bucket) + Sync)) -> Bucket {
+    namespace.change_bucket("b", change).await.unwrap();
+    namespace.bucket("b").await.unwrap().unwrap()
+}
+
+/// Stores `text` in a blob, and also as the ETag.
+async fn put(namespace: &Namespace, bucket: &Bucket, key: &str, text: &str) -> Result<Object> {
+    let mut writer = namespace.chunks.writer(namespace.redundancy).await?;
+    writer.write(text.as_bytes()).await?;
+    let (blob, modified_ms) = (writer.finish().await?, namespace.now_ms().await?);
+    let content = Content::Blobs(namespace.redundancy, vec![blob.extent()]);
+    let object = Object { etag: text.into(), content, modified_ms, ..Object::default() };
+    namespace.put(bucket, key, &object, Some(&blob), &Condition::default()).await
+}
+
+async fn versions(namespace: &Namespace) -> Vec<(String, Object)> {
+    let query = Query { bucket: "b", limit: 1_000, ..Query::default() };
+    let page = namespace.list_versions(query, None).await.unwrap();
+    page.entries.into_iter().map(|(key, (object, _))| (key, object)).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_write_that_races_with_the_deletion_of_its_bucket_is_undone() {
+    let (namespace, bucket, _) = start(Versioning::Enabled).await;
+    namespace.delete_bucket("b").await.unwrap();
+    let refusal = put(&namespace, &bucket, "k", "late").await.unwrap_err();
+    assert_eq!(*refusal.0.code(), Code::NoSuchBucket);
+    assert!(versions(&namespace).await.is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn lifecycle_rules_follow_the_days() {
+    let (namespace, bucket, _) = start(Versioning::Enabled).await;
+    for text in ["1", "2", "3", "4"] {
+        put(&namespace, &bucket, "k", text).await.unwrap();
+    }
+    let rule = "<LifecycleConfiguration><Rule><Status>Enabled</Status>\
+        <Expiration><Days>10</Days></Expiration><NoncurrentVersionExpiration>\
+        <NoncurrentDays>2</NoncurrentDays><NewerNoncurrentVersions>1</NewerNoncurrentVersions>\
+        </NoncurrentVersionExpiration></Rule></LifecycleConfiguration>";
+    let bucket = configure(&namespace, &|bucket| bucket.lifecycle = Some(rule.into())).await;
+    let now_ms = namespace.now_ms().await.unwrap();
+    // The empty ETag is that of a delete marker.
+    for (days, expected) in [(1, "4,3,2,1"), (3, "4,3"), (11, ",4,3"), (11, ",4")] {
+        lifecycle::apply(&namespace, &bucket, now_ms + days * DAY_MS, u64::MAX).await.unwrap();
+        let etags = Vec::from_iter(versions(&namespace).await.into_iter().map(|it| it.1.etag));
+        assert_eq!(etags.join(","), expected, "after {days} days");
+    }
+}
+
+/// A count that is too low loses bytes that a version names, and one that is too high keeps the
+/// disk from becoming empty.
+#[tokio::test(start_paused = true)]
+async fn random_operations_count_references_exactly() {
+    let (namespace, mut bucket, cluster) = start(Versioning::NeverEnabled).await;
+    let (random, any) = (&mut Random::new(1), &Condition::default());
+    for step in 0..400 {
+        if step >= 100 && step % 50 == 0 {
+            let versioning = [Versioning::Enabled, Versioning::Suspended][step / 50 % 2];
+            bucket = configure(&namespace, &|bucket| bucket.versioning = versioning).await;
+        }
+        let [key, other] = [0; 2].map(|_| (random.u64() % 4).to_string());
+        let known = versions(&namespace).await.into_iter().filter(|(it, _)| *it == key);
+        let version = known.map(|(_, it)| it.version()).nth(random.u64() as usize % 6);
+        let source = Source { bucket: &bucket, key: &key, version };
+        let found = namespace.find(source).await.unwrap().filter(|it| !it.is_delete_marker());
+        match (random.u64() % 4, found) {
+            (0, _) => drop(namespace.delete(&bucket, &[(source, None)]).await.unwrap()),
+            (1, Some(it)) => drop(namespace.copy(source, &bucket, &other, &it, any).await.unwrap()),
+            (2, _) => drop(namespace.rename(&bucket, &[(key, other)], any).await),
+            _ => drop(put(&namespace, &bucket, &key, &step.to_string()).await.unwrap()),
+        }
+    }
+    let remaining = versions(&namespace).await;
+    assert!(remaining.len() > 20);
+    for (key, object) in remaining {
+        namespace.db.sleep(Duration::from_secs(5)).await;
+        let source = Source { bucket: &bucket, key: &key, version: Some(object.version()) };
+        let mut download =
+            namespace.open(source, &object, 0..object.size()).await.unwrap().unwrap();
+        assert_eq!(download.next().await.unwrap().unwrap_or_default(), object.etag);
+        namespace.delete(&bucket, &[(source, None)]).await.unwrap();
+    }
+    namespace.db.sleep(Duration::from_secs(10)).await;
+    assert_eq!(cluster.disk(1).used(), 0);
+    namespace.delete_bucket("b").await.unwrap();
+}
