@@ -129,6 +129,16 @@ impl Client {
         })
     }
 
+    /// The first two keys that begin with that of `prefix`: enough to tell whether a folder exists,
+    /// and whether it has more than its own marker.
+    pub fn first_keys(&self, prefix: &Url) -> Result<Vec<String>> {
+        let query =
+            format!("list-type=2&encoding-type=url&max-keys=2&prefix={}", escape(&prefix.key));
+        let answer = self.text(&Request::new(Method::GET, &prefix.with_key("")).query(query))?;
+        let key = |entry: &str| url::unescape(&xml::text(entry, "Key"));
+        Ok(xml::elements(&answer, "Contents").map(key).collect())
+    }
+
     /// All objects whose keys begin with that of `prefix`. Pages are fetched as they are needed.
     pub fn objects(&self, prefix: &Url) -> impl Iterator<Item = Result<Object>> + use<> {
         let (client, prefix) = (self.clone(), prefix.clone());

@@ -1,0 +1,91 @@
+//! `underpin mount`: a bucket or a prefix as a directory, through FUSE.
+//!
+//! A file is an object, and a directory is a prefix or an empty object whose key ends in `/`. Reads
+//! fetch ranges. Writes go to a temporary file, which replaces the object when the file is closed
+//! or synced.
+//!
+//! | module | what it does |
+//! | --- | --- |
+//! | `fuse` | turns the kernel's requests into calls of the tree |
+//! | `tree` | inodes, names and open handles |
+//! | `staged` | the local copy of a file that is being written |
+
+mod fuse;
+mod staged;
+mod tree;
+
+use crate::{Client, Url};
+use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser};
+use fuser::{Config, MountOption, Session, SessionACL, SessionUnmounter};
+use kit::cli::report::{self, Exit, Failed};
+use kit::cli::{Command, Remote};
+use std::io;
+use std::path::PathBuf;
+use tokio::signal::unix::{SignalKind, signal};
+
+/// The command's declaration.
+pub const MOUNT: Command = Command { grammar: Mount::command, connects: true, run };
+
+/// Show a bucket as a directory, until Ctrl-C or until it is unmounted
+#[derive(Debug, Parser)]
+#[command(name = "mount")]
+struct Mount {
+    /// s3://BUCKET or s3://BUCKET/PREFIX
+    url: Url,
+    /// An existing directory
+    directory: PathBuf,
+    /// Refuse all changes
+    #[arg(long)]
+    read_only: bool,
+    /// Let all users of this machine read and write with your login
+    #[arg(long)]
+    allow_other: bool,
+}
+
+fn run(matches: &ArgMatches, remote: &dyn Remote) -> Result<(), Failed> {
+    let args = Mount::from_arg_matches(matches);
+    let args = args.map_err(|error| Failed::new(Exit::Usage, error.to_string()))?;
+    let (client, root) = (Client::new(remote.session()?), args.url.join(""));
+    // A wrong bucket or login should fail here, and not in the first program that uses the mount.
+    client.first_keys(&root)?;
+    let failed = |error: io::Error| Failed::file("mount", &args.directory, &error);
+    if !args.directory.metadata().map_err(failed)?.is_dir() {
+        return Err(failed(io::ErrorKind::NotADirectory.into()));
+    }
+    let mut config = Config::default();
+    config.mount_options = vec![MountOption::FSName("underpin".into()), MountOption::NoAtime];
+    config.mount_options.extend(args.read_only.then_some(MountOption::RO));
+    config.acl = if args.allow_other { SessionACL::All } else { SessionACL::Owner };
+    let files = fuse::Files::new(tree::Tree::new(client, root));
+    let needs = |error| failed(error).help("mounting needs /dev/fuse and the package fuse3");
+    let mut session = Session::new(files, &args.directory, &config).map_err(needs)?;
+    unmount_on_signal(session.unmount_callable()).map_err(failed)?;
+    report::say(&format!("{} is mounted on {}", args.url, args.directory.display()));
+    session.run().map_err(failed)
+}
+
+fn unmount_on_signal(mut unmounter: SessionUnmounter) -> io::Result<()> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
+    let entered = runtime.enter();
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut terminate = signal(SignalKind::terminate())?;
+    drop(entered);
+    let mut wait = move || {
+        runtime.block_on(async {
+            tokio::select! {
+                _ = interrupt.recv() => {}
+                _ = terminate.recv() => {}
+            }
+        });
+    };
+    std::thread::spawn(move || {
+        wait();
+        if let Err(error) = unmounter.unmount() {
+            report::say(&format!("cannot unmount: {error}"));
+        }
+        report::say("unmounting; a second signal ends at once and loses files that are open");
+        wait();
+        std::process::exit(1);
+    });
+    Ok(())
+}

@@ -1,0 +1,391 @@
+//! The inodes that the kernel knows, and what each operation does to the objects.
+
+use super::staged::Staged;
+use crate::client::{self, RENAMES_MAX};
+use crate::{Client, Object, Url};
+use bytes::Bytes;
+use fuser::Errno;
+use kit::cli::report::{self, Exit};
+use std::collections::BTreeMap;
+use std::ffi::OsStr;
+use std::io;
+use std::ops::Range;
+use std::time::SystemTime;
+
+pub const ROOT: u64 = 1;
+const KEY_BYTES_MAX: usize = 1_024;
+/// A read fetches at least this much, and twice as much as before while reads are sequential.
+const READ_AHEAD: Range<u64> = 128 << 10..8 << 20;
+
+pub type Result<T> = std::result::Result<T, Errno>;
+
+pub struct Tree {
+    client: Client,
+    /// The prefix of all keys. It is empty or ends in `/`.
+    root: Url,
+    inodes: BTreeMap<u64, Inode>,
+    /// The inode of each key. The key of a directory ends in `/`.
+    names: BTreeMap<String, u64>,
+    /// What each open file last fetched, and from which offset.
+    buffers: BTreeMap<u64, (u64, Bytes)>,
+    /// The names in each open directory, and whether each is a directory.
+    listings: BTreeMap<u64, Vec<(String, bool)>>,
+    last_number: u64,
+}
+
+#[derive(Default)]
+struct Inode {
+    /// `None` once it has been deleted or replaced.
+    key: Option<String>,
+    is_directory: bool,
+    /// For a directory that lost an entry through this mount. It stays although no key has its
+    /// prefix, so that `rm -r` and `rmdir` find it.
+    is_kept: bool,
+    /// The object as it was last seen. It is fixed while the file is open.
+    object: Object,
+    staged: Option<Staged>,
+    /// When this mount last changed it. Programs would take the time of the upload for a change.
+    written: Option<SystemTime>,
+    lookups: u64,
+    opens: u64,
+}
+
+/// What `stat` shows.
+pub struct Attributes {
+    pub inode: u64,
+    pub is_directory: bool,
+    pub size: u64,
+    pub modified: SystemTime,
+}
+
+impl Tree {
+    pub fn new(client: Client, root: Url) -> Tree {
+        let top = Inode { key: Some(root.key.clone()), is_directory: true, ..Inode::default() };
+        let (inodes, names) = ([(ROOT, top)].into(), [(root.key.clone(), ROOT)].into());
+        let (buffers, listings) = (BTreeMap::new(), BTreeMap::new());
+        Tree { client, root, inodes, names, buffers, listings, last_number: ROOT }
+    }
+
+    /// If an object and a prefix have the same name, this finds the object.
+    pub fn lookup(&mut self, parent: u64, name: &OsStr) -> Result<Attributes> {
+        let key = self.child(parent, name)?;
+        if self.known(&key).is_some_and(|inode| inode.staged.is_some()) {
+            return self.remember(key, None);
+        }
+        if let Some(object) = self.client.head(&self.url(&key)).map_err(errno)? {
+            // Those who have the old object open keep its inode.
+            if self.known(&key).is_some_and(|it| it.opens > 0 && it.object.etag != object.etag) {
+                self.unname(&key);
+            }
+            return self.remember(key, Some(object));
+        }
+        self.unname(&key);
+        let key = key + "/";
+        let is_kept = self.known(&key).is_some_and(|inode| inode.is_kept);
+        if is_kept || !self.first_keys(&key)?.is_empty() {
+            return self.remember(key, None);
+        }
+        Err(Errno::ENOENT)
+    }
+
+    pub fn forget(&mut self, number: u64, lookups: u64) {
+        let Some(inode) = self.inodes.get_mut(&number).filter(|_| number != ROOT) else { return };
+        inode.lookups = inode.lookups.saturating_sub(lookups);
+        if inode.lookups == 0
+            && let Some(Inode { key: Some(key), .. }) = self.inodes.remove(&number)
+        {
+            self.names.remove(&key);
+        }
+    }
+
+    pub fn attributes(&mut self, number: u64) -> Result<Attributes> {
+        let Inode { is_directory, object, staged, written, .. } = self.inode(number)?;
+        let size = staged.as_ref().map_or(Ok(object.size), Staged::size)?;
+        let modified = written.or_else(|| httpdate::parse_http_date(&object.modified).ok());
+        let modified = modified.unwrap_or(SystemTime::UNIX_EPOCH);
+        Ok(Attributes { inode: number, is_directory: *is_directory, size, modified })
+    }
+
+    /// Creates and opens a file. Other clients see it once it is closed.
+    pub fn create(&mut self, parent: u64, name: &OsStr) -> Result<(Attributes, u64)> {
+        let (key, staged) = (self.child(parent, name)?, Staged::empty()?);
+        self.unname(&key);
+        let number = self.remember(key, None)?.inode;
+        let inode = self.inode(number)?;
+        (inode.staged, inode.written) = (Some(staged), Some(SystemTime::now()));
+        Ok((self.attributes(number)?, self.open(number)?))
+    }
+
+    /// Returns a handle. The error `ESTALE` makes the kernel look the name up again and retry.
+    pub fn open(&mut self, number: u64) -> Result<u64> {
+        if self.inode(number)?.staged.is_none() {
+            let key = self.key(number)?;
+            let current = self.client.head(&self.url(&key)).map_err(errno)?;
+            if current.is_none_or(|current| current.etag != self.inodes[&number].object.etag) {
+                self.unname(&key);
+                return Err(Errno::ESTALE);
+            }
+        }
+        self.inode(number)?.opens += 1;
+        Ok(self.next_number())
+    }
+
+    pub fn read(&mut self, number: u64, handle: u64, offset: u64, length: u64) -> Result<Bytes> {
+        let inode = self.inode(number)?;
+        if let Some(staged) = &inode.staged {
+            return Ok(staged.read(offset, length)?.into());
+        }
+        let (size, etag) = (inode.object.size, inode.object.etag.clone());
+        let end = size.min(offset.saturating_add(length));
+        if offset >= end {
+            return Ok(Bytes::new());
+        }
+        let (mut start, mut bytes) = self.buffers.remove(&handle).unwrap_or_default();
+        let buffered = start..=start + bytes.len() as u64;
+        if !buffered.contains(&offset) || !buffered.contains(&end) {
+            let ahead = if buffered.contains(&offset) { 2 * bytes.len() as u64 } else { 0 };
+            let until = size.min(offset + ahead.clamp(READ_AHEAD.start, READ_AHEAD.end)).max(end);
+            let fetched =
+                self.client.get_range(&self.url(&self.key(number)?), offset..until, Some(&etag));
+            let stale = |error: client::Error| match error.exit {
+                Exit::Conflict => Errno::ESTALE,
+                _ if error.is_not_found() => Errno::ESTALE,
+                _ => errno(error),
+            };
+            (start, bytes) = (offset, fetched.map_err(stale)?);
+        }
+        let wanted = bytes.get((offset - start) as usize..(end - start) as usize);
+        let wanted = bytes.slice_ref(wanted.ok_or(Errno::EIO)?);
+        self.buffers.insert(handle, (start, bytes));
+        Ok(wanted)
+    }
+
+    pub fn write(&mut self, number: u64, offset: u64, bytes: &[u8]) -> Result<()> {
+        Ok(self.stage(number, u64::MAX)?.write(offset, bytes)?)
+    }
+
+    pub fn resize(&mut self, number: u64, size: u64) -> Result<()> {
+        self.stage(number, size)?.resize(size)?;
+        if self.inode(number)?.opens == 0 { self.unstage(number) } else { Ok(()) }
+    }
+
+    /// Uploads a file that has changed and still has a name.
+    pub fn flush(&mut self, number: u64) -> Result<()> {
+        let Ok(key) = self.key(number) else { return Ok(()) };
+        let (client, url) = (self.client.clone(), self.url(&key));
+        let Inode { staged: Some(staged), object, .. } = self.inode(number)? else { return Ok(()) };
+        if staged.upload(&client, url.clone()).map_err(transfer_errno)? {
+            *object = client.head(&url).map_err(errno)?.unwrap_or_default();
+        }
+        Ok(())
+    }
+
+    pub fn release(&mut self, number: u64, handle: u64) -> Result<()> {
+        self.buffers.remove(&handle);
+        let inode = self.inode(number)?;
+        inode.opens -= 1;
+        if inode.opens == 0 { self.unstage(number) } else { Ok(()) }
+    }
+
+    pub fn unlink(&mut self, parent: u64, name: &OsStr) -> Result<()> {
+        let key = self.child(parent, name)?;
+        self.delete(parent, &key)
+    }
+
+    pub fn make_directory(&mut self, parent: u64, name: &OsStr) -> Result<Attributes> {
+        let key = self.child(parent, name)? + "/";
+        self.client.put(&self.url(&key), Bytes::new()).map_err(errno)?;
+        self.remember(key, None)
+    }
+
+    pub fn remove_directory(&mut self, parent: u64, name: &OsStr) -> Result<()> {
+        let key = self.child(parent, name)? + "/";
+        self.ensure_empty(&key)?;
+        self.delete(parent, &key)
+    }
+
+    /// Renames a file or a directory in one transaction. For a directory with too many objects it
+    /// answers `EXDEV`, so that `mv` copies it.
+    pub fn rename(&mut self, from: (u64, &OsStr), to: (u64, &OsStr), replace: bool) -> Result<()> {
+        let (mut old, mut new) = (self.child(from.0, from.1)?, self.child(to.0, to.1)?);
+        let is_directory = !self.names.contains_key(&old);
+        let moved: Vec<(String, u64)> = if is_directory {
+            (old, new) = (old + "/", new + "/");
+            self.ensure_empty(&new)?;
+            self.below(&old).map(|(key, number)| (key.clone(), *number)).collect()
+        } else {
+            vec![(old.clone(), self.names[&old])]
+        };
+        moved.iter().try_for_each(|(_, number)| self.flush(*number))?;
+        let keys = if is_directory {
+            let objects = self.client.objects(&self.url(&old)).take(RENAMES_MAX + 1);
+            objects.map(|object| Ok(object.map_err(errno)?.key)).collect::<Result<_>>()?
+        } else {
+            vec![old.clone()]
+        };
+        if keys.len() > RENAMES_MAX {
+            return Err(Errno::EXDEV);
+        }
+        let renamed = |key: &str| format!("{new}{}", &key[old.len()..]);
+        let pairs = Vec::from_iter(keys.iter().map(|key| (key.clone(), renamed(key))));
+        self.client.rename(&self.root, &pairs, replace).map_err(errno)?;
+        for (key, number) in moved {
+            self.names.remove(&key);
+            self.unname(&renamed(&key));
+            self.names.insert(renamed(&key), number);
+            self.inode(number)?.key = Some(renamed(&key));
+        }
+        self.inode(from.0)?.is_kept = true;
+        Ok(())
+    }
+
+    /// Lists a directory, and returns a handle for [`Tree::listing`].
+    pub fn open_directory(&mut self, number: u64) -> Result<u64> {
+        let (prefix, mut keys, mut next) = (self.key(number)?, Vec::new(), None::<String>);
+        loop {
+            let page =
+                self.client.list(&self.url(&prefix), false, next.as_deref()).map_err(errno)?;
+            keys.extend(page.objects.into_iter().map(|object| object.key).chain(page.folders));
+            next = page.next;
+            if next.is_none() {
+                break;
+            }
+        }
+        keys.extend(self.local_keys(&prefix).cloned());
+        let mut entries = BTreeMap::new();
+        for rest in keys.iter().map(|key| &key[prefix.len()..]) {
+            let (name, is_directory) =
+                rest.split_once('/').map_or((rest, false), |it| (it.0, true));
+            if !matches!(name, "" | "." | "..") {
+                *entries.entry(name.to_owned()).or_insert(true) &= is_directory;
+            }
+        }
+        let (dots, handle) = ([".", ".."].map(|name| (name.to_owned(), true)), self.next_number());
+        self.listings.insert(handle, dots.into_iter().chain(entries).collect());
+        Ok(handle)
+    }
+
+    pub fn listing(&self, handle: u64) -> &[(String, bool)] {
+        self.listings.get(&handle).map_or(&[], Vec::as_slice)
+    }
+
+    pub fn release_directory(&mut self, handle: u64) {
+        self.listings.remove(&handle);
+    }
+
+    /// Counts a lookup of a key, and gives it an inode if it has none.
+    fn remember(&mut self, key: String, object: Option<Object>) -> Result<Attributes> {
+        let (fresh, is_directory) = (self.next_number(), key.ends_with('/'));
+        let number = *self.names.entry(key.clone()).or_insert(fresh);
+        let new = || Inode { key: Some(key), is_directory, ..Inode::default() };
+        let inode = self.inodes.entry(number).or_insert_with(new);
+        inode.lookups += 1;
+        if let Some(object) = object {
+            inode.written.take_if(|_| inode.object.etag != object.etag);
+            inode.object = object;
+        }
+        self.attributes(number)
+    }
+
+    /// The local copy of a file. If it is new, it has the object's first `size` bytes.
+    fn stage(&mut self, number: u64, size: u64) -> Result<&mut Staged> {
+        let (client, url) = (self.client.clone(), self.key(number).map(|key| self.url(&key)));
+        let Inode { staged, object, written, .. } = self.inode(number)?;
+        *written = Some(SystemTime::now());
+        Ok(match staged {
+            Some(staged) => staged,
+            None => staged
+                .insert(Staged::download(&client, url?, object, size).map_err(transfer_errno)?),
+        })
+    }
+
+    fn unstage(&mut self, number: u64) -> Result<()> {
+        let flushed = self.flush(number);
+        self.inode(number)?.staged = None;
+        flushed
+    }
+
+    fn delete(&mut self, parent: u64, key: &str) -> Result<()> {
+        self.client.delete(&self.url(key)).map_err(errno)?;
+        self.unname(key);
+        self.inode(parent)?.is_kept = true;
+        Ok(())
+    }
+
+    fn unname(&mut self, key: &str) {
+        if let Some(inode) = self.names.remove(key).and_then(|it| self.inodes.get_mut(&it)) {
+            inode.key = None;
+        }
+    }
+
+    fn ensure_empty(&self, directory: &str) -> Result<()> {
+        let stored = self.first_keys(directory)?;
+        let is_empty = stored.iter().chain(self.local_keys(directory)).all(|key| key == directory);
+        if is_empty { Ok(()) } else { Err(Errno::ENOTEMPTY) }
+    }
+
+    fn first_keys(&self, prefix: &str) -> Result<Vec<String>> {
+        self.client.first_keys(&self.url(prefix)).map_err(errno)
+    }
+
+    /// The keys below a directory that may exist only in this mount.
+    fn local_keys<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = &'a String> {
+        let is_local =
+            |number| self.inodes.get(number).is_some_and(|it| it.staged.is_some() || it.is_kept);
+        self.below(prefix).filter(move |(_, number)| is_local(*number)).map(|(key, _)| key)
+    }
+
+    fn below<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = (&'a String, &'a u64)> {
+        self.names.range(prefix.to_owned()..).take_while(move |(key, _)| key.starts_with(prefix))
+    }
+
+    fn child(&self, parent: u64, name: &OsStr) -> Result<String> {
+        let key = self.key(parent)? + name.to_str().ok_or(Errno::EILSEQ)?;
+        // A directory's key has one more byte.
+        if key.len() < KEY_BYTES_MAX { Ok(key) } else { Err(Errno::ENAMETOOLONG) }
+    }
+
+    fn known(&self, key: &str) -> Option<&Inode> {
+        self.inodes.get(self.names.get(key)?)
+    }
+
+    fn key(&self, number: u64) -> Result<String> {
+        self.inodes.get(&number).and_then(|inode| inode.key.clone()).ok_or(Errno::ESTALE)
+    }
+
+    fn inode(&mut self, number: u64) -> Result<&mut Inode> {
+        self.inodes.get_mut(&number).ok_or(Errno::ESTALE)
+    }
+
+    fn url(&self, key: &str) -> Url {
+        self.root.with_key(key)
+    }
+
+    fn next_number(&mut self) -> u64 {
+        self.last_number += 1;
+        self.last_number
+    }
+}
+
+fn errno(error: client::Error) -> Errno {
+    match error.exit {
+        _ if error.is_not_found() => Errno::ENOENT,
+        _ if error.code == "StorageFull" => Errno::ENOSPC,
+        Exit::Denied => Errno::EACCES,
+        Exit::Conflict => Errno::EEXIST,
+        _ => {
+            // The program sees only an I/O error, so the reason is shown here.
+            report::say(&format!("error: {error}"));
+            Errno::EIO
+        }
+    }
+}
+
+/// For an error of either the temporary file or the cluster.
+fn transfer_errno(error: io::Error) -> Errno {
+    match error.downcast::<client::Error>().map(errno) {
+        Ok(Errno::EEXIST | Errno::ENOENT) => Errno::ESTALE,
+        Ok(other) => other,
+        Err(local) => local.into(),
+    }
+}
