@@ -3,6 +3,7 @@
 load.py write REDUNDANCY   until stdin closes; prints each acknowledged key
 load.py verify KEY...      reads them all
 load.py delete             deletes the bucket with its objects and an open upload
+load.py stream MIB         uploads that much with one request, and reads it back
 """
 
 import itertools
@@ -11,6 +12,7 @@ import sys
 import threading
 
 import botocore.exceptions
+import requests
 from s3 import ENDPOINTS, MIB, client, content
 
 BUCKET = "load"
@@ -59,4 +61,19 @@ def delete():
     s3.delete_bucket(Bucket=BUCKET)
 
 
-{"write": write, "verify": verify, "delete": delete}[sys.argv[1]](*sys.argv[2:])
+def stream(mebibytes):
+    class Body:
+        def __len__(self):
+            return int(mebibytes) * MIB
+
+        def __iter__(self):
+            return itertools.repeat(piece, int(mebibytes))
+
+    s3, at, piece = client(), {"Bucket": BUCKET, "Key": "large"}, content(MIB)
+    s3.create_bucket(Bucket=BUCKET)
+    requests.put(s3.generate_presigned_url("put_object", at), Body()).raise_for_status()
+    body = s3.get_object(**at)["Body"]
+    assert all(body.read(MIB) == piece for _ in Body())
+
+
+globals()[sys.argv[1]](*sys.argv[2:])

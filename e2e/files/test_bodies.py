@@ -1,11 +1,13 @@
 """Bodies that are not as promised, and requests that must not be taken for others."""
 
 import base64
+import datetime
 import hashlib
 import socket
 import zlib
 from urllib.parse import urlsplit
 
+import botocore.auth
 import pytest
 import requests
 from s3 import ENDPOINTS, client, content, send, sign, signed, status_and_code
@@ -145,3 +147,11 @@ def test_links_and_forms_allow_only_what_was_signed(bucket, old, version):
     assert client().get_object(Bucket=bucket, Key="up/name.bin")["Body"].read() == NEW
     assert post(NEW + b"!") == (400, "EntityTooLarge")
     assert post(NEW, key="k")[0] in (400, 403)
+
+
+def test_a_form_lasts_as_long_as_its_policy_and_a_request_does_not(bucket, monkeypatch):
+    an_hour_ago = botocore.auth.get_current_datetime() - datetime.timedelta(hours=1)
+    monkeypatch.setattr(botocore.auth, "get_current_datetime", lambda: an_hour_ago)
+    form = client(signature_version="s3v4").generate_presigned_post(bucket, "k")
+    assert requests.post(form["url"], form["fields"], files={"file": b"a"}).status_code == 204
+    assert signed("GET", f"/{bucket}/k") == (403, "RequestTimeTooSkewed")

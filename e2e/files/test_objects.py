@@ -148,6 +148,8 @@ def test_multipart_uploads(s3, bucket):
     assert read(s3, bucket, "k") == bodies[2] + bodies[7]
     assert read(s3, bucket, "k", PartNumber=2) == bodies[7]
     assert s3.head_object(**at)["Metadata"] == {"a": "b"}
+    facts = s3.get_object_attributes(**at, ObjectAttributes=["ObjectSize", "ObjectParts"])
+    assert (facts["ObjectSize"], facts["ObjectParts"]["TotalPartsCount"]) == (5 * MIB + 7, 2)
     assert refusal(s3.upload_part, **upload, PartNumber=1) == (404, "NoSuchUpload")
     assert "Uploads" not in s3.list_multipart_uploads(Bucket=bucket)
 

@@ -43,6 +43,8 @@ const CLIENTS: &[&str] = &[
     "fastavro==1.14.0",
     "jsonschema==4.26.0",
     "confluent-kafka[avro,json,protobuf,schemaregistry]==2.16.2",
+    "boto3==1.45.8",
+    "awscli==1.46.3",
     "pytest==9.2.0",
     "websockets==17.4",
     "Flask==3.1.3",
@@ -101,6 +103,8 @@ pub fn prepare() -> Result<Strangers, String> {
     need("nft", &["--version"], "nftables")?;
     need("dig", &["-v"], "bind9-dnsutils")?;
     need("kcat", &["-V"], "kcat")?;
+    need("rclone", &["version"], "rclone")?;
+    need("fusermount3", &["--version"], "fuse3")?;
     need("nginx", &["-v"], "nginx-light")?;
     need("haproxy", &["-v"], "haproxy")?;
     need("h2load", &["--version"], "nghttp2-client")?;

@@ -40,8 +40,14 @@ use underpin_e2e::place::{self, Folder};
 
 /// Each listener's name on the card, and the first node's default port. The other nodes have the
 /// following ports. Add a line when `underpin dev` gets a new listener.
-const LISTENERS: &[(&str, u16)] =
-    &[("resp", 6379), ("zookeeper", 2181), ("http", 7480), ("grpc", 8081), ("thrift", 9190)];
+const LISTENERS: &[(&str, u16)] = &[
+    ("resp", 6379),
+    ("zookeeper", 2181),
+    ("http", 7480),
+    ("grpc", 8081),
+    ("thrift", 9190),
+    ("s3", 9000),
+];
 
 /// The ports that an example may listen on.
 const EXAMPLE_PORTS: Range<u16> = 18_000..19_000;

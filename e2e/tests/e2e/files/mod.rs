@@ -1,7 +1,9 @@
 //! Files with boto3, awscli and rclone. The clients are in `e2e/files`.
 
 mod faults;
+mod operations;
 
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use underpin_e2e::files::{FileServers, succeed};
 use underpin_e2e::place::{self, Folder};
@@ -51,4 +53,44 @@ fn awscli_and_rclone_synchronize_a_tree() {
 fn deep_rclone_checks_ten_thousand_files() {
     let nodes = FileServers::start(3, "");
     succeed(nodes.pytest("test_tools.py::test_rclone").env("UNDERPIN_FILES", "10000"));
+}
+
+#[test]
+fn programs_use_a_mounted_bucket() {
+    if std::fs::File::open("/dev/fuse").is_err() {
+        return println!("skipped: this machine has no FUSE");
+    }
+    succeed(&mut FileServers::start(1, "").pytest("test_mount.py"));
+}
+
+#[test]
+fn the_tab_uploads_browses_and_downloads() {
+    succeed(FileServers::start(1, "").pytest("test_tab.py").env("PYTHONPATH", "../browser"));
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_random_requests_get_the_same_answers_as_from_minio() {
+    let minio = std::env::var_os("UNDERPIN_MINIO").map(PathBuf::from).unwrap_or_else(|| {
+        let prefix = Path::new(env!("CARGO_TARGET_TMPDIR")).join("minio");
+        if !prefix.exists() {
+            let mut install = Command::new("micromamba");
+            install.args(["create", "-y", "-c", "conda-forge", "minio-server", "-p"]);
+            succeed(install.arg(&prefix));
+        }
+        prefix.join("bin/minio")
+    });
+    succeed(FileServers::start(1, "").pytest("test_minio.py").env("UNDERPIN_MINIO", minio));
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_an_upload_of_five_gibibytes_needs_little_memory() {
+    let nodes = FileServers::start(2, "redundancy = \"2\"\n");
+    succeed(nodes.python().args(["load.py", "stream", "5120"]));
+    for node in 0..2 {
+        let peak_kb = nodes.servers.process(node).unwrap().fact("VmHWM");
+        println!("node {node} had at most {peak_kb} kB");
+        assert!(peak_kb < 300_000);
+    }
 }
