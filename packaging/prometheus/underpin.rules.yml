@@ -85,6 +85,20 @@ groups:
         annotations:
           summary: "{{ $labels.node }} turns clients away"
           description: "It has as many connections as [limits] connections_max and its open files allow."
+      - alert: UnderpinFilesDegraded
+        expr: max(underpin_files_degraded_blobs) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} uploads lack some redundancy"
+          description: "Repair needs enough live nodes with free space. The Files tab shows both."
+      - alert: UnderpinFilesUnavailable
+        expr: max(underpin_files_unavailable_blobs) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} uploads may be unreadable"
+          description: "Too few of their fragments are on live nodes. Start the nodes that are down, and remove none of them."
       - alert: UnderpinTransactionsStuck
         expr: max(underpin_coordinator_stuck) > 0
         labels: { severity: warning }
