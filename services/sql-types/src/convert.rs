@@ -30,6 +30,7 @@ pub fn convert(value: Value, to: &Type, cx: &Context) -> Result<Value> {
         }
         (Kind::Time, _) => value.to_time(cx)?.map(|t| Value::Time(Time { digits, ..t })).into(),
         (Kind::Json, _) => Json::from_value(&value, cx).into(),
+        (_, Value::Binary(_) | Value::Bits(_)) if to.is_text() => value.to_text(cx).into(),
         _ => string(value.to_bytes(cx), to.collation),
     })
 }

@@ -32,11 +32,12 @@ pub fn encode(value: &Value, ty: &Type, descending: bool, prefix: Option<u32>, o
 }
 
 /// Whether the order of an index on `column` is the order in which its values compare with an
-/// expression of the type `other`.
+/// expression of the type `other`. An ENUM sorts by number but compares as text, so its index
+/// serves only equality.
 pub fn is_usable(column: &Type, other: &Type) -> bool {
     let Ok(Comparator(domain)) = Comparator::new(column, other) else { return false };
     match domain {
-        _ if matches!(column.kind, Kind::Enum | Kind::Set | Kind::Json) => false,
+        _ if matches!(column.kind, Kind::Set | Kind::Json) => false,
         Domain::DateTime { .. } => column.has_date(),
         // Doubles tell all integers of 32 bits apart.
         Domain::Double if column.is_integer() => column.kind != Kind::BigInt,
@@ -69,6 +70,13 @@ pub fn probe(value: &Value, column: &Type, cx: &Context) -> Option<Value> {
                 .ok()?
         }
         Domain::Double => value.to_f64(cx).ok()?.into(),
+        Domain::String(collation) if column.kind == Kind::Enum => {
+            // The empty string is also what an invalid value is stored as.
+            let text =
+                Some(value.to_bytes(cx)).filter(|text| collation.compare(text, b"").is_ne())?;
+            let is_equal = |label: &String| collation.compare(label.as_bytes(), &text).is_eq();
+            Value::Enum(column.labels().iter().position(is_equal)? as u64 + 1, text)
+        }
         Domain::String(collation) => convert::string(value.to_bytes(cx), collation),
         Domain::DateTime { .. } => datetime_probe(value.to_datetime(cx).ok()??, column, cx)?,
         Domain::Time => Value::Time(value.to_time(cx).ok()??),

@@ -1,8 +1,8 @@
 //! The stored form of rows.
 //!
 //! A row is a format byte followed by pairs of a column id and a tagged value. A reader skips the
-//! ids that it does not know and keeps its defaults for those that are absent, so adding or dropping
-//! a column rewrites nothing.
+//! ids that it does not know and keeps its defaults for those that are absent, so adding or
+//! dropping a column rewrites nothing.
 
 use crate::json::DEPTH_MAX;
 use crate::value::{from_digits, hex};

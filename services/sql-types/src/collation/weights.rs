@@ -34,6 +34,9 @@ impl Scheme {
         if self == Scheme::Bytes {
             return a.cmp(b);
         }
+        // Weights do not depend on their neighbours, so a common beginning decides nothing.
+        let common = a.iter().zip(b).take_while(|(a, b)| a == b && a.is_ascii()).count();
+        let (a, b) = (&a[common..], &b[common..]);
         for level in 0..self.levels() {
             let (mut a, mut b) = (self.weights(a, level), self.weights(b, level));
             if let Some(space) = self.space() {
@@ -129,7 +132,7 @@ impl Scheme {
                 let index = point - 0xAC00;
                 let jamo = [0x1100 + index / 588, 0x1161 + index % 588 / 28, 0x11A7 + index % 28];
                 for part in jamo.into_iter().filter(|&part| part != 0x11A7) {
-                    // MySQL tells the syllables from U+D700 on from their letters, at the third level.
+                    // From U+D700 on, MySQL tells a syllable from its letters at the third level.
                     let rise = u16::from(level == 2 && point >= 0xD700);
                     out.extend(
                         table.get(part).unwrap_or_default().iter().map(|weight| weight + rise),

@@ -16,6 +16,8 @@ mod math;
 mod network;
 mod regexp;
 mod strings;
+#[cfg(test)]
+mod tests;
 
 pub(crate) use arithmetic::bit_pattern;
 pub(crate) use call::{json_name, json_value};
@@ -59,7 +61,7 @@ impl Function {
     pub fn resolve(name: &str, arguments: &[Argument], cx: &Context) -> Result<Function> {
         let lowercase = name.to_ascii_lowercase();
         let Some((name, definition)) = DEFINITIONS.get_key_value(lowercase.as_str()) else {
-            return Err(Error::new(1305, format!("FUNCTION {name} does not exist")));
+            return Err(unknown(name));
         };
         if !(definition.least..=definition.most).contains(&arguments.len()) {
             return Err(wrong_count(name));
@@ -185,6 +187,22 @@ static DEFINITIONS: LazyLock<BTreeMap<&str, &Definition>> = LazyLock::new(|| {
     let all = tables.into_iter().flatten();
     all.flat_map(|function| function.names.split(',').map(move |name| (name, function))).collect()
 });
+
+/// MySQL's functions that are missing here, besides the spatial ones.
+const MISSING: &str = "aes_decrypt aes_encrypt benchmark compress extractvalue format_bytes \
+    format_pico_time json_schema_valid json_schema_validation_report json_storage_free \
+    json_storage_size linestring load_file name_const point polygon random_bytes \
+    statement_digest statement_digest_text uncompress uncompressed_length updatexml \
+    validate_password_strength";
+
+fn unknown(name: &str) -> Error {
+    let lowercase = name.to_ascii_lowercase();
+    let is_spatial = lowercase.starts_with("st_") || lowercase.starts_with("mbr");
+    if is_spatial || MISSING.split(' ').any(|missing| missing == lowercase) {
+        return Error::unsupported(format!("the function {name}"));
+    }
+    Error::new(1305, format!("FUNCTION {name} does not exist"))
+}
 
 fn wrong_count(name: &str) -> Error {
     Error::new(1582, format!("Incorrect parameter count in the call to native function '{name}'"))

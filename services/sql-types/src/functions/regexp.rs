@@ -36,7 +36,8 @@ fn bind(b: &mut Binding) -> Result<Type> {
     if text.is_string() && pattern.is_string() && text.is_text() != pattern.is_text() {
         let (first, second, name) = (text.collation.name(), pattern.collation.name(), b.site.name);
         let message = format!(
-            "Character set '{first}' cannot be used in conjunction with '{second}' in call to {name}."
+            "Character set '{first}' cannot be used in conjunction with '{second}' \
+             in call to {name}."
         );
         return Err(Error::new(3995, message));
     }
