@@ -127,3 +127,30 @@ async fn renew(broker: Arc<Broker>, client: ClientId) {
         futures_util::future::join_all(due.into_iter().map(renew)).await;
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::broker::Demand;
+    use crate::filter::Filter;
+    use topics::{Config, Record};
+
+    #[tokio::test(start_paused = true)]
+    async fn a_message_stays_invisible_only_while_its_consumer_calls() {
+        let broker = Broker::new(&kit::testing::context(&crate::SERVICE, kit::testing::database()));
+        let topic = broker.topics.catalog().create("t", 1, Config::default()).await.unwrap();
+        broker.topics.partition(&topic, 0).unwrap().produce(&[Record::default()]).await.unwrap();
+        let (queue, client) = (broker.queues.queue(&topic, "g").unwrap(), ClientId::default());
+        let filter = Filter::tags("*").unwrap();
+        let demand = Demand { count: 1, invisible_ms: INVISIBLE_MS, wait_ms: 10_000, filter };
+        let receive = async || broker.receive(&queue, &demand).await.unwrap();
+
+        start(&broker, &client, queue.clone(), "", &receive().await);
+        for _ in 0..12 {
+            broker.renewals.touch(&client, broker.db().now());
+            assert_eq!(receive().await, []);
+        }
+        broker.db().sleep(Duration::from_secs(60)).await;
+        assert_eq!(receive().await[0].attempt, 2);
+    }
+}

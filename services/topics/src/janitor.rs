@@ -3,7 +3,9 @@
 //! does the rest.
 
 use crate::compaction::{self, CHECKPOINTS};
+use crate::held::Held;
 use crate::lag::Survey;
+use crate::queue::Queues;
 use crate::{Result, Topics};
 use handle::db::Range;
 use kit::Context;
@@ -82,6 +84,8 @@ async fn tidy(topics: &Topics) -> Result<()> {
     }
     for id in deleted {
         topics.database().delete_range(&CHECKPOINTS, &Range::prefix(&id.to_be_bytes())).await?;
+        Held::new(topics).purge(id).await?;
+        Queues::new(topics).purge(id).await?;
         catalog.purge(id).await?;
     }
     for topic in catalog.list().await?.iter().filter(|topic| topic.pending) {

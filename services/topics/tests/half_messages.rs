@@ -14,6 +14,7 @@ use underpin_topics::queue::{Queues, Request, Settlement};
 use underpin_topics::{Config, Record, Result, Topic, Topics};
 
 const ORDERS: u128 = 60;
+const KEYS: u8 = 12;
 
 /// A service with its own database, which holds the first decision about each order.
 #[derive(Clone)]
@@ -30,15 +31,15 @@ impl Shop {
     async fn place(&self, topic: &Arc<Topic>, id: u128) {
         let (db, held) = (self.topics.database(), Held::new(&self.topics));
         db.sleep(Duration::from_millis(id as u64 * 90)).await;
-        let (key, value) = (Some(vec![id as u8 % 3].into()), Some(vec![id as u8].into()));
+        let (key, value) = (Some(vec![id as u8 % KEYS].into()), Some(vec![id as u8].into()));
         let (to, record) =
             (self.topics.partition(topic, 0).unwrap(), Record { key, value, ..Record::default() });
         if held.prepare(&to, id, &record, 100, "").await != Ok(Outcome::Done) {
             return;
         }
         db.sleep(Duration::from_millis(db.random() % 150)).await;
-        let decision =
-            self.decide(id, if id % 7 == 0 { Decision::Rollback } else { Decision::Commit });
+        let decision = self
+            .decide(id, if id.is_multiple_of(7) { Decision::Rollback } else { Decision::Commit });
         // Every third producer dies before it reports its decision.
         if db.random() % 3 > 0 {
             let outcome = held.decide(topic, id, decision).await;
@@ -147,7 +148,7 @@ async fn world(dbs: Vec<Database>) -> std::result::Result<(), String> {
     let mut stored: Vec<u8> = first.until(read).await.records.iter().map(order_of).collect();
     let mut seen = seen.into_inner().unwrap();
     for ids in [&mut stored, &mut seen] {
-        ids.sort_by_key(|id| id % 3);
+        ids.sort_by_key(|id| id % KEYS);
     }
     assert_eq!(seen, stored, "each key must be delivered in the order of the log");
     stored.sort_unstable();

@@ -10,9 +10,10 @@ use handle::db::log::LogId;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::{OnceCell, oneshot};
-use topics::Topic;
+use topics::held::Held;
 use topics::permissions::{TRANSACT, WRITE};
 use topics::records::Batch;
+use topics::{Topic, TopicType};
 
 /// Keeps a connection's batches for each partition in order. It holds the end of the last one.
 #[derive(Debug, Default)]
@@ -113,15 +114,30 @@ impl Producing<'_> {
         }
         let partition = self.call.partition(topic, asked.index).await?;
         let batch = Batch::parse(asked.records.clone()).map_err(topics::Error::from)?;
+        let (broker, count) = (&self.call.broker, batch.record_count());
+        let count_it = || {
+            broker.metrics.produced_records.add(count.into());
+            broker.metrics.produced_bytes.add(asked.records.len() as u64);
+        };
+        // Every batch is held, since holding only some would leave gaps in a producer's sequence.
+        if partition.topic().config.topic_type() == TopicType::Delay {
+            Held::new(&broker.topics).delay_batch(&partition, &batch).await?;
+            count_it();
+            let (index, base_offset, append_time_ms, start_offset) = (asked.index, -1, -1, -1);
+            return Ok(ProducedPartition {
+                index,
+                base_offset,
+                append_time_ms,
+                start_offset,
+                ..default()
+            });
+        }
         let transaction = match batch.is_transactional() {
             true => Some(self.transaction_of(&batch, partition.id()).await?),
             false => None,
         };
-        let count = batch.record_count();
         let appended = partition.append(batch, transaction).await?;
-        let metrics = &self.call.broker.metrics;
-        metrics.produced_records.add(count.into());
-        metrics.produced_bytes.add(asked.records.len() as u64);
+        count_it();
         Ok(ProducedPartition {
             index: asked.index,
             base_offset: appended.offset as i64,

@@ -32,7 +32,7 @@ mod timers;
 pub use checks::{CheckPolicy, Checker};
 
 use crate::records::{Batch, BatchError, Compression, Record};
-use crate::{Partition, Result, Topic, Topics};
+use crate::{Partition, Result, Topic, Topics, validation};
 use handle::db::{Database, Range, Transaction};
 use rows::{BUCKET, Clock, Timer};
 use xxhash_rust::xxh3::xxh3_128;
@@ -142,6 +142,7 @@ impl Held {
             return Err(BatchError::Invalid(why.into()).into());
         }
         to.check(batch)?;
+        validation::check(&self.topics.decoder, to.topic(), batch).await?;
         let now_ms = self.topics.now_ms().await?;
         let origin = match batch.producer() {
             Some(by) => format!("{} {} {} {}", to.index(), by.id, by.epoch, by.sequence),
@@ -245,7 +246,7 @@ impl Held {
     }
 
     /// Deletes the messages of a deleted topic. Their timers go when they are due.
-    pub async fn purge(&self, topic: u128) -> Result<()> {
+    pub(crate) async fn purge(&self, topic: u128) -> Result<()> {
         for tag in rows::TAGS_BY_TOPIC {
             self.db().delete_range(&BUCKET, &Range::prefix(rows::prefix(tag, topic))).await?;
         }
@@ -258,6 +259,7 @@ impl Held {
             let batch = Batch::encode(std::slice::from_ref(record), Compression::None);
             // What the partition would refuse must be refused now, while the producer listens.
             to.check(&batch)?;
+            validation::check(&self.topics.decoder, to.topic(), &batch).await?;
             encoded.push((Waiting { bytes: batch.bytes().len() as u32, ..waiting }, batch));
         }
         let (topic, encoded) = (to.topic().id, &encoded);

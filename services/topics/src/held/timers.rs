@@ -44,7 +44,7 @@ struct Alarm {
 
 impl Held {
     /// Releases and checks messages when they are due. Every node runs this for ever. Until the
-    /// first message is held, it only waits in a watch.
+    /// first message is held, it only waits for that.
     pub async fn run(self, peers: Peers, checker: Arc<dyn Checker>, policy: CheckPolicy) {
         while self.first_use().await.is_err() {
             self.db().sleep(TICK * 4).await;
@@ -59,6 +59,10 @@ impl Held {
     }
 
     async fn first_use(&self) -> Result<()> {
+        // A cluster without topics must stay idle, and the list of logs involves no other node.
+        while self.db().list_logs(None).await?.is_empty() {
+            self.db().sleep(TICK * 2).await;
+        }
         let mut watch = self.db().watch(&BUCKET, "").await?;
         while self.db().range(&BUCKET, &Range::prefix("").limit(1)).await?.is_empty() {
             watch.next().await?;

@@ -1,8 +1,10 @@
 //! Producing and reading records as JSON.
 
 use super::{Answer, Failure, Session, invalid, parse};
-use crate::Record;
+use crate::held::Held;
 use crate::permissions::{READ, WRITE};
+use crate::records::{Batch, Compression};
+use crate::{Record, TopicType};
 use axum::Json;
 use axum::body::Body;
 use axum::extract::{Path, Query};
@@ -76,10 +78,16 @@ pub(super) async fn produce(session: Session, Path(name): Path<String>, body: Bo
     }
     let mut bases = BTreeMap::new();
     for (index, records) in batches {
-        bases.insert(index, topics.partition(&topic, index)?.produce(&records).await?.offset);
+        let partition = topics.partition(&topic, index)?;
+        if topic.config.topic_type() == TopicType::Delay {
+            let batch = Batch::encode(&records, Compression::None);
+            Held::new(topics).delay_batch(&partition, &batch).await?;
+        } else {
+            bases.insert(index, partition.produce(&records).await?.offset);
+        }
     }
-    let place =
-        |(partition, delta)| json!({"partition": partition, "offset": bases[&partition] + delta});
+    // A delayed record has no offset yet.
+    let place = |(partition, delta)| json!({"partition": partition, "offset": bases.get(&partition).map(|base| base + delta)});
     Ok(Json(json!({"records": Vec::from_iter(places.into_iter().map(place))})))
 }
 

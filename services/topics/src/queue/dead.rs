@@ -9,6 +9,7 @@ use crate::catalog::{decode_row, encode_row};
 use crate::{Config, Error, Record, Result, Topic};
 use base::codec::Writer;
 use bytes::Bytes;
+use handle::db::log::Rejection;
 use handle::db::{Range, Transaction, Write};
 use std::sync::Arc;
 use std::time::Duration;
@@ -139,8 +140,10 @@ impl Queue {
 
     async fn record_in(&self, topic: &Arc<Topic>, at: Position) -> Result<Option<Record>> {
         let partition = self.queues.topics.partition(topic, at.partition)?;
-        let mut found = partition.fetch_some(at.offset, 1, 1).await?.records;
-        Ok(found.pop().filter(|record| record.offset == at.offset))
+        match partition.fetch_some(at.offset, 1, 1).await {
+            Err(Error::Rejected(Rejection::OutOfRange(_))) => Ok(None),
+            found => Ok(found?.records.pop().filter(|record| record.offset == at.offset)),
+        }
     }
 
     fn dead_topic(&self) -> String {

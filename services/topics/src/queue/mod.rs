@@ -147,7 +147,7 @@ impl Queues {
     }
 
     /// Deletes the rows of a deleted topic.
-    pub async fn purge(&self, topic: u128) -> Result<()> {
+    pub(crate) async fn purge(&self, topic: u128) -> Result<()> {
         let all = Range::prefix(topic.to_be_bytes().to_vec());
         Ok(self.topics.database().delete_range(&BUCKET, &all).await.map(drop)?)
     }

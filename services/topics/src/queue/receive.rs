@@ -4,7 +4,8 @@ use super::rows::{BUCKET, Entry};
 use super::tail::{Tail, Turn};
 use super::{Position, Queue, Receipt, decode_cursor};
 use crate::catalog::encode_row;
-use crate::{Record, Result, TopicType};
+use crate::{Error, Record, Result, TopicType};
+use handle::db::log::Rejection;
 use handle::db::{Range, Transaction};
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -16,6 +17,7 @@ const POLL: Duration = Duration::from_millis(500);
 const WAIT_MAX: Duration = Duration::from_secs(30);
 /// How many new records one transaction looks at, if the filter or their keys hold most back.
 const SCAN_RECORDS: usize = 256;
+const SCAN_BYTES: u32 = 64 << 10;
 /// A receive takes no further message once it has this many bytes.
 const BYTES_MAX: usize = 4 << 20;
 /// The store must step over deleted timers, so most scans begin shortly before the previous one
@@ -103,7 +105,7 @@ impl Queue {
             }
             turn.partition = (turn.partition + 1) % count;
             let (partition, index) = (turn.partition, turn.partition as usize);
-            if cursors[index] < tail.ends[index].load(Relaxed) {
+            if cursors[index] != tail.ends[index].load(Relaxed) {
                 self.take_new(Position { partition, offset: cursors[index] }, request, found)
                     .await?;
             }
@@ -180,7 +182,13 @@ impl Queue {
     ) -> Result<()> {
         let Position { partition, offset } = cursor;
         let source = self.queues.topics.partition(&self.topic, partition)?;
-        let fetched = &source.fetch_some(offset, SCAN_RECORDS, 64 << 10).await?;
+        let fetched = &match source.fetch_some(offset, SCAN_RECORDS, SCAN_BYTES).await {
+            // The log was restored to an earlier state than the cursor, so nothing in it is known.
+            Err(Error::Rejected(Rejection::OutOfRange(_))) => {
+                source.fetch_some(0, SCAN_RECORDS, SCAN_BYTES).await?
+            }
+            fetched => fetched?,
+        };
         if fetched.next == offset {
             return Ok(());
         }

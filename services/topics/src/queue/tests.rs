@@ -99,3 +99,14 @@ async fn competing_consumers_get_each_wanted_message_once() {
     all.sort_unstable();
     assert_eq!(all, (0..900).filter(|offset| offset % 300 < 10).collect::<Vec<_>>());
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_group_goes_on_in_a_log_that_was_restored_without_its_records() {
+    let ([queue, _], to) = queues("normal", "k=1 k=2 k=3").await;
+    receive(&queue, "1 2 3").await;
+    queue.db().delete_logs(to.topic().id).await.unwrap();
+    pass(&queue, 20).await;
+    receive(&queue, "").await;
+    to.produce(&[record("k", "new", 0)]).await.unwrap();
+    receive(&queue, "new").await;
+}
