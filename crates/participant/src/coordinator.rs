@@ -37,6 +37,19 @@ pub struct Step {
     pub payload: Value,
 }
 
+/// A message for a topic of the type `transaction`.
+#[derive(Clone, Debug, Default)]
+pub struct HalfMessage {
+    /// The topic.
+    pub topic: String,
+    /// The body.
+    pub body: Vec<u8>,
+    /// What chooses its partition.
+    pub key: Option<String>,
+    /// What consumers can filter by.
+    pub tag: Option<String>,
+}
+
 /// A TCC or XA transaction that is prepared.
 #[derive(Debug)]
 pub struct Branches<'a> {
@@ -49,8 +62,7 @@ impl Coordinator {
     /// A client for the nodes with these URLs, such as `http://127.0.0.1:8080`.
     pub fn new<S: AsRef<str>>(endpoints: impl IntoIterator<Item = S>) -> Coordinator {
         let url = |endpoint: S| {
-            let base = endpoint.as_ref().trim_end_matches('/').trim_end_matches("/api/dtmsvr");
-            format!("{base}/api/dtmsvr")
+            endpoint.as_ref().trim_end_matches('/').trim_end_matches("/api/dtmsvr").to_owned()
         };
         Coordinator {
             agent: http::agent(REQUEST_TIMEOUT),
@@ -111,6 +123,41 @@ impl Coordinator {
         result
     }
 
+    /// Publishes to a topic if, and only if, a local transaction commits. `local` and `check_url`
+    /// work as in [`Coordinator::message`].
+    pub fn half_message<T>(
+        &self,
+        gid: &str,
+        message: &HalfMessage,
+        check_url: &str,
+        local: impl FnOnce(&Call) -> Result<T>,
+    ) -> Result<T> {
+        let (call, HalfMessage { topic, body, key, tag }) = (Call::message(gid)?, message);
+        let topic: String = topic.bytes().map(|byte| format!("%{byte:02X}")).collect();
+        let half = json!({
+            "message_id": gid, "body_base64": base::base64::encode(body), "key": key, "tag": tag,
+            "check_url": check_url,
+        });
+        let answer = self.request(&format!("v1/messages/{topic}"), &[], Some(&half))?;
+        let id = field(&answer, "held_id")
+            .ok_or_else(|| Error::Unavailable(format!("the answer has no held_id: {answer}")))?;
+        // If this request does not arrive, the check-back has the same effect.
+        let decide = |verb| {
+            drop(self.request(
+                &format!("v1/messages/{topic}/held/{id}/{verb}"),
+                &[],
+                Some(&json!({})),
+            ));
+        };
+        let result = local(&call);
+        match &result {
+            Ok(_) => decide("commit"),
+            Err(Error::Failure(_)) => decide("rollback"),
+            Err(_) => {}
+        }
+        result
+    }
+
     /// Runs a TCC transaction. It is submitted if `work` succeeds, and aborted otherwise.
     pub fn tcc<T>(&self, gid: &str, work: impl FnOnce(&mut Branches) -> Result<T>) -> Result<T> {
         self.two_phase(gid, "tcc", work)
@@ -130,7 +177,7 @@ impl Coordinator {
 
     /// The status of a transaction, if it exists.
     pub fn status(&self, gid: &str) -> Result<Option<String>> {
-        let answer = self.request("query", &[("gid", gid)], None)?;
+        let answer = self.request("api/dtmsvr/query", &[("gid", gid)], None)?;
         let answer: Value = serde_json::from_str(&answer)
             .map_err(|error| Error::Unavailable(format!("the answer is not JSON: {error}")))?;
         Ok(answer["transaction"]["status"].as_str().map(str::to_owned))
@@ -166,7 +213,7 @@ impl Coordinator {
     }
 
     fn post(&self, route: &str, body: &Value) -> Result<()> {
-        self.request(route, &[], Some(body)).map(drop)
+        self.request(&format!("api/dtmsvr/{route}"), &[], Some(body)).map(drop)
     }
 
     fn request(&self, route: &str, query: &[(&str, &str)], body: Option<&Value>) -> Result<String> {

@@ -42,7 +42,7 @@ mod xa;
 
 pub use barrier::Barrier;
 pub use call::{Call, Error, Outcome, Result, http_reply};
-pub use coordinator::{Branches, Coordinator, Step};
+pub use coordinator::{Branches, Coordinator, HalfMessage, Step};
 pub use messages::{Inbox, Outbox};
 pub use sql::{Connection, Dialect, Table};
 pub use store_barrier::StoreBarrier;

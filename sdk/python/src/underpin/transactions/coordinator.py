@@ -44,7 +44,7 @@ class Coordinator:
         urls = [endpoints] if isinstance(endpoints, str) else list(endpoints)
         if not urls:
             raise ValueError("endpoints is empty; expected a URL such as http://127.0.0.1:8080")
-        self._urls = [url.rstrip("/").removesuffix("/api/dtmsvr") + "/api/dtmsvr" for url in urls]
+        self._urls = [url.rstrip("/").removesuffix("/api/dtmsvr") for url in urls]
         self._next = 0
         self._headers = {}
         if user is not None:
@@ -87,6 +87,33 @@ class Coordinator:
         with contextlib.suppress(Unavailable):
             self.request("submit", body)
 
+    def half_message(
+        self,
+        gid: str,
+        topic: str,
+        body: bytes,
+        check_url: str,
+        local: Callable[[Call], object],
+        **options: Any,
+    ) -> None:
+        """Publish to a topic if, and only if, a local transaction commits.
+
+        `local` and `check_url` work as in `message`. The topic must have the type `transaction`.
+        `options` are `key`, `tag`, `properties` and `check_after_ms`.
+        """
+        route = f"v1/messages/{urllib.parse.quote(topic, safe='')}"
+        encoded = base64.b64encode(body).decode()
+        half = {"message_id": gid, "body_base64": encoded, "check_url": check_url, **options}
+        held = f"{route}/held/{self._request(route, half)['held_id']}"
+        try:
+            local(Call.message(gid))
+        except Failure:
+            with contextlib.suppress(Unavailable):
+                self._request(f"{held}/rollback", {})
+            raise
+        with contextlib.suppress(Unavailable):
+            self._request(f"{held}/commit", {})
+
     @contextlib.contextmanager
     def tcc(self, gid: str, **options: Any) -> Iterator["TccTransaction"]:
         """Run a TCC transaction. It is submitted when the block ends, and aborted if it raises."""
@@ -111,6 +138,9 @@ class Coordinator:
 
     def request(self, route: str, body: object = None) -> Any:
         """Send a request to a route below /api/dtmsvr, and return the JSON of its answer."""
+        return self._request(f"api/dtmsvr/{route}", body)
+
+    def _request(self, route: str, body: object) -> Any:
         deadline, pause = time.monotonic() + self.timeout, 0.02
         while True:
             url = self._urls[self._next % len(self._urls)]
