@@ -48,6 +48,7 @@ mod peer_tls;
 mod recover;
 mod redis_py;
 mod reference;
+mod rocketmq;
 mod rpc;
 mod schemas;
 mod sdk;

@@ -1,0 +1,173 @@
+//! RocketMQ's official clients, half messages and queues. Most checks are in `e2e/rocketmq`.
+
+use participant::{Coordinator, Error, HalfMessage};
+use serde_json::json;
+use std::fs;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+use underpin_e2e::cluster::{self, Cluster, Servers};
+use underpin_e2e::database::{Database, Kind};
+use underpin_e2e::process::Process;
+use underpin_e2e::{http, place, resp, wait};
+
+const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
+
+/// Three nodes that check half messages soon, with their gRPC and Kafka ports.
+struct Brokers {
+    servers: Servers,
+    first_port: u16,
+}
+
+impl Brokers {
+    fn start(checks: u32) -> Brokers {
+        let (servers, first_port) = (Servers::formatted(3), place::ports(6));
+        for (node, port) in (0..3).zip(first_port..) {
+            let file = servers.home(node).join("underpin.toml");
+            let listen =
+                format!("[listen]\ngrpc = '127.0.0.1:{port}'\nkafka = '127.0.0.1:{}'\n", port + 3);
+            let config = fs::read_to_string(&file).unwrap().replace("[listen]\n", &listen);
+            fs::write(file, config).unwrap();
+        }
+        let servers = servers
+            .set("coordinator.allowed_hosts=127.0.0.1")
+            .set("rocketmq.check_after_ms=1000")
+            .set("rocketmq.check_interval_ms=1000")
+            .set("rocketmq.attempts=3")
+            .set(&format!("rocketmq.checks={checks}"));
+        Brokers { servers: servers.started(), first_port }
+    }
+
+    fn command(&self, program: impl AsRef<std::ffi::OsStr>, script: &str) -> Command {
+        let list = |address: &dyn Fn(u16) -> String| [0, 1, 2].map(address).join(",");
+        let local = |port: u16| format!("127.0.0.1:{}", self.first_port + port);
+        let mut command = Command::new(program);
+        command
+            .arg(format!("{ROOT}/e2e/rocketmq/{script}"))
+            // Both clients write logs below the home directory.
+            .env("HOME", self.servers.home(0))
+            .env("PYTHONDONTWRITEBYTECODE", "1")
+            .env("PYTHONPATH", format!("{ROOT}/sdk/python/src"))
+            .env("UNDERPIN_BIN", place::underpin())
+            .env("UNDERPIN_ENDPOINT", self.servers.address(0).to_string())
+            .env(
+                "UNDERPIN_HTTP",
+                list(&|node| format!("http://{}", self.servers.http(node.into()))),
+            )
+            .env("UNDERPIN_GRPC", list(&local))
+            .env("UNDERPIN_KAFKA", local(3));
+        command
+    }
+}
+
+#[test]
+fn pythons_client_works_unchanged() {
+    let brokers = Brokers::start(3);
+    succeed(&mut brokers.command(place::python(), "clients.py"));
+}
+
+#[test]
+fn nodes_client_works_unchanged() {
+    let brokers = Brokers::start(1_000);
+    for kind in ["normal", "fifo", "delay", "transaction"] {
+        brokers.servers.tell(0, &["topic", "create", kind, "--type", kind]);
+    }
+    succeed(&mut brokers.command("node", "clients.cjs"));
+}
+
+#[test]
+fn the_rust_sdk_sends_half_messages_and_they_survive_a_backup() {
+    let servers = Servers::formatted(1).set("coordinator.allowed_hosts=127.0.0.1").started();
+    servers.tell(0, &["topic", "create", "orders", "--type", "transaction"]);
+    let client = Coordinator::new([format!("http://{}", servers.http(0))]);
+    let send = |gid: &str, url: &str, local: Result<(), Error>| {
+        let half = HalfMessage { topic: "orders".into(), body: gid.into(), ..Default::default() };
+        client.half_message(gid, &half, url, |_| local)
+    };
+    let own = format!("http://{}/", servers.http(0));
+    assert!(matches!(send("own", &own, Ok(())), Err(Error::Invalid(_))));
+    assert!(send("refused", "", Err(Error::Failure("no stock".into()))).is_err());
+    assert!(matches!(send("refused", "", Ok(())), Err(Error::Failure(_))));
+    send("before", "", Ok(())).unwrap();
+    let receive = |topic| ["message", "receive", topic, "workers", "--wait-ms", "30000"];
+    assert_eq!(servers.tell(0, &receive("orders")).trim(), "before");
+    servers.tell(0, &["topic", "create", "open", "--type", "transaction"]);
+    let id = servers.tell(0, &["message", "send", "open", "after"]);
+
+    let backup = servers.home(0).join("messages.backup");
+    servers.tell(0, &["backup", backup.to_str().unwrap(), "--without-tree"]);
+    let restored = Servers::start(1);
+    resp::ask(restored.address(0), &["FLUSHALL"]).unwrap();
+    restored.tell(0, &["restore", backup.to_str().unwrap(), "--without-tree"]);
+    restored.tell(0, &["message", "commit", "open", id.trim()]);
+    assert_eq!(restored.tell(0, &receive("open")).trim(), "after");
+}
+
+#[test]
+fn a_message_is_delivered_exactly_if_its_row_was_committed() {
+    orders(80);
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_ten_thousand_orders_survive_the_deaths_of_producers_and_nodes() {
+    orders(10_000);
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_a_million_delayed_messages_need_bounded_memory() {
+    let servers = Servers::start(1);
+    servers.tell(0, &["topic", "create", "later", "--type", "delay"]);
+    let hold = |count: u64| {
+        for batch in 0..count / 1_000 {
+            let delay_ms = (3_600_000 + batch * 7_919 % 82_800 * 1_000).to_string();
+            let record =
+                json!({"value": "v".repeat(1_000), "headers": [["underpin-delay-ms", delay_ms]]});
+            let body = json!({"records": vec![record; 1_000]}).to_string();
+            let answer =
+                http::send(servers.http(0), "POST", "/v1/topics/later/records", &body).unwrap();
+            assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+        }
+        servers.process(0).unwrap().fact("RssAnon") >> 10
+    };
+    let half = place::number("UNDERPIN_DELAYED", 1_000_000) / 2;
+    let (first, second) = (hold(half), hold(half));
+    println!("{first} MiB with {half} waiting messages of 1 kB, {second} MiB with twice as many");
+    assert!(second < first + 200, "the memory grows with the messages");
+    servers.tell(0, &["message", "send", "later", "soon", "--delay-ms", "100"]);
+    let received = servers.tell(0, &["message", "receive", "later", "g", "--wait-ms", "30000"]);
+    assert_eq!(received.trim(), "soon");
+}
+
+fn orders(count: u32) {
+    let (mut brokers, database) = (Brokers::start(1_000), Database::start(Kind::Postgres));
+    let mut command = brokers.command(place::python(), "orders.py");
+    command.arg(count.to_string()).env("UNDERPIN_POSTGRES_URL", database.url());
+    let servers = &mut brokers.servers;
+    let mut orders =
+        Process::start_reading(&mut command, &servers.home(0).join("orders"), Stdio::piped());
+    let has_said = |orders: &mut Process, word: &str| {
+        assert!(orders.ended().is_none(), "{}", orders.log());
+        orders.out().contains(word)
+    };
+    wait::until("the topic", wait::READY * 4, || has_said(&mut orders, "ready").then_some(()));
+    let mut kills = 0;
+    while kills < 3 || !has_said(&mut orders, "produced") {
+        std::thread::sleep(Duration::from_secs(3));
+        servers.kill(kills % 3);
+        Cluster::start(servers, kills % 3);
+        cluster::ready(servers);
+        kills += 1;
+        assert!(kills < 200 + count as usize / 10, "the orders make no progress");
+    }
+    orders.end_input();
+    assert!(orders.wait(Duration::from_secs(900)).success(), "{}", orders.log());
+    println!("{kills} nodes killed: {}", orders.out());
+}
+
+fn succeed(command: &mut Command) {
+    let output = command.output().expect("the program runs");
+    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    assert!(output.status.success(), "{said}");
+    println!("{said}");
+}
