@@ -1,7 +1,8 @@
 //! Check-backs on behalf of other services, so that one list of allowed hosts governs all calls.
 //!
 //! A service calls its own node under the name `check-back`. The request `{"url"}` only examines
-//! the address, and `{"url", "gid"}` asks it as `query_prepared` is asked. The answer's `outcome` is
+//! the address, and `{"url", "gid"}` asks it as `query_prepared` is asked. The answer's `outcome`
+//! is
 //! `refused` (with `why`), `allowed`, `success`, `failure`, `undecided` or `unreachable`.
 
 use crate::participants::Participants;

@@ -14,6 +14,7 @@ const path = (topic) => `/v1/messages/${encodeURIComponent(topic)}`;
 const time = (ms) => new Date(ms).toISOString().replace("T", " ").replace("Z", " UTC");
 const body = (message) => ({ data: message.body ?? `${message.bytes} bytes` });
 const none = (text) => h("p", { class: "faint" }, text);
+const listing = (heads, rows) => (rows.length > 0 ? table(heads, rows) : none("There are none."));
 
 export default function messages(query) {
   const place = Object.fromEntries(query);
@@ -32,7 +33,8 @@ async function call(target, request) {
 }
 
 async function topicList(place, again) {
-  const rows = (await call("/v1/messages")).map((it) => [link({ topic: it.name }, it.name), it.type]);
+  const topics = await call("/v1/messages");
+  const rows = topics.map((it) => [link({ topic: it.name }, it.name), it.type]);
   return [
     h("h1", {}, "Messages"),
     h("div", { class: "row" }, lookAgain(again)),
@@ -60,7 +62,8 @@ async function topicView(place, again) {
 
 async function held(place, state, again) {
   const { topic } = place;
-  const page = await call(`${path(topic)}/held?${new URLSearchParams({ state, after: place[state] ?? "" })}`);
+  const query = new URLSearchParams({ state, after: place[state] ?? "" });
+  const page = await call(`${path(topic)}/held?${query}`);
   const action = (name, verb, id, confirm) => button(name, () => ({
     cli: `underpin message ${verb} -- ${quoted(topic)} ${id}`,
     run: () => call(`${path(topic)}/held/${id}/${verb}`, {}),
@@ -69,12 +72,12 @@ async function held(place, state, again) {
     { data: it.key ?? "" }, body(it), time(it.due_ms), it.checks,
     h("div", { class: "row" },
       state !== "delayed" && action("Check again", "check", it.id),
-      action(state === "delayed" ? "Deliver now" : "Commit", "commit", it.id, "Deliver this message?"),
+      action("Commit", "commit", it.id, "Deliver this message now?"),
       action("Drop", "rollback", it.id, "Drop this message for good?")),
   ]);
   return [
     h("h2", {}, `${state[0].toUpperCase()}${state.slice(1)} messages`),
-    rows.length > 0 ? table(["key", "body", TIMES[state], "checks", "actions"], rows) : none("There are none."),
+    listing(["key", "body", TIMES[state], "checks", "actions"], rows),
     page.next && h("p", {}, link({ topic, [state]: page.next }, "Next page")),
   ];
 }
@@ -88,13 +91,15 @@ async function deadLetters({ topic, group, after = "" }, again) {
   }), { confirm, then: again });
   const rows = page.messages.map((it) => [
     it.id, { data: it.key ?? "" }, body(it), it.attempts, time(it.died_ms),
-    h("div", { class: "row" }, action("Replay", it.id), action("Discard", it.id, "Take it off the list?")),
+    h("div", { class: "row" },
+      action("Replay", it.id),
+      action("Discard", it.id, "Take it off the list?")),
   ]);
   return [
     h("p", {}, link({ topic }, topic)),
     h("h1", {}, `Dead letters of ${line(group)}`),
     h("div", { class: "row" }, lookAgain(again)),
-    rows.length > 0 ? table(["id", "key", "body", "attempts", "given up", "actions"], rows) : none("There are none."),
+    listing(["id", "key", "body", "attempts", "given up", "actions"], rows),
     page.next && h("p", {}, link({ topic, group, after: page.next }, "Next page")),
   ];
 }

@@ -38,8 +38,9 @@ async function list(query, again) {
     h("div", { class: "row" }, lookAgain(again)),
     rows.length > 0
       ? table(["subject", "versions", "latest version", "id"], rows)
-      : h("p", { class: "faint" }, "There are no schemas. Add one with: underpin schema register SUBJECT FILE"),
-    rows.length === PAGE && h("p", {}, h("a", { href: address({ offset: offset + PAGE }) }, "Next page")),
+      : h("p", { class: "faint" }, "There are no schemas. See underpin schema register."),
+    rows.length === PAGE
+      && h("p", {}, h("a", { href: address({ offset: offset + PAGE }) }, "Next page")),
   ];
 }
 
@@ -51,7 +52,8 @@ async function detail(query, again) {
     id,
     deleted ? "deleted" : "",
     version !== diff.to
-      && h("a", { href: address({ subject, from: version, to: diff.to }) }, `compare with ${diff.to}`),
+      && h("a", { href: address({ subject, from: version, to: diff.to }) },
+        `compare with ${diff.to}`),
   ]);
   const same = diff.from === diff.to;
   return [

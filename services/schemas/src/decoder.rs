@@ -7,8 +7,8 @@ use handle::db::Database;
 use serde_json::Value;
 use std::fmt;
 
-/// Decodes records by the schemas in the registry. Keep one: it caches the schemas that it has read.
-/// It checks no permissions.
+/// Decodes records by the schemas in the registry. Keep one: it caches the schemas that it has
+/// read. It checks no permissions.
 #[derive(Clone, Debug)]
 pub struct Decoder(Registry);
 

@@ -1,8 +1,9 @@
 //! A schema registry for Avro, Protobuf and JSON Schema, on the HTTP API of Confluent's.
 //!
-//! A *subject* is a list of versions, and each version names a schema by its *id*. Clients cache ids
-//! for ever, so an id never changes its meaning. Every change is one serializable transaction on
-//! the system bucket `_schemas`, so any node takes any request and there is no leader to forward to.
+//! A *subject* is a list of versions, and each version names a schema by its *id*. Clients cache
+//! ids for ever, so an id never changes its meaning. Every change is one serializable transaction
+//! on the system bucket `_schemas`, so any node takes any request and there is no leader to forward
+//! to.
 //!
 //! | module | its job |
 //! | --- | --- |

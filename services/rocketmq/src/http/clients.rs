@@ -61,7 +61,7 @@ pub async fn send(call: Call) -> Reply {
     if !check_url.is_empty() {
         if kind != MessageType::Transaction || check_url.len() > URL_BYTES_MAX {
             return Err(Code::BadRequest.because(format!(
-                "a check_url needs a topic of the type transaction, and at most {URL_BYTES_MAX} bytes"
+                "a check_url needs a transaction topic, and has at most {URL_BYTES_MAX} bytes"
             )));
         }
         broker.allow_url(&check_url).await?;

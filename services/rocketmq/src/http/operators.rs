@@ -8,7 +8,7 @@ use axum::Json;
 use serde_json::{Value, json};
 use topics::held::State;
 use topics::permissions::{GROUP, READ, may_see};
-use topics::queue::Position;
+use topics::queue::{Position, Progress};
 
 /// How many messages one page has, and how much of each body it shows.
 const PAGE: usize = 50;
@@ -48,7 +48,12 @@ pub async fn held(call: Call) -> Reply {
 pub async fn groups(call: Call) -> Reply {
     let mut groups = call.broker.queues.progress(&call.topic(&READ).await?).await?;
     groups.retain(|it| call.broker.rules.may(&call.caller, &GROUP, &it.group));
-    let show = |it: topics::queue::Progress| json!({"group": it.group, "backlog": it.backlog, "unacknowledged": it.unacknowledged, "dead": it.dead});
+    let show = |it: Progress| {
+        json!({
+            "group": it.group, "backlog": it.backlog, "unacknowledged": it.unacknowledged,
+            "dead": it.dead,
+        })
+    };
     Ok(Json(groups.into_iter().map(show).collect()))
 }
 

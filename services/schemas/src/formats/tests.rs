@@ -41,12 +41,13 @@ fn avro_follows_the_rules_of_resolution() {
         {"type":"array","items":"float"} => {"type":"array","items":"double"}
         {"type":"map","values":"float"} !> {"type":"map","values":"long"}
         {"type":"enum","name":"E","symbols":["A","B"]} !> {"type":"enum","name":"E","symbols":["A"]}
-        {"type":"enum","name":"E","symbols":["B"]} => {"type":"enum","name":"E","symbols":["A"],"default":"A"}
+        {"type":"enum","name":"E",ONE_B} => {"type":"enum","name":"E",ONE_A,"default":"A"}
         {"type":"fixed","name":"F","size":1} !> {"type":"fixed","name":"F","size":2}
         {"type":"fixed","name":"F","size":1} !> {"type":"fixed","name":"G","size":1}
         {"type":"fixed","name":"F","size":1} => {"type":"fixed","name":"G","aliases":["F"],"size":1}
     "#;
-    check(Avro, str::to_owned, types);
+    let types = types.replace("ONE_A", r#""symbols":["A"]"#).replace("ONE_B", r#""symbols":["B"]"#);
+    check(Avro, str::to_owned, &types);
 }
 
 #[test]
@@ -131,7 +132,8 @@ fn a_descriptor_becomes_text_with_the_same_meaning() {
           message Before {}
           map<string, google.type.Money> prices = 9;
           message After {}
-          required E e = 1 [default = B, (confluent.field_meta) = { tags: "x" params { key: "k" } }];
+          required E e = 1 [default = B,
+            (confluent.field_meta) = { tags: "x" params { key: "k" } }];
           optional group G = 2 { optional bytes b = 1 [default = "\001", json_name = "B"]; }
           oneof o { google.protobuf.Timestamp at = 3; double d = 4 [deprecated = true]; }
           reserved 5 to 7; reserved "old"; extensions 100 to max;
@@ -149,7 +151,11 @@ fn a_descriptor_becomes_text_with_the_same_meaning() {
 
 #[test]
 fn errors_have_a_line_and_a_column() {
-    let avro = "{\"type\": \"record\", \"name\": \"R\", \"fields\": [\n{\"name\": \"a\", \"type\": \"nt\"}]}";
+    let avro = concat!(
+        r#"{"type": "record", "name": "R", "fields": ["#,
+        "\n",
+        r#"{"name": "a", "type": "nt"}]}"#
+    );
     assert!(refusal(Avro, avro).starts_with("line 2, column 26: the type \"nt\" is unknown"));
     assert!(refusal(Avro, "{\n]").starts_with("line 2, column 1: this is not JSON"));
     assert!(refusal(Json, "{\n\"type\": 7}").starts_with("line 2, column 9: type is 7"));

@@ -105,7 +105,8 @@ pub struct Waiting {
 }
 
 impl Held {
-    /// The held messages of these topics. Nothing is released until some node [runs](Held::run) them.
+    /// The held messages of these topics. Nothing is released until some node [runs](Held::run)
+    /// them.
     pub fn new(topics: &Topics) -> Held {
         Held { topics: topics.clone() }
     }
@@ -134,8 +135,8 @@ impl Held {
         self.store(to, vec![(waiting, record)]).await.map(drop)
     }
 
-    /// Stores a Kafka batch for a topic of the type `delay`. Each record waits as long as its header
-    /// says. The records of an idempotent producer's repeated batch are stored once.
+    /// Stores a Kafka batch for a topic of the type `delay`. Each record waits as long as its
+    /// header says. The records of an idempotent producer's repeated batch are stored once.
     pub async fn delay_batch(&self, to: &Partition, batch: &Batch) -> Result<()> {
         if batch.is_transactional() {
             let why = "a topic of the type delay takes no transactions";
@@ -170,7 +171,8 @@ impl Held {
     }
 
     /// Stores a half message, unless its id is known. Its first check comes after `wait_ms`. If the
-    /// id was rolled back, the outcome says so, and the producer must not commit its own transaction.
+    /// id was rolled back, the outcome says so, and the producer must not commit its own
+    /// transaction.
     pub async fn prepare(
         &self,
         to: &Partition,

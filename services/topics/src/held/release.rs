@@ -3,12 +3,13 @@
 //! Rows and logs share no transaction. So each partition has one *release row* with a producer id
 //! and a sequence number, and a release takes three steps:
 //!
-//! 1. A transaction writes the list of messages into the release row. They cannot be recalled now.
+//! 1. A transaction writes the list of messages into the release row. A recall fails now.
 //! 2. They are appended as one batch of that producer, with that sequence number.
 //! 3. A transaction deletes their timers and records, and advances the sequence number.
 //!
-//! The timers stay until the last step, so any node finds an interrupted release and repeats it from
-//! the second step. The log recognises the repeated batch. No step relies on a lease or a clock.
+//! The timers stay until the last step, so any node finds an interrupted release and repeats it
+//! from the second step. The log recognises the repeated batch. No step relies on a lease or a
+//! clock.
 
 use super::rows::{self, BUCKET, Clock, Timer};
 use super::{Decision, Held, State, Waiting};
@@ -131,7 +132,8 @@ impl Held {
         self.db().transact(replace).await
     }
 
-    /// Kafka's producers count their ids from 0, so these lie in the upper half of the positive ones.
+    /// Kafka's producers count their ids from 0, so these lie in the upper half of the positive
+    /// ones.
     fn new_producer(&self, batch: Vec<Timer>) -> Release {
         Release { producer: 1 << 62 | self.random_id() as u64 >> 2, sequence: 0, batch }
     }

@@ -1,9 +1,10 @@
 //! A topic as a work queue: each message is acknowledged by itself.
 //!
 //! A consumer group has a *cursor* in each partition. Receiving moves the cursor and writes one row
-//! for each message that it hands out. The message is then invisible for a while. An acknowledgement
-//! deletes the row; otherwise the message is delivered again when its time is over, and after its
-//! last attempt it becomes a *dead letter*. Rows name messages by their offsets and hold no bodies.
+//! for each message that it hands out. The message is then invisible for a while. An
+//! acknowledgement deletes the row; otherwise the message is delivered again when its time is over,
+//! and after its last attempt it becomes a *dead letter*. Rows name messages by their offsets and
+//! hold no bodies.
 //!
 //! In a FIFO topic, the unacknowledged messages with the same key form a linked list, and only its
 //! head is ever delivered. Other keys are not held up.
@@ -95,7 +96,8 @@ pub struct Progress {
     pub group: String,
     /// How many offsets it has not reached yet.
     pub backlog: u64,
-    /// How many messages it has reached and not acknowledged, counted up to [`Progress::COUNT_MAX`].
+    /// How many messages it has reached and not acknowledged, counted up to
+    /// [`Progress::COUNT_MAX`].
     pub unacknowledged: usize,
     /// How many dead letters it has, counted likewise.
     pub dead: usize,

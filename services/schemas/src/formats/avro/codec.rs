@@ -1,7 +1,8 @@
 //! Converts between Avro's binary encoding and JSON.
 //!
 //! The JSON is that of the specification, with one exception: a union of `null` and one other type
-//! is written as the plain value. Other unions are written as `{"type": value}`. Both forms are read.
+//! is written as the plain value. Other unions are written as `{"type": value}`. Both forms are
+//! read.
 
 use super::{Field, Schema, Shape, Type};
 use crate::formats::position::Fault;

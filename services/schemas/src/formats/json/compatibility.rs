@@ -132,6 +132,10 @@ impl Check {
 
     fn objects(&mut self, reader: Node, writer: Node, at: &str) -> Outcome {
         sizes(reader, writer, "Properties", at)?;
+        for json in [reader.json, writer.json] {
+            self.validator.steps +=
+                items(&json["required"]).len() + entries(&json["properties"]).count();
+        }
         let required = |node: Node| -> BTreeSet<String> {
             items(&node.json["required"])
                 .iter()

@@ -68,8 +68,9 @@ fn compare_oneofs(read: &MessageDescriptor, written: &MessageDescriptor, out: &m
             out.push(format!("{name}: this oneof joins fields that the writer can set together"));
         }
     }
+    let kept: BTreeSet<String> = read.oneofs().map(|oneof| oneof.name().to_owned()).collect();
     for oneof in written.oneofs().filter(|oneof| !is_synthetic(oneof)) {
-        if read.oneofs().any(|kept| kept.name() == oneof.name()) {
+        if kept.contains(oneof.name()) {
             for lost in oneof.fields().filter(|field| read.get_field(field.number()).is_none()) {
                 out.push(format!("{}: the reader's oneof lacks this field", lost.full_name()));
             }

@@ -7,7 +7,7 @@ use prost_reflect::{
     DynamicMessage, EnumDescriptor, ExtensionDescriptor, FieldDescriptor, FileDescriptor, Kind,
     MessageDescriptor, ServiceDescriptor, Syntax, Value,
 };
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 /// With `sorted`, imports are ordered by name and fields by number.
 pub fn print(file: &FileDescriptor, sorted: bool) -> String {
@@ -65,36 +65,34 @@ impl Printer {
             self.line(&format!("extensions {} to {last};", range.start()));
         }
         let mut nested: VecDeque<_> = message.child_messages().collect();
-        let mut done = Vec::new();
+        let declared: Vec<_> = message.fields().filter_map(|it| declared_message(&it)).collect();
+        let declared: BTreeSet<&str> = declared.iter().map(MessageDescriptor::name).collect();
+        let is_plain =
+            |inner: &MessageDescriptor| !inner.is_map_entry() && !declared.contains(inner.name());
+        let mut done = BTreeSet::new();
         for field in self.ordered(message.fields()) {
             // A map or a group declares a nested message, whose index must stay the same.
             if let Some(own) = declared_message(&field) {
                 while let Some(earlier) = nested.pop_front().filter(|next| *next != own) {
-                    self.nested(message, &earlier);
+                    if is_plain(&earlier) {
+                        self.message(&earlier);
+                    }
                 }
             }
             match field.containing_oneof().filter(|oneof| !is_synthetic(oneof)) {
                 None => self.field(&field, true),
-                Some(oneof) if done.contains(&oneof) => {}
+                Some(oneof) if !done.insert(oneof.name().to_owned()) => {}
                 Some(oneof) => {
                     self.open(&format!("oneof {}", oneof.name()));
                     self.options(&oneof.options());
                     self.ordered(oneof.fields()).iter().for_each(|it| self.field(it, false));
                     self.close();
-                    done.push(oneof);
                 }
             }
         }
-        nested.iter().for_each(|inner| self.nested(message, inner));
+        nested.into_iter().filter(is_plain).for_each(|inner| self.message(&inner));
         message.child_enums().for_each(|kind| self.enumeration(&kind));
         message.child_extensions().for_each(|extension| self.extension(&extension));
-    }
-
-    fn nested(&mut self, outer: &MessageDescriptor, inner: &MessageDescriptor) {
-        let declares = |field: FieldDescriptor| declared_message(&field).as_ref() == Some(inner);
-        if !inner.is_map_entry() && (self.proto3 || !outer.fields().any(declares)) {
-            self.message(inner);
-        }
     }
 
     fn ordered(&self, fields: impl Iterator<Item = FieldDescriptor>) -> Vec<FieldDescriptor> {
