@@ -10,7 +10,8 @@ pub fn store_error(error: sql_store::Error) -> Error {
         Store::LockTimeout => Error::lock_wait_timeout(),
         Store::WouldWait => Error::new(
             3572,
-            "Statement aborted because lock(s) could not be acquired immediately and NOWAIT is set.",
+            "Statement aborted because lock(s) could not be acquired immediately and NOWAIT is \
+             set.",
         ),
         Store::Deadlock => Error::deadlock(),
         Store::Aborted(why) => {

@@ -73,8 +73,8 @@ impl Statement {
         self.0.parameter_count
     }
 
-    /// Resolves names, checks privileges and chooses indexes. Only the types of `parameters` matter;
-    /// to learn the columns before they are known, pass NULL for each.
+    /// Resolves names, checks privileges and chooses indexes. Only the types of `parameters`
+    /// matter; to learn the columns before they are known, pass NULL for each.
     pub fn plan(
         &self,
         session: &mut dyn Session,

@@ -41,7 +41,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     ("jobs", &["base", "handle", "kit", "fs", "sim"]),
     ("sql-types", &["base"]),
     ("sql-store", &["base", "handle", "kit", "sim"]),
-    ("sql-query", &["base", "handle", "sql-types", "sql-store", "sim"]),
+    ("sql-query", &["kit", "sql-types", "sql-store"]),
     ("sql", &["base", "handle", "kit", "sql-types", "sql-store", "sql-query", "sim"]),
     ("replication", &["base", "handle", "kit", "sql-types", "sql-store", "sql-query", "sim"]),
     ("balance", &["base", "protocols"]),

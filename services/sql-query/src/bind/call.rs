@@ -105,7 +105,7 @@ impl<'a> Binder<'a> {
     }
 
     fn session_function(&mut self, name: &str, args: &[Expr]) -> Result<Option<Expr>> {
-        let Some(session) = self.session.as_ref().filter(|_| name.len() > 3) else {
+        let Some(session) = &self.session else {
             return Ok(None);
         };
         let types: Vec<Type> = args.iter().map(|arg| arg.ty.clone()).collect();

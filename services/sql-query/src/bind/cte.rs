@@ -86,8 +86,8 @@ impl<'a> Binder<'a> {
                 return Err(Error::new(
                     3577,
                     format!(
-                        "In recursive query block of Recursive Common Table Expression '{name}', the \
-                     recursive table must be referenced only once, and not in any subquery"
+                        "In recursive query block of Recursive Common Table Expression '{name}', \
+                         the recursive table must be referenced only once, and not in any subquery"
                     ),
                 ));
             }
@@ -144,7 +144,8 @@ impl<'a> Binder<'a> {
             for operand in &operands {
                 let mut grouped = false;
                 let part = binder.planned(|binder| {
-                    let bound = binder.body(operand.body, Tail::default())?;
+                    let bound = binder
+                        .body(operand.body, Tail { locks: &query.locks, ..Tail::default() })?;
                     grouped = bound.0.grouping.is_some() || !bound.0.windows.is_empty();
                     Ok(bound)
                 })?;

@@ -182,7 +182,8 @@ impl<'a> Binder<'a> {
         let parts = table.schema_name.iter().chain(&table.table_name);
         let path: Vec<&str> = parts.map(|part| part.value.as_str()).collect();
         self.scopes.push(Scope::new(Clause::From));
-        let from = self.named_table(&path, None, &[])?;
+        let mut from = self.named_table(&path, None, &[])?;
+        self.lock(&mut from, tail.locks)?;
         self.wildcard(&[])?;
         self.finish(Block { from, ..Block::default() }, false, tail)
     }

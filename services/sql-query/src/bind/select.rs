@@ -213,7 +213,7 @@ impl<'a> Binder<'a> {
         Ok(Limit { count: number(count)?, offset: offset.map(number).transpose()? })
     }
 
-    fn lock(&mut self, from: &mut Joined, clauses: &[ast::LockClause]) -> Result<()> {
+    pub(super) fn lock(&mut self, from: &mut Joined, clauses: &[ast::LockClause]) -> Result<()> {
         // In `FOR UPDATE OF a, b NOWAIT`, each table has become a clause, and the last has NOWAIT.
         let mut later = None;
         for clause in clauses.iter().rev() {

@@ -10,7 +10,6 @@ use super::{Binder, Dependencies};
 use crate::expr::{Expr, Slot};
 use crate::layout::Layout;
 use crate::plan::logical::{Block, Item, Joined, Source, SourceKind, Stored};
-use crate::plan::plan_block;
 use crate::schema::{IndexState, Table, TableName, View, same_name};
 use crate::session::{Privilege, Relation};
 use crate::syntax::statement::parse_query;
@@ -106,8 +105,8 @@ impl<'a> Binder<'a> {
             Error::new(
                 1356,
                 format!(
-                    "View '{database}.{name}' references invalid table(s) or column(s) or function(s) \
-                 or definer/invoker of view lack rights to use them"
+                    "View '{database}.{name}' references invalid table(s) or column(s) or \
+                     function(s) or definer/invoker of view lack rights to use them"
                 ),
             )
         };
@@ -166,14 +165,15 @@ impl<'a> Binder<'a> {
         let (joined, items) = if is_mergeable(&block, &dependencies) {
             (block.from, block.items)
         } else {
-            let key = result_key(&block);
-            let correlated = !dependencies.outer.is_empty();
-            let rows = plan_block(block, correlated, &mut self.bindings.slots);
-            let filled = self.fill(rows);
-            let keys = key.map(|key| key.iter().map(|at| filled.first + at).collect());
-            let (source, fields) = filled.into_source(alias.to_owned(), dependencies.outer, true);
-            let source = Source { keys: keys.into_iter().collect(), ..source };
-            (Joined::of(source), fields.into_iter().map(|field| field.item).collect())
+            let slots = self.bindings.slots.allocate(block.items.len());
+            let key = result_key(&block).map(|key| key.iter().map(|at| slots.start + at).collect());
+            let items = slots.clone().zip(&block.items).map(|(slot, item)| Item {
+                expr: Expr::slot(slot, item.expr.ty.clone()),
+                ..item.clone()
+            });
+            let (items, keys) = (items.collect(), key.into_iter().collect());
+            let (alias, kind) = (alias.to_owned(), SourceKind::Derived(Box::new(block)));
+            (Joined::of(Source { alias, slots, outer: dependencies.outer, keys, kind }), items)
         };
         let fields = items.into_iter().enumerate().map(|(ordinal, mut item)| {
             alias.clone_into(&mut item.table_alias);

@@ -104,7 +104,8 @@ impl<'a> Binder<'a> {
             }
             if window.frame.is_some() {
                 let message = format!(
-                    "Window '{}' has a frame definition, so cannot be referenced by another window.",
+                    "Window '{}' has a frame definition, so cannot be referenced by another \
+                     window.",
                     base.value
                 );
                 return Err(Error::new(3582, message));
@@ -141,6 +142,7 @@ impl<'a> Binder<'a> {
             return Ok((WindowFunction::Aggregate(call.aggregate), call.args, ty));
         }
         let mut args = self.expressions(&arguments_of(call))?;
+        let is_count = |arg: &Expr| arg.is_fixed() && !arg.waits;
         let (count, fraction) = (Type::unsigned_bigint().not_null(), Type::double().not_null());
         let value = args.first().map_or_else(Type::null, |arg| arg.ty.clone().with_nullable(true));
         let (function, ty) = match (name, args.len()) {
@@ -149,11 +151,11 @@ impl<'a> Binder<'a> {
             ("dense_rank", 0) => (WindowFunction::DenseRank, count),
             ("percent_rank", 0) => (WindowFunction::PercentRank, fraction),
             ("cume_dist", 0) => (WindowFunction::CumeDist, fraction),
-            ("ntile", 1) if args[0].is_fixed() => (WindowFunction::Ntile, Type::unsigned_bigint()),
+            ("ntile", 1) if is_count(&args[0]) => (WindowFunction::Ntile, Type::unsigned_bigint()),
             ("first_value", 1) => (WindowFunction::FirstValue, value),
             ("last_value", 1) => (WindowFunction::LastValue, value),
-            ("nth_value", 2) if args[1].is_fixed() => (WindowFunction::NthValue, value),
-            ("lag" | "lead", 1..=3) if args.get(1).is_none_or(Expr::is_fixed) => {
+            ("nth_value", 2) if is_count(&args[1]) => (WindowFunction::NthValue, value),
+            ("lag" | "lead", 1..=3) if args.get(1).is_none_or(is_count) => {
                 let distance = args.get(1).cloned().unwrap_or_else(|| Expr::integer(1));
                 let default = args.get(2).cloned().unwrap_or_else(Expr::null);
                 let nullable = args[0].ty.nullable || default.ty.nullable;
@@ -222,7 +224,8 @@ impl<'a> Binder<'a> {
             [key] if key.expr.ty.is_numeric() || key.expr.ty.is_temporal() => key,
             _ => {
                 let message = "Window '<unnamed window>' with RANGE N PRECEDING/FOLLOWING frame \
-                               requires exactly one ORDER BY expression, of numeric or temporal type";
+                               requires exactly one ORDER BY expression, of numeric or temporal \
+                               type";
                 return Err(Error::new(3587, message));
             }
         };

@@ -94,6 +94,11 @@ impl Group {
         }
         if let Some(first) = plan.grouping.rollup {
             let (mut values, level) = (self.keys.clone(), self.keys.len());
+            // Subqueries read a key from its own slot.
+            let rolled_up = plan.grouping.keys[level..].iter().filter_map(|key| key.as_slot());
+            for slot in rolled_up.filter(|slot| plan.saved.contains(slot)) {
+                run.slots[slot] = Value::Null;
+            }
             values.resize(plan.grouping.keys.len(), Value::Null);
             run.fill(first, values.into_iter().chain([Value::Int(level as i64)]));
         }

@@ -103,7 +103,7 @@ impl Run<'_> {
             let values = self.evaluate_all(&expr.args).await?;
             match &expr.op {
                 Op::Session(name) => self.session.call(name, &values).await,
-                op if op.subquery().is_some() => Box::pin(self.subquery_value(op, &values)).await,
+                op if op.subquery().is_some() => Box::pin(self.subquery_value(expr, &values)).await,
                 _ => self.apply(expr, &values),
             }
         })

@@ -44,8 +44,8 @@ impl Reservation {
         Err(Error::new(
             3170,
             format!(
-                "Memory capacity of {} bytes for one statement exceeded by {user}; add a condition or \
-             an index so that the statement keeps fewer rows",
+                "Memory capacity of {} bytes for one statement exceeded by {user}; add a \
+                 condition or an index so that the statement keeps fewer rows",
                 self.memory.bytes_max
             ),
         ))

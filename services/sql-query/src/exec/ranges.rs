@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use sql_store::KeyRange;
-use sql_types::{Result, Value, key};
+use sql_types::{Kind, Result, Value, key};
 
 use super::Run;
 use crate::layout::{Layout, Part};
@@ -101,12 +101,22 @@ async fn choice_values(
             value => vec![value],
         },
         Choice::Subquery(subquery, comparator) => {
-            let set = Box::pin(run.row_set(subquery, std::slice::from_ref(comparator))).await?;
+            let set =
+                Box::pin(run.row_set(subquery, std::slice::from_ref(comparator), false)).await?;
             set.complete.concat()
         }
     };
     values.retain(|value| !value.is_null());
     let ty = &layout.table.columns[part.column].ty;
+    if let (Kind::Enum, Some(labels)) = (ty.kind, &ty.labels) {
+        let texts: Vec<Bytes> = values.iter().map(|value| value.to_bytes(run.cx)).collect();
+        // An invalid value is stored as number 0, whose text is empty.
+        let labels = (0..).zip([""].into_iter().chain(labels.iter().map(String::as_str)));
+        let equal = labels.filter(|(_, label)| {
+            texts.iter().any(|text| ty.collation.compare(label.as_bytes(), text).is_eq())
+        });
+        return Ok(Some(equal.map(|(number, _)| Value::Enum(number, Bytes::new())).collect()));
+    }
     Ok(values.iter().map(|value| key::probe(value, ty, run.cx)).collect())
 }
 

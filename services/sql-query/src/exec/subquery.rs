@@ -1,13 +1,14 @@
 //! Evaluates subqueries and long IN lists. A result is kept until an outer value changes.
 
+use std::cmp::Ordering;
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use sql_types::{Comparator, Context, Error, Result, Value};
+use sql_types::{Comparator, Context, Error, Result, Value, key};
 
 use super::memory::{Reservation, row_bytes};
 use super::{Cursor, Run};
-use crate::expr::{Comparison, InList, Op, Subquery};
+use crate::expr::{Comparison, Expr, InList, Op, Subquery};
 
 /// The distinct rows on the right of IN or ANY.
 pub(super) struct RowSet {
@@ -31,6 +32,17 @@ impl RowSet {
             let partial = row.iter().any(Value::is_null);
             if partial { &mut self.partial } else { &mut self.complete }.push(row);
             self.reservation.require(bytes, "the rows of IN, ANY or ALL")?;
+        }
+        Ok(())
+    }
+
+    /// Keeps a row of one value if that is the least or the greatest so far.
+    fn widen(&mut self, row: Vec<Value>, order: Comparator, cx: &Context) -> Result<()> {
+        self.complete.resize(2, row.clone());
+        for (kept, beyond) in self.complete.iter_mut().zip([Ordering::Less, Ordering::Greater]) {
+            if order.compare(&row[0], &kept[0], cx)? == Some(beyond) {
+                kept.clone_from(&row);
+            }
         }
         Ok(())
     }
@@ -94,8 +106,8 @@ impl Run<'_> {
         set.any(std::slice::from_ref(left), Comparison::Equal, &comparators, self.cx)
     }
 
-    pub(super) async fn subquery_value(&mut self, op: &Op, left: &[Value]) -> Result<Value> {
-        match op {
+    pub(super) async fn subquery_value(&mut self, expr: &Expr, left: &[Value]) -> Result<Value> {
+        match &expr.op {
             Op::Exists(subquery) => {
                 Ok(Value::from(self.first_row(subquery, false).await?.is_some()))
             }
@@ -103,10 +115,17 @@ impl Run<'_> {
                 let row = self.first_row(subquery, true).await?;
                 Ok(row.map_or(Value::Null, |mut row| row.swap_remove(*column)))
             }
-            Op::Any(subquery, comparison, comparators) => self
-                .row_set(subquery, comparators)
-                .await?
-                .any(left, *comparison, comparators, self.cx),
+            Op::Any(subquery, comparison, comparators) => {
+                // If any row compares as asked, the least or the greatest does.
+                let extremes = *comparison != Comparison::Equal
+                    && key::is_usable(&subquery.rows.outputs[0].ty, &expr.args[0].ty);
+                self.row_set(subquery, comparators, extremes).await?.any(
+                    left,
+                    *comparison,
+                    comparators,
+                    self.cx,
+                )
+            }
             _ => Err(Error::internal("an expression is not a subquery")),
         }
     }
@@ -129,10 +148,12 @@ impl Run<'_> {
         Ok(row)
     }
 
+    /// With `extremes`, only the least and the greatest value and NULL are kept.
     pub(super) async fn row_set(
         &mut self,
         subquery: &Subquery,
         comparators: &[Comparator],
+        extremes: bool,
     ) -> Result<Arc<RowSet>> {
         let known = self.sets.get(subquery.id, &subquery.outer, &self.slots);
         if let Some(set) = known.filter(|_| !subquery.volatile) {
@@ -142,7 +163,12 @@ impl Run<'_> {
         let mut set = RowSet::new(self.memory.reserve());
         let mut cursor = Cursor::new(&subquery.rows.node);
         while cursor.next(self).await? {
-            set.insert(self.evaluate_all(&subquery.rows.outputs).await?, comparators, self.cx)?;
+            let row = self.evaluate_all(&subquery.rows.outputs).await?;
+            if extremes && !row[0].is_null() {
+                set.widen(row, Comparator::of(&subquery.rows.outputs[0].ty), self.cx)?;
+            } else {
+                set.insert(row, comparators, self.cx)?;
+            }
         }
         let set = Arc::new(set);
         self.sets.0.insert(subquery.id, (self.save(&subquery.outer), set.clone()));

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use sql_types::{Type, key};
+use sql_types::{Kind, Type, key};
 
 use super::logical::Stored;
 use super::{Bound, Choice, Probe, Slots, SortKey};
@@ -282,8 +282,15 @@ impl Request<'_> {
     fn is_key(&self, column: usize, value: &Expr) -> bool {
         !value.volatile
             && !value.reads(|slot| self.own.contains(&slot))
-            && (value.ty.kind == sql_types::Kind::Null
-                || key::is_usable(self.column_type(column), &value.ty))
+            && match self.column_type(column) {
+                _ if value.ty.kind == Kind::Null => true,
+                // The executor finds the labels that equal the text.
+                ty if ty.kind == Kind::Enum => {
+                    value.ty.is_string()
+                        && key::is_usable(&Type::varchar(1, ty.collation), &value.ty)
+                }
+                ty => key::is_usable(ty, &value.ty),
+            }
     }
 
     fn restrict(&self, condition: &Expr, out: &mut Restrictions) {

@@ -1,5 +1,6 @@
 //! Plans the clauses that follow the joins of a SELECT.
 
+use super::derived::plan_derived;
 use super::join::{Goal, plan_joins};
 use super::logical::{Block, Item};
 use super::{
@@ -10,6 +11,7 @@ use crate::expr::{Expr, Op, Slot, slots_of};
 /// Plans a query. `repeated` says that it will run once for each row of another.
 pub(crate) fn plan_block(mut block: Block, repeated: bool, slots: &mut Slots) -> Rows {
     block.order.retain(|key| !key.expr.is_fixed());
+    plan_derived(&mut block.from, slots);
     let later = later_slots(&block);
     let from_slots: Vec<Slot> =
         later.iter().copied().filter(|&slot| block.from.owns(slot)).collect();

@@ -171,7 +171,7 @@ impl Search<'_> {
                 }
                 (access.cost, access.rows, ordered)
             }
-            SourceKind::Virtual(_) => (VIRTUAL_ROWS, VIRTUAL_ROWS, false),
+            SourceKind::Virtual(_) | SourceKind::Derived(_) => (VIRTUAL_ROWS, VIRTUAL_ROWS, false),
             SourceKind::Planned { node, stable: true } => (node.rows, node.rows, false),
             SourceKind::Planned { node, .. } => (outer_rows * node.rows, node.rows, false),
         };
@@ -296,6 +296,7 @@ fn plan_source(source: Source, conditions: &[&Expr], goal: Goal, slots: &Slots) 
             Node::new(read, VIRTUAL_ROWS).filter(owned(&local))
         }
         SourceKind::Planned { node, .. } => node.filter(owned(&local)),
+        SourceKind::Derived(_) => unreachable!("derived tables are planned first"),
     };
     if !keep {
         return (input, false);

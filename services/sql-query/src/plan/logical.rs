@@ -91,6 +91,8 @@ pub(crate) struct Source {
 pub(crate) enum SourceKind {
     Stored(Stored),
     Virtual(Arc<Table>),
+    /// A query whose items go to the source's slots. It becomes `Planned` before joins are ordered.
+    Derived(Box<Block>),
     /// Operators that fill the source's slots. `stable` is false if their rows must not be kept.
     Planned {
         node: Node,

@@ -10,6 +10,7 @@
 
 mod access;
 mod block;
+mod derived;
 mod join;
 pub(crate) mod logical;
 

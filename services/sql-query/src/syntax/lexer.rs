@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use sql_types::{Result, SqlMode};
+use sql_types::{Error, Result, SqlMode};
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan, Word};
 
@@ -148,7 +148,13 @@ impl<'a> Lexer<'a> {
             }
         }
         let end = body.windows(2).position(|pair| pair == b"*/");
-        self.at += 4 + end.ok_or_else(|| syntax_error(self.sql, self.at))?;
+        let end = end.ok_or_else(|| syntax_error(self.sql, self.at))?;
+        // Other optimizer hints cannot change a result.
+        let sets_variable = |word: &[u8]| word.eq_ignore_ascii_case(b"SET_VAR");
+        if body.starts_with(b"+") && body[..end].windows(7).any(sets_variable) {
+            return Err(Error::unsupported("the optimizer hint SET_VAR"));
+        }
+        self.at += 4 + end;
         Ok(())
     }
 

@@ -11,6 +11,7 @@ mod calls;
 mod clauses;
 mod expression;
 mod lexer;
+mod portable;
 mod reserved;
 pub(crate) mod statement;
 pub(crate) mod tree;
@@ -19,6 +20,7 @@ use sql_types::Error;
 
 pub use expression::MySql;
 pub use lexer::{byte_range, string_bytes, tokenize};
+pub use portable::portable;
 pub use reserved::is_reserved;
 
 /// How deep parentheses and expressions may nest. Chains of AND or OR count as one level.

@@ -213,8 +213,8 @@ impl<'w> Editor<'w> {
         self.value(&entry.key).map(|value| Ok(target.layout.decode_entry(value)?.0)).transpose()
     }
 
-    /// Applies a change of the statement itself, and reports it. With `ignore`, a change that breaks
-    /// a constraint is undone and gives false.
+    /// Applies a change of the statement itself, and reports it. With `ignore`, a change that
+    /// breaks a constraint is undone and gives false.
     pub async fn commit_row(
         &mut self,
         change: Change<'_>,
@@ -224,8 +224,9 @@ impl<'w> Editor<'w> {
         run.pause().await?;
         let savepoint = run.transaction.savepoint();
         let result = self.apply(OWN, change, 0, run).await;
-        // A duplicate is found before anything is written.
-        if result.as_ref().is_err_and(|error| ignore && error.code != 1062) {
+        // The row's own duplicate is found before anything is written, but not that of a cascade.
+        let cascades = !self.writer.own().children.is_empty();
+        if result.as_ref().is_err_and(|error| ignore && (error.code != 1062 || cascades)) {
             run.transaction.rollback_to(savepoint);
             self.clear();
         }

@@ -263,6 +263,13 @@ impl<'w> Inserter<'w> {
             images.iter().map(|new| Change { old: None, new: Some(new) }).collect();
         self.editor.clear();
         self.editor.prepare(OWN, &changes, run).await?;
+        if self.upsert.is_some() || self.on_duplicate == OnDuplicate::Replace {
+            let mut existing = Vec::new();
+            for &change in &changes {
+                existing.extend(self.editor.duplicate(OWN, change, run).await?.map(|(_, key)| key));
+            }
+            self.editor.prefetch(&existing, run).await?;
+        }
         for (row, image) in rows.into_iter().zip(images) {
             self.write(row, image, run).await?;
         }

@@ -124,8 +124,8 @@ impl TableWriter {
     }
 
     /// Returns up to `limit` rows after the key `after`, in the order of their keys, and fewer only
-    /// at the end. With `lock` they are the newest rows under shared locks; otherwise they are those
-    /// of the snapshot.
+    /// at the end. With `lock` they are the newest rows under shared locks; otherwise they are
+    /// those of the snapshot.
     pub async fn read_rows(
         &self,
         environment: Environment<'_>,

@@ -73,12 +73,14 @@ fn column(name: &str, item: &str, id: usize) -> Column {
         "DECIMAL" => Kind::Decimal,
         "VARCHAR" => Kind::VarChar,
         "DATE" => Kind::Date,
-        "JSON" => Kind::Json,
+        "ENUM" => Kind::Enum,
         other => panic!("unknown type {other}"),
     };
     let mut sizes = declared.split(['(', ',', ')']).filter_map(|size| size.parse().ok());
     let (length, scale) = (sizes.next(), sizes.next());
-    let ty = Type::declare(name, Declaration { kind, length, scale, ..Declaration::default() });
+    let labels = declared.split('\'').skip(1).step_by(2).map(String::from).collect();
+    let ty =
+        Type::declare(name, Declaration { kind, length, scale, labels, ..Declaration::default() });
     let ty = ty.unwrap().with_nullable(!item.contains("NOT NULL"));
     let default = item.split_once(" DEFAULT ").map(|(_, value)| match value.starts_with('(') {
         true => ColumnDefault::Expression(value.into()),

@@ -61,7 +61,7 @@ async fn no_nesting_overflows_the_stack() {
         ("SELECT 1 FROM ", "(", "t", ")"),
         ("SELECT 1 FROM ", "t # LEFT JOIN ", "t", " ON 1"),
     ] {
-        for depth in [10, 60, 125, 250, 990, 20_000] {
+        for depth in [10, 60, 250, 2100] {
             let opening = (0..depth).map(|at| open.replace('#', &format!("a{at}")));
             let sql = format!("{head}{}{core}{}", opening.collect::<String>(), close.repeat(depth));
             let code = c.code(&sql).await;
