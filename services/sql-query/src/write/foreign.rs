@@ -41,16 +41,17 @@ pub(super) struct Child {
 }
 
 impl Parent {
-    pub fn new(child: &Table, key: &ForeignKey, session: &mut dyn Session) -> Result<Parent> {
+    pub fn new(child: &Table, key: &ForeignKey, session: &mut dyn Session) -> Parent {
         let mut index = None;
-        if let Some(Relation::Table(parent)) = session.relation(&key.parent)?
+        // A dump creates and fills a child before its parent exists.
+        if let Ok(Some(Relation::Table(parent))) = session.relation(&key.parent)
             && let Some(referenced) = referenced_columns(&parent, key)
         {
             let layout = Layout::new(parent);
             index = find_index(&layout, &referenced).map(|at| (layout, at));
         }
         let columns = key.columns.iter().map(|&id| child.position(id)).collect();
-        Ok(Parent { key: key.clone(), columns, index })
+        Parent { key: key.clone(), columns, index }
     }
 
     pub fn table(&self) -> Option<&Arc<Table>> {

@@ -157,7 +157,7 @@ impl Target {
             generated,
             defaults: defaults.collect::<Result<_>>()?,
             checks,
-            parents: parents.collect::<Result<_>>()?,
+            parents: parents.collect(),
             children: Vec::new(),
             written: false,
             layout: Layout::new(table),

@@ -8,7 +8,7 @@ import re
 import sys
 from pathlib import Path
 
-import pymysql  # type: ignore[import-untyped]
+import pymysql
 
 
 def answer(connection: pymysql.Connection, sql: str) -> list[str]:
