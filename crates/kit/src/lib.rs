@@ -34,7 +34,8 @@ pub use context::{Context, Host, Settings};
 pub use handle;
 pub use handle::peers::{Address, CallError, Node, Peers};
 pub use service::{
-    Action, GRPC, Listener, Service, Setting, SettingKind, Started, Stream, StreamHandler, Tab,
+    Action, GRPC, Listener, Preamble, Service, Setting, SettingKind, Started, Stream,
+    StreamHandler, Tab,
 };
 pub use users::{AccessKey, User, UserChange, UserError, Users};
 pub use verifier::{SCRAM_ITERATIONS, Scram, Verifier, Verifiers};

@@ -5,6 +5,7 @@ use crate::cli;
 use crate::context::Context;
 use axum::Router;
 use handle::Later;
+use std::pin::Pin;
 use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};
 
@@ -57,6 +58,19 @@ pub struct Started {
     pub grpc: Router,
     /// For each of its other listeners, by name: what serves one connection.
     pub streams: Vec<(&'static str, StreamHandler)>,
+    /// For each listener whose protocol begins TLS in the middle of its own handshake, by name:
+    /// what precedes TLS. It is used on the listener's port with TLS, in place of its stream handler.
+    pub preambles: Vec<(&'static str, Arc<dyn Preamble>)>,
+}
+
+/// The unencrypted beginning of a protocol such as MySQL's, in which the server speaks first.
+pub trait Preamble: Send + Sync {
+    /// Talks to a client until its TLS handshake is due, without reading any byte of that. Returns
+    /// what serves the encrypted stream. The node limits the time that both take together.
+    fn exchange<'a>(
+        &'a self,
+        stream: &'a mut dyn Stream,
+    ) -> Pin<Box<dyn Future<Output = std::io::Result<StreamHandler>> + Send + 'a>>;
 }
 
 /// Serves one accepted connection until it ends. TLS has already been taken care of.

@@ -74,5 +74,6 @@ fn start(context: &Context) -> Result<Started, String> {
         http: http::routes(&server),
         grpc: grpc::routes(&server)?,
         streams: vec![(THRIFT.name, thrift::handler(server))],
+        ..Started::default()
     })
 }

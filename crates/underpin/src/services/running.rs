@@ -88,6 +88,7 @@ fn serve(start: Start) -> Result<(), Failed> {
     let host = Arc::new(NodeHost::new(server, access, &listeners, directory, dev));
 
     let (mut http, mut grpc, mut handlers) = (Router::new(), Router::new(), BTreeMap::new());
+    let mut preambles = BTreeMap::new();
     for service in ALL {
         let settings = settings.remove(service.name).unwrap_or_default();
         let context = Context::new(Arc::clone(&host) as Arc<dyn Host>, service, settings);
@@ -96,6 +97,7 @@ fn serve(start: Start) -> Result<(), Failed> {
         http = http.merge(started.http);
         grpc = grpc.merge(started.grpc);
         handlers.extend(started.streams);
+        preambles.extend(started.preambles);
     }
     let services = web::Services { all: ALL, routes: http, metrics: host.metrics().clone() };
     handlers.insert(HTTP, web::serve::handler(web::site(server.cluster(), web, services)));
@@ -112,7 +114,10 @@ fn serve(start: Start) -> Result<(), Failed> {
     let Some(tls) = tls else { return Ok(()) };
     let door = |(name, listen): (&&str, &SocketAddr)| {
         let gateway = |place: usize| Behind::Gateway(server.client_addresses()[place], pass);
-        let service = || Behind::Service(Arc::clone(&handlers[name]));
+        let service = || match preambles.get(name) {
+            Some(preamble) => Behind::Preamble(Arc::clone(preamble)),
+            None => Behind::Service(Arc::clone(&handlers[name])),
+        };
         let (speaks, behind) = match *name {
             "resp" => (Speaks::Redis, gateway(0)),
             "zookeeper" => (Speaks::ZooKeeper, gateway(1)),

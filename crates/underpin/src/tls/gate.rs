@@ -5,7 +5,7 @@ use super::lobby::{Lobby, Place};
 use super::name::common_name;
 use super::{Behind, Door, HANDSHAKE_MAX, HANDSHAKES_MAX, Options, Speaks};
 use base::Bytes;
-use kit::Connection;
+use kit::{Connection, StreamHandler};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::pin::pin;
@@ -16,7 +16,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::server::TlsStream;
-use wire::visitor::{Strangers, Visitor};
+use wire::visitor::{Pass, Strangers, Visitor};
 
 /// What the first byte of every TLS connection is.
 const HANDSHAKE: u8 = 22;
@@ -31,6 +31,12 @@ pub(super) struct Gate {
     pub(super) acceptors: Arc<Mutex<Acceptors>>,
     /// For those who have shaken hands.
     pub(super) room: Arc<Semaphore>,
+}
+
+/// Who serves one client after its handshake.
+enum Next {
+    Gateway(SocketAddr, Pass),
+    Service(StreamHandler),
 }
 
 impl Gate {
@@ -56,7 +62,7 @@ impl Gate {
 
     async fn attend(&self, stream: TcpStream, from: SocketAddr, place: Place) -> io::Result<()> {
         runtime::prepare_socket(&stream, self.options.keepalive_s)?;
-        let mut outside = tokio::select! {
+        let (mut outside, behind) = tokio::select! {
             greeted = timeout(HANDSHAKE_MAX, self.greet(stream)) => greeted??,
             () = place.lost() => return Err(io::Error::other("too many are shaking hands")),
         };
@@ -64,9 +70,9 @@ impl Gate {
             return timeout(LINGER, outside.write_all(self.door.speaks.full())).await?;
         };
         let visitor = self.visitor(&outside, from);
-        let (to, pass) = match &self.door.behind {
-            Behind::Gateway(to, pass) => (*to, pass),
-            Behind::Service(handler) => {
+        let (to, pass) = match behind {
+            Next::Gateway(to, pass) => (to, pass),
+            Next::Service(handler) => {
                 let exposed = !self.door.listen.ip().is_loopback();
                 let Visitor { address, user: certified_user, .. } = visitor;
                 let connection = Connection { address, certified_user, exposed, tls: true };
@@ -77,12 +83,17 @@ impl Gate {
         let ip = if to.ip().is_unspecified() { Ipv4Addr::LOCALHOST.into() } else { to.ip() };
         let mut inside = TcpStream::connect((ip, to.port())).await?;
         inside.set_nodelay(true)?;
-        inside.write_all(&visitor.write(pass)).await?;
+        inside.write_all(&visitor.write(&pass)).await?;
         relay(outside, inside).await
     }
 
     /// Shakes hands, or says what is expected here.
-    async fn greet(&self, mut stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
+    async fn greet(&self, mut stream: TcpStream) -> io::Result<(TlsStream<TcpStream>, Next)> {
+        let next = match &self.door.behind {
+            Behind::Gateway(to, pass) => Next::Gateway(*to, *pass),
+            Behind::Service(handler) => Next::Service(Arc::clone(handler)),
+            Behind::Preamble(preamble) => Next::Service(preamble.exchange(&mut stream).await?),
+        };
         let mut first = [0];
         stream.peek(&mut first).await?;
         if first[0] != HANDSHAKE {
@@ -96,7 +107,7 @@ impl Gate {
             if self.door.speaks == Speaks::Http { &acceptors.http } else { &acceptors.other }
                 .clone()
         };
-        acceptor.accept(stream).await
+        Ok((acceptor.accept(stream).await?, next))
     }
 
     fn visitor(&self, stream: &TlsStream<TcpStream>, from: SocketAddr) -> Visitor {

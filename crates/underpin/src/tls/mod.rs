@@ -27,7 +27,7 @@ pub mod peers;
 pub use files::Files;
 
 use gate::Gate;
-use kit::StreamHandler;
+use kit::{Preamble, StreamHandler};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
@@ -84,6 +84,8 @@ pub enum Behind {
     Gateway(SocketAddr, Pass),
     /// HTTP or a service.
     Service(StreamHandler),
+    /// A service that talks to its client before the handshake, and then names the handler.
+    Preamble(Arc<dyn Preamble>),
 }
 
 /// A protocol, for those who come without TLS.
