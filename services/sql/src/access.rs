@@ -1,0 +1,171 @@
+//! Privileges, as rules of the cluster's users.
+//!
+//! `GRANT SELECT ON shop.*` is the rule `%S~sql:select:shop.*`. In a rule's names, every byte but
+//! letters, digits, `_`, `-` and `$` is written as `%XX`, so that a name cannot hold a separator or
+//! a wildcard.
+
+use kit::{Action, Caller, Context};
+use sql_query::schema::TableName;
+use sql_types::{Error, Result};
+
+const fn action(name: &'static str, about: &'static str, audited: bool) -> Action {
+    Action { name, about, audited }
+}
+
+pub const SELECT: Action = action("select", "Read the rows of DATABASE.TABLE", false);
+pub const INSERT: Action = action("insert", "Add rows to DATABASE.TABLE", false);
+pub const UPDATE: Action = action("update", "Change rows of DATABASE.TABLE", false);
+pub const DELETE: Action = action("delete", "Remove rows from DATABASE.TABLE", false);
+pub const CREATE: Action = action("create", "Create the table or view DATABASE.TABLE", true);
+pub const DROP: Action = action("drop", "Drop or truncate DATABASE.TABLE", true);
+pub const ALTER: Action = action("alter", "Change the definition of DATABASE.TABLE", true);
+pub const INDEX: Action = action("index", "Add and drop indexes of DATABASE.TABLE", false);
+pub const REFERENCES: Action = action("references", "Add a foreign key to DATABASE.TABLE", false);
+pub const TEMPORARY: Action = action("temporary", "Create the temporary DATABASE.TABLE", false);
+pub const LOCK: Action = action("lock", "Use LOCK TABLES on DATABASE.TABLE", false);
+pub const PROCESS: Action = action("process", "See the statements of all users; on server", false);
+pub const ADMIN: Action =
+    action("admin", "Use SET GLOBAL, KILL and FLUSH, and write despite read_only; on server", true);
+
+pub const ACTIONS: &[Action] = &[
+    SELECT, INSERT, UPDATE, DELETE, CREATE, DROP, ALTER, INDEX, REFERENCES, TEMPORARY, LOCK,
+    PROCESS, ADMIN,
+];
+
+/// The resource of the actions that concern no database.
+pub const SERVER: &str = "server";
+pub const INFORMATION_SCHEMA: &str = "information_schema";
+
+/// The actions that make a table visible to a user.
+const ON_TABLES: [Action; 8] = [SELECT, INSERT, UPDATE, DELETE, CREATE, DROP, ALTER, INDEX];
+
+/// What one session may do. The rules are looked up at each use.
+#[derive(Clone)]
+pub struct Access {
+    context: Context,
+    /// `None` for the node itself, which may do everything.
+    caller: Option<Caller>,
+    /// The name under which the client logged in.
+    user: String,
+}
+
+impl Access {
+    pub fn new(context: Context, caller: Option<Caller>, user: String) -> Access {
+        Access { context, caller, user }
+    }
+
+    pub fn caller(&self) -> Option<&Caller> {
+        self.caller.as_ref()
+    }
+
+    pub fn user(&self) -> &str {
+        &self.user
+    }
+
+    pub fn host(&self) -> String {
+        match &self.caller {
+            Some(caller) if !caller.address.ip().is_loopback() => caller.address.ip().to_string(),
+            _ => "localhost".into(),
+        }
+    }
+
+    pub fn may(&self, action: &Action, table: &TableName) -> bool {
+        self.allows(action, &table_resource(&table.database, &table.name))
+    }
+
+    pub fn may_on_server(&self, action: &Action) -> bool {
+        self.allows(action, SERVER)
+    }
+
+    /// Whether the user has any privilege on a table.
+    pub fn sees(&self, table: &TableName) -> bool {
+        table.database == INFORMATION_SCHEMA || ON_TABLES.iter().any(|it| self.may(it, table))
+    }
+
+    /// Whether the user has any privilege on all tables of a database.
+    pub fn sees_all_in(&self, database: &str) -> bool {
+        let resource = database_resource(database);
+        database == INFORMATION_SCHEMA || ON_TABLES.iter().any(|it| self.allows(it, &resource))
+    }
+
+    pub fn require(&self, action: &Action, table: &TableName) -> Result<()> {
+        if table.database.eq_ignore_ascii_case(INFORMATION_SCHEMA) && *action != SELECT {
+            return Err(self.database_denied(INFORMATION_SCHEMA));
+        }
+        if self.authorize(action, &table_resource(&table.database, &table.name)) {
+            return Ok(());
+        }
+        let (verb, who) = (action.name.to_uppercase(), self.account());
+        Err(Error::new(
+            1142,
+            format!("{verb} command denied to user {who} for table '{}'", table.name),
+        ))
+    }
+
+    pub fn require_database(&self, action: &Action, database: &str) -> Result<()> {
+        let allowed = !database.eq_ignore_ascii_case(INFORMATION_SCHEMA)
+            && self.authorize(action, &database_resource(database));
+        if allowed { Ok(()) } else { Err(self.database_denied(database)) }
+    }
+
+    pub fn require_on_server(&self, action: &Action) -> Result<()> {
+        if self.authorize(action, SERVER) {
+            return Ok(());
+        }
+        let message = format!(
+            "Access denied; you need the permission sql:{}:{SERVER} for this operation",
+            action.name
+        );
+        Err(Error::new(1227, message))
+    }
+
+    pub fn database_denied(&self, database: &str) -> Error {
+        let who = self.account();
+        Error::new(1044, format!("Access denied for user {who} to database '{database}'"))
+    }
+
+    fn account(&self) -> String {
+        format!("'{}'@'{}'", self.user, self.host())
+    }
+
+    fn allows(&self, action: &Action, resource: &str) -> bool {
+        self.caller.as_ref().is_none_or(|caller| self.context.may(caller, action, resource))
+    }
+
+    fn authorize(&self, action: &Action, resource: &str) -> bool {
+        let authorize = |caller| self.context.authorize(caller, action, resource).is_ok();
+        self.caller.as_ref().is_none_or(authorize)
+    }
+}
+
+pub fn table_resource(database: &str, table: &str) -> String {
+    format!("{}.{}", escape(database), escape(table))
+}
+
+/// Only a rule that ends in a wildcard matches this.
+pub fn database_resource(database: &str) -> String {
+    format!("{}.*", escape(database))
+}
+
+pub fn escape(name: &str) -> String {
+    let mut escaped = String::with_capacity(name.len());
+    for byte in name.bytes() {
+        match byte.is_ascii_alphanumeric() || b"_-$".contains(&byte) {
+            true => escaped.push(byte.into()),
+            false => escaped += &format!("%{byte:02X}"),
+        }
+    }
+    escaped
+}
+
+pub fn unescape(escaped: &str) -> String {
+    let mut parts = escaped.split('%');
+    let mut bytes = parts.next().unwrap_or_default().as_bytes().to_vec();
+    for part in parts {
+        match part.get(..2).and_then(|digits| u8::from_str_radix(digits, 16).ok()) {
+            Some(byte) => bytes.extend([&[byte], &part.as_bytes()[2..]].concat()),
+            None => bytes.extend(format!("%{part}").bytes()),
+        }
+    }
+    String::from_utf8_lossy(&bytes).into_owned()
+}

@@ -1,0 +1,86 @@
+//! A transaction that changes the catalog.
+
+use super::stored::{self, GENERATION, Key, LOG_LENGTH, Record};
+use super::{Cache, Catalog, StoredTable};
+use sql_query::schema::TableName;
+use sql_query::store_error;
+use sql_store::{Locked, Mode, Store, Transaction, Wait};
+use sql_types::{Error, Result};
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// Edits hold the catalog's lock only for their commit, so a long wait means a fault.
+const LOCK_WAIT: Duration = Duration::from_secs(60);
+
+/// Changes of the catalog. There is one edit at a time in the cluster.
+pub struct Edit {
+    txn: Transaction,
+    /// The newest catalog with this edit's changes and generation.
+    catalog: Catalog,
+    changed: BTreeSet<Key>,
+}
+
+impl Edit {
+    /// Begins an edit within `txn`, which should hold the metadata locks already.
+    pub async fn begin(store: &Store, cache: &Cache, txn: &Transaction) -> Result<Edit> {
+        let locked = txn.lock_and_get(&[GENERATION], Mode::Exclusive, Wait::For(LOCK_WAIT)).await;
+        let Some(Locked::Value(generation)) = locked.map_err(store_error)?.pop() else {
+            return Err(Error::internal("the lock of the catalog was skipped"));
+        };
+        let mut catalog = Catalog::clone(&*cache.at_least(store, txn.catalog_version()).await?);
+        if catalog.generation != stored::generation(generation)? {
+            // Another edit has committed, so this transaction has lost its lock.
+            return Err(Error::deadlock());
+        }
+        catalog.generation += 1;
+        Ok(Edit { txn: txn.clone(), catalog, changed: BTreeSet::new() })
+    }
+
+    pub fn catalog(&self) -> &Catalog {
+        &self.catalog
+    }
+
+    pub fn transaction(&self) -> &Transaction {
+        &self.txn
+    }
+
+    pub fn put(&mut self, record: Record) -> Result<()> {
+        let key = record.key();
+        self.txn.put(key.bytes(), stored::encode(&record)).map_err(store_error)?;
+        self.catalog.apply(&key, Some(record))?;
+        self.changed.insert(key);
+        Ok(())
+    }
+
+    pub fn put_table(&mut self, stored: StoredTable) -> Result<()> {
+        self.put(Record::Table(stored))
+    }
+
+    pub fn remove(&mut self, key: Key) -> Result<()> {
+        self.txn.delete(key.bytes()).map_err(store_error)?;
+        self.catalog.apply(&key, None)?;
+        self.changed.insert(key);
+        Ok(())
+    }
+
+    /// Fails unless a table or view can be created under this name.
+    pub fn check_vacant(&self, name: &TableName) -> Result<()> {
+        self.catalog.collation_of(&name.database)?;
+        match self.catalog.objects.contains_key(name) {
+            true => Err(Error::table_exists(&name.name)),
+            false => Ok(()),
+        }
+    }
+
+    /// Commits the transaction.
+    pub async fn commit(self) -> Result<()> {
+        let (txn, generation) = (self.txn, self.catalog.generation);
+        txn.put(GENERATION, stored::encode(&generation)).map_err(store_error)?;
+        txn.put(stored::log_key(generation), stored::encode(&self.changed)).map_err(store_error)?;
+        if generation > LOG_LENGTH {
+            txn.delete(stored::log_key(generation - LOG_LENGTH)).map_err(store_error)?;
+        }
+        txn.change_catalog();
+        txn.commit().await.map(drop).map_err(store_error)
+    }
+}

@@ -1,0 +1,149 @@
+//! The catalog's keys and values in the store.
+//!
+//! | key | value |
+//! | --- | --- |
+//! | `cg` | the generation, which is also the lock that serialises edits |
+//! | `cl` generation | the entries that this edit changed; the last [`LOG_LENGTH`] are kept |
+//! | `ce` kind name | one entry |
+//! | `cp` table id | how far an index build has come |
+//! | `cs` node, table id | marks data that no entry names: a temporary table, or a copy under way |
+//!
+//! Numbers in keys are big-endian. A value is a format byte followed by JSON.
+
+use bytes::Bytes;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use sql_query::schema::{ColumnId, IndexId, Table, TableId, TableName, View};
+use sql_types::{Error, Result, Value};
+use std::sync::Arc;
+
+const FORMAT: u8 = 1;
+pub const LOG_LENGTH: u64 = 256;
+pub const GENERATION: Bytes = Bytes::from_static(b"cg");
+pub const ENTRIES: &[u8] = b"ce";
+
+/// A table's definition with what only DDL and SHOW need.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct StoredTable {
+    #[serde(with = "shared")]
+    pub table: Arc<Table>,
+    /// The first generation at which all its rows and public indexes were in place. An older
+    /// snapshot cannot be read with this definition.
+    pub complete_since: u64,
+    pub created_micros: i64,
+    /// The columns that were declared with a character set or a collation.
+    pub explicit_collations: Vec<ColumnId>,
+    /// The indexes that were made for foreign keys. They give way to declared ones.
+    pub implicit_indexes: Vec<IndexId>,
+    /// Options such as ROW_FORMAT, which have no effect.
+    pub options: Vec<(String, String)>,
+    /// Set while indexes are built. The definition does not change until they are done.
+    pub build: Option<Build>,
+}
+
+/// The statement whose indexes are being built.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Build {
+    pub statement: String,
+    pub database: Option<String>,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub struct StoredView {
+    #[serde(with = "shared")]
+    pub view: Arc<View>,
+    pub definer: String,
+    pub created_micros: i64,
+}
+
+/// What names an entry.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Key {
+    Database(String),
+    Object(TableName),
+    Global(String),
+}
+
+/// What an entry holds.
+#[derive(Clone, Serialize, Deserialize)]
+pub enum Record {
+    Database { name: String, collation: String },
+    Table(StoredTable),
+    View(StoredView),
+    Global { name: String, value: Value },
+}
+
+impl Key {
+    pub fn bytes(&self) -> Bytes {
+        let name = match self {
+            Key::Database(name) => format!("d{name}"),
+            Key::Object(name) => format!("o{}\0{}", name.database, name.name),
+            Key::Global(name) => format!("v{name}"),
+        };
+        [ENTRIES, name.as_bytes()].concat().into()
+    }
+}
+
+impl Record {
+    pub fn key(&self) -> Key {
+        match self {
+            Record::Database { name, .. } => Key::Database(name.clone()),
+            Record::Table(stored) => Key::Object(stored.table.name.clone()),
+            Record::View(stored) => Key::Object(stored.view.name.clone()),
+            Record::Global { name, .. } => Key::Global(name.clone()),
+        }
+    }
+}
+
+pub fn log_key(generation: u64) -> Bytes {
+    [b"cl", &generation.to_be_bytes()[..]].concat().into()
+}
+
+pub fn progress_key(table: TableId) -> Bytes {
+    [b"cp", &table.0.to_be_bytes()[..]].concat().into()
+}
+
+pub fn scratch_prefix(node: u64) -> Vec<u8> {
+    [b"cs", &node.to_be_bytes()[..]].concat()
+}
+
+pub fn scratch_key(node: u64, table: TableId) -> Bytes {
+    [&scratch_prefix(node)[..], &table.0.to_be_bytes()].concat().into()
+}
+
+pub fn encode(value: &impl Serialize) -> Bytes {
+    let mut bytes = vec![FORMAT];
+    serde_json::to_writer(&mut bytes, value).expect("the catalog has no maps with other keys");
+    bytes.into()
+}
+
+pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
+    match bytes {
+        [FORMAT, json @ ..] => serde_json::from_slice(json)
+            .map_err(|error| Error::internal(format!("the SQL catalog is damaged: {error}"))),
+        _ => Err(Error::internal(format!(
+            "the SQL catalog has format {:?}, and this node reads format {FORMAT}: upgrade it",
+            bytes.first()
+        ))),
+    }
+}
+
+/// The generation that a value of [`GENERATION`] holds.
+pub fn generation(value: Option<Bytes>) -> Result<u64> {
+    value.map_or(Ok(0), |bytes| decode(&bytes))
+}
+
+mod shared {
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+    use std::sync::Arc;
+
+    pub fn serialize<T: Serialize, S: Serializer>(it: &Arc<T>, to: S) -> Result<S::Ok, S::Error> {
+        T::serialize(it, to)
+    }
+
+    pub fn deserialize<'a, T: Deserialize<'a>, D: Deserializer<'a>>(
+        from: D,
+    ) -> Result<Arc<T>, D::Error> {
+        T::deserialize(from).map(Arc::new)
+    }
+}

@@ -1,0 +1,289 @@
+//! ALTER TABLE, RENAME TABLE and ALTER DATABASE.
+//!
+//! ALTER TABLE computes the new definition, and then takes the cheapest of three ways to it.
+//!
+//! | way | when | writes |
+//! | --- | --- | --- |
+//! | only the definition changes | the stored rows can be read with it | wait for a moment |
+//! | [`build`] | the statement only adds indexes | go on |
+//! | [`copy`] | everything else | wait until the copy is done |
+//!
+//! A new check or foreign key reads all rows, and writes wait for that too.
+
+use super::draft::{Draft, check_name};
+use super::{Operation, build, copy, create, references, scratch};
+use crate::access;
+use crate::catalog::stored::{Key, Record};
+use crate::catalog::{Catalog, Object, StoredTable, StoredView};
+use crate::session::Collected;
+use crate::syntax::cursor::Name;
+use crate::syntax::table::{Change, Requirement};
+use crate::text::quote_name;
+use sql_query::schema::{Column, ColumnDefault, Index, IndexId, Table, TableName};
+use sql_query::{Outcome, layout, store_error};
+use sql_store::{Direction, View};
+use sql_types::{Collation, Error, Kind, Result, Type};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Way {
+    Definition,
+    Build,
+    Copy,
+}
+
+pub async fn database(
+    op: &mut Operation<'_>,
+    name: Option<&str>,
+    collation: Option<Collation>,
+) -> Result<u64> {
+    let name = op.session.database_or_current(name)?;
+    op.session.access.require_database(&access::ALTER, &name)?;
+    let mut edit = op.edit().await?;
+    let collation = collation.unwrap_or(edit.catalog().collation_of(&name)?).name().to_owned();
+    edit.put(Record::Database { name, collation })?;
+    op.publish(edit).await.map(|()| 1)
+}
+
+pub async fn table(op: &mut Operation<'_>, name: &Name, changes: &[Change]) -> Result<Outcome> {
+    let name = op.session.resolve(name)?;
+    let new_name = lock(op, &name, changes).await?;
+    let old = op.session.base_table(&name)?;
+    let mut new = Draft::new(&old, op.cx).apply(changes)?;
+    let (table, strict) =
+        (Arc::make_mut(&mut new.table), op.session.variables.settings.foreign_key_checks);
+    references::check(&op.session.catalog, &old.table, table, strict)?;
+    let unchecked = unchecked(&old.table, table, strict);
+    let way = choose(op, &old.table, table, changes).await?;
+    check_requirements(changes, way, unchecked.is_some())?;
+    if way == Way::Build {
+        return build::start(op, &old, new).await.map(|()| super::records(0, op.cx));
+    }
+    if way == Way::Copy {
+        table.id = op.new_table_id().await?;
+        scratch::mark(op.session, table.id).await?;
+        // The session removes the copy after the statement, unless its mark is taken off by then.
+        op.session.discarded.push(table.id);
+    }
+    let copied = if way == Way::Copy { copy::rows(op, &old.table, &new.table).await? } else { 0 };
+    if let Some(unchecked) = unchecked {
+        copy::validate(op, &new.table, unchecked).await?;
+    }
+    if let Some(next) = super::next_id(changes) {
+        set_next_id(op, &new.table, next).await?;
+    }
+    Arc::make_mut(&mut new.table).name = new_name;
+    replace(op, &old, new).await.map(|()| super::records(copied, op.cx))
+}
+
+pub async fn rename(op: &mut Operation<'_>, pairs: &[(Name, Name)]) -> Result<()> {
+    let mut names = Vec::new();
+    for (old, new) in pairs {
+        let (old, new) = (op.session.resolve(old)?, op.session.resolve(new)?);
+        check_rename(op, &old, &new)?;
+        names.push((old, new));
+    }
+    op.lock(|catalog| names.iter().flat_map(|(old, new)| related(catalog, old, new)).collect())
+        .await?;
+    let mut edit = op.edit().await?;
+    for (old, new) in names {
+        let object = edit.catalog().object(&old)?.clone();
+        edit.check_vacant(&new)?;
+        match object {
+            Object::Table(stored) => {
+                let mut renamed = StoredTable::clone(&stored);
+                Arc::make_mut(&mut renamed.table).name = new;
+                references::store(&mut edit, Some(&stored.table), renamed)?;
+            }
+            Object::View(stored) => {
+                let mut renamed = StoredView::clone(&stored);
+                Arc::make_mut(&mut renamed.view).name = new;
+                edit.remove(Key::Object(old))?;
+                edit.put(Record::View(renamed))?;
+            }
+        }
+    }
+    op.publish(edit).await
+}
+
+/// Checks the privileges, takes the locks, and returns the name that the table is going to have.
+async fn lock(op: &mut Operation<'_>, name: &TableName, changes: &[Change]) -> Result<TableName> {
+    let mut new_name = name.clone();
+    for change in changes {
+        if let Change::Rename(to) = change {
+            new_name = op.session.resolve(to)?;
+        }
+    }
+    if op.session.temporary.contains_key(name) {
+        op.session.access.require(&access::TEMPORARY, &new_name)?;
+        if new_name != *name && op.session.temporary.contains_key(&new_name) {
+            return Err(Error::table_exists(&new_name.name));
+        }
+        return Ok(new_name);
+    }
+    let about_index = |c: &Change| matches!(c, Change::AddIndex(_) | Change::DropIndex(_));
+    if !(changes.iter().all(about_index) && op.session.access.may(&access::INDEX, name)) {
+        op.session.access.require(&access::ALTER, name)?;
+    }
+    if new_name != *name {
+        check_rename(op, name, &new_name)?;
+    }
+    let parents = create::parents(op, name, changes)?;
+    let may_rename = |change: &Change| {
+        matches!(change, Change::Rename(_) | Change::RenameColumn(..) | Change::ReplaceColumn(..))
+    };
+    let renames = changes.iter().any(may_rename);
+    op.lock(|catalog| {
+        let own = if renames { related(catalog, name, &new_name) } else { [name.clone()].into() };
+        &own | &parents
+    })
+    .await?;
+    Ok(new_name)
+}
+
+/// The tables whose definitions change when a table or its columns are renamed.
+fn related(catalog: &Catalog, old: &TableName, new: &TableName) -> BTreeSet<TableName> {
+    let mut names = references::children(catalog, old);
+    names.extend([old.clone(), new.clone()]);
+    names
+}
+
+fn check_rename(op: &Operation, old: &TableName, new: &TableName) -> Result<()> {
+    check_name(&new.name, 1103, "table")?;
+    let access = &op.session.access;
+    access.require(&access::ALTER, old)?;
+    access.require(&access::DROP, old)?;
+    access.require(&access::CREATE, new)
+}
+
+async fn choose(op: &Operation<'_>, old: &Table, new: &Table, changes: &[Change]) -> Result<Way> {
+    let parts = |table: &Table| table.primary_key().map(|key| key.parts.clone());
+    if parts(old) != parts(new) || !new.columns.iter().all(|column| reads_old_rows(old, column)) {
+        return Ok(Way::Copy);
+    }
+    if new.indexes.iter().all(|index| is_kept(old, index)) {
+        return Ok(Way::Definition);
+    }
+    let only_adds_indexes =
+        changes.iter().all(|change| matches!(change, Change::AddIndex(_) | Change::Requires(_)));
+    let rows = layout::index_range(old.id, IndexId::PRIMARY);
+    let mut rows = op.txn.scan(rows, Direction::Forward, View::Newest).expecting(1);
+    let is_empty = rows.next().await.map_err(store_error)?.is_none();
+    let keeps_ids = new.indexes.iter().all(|i| is_kept(old, i) || i.id.0 >= old.next_index_id);
+    Ok(match () {
+        () if is_empty && keeps_ids => Way::Definition,
+        () if only_adds_indexes && !old.temporary => Way::Build,
+        () => Way::Copy,
+    })
+}
+
+/// Whether the entries of an index are in place.
+fn is_kept(old: &Table, index: &Index) -> bool {
+    old.indexes.iter().any(|known| known.id == index.id && known.parts == index.parts)
+}
+
+/// Whether the stored rows and index entries of `old` are right for a column as they are.
+fn reads_old_rows(old: &Table, column: &Column) -> bool {
+    let generated = |c: &Column| c.generated.as_ref().map(|g| (g.expression.clone(), g.stored));
+    let Some(before) = old.columns.iter().find(|known| known.id == column.id) else {
+        return column.auto_increment.is_none()
+            && !matches!(column.default, Some(ColumnDefault::Expression(_)))
+            && column.generated.as_ref().is_none_or(|it| !it.stored && column.ty.nullable);
+    };
+    holds_the_same(&before.ty, &column.ty)
+        && (column.ty.nullable || !before.ty.nullable)
+        && (column.auto_increment.is_none() || before.auto_increment.is_some())
+        && generated(before) == generated(column)
+}
+
+fn holds_the_same(old: &Type, new: &Type) -> bool {
+    let labels = |ty: &Type| ty.labels.as_deref().cloned().unwrap_or_default();
+    (old.kind, old.unsigned, old.scale, old.collation)
+        == (new.kind, new.unsigned, new.scale, new.collation)
+        && match new.kind {
+            Kind::VarChar => old.length <= new.length,
+            Kind::Enum | Kind::Set => labels(new).starts_with(&labels(old)),
+            _ => new.is_integer() || old.length == new.length,
+        }
+}
+
+/// The new definition with only the constraints that the rows have not been checked against.
+fn unchecked(old: &Table, new: &Table, foreign_key_checks: bool) -> Option<Table> {
+    let mut table = new.clone();
+    table.foreign_keys.retain(|key| foreign_key_checks && !references::is_in(old, key));
+    table.checks.retain(|check| {
+        check.enforced && !old.checks.iter().any(|c| c.enforced && c.expression == check.expression)
+    });
+    (!table.foreign_keys.is_empty() || !table.checks.is_empty()).then_some(table)
+}
+
+fn check_requirements(changes: &[Change], way: Way, validates: bool) -> Result<()> {
+    let blocks = way == Way::Copy || validates;
+    for change in changes {
+        let refused = match change {
+            Change::Requires(Requirement::Instant) if blocks || way == Way::Build => {
+                "ALGORITHM=INSTANT is not supported for this operation. Try ALGORITHM=COPY/INPLACE."
+            }
+            Change::Requires(Requirement::NoLock) if blocks => {
+                "LOCK=NONE is not supported for this operation. Try LOCK=SHARED."
+            }
+            _ => continue,
+        };
+        return Err(Error::new(1845, refused));
+    }
+    Ok(())
+}
+
+/// Sets the next id, but not below those that are in use.
+async fn set_next_id(op: &mut Operation<'_>, table: &Arc<Table>, next: u64) -> Result<()> {
+    let Some(column) = table.columns.iter().find(|column| column.auto_increment.is_some()) else {
+        return Ok(());
+    };
+    let [column, database, name] =
+        [&column.name, &table.name.database, &table.name.name].map(|name| quote_name(name));
+    let query = format!("SELECT {column} FROM {database}.{name} ORDER BY {column} DESC LIMIT 1");
+    op.session.overlay = Some(Arc::clone(table));
+    let plan = sql_query::parse(query.as_bytes(), op.cx.mode)?.plan(op.session, op.cx, &[])?;
+    let (txn, mut found) = (op.txn.clone(), Collected::default());
+    txn.begin_statement();
+    plan.execute(op.environment(&txn), &[], &mut found).await?;
+    let highest = found.rows.first().map_or(Ok(0), |row| row[0].to_i64(op.cx))?;
+    let last = u64::try_from(highest).unwrap_or(0).max(next.saturating_sub(1));
+    txn.set_counter(&layout::auto_increment_counter(table.id), last).await.map_err(store_error)
+}
+
+/// Puts the new definition in place of the old one, and has the data removed that only that had.
+async fn replace(op: &mut Operation<'_>, old: &StoredTable, mut new: StoredTable) -> Result<()> {
+    let (old_id, new_id) = (old.table.id, new.table.id);
+    if old.table.temporary {
+        op.session.discarded.retain(|id| *id != new_id);
+        op.session.discarded.extend((old_id != new_id).then_some(old_id));
+        op.session.temporary.remove(&old.table.name);
+        op.session.temporary.insert(new.table.name.clone(), Arc::new(new));
+        return Ok(());
+    }
+    if old_id == new_id {
+        destroy_dropped_indexes(op, &old.table, &new.table);
+    } else {
+        scratch::unmark(&op.session.engine, &op.txn, new_id).await?;
+        scratch::destroy(&op.txn, old_id);
+    }
+    let mut edit = op.edit().await?;
+    if old_id != new_id || !new.table.indexes.iter().all(|index| is_kept(&old.table, index)) {
+        new.complete_since = edit.catalog().generation;
+    }
+    references::store(&mut edit, Some(&old.table), new)?;
+    op.publish(edit).await?;
+    if old_id != new_id {
+        op.session.discarded.retain(|id| *id != new_id);
+        scratch::forget_counters(&op.session.store, &[Arc::clone(&old.table)]).await;
+    }
+    Ok(())
+}
+
+pub fn destroy_dropped_indexes(op: &Operation, old: &Table, new: &Table) {
+    for index in old.indexes.iter().filter(|index| !new.indexes.iter().any(|i| i.id == index.id)) {
+        op.txn.destroy_range(layout::index_range(old.id, index.id));
+    }
+}

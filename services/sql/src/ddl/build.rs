@@ -1,0 +1,237 @@
+//! Builds indexes while their table is written.
+//!
+//! 1. Under the table's metadata lock, the indexes enter the catalog as write-only. Every later
+//!    writer maintains them, and no earlier one is still running.
+//! 2. The rows are read in batches. Each batch locks its rows, adds their entries and records how
+//!    far the build has come, in one transaction.
+//! 3. Under the metadata lock again, the indexes become public. If a unique index met a duplicate,
+//!    or the statement was killed, they are dropped instead.
+//!
+//! Whoever builds holds a named lock. Each node that sees a build in the catalog waits for that
+//! lock, and carries on from the recorded place if the build is still there when it gets it. Two
+//! builders at once do no harm, because adding an entry twice changes nothing.
+
+use super::copy::{BATCH_ROWS_FIRST, next_batch};
+use super::draft::Draft;
+use super::{Operation, alter, columns, indexes};
+use crate::catalog::stored::{self, progress_key};
+use crate::catalog::{Build, Catalog, StoredTable};
+use crate::engine::Engine;
+use crate::session::Session;
+use serde::{Deserialize, Serialize};
+use sql_query::schema::{Index, IndexId, IndexState, Table, TableId};
+use sql_query::{TableWriter, store_error};
+use sql_store::{Isolation, Mode, Transaction, View, Wait};
+use sql_types::{Error, Result};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The pause before a step is tried again after the cluster has failed it.
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
+const OWNER_WAIT: Wait = Wait::For(Duration::from_secs(3600));
+
+/// How far a build has come.
+#[derive(Default, Serialize, Deserialize)]
+struct Progress {
+    /// Tells this build from an earlier one of the same table.
+    next_index_id: u32,
+    /// The key of the last row that is done.
+    after: Option<Vec<u8>>,
+    rows: u64,
+}
+
+/// Builds the indexes that `new` has and `old` does not. The table's metadata lock is held.
+pub async fn start(op: &mut Operation<'_>, old: &StoredTable, mut new: StoredTable) -> Result<()> {
+    let table = Arc::make_mut(&mut new.table);
+    for index in table.indexes.iter_mut().filter(|index| index.id.0 >= old.table.next_index_id) {
+        index.state = IndexState::WriteOnly;
+    }
+    // An index that the new ones replace is needed until they are public.
+    let is_replaced = |index: &&Index| !table.indexes.iter().any(|kept| kept.id == index.id);
+    let replaced: Vec<_> = old.table.indexes.iter().filter(is_replaced).cloned().collect();
+    table.indexes.extend(replaced);
+    new.implicit_indexes.clone_from(&old.implicit_indexes);
+    let statement = String::from_utf8_lossy(op.text).into_owned();
+    new.build = Some(Build { statement, database: op.session.database.clone() });
+    let owner = owner_lock(&new.table);
+    let _owner = op
+        .session
+        .store
+        .lock_name(&owner, Mode::Exclusive, OWNER_WAIT)
+        .await
+        .map_err(store_error)?;
+    let mut edit = op.edit().await?;
+    edit.put_table(new.clone())?;
+    edit.commit().await?;
+    run(op, &new).await
+}
+
+/// Has the builds in a catalog finished if their owners die.
+pub fn watch(engine: &Arc<Engine>, catalog: &Catalog) {
+    let tables = catalog.objects.values().filter_map(|object| object.as_table());
+    for stored in tables.filter(|stored| stored.build.is_some()) {
+        if !crate::locked(&engine.watched_builds).insert(identity(&stored.table)) {
+            continue;
+        }
+        let (engine, stored) = (Arc::clone(engine), Arc::clone(stored));
+        engine.store.database().clone().spawn(async move {
+            while let Err(error) = adopt(&engine, &stored).await {
+                tracing::debug!(%error, "an index build could not be taken over yet");
+                tokio::time::sleep(5 * RETRY_PAUSE).await;
+            }
+            crate::locked(&engine.watched_builds).remove(&identity(&stored.table));
+        });
+    }
+}
+
+async fn adopt(engine: &Arc<Engine>, stored: &StoredTable) -> Result<()> {
+    let owner = engine.store.session();
+    let _owner = owner
+        .lock_name(&owner_lock(&stored.table), Mode::Exclusive, OWNER_WAIT)
+        .await
+        .map_err(store_error)?;
+    let mut session = Session::internal(Arc::clone(engine)).await?;
+    let Some(build) = stored.build.as_ref().filter(|_| is_running(&session.catalog, &stored.table))
+    else {
+        return Ok(());
+    };
+    tracing::info!(table = stored.table.name.name, "resuming an index build");
+    session.database.clone_from(&build.database);
+    let (text, mut cx) = (build.statement.as_bytes(), session.new_context());
+    session.process.begin(Some(text), session.database.as_deref());
+    let txn = session.store.begin(Isolation::ReadCommitted);
+    let result =
+        run(&mut Operation { session: &mut session, cx: &mut cx, txn, text }, stored).await;
+    result.inspect_err(|error| tracing::info!(%error, "a resumed index build has failed"))
+}
+
+/// Steps 2 and 3.
+async fn run(op: &mut Operation<'_>, stored: &StoredTable) -> Result<()> {
+    let filled = fill(op, &stored.table).await;
+    op.session.process.forget_interruption();
+    loop {
+        op.restart().await;
+        match finish(op, stored, filled.is_ok()).await {
+            // The session could never publish. Another builder takes over.
+            Err(error) if op.session.locks.are_lost().await => return Err(error),
+            Err(error) if is_transient(&error) => tokio::time::sleep(RETRY_PAUSE).await,
+            result => return filled.and(result),
+        }
+    }
+}
+
+async fn fill(op: &mut Operation<'_>, table: &Arc<Table>) -> Result<()> {
+    op.session.overlay = Some(Arc::clone(table));
+    let unrelated = Arc::new(Table { foreign_keys: Vec::new(), ..Table::clone(table) });
+    let (writer, mut size) = (TableWriter::new(unrelated, op.session, op.cx)?, BATCH_ROWS_FIRST);
+    let usual_wait = op.session.variables.settings.lock_wait;
+    loop {
+        op.session.process.check()?;
+        // A batch that waits while it holds locks could make a client's transaction the victim of
+        // a deadlock. So it gives way, and only a batch of one row waits.
+        let wait = if size == 1 { Duration::from_secs(1) } else { Duration::ZERO };
+        op.session.variables.settings.lock_wait = wait;
+        let txn = op.session.store.begin(Isolation::ReadCommitted);
+        let result = batch(op, &txn, &writer, table, size).await;
+        op.session.variables.settings.lock_wait = usual_wait;
+        txn.rollback().await;
+        match result {
+            Ok(None) => return Ok(()),
+            Ok(Some(next)) => size = next,
+            Err(error) if matches!(error.code, 1205 | 3572) => size = size.div_ceil(4),
+            Err(error) if is_transient(&error) => tokio::time::sleep(RETRY_PAUSE).await,
+            Err(error) => return Err(error),
+        }
+    }
+}
+
+/// Returns the size of the next batch, or `None` if there is none.
+async fn batch(
+    op: &mut Operation<'_>,
+    txn: &Transaction,
+    writer: &TableWriter,
+    table: &Table,
+    size: usize,
+) -> Result<Option<usize>> {
+    let key = progress_key(table.id);
+    // The last step takes this lock too, so no batch commits after it.
+    let wait = Wait::For(Duration::from_secs(10));
+    txn.lock(std::slice::from_ref(&key), Mode::Exclusive, wait).await.map_err(store_error)?;
+    op.session.catch_up(txn.catalog_version()).await?;
+    if !is_running(&op.session.catalog, table) {
+        return Ok(None);
+    }
+    let found = txn.get(&key, View::Newest).await.map_err(store_error)?;
+    let found = found.map(|bytes| stored::decode::<Progress>(&bytes)).transpose()?;
+    let done = found.filter(|done| done.next_index_id == table.next_index_id).unwrap_or_default();
+    op.session.process.set_state(format!("building index: {} rows done", done.rows));
+    let rows = writer.read_rows(op.environment(txn), done.after.as_deref(), size, true).await?;
+    let Some(last) = rows.last() else { return Ok(None) };
+    for index in pending(table) {
+        writer.backfill(op.environment(txn), index, &rows).await?;
+    }
+    let (after, count) = (Some(last.key.to_vec()), done.rows + rows.len() as u64);
+    let progress = Progress { next_index_id: table.next_index_id, after, rows: count };
+    txn.put(key, stored::encode(&progress)).map_err(store_error)?;
+    txn.commit().await.map_err(store_error)?;
+    Ok(Some(next_batch(&rows)))
+}
+
+async fn finish(op: &mut Operation<'_>, stored: &StoredTable, succeeded: bool) -> Result<()> {
+    let (table, key) = (&stored.table, progress_key(stored.table.id));
+    op.lock_table(&table.name).await?;
+    op.txn
+        .lock(std::slice::from_ref(&key), Mode::Exclusive, OWNER_WAIT)
+        .await
+        .map_err(store_error)?;
+    let mut edit = op.edit().await?;
+    if !is_running(edit.catalog(), table) {
+        let indexes = edit.catalog().table(&table.name).map_or(&[][..], |it| &it.table.indexes);
+        let exists = pending(table).all(|id| indexes.iter().any(|index| index.id == id));
+        let failed = || Error::internal("another node has taken the build over, and it failed");
+        return if exists { Ok(()) } else { Err(failed()) };
+    }
+    let mut draft = Draft::new(stored, op.cx);
+    if succeeded {
+        draft.table.indexes.iter_mut().for_each(|index| index.state = IndexState::Public);
+        indexes::drop_redundant(&mut draft);
+    } else {
+        let Table { columns, indexes, .. } = &mut draft.table;
+        indexes.retain(|index| index.state == IndexState::Public);
+        let is_indexed = |id| indexes.iter().flat_map(|i| &i.parts).any(|part| part.column == id);
+        columns.retain(|column| !columns::is_hidden(column) || is_indexed(column.id));
+    }
+    let mut new = StoredTable { build: None, ..draft.into_stored() };
+    alter::destroy_dropped_indexes(op, table, &new.table);
+    op.txn.delete(key).map_err(store_error)?;
+    if succeeded {
+        new.complete_since = edit.catalog().generation;
+    }
+    edit.put_table(new)?;
+    if succeeded { op.publish(edit).await } else { edit.commit().await }
+}
+
+fn pending(table: &Table) -> impl Iterator<Item = IndexId> {
+    table.indexes.iter().filter(|index| index.state != IndexState::Public).map(|index| index.id)
+}
+
+/// What tells one build from all others.
+fn identity(table: &Table) -> (TableId, u32) {
+    (table.id, table.next_index_id)
+}
+
+fn is_running(catalog: &Catalog, table: &Table) -> bool {
+    let stored = catalog.table(&table.name);
+    stored.is_some_and(|it| it.build.is_some() && identity(&it.table) == identity(table))
+}
+
+fn owner_lock(table: &Table) -> Vec<u8> {
+    format!("build\0{}\0{}", table.id.0, table.next_index_id).into_bytes()
+}
+
+/// Whether a step failed for a lock or because the cluster was unavailable.
+fn is_transient(error: &Error) -> bool {
+    let (reason, code) = (String::new, |error| store_error(error).code);
+    let outages = [sql_store::Error::Unavailable(reason()), sql_store::Error::Unknown(reason())];
+    matches!(error.code, 1205 | 1213) || outages.map(code).contains(&error.code)
+}

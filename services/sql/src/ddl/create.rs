@@ -1,0 +1,202 @@
+//! CREATE DATABASE and CREATE TABLE.
+
+use super::draft::{self, Draft, check_name};
+use super::{Operation, columns, constraints, references, scratch};
+use crate::access;
+use crate::catalog::StoredTable;
+use crate::catalog::stored::Record;
+use crate::session::Collected;
+use crate::syntax::table::{Change, CreateTable};
+use sql_query::schema::{Column, ColumnDefault, Table, TableName, same_name};
+use sql_query::{OnDuplicate, Outcome, ResultColumn, TableWriter, layout, store_error};
+use sql_types::{Collation, Error, Result};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+pub async fn database(
+    op: &mut Operation<'_>,
+    name: &str,
+    if_not_exists: bool,
+    collation: Option<Collation>,
+) -> Result<u64> {
+    check_name(name, 1102, "database")?;
+    op.session.access.require_database(&access::CREATE, name)?;
+    let mut edit = op.edit().await?;
+    if edit.catalog().databases.contains_key(name) {
+        let error = Error::new(1007, format!("Can't create database '{name}'; database exists"));
+        return op.tolerate(if_not_exists, error).map(|()| 1);
+    }
+    let collation = collation.unwrap_or(op.session.variables.server_collation());
+    edit.put(Record::Database { name: name.to_owned(), collation: collation.name().to_owned() })?;
+    op.publish(edit).await.map(|()| 1)
+}
+
+pub async fn table(op: &mut Operation<'_>, statement: &CreateTable) -> Result<Outcome> {
+    let name = op.session.resolve(&statement.name)?;
+    check_name(&name.name, 1103, "table")?;
+    let action = if statement.temporary { &access::TEMPORARY } else { &access::CREATE };
+    op.session.access.require(action, &name)?;
+    let exists = if statement.temporary {
+        op.session.refresh().await?;
+        op.session.temporary.contains_key(&name)
+    } else {
+        let mut wanted = parents(op, &name, &statement.changes)?;
+        // A table that exists is not locked, so that IF NOT EXISTS does not wait for its users.
+        wanted.insert(name.clone());
+        if !op.session.catalog.objects.contains_key(&name) {
+            op.lock(|_| wanted.clone()).await?;
+        }
+        op.session.catalog.objects.contains_key(&name)
+    };
+    if exists {
+        op.tolerate(statement.if_not_exists, Error::table_exists(&name.name))?;
+        return Ok(Outcome::default());
+    }
+    let source = match &statement.query {
+        Some((query, _)) => Some(read_source(op, query).await?),
+        None => None,
+    };
+    let columns = source.as_ref().map_or(&[][..], |source| &source.columns);
+    let mut stored = define(op, name, statement, columns)?;
+    let id = op.new_table_id().await?;
+    Arc::make_mut(&mut stored.table).id = id;
+    if let Some(next @ 2..) = super::next_id(&statement.changes) {
+        let counter = layout::auto_increment_counter(id);
+        op.txn.set_counter(&counter, next - 1).await.map_err(store_error)?;
+    }
+    if statement.temporary {
+        scratch::mark(op.session, id).await?;
+    }
+    let filled = match source.zip(statement.query.as_ref()) {
+        Some((source, (_, on_duplicate))) => fill(op, &stored.table, source, *on_duplicate).await,
+        None => Ok(Outcome::default()),
+    };
+    if statement.temporary {
+        match &filled {
+            Ok(_) => drop(op.session.temporary.insert(stored.table.name.clone(), Arc::new(stored))),
+            Err(_) => op.session.discarded.push(id),
+        }
+        return filled;
+    }
+    let (outcome, mut edit) = (filled?, op.edit().await?);
+    stored.complete_since = edit.catalog().generation;
+    references::store(&mut edit, None, stored)?;
+    op.publish(edit).await.map(|()| outcome)
+}
+
+/// The parents of the foreign keys that the changes add. The user must be allowed to refer to them.
+pub fn parents(
+    op: &Operation,
+    child: &TableName,
+    changes: &[Change],
+) -> Result<BTreeSet<TableName>> {
+    let mut parents = BTreeSet::new();
+    for change in changes {
+        if let Change::AddForeignKey(spec) = change {
+            let parent = constraints::parent_name(child, spec);
+            op.session.access.require(&access::REFERENCES, &parent)?;
+            parents.insert(parent);
+        }
+    }
+    Ok(parents)
+}
+
+fn define(
+    op: &Operation,
+    name: TableName,
+    statement: &CreateTable,
+    selected: &[ResultColumn],
+) -> Result<StoredTable> {
+    let catalog = &op.session.catalog;
+    let collation = catalog.collation_of(&name.database)?;
+    let mut empty = draft::empty(name, collation, statement.temporary, op.cx);
+    if let Some(like) = &statement.like {
+        let source = op.session.resolve(like)?;
+        op.session.access.require(&access::SELECT, &source)?;
+        return Ok(copy_of(&*op.session.base_table(&source)?, empty));
+    }
+    let table = Arc::make_mut(&mut empty.table);
+    let is_declared = |name: &str| {
+        let declares =
+            |c: &Change| matches!(c, Change::AddColumn(s, _) if same_name(&s.name, name));
+        statement.changes.iter().any(declares)
+    };
+    for result in selected.iter().filter(|result| !is_declared(&result.name)) {
+        let column = selected_column(table, result)?;
+        table.columns.push(column);
+    }
+    let mut stored = Draft::new(&empty, op.cx).apply(&statement.changes)?;
+    let table = Arc::make_mut(&mut stored.table);
+    // The columns that only the definition has come first, and then those of the query.
+    let place = |column: &Column| selected.iter().position(|r| same_name(&r.name, &column.name));
+    table.columns.sort_by_key(place);
+    let strict = op.session.variables.settings.foreign_key_checks;
+    references::check(catalog, &empty.table, table, strict)?;
+    Ok(stored)
+}
+
+/// CREATE TABLE ... LIKE, which copies no foreign keys.
+fn copy_of(source: &StoredTable, empty: StoredTable) -> StoredTable {
+    let (name, temporary) = (empty.table.name.clone(), empty.table.temporary);
+    let mut table =
+        Table { name, temporary, foreign_keys: Vec::new(), ..Table::clone(&source.table) };
+    table.indexes.retain(|index| index.state == sql_query::schema::IndexState::Public);
+    for (number, check) in (1..).zip(&mut table.checks) {
+        check.name = format!("{}_chk_{number}", table.name.name);
+    }
+    let (explicit_collations, options) =
+        (source.explicit_collations.clone(), source.options.clone());
+    StoredTable { table: Arc::new(table), explicit_collations, options, ..empty }
+}
+
+fn selected_column(table: &mut Table, result: &ResultColumn) -> Result<Column> {
+    check_name(&result.name, 1166, "column")?;
+    let ty = columns::type_for_result(&result.name, &result.ty)?;
+    let mut column = columns::plain(table, result.name.clone(), ty);
+    column.ty.nullable = result.ty.nullable;
+    if let Some((source, position)) = &result.origin {
+        let source = &source.columns[*position];
+        (column.ty, column.comment) =
+            (source.ty.clone().with_nullable(result.ty.nullable), source.comment.clone());
+        column.on_update_now = source.on_update_now;
+        column.default = match &source.default {
+            _ if source.auto_increment.is_some() => Some(ColumnDefault::Value(source.ty.zero())),
+            Some(ColumnDefault::Expression(_)) => None,
+            default => default.clone(),
+        };
+    } else if !column.ty.nullable && !column.ty.is_blob() && !column.ty.is_temporal() {
+        let has_default = column.ty.kind != sql_types::Kind::Json;
+        column.default = has_default.then(|| ColumnDefault::Value(column.ty.zero()));
+    }
+    Ok(column)
+}
+
+/// Runs the query of CREATE TABLE ... SELECT. Its rows are written by one transaction, which holds
+/// them in memory in any case.
+async fn read_source(op: &mut Operation<'_>, query: &[u8]) -> Result<Collected> {
+    let statement = sql_query::parse(query, op.cx.mode)?;
+    let mut source = Collected::with_limit(sql_store::TRANSACTION_BYTES_MAX);
+    crate::session::query::run_once(op.session, op.cx, &statement, &mut source).await?;
+    Ok(source)
+}
+
+async fn fill(
+    op: &mut Operation<'_>,
+    table: &Arc<Table>,
+    source: Collected,
+    on_duplicate: OnDuplicate,
+) -> Result<Outcome> {
+    let names = source.columns.iter().map(|column| &column.name);
+    let positions: Vec<usize> = names.filter_map(|name| table.column_named(name)).collect();
+    op.session.overlay = Some(Arc::clone(table));
+    let writer = TableWriter::new(Arc::clone(table), op.session, op.cx)?;
+    // The rows of a temporary table belong to the open transaction, like any others.
+    let open = op.session.transactions.open().filter(|_| table.temporary);
+    let txn = open.clone().unwrap_or_else(|| op.txn.clone());
+    let inserted = writer.insert(op.environment(&txn), &positions, source.rows, on_duplicate, 1);
+    let count = inserted.await?.affected_rows;
+    if table.temporary && open.is_none() {
+        txn.commit().await.map_err(store_error)?;
+    }
+    Ok(super::records(count, op.cx))
+}

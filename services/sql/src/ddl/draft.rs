@@ -1,0 +1,130 @@
+//! Computes a table's new definition from its old one and the clauses of a statement.
+//!
+//! CREATE TABLE starts from a table without columns. As in MySQL, the order of the clauses hardly
+//! matters: those that drop or change something use its old name, and those that add a key use the
+//! new names of its columns.
+
+use super::{columns, constraints, indexes};
+use crate::catalog::StoredTable;
+use crate::syntax::table::Change;
+use sql_query::schema::{ColumnId, IndexId, Table, TableId, TableName};
+use sql_types::{Collation, Context, Error, Level, Result};
+use std::sync::Arc;
+
+/// A definition that is being changed.
+pub struct Draft<'a> {
+    pub table: Table,
+    pub explicit_collations: Vec<ColumnId>,
+    pub implicit_indexes: Vec<IndexId>,
+    /// The definition before the statement.
+    pub old: &'a StoredTable,
+    pub cx: &'a Context,
+}
+
+/// A table without columns.
+pub fn empty(name: TableName, collation: Collation, temporary: bool, cx: &Context) -> StoredTable {
+    let table = Table {
+        id: TableId(0),
+        name,
+        columns: Vec::new(),
+        indexes: Vec::new(),
+        foreign_keys: Vec::new(),
+        checks: Vec::new(),
+        temporary,
+        collation: collation.name().to_owned(),
+        comment: String::new(),
+        next_column_id: 1,
+        next_index_id: 1,
+    };
+    StoredTable {
+        table: Arc::new(table),
+        complete_since: 0,
+        created_micros: cx.now_micros,
+        explicit_collations: Vec::new(),
+        implicit_indexes: Vec::new(),
+        options: Vec::new(),
+        build: None,
+    }
+}
+
+impl<'a> Draft<'a> {
+    pub fn new(old: &'a StoredTable, cx: &'a Context) -> Draft<'a> {
+        Draft {
+            table: Table::clone(&old.table),
+            explicit_collations: old.explicit_collations.clone(),
+            implicit_indexes: old.implicit_indexes.clone(),
+            old,
+            cx,
+        }
+    }
+
+    /// Applies the changes, except for a new name of the table and AUTO_INCREMENT's next value.
+    pub fn apply(mut self, changes: &[Change]) -> Result<StoredTable> {
+        let options = self.apply_options(changes)?;
+        constraints::drop(&mut self, changes)?;
+        indexes::drop(&mut self, changes)?;
+        columns::apply(&mut self, changes)?;
+        indexes::apply(&mut self, changes)?;
+        constraints::apply(&mut self, changes)?;
+        indexes::finish(&mut self)?;
+        columns::finish(&mut self)?;
+        Ok(StoredTable { options, ..self.into_stored() })
+    }
+
+    pub fn into_stored(self) -> StoredTable {
+        let Draft { table, explicit_collations, implicit_indexes, old, .. } = self;
+        StoredTable { table: Arc::new(table), explicit_collations, implicit_indexes, ..old.clone() }
+    }
+
+    /// The default collation of new columns.
+    pub fn collation(&self) -> Result<Collation> {
+        Collation::from_name(&self.table.collation)
+    }
+
+    fn apply_options(&mut self, changes: &[Change]) -> Result<Vec<(String, String)>> {
+        let mut options = self.old.options.clone();
+        for change in changes {
+            match change {
+                Change::Collation(text) | Change::Convert(text) => {
+                    self.table.collation = text.resolve()?.unwrap_or_default().name().to_owned();
+                }
+                Change::Comment(comment) => self.table.comment.clone_from(comment),
+                Change::Engine(engine) => self.check_engine(engine)?,
+                Change::StorageOption(option, value) => {
+                    options.retain(|(known, _)| known != option);
+                    if value != "DEFAULT" {
+                        options.push(((*option).to_owned(), value.clone()));
+                    }
+                }
+                _ => {}
+            }
+        }
+        Ok(options)
+    }
+
+    fn check_engine(&self, engine: &str) -> Result<()> {
+        match &*engine.to_lowercase() {
+            "innodb" => {}
+            "myisam" | "memory" | "heap" => {
+                let table = &self.table.name.name;
+                let message = format!("Using storage engine InnoDB for table '{table}'");
+                self.cx.record(Level::Warning, Error::new(1266, message));
+            }
+            _ => return Err(Error::new(1286, format!("Unknown storage engine '{engine}'"))),
+        }
+        Ok(())
+    }
+}
+
+/// The error for dropping a column or a key that does not exist.
+pub fn cannot_drop(name: &str) -> Error {
+    Error::new(1091, format!("Can't DROP '{name}'; check that column/key exists"))
+}
+
+/// Fails with `code` unless a name can be that of a `kind`, such as a column.
+pub fn check_name(name: &str, code: u16, kind: &str) -> Result<()> {
+    if name.is_empty() || name.ends_with(' ') || name.contains('\0') {
+        return Err(Error::new(code, format!("Incorrect {kind} name '{name}'")));
+    }
+    Ok(())
+}

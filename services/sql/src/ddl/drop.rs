@@ -1,0 +1,131 @@
+//! DROP DATABASE, DROP TABLE and TRUNCATE.
+
+use super::{Operation, references, scratch};
+use crate::access;
+use crate::catalog::stored::Key;
+use crate::catalog::{Catalog, Edit, Object, StoredTable};
+use crate::syntax::cursor::Name;
+use sql_query::schema::{Table, TableName};
+use sql_types::{Error, Result};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// Returns how many tables and views the database had.
+pub async fn database(op: &mut Operation<'_>, name: &str, if_exists: bool) -> Result<u64> {
+    op.session.access.require_database(&access::DROP, name)?;
+    let names = |catalog: &Catalog| catalog.objects_in(name).map(|o| o.name().clone()).collect();
+    op.lock(names).await?;
+    let mut edit = op.edit().await?;
+    if !edit.catalog().databases.contains_key(name) {
+        let message = format!("Can't drop database '{name}'; database doesn't exist");
+        return op.tolerate(if_exists, Error::new(1008, message)).map(|()| 0);
+    }
+    let names: BTreeSet<TableName> = names(edit.catalog());
+    let dropped = remove(op, &mut edit, &names)?;
+    edit.remove(Key::Database(name.to_owned()))?;
+    op.publish(edit).await?;
+    scratch::forget_counters(&op.session.store, &dropped).await;
+    op.session.database.take_if(|current| current == name);
+    Ok(names.len() as u64)
+}
+
+pub async fn tables(
+    op: &mut Operation<'_>,
+    names: &[Name],
+    only_temporary: bool,
+    if_exists: bool,
+) -> Result<()> {
+    let (mut temporary, mut stored) = (BTreeSet::new(), BTreeSet::new());
+    for name in names {
+        let name = op.session.resolve(name)?;
+        let repeated = Error::new(1066, format!("Not unique table/alias: '{}'", name.name));
+        let is_temporary = op.session.temporary.contains_key(&name);
+        if !is_temporary && !only_temporary {
+            op.session.access.require(&access::DROP, &name)?;
+        }
+        if !(if is_temporary { &mut temporary } else { &mut stored }).insert(name) {
+            return Err(repeated);
+        }
+    }
+    if !only_temporary {
+        op.lock(|_| stored.clone()).await?;
+    }
+    let exists = |name: &TableName| !only_temporary && op.session.catalog.table(name).is_some();
+    let (stored, missing): (BTreeSet<_>, BTreeSet<_>) = stored.into_iter().partition(exists);
+    if !missing.is_empty() {
+        op.tolerate(if_exists, unknown_tables(&missing))?;
+    }
+    if !stored.is_empty() {
+        let mut edit = op.edit().await?;
+        let dropped = remove(op, &mut edit, &stored)?;
+        op.publish(edit).await?;
+        scratch::forget_counters(&op.session.store, &dropped).await;
+    }
+    let removed = temporary.iter().filter_map(|name| op.session.temporary.remove(name));
+    op.session.discarded.extend(removed.map(|stored| stored.table.id));
+    Ok(())
+}
+
+/// Gives the table a new id, and with it an empty range of keys and new counters.
+pub async fn truncate(op: &mut Operation<'_>, name: &Name) -> Result<()> {
+    let name = op.session.resolve(name)?;
+    if !op.session.temporary.contains_key(&name) {
+        op.session.access.require(&access::DROP, &name)?;
+        op.lock(|_| [name.clone()].into()).await?;
+    }
+    let (old, id) = (op.session.base_table(&name)?, op.new_table_id().await?);
+    let table = Arc::new(Table { id, ..Table::clone(&old.table) });
+    let mut new = StoredTable { table, ..StoredTable::clone(&old) };
+    if old.table.temporary {
+        scratch::mark(op.session, id).await?;
+        op.session.temporary.insert(name, Arc::new(new));
+        op.session.discarded.push(old.table.id);
+        return Ok(());
+    }
+    let mut edit = op.edit().await?;
+    if op.session.variables.settings.foreign_key_checks
+        && let Some((child, key)) = references::referrer(edit.catalog(), &name, |c| *c == name)
+    {
+        let message = format!(
+            "Cannot truncate a table referenced in a foreign key constraint (`{}`.`{}`, \
+             CONSTRAINT `{}`)",
+            child.name.database, child.name.name, key.name
+        );
+        return Err(Error::new(1701, message));
+    }
+    new.complete_since = edit.catalog().generation;
+    scratch::destroy(&op.txn, old.table.id);
+    edit.put_table(new)?;
+    op.publish(edit).await?;
+    scratch::forget_counters(&op.session.store, &[Arc::clone(&old.table)]).await;
+    Ok(())
+}
+
+pub fn unknown_tables(names: &BTreeSet<TableName>) -> Error {
+    let names: Vec<_> = names.iter().map(|n| format!("{}.{}", n.database, n.name)).collect();
+    Error::new(1051, format!("Unknown table '{}'", names.join(",")))
+}
+
+/// Removes tables and views, and returns the tables.
+fn remove(op: &Operation, edit: &mut Edit, names: &BTreeSet<TableName>) -> Result<Vec<Arc<Table>>> {
+    let mut tables = Vec::new();
+    for name in names {
+        if let Some(Object::Table(stored)) = edit.catalog().objects.get(name) {
+            if op.session.variables.settings.foreign_key_checks
+                && let Some((child, key)) =
+                    references::referrer(edit.catalog(), name, |child| names.contains(child))
+            {
+                let message = format!(
+                    "Cannot drop table '{}' referenced by a foreign key constraint '{}' on table \
+                     '{}'.",
+                    name.name, key.name, child.name.name
+                );
+                return Err(Error::new(3730, message));
+            }
+            scratch::destroy(&op.txn, stored.table.id);
+            tables.push(Arc::clone(&stored.table));
+        }
+        edit.remove(Key::Object(name.clone()))?;
+    }
+    Ok(tables)
+}

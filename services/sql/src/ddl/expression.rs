@@ -1,0 +1,120 @@
+//! The stored form of defaults, generated columns and checks.
+//!
+//! Migration tools read these texts back and look for column names in backticks. So the form is
+//! close to MySQL's: columns in backticks, other words in lower case, spaces around operators, and
+//! parentheses around the whole unless it is one operand. MySQL also puts every inner operation
+//! in parentheses; that is left out.
+
+use crate::syntax::cursor::{bare_word, is_string};
+use crate::text::{quote_name, quote_string};
+use sql_query::schema::{Table, same_name};
+use sql_query::syntax::{byte_range, is_reserved, string_bytes, tokenize};
+use sql_types::{Result, SqlMode};
+use sqlparser::tokenizer::{Token, TokenWithSpan};
+
+/// The stored form of an expression over the columns of `table`.
+pub fn normalize(source: &[u8], table: &Table, mode: SqlMode) -> Result<String> {
+    let all = tokenize(source, mode)?;
+    let mut tokens = &all[..];
+    while tokens.len() > 2 && closing(tokens, 0) == Some(tokens.len() - 1) {
+        tokens = &tokens[1..tokens.len() - 1];
+    }
+    let (mut text, mut after_operand, mut glued) = (String::new(), false, true);
+    for (at, token) in tokens.iter().enumerate() {
+        let next = tokens.get(at + 1).map_or(&Token::EOF, |next| &next.token);
+        let typed = String::from_utf8_lossy(&source[byte_range(token)]);
+        let is_call = next == &Token::LParen && !is_operator_word(&typed);
+        let (word, is_operand) = match &token.token {
+            Token::Word(word) if matches!(word.quote_style, Some('`' | '"')) => {
+                (quote_name(column_name(table, &word.value).unwrap_or(&word.value)), true)
+            }
+            Token::Word(_) => {
+                let may_be_column = !(after_operand
+                    || is_call
+                    || is_string(next)
+                    || is_reserved(&typed)
+                    || is_keyword_position(&tokens[..at]));
+                match column_name(table, &typed).filter(|_| may_be_column) {
+                    Some(name) => (quote_name(name), true),
+                    None => (typed.to_lowercase(), false),
+                }
+            }
+            string if is_string(string) => (literal(string), true),
+            Token::Neq => ("<>".into(), false),
+            Token::StringConcat if !mode.has(SqlMode::PIPES_AS_CONCAT) => ("or".into(), false),
+            other => (typed.to_string(), matches!(other, Token::Number(..) | Token::RParen)),
+        };
+        if !glued && !matches!(token.token, Token::Comma | Token::RParen | Token::Period) {
+            text.push(' ');
+        }
+        glued = match token.token {
+            Token::LParen | Token::Comma | Token::Period => true,
+            Token::Minus => !after_operand && next != &Token::Minus,
+            Token::Word(_) => is_call || (word.starts_with('_') && is_string(next)),
+            _ => false,
+        };
+        text += &word;
+        after_operand = is_operand;
+    }
+    let is_call = bare_word(&tokens[0].token).is_some_and(|word| !is_operator_word(word))
+        && closing(tokens, 1) == Some(tokens.len() - 1);
+    Ok(if tokens.len() == 1 || is_call { text } else { format!("({text})") })
+}
+
+/// Whether a stored expression names a column.
+pub fn mentions(expression: &str, column: &str) -> bool {
+    columns(expression).iter().any(|name| same_name(name, column))
+}
+
+/// The columns that a stored expression names.
+pub fn columns(expression: &str) -> Vec<String> {
+    let tokens = tokenize(expression.as_bytes(), SqlMode::default()).unwrap_or_default();
+    let quoted = |token: TokenWithSpan| match token.token {
+        Token::Word(word) if word.quote_style == Some('`') => Some(word.value),
+        _ => None,
+    };
+    tokens.into_iter().filter_map(quoted).collect()
+}
+
+fn column_name<'a>(table: &'a Table, name: &str) -> Option<&'a str> {
+    table.column_named(name).map(|position| &*table.columns[position].name)
+}
+
+fn literal(token: &Token) -> String {
+    match String::from_utf8(string_bytes(token).unwrap_or_default()) {
+        Ok(text) => quote_string(&text),
+        Err(error) => crate::text::hex(error.as_bytes()),
+    }
+}
+
+fn is_operator_word(word: &str) -> bool {
+    let words = "and or not xor in between like regexp div when then else case is interval binary";
+    words.split(' ').any(|known| known.eq_ignore_ascii_case(word))
+}
+
+/// Whether the word after `before` is a type or a unit, even if a column has the same name.
+fn is_keyword_position(before: &[TokenWithSpan]) -> bool {
+    let is_one_of = |token: &TokenWithSpan, words: &[&str]| {
+        bare_word(&token.token).is_some_and(|w| words.iter().any(|k| k.eq_ignore_ascii_case(w)))
+    };
+    match before {
+        [.., call, open] if open.token == Token::LParen => {
+            is_one_of(call, &["extract", "timestampdiff", "timestampadd", "get_format"])
+        }
+        [.., last] => is_one_of(last, &["as", "collate", "using"]),
+        [] => false,
+    }
+}
+
+/// The place of the parenthesis that closes the one at `open`, if there is one at `open`.
+fn closing(tokens: &[TokenWithSpan], open: usize) -> Option<usize> {
+    if tokens.get(open)?.token != Token::LParen {
+        return None;
+    }
+    let mut depth = 0;
+    (open..tokens.len()).find(|at| {
+        depth += i32::from(tokens[*at].token == Token::LParen);
+        depth -= i32::from(tokens[*at].token == Token::RParen);
+        depth == 0
+    })
+}

@@ -1,0 +1,91 @@
+//! CREATE VIEW, ALTER VIEW and DROP VIEW.
+
+use super::Operation;
+use super::draft::check_name;
+use crate::access;
+use crate::catalog::stored::{Key, Record};
+use crate::catalog::{Object, StoredView, wrong_kind};
+use crate::syntax::cursor::{NAME_MAX, Name};
+use crate::syntax::definition::{CreateView, ExistingView};
+use sql_query::schema::{View, same_name};
+use sql_types::{Error, Result};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+pub async fn create(op: &mut Operation<'_>, statement: &CreateView) -> Result<()> {
+    let name = op.session.resolve(&statement.name)?;
+    check_name(&name.name, 1103, "table")?;
+    op.session.access.require(&access::CREATE, &name)?;
+    if statement.existing != ExistingView::Forbidden {
+        op.session.access.require(&access::DROP, &name)?;
+    }
+    op.lock(|_| [name.clone()].into()).await?;
+    let mut edit = op.edit().await?;
+    match (edit.catalog().object(&name), statement.existing) {
+        (_, ExistingView::Forbidden) | (Err(_), ExistingView::Replaced) => {
+            edit.check_vacant(&name)?;
+        }
+        (Err(error), ExistingView::Required) => return Err(error),
+        (Ok(Object::Table(_)), _) => return Err(wrong_kind(&name, "VIEW")),
+        (Ok(Object::View(_)), _) => edit.remove(Key::Object(name.clone()))?,
+    }
+    // The query is planned without the old view, so that no view comes to contain itself.
+    let catalog = std::mem::replace(&mut op.session.catalog, Arc::new(edit.catalog().clone()));
+    let columns = column_names(op, statement);
+    op.session.catalog = catalog;
+    let query = String::from_utf8(statement.query.clone());
+    let query = query.map_err(|_| Error::unsupported("a view whose text is not UTF-8"))?;
+    let default_database = op.session.database.clone();
+    let view = Arc::new(View { name, query, default_database, columns: columns? });
+    let (definer, created_micros) = (op.session.access.user().to_owned(), op.cx.now_micros);
+    edit.put(Record::View(StoredView { view, definer, created_micros }))?;
+    op.publish(edit).await
+}
+
+pub async fn drop(op: &mut Operation<'_>, names: &[Name], if_exists: bool) -> Result<()> {
+    let names =
+        names.iter().map(|name| op.session.resolve(name)).collect::<Result<BTreeSet<_>>>()?;
+    names.iter().try_for_each(|name| op.session.access.require(&access::DROP, name))?;
+    let (mut edit, mut missing) = (op.edit().await?, BTreeSet::new());
+    for name in &names {
+        match edit.catalog().objects.get(name) {
+            Some(Object::View(_)) => edit.remove(Key::Object(name.clone()))?,
+            Some(Object::Table(_)) => op.tolerate(if_exists, wrong_kind(name, "VIEW"))?,
+            None => _ = missing.insert(name.clone()),
+        }
+    }
+    if !missing.is_empty() {
+        op.tolerate(if_exists, super::drop::unknown_tables(&missing))?;
+    }
+    op.publish(edit).await
+}
+
+fn column_names(op: &mut Operation, statement: &CreateView) -> Result<Vec<String>> {
+    let query = sql_query::parse(&statement.query, op.cx.mode)?;
+    if query.parameter_count() > 0 {
+        return Err(Error::new(1351, "View's SELECT contains a variable or parameter"));
+    }
+    let plan = query.plan(op.session, op.cx, &[])?;
+    if let Some((table, _)) = plan.tables().iter().find(|(table, _)| table.temporary) {
+        let message = format!("View's SELECT refers to a temporary table '{}'", table.name.name);
+        return Err(Error::new(1352, message));
+    }
+    let columns = plan.columns().ok_or_else(|| Error::syntax("a view must be a query"))?;
+    let mut names = statement.columns.clone();
+    if names.is_empty() {
+        for (number, column) in (1..).zip(columns) {
+            let fits = (1..=NAME_MAX).contains(&column.name.chars().count());
+            names.push(if fits { column.name.clone() } else { format!("Name_exp_{number}") });
+        }
+    } else if names.len() != columns.len() {
+        let message = "In definition of view, derived table or common table expression, SELECT \
+                       list and column names list have different column counts";
+        return Err(Error::new(1353, message));
+    }
+    for (position, name) in names.iter().enumerate() {
+        if names[..position].iter().any(|earlier| same_name(earlier, name)) {
+            return Err(Error::new(1060, format!("Duplicate column name '{name}'")));
+        }
+    }
+    Ok(names)
+}

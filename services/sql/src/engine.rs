@@ -1,0 +1,107 @@
+//! What all sessions of a node share.
+
+use crate::catalog::{Cache, Catalog};
+use crate::ddl::{build, scratch};
+use crate::locked;
+use crate::process::Processes;
+use crate::statistics::Statistics;
+use kit::Context;
+use sql_query::schema::TableId;
+use sql_query::store_error;
+use sql_store::{Isolation, Store};
+use sql_types::Result;
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use tokio::sync::OnceCell;
+
+/// The top bits of a Snowflake id count milliseconds from this instant, 2026-01-01.
+const SNOWFLAKE_EPOCH_MS: u64 = 1_767_225_600_000;
+const SNOWFLAKE_SHIFT: u32 = 22;
+/// A node takes this many ids at a time, and uses them for at most a second.
+const SNOWFLAKE_BLOCK: u64 = 4096;
+
+/// The SQL engine of one node. It sends no request before its first session.
+pub struct Engine {
+    pub context: Context,
+    pub store: Store,
+    pub catalog: Cache,
+    pub processes: Arc<Processes>,
+    pub statistics: Statistics,
+    /// The index builds that a task of this node waits for.
+    pub watched_builds: Mutex<BTreeSet<(TableId, u32)>>,
+    /// Set when the scratch data of earlier processes has been removed.
+    pub swept: OnceCell<()>,
+    /// The port that the node tells its clients, once a session has been opened.
+    pub port: OnceCell<u16>,
+    /// The newest version of the catalog that was searched for index builds.
+    searched: AtomicU64,
+    snowflakes: Mutex<Range<u64>>,
+}
+
+impl Engine {
+    pub fn start(context: &Context, store: Store) -> Arc<Engine> {
+        Arc::new(Engine {
+            context: context.clone(),
+            store,
+            catalog: Cache::default(),
+            processes: Processes::start(context.peers()),
+            statistics: Statistics::new(context.metrics()),
+            watched_builds: Mutex::default(),
+            swept: OnceCell::new(),
+            port: OnceCell::new(),
+            searched: AtomicU64::new(0),
+            snowflakes: Mutex::default(),
+        })
+    }
+
+    pub async fn learn_port(&self) {
+        let find = || async {
+            let nodes = self.context.nodes().await;
+            let own = nodes.iter().find(|node| node.id == self.context.node());
+            let name = crate::MYSQL.name;
+            let address = own.and_then(|it| it.listeners.get(name).or(it.tls_listeners.get(name)));
+            address.map_or(0, |address| address.port)
+        };
+        self.port.get_or_init(find).await;
+    }
+
+    /// The catalog with every edit that has committed.
+    pub async fn newest_catalog(self: &Arc<Self>) -> Result<Arc<Catalog>> {
+        self.catalog_at(self.store.newest().await.map_err(store_error)?.catalog_version).await
+    }
+
+    /// The catalog at `version` or later. Work that a crash has left undone is taken up here.
+    pub async fn catalog_at(self: &Arc<Self>, version: u64) -> Result<Arc<Catalog>> {
+        let catalog = self.catalog.at_least(&self.store, version).await?;
+        let searched = self.searched.fetch_max(catalog.version, Ordering::Relaxed);
+        if searched < catalog.version {
+            build::watch(self, &catalog);
+        }
+        if searched == 0 && catalog.version > 0 {
+            let engine = Arc::clone(self);
+            // If this fails, it is tried again before new scratch data is written.
+            self.store.database().spawn(async move { scratch::sweep_once(&engine).await });
+        }
+        Ok(catalog)
+    }
+
+    /// An id that is unique in the cluster and grows with time. A counter makes it unique, so the
+    /// nodes' clocks affect only the order.
+    pub async fn snowflake_id(&self) -> Result<u64> {
+        let first_at = |ms: u64| ms.saturating_sub(SNOWFLAKE_EPOCH_MS) << SNOWFLAKE_SHIFT;
+        let now_ms = crate::now_micros() as u64 / 1000;
+        if let Some(id) =
+            locked(&self.snowflakes).next().filter(|id| *id >= first_at(now_ms - 1000))
+        {
+            return Ok(id);
+        }
+        let (txn, counter) =
+            (self.store.begin(Isolation::ReadCommitted), b"catalog: snowflake ids");
+        txn.raise_counter(counter, first_at(now_ms)).await.map_err(store_error)?;
+        let first = txn.next_ids(counter, SNOWFLAKE_BLOCK).await.map_err(store_error)?;
+        *locked(&self.snowflakes) = first + 1..first + SNOWFLAKE_BLOCK;
+        Ok(first)
+    }
+}

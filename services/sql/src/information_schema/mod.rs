@@ -1,0 +1,87 @@
+//! `information_schema`: tables whose rows are computed from the catalog when a query reads them.
+//!
+//! A user sees the tables on which it has any privilege.
+
+pub mod definitions;
+mod layout;
+pub mod server;
+
+pub use layout::{make_table, names, table};
+
+use crate::access::INFORMATION_SCHEMA;
+use crate::catalog::{Catalog, Object, StoredTable};
+use crate::session::Session;
+use sql_query::schema::Table;
+use sql_types::{Collation, Result, Value};
+
+pub type Row = Vec<Value>;
+
+/// Builds a [`Row`] from values of different types.
+macro_rules! row {
+    ($($value:expr),* $(,)?) => { vec![$(sql_types::Value::from($value)),*] };
+}
+pub(crate) use row;
+
+/// The rows of a table. `equal` names columns that the query compares with constants.
+pub async fn rows(session: &Session, table: &Table, equal: &[(usize, Value)]) -> Result<Vec<Row>> {
+    let catalog = session.engine.newest_catalog().await?;
+    let wanted = |names: &[&str]| {
+        let is_named = |position: usize| names.contains(&&*table.columns[position].name);
+        equal.iter().find(|(position, _)| is_named(*position)).and_then(|(_, value)| value.as_str())
+    };
+    let (database, name) =
+        (wanted(&["TABLE_SCHEMA", "CONSTRAINT_SCHEMA"]), wanted(&["TABLE_NAME"]));
+    let objects = || visible(session, &catalog, database, name);
+    let of_tables = |rows: &dyn Fn(&StoredTable) -> Vec<Row>| {
+        objects().filter_map(Object::as_table).flat_map(|stored| rows(stored)).collect()
+    };
+    let mut rows = match &*table.name.name {
+        "SCHEMATA" => schemata(session, &catalog),
+        "TABLES" => definitions::tables(session, objects().collect()).await?,
+        "COLUMNS" => objects().flat_map(|it| definitions::columns(session, &catalog, it)).collect(),
+        "VIEWS" => objects().filter_map(definitions::view).collect(),
+        "STATISTICS" => of_tables(&|stored| definitions::statistics(&stored.table)),
+        "KEY_COLUMN_USAGE" => of_tables(&|stored| definitions::key_columns(&stored.table)),
+        "TABLE_CONSTRAINTS" => of_tables(&|stored| definitions::constraints(&stored.table)),
+        "CHECK_CONSTRAINTS" => of_tables(&|stored| definitions::checks(&stored.table)),
+        "REFERENTIAL_CONSTRAINTS" => of_tables(&|it| definitions::references(&catalog, &it.table)),
+        "PROCESSLIST" => server::processes(session).await,
+        "ENGINES" => server::engines(),
+        "CHARACTER_SETS" => server::charsets(),
+        "COLLATIONS" | "COLLATION_CHARACTER_SET_APPLICABILITY" => server::collations(),
+        _ => Vec::new(),
+    };
+    if table.name.name == "TABLES" && database.is_none_or(|name| name == INFORMATION_SCHEMA) {
+        rows.extend(names().map(definitions::system_view));
+    }
+    rows.iter_mut().for_each(|row| row.truncate(table.columns.len()));
+    Ok(rows)
+}
+
+/// The tables and views that a user sees, in all databases or in one.
+pub fn visible<'a>(
+    session: &'a Session,
+    catalog: &'a Catalog,
+    database: Option<&'a str>,
+    name: Option<&'a str>,
+) -> impl Iterator<Item = &'a Object> {
+    // These are hints, so whatever a collation may call equal is kept.
+    let fits = |wanted: Option<&str>, found: &str| {
+        let is_exact = |wanted: &str| wanted.is_ascii() && found.is_ascii();
+        wanted.is_none_or(|it| !is_exact(it) || it.trim_end().eq_ignore_ascii_case(found))
+    };
+    let databases = catalog.databases.keys().filter(move |found| fits(database, found));
+    let objects = databases.flat_map(|database| catalog.objects_in(database));
+    objects
+        .filter(move |object| fits(name, &object.name().name) && session.access.sees(object.name()))
+}
+
+pub fn schemata(session: &Session, catalog: &Catalog) -> Vec<Row> {
+    let mut databases = catalog.databases.clone();
+    databases.insert(INFORMATION_SCHEMA.into(), Collation::Utf8mb3GeneralCi);
+    databases.retain(|name, _| session.sees_database(catalog, name));
+    let row = |(name, collation): (String, Collation)| {
+        row!["def", name, collation.charset().name(), collation.name(), Value::Null, "NO"]
+    };
+    databases.into_iter().map(row).collect()
+}

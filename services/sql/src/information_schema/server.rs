@@ -1,0 +1,38 @@
+//! The rows that describe the server.
+
+use super::{Row, row};
+use crate::access;
+use crate::session::Session;
+use sql_types::{Charset, Collation};
+
+/// The sessions of the whole cluster. Without the permission `process`, only the user's own.
+pub async fn processes(session: &Session) -> Vec<Row> {
+    let owner = session.access.caller().filter(|_| !session.access.may_on_server(&access::PROCESS));
+    let rows = session.engine.processes.list(owner.map(|caller| &caller.user[..])).await;
+    let row = |it: crate::process::ProcessRow| {
+        let (id, command) = (u64::from(it.id), if it.text.is_some() { "Query" } else { "Sleep" });
+        row![id, it.user, it.host, it.database, command, it.seconds as i64, &*it.state, it.text]
+    };
+    rows.into_iter().map(row).collect()
+}
+
+pub fn engines() -> Vec<Row> {
+    let about = "Underpin's replicated store, with transactions, row locks and foreign keys";
+    vec![row!["InnoDB", "DEFAULT", about, "YES", "NO", "YES"]]
+}
+
+pub fn charsets() -> Vec<Row> {
+    let row = |it: &Charset| {
+        row![it.name(), it.default_collation().name(), it.name(), u64::from(it.max_bytes())]
+    };
+    Charset::ALL.iter().map(row).collect()
+}
+
+pub fn collations() -> Vec<Row> {
+    let row = |it: &Collation| {
+        let default = if it.charset().default_collation() == *it { "Yes" } else { "" };
+        let (id, pad) = (u64::from(it.id()), if it.pads() { "PAD SPACE" } else { "NO PAD" });
+        row![it.name(), it.charset().name(), id, default, "Yes", u64::from(it.pads()), pad]
+    };
+    Collation::ALL.iter().map(row).collect()
+}

@@ -1,0 +1,246 @@
+//! LOAD DATA LOCAL INFILE. The whole file is one statement, so it is loaded completely or not at
+//! all. As in MySQL, duplicates and bad values are warnings.
+
+mod reader;
+
+use crate::access;
+use crate::session::{Collected, Done, Scope, Session, query};
+use crate::syntax::load::{LoadData, Target};
+use reader::{Line, Reader};
+use sql_query::schema::{Table, TableName};
+use sql_query::{Environment, OnDuplicate, Outcome, Statement, TableWriter};
+use sql_types::{Charset, Context, Error, Level, Result, Type, Value};
+use std::sync::Arc;
+use tokio::time::Instant;
+
+/// How many rows are written at a time.
+const BATCH_ROWS: usize = 1_000;
+
+/// A statement that waits for its file.
+pub struct Load {
+    text: Vec<u8>,
+    file: Vec<u8>,
+    started: Instant,
+    cx: Context,
+    scope: Scope,
+    table: Arc<Table>,
+    writer: TableWriter,
+    reader: Reader,
+    mapping: Mapping,
+    on_duplicate: OnDuplicate,
+    charset: Charset,
+    lines_to_skip: u64,
+    rows: Vec<Vec<Value>>,
+    /// The number of rows that were written before `rows`.
+    written: u64,
+    outcome: Outcome,
+}
+
+/// How a line becomes a row.
+struct Mapping {
+    /// For each field, its column or its user variable.
+    fields: Vec<Result<usize, String>>,
+    /// A query for the values of the SET clause.
+    computed: Option<Statement>,
+    /// The columns of the fields, and then those of the SET clause.
+    columns: Vec<usize>,
+}
+
+impl Load {
+    pub async fn begin(session: &mut Session, load: &LoadData, text: &[u8]) -> Result<Box<Load>> {
+        if session.catalog.globals.contains_key("local_infile") {
+            return Err(Load::disabled());
+        }
+        let name = session.resolve(&load.table)?;
+        if !session.temporary.contains_key(&name) {
+            session.access.require(&access::INSERT, &name)?;
+            if load.replace {
+                session.access.require(&access::DELETE, &name)?;
+            }
+        }
+        let cx = session.new_context();
+        let (scope, table, writer) = open(session, &name, &cx).await?;
+        let default = session.catalog.collation_of(&name.database).unwrap_or_default().charset();
+        Ok(Box::new(Load {
+            text: text.to_vec(),
+            file: load.file.clone(),
+            started: Instant::now(),
+            mapping: Mapping::new(load, &table, &cx)?,
+            cx,
+            scope,
+            table,
+            writer,
+            reader: Reader::new(load.format.clone()),
+            on_duplicate: if load.replace { OnDuplicate::Replace } else { OnDuplicate::Ignore },
+            charset: load.charset.unwrap_or(default),
+            lines_to_skip: load.skipped_lines,
+            rows: Vec::new(),
+            written: 0,
+            outcome: Outcome::default(),
+        }))
+    }
+
+    pub fn disabled() -> Error {
+        let message = "Loading local data is disabled; this must be enabled on both the client and \
+                       server sides";
+        Error::new(3948, message)
+    }
+
+    pub fn file_name(&self) -> &[u8] {
+        &self.file
+    }
+
+    /// Takes the next piece of the file.
+    pub async fn feed(&mut self, session: &mut Session, piece: &[u8]) -> Result<()> {
+        if self.reader.pending_bytes() > session.variables.packet_max() {
+            return Err(Error::new(1153, "A line of the file is longer than max_allowed_packet"));
+        }
+        self.take(session, Some(piece)).await
+    }
+
+    /// Ends the statement. If `received` is an error, it is undone.
+    pub async fn finish(
+        mut self: Box<Self>,
+        session: &mut Session,
+        received: Result<()>,
+    ) -> Result<Outcome> {
+        let mut result = received;
+        if result.is_ok() {
+            result = self.take(session, None).await;
+        }
+        let Load { scope, mut outcome, cx, written, text, started, .. } = *self;
+        let (affected, warnings) = (outcome.affected_rows, cx.warning_count());
+        let (deleted, skipped) =
+            (affected.saturating_sub(written), written.saturating_sub(affected));
+        outcome.info = format!(
+            "Records: {written}  Deleted: {deleted}  Skipped: {skipped}  Warnings: {warnings}"
+        );
+        let result = session.transactions.leave(scope, result).await.map(|()| {
+            session.diagnostics.count(&mut outcome);
+            Done::Ok(outcome.clone())
+        });
+        session.end(&cx, &text, started, result.as_ref(), false).await;
+        result.map(|_| outcome)
+    }
+
+    async fn take(&mut self, session: &mut Session, piece: Option<&[u8]>) -> Result<()> {
+        for line in self.reader.read(piece) {
+            if self.lines_to_skip > 0 {
+                self.lines_to_skip -= 1;
+                continue;
+            }
+            let row = self.row(session, line).await?;
+            self.rows.push(row);
+            if self.rows.len() == BATCH_ROWS {
+                self.write(session).await?;
+            }
+        }
+        if piece.is_none() && !self.rows.is_empty() { self.write(session).await } else { Ok(()) }
+    }
+
+    async fn row(&mut self, session: &mut Session, line: Line) -> Result<Vec<Value>> {
+        let (number, fields) = (self.written + self.rows.len() as u64 + 1, &self.mapping.fields);
+        let warn = |code, what: &str| {
+            self.cx.record(Level::Warning, Error::new(code, format!("Row {number} {what}")))
+        };
+        if line.len() < fields.len() {
+            warn(1261, "doesn't contain data for all columns");
+        } else if line.len() > fields.len() {
+            warn(1262, "was truncated; it contained more data than there were input columns");
+        }
+        let (mut line, mut row) = (line.into_iter(), Vec::new());
+        for target in fields {
+            let column = target.as_ref().ok().map(|position| &self.table.columns[*position]);
+            let value = match line.next() {
+                Some(Some(bytes)) if column.is_some_and(|it| !it.ty.is_text()) => {
+                    Value::string(bytes)
+                }
+                Some(Some(bytes)) => Value::string(self.charset.decode(&bytes).into_owned()),
+                None => column.filter(|it| !it.ty.nullable).map_or(Value::Null, |it| it.ty.zero()),
+                Some(None) => Value::Null,
+            };
+            match target {
+                Ok(_) => row.push(value),
+                Err(name) => {
+                    let ty = Type::of(&value, self.cx.collation);
+                    sql_query::Session::set_user_variable(session, name, value, ty);
+                }
+            }
+        }
+        if let Some(statement) = &self.mapping.computed {
+            let (plan, mut found) = (statement.plan(session, &self.cx, &[])?, Collected::default());
+            if !plan.tables().is_empty() {
+                return Err(Error::unsupported("subqueries in LOAD DATA"));
+            }
+            let environment =
+                Environment { session, transaction: &self.scope.txn, context: &mut self.cx };
+            plan.execute(environment, &[], &mut found).await?;
+            row.extend(found.rows.into_iter().flatten());
+        }
+        Ok(row)
+    }
+
+    async fn write(&mut self, session: &mut Session) -> Result<()> {
+        let (rows, process) = (std::mem::take(&mut self.rows), Arc::clone(&session.process));
+        let first = self.written + 1;
+        self.written += rows.len() as u64;
+        process.check()?;
+        let environment =
+            Environment { session, transaction: &self.scope.txn, context: &mut self.cx };
+        let insert =
+            self.writer.insert(environment, &self.mapping.columns, rows, self.on_duplicate, first);
+        let done = process.interruptible(insert).await??;
+        self.outcome.affected_rows += done.affected_rows;
+        self.outcome.generated_id = self.outcome.generated_id.or(done.generated_id);
+        Ok(())
+    }
+}
+
+impl Mapping {
+    fn new(load: &LoadData, table: &Table, cx: &Context) -> Result<Mapping> {
+        let position = |name: &String| {
+            table.column_named(name).ok_or_else(|| Error::unknown_column(name, "field list"))
+        };
+        let mut fields = Vec::new();
+        for target in &load.targets {
+            fields.push(match target {
+                Target::Column(name) => Ok(position(name)?),
+                Target::Variable(name) => Err(name.clone()),
+            });
+        }
+        if fields.is_empty() {
+            fields.extend(
+                (0..table.columns.len()).filter(|at| !table.columns[*at].invisible).map(Ok),
+            );
+        }
+        let mut columns: Vec<usize> = fields.iter().flatten().copied().collect();
+        for (name, _) in &load.assignments {
+            columns.push(position(name)?);
+        }
+        let expressions: Vec<&[u8]> = load.assignments.iter().map(|(_, text)| &text[..]).collect();
+        let query = [b"SELECT ", &expressions.join(&b',')[..], b" LIMIT 1"].concat();
+        let computed = (!expressions.is_empty()).then(|| sql_query::parse(&query, cx.mode));
+        Ok(Mapping { fields, computed: computed.transpose()?, columns })
+    }
+}
+
+/// Begins the statement, with the locks on the definitions of the table and of those that its
+/// foreign keys reach.
+async fn open(
+    session: &mut Session,
+    name: &TableName,
+    cx: &Context,
+) -> Result<(Scope, Arc<Table>, TableWriter)> {
+    session.refresh().await?;
+    loop {
+        let table = Arc::clone(&session.base_table(name)?.table);
+        let writer = TableWriter::new(Arc::clone(&table), session, cx)?;
+        let tables: Vec<_> =
+            writer.tables().map(|(it, written)| (Arc::clone(it), written)).collect();
+        let mut scope = session.transactions.enter(&session.variables, true);
+        match query::secure(session, &mut scope, &tables, true, true).await {
+            Ok(true) => return Ok((scope, table, writer)),
+            other => drop(session.transactions.leave(scope, other).await?),
+        }
+    }
+}

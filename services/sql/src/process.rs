@@ -1,0 +1,271 @@
+//! The sessions of a node as others see them: SHOW PROCESSLIST and KILL.
+//!
+//! A connection's id holds its node's number, so any node can kill any connection.
+
+use crate::locked;
+use bytes::Bytes;
+use handle::peers::Peers;
+use serde::{Deserialize, Serialize};
+use sql_types::{Error, Result};
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+/// The bits of an id that count a node's connections. The node's number modulo 2,048 is above them.
+const COUNTER_BITS: u32 = 20;
+const NODES: u64 = 1 << 11;
+/// How much of a statement's text is kept for others to see.
+pub const TEXT_MAX: usize = 4096;
+const CALL_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// One session.
+pub struct Process {
+    pub id: u32,
+    /// The user among the cluster's users.
+    owner: Bytes,
+    activity: Mutex<Activity>,
+    interruption: watch::Sender<Interruption>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Interruption {
+    None,
+    /// The client has gone. A write is completed, as in MySQL, but a query is given up.
+    Abandoned,
+    Query,
+    Connection,
+}
+
+struct Activity {
+    row: ProcessRow,
+    since: Instant,
+    deadline: Option<Instant>,
+}
+
+/// A line of the process list.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub struct ProcessRow {
+    pub id: u32,
+    pub user: String,
+    pub host: String,
+    pub database: Option<String>,
+    pub seconds: u64,
+    pub state: Cow<'static, str>,
+    /// The running statement.
+    pub text: Option<String>,
+}
+
+impl Process {
+    /// Notes the beginning of a statement, or with no text the end of one.
+    pub fn begin(&self, text: Option<&[u8]>, database: Option<&str>) {
+        self.forget_interruption();
+        let mut activity = locked(&self.activity);
+        activity.since = Instant::now();
+        activity.deadline = None;
+        activity.row.state = if text.is_some() { "executing" } else { "" }.into();
+        activity.row.text = text.map(shortened);
+        if activity.row.database.as_deref() != database {
+            activity.row.database = database.map(str::to_owned);
+        }
+    }
+
+    pub fn set_state(&self, state: impl Into<Cow<'static, str>>) {
+        locked(&self.activity).row.state = state.into();
+    }
+
+    /// Takes back a KILL QUERY.
+    pub fn forget_interruption(&self) {
+        self.interruption.send_if_modified(|interruption| {
+            if *interruption == Interruption::Query {
+                *interruption = Interruption::None;
+            }
+            false
+        });
+    }
+
+    pub fn kill(&self, query_only: bool) {
+        let new = if query_only { Interruption::Query } else { Interruption::Connection };
+        self.interruption.send_modify(|interruption| *interruption = new.max(*interruption));
+    }
+
+    pub fn abandon(&self) {
+        self.interruption.send_modify(|it| *it = Interruption::Abandoned.max(*it));
+    }
+
+    /// Runs `work` unless the client goes away first.
+    pub async fn while_attended<T>(&self, work: impl Future<Output = T>) -> Result<T> {
+        tokio::select! {
+            biased;
+            done = work => Ok(done),
+            () = self.reaches(Interruption::Abandoned) => Err(Error::interrupted()),
+        }
+    }
+
+    /// Gives the running statement a time limit.
+    pub fn limit(&self, time: Duration) {
+        let mut activity = locked(&self.activity);
+        activity.deadline = activity.since.checked_add(time);
+    }
+
+    pub fn is_killed(&self) -> bool {
+        *self.interruption.borrow() == Interruption::Connection
+    }
+
+    /// Returns when the connection has been killed.
+    pub async fn killed(&self) {
+        self.reaches(Interruption::Connection).await;
+    }
+
+    /// Fails if the statement has been killed or has run out of time.
+    pub fn check(&self) -> Result<()> {
+        if *self.interruption.borrow() >= Interruption::Query {
+            return Err(Error::interrupted());
+        }
+        match locked(&self.activity).deadline {
+            Some(deadline) if deadline <= Instant::now() => Err(timed_out()),
+            _ => Ok(()),
+        }
+    }
+
+    /// Runs `work`, but drops it when the statement is killed or runs out of time.
+    pub async fn interruptible<T>(&self, work: impl Future<Output = T>) -> Result<T> {
+        let deadline = locked(&self.activity).deadline;
+        let expired = async {
+            match deadline {
+                Some(deadline) => tokio::time::sleep_until(deadline).await,
+                None => std::future::pending().await,
+            }
+        };
+        tokio::select! {
+            biased;
+            done = work => Ok(done),
+            () = self.reaches(Interruption::Query) => Err(Error::interrupted()),
+            () = expired => Err(timed_out()),
+        }
+    }
+
+    async fn reaches(&self, level: Interruption) {
+        let _ = self.interruption.subscribe().wait_for(|interruption| *interruption >= level).await;
+    }
+}
+
+/// The sessions of one node.
+pub struct Processes {
+    peers: Peers,
+    table: Mutex<Table>,
+}
+
+#[derive(Default)]
+struct Table {
+    by_id: BTreeMap<u32, Arc<Process>>,
+    counter: u32,
+}
+
+/// What one node asks another. `owner` limits it to the sessions of one user.
+#[derive(Serialize, Deserialize)]
+enum Request {
+    List { owner: Option<Vec<u8>> },
+    Kill { id: u32, query_only: bool, owner: Option<Vec<u8>> },
+}
+
+impl Processes {
+    /// An empty list that answers the other nodes.
+    pub fn start(peers: Peers) -> Arc<Processes> {
+        let processes = Arc::new(Processes { peers: peers.clone(), table: Mutex::default() });
+        let weak = Arc::downgrade(&processes);
+        peers.serve(move |_, request| {
+            let request = serde_json::from_slice(&request).ok().zip(weak.upgrade());
+            let rows = request.map(|(request, processes)| processes.answer(&request));
+            std::future::ready(serde_json::to_vec(&rows).unwrap_or_default().into())
+        });
+        processes
+    }
+
+    /// An id that no session of this node has.
+    pub fn new_id(&self) -> u32 {
+        let (node, mut table) = ((self.peers.node() % NODES) as u32, locked(&self.table));
+        loop {
+            table.counter = table.counter % ((1 << COUNTER_BITS) - 1) + 1;
+            let id = node << COUNTER_BITS | table.counter;
+            if !table.by_id.contains_key(&id) {
+                return id;
+            }
+        }
+    }
+
+    pub fn add(&self, id: u32, owner: Bytes, user: String, host: String) -> Arc<Process> {
+        let row = ProcessRow { id, user, host, ..ProcessRow::default() };
+        let activity = Mutex::new(Activity { row, since: Instant::now(), deadline: None });
+        let interruption = watch::Sender::new(Interruption::None);
+        let process = Arc::new(Process { id, owner, activity, interruption });
+        locked(&self.table).by_id.insert(id, Arc::clone(&process));
+        process
+    }
+
+    /// Removes a session, unless a new one of the same connection has taken its place.
+    pub fn remove(&self, process: &Arc<Process>) {
+        let mut table = locked(&self.table);
+        if table.by_id.get(&process.id).is_some_and(|listed| Arc::ptr_eq(listed, process)) {
+            table.by_id.remove(&process.id);
+        }
+    }
+
+    pub fn count(&self) -> usize {
+        locked(&self.table).by_id.len()
+    }
+
+    /// The sessions on all nodes that answer.
+    pub async fn list(&self, owner: Option<&[u8]>) -> Vec<ProcessRow> {
+        self.ask(&Request::List { owner: owner.map(<[u8]>::to_vec) }, |_| true).await
+    }
+
+    /// Kills a session or its statement, and returns whether it was found.
+    pub async fn kill(&self, id: u32, query_only: bool, owner: Option<&[u8]>) -> bool {
+        let request = Request::Kill { id, query_only, owner: owner.map(<[u8]>::to_vec) };
+        !self.ask(&request, |node| node % NODES == u64::from(id >> COUNTER_BITS)).await.is_empty()
+    }
+
+    async fn ask(&self, request: &Request, is_asked: impl Fn(u64) -> bool) -> Vec<ProcessRow> {
+        let bytes = Bytes::from(serde_json::to_vec(request).unwrap_or_default());
+        let (nodes, own) = (self.peers.nodes().await, self.peers.node());
+        let others = nodes.iter().filter(|node| node.alive && node.id != own && is_asked(node.id));
+        let calls: Vec<_> =
+            others.map(|node| self.peers.call(node.id, bytes.clone(), CALL_TIMEOUT)).collect();
+        let mut rows = self.answer(request);
+        for answer in futures_util::future::join_all(calls).await.into_iter().flatten() {
+            rows.extend(serde_json::from_slice::<Vec<ProcessRow>>(&answer).unwrap_or_default());
+        }
+        rows.sort_by_key(|row| row.id);
+        rows
+    }
+
+    /// Returns the sessions that a request concerns.
+    fn answer(&self, request: &Request) -> Vec<ProcessRow> {
+        let (Request::List { owner } | Request::Kill { owner, .. }) = request;
+        let (table, mut rows) = (locked(&self.table), Vec::new());
+        for process in table.by_id.values() {
+            match request {
+                _ if owner.as_ref().is_some_and(|owner| process.owner != owner) => continue,
+                Request::Kill { id, .. } if *id != process.id => continue,
+                Request::Kill { query_only, .. } => process.kill(*query_only),
+                Request::List { .. } => {}
+            }
+            let activity = locked(&process.activity);
+            let seconds = activity.since.elapsed().as_secs();
+            rows.push(ProcessRow { seconds, ..activity.row.clone() });
+        }
+        rows
+    }
+}
+
+/// The beginning of a statement, for people to read.
+pub fn shortened(text: &[u8]) -> String {
+    String::from_utf8_lossy(&text[..text.len().min(TEXT_MAX)]).into_owned()
+}
+
+fn timed_out() -> Error {
+    Error::new(3024, "Query execution was interrupted, maximum statement execution time exceeded")
+}

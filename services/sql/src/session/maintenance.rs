@@ -1,0 +1,78 @@
+//! CHECK, ANALYZE, OPTIMIZE and REPAIR TABLE. Only CHECK has work to do: it compares every index
+//! with the rows.
+
+use super::{Done, ResultSink, Session};
+use crate::access;
+use crate::show::Listing;
+use crate::syntax::Maintenance;
+use crate::syntax::cursor::Name;
+use sql_query::schema::TableName;
+use sql_query::{Environment, TableWriter, store_error};
+use sql_store::Isolation;
+use sql_types::{Context, Result};
+use std::sync::Arc;
+
+pub async fn run(
+    session: &mut Session,
+    cx: &mut Context,
+    maintenance: Maintenance,
+    names: &[Name],
+    sink: &mut dyn ResultSink,
+) -> Result<Done> {
+    session.transactions.commit().await?;
+    let mut listing = Listing::new("Table,Op,Msg_type,Msg_text");
+    let operation = match maintenance {
+        Maintenance::Analyze => "analyze",
+        Maintenance::Check => "check",
+        Maintenance::Optimize => "optimize",
+        Maintenance::Repair => "repair",
+    };
+    for name in names {
+        let name = session.resolve(name)?;
+        session.access.require(&access::SELECT, &name)?;
+        let lines = match examine(session, cx, &name, maintenance == Maintenance::Check).await {
+            Ok(faults) if faults.is_empty() => vec![("status", "OK".to_owned())],
+            Ok(faults) => {
+                let faults = faults.into_iter().map(|fault| ("Warning", fault));
+                faults.chain([("error", "Corrupt".into())]).collect()
+            }
+            Err(error) if matches!(error.code, 1049 | 1146 | 1347) => {
+                vec![("Error", error.message), ("status", "Operation failed".into())]
+            }
+            Err(error) => return Err(error),
+        };
+        let table = format!("{}.{}", name.database, name.name);
+        for (kind, text) in lines {
+            listing.rows.push(vec![
+                table.clone().into(),
+                operation.into(),
+                kind.into(),
+                text.into(),
+            ]);
+        }
+    }
+    listing.send(session, sink).await
+}
+
+/// Returns the faults of a table.
+async fn examine(
+    session: &mut Session,
+    cx: &mut Context,
+    name: &TableName,
+    verifies: bool,
+) -> Result<Vec<String>> {
+    let txn = loop {
+        let txn = session.store.begin(Isolation::RepeatableRead);
+        if !session.catch_up(txn.snapshot().await.map_err(store_error)?.catalog_version).await? {
+            break txn;
+        }
+    };
+    let table = Arc::clone(&session.base_table(name)?.table);
+    if !verifies {
+        return Ok(Vec::new());
+    }
+    let (writer, process) = (TableWriter::new(table, session, cx)?, Arc::clone(&session.process));
+    process
+        .interruptible(writer.verify(Environment { session, transaction: &txn, context: cx }))
+        .await?
+}

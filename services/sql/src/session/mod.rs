@@ -1,0 +1,351 @@
+//! One client's state, and the way of a statement through it.
+//!
+//! A session knows nothing of sockets: the wire, the HTTP API and background work all use it.
+//!
+//! | module | what it does |
+//! | --- | --- |
+//! | `dispatch` | hands each kind of statement to its module |
+//! | `query` | plans and runs queries and changes of rows, against the right catalog |
+//! | `environment`, `functions` | what those statements ask of their session |
+//! | `transactions`, `locks` | transactions and savepoints; LOCK TABLES and GET_LOCK |
+//! | `prepared`, `script` | prepared statements, and several statements in one text |
+//! | `maintenance`, `describe` | CHECK TABLE; the columns of a view |
+//! | `results` | where rows and warnings go |
+
+mod describe;
+mod dispatch;
+mod environment;
+mod functions;
+mod locks;
+mod maintenance;
+mod prepared;
+pub mod query;
+mod results;
+mod script;
+mod transactions;
+
+pub use describe::describe_view;
+pub use prepared::{PREPARED_MAX, Prepared};
+pub use results::{Collected, Diagnostics, Presentation, ResultSink};
+pub use script::Script;
+pub use transactions::Scope;
+
+use crate::access::{self, Access, INFORMATION_SCHEMA};
+use crate::catalog::{Catalog, StoredTable};
+use crate::ddl::scratch;
+use crate::engine::Engine;
+use crate::load::Load;
+use crate::process::{self, Process};
+use crate::statistics::SlowStatement;
+use crate::syntax::{self, Statement, cursor::Name};
+use crate::variables::Variables;
+use kit::Caller;
+use sql_query::schema::{Table, TableId, TableName};
+use sql_query::{Outcome, Privilege};
+use sql_store::Transaction;
+use sql_types::{Context, Error, Result, Type, Value};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tokio::time::Instant;
+
+pub struct Session {
+    pub engine: Arc<Engine>,
+    pub process: Arc<Process>,
+    pub access: Access,
+    pub store: sql_store::Session,
+    /// The catalog that statements are planned with. It may be stale between statements.
+    pub catalog: Arc<Catalog>,
+    pub database: Option<String>,
+    pub variables: Variables,
+    pub user_variables: BTreeMap<String, (Value, Type)>,
+    pub transactions: transactions::Transactions,
+    pub locks: locks::Locks,
+    pub diagnostics: Diagnostics,
+    pub temporary: BTreeMap<TableName, Arc<StoredTable>>,
+    /// Scratch tables whose data is removed when no transaction is open.
+    pub discarded: Vec<TableId>,
+    /// A table that the running DDL statement is making. It hides any other of its name.
+    pub overlay: Option<Arc<Table>>,
+    /// The result of a SHOW statement while its WHERE clause is applied.
+    pub listing: Option<(Arc<Table>, Vec<Vec<Value>>)>,
+    /// Changes whenever something of the session changes that plans depend on.
+    pub plan_epoch: u64,
+    planning: Planning,
+    /// The statements of PREPARE, by name.
+    prepared: BTreeMap<String, Prepared>,
+}
+
+/// What the planner has asked the session for.
+#[derive(Default)]
+struct Planning {
+    privileges: Vec<(Privilege, TableName)>,
+    read_catalog: bool,
+    read_variables: bool,
+}
+
+/// A statement to run.
+pub enum Request<'a> {
+    Text(&'a [u8]),
+    Prepared(&'a mut Prepared, &'a [Value]),
+}
+
+/// How a statement has ended.
+pub enum Done {
+    Ok(Outcome),
+    /// Its rows have gone to the sink.
+    Rows,
+    /// It goes on when the client has sent a file.
+    NeedsFile(Box<Load>),
+}
+
+impl Session {
+    /// A session of a user who has logged in, or with no caller of the node itself.
+    pub async fn open(
+        engine: Arc<Engine>,
+        id: u32,
+        caller: Option<Caller>,
+        user: String,
+    ) -> Result<Session> {
+        let catalog = engine.newest_catalog().await?;
+        engine.learn_port().await;
+        let variables = Variables::new(&engine, &catalog)?;
+        let owner = caller.as_ref().map(|caller| caller.user.clone()).unwrap_or_default();
+        let address = caller.as_ref().map(|caller| caller.address.to_string()).unwrap_or_default();
+        let process = engine.processes.add(id, owner, user.clone(), address);
+        engine.statistics.sessions.set(engine.processes.count() as u64);
+        let store = engine.store.session().with_label(id.into());
+        Ok(Session {
+            access: Access::new(engine.context.clone(), caller, user),
+            transactions: transactions::Transactions::new(store.clone()),
+            engine,
+            process,
+            store,
+            catalog,
+            variables,
+            database: None,
+            user_variables: BTreeMap::new(),
+            locks: locks::Locks::default(),
+            diagnostics: Diagnostics::default(),
+            temporary: BTreeMap::new(),
+            discarded: Vec::new(),
+            overlay: None,
+            listing: None,
+            plan_epoch: 0,
+            planning: Planning::default(),
+            prepared: BTreeMap::new(),
+        })
+    }
+
+    /// A session for the node's own work, which may do everything.
+    pub async fn internal(engine: Arc<Engine>) -> Result<Session> {
+        let id = engine.processes.new_id();
+        Session::open(engine, id, None, "system user".into()).await
+    }
+
+    /// A new session of the same connection, user and database.
+    pub async fn successor(&self) -> Result<Session> {
+        let (caller, user) = (self.access.caller().cloned(), self.access.user().to_owned());
+        let mut next =
+            Session::open(Arc::clone(&self.engine), self.process.id, caller, user).await?;
+        next.database.clone_from(&self.database);
+        next.variables.settings.found_rows = self.variables.settings.found_rows;
+        Ok(next)
+    }
+
+    /// Ends the session, and waits until its locks are free. Dropping it frees them a moment later.
+    pub async fn release(mut self) {
+        self.transactions.rollback().await;
+        self.locks.unlock_tables().await;
+        self.locks.release_all().await;
+    }
+
+    /// Runs one statement. The future must not be dropped; [`Process::kill`] ends it early.
+    pub async fn execute(
+        &mut self,
+        request: Request<'_>,
+        sink: &mut dyn ResultSink,
+    ) -> Result<Done> {
+        let (started, mut cx) = (Instant::now(), self.new_context());
+        let (text, result, keeps_warnings) = match request {
+            Request::Text(text) => match syntax::parse(text, cx.mode) {
+                Ok(statement) => {
+                    let shown = self.begin(&statement, text);
+                    let result = dispatch::run(self, &mut cx, &statement, text, sink).await;
+                    (shown, result, dispatch::reads_warnings(&statement))
+                }
+                Err(error) => (&b""[..], Err(error), false),
+            },
+            Request::Prepared(prepared, values) => {
+                self.begin(&prepared.statement, &prepared.text);
+                let result = prepared.run(self, &mut cx, values, sink).await;
+                let statement = &prepared.statement;
+                (shown(statement, &prepared.text), result, dispatch::reads_warnings(statement))
+            }
+        };
+        if !matches!(result, Ok(Done::NeedsFile(_))) {
+            self.end(&cx, text, started, result.as_ref(), keeps_warnings).await;
+        }
+        result
+    }
+
+    /// Runs one statement for a client that has no files.
+    pub async fn collect(&mut self, text: &[u8], collected: &mut Collected) -> Result<()> {
+        match self.execute(Request::Text(text), collected).await? {
+            Done::NeedsFile(load) => load.finish(self, Err(Load::disabled())).await.map(drop)?,
+            Done::Ok(outcome) => collected.outcome = outcome,
+            Done::Rows => {}
+        }
+        Ok(())
+    }
+
+    /// Records how a statement has ended.
+    pub async fn end(
+        &mut self,
+        cx: &Context,
+        text: &[u8],
+        started: Instant,
+        result: Result<&Done, &Error>,
+        keeps_warnings: bool,
+    ) {
+        if !self.discarded.is_empty() && self.transactions.open().is_none() {
+            // If this fails, the data is removed when the node has restarted.
+            let _ = scratch::discard(&self.engine, &std::mem::take(&mut self.discarded)).await;
+        }
+        if result.is_err_and(|error| error.code == 1213) && self.locks.are_lost().await {
+            self.process.kill(false);
+        }
+        self.diagnostics.end_statement(cx, result, keeps_warnings);
+        let (statistics, took) = (&self.engine.statistics, started.elapsed());
+        let rows_examined = std::mem::take(&mut self.diagnostics.rows_examined);
+        statistics.count(took, result.err().map(|error| error.code));
+        statistics.rows_examined.add(rows_examined);
+        if took > self.variables.slow_after {
+            statistics.note_slow(SlowStatement {
+                started_ms: cx.now_micros / 1000,
+                duration_ms: took.as_millis() as u64,
+                user: self.access.user().to_owned(),
+                database: self.database.clone(),
+                rows_examined,
+                text: process::shortened(text),
+            });
+        }
+        self.process.begin(None, self.database.as_deref());
+    }
+
+    /// The context of a statement that begins now.
+    pub fn new_context(&self) -> Context {
+        self.variables.context(self.engine.store.database().random())
+    }
+
+    /// Brings the catalog up to date.
+    pub async fn refresh(&mut self) -> Result<()> {
+        self.catalog = self.engine.newest_catalog().await?;
+        Ok(())
+    }
+
+    /// Brings the catalog to `version` at least, and returns whether it was older.
+    pub async fn catch_up(&mut self, version: u64) -> Result<bool> {
+        let is_stale = self.catalog.version < version;
+        if is_stale {
+            self.catalog = self.engine.catalog_at(version).await?;
+        }
+        Ok(is_stale)
+    }
+
+    pub async fn use_database(&mut self, name: &str) -> Result<()> {
+        self.refresh().await?;
+        let name = canonical(name);
+        if !self.sees_database(&self.catalog, &name) {
+            return Err(self.access.database_denied(&name));
+        }
+        if name != INFORMATION_SCHEMA {
+            self.catalog.collation_of(&name)?;
+        }
+        self.process.begin(None, Some(&name));
+        (self.database, self.plan_epoch) = (Some(name), self.plan_epoch + 1);
+        Ok(())
+    }
+
+    /// Whether the user has a privilege on anything in a database.
+    pub fn sees_database(&self, catalog: &Catalog, name: &str) -> bool {
+        self.access.sees_all_in(name)
+            || catalog.objects_in(name).any(|object| self.access.sees(object.name()))
+    }
+
+    pub fn database_or_current(&self, name: Option<&str>) -> Result<String> {
+        name.or(self.database.as_deref()).map(canonical).ok_or_else(Error::no_database)
+    }
+
+    pub fn resolve(&self, name: &Name) -> Result<TableName> {
+        let database = self.database_or_current(name.database.as_deref())?;
+        Ok(TableName { database, name: name.name.clone() })
+    }
+
+    /// A temporary or stored table.
+    pub fn base_table(&self, name: &TableName) -> Result<Arc<StoredTable>> {
+        self.temporary.get(name).map_or_else(|| self.catalog.base_table(name), Ok).cloned()
+    }
+
+    /// Fails if the server or the session is read-only.
+    pub fn check_writable(&self) -> Result<()> {
+        let is_on = |name| self.catalog.globals.get(name) == Some(&Value::Int(1));
+        let option = match () {
+            () if self.access.caller().is_none() => return Ok(()),
+            () if is_on("super_read_only") => "super-read-only",
+            () if is_on("read_only") && !self.access.may_on_server(&access::ADMIN) => "read-only",
+            () => return self.locks.check_not_frozen(),
+        };
+        let message = format!(
+            "The MySQL server is running with the --{option} option so it cannot execute this \
+             statement"
+        );
+        Err(Error::new(1290, message))
+    }
+
+    /// Called in the transaction that makes a DDL statement public, just before its commit.
+    pub fn log_definition(&mut self, _transaction: &Transaction, _text: &[u8]) -> Result<()> {
+        Ok(())
+    }
+
+    /// KILL. Without the permission `admin`, only the user's own sessions can be killed.
+    pub async fn kill(&self, id: u64, query_only: bool) -> Result<()> {
+        let owner = self.access.caller().filter(|_| !self.access.may_on_server(&access::ADMIN));
+        let (short, owner) = (u32::try_from(id).unwrap_or(0), owner.map(|it| &it.user[..]));
+        if !self.engine.processes.kill(short, query_only, owner).await {
+            return Err(Error::new(1094, format!("Unknown thread id: {id}")));
+        }
+        self.process.check()
+    }
+
+    /// Shows a statement in the process list, and returns the text that is shown.
+    fn begin<'a>(&mut self, statement: &Statement, text: &'a [u8]) -> &'a [u8] {
+        let text = shown(statement, text);
+        self.process.begin(Some(text), self.database.as_deref());
+        text
+    }
+}
+
+impl Drop for Session {
+    fn drop(&mut self) {
+        self.engine.processes.remove(&self.process);
+        self.engine.statistics.sessions.set(self.engine.processes.count() as u64);
+        let mut tables = std::mem::take(&mut self.discarded);
+        tables.extend(self.temporary.values().map(|stored| stored.table.id));
+        if !tables.is_empty() {
+            let engine = Arc::clone(&self.engine);
+            let discard = async move { scratch::discard(&engine, &tables).await };
+            self.engine.store.database().spawn(discard);
+        }
+    }
+}
+
+/// What others may see of a statement. Passwords stay hidden.
+fn shown<'a>(statement: &Statement, text: &'a [u8]) -> &'a [u8] {
+    if matches!(statement, Statement::Account(_)) { b"(a statement about users)" } else { text }
+}
+
+/// The name of `information_schema` may be written in any case.
+fn canonical(database: &str) -> String {
+    let is_system = database.eq_ignore_ascii_case(INFORMATION_SCHEMA);
+    if is_system { INFORMATION_SCHEMA } else { database }.to_owned()
+}

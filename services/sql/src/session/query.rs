@@ -1,0 +1,243 @@
+//! Runs queries and changes of rows.
+//!
+//! A statement is planned with the catalog that the session has, which may be stale. It then takes
+//! its metadata locks or its snapshot, whose answers carry the catalog's version. If that is newer,
+//! the statement is planned again. So it needs no request of its own to be sure of the catalog.
+
+use super::{Collected, Done, Planning, ResultSink, Scope, Session};
+use crate::catalog::metadata_lock;
+use crate::catalog::stored::{self, GENERATION};
+use futures_util::future::try_join_all;
+use sql_query::schema::{Table, TableName};
+use sql_query::{Environment, Outcome, Plan, Privilege, Statement, store_error};
+use sql_store::{Isolation, Mode, View, Wait};
+use sql_types::{Context, Error, Result, Type, Value};
+use std::sync::Arc;
+
+/// How often a statement that is a transaction by itself is run if it loses a deadlock or its locks.
+const ATTEMPTS: u32 = 4;
+
+/// A plan with what it was made for.
+pub struct CachedPlan {
+    plan: Plan,
+    /// The catalog's version and the session's epoch, or `None` if the plan is good for one run.
+    valid_for: Option<(u64, u64)>,
+    privileges: Vec<(Privilege, TableName)>,
+    read_catalog: bool,
+}
+
+/// Runs a statement without parameters, and forgets its plan.
+pub async fn run_once(
+    session: &mut Session,
+    cx: &mut Context,
+    statement: &Statement,
+    sink: &mut dyn ResultSink,
+) -> Result<Done> {
+    run(session, cx, statement, &mut None, &[], sink).await
+}
+
+/// The value and the type of an expression.
+pub async fn evaluate(
+    session: &mut Session,
+    cx: &mut Context,
+    text: &[u8],
+) -> Result<(Value, Type)> {
+    let statement = sql_query::parse(&[b"SELECT (", text, b") LIMIT 1"].concat(), cx.mode)?;
+    let (found_rows, mut result) =
+        (session.diagnostics.found_rows, Collected::with_limit(usize::MAX));
+    run_once(session, cx, &statement, &mut result).await?;
+    session.diagnostics.found_rows = found_rows;
+    let value = result.rows.pop().and_then(|mut row| row.pop()).unwrap_or_default();
+    Ok((value, result.columns.pop().map_or_else(Type::null, |column| column.ty)))
+}
+
+pub async fn run(
+    session: &mut Session,
+    cx: &mut Context,
+    statement: &Statement,
+    cache: &mut Option<CachedPlan>,
+    values: &[Value],
+    sink: &mut dyn ResultSink,
+) -> Result<Done> {
+    let mut attempt = 1;
+    loop {
+        let cached = plan(session, cx, statement, cache.take(), values).await?;
+        let CachedPlan { plan, read_catalog, .. } = &*cache.insert(cached);
+        let mut scope = session.transactions.enter(&session.variables, !plan.tables().is_empty());
+        let is_alone = scope.is_alone();
+        let result =
+            match secure(session, &mut scope, plan.tables(), plan.writes(), *read_catalog).await {
+                Ok(false) => {
+                    session.transactions.leave(scope, Ok(())).await?;
+                    cx.take_warnings();
+                    continue;
+                }
+                Ok(true) => execute(session, cx, &scope, plan, values, sink).await,
+                Err(error) => Err(error),
+            };
+        let mut outcome = match session.transactions.leave(scope, result).await {
+            // No row has been sent, so the client cannot have acted on anything.
+            Err(error)
+                if error.code == 1213
+                    && is_alone
+                    && plan.columns().is_none()
+                    && attempt < ATTEMPTS =>
+            {
+                attempt += 1;
+                cx.take_warnings();
+                continue;
+            }
+            result => result?,
+        };
+        if is_alone && !plan.tables().is_empty() {
+            session.transactions.forget_next();
+        }
+        session.diagnostics.count(&mut outcome);
+        return Ok(if plan.columns().is_some() { Done::Rows } else { Done::Ok(outcome) });
+    }
+}
+
+/// Makes sure that the definitions of `tables` are current and stay so while the statement runs,
+/// and that it may write those that it does. Returns false if the catalog has changed.
+pub async fn secure(
+    session: &mut Session,
+    scope: &mut Scope,
+    tables: &[(Arc<Table>, bool)],
+    writes: bool,
+    read_catalog: bool,
+) -> Result<bool> {
+    let stored = || tables.iter().filter(|(table, _)| !table.temporary);
+    let version = if stored().next().is_none() {
+        if !read_catalog {
+            return Ok(true);
+        }
+        session.engine.store.newest().await.map_err(store_error)?.catalog_version
+    } else if scope.is_alone() && !writes {
+        // A lone query is serializable on a snapshot, and needs no locks.
+        if scope.txn.isolation() == Isolation::Serializable {
+            scope.txn = session.store.begin(Isolation::RepeatableRead);
+        }
+        scope.txn.snapshot().await.map_err(store_error)?.catalog_version
+    } else {
+        lock_definitions(session, scope, stored().map(|(table, _)| &table.name).collect()).await?;
+        scope.txn.catalog_version()
+    };
+    if session.catch_up(version).await? {
+        return Ok(false);
+    }
+    for (table, _) in stored().filter(|(_, written)| *written) {
+        if scope.read_only {
+            return Err(Error::new(1792, "Cannot execute statement in a READ ONLY transaction."));
+        }
+        session.check_writable()?;
+        session.locks.check_write(&table.name)?;
+    }
+    if writes && !scope.txn.has_writes() {
+        session.locks.fence(&scope.txn);
+    }
+    check_snapshot(session, scope, tables).await.map(|()| true)
+}
+
+async fn plan(
+    session: &mut Session,
+    cx: &Context,
+    statement: &Statement,
+    cached: Option<CachedPlan>,
+    values: &[Value],
+) -> Result<CachedPlan> {
+    if let Some(cached) = cached
+        && cached.valid_for == Some((session.catalog.version, session.plan_epoch))
+        && cached.plan.accepts(values)
+    {
+        for (privilege, table) in &cached.privileges {
+            super::environment::check_privilege(session, *privilege, table)?;
+        }
+        return Ok(cached);
+    }
+    loop {
+        session.planning = Planning::default();
+        let (result, version) = (statement.plan(session, cx, values), session.catalog.version);
+        let Planning { privileges, read_catalog, read_variables } =
+            std::mem::take(&mut session.planning);
+        let error = match result {
+            Ok(plan) => {
+                let valid_for = (!read_variables).then_some((version, session.plan_epoch));
+                return Ok(CachedPlan { plan, valid_for, privileges, read_catalog });
+            }
+            Err(error) => error,
+        };
+        // The table or column that is missing may have been created since.
+        if read_catalog {
+            session.refresh().await?;
+        }
+        if session.catalog.version == version {
+            return Err(error);
+        }
+        cx.take_warnings();
+    }
+}
+
+async fn lock_definitions(
+    session: &mut Session,
+    scope: &Scope,
+    mut names: Vec<&TableName>,
+) -> Result<()> {
+    names.retain(|name| !session.transactions.holds(name));
+    if names.is_empty() {
+        return Ok(());
+    }
+    let wait = Wait::For(session.variables.metadata_lock_wait());
+    let locks: Vec<_> = names.iter().map(|name| metadata_lock(name)).collect();
+    let locked =
+        try_join_all(locks.iter().map(|lock| scope.txn.lock_name(lock, Mode::Shared, wait)));
+    session.process.set_state("Waiting for table metadata lock");
+    session.process.interruptible(locked).await?.map_err(store_error)?;
+    session.process.set_state("executing");
+    names.into_iter().for_each(|name| session.transactions.note_held(name));
+    Ok(())
+}
+
+/// Fails if the transaction's snapshot is older than the data of one of the tables.
+async fn check_snapshot(
+    session: &Session,
+    scope: &Scope,
+    tables: &[(Arc<Table>, bool)],
+) -> Result<()> {
+    let catalog = &session.catalog;
+    if scope.txn.snapshot_taken().is_none_or(|taken| taken.catalog_version >= catalog.version) {
+        return Ok(());
+    }
+    let generation = scope.txn.get(&GENERATION, View::Snapshot).await.map_err(store_error)?;
+    let generation = stored::generation(generation)?;
+    let stored = tables.iter().filter(|(table, _)| !table.temporary);
+    if stored
+        .filter_map(|(table, _)| catalog.table(&table.name))
+        .any(|it| it.complete_since > generation)
+    {
+        return Err(Error::new(1412, "Table definition has changed, please retry transaction"));
+    }
+    Ok(())
+}
+
+async fn execute(
+    session: &mut Session,
+    cx: &mut Context,
+    scope: &Scope,
+    plan: &Plan,
+    values: &[Value],
+    sink: &mut dyn ResultSink,
+) -> Result<Outcome> {
+    let process = Arc::clone(&session.process);
+    if let Some(columns) = plan.columns() {
+        sink.begin(columns, session.variables.presentation());
+        if let Some(limit) = session.variables.execution_time_max {
+            process.limit(limit);
+        }
+    }
+    let environment = Environment { session, transaction: &scope.txn, context: cx };
+    let work = process.interruptible(plan.execute(environment, values, sink));
+    match plan.columns() {
+        Some(_) => process.while_attended(work).await??,
+        None => work.await?,
+    }
+}

@@ -1,0 +1,179 @@
+//! Transactions as MySQL's statements begin and end them.
+
+use super::Session;
+use crate::syntax::Control;
+use crate::variables::Variables;
+use sql_query::schema::TableName;
+use sql_query::store_error;
+use sql_store::{Isolation, Savepoint, Transaction};
+use sql_types::{Error, Result};
+use std::collections::BTreeSet;
+
+pub struct Transactions {
+    store: sql_store::Session,
+    open: Option<Open>,
+    /// What SET TRANSACTION has chosen for the next transaction.
+    pub next_isolation: Option<Isolation>,
+    pub next_read_only: Option<bool>,
+}
+
+/// A transaction that outlasts its statement.
+struct Open {
+    txn: Transaction,
+    read_only: bool,
+    savepoints: Vec<(String, Savepoint)>,
+    /// The tables whose metadata locks it holds.
+    tables: BTreeSet<TableName>,
+}
+
+/// The part of a transaction that one statement is.
+pub struct Scope {
+    pub txn: Transaction,
+    pub read_only: bool,
+    /// Where the statement began, unless it is a transaction by itself.
+    savepoint: Option<Savepoint>,
+}
+
+impl Scope {
+    pub fn is_alone(&self) -> bool {
+        self.savepoint.is_none()
+    }
+}
+
+impl Transactions {
+    pub fn new(store: sql_store::Session) -> Transactions {
+        Transactions { store, open: None, next_isolation: None, next_read_only: None }
+    }
+
+    pub fn open(&self) -> Option<Transaction> {
+        self.open.as_ref().map(|open| open.txn.clone())
+    }
+
+    pub fn is_read_only(&self) -> bool {
+        self.open.as_ref().is_some_and(|open| open.read_only)
+    }
+
+    pub fn holds(&self, table: &TableName) -> bool {
+        self.open.as_ref().is_some_and(|open| open.tables.contains(table))
+    }
+
+    pub fn note_held(&mut self, table: &TableName) {
+        if let Some(open) = &mut self.open {
+            open.tables.insert(table.clone());
+        }
+    }
+
+    /// Begins a statement. If it `uses_tables` while autocommit is off, a transaction begins too.
+    pub fn enter(&mut self, variables: &Variables, uses_tables: bool) -> Scope {
+        if self.open.is_none() && uses_tables && !variables.autocommit {
+            self.begin(variables, None);
+        }
+        let scope = match &self.open {
+            Some(Open { txn, read_only, .. }) => {
+                let savepoint = Some(txn.begin_statement());
+                Scope { txn: txn.clone(), read_only: *read_only, savepoint }
+            }
+            None => {
+                let isolation = self.next_isolation.unwrap_or(variables.isolation);
+                let read_only = self.next_read_only.unwrap_or(variables.read_only);
+                Scope { txn: self.store.begin(isolation), read_only, savepoint: None }
+            }
+        };
+        scope.txn.set_lock_timeout(variables.settings.lock_wait);
+        scope
+    }
+
+    /// Ends a statement. A failed one is undone, and after a deadlock the whole transaction is.
+    pub async fn leave<T>(&mut self, scope: Scope, result: Result<T>) -> Result<T> {
+        match (scope.savepoint, &result) {
+            (None, Ok(_)) => drop(scope.txn.commit().await.map_err(store_error)?),
+            (None, Err(_)) => scope.txn.rollback().await,
+            (Some(_), Ok(_)) => {}
+            (Some(_), Err(error)) if error.code == 1213 => self.rollback().await,
+            (Some(savepoint), Err(_)) => scope.txn.rollback_to(savepoint),
+        }
+        result
+    }
+
+    /// Forgets what SET TRANSACTION has chosen, after a statement that was a transaction.
+    pub fn forget_next(&mut self) {
+        (self.next_isolation, self.next_read_only) = (None, None);
+    }
+
+    pub async fn commit(&mut self) -> Result<()> {
+        let Some(open) = self.open.take() else { return Ok(()) };
+        open.txn.commit().await.map(drop).map_err(store_error)
+    }
+
+    pub async fn rollback(&mut self) {
+        if let Some(open) = self.open.take() {
+            open.txn.rollback().await;
+        }
+    }
+
+    fn begin(&mut self, variables: &Variables, read_only: Option<bool>) -> &mut Open {
+        let txn = self.store.begin(self.next_isolation.unwrap_or(variables.isolation));
+        let read_only = read_only.or(self.next_read_only).unwrap_or(variables.read_only);
+        self.forget_next();
+        self.open.insert(Open { txn, read_only, savepoints: Vec::new(), tables: BTreeSet::new() })
+    }
+
+    /// The open transaction, and the position of a savepoint in it.
+    fn find(&mut self, name: &str) -> Result<(&mut Open, usize)> {
+        let found = self.open.as_mut().and_then(|open| {
+            let position = open.savepoints.iter().rposition(|(known, _)| known == name)?;
+            Some((open, position))
+        });
+        found.ok_or_else(|| Error::new(1305, format!("SAVEPOINT {name} does not exist")))
+    }
+}
+
+/// Runs BEGIN, COMMIT, ROLLBACK or a statement about a savepoint.
+pub async fn control(session: &mut Session, control: &Control) -> Result<()> {
+    let Session { transactions, variables, locks, process, .. } = session;
+    match control {
+        Control::Begin { snapshot, read_only } => {
+            transactions.commit().await?;
+            locks.unlock_named_tables().await;
+            let txn = &transactions.begin(variables, *read_only).txn;
+            if *snapshot && txn.isolation() == Isolation::RepeatableRead {
+                txn.snapshot().await.map_err(store_error)?;
+            }
+        }
+        Control::End { commit, chain, release } => {
+            let ended = transactions.open.as_ref().map(|it| (it.txn.isolation(), it.read_only));
+            transactions.forget_next();
+            if *commit {
+                transactions.commit().await?
+            } else {
+                transactions.rollback().await
+            }
+            if *chain {
+                (transactions.next_isolation, transactions.next_read_only) = ended.unzip();
+                transactions.begin(variables, None);
+            }
+            if *release {
+                process.kill(false);
+            }
+        }
+        Control::Savepoint(name) => {
+            if transactions.open.is_none() && !variables.autocommit {
+                transactions.begin(variables, None);
+            }
+            if let Some(open) = &mut transactions.open {
+                open.savepoints.retain(|(known, _)| known != name);
+                open.savepoints.push((name.clone(), open.txn.savepoint()));
+            }
+        }
+        Control::RollbackTo(name) => {
+            let (open, position) = transactions.find(name)?;
+            open.savepoints.truncate(position + 1);
+            open.txn.rollback_to(open.savepoints[position].1);
+        }
+        Control::Release(name) => {
+            let (open, position) = transactions.find(name)?;
+            open.savepoints.truncate(position);
+        }
+    }
+    Ok(())
+}

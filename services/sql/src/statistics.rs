@@ -1,0 +1,94 @@
+//! A node's metrics, and its list of slow statements.
+
+use crate::locked;
+use kit::metrics::{Counter, Gauge, Histogram, Registry};
+use serde::Serialize;
+use std::collections::VecDeque;
+use std::sync::Mutex;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// How many slow statements a node remembers.
+const SLOW_MAX: usize = 128;
+
+pub struct Statistics {
+    pub started: Instant,
+    pub sessions: Gauge,
+    pub connections: Counter,
+    pub refused_logins: Counter,
+    pub statements: Counter,
+    pub slow_statements: Counter,
+    pub rows_examined: Counter,
+    /// Deadlocks, lock waits that ran out, and all others.
+    errors: [Counter; 3],
+    duration: Histogram,
+    slow: Mutex<VecDeque<SlowStatement>>,
+}
+
+/// A statement that took longer than `long_query_time`.
+#[derive(Clone, Serialize)]
+pub struct SlowStatement {
+    pub started_ms: i64,
+    pub duration_ms: u64,
+    pub user: String,
+    pub database: Option<String>,
+    pub rows_examined: u64,
+    pub text: String,
+}
+
+impl Statistics {
+    pub fn new(registry: &Registry) -> Statistics {
+        let counter = |name, help| registry.counter(name, help, &[]);
+        let errors = |kind| {
+            let help = "SQL statements that failed.";
+            registry.counter("underpin_sql_errors_total", help, &[("kind", kind)])
+        };
+        Statistics {
+            started: Instant::now(),
+            sessions: registry.gauge("underpin_sql_sessions", "Open SQL sessions.", &[]),
+            connections: counter("underpin_sql_connections_total", "Connections of MySQL clients."),
+            refused_logins: counter("underpin_sql_refused_logins_total", "Refused SQL logins."),
+            statements: counter("underpin_sql_statements_total", "SQL statements that were run."),
+            slow_statements: counter(
+                "underpin_sql_slow_statements_total",
+                "SQL statements that took longer than long_query_time.",
+            ),
+            rows_examined: counter(
+                "underpin_sql_rows_examined_total",
+                "Rows and index entries that SQL statements read.",
+            ),
+            errors: ["deadlock", "lock_timeout", "other"].map(errors),
+            duration: registry.histogram(
+                "underpin_sql_statement_seconds",
+                "How long SQL statements took.",
+                &[],
+            ),
+            slow: Mutex::default(),
+        }
+    }
+
+    /// Counts a statement, with the number of its error if it failed.
+    pub fn count(&self, took: Duration, error: Option<u16>) {
+        self.statements.add(1);
+        self.duration.observe(took);
+        let [deadlock, lock_timeout, other] = &self.errors;
+        match error {
+            None => {}
+            Some(1213) => deadlock.add(1),
+            Some(1205) => lock_timeout.add(1),
+            Some(_) => other.add(1),
+        }
+    }
+
+    pub fn note_slow(&self, statement: SlowStatement) {
+        self.slow_statements.add(1);
+        let mut slow = locked(&self.slow);
+        slow.truncate(SLOW_MAX - 1);
+        slow.push_front(statement);
+    }
+
+    /// The slow statements, newest first.
+    pub fn slow(&self) -> Vec<SlowStatement> {
+        locked(&self.slow).iter().cloned().collect()
+    }
+}

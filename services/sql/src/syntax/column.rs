@@ -1,0 +1,272 @@
+//! The definition of a column, as CREATE TABLE and ALTER TABLE write it.
+
+use super::cursor::Cursor;
+use super::table::{self, Change, IndexKind, IndexSpec};
+use sql_query::schema::AutoIncrement;
+use sql_types::{Charset, Collation, Declaration, Error, Kind, Result, SqlMode, Value};
+use sqlparser::tokenizer::Token;
+
+/// A column as it was written.
+#[derive(Default)]
+pub struct ColumnSpec {
+    pub name: String,
+    pub ty: TypeSpec,
+    /// `None` if neither NULL nor NOT NULL was written.
+    pub nullable: Option<bool>,
+    pub default: Option<DefaultSpec>,
+    /// The digits of ON UPDATE CURRENT_TIMESTAMP.
+    pub on_update_now: Option<u64>,
+    pub auto_increment: Option<AutoIncrement>,
+    /// The expression of a generated column.
+    pub generated: Option<Vec<u8>>,
+    pub stored: bool,
+    pub invisible: bool,
+    pub comment: String,
+}
+
+/// A type as it was written.
+#[derive(Default)]
+pub struct TypeSpec {
+    pub kind: Kind,
+    pub length: Option<u64>,
+    pub scale: Option<u64>,
+    pub unsigned: bool,
+    pub zerofill: bool,
+    pub labels: Vec<String>,
+    pub text: CollationSpec,
+    /// The attribute BINARY, which asks for the character set's `_bin` collation.
+    pub binary: bool,
+}
+
+/// The options CHARACTER SET and COLLATE.
+#[derive(Clone, Copy, Default)]
+pub struct CollationSpec {
+    pub charset: Option<Charset>,
+    pub collation: Option<Collation>,
+}
+
+pub enum DefaultSpec {
+    Literal(Value),
+    /// CURRENT_TIMESTAMP with its digits.
+    Now(u64),
+    Expression(Vec<u8>),
+}
+
+impl CollationSpec {
+    /// Reads one of the two options, if it comes next.
+    pub fn take(&mut self, cursor: &mut Cursor) -> Result<bool> {
+        if cursor.take_any(&["CHARACTER SET", "CHAR SET", "CHARSET"]).is_some() {
+            self.charset = Some(Charset::from_name(&cursor.skip_equals().word_or_string()?)?);
+        } else if cursor.take("COLLATE") {
+            self.collation = Some(Collation::from_name(&cursor.skip_equals().word_or_string()?)?);
+        } else {
+            return Ok(false);
+        }
+        Ok(true)
+    }
+
+    /// The collation that the options choose, if any were written.
+    pub fn resolve(self) -> Result<Option<Collation>> {
+        match (self.charset, self.collation) {
+            (Some(charset), Some(collation)) if collation.charset() != charset => {
+                let (collation, charset) = (collation.name(), charset.name());
+                let message =
+                    format!("COLLATION '{collation}' is not valid for CHARACTER SET '{charset}'");
+                Err(Error::new(1253, message))
+            }
+            (charset, collation) => Ok(collation.or(charset.map(Charset::default_collation))),
+        }
+    }
+}
+
+impl TypeSpec {
+    /// The declaration of this type in a table whose default collation is `inherited`.
+    pub fn declaration(&self, inherited: Collation) -> Result<Declaration> {
+        let mut collation = self.text.resolve()?.unwrap_or(inherited);
+        if self.binary && self.text.collation.is_none() {
+            collation = collation.charset().binary_collation();
+        }
+        let TypeSpec { kind, length, scale, unsigned, zerofill, .. } = *self;
+        let labels = self.labels.clone();
+        Ok(Declaration { kind, length, scale, unsigned, zerofill, collation, labels })
+    }
+}
+
+/// Reads a column. The keys and checks that are written with it go to `constraints`.
+pub fn parse(
+    cursor: &mut Cursor,
+    mode: SqlMode,
+    constraints: &mut Vec<Change>,
+) -> Result<ColumnSpec> {
+    let mut column = ColumnSpec { name: cursor.identifier()?, ..ColumnSpec::default() };
+    let serial = cursor.take("SERIAL");
+    if serial {
+        column.ty = TypeSpec { kind: Kind::BigInt, unsigned: true, ..TypeSpec::default() };
+        make_serial(&mut column, constraints);
+    } else {
+        column.ty = data_type(cursor, mode)?;
+    }
+    while attribute(cursor, &mut column, constraints)? {}
+    Ok(column)
+}
+
+/// Reads what follows DEFAULT.
+pub fn default(cursor: &mut Cursor) -> Result<DefaultSpec> {
+    if cursor.peek() == &Token::LParen {
+        return Ok(DefaultSpec::Expression(cursor.parenthesized()?));
+    }
+    match now(cursor)? {
+        Some(digits) => Ok(DefaultSpec::Now(digits)),
+        None => Ok(DefaultSpec::Literal(cursor.literal()?)),
+    }
+}
+
+fn attribute(
+    cursor: &mut Cursor,
+    column: &mut ColumnSpec,
+    constraints: &mut Vec<Change>,
+) -> Result<bool> {
+    if column.ty.text.take(cursor)? {
+    } else if cursor.take("NOT NULL") {
+        column.nullable = Some(false);
+    } else if cursor.take("NULL") {
+        column.nullable = Some(true);
+    } else if cursor.take("DEFAULT") {
+        column.default = Some(default(cursor)?);
+    } else if cursor.take("ON UPDATE") {
+        column.on_update_now = Some(now(cursor)?.ok_or_else(|| cursor.error())?);
+    } else if cursor.take("AUTO_INCREMENT") {
+        let snowflake = cursor.take("SNOWFLAKE");
+        let ids = if snowflake { AutoIncrement::Snowflake } else { AutoIncrement::Sequential };
+        column.auto_increment = Some(ids);
+    } else if cursor.take("SERIAL DEFAULT VALUE") {
+        make_serial(column, constraints);
+    } else if cursor.take_any(&["PRIMARY KEY", "KEY"]).is_some() {
+        constraints.push(Change::AddIndex(IndexSpec::on(&column.name, IndexKind::Primary)));
+    } else if cursor.take_any(&["UNIQUE KEY", "UNIQUE"]).is_some() {
+        constraints.push(Change::AddIndex(IndexSpec::on(&column.name, IndexKind::Unique)));
+    } else if cursor.take("COMMENT") {
+        column.comment = cursor.string()?;
+    } else if cursor.take_any(&["GENERATED ALWAYS AS", "AS"]).is_some() {
+        column.generated = Some(cursor.parenthesized()?);
+        column.stored = cursor.take_any(&["STORED", "VIRTUAL"]) == Some("STORED");
+    } else if let Some(word) = cursor.take_any(&["VISIBLE", "INVISIBLE"]) {
+        column.invisible = word == "INVISIBLE";
+    } else if cursor.sees("CONSTRAINT") || cursor.sees("CHECK") {
+        let name = table::constraint_name(cursor)?;
+        cursor.expect("CHECK")?;
+        constraints.push(table::check(cursor, name)?);
+    } else if cursor.sees("REFERENCES") {
+        // MySQL 8.4 parses this clause on a column and makes no foreign key of it.
+        table::references(cursor, None, None, Vec::new())?;
+    } else if cursor.take("BINARY") {
+        column.ty.binary = true;
+    } else if cursor.take_any(&["COLUMN_FORMAT", "STORAGE"]).is_some() {
+        cursor.word()?;
+    } else {
+        return Ok(false);
+    }
+    Ok(true)
+}
+
+fn make_serial(column: &mut ColumnSpec, constraints: &mut Vec<Change>) {
+    column.nullable = Some(false);
+    column.auto_increment = Some(AutoIncrement::Sequential);
+    constraints.push(Change::AddIndex(IndexSpec::on(&column.name, IndexKind::Unique)));
+}
+
+/// Reads CURRENT_TIMESTAMP or a synonym, and returns its digits.
+fn now(cursor: &mut Cursor) -> Result<Option<u64>> {
+    if cursor.take_any(&["CURRENT_TIMESTAMP", "NOW", "LOCALTIME", "LOCALTIMESTAMP"]).is_none() {
+        return Ok(None);
+    }
+    let mut digits = 0;
+    if cursor.take_token(&Token::LParen) && !cursor.take_token(&Token::RParen) {
+        digits = cursor.number()?;
+        cursor.expect_token(&Token::RParen)?;
+    }
+    Ok(Some(digits))
+}
+
+/// The names of types, longer ones before their beginnings, with the character set that a name
+/// implies.
+const TYPES: &[(&[&str], Kind, Option<Charset>)] = &[
+    (&["TINYINT", "INT1"], Kind::TinyInt, None),
+    (&["SMALLINT", "INT2"], Kind::SmallInt, None),
+    (&["MEDIUMINT", "MIDDLEINT", "INT3"], Kind::MediumInt, None),
+    (&["INT", "INTEGER", "INT4"], Kind::Int, None),
+    (&["BIGINT", "INT8"], Kind::BigInt, None),
+    (&["DECIMAL", "DEC", "NUMERIC", "FIXED"], Kind::Decimal, None),
+    (&["FLOAT", "FLOAT4"], Kind::Float, None),
+    (&["DOUBLE PRECISION", "DOUBLE", "FLOAT8", "REAL"], Kind::Double, None),
+    (&["BIT"], Kind::Bit, None),
+    (&["YEAR"], Kind::Year, None),
+    (&["DATE"], Kind::Date, None),
+    (&["TIME"], Kind::Time, None),
+    (&["DATETIME"], Kind::DateTime, None),
+    (&["TIMESTAMP"], Kind::Timestamp, None),
+    (&["VARCHAR", "CHAR VARYING", "CHARACTER VARYING"], Kind::VarChar, None),
+    (&["CHAR", "CHARACTER"], Kind::Char, None),
+    (&["NVARCHAR", "NATIONAL VARCHAR", "NCHAR VARYING"], Kind::VarChar, Some(Charset::Utf8mb3)),
+    (&["NCHAR", "NATIONAL CHAR", "NATIONAL CHARACTER"], Kind::Char, Some(Charset::Utf8mb3)),
+    (&["BINARY"], Kind::Char, Some(Charset::Binary)),
+    (&["VARBINARY"], Kind::VarChar, Some(Charset::Binary)),
+    (&["TINYBLOB"], Kind::TinyText, Some(Charset::Binary)),
+    (&["BLOB"], Kind::Text, Some(Charset::Binary)),
+    (&["MEDIUMBLOB", "LONG VARBINARY"], Kind::MediumText, Some(Charset::Binary)),
+    (&["LONGBLOB"], Kind::LongText, Some(Charset::Binary)),
+    (&["TINYTEXT"], Kind::TinyText, None),
+    (&["TEXT"], Kind::Text, None),
+    (&["MEDIUMTEXT", "LONG VARCHAR", "LONG"], Kind::MediumText, None),
+    (&["LONGTEXT"], Kind::LongText, None),
+    (&["ENUM"], Kind::Enum, None),
+    (&["SET"], Kind::Set, None),
+    (&["JSON"], Kind::Json, None),
+];
+
+const SPATIAL_TYPES: &[&str] = &[
+    "GEOMETRY",
+    "POINT",
+    "LINESTRING",
+    "POLYGON",
+    "MULTIPOINT",
+    "MULTILINESTRING",
+    "MULTIPOLYGON",
+    "GEOMETRYCOLLECTION",
+    "GEOMCOLLECTION",
+];
+
+fn data_type(cursor: &mut Cursor, mode: SqlMode) -> Result<TypeSpec> {
+    if let Some(name) = cursor.take_any(SPATIAL_TYPES) {
+        return Err(Error::unsupported(format!("the spatial type {name}")));
+    }
+    if cursor.take_any(&["BOOL", "BOOLEAN"]).is_some() {
+        return Ok(TypeSpec { kind: Kind::TinyInt, length: Some(1), ..TypeSpec::default() });
+    }
+    let real_is_float = cursor.sees("REAL") && mode.has(SqlMode::REAL_AS_FLOAT);
+    let found = TYPES.iter().find(|(names, ..)| cursor.take_any(names).is_some());
+    let &(_, kind, charset) = found.ok_or_else(|| cursor.error())?;
+    let mut ty =
+        TypeSpec { kind: if real_is_float { Kind::Float } else { kind }, ..TypeSpec::default() };
+    ty.text.charset = charset;
+    if matches!(kind, Kind::Enum | Kind::Set) {
+        ty.labels = cursor.group(Cursor::string)?;
+    } else if !matches!(kind, Kind::Date | Kind::Json) && cursor.take_token(&Token::LParen) {
+        ty.length = Some(cursor.number()?);
+        let has_scale = matches!(kind, Kind::Decimal | Kind::Float | Kind::Double);
+        if has_scale && cursor.take_token(&Token::Comma) {
+            ty.scale = Some(cursor.number()?);
+        }
+        cursor.expect_token(&Token::RParen)?;
+    } else if kind == Kind::VarChar {
+        return Err(cursor.error());
+    }
+    while let Some(word) = cursor.take_any(&["UNSIGNED", "SIGNED", "ZEROFILL", "ASCII"]) {
+        ty.unsigned |= matches!(word, "UNSIGNED" | "ZEROFILL");
+        ty.zerofill |= word == "ZEROFILL";
+        if word == "ASCII" {
+            ty.text.charset = Some(Charset::Latin1);
+        }
+    }
+    Ok(ty)
+}

@@ -1,0 +1,165 @@
+//! SHOW and DESCRIBE.
+
+use super::account::{self, User};
+use super::cursor::{Cursor, Name};
+use sql_types::{Error, Result};
+use sqlparser::tokenizer::Token;
+
+pub struct Show {
+    pub subject: Subject,
+    pub full: bool,
+    pub filter: Option<Filter>,
+}
+
+pub enum Subject {
+    Databases,
+    Tables(Option<String>),
+    TableStatus(Option<String>),
+    Columns(Name),
+    Indexes(Name),
+    CreateTable(Name),
+    CreateView(Name),
+    CreateDatabase {
+        name: String,
+        if_not_exists: bool,
+    },
+    Variables {
+        global: bool,
+    },
+    Status,
+    /// SHOW WARNINGS and SHOW ERRORS, with the offset and count of LIMIT.
+    Warnings {
+        errors_only: bool,
+        limit: (u64, u64),
+    },
+    WarningCount {
+        errors_only: bool,
+    },
+    Processes,
+    Grants(Option<User>),
+    Engines,
+    Collations,
+    Charsets,
+    /// A list of things that cannot exist here, with its headings.
+    Nothing(&'static str),
+}
+
+pub enum Filter {
+    /// A pattern for the first column.
+    Like(String),
+    /// The text of a condition.
+    Where(Vec<u8>),
+}
+
+const TRIGGERS: &str = "Trigger,Event,Table,Statement,Timing,Created,sql_mode,Definer,\
+    character_set_client,collation_connection,Database Collation";
+const EVENTS: &str = "Db,Name,Definer,Time zone,Type,Execute at,Interval value,Interval field,\
+    Starts,Ends,Status,Originator,character_set_client,collation_connection,Database Collation";
+const ROUTINES: &str = "Db,Name,Type,Language,Definer,Modified,Created,Security_type,Comment,\
+    character_set_client,collation_connection,Database Collation";
+const PLUGINS: &str = "Name,Status,Type,Library,License";
+const OPEN_TABLES: &str = "Database,Table,In_use,Name_locked";
+
+/// Reads what follows SHOW.
+pub fn parse(cursor: &mut Cursor) -> Result<Show> {
+    cursor.take("EXTENDED");
+    let full = cursor.take("FULL");
+    let global = cursor.take_any(&["GLOBAL", "SESSION", "LOCAL"]) == Some("GLOBAL");
+    let subject = subject(cursor, global)?;
+    let filter = match cursor.take_any(&["LIKE", "WHERE"]) {
+        Some("LIKE") => Some(Filter::Like(cursor.string()?)),
+        Some(_) => Some(Filter::Where(cursor.expression()?)),
+        None => None,
+    };
+    Ok(Show { subject, full, filter })
+}
+
+/// Reads what follows DESCRIBE, if that is a table.
+pub fn describe(cursor: &mut Cursor) -> Result<Show> {
+    let subject = Subject::Columns(cursor.name()?);
+    let filter = (!cursor.is_done()).then(|| cursor.word_or_string()).transpose()?;
+    Ok(Show { subject, full: false, filter: filter.map(Filter::Like) })
+}
+
+fn subject(cursor: &mut Cursor, global: bool) -> Result<Subject> {
+    let mut sees = |alternatives: &[&'static str]| cursor.take_any(alternatives).is_some();
+    Ok(if sees(&["DATABASES", "SCHEMAS"]) {
+        Subject::Databases
+    } else if sees(&["TABLES"]) {
+        Subject::Tables(database(cursor)?)
+    } else if sees(&["TABLE STATUS"]) {
+        Subject::TableStatus(database(cursor)?)
+    } else if sees(&["COLUMNS", "FIELDS"]) {
+        Subject::Columns(table(cursor)?)
+    } else if sees(&["INDEX", "INDEXES", "KEYS"]) {
+        Subject::Indexes(table(cursor)?)
+    } else if sees(&["CREATE TABLE"]) {
+        Subject::CreateTable(cursor.name()?)
+    } else if sees(&["CREATE VIEW"]) {
+        Subject::CreateView(cursor.name()?)
+    } else if sees(&["CREATE DATABASE", "CREATE SCHEMA"]) {
+        let if_not_exists = cursor.take("IF NOT EXISTS");
+        Subject::CreateDatabase { name: cursor.identifier()?, if_not_exists }
+    } else if sees(&["VARIABLES"]) {
+        Subject::Variables { global }
+    } else if sees(&["STATUS"]) {
+        Subject::Status
+    } else if sees(&["PROCESSLIST"]) {
+        Subject::Processes
+    } else if sees(&["GRANTS"]) {
+        Subject::Grants(cursor.take("FOR").then(|| account::user(cursor)).transpose()?)
+    } else if sees(&["ENGINES", "STORAGE ENGINES"]) {
+        Subject::Engines
+    } else if sees(&["COLLATION"]) {
+        Subject::Collations
+    } else if sees(&["CHARACTER SET", "CHAR SET", "CHARSET"]) {
+        Subject::Charsets
+    } else if sees(&["FUNCTION STATUS", "PROCEDURE STATUS"]) {
+        Subject::Nothing(ROUTINES)
+    } else if sees(&["PLUGINS"]) {
+        Subject::Nothing(PLUGINS)
+    } else if sees(&["TRIGGERS"]) {
+        database(cursor).map(|_| Subject::Nothing(TRIGGERS))?
+    } else if sees(&["EVENTS"]) {
+        database(cursor).map(|_| Subject::Nothing(EVENTS))?
+    } else if sees(&["OPEN TABLES"]) {
+        database(cursor).map(|_| Subject::Nothing(OPEN_TABLES))?
+    } else {
+        warnings(cursor)?
+    })
+}
+
+fn warnings(cursor: &mut Cursor) -> Result<Subject> {
+    let counts = cursor.take("COUNT");
+    if counts {
+        [Token::LParen, Token::Mul, Token::RParen]
+            .iter()
+            .try_for_each(|t| cursor.expect_token(t))?;
+    }
+    let known = ["ENGINE", "PROFILE", "PROFILES", "PRIVILEGES", "CREATE", "BINARY", "BINLOG"];
+    if let Some(word) = cursor.take_any(&known).or(cursor.take_any(&["REPLICA", "REPLICAS"])) {
+        return Err(Error::unsupported(format!("SHOW {word} {}", cursor.keyword()).trim_end()));
+    }
+    let errors_only = cursor.expect_any(&["WARNINGS", "ERRORS"])? == "ERRORS";
+    if counts {
+        return Ok(Subject::WarningCount { errors_only });
+    }
+    let mut limit = (0, u64::MAX);
+    if cursor.take("LIMIT") {
+        limit.1 = cursor.number()?;
+        if cursor.take_token(&Token::Comma) {
+            limit = (limit.1, cursor.number()?);
+        }
+    }
+    Ok(Subject::Warnings { errors_only, limit })
+}
+
+fn database(cursor: &mut Cursor) -> Result<Option<String>> {
+    cursor.take_any(&["FROM", "IN"]).map(|_| cursor.identifier()).transpose()
+}
+
+fn table(cursor: &mut Cursor) -> Result<Name> {
+    cursor.expect_any(&["FROM", "IN"])?;
+    let name = cursor.name()?;
+    Ok(Name { database: database(cursor)?.or(name.database), name: name.name })
+}

@@ -1,0 +1,293 @@
+//! The system variables, with their defaults.
+//!
+//! A variable that would change results and is not implemented is [`Kind::Fixed`]. The other ones
+//! that are not implemented, such as the sizes of buffers, accept any value and have no effect.
+
+use sql_types::{Charset, Collation, Context, Error, Level, Result, SqlMode, TimeZone, Value};
+
+pub struct Definition {
+    pub name: &'static str,
+    pub scope: Reach,
+    pub kind: Kind,
+    default: &'static str,
+}
+
+/// Where a variable has a value.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Reach {
+    /// In each session, and globally as the default of new sessions.
+    Both,
+    Global,
+    Session,
+    /// Globally, and it cannot be set.
+    Constant,
+}
+
+#[derive(Clone, Copy)]
+pub enum Kind {
+    Switch,
+    /// A switch that can be set only to its default.
+    Fixed,
+    Number(u64, u64),
+    Seconds,
+    Text,
+    Choice(&'static [&'static str]),
+    Mode,
+    Zone,
+    Charset,
+    Collation,
+}
+
+const ANY: Kind = Kind::Number(0, u64::MAX);
+const TIMEOUT: Kind = Kind::Number(1, 31_536_000);
+const ENGINE: Kind = Kind::Choice(&["InnoDB", "MyISAM", "MEMORY"]);
+const ISOLATION: Kind =
+    Kind::Choice(&["READ-UNCOMMITTED", "READ-COMMITTED", "REPEATABLE-READ", "SERIALIZABLE"]);
+const DEFAULT_MODE: &str = "ONLY_FULL_GROUP_BY,STRICT_TRANS_TABLES,NO_ZERO_IN_DATE,NO_ZERO_DATE,\
+    ERROR_FOR_DIVISION_BY_ZERO,NO_ENGINE_SUBSTITUTION";
+
+const fn both(name: &'static str, kind: Kind, default: &'static str) -> Definition {
+    Definition { name, scope: Reach::Both, kind, default }
+}
+
+const fn global(name: &'static str, kind: Kind, default: &'static str) -> Definition {
+    Definition { name, scope: Reach::Global, kind, default }
+}
+
+const fn session(name: &'static str, kind: Kind, default: &'static str) -> Definition {
+    Definition { name, scope: Reach::Session, kind, default }
+}
+
+const fn constant(name: &'static str, kind: Kind, default: &'static str) -> Definition {
+    Definition { name, scope: Reach::Constant, kind, default }
+}
+
+/// Sorted by name.
+pub const ALL: &[Definition] = &[
+    both("auto_increment_increment", Kind::Number(1, 65_535), "1"),
+    both("auto_increment_offset", Kind::Number(1, 65_535), "1"),
+    both("autocommit", Kind::Switch, "ON"),
+    constant("basedir", Kind::Text, "/"),
+    both("big_tables", Kind::Switch, "OFF"),
+    both("bulk_insert_buffer_size", ANY, "8388608"),
+    both("character_set_client", Kind::Charset, "utf8mb4"),
+    both("character_set_connection", Kind::Charset, "utf8mb4"),
+    both("character_set_database", Kind::Charset, "utf8mb4"),
+    constant("character_set_filesystem", Kind::Charset, "binary"),
+    both("character_set_results", Kind::Charset, "utf8mb4"),
+    both("character_set_server", Kind::Charset, "utf8mb4"),
+    constant("character_set_system", Kind::Charset, "utf8mb3"),
+    both("collation_connection", Kind::Collation, "utf8mb4_0900_ai_ci"),
+    both("collation_database", Kind::Collation, "utf8mb4_0900_ai_ci"),
+    both("collation_server", Kind::Collation, "utf8mb4_0900_ai_ci"),
+    both("completion_type", Kind::Choice(&["NO_CHAIN"]), "NO_CHAIN"),
+    constant("connect_timeout", ANY, "30"),
+    both("cte_max_recursion_depth", Kind::Number(0, 4_294_967_295), "1000"),
+    constant("datadir", Kind::Text, "/"),
+    both(
+        "default_collation_for_utf8mb4",
+        Kind::Choice(&["utf8mb4_0900_ai_ci"]),
+        "utf8mb4_0900_ai_ci",
+    ),
+    both("default_storage_engine", ENGINE, "InnoDB"),
+    both("default_tmp_storage_engine", ENGINE, "InnoDB"),
+    both("default_week_format", Kind::Choice(&["0"]), "0"),
+    both("div_precision_increment", Kind::Number(0, 30), "4"),
+    session("error_count", ANY, "0"),
+    constant("event_scheduler", Kind::Text, "OFF"),
+    both("explicit_defaults_for_timestamp", Kind::Fixed, "ON"),
+    both("foreign_key_checks", Kind::Switch, "ON"),
+    global("general_log", Kind::Fixed, "OFF"),
+    both("group_concat_max_len", Kind::Number(4, u64::MAX), "1024"),
+    constant("gtid_executed", Kind::Text, ""),
+    constant("gtid_mode", Kind::Text, "OFF"),
+    constant("gtid_purged", Kind::Text, ""),
+    constant("have_query_cache", Kind::Text, "NO"),
+    constant("hostname", Kind::Text, ""),
+    session("identity", ANY, "0"),
+    both("information_schema_stats_expiry", ANY, "0"),
+    constant("init_connect", Kind::Text, ""),
+    constant("innodb_autoinc_lock_mode", ANY, "1"),
+    global("innodb_buffer_pool_size", ANY, "134217728"),
+    constant("innodb_default_row_format", Kind::Text, "dynamic"),
+    constant("innodb_file_per_table", Kind::Switch, "ON"),
+    constant("innodb_flush_log_at_trx_commit", ANY, "1"),
+    both("innodb_lock_wait_timeout", Kind::Number(1, 1_073_741_824), "50"),
+    constant("innodb_page_size", ANY, "16384"),
+    constant("innodb_read_only", Kind::Switch, "OFF"),
+    global("innodb_stats_on_metadata", Kind::Switch, "OFF"),
+    both("innodb_strict_mode", Kind::Switch, "ON"),
+    constant("innodb_version", Kind::Text, "8.4.0"),
+    both("interactive_timeout", TIMEOUT, "28800"),
+    both("join_buffer_size", ANY, "262144"),
+    global("key_buffer_size", ANY, "8388608"),
+    session("last_insert_id", ANY, "0"),
+    both("lc_messages", Kind::Choice(&["en_US"]), "en_US"),
+    both("lc_time_names", Kind::Choice(&["en_US"]), "en_US"),
+    constant("license", Kind::Text, "Apache-2.0"),
+    global("local_infile", Kind::Switch, "ON"),
+    both("lock_wait_timeout", TIMEOUT, "31536000"),
+    constant("log_bin", Kind::Switch, "OFF"),
+    global("log_bin_trust_function_creators", Kind::Switch, "OFF"),
+    both("long_query_time", Kind::Seconds, "1"),
+    constant("lower_case_file_system", Kind::Switch, "OFF"),
+    constant("lower_case_table_names", ANY, "0"),
+    both("max_allowed_packet", Kind::Number(1024, 1 << 30), "67108864"),
+    constant("max_connections", ANY, "10000"),
+    constant("max_error_count", ANY, "1024"),
+    both("max_execution_time", Kind::Number(0, 4_294_967_295), "0"),
+    both("max_heap_table_size", ANY, "16777216"),
+    both("max_join_size", ANY, "18446744073709551615"),
+    constant("max_prepared_stmt_count", ANY, "16382"),
+    both("max_sort_length", ANY, "1024"),
+    constant("max_user_connections", ANY, "0"),
+    both("net_buffer_length", ANY, "16384"),
+    both("net_read_timeout", TIMEOUT, "30"),
+    both("net_write_timeout", TIMEOUT, "60"),
+    both("optimizer_search_depth", ANY, "62"),
+    both("optimizer_switch", Kind::Text, ""),
+    constant("performance_schema", Kind::Switch, "OFF"),
+    constant("port", ANY, "0"),
+    both("profiling", Kind::Fixed, "OFF"),
+    constant("protocol_version", ANY, "10"),
+    session("pseudo_thread_id", ANY, "0"),
+    both("read_buffer_size", ANY, "131072"),
+    global("read_only", Kind::Switch, "OFF"),
+    both("read_rnd_buffer_size", ANY, "262144"),
+    constant("require_secure_transport", Kind::Switch, "OFF"),
+    constant("server_id", ANY, "1"),
+    both("session_track_gtids", Kind::Choice(&["OFF"]), "OFF"),
+    both("session_track_schema", Kind::Switch, "OFF"),
+    both("session_track_state_change", Kind::Switch, "OFF"),
+    both("session_track_system_variables", Kind::Text, ""),
+    both("show_gipk_in_create_table_and_information_schema", Kind::Switch, "ON"),
+    constant("skip_name_resolve", Kind::Switch, "ON"),
+    constant("skip_networking", Kind::Switch, "OFF"),
+    global("slow_query_log", Kind::Switch, "ON"),
+    constant("socket", Kind::Text, ""),
+    both("sort_buffer_size", ANY, "262144"),
+    both("sql_auto_is_null", Kind::Fixed, "OFF"),
+    both("sql_big_selects", Kind::Switch, "ON"),
+    both("sql_buffer_result", Kind::Switch, "OFF"),
+    both("sql_generate_invisible_primary_key", Kind::Fixed, "OFF"),
+    session("sql_log_bin", Kind::Switch, "ON"),
+    both("sql_mode", Kind::Mode, DEFAULT_MODE),
+    both("sql_notes", Kind::Switch, "ON"),
+    both("sql_quote_show_create", Kind::Fixed, "ON"),
+    both("sql_require_primary_key", Kind::Fixed, "OFF"),
+    both("sql_safe_updates", Kind::Fixed, "OFF"),
+    both("sql_select_limit", ANY, "18446744073709551615"),
+    both("sql_warnings", Kind::Switch, "OFF"),
+    global("super_read_only", Kind::Switch, "OFF"),
+    constant("system_time_zone", Kind::Text, "UTC"),
+    global("table_open_cache", ANY, "4000"),
+    both("terminology_use_previous", Kind::Text, "NONE"),
+    both("time_zone", Kind::Zone, "SYSTEM"),
+    session("timestamp", Kind::Seconds, "0"),
+    both("tmp_table_size", ANY, "16777216"),
+    both("transaction_isolation", ISOLATION, "REPEATABLE-READ"),
+    both("transaction_read_only", Kind::Switch, "OFF"),
+    both("unique_checks", Kind::Switch, "ON"),
+    constant("version", Kind::Text, crate::VERSION),
+    constant("version_comment", Kind::Text, "Underpin"),
+    constant("version_compile_machine", Kind::Text, std::env::consts::ARCH),
+    constant("version_compile_os", Kind::Text, "Linux"),
+    both("wait_timeout", TIMEOUT, "28800"),
+    session("warning_count", ANY, "0"),
+];
+
+pub fn find(name: &str) -> Result<&'static Definition> {
+    let found = ALL.binary_search_by_key(&name, |definition| definition.name).map(|at| &ALL[at]);
+    found.map_err(|_| Error::new(1193, format!("Unknown system variable '{name}'")))
+}
+
+impl Definition {
+    pub fn default_value(&self) -> Value {
+        match self.kind {
+            Kind::Switch | Kind::Fixed => (self.default == "ON").into(),
+            Kind::Number(..) => Value::UInt(self.default.parse().unwrap_or_default()),
+            Kind::Seconds => Value::Double(self.default.parse().unwrap_or_default()),
+            _ => self.default.into(),
+        }
+    }
+
+    /// A value as SHOW VARIABLES writes it.
+    pub fn show(&self, value: &Value, cx: &Context) -> String {
+        match (self.kind, value) {
+            (Kind::Switch | Kind::Fixed, Value::Int(0)) => "OFF".into(),
+            (Kind::Switch | Kind::Fixed, _) => "ON".into(),
+            (_, Value::Double(seconds)) => format!("{seconds:.6}"),
+            _ => value.to_text(cx),
+        }
+    }
+
+    /// Checks a new value, and returns it in the form in which it is read back.
+    pub fn check(&self, value: &Value, cx: &Context) -> Result<Value> {
+        let (name, text) =
+            (self.name, if value.is_null() { "NULL".into() } else { value.to_text(cx) });
+        let wrong_value =
+            || Error::new(1231, format!("Variable '{name}' can't be set to the value of '{text}'"));
+        let wrong_type =
+            || Error::new(1232, format!("Incorrect argument type to variable '{name}'"));
+        let is_number = matches!(value, Value::Int(_) | Value::UInt(_));
+        Ok(match self.kind {
+            Kind::Charset if value.is_null() && name == "character_set_results" => Value::Null,
+            _ if value.is_null() => return Err(wrong_value()),
+            Kind::Switch | Kind::Fixed => {
+                let on: Value = match &*text.to_uppercase() {
+                    "1" | "ON" | "TRUE" => true.into(),
+                    "0" | "OFF" | "FALSE" => false.into(),
+                    _ => return Err(wrong_value()),
+                };
+                if matches!(self.kind, Kind::Fixed) && on != self.default_value() {
+                    return Err(Error::unsupported(format!("{name} = {text}")));
+                }
+                on
+            }
+            Kind::Number(min, max) => {
+                let number =
+                    text.parse::<i128>().ok().filter(|_| is_number).ok_or_else(wrong_type)?;
+                let clamped = number.clamp(min.into(), max.into());
+                if clamped != number {
+                    let message = format!("Truncated incorrect {name} value: '{text}'");
+                    cx.record(Level::Warning, Error::new(1292, message));
+                }
+                Value::UInt(clamped as u64)
+            }
+            Kind::Seconds if value.as_str().is_some() => return Err(wrong_type()),
+            Kind::Seconds => Value::Double(value.to_f64(cx)?.clamp(0.0, u32::MAX.into())),
+            Kind::Text => text.into(),
+            Kind::Choice(words) => {
+                let named = words.iter().find(|word| word.eq_ignore_ascii_case(&text));
+                let numbered = text.parse::<usize>().ok().and_then(|position| words.get(position));
+                match named.or(numbered) {
+                    Some(word) => (*word).into(),
+                    None if words.len() == 1 => {
+                        return Err(Error::unsupported(format!("{name} = {text}")));
+                    }
+                    None => return Err(wrong_value()),
+                }
+            }
+            Kind::Mode if is_number && text == "0" => "".into(),
+            Kind::Mode => SqlMode::parse(&text)?.to_string().into(),
+            Kind::Zone => TimeZone::parse(&text)?.to_string().into(),
+            Kind::Charset => Charset::from_name(&text)?.name().into(),
+            Kind::Collation => Collation::from_name(&text)?.name().into(),
+        })
+    }
+}
+
+#[cfg(test)]
+#[test]
+fn the_definitions_are_sorted_and_their_defaults_are_valid() {
+    assert!(ALL.is_sorted_by_key(|definition| definition.name));
+    for definition in ALL {
+        let default = definition.default_value();
+        assert_eq!(
+            definition.check(&default, &Context::default()),
+            Ok(default),
+            "{}",
+            definition.name
+        );
+    }
+}

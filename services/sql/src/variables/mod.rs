@@ -1,0 +1,237 @@
+//! System variables, and the SET statement.
+//!
+//! Global values are entries of the catalog. So unlike MySQL's, they hold for the whole cluster and
+//! survive restarts.
+
+mod assign;
+pub mod definitions;
+
+pub use assign::assign;
+
+use crate::catalog::Catalog;
+use crate::engine::Engine;
+use crate::session::{Presentation, Session};
+use definitions::{Definition, Reach};
+use sql_query::{Settings, VariableScope};
+use sql_store::Isolation;
+use sql_types::{Charset, Collation, Context, Error, Result, SqlMode, TimeZone, Value};
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// A session's values. Those that statements use are also kept in their parsed form.
+#[derive(Clone, Default)]
+pub struct Variables {
+    /// The values that differ from the built-in defaults.
+    values: BTreeMap<&'static str, Value>,
+    pub autocommit: bool,
+    pub isolation: Isolation,
+    pub read_only: bool,
+    pub mode: SqlMode,
+    pub collation: Collation,
+    /// A collation of the client's character set.
+    client: Collation,
+    pub settings: Settings,
+    pub execution_time_max: Option<Duration>,
+    pub slow_after: Duration,
+    zone: TimeZone,
+    results: Option<Collation>,
+    packet_max: usize,
+    group_concat_max: usize,
+    division_digits: u8,
+    idle_timeout: Duration,
+    write_timeout: Duration,
+    /// The time that SET TIMESTAMP has fixed.
+    fixed_micros: Option<i64>,
+}
+
+impl Variables {
+    /// The values of a new session.
+    pub fn new(engine: &Engine, catalog: &Catalog) -> Result<Variables> {
+        let mut variables = Variables::default();
+        variables.settings.memory_bytes_max =
+            engine.context.settings().number("query_memory") as usize;
+        variables.settings.spill_directory =
+            Some(Arc::new(engine.context.directory_path().join("spill")));
+        for (name, value) in &catalog.globals {
+            // A newer node may have set a variable that this one does not know.
+            if let Ok(definition @ Definition { scope: Reach::Both, .. }) = definitions::find(name)
+            {
+                variables.values.insert(definition.name, value.clone());
+            }
+        }
+        variables.parse().map(|()| variables)
+    }
+
+    pub fn context(&self, seed: u64) -> Context {
+        let mut cx = Context::new(self.fixed_micros.unwrap_or_else(crate::now_micros), seed);
+        (cx.mode, cx.zone, cx.collation) = (self.mode, self.zone.clone(), self.collation);
+        (cx.max_allowed_packet, cx.group_concat_max_len) = (self.packet_max, self.group_concat_max);
+        cx.div_precision_increment = self.division_digits;
+        cx
+    }
+
+    pub fn presentation(&self) -> Presentation {
+        Presentation { cx: self.context(0), collation: self.results }
+    }
+
+    /// Converts what the client has sent to UTF-8.
+    pub fn decode<'a>(&self, text: &'a [u8]) -> Cow<'a, [u8]> {
+        if self.client_charset() == Charset::Latin1 {
+            Charset::Latin1.decode(text)
+        } else {
+            text.into()
+        }
+    }
+
+    /// SET NAMES, and the collation of a client's handshake.
+    pub fn set_names(&mut self, collation: Collation) {
+        for name in ["character_set_client", "character_set_connection", "character_set_results"] {
+            self.values.insert(name, collation.charset().name().into());
+        }
+        self.values.insert("collation_connection", collation.name().into());
+        (self.client, self.collation) = (collation, collation);
+        self.results = Some(collation);
+    }
+
+    pub fn client_charset(&self) -> Charset {
+        self.client.charset()
+    }
+
+    pub fn server_collation(&self) -> Collation {
+        Collation::from_name(&self.text("collation_server")).unwrap_or_default()
+    }
+
+    pub fn packet_max(&self) -> usize {
+        self.packet_max
+    }
+
+    pub fn idle_timeout(&self) -> Duration {
+        self.idle_timeout
+    }
+
+    pub fn write_timeout(&self) -> Duration {
+        self.write_timeout
+    }
+
+    pub fn read_timeout(&self) -> Duration {
+        Duration::from_secs(self.number("net_read_timeout"))
+    }
+
+    pub fn metadata_lock_wait(&self) -> Duration {
+        Duration::from_secs(self.number("lock_wait_timeout"))
+    }
+
+    pub fn value(&self, name: &str) -> Value {
+        let default = || definitions::find(name).map(Definition::default_value).unwrap_or_default();
+        self.values.get(name).cloned().unwrap_or_else(default)
+    }
+
+    fn number(&self, name: &str) -> u64 {
+        match self.value(name) {
+            Value::UInt(number) => number,
+            Value::Int(switch) => switch as u64,
+            _ => 0,
+        }
+    }
+
+    fn seconds(&self, name: &str) -> Duration {
+        let Value::Double(seconds) = self.value(name) else { return Duration::ZERO };
+        Duration::try_from_secs_f64(seconds).unwrap_or_default()
+    }
+
+    fn text(&self, name: &str) -> String {
+        self.value(name).as_str().unwrap_or_default().to_owned()
+    }
+
+    /// Brings the parsed forms up to date.
+    fn parse(&mut self) -> Result<()> {
+        self.autocommit = self.number("autocommit") == 1;
+        self.isolation = isolation(&self.text("transaction_isolation"));
+        self.read_only = self.number("transaction_read_only") == 1;
+        self.mode = SqlMode::parse(&self.text("sql_mode"))?;
+        self.zone = TimeZone::parse(&self.text("time_zone"))?;
+        self.collation = Collation::from_name(&self.text("collation_connection"))?;
+        self.client = Charset::from_name(&self.text("character_set_client"))?.default_collation();
+        let results = Charset::from_name(&self.text("character_set_results")).ok();
+        self.results = results.filter(|it| *it != Charset::Binary).map(|charset| {
+            if charset == self.collation.charset() {
+                self.collation
+            } else {
+                charset.default_collation()
+            }
+        });
+        let limit_ms = self.number("max_execution_time");
+        self.execution_time_max = (limit_ms > 0).then(|| Duration::from_millis(limit_ms));
+        self.slow_after = self.seconds("long_query_time");
+        self.fixed_micros = Some(self.seconds("timestamp").as_micros() as i64).filter(|it| *it > 0);
+        self.packet_max = self.number("max_allowed_packet") as usize;
+        self.group_concat_max = self.number("group_concat_max_len") as usize;
+        self.division_digits = self.number("div_precision_increment") as u8;
+        self.idle_timeout = Duration::from_secs(self.number("wait_timeout"));
+        self.write_timeout = Duration::from_secs(self.number("net_write_timeout"));
+        self.settings = Settings {
+            foreign_key_checks: self.number("foreign_key_checks") == 1,
+            auto_increment_increment: self.number("auto_increment_increment"),
+            auto_increment_offset: self.number("auto_increment_offset"),
+            select_limit: self.number("sql_select_limit"),
+            recursion_depth_max: self.number("cte_max_recursion_depth"),
+            lock_wait: Duration::from_secs(self.number("innodb_lock_wait_timeout")),
+            ..self.settings.clone()
+        };
+        Ok(())
+    }
+}
+
+/// Whether reading a variable in this scope depends on the catalog.
+pub fn is_read_globally(scope: VariableScope, name: &str) -> bool {
+    scope == VariableScope::Global
+        || definitions::find(name).is_ok_and(|it| it.scope == Reach::Global)
+}
+
+/// The value of `@@name`.
+pub fn read(session: &Session, scope: VariableScope, name: &str) -> Result<Value> {
+    let definition = definitions::find(name)?;
+    let only = |kind| Err(Error::new(1238, format!("Variable '{name}' is a {kind} variable")));
+    match (scope, definition.scope) {
+        (VariableScope::Session, Reach::Global | Reach::Constant) => only("GLOBAL"),
+        (VariableScope::Global, Reach::Session) => only("SESSION"),
+        (VariableScope::Global, _) | (_, Reach::Global | Reach::Constant) => {
+            Ok(global_value(session, definition))
+        }
+        _ => Ok(session_value(session, name)),
+    }
+}
+
+fn global_value(session: &Session, definition: &Definition) -> Value {
+    match definition.name {
+        "hostname" => format!("node-{}", session.engine.context.node()).into(),
+        "port" => Value::UInt(session.engine.port.get().copied().unwrap_or(0).into()),
+        name => session.catalog.globals.get(name).cloned().unwrap_or(definition.default_value()),
+    }
+}
+
+fn session_value(session: &Session, name: &str) -> Value {
+    let current = session.database.as_ref().and_then(|name| session.catalog.databases.get(name));
+    let collation = || current.copied().unwrap_or_else(|| session.variables.server_collation());
+    match name {
+        "character_set_database" => collation().charset().name().into(),
+        "collation_database" => collation().name().into(),
+        "last_insert_id" | "identity" => session.diagnostics.last_insert_id.into(),
+        "warning_count" => (session.diagnostics.warning_count as u64).into(),
+        "error_count" => (session.diagnostics.error_count() as u64).into(),
+        "pseudo_thread_id" => u64::from(session.process.id).into(),
+        "timestamp" => (session.new_context().now_micros as f64 / 1e6).into(),
+        _ => session.variables.value(name),
+    }
+}
+
+/// READ UNCOMMITTED is served as READ COMMITTED, which the standard allows.
+fn isolation(name: &str) -> Isolation {
+    match name {
+        "SERIALIZABLE" => Isolation::Serializable,
+        "REPEATABLE-READ" => Isolation::RepeatableRead,
+        _ => Isolation::ReadCommitted,
+    }
+}

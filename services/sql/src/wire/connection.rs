@@ -1,0 +1,367 @@
+//! The commands of a client that has logged in.
+
+use super::fields::{Malformed, Reader};
+use super::handshake::{Capabilities, Login};
+use super::login::{self, Greeting};
+use super::packet::{Packets, ReadError};
+use super::parameters::Parameters;
+use super::reply::{self, Status};
+use super::rows::{self, Encoding, RowWriter};
+use crate::load::Load;
+use crate::session::{Done, PREPARED_MAX, Prepared, Request, Script, Session};
+use bytes::{BufMut, Bytes};
+use sql_query::{Outcome, ResultColumn};
+use sql_types::{Error, Result, SqlMode, Type};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tokio::time::timeout;
+
+const QUIT: u8 = 0x01;
+const INIT_DB: u8 = 0x02;
+const QUERY: u8 = 0x03;
+const FIELD_LIST: u8 = 0x04;
+const STATISTICS: u8 = 0x09;
+const PROCESS_KILL: u8 = 0x0c;
+const PING: u8 = 0x0e;
+const CHANGE_USER: u8 = 0x11;
+const STMT_PREPARE: u8 = 0x16;
+const STMT_EXECUTE: u8 = 0x17;
+const STMT_SEND_LONG_DATA: u8 = 0x18;
+const STMT_CLOSE: u8 = 0x19;
+const STMT_RESET: u8 = 0x1a;
+const SET_OPTION: u8 = 0x1b;
+const STMT_FETCH: u8 = 0x1c;
+const RESET_CONNECTION: u8 = 0x1f;
+
+struct Connection {
+    packets: Packets,
+    session: Session,
+    peer: kit::Connection,
+    greeting: Greeting,
+    agreed: Capabilities,
+    statements: BTreeMap<u32, (Prepared, Parameters)>,
+    last_statement_id: u32,
+}
+
+/// Confirms the login, and serves commands until the connection ends.
+pub async fn run(
+    packets: Packets,
+    session: Session,
+    peer: kit::Connection,
+    greeting: Greeting,
+    agreed: Capabilities,
+) {
+    let (statements, last_statement_id) = Default::default();
+    let mut connection =
+        Connection { packets, session, peer, greeting, agreed, statements, last_statement_id };
+    connection.ok();
+    while connection.flush().await && !connection.session.process.is_killed() {
+        let result = match connection.next_command().await {
+            Ok(payload) => connection.dispatch(Reader(payload)).await,
+            Err(None) => break,
+            Err(Some(error)) => Err(connection.fatal(error)),
+        };
+        if let Err(error) = result {
+            reply::error(&mut connection.packets.output, &error);
+        }
+    }
+}
+
+impl From<Malformed> for Error {
+    fn from(_: Malformed) -> Error {
+        Error::new(1835, "Malformed communication packet.")
+    }
+}
+
+impl Connection {
+    /// Fails with what the client is told before the connection closes, if anything.
+    async fn next_command(&mut self) -> Result<Bytes, Option<Error>> {
+        self.packets.output.sequence = 0;
+        let variables = &self.session.variables;
+        let read = timeout(variables.idle_timeout(), self.packets.read(variables.packet_max()));
+        tokio::select! {
+            biased;
+            read = read => read.map_err(|_| None)?.map_err(read_error),
+            () = self.session.process.killed() => Err(None),
+        }
+    }
+
+    async fn dispatch(&mut self, mut fields: Reader) -> Result<()> {
+        match fields.u8()? {
+            QUERY => return self.query(&fields.rest()).await,
+            STMT_PREPARE => return self.prepare(&fields.rest()).await,
+            STMT_EXECUTE => return self.execute(fields).await,
+            FIELD_LIST => return self.list_fields(&fields.terminated()).await,
+            QUIT => {
+                self.session.process.kill(false);
+                return Ok(());
+            }
+            STMT_CLOSE => {
+                // This command and the next have no answer, not even an error.
+                self.statements.remove(&fields.u32().unwrap_or_default());
+                return Ok(());
+            }
+            STMT_SEND_LONG_DATA => return self.send_long_data(fields).or(Ok(())),
+            STATISTICS => {
+                let text = self.statistics();
+                self.packets.output.write(|out| out.extend(text.bytes()));
+                return Ok(());
+            }
+            SET_OPTION => {
+                let on = if fields.u16()? == 0 { Capabilities::MULTI_STATEMENTS } else { 0 };
+                self.agreed.0 = self.agreed.0 & !Capabilities::MULTI_STATEMENTS | on;
+                reply::end_of_rows(&mut self.packets.output, self.agreed, status(&self.session));
+                return Ok(());
+            }
+            PING => {}
+            INIT_DB => self.session.use_database(&String::from_utf8_lossy(&fields.rest())).await?,
+            STMT_RESET => self.statement(fields.u32()?, "mysqld_stmt_reset")?.1.reset(),
+            STMT_FETCH => return Err(Error::new(1421, "The statement has no open cursor.")),
+            PROCESS_KILL => self.session.kill(fields.u32()?.into(), false).await?,
+            RESET_CONNECTION => self.reset().await?,
+            CHANGE_USER => self.change_user(Login::of_change_user(fields, self.agreed)?).await?,
+            _ => return Err(Error::new(1047, "Unknown command")),
+        }
+        self.ok();
+        Ok(())
+    }
+
+    async fn query(&mut self, text: &[u8]) -> Result<()> {
+        let text = self.session.variables.decode(text);
+        let mut script = Script::new(&text, self.agreed.has(Capabilities::MULTI_STATEMENTS));
+        while let Some(statement) = script.next(self.session.variables.mode) {
+            let (session, packets) = (&mut self.session, &mut self.packets);
+            answer(session, packets, self.agreed, Request::Text(statement), !script.is_done())
+                .await?;
+            let is_stuck = self.packets.output.is_full() && !self.flush().await;
+            if is_stuck || self.session.process.is_killed() && !script.is_done() {
+                return Err(self.fatal(Error::interrupted()));
+            }
+        }
+        Ok(())
+    }
+
+    async fn prepare(&mut self, text: &[u8]) -> Result<()> {
+        if self.statements.len() >= PREPARED_MAX {
+            return Err(Prepared::too_many());
+        }
+        let text = self.session.variables.decode(text);
+        let (prepared, columns) = Prepared::new(&mut self.session, &text).await?;
+        let count = u16::try_from(prepared.parameter_count())
+            .map_err(|_| Error::new(1390, "Prepared statement contains too many placeholders"))?;
+        let column_count =
+            u16::try_from(columns.len()).map_err(|_| Error::new(1117, "Too many columns"))?;
+        self.last_statement_id = self.last_statement_id.wrapping_add(1);
+        self.statements.insert(self.last_statement_id, (prepared, Parameters::default()));
+        self.packets.output.write(|out| {
+            out.push(0);
+            out.put_u32_le(self.last_statement_id);
+            out.put_u16_le(column_count);
+            out.put_u16_le(count);
+            out.put_bytes(0, 3);
+        });
+        let ty = Type::varchar(16_383, self.session.variables.collation);
+        let parameter =
+            ResultColumn { name: "?".into(), ty, table_alias: String::new(), origin: None };
+        self.write_columns(&vec![parameter; count.into()]);
+        self.write_columns(&columns);
+        Ok(())
+    }
+
+    /// A request for a cursor is answered with all rows, which clients accept.
+    async fn execute(&mut self, mut fields: Reader) -> Result<()> {
+        let (id, _cursor, _iterations) = (fields.u32()?, fields.u8()?, fields.u32()?);
+        let unknown = || Prepared::unknown(&id.to_string(), "mysqld_stmt_execute");
+        let (prepared, parameters) = self.statements.get_mut(&id).ok_or_else(unknown)?;
+        let variables = &self.session.variables;
+        let (count, limit) = (prepared.parameter_count(), variables.packet_max());
+        let values = parameters.read(fields, count, variables.client_charset(), limit);
+        let values = values.map_err(|_| Error::wrong_arguments("mysqld_stmt_execute"))?;
+        let request = Request::Prepared(prepared, &values);
+        answer(&mut self.session, &mut self.packets, self.agreed, request, false).await
+    }
+
+    fn send_long_data(&mut self, mut fields: Reader) -> Result<()> {
+        let (id, position, limit) =
+            (fields.u32()?, fields.u16()?, self.session.variables.packet_max());
+        self.statement(id, "mysqld_stmt_send_long_data")?.1.append(
+            position.into(),
+            &fields.0,
+            limit,
+        );
+        Ok(())
+    }
+
+    fn statement(&mut self, id: u32, command: &str) -> Result<&mut (Prepared, Parameters)> {
+        self.statements.get_mut(&id).ok_or_else(|| Prepared::unknown(&id.to_string(), command))
+    }
+
+    /// The mysql client asks this for the completion of names.
+    async fn list_fields(&mut self, table: &[u8]) -> Result<()> {
+        let query =
+            format!("SELECT * FROM {}", crate::text::quote_name(&String::from_utf8_lossy(table)));
+        let (_, columns) = Prepared::new(&mut self.session, query.as_bytes()).await?;
+        let presentation = self.session.variables.presentation();
+        for column in &columns {
+            self.packets.output.write(|out| {
+                rows::put_column(out, column, &presentation);
+                // The column's default is left out.
+                out.push(0xfb);
+            });
+        }
+        reply::end_of_rows(&mut self.packets.output, self.agreed, status(&self.session));
+        Ok(())
+    }
+
+    fn write_columns(&mut self, columns: &[ResultColumn]) {
+        let presentation = self.session.variables.presentation();
+        for column in columns {
+            self.packets.output.write(|out| rows::put_column(out, column, &presentation));
+        }
+        if !columns.is_empty() {
+            reply::end_of_columns(&mut self.packets.output, self.agreed, status(&self.session));
+        }
+    }
+
+    async fn reset(&mut self) -> Result<()> {
+        let session = self.session.successor().await?;
+        self.replace_session(session).await;
+        Ok(())
+    }
+
+    /// A failure closes the connection, so that nobody goes on as the earlier user.
+    async fn change_user(&mut self, login: Login) -> Result<()> {
+        let (engine, known) = (&self.session.engine, (&self.peer, self.greeting, self.agreed));
+        // Clients differ in the method of their first proof here, so they are asked for another.
+        let login = Login { plugin: Bytes::new(), ..login };
+        let session = login::open_session(engine, &mut self.packets, known, login).await;
+        let session = session.map_err(|error| self.fatal(error))?;
+        self.replace_session(session).await;
+        Ok(())
+    }
+
+    async fn replace_session(&mut self, session: Session) {
+        self.statements.clear();
+        std::mem::replace(&mut self.session, session).release().await;
+    }
+
+    fn statistics(&self) -> String {
+        let engine = &self.session.engine;
+        let (uptime, threads) =
+            (engine.statistics.started.elapsed().as_secs(), engine.processes.count());
+        let (questions, slow) =
+            (engine.statistics.statements.get(), engine.statistics.slow_statements.get());
+        format!(
+            "Uptime: {uptime}  Threads: {threads}  Questions: {questions}  Slow queries: {slow}  \
+             Queries per second avg: {:.3}",
+            questions as f64 / uptime.max(1) as f64
+        )
+    }
+
+    fn ok(&mut self) {
+        let status = Status { warnings: 0, ..status(&self.session) };
+        reply::ok(&mut self.packets.output, &Outcome::default(), status);
+    }
+
+    /// Has the connection closed once the client has been sent `error`.
+    fn fatal(&self, error: Error) -> Error {
+        self.session.process.kill(false);
+        error
+    }
+
+    /// Returns whether the client has taken all output in time.
+    async fn flush(&mut self) -> bool {
+        let flushed = timeout(self.session.variables.write_timeout(), self.packets.output.flush());
+        matches!(flushed.await, Ok(Ok(())))
+    }
+}
+
+/// Runs one statement, and writes its answer unless that is an error.
+async fn answer(
+    session: &mut Session,
+    packets: &mut Packets,
+    agreed: Capabilities,
+    request: Request<'_>,
+    more_results: bool,
+) -> Result<()> {
+    let status = |session: &Session| {
+        let status = status(session);
+        Status {
+            flags: status.flags | if more_results { reply::MORE_RESULTS } else { 0 },
+            ..status
+        }
+    };
+    let encoding =
+        if matches!(request, Request::Text(_)) { Encoding::Text } else { Encoding::Binary };
+    let (process, write_timeout) =
+        (Arc::clone(&session.process), session.variables.write_timeout());
+    let mut rows =
+        RowWriter::new(&mut packets.output, agreed, encoding, status(session), write_timeout);
+    let abandoned = async {
+        packets.input.closed().await;
+        process.abandon();
+        std::future::pending().await
+    };
+    let done = tokio::select! {
+        biased;
+        done = session.execute(request, &mut rows) => done?,
+        never = abandoned => never,
+    };
+    let outcome = match done {
+        Done::Rows => {
+            rows.finish(status(session));
+            return Ok(());
+        }
+        Done::Ok(outcome) => outcome,
+        Done::NeedsFile(load) => receive_file(session, packets, agreed, load).await?,
+    };
+    reply::ok(&mut packets.output, &outcome, status(session));
+    Ok(())
+}
+
+/// Asks the client for the file of LOAD DATA LOCAL, which ends with an empty packet.
+async fn receive_file(
+    session: &mut Session,
+    packets: &mut Packets,
+    agreed: Capabilities,
+    mut load: Box<Load>,
+) -> Result<Outcome> {
+    if !agreed.has(Capabilities::LOCAL_FILES) {
+        return load.finish(session, Err(Load::disabled())).await;
+    }
+    packets.output.write(|out| out.extend([&[0xfb], load.file_name()].concat()));
+    let (mut result, mut is_open) = (Ok(()), packets.output.flush().await.is_ok());
+    while is_open {
+        let variables = &session.variables;
+        match timeout(variables.read_timeout(), packets.read(variables.packet_max())).await {
+            Ok(Ok(piece)) if piece.is_empty() => return load.finish(session, result).await,
+            Ok(Ok(piece)) if result.is_ok() => result = load.feed(session, &piece).await,
+            // The client sends the whole file before it reads an error.
+            Ok(Ok(_)) => {}
+            _ => is_open = false,
+        }
+    }
+    session.process.kill(false);
+    load.finish(session, Err(Error::new(1158, "Got an error reading communication packets"))).await
+}
+
+fn status(session: &Session) -> Status {
+    let flags = [
+        (session.transactions.open().is_some(), reply::IN_TRANSACTION),
+        (session.transactions.is_read_only(), reply::IN_READ_ONLY_TRANSACTION),
+        (session.variables.autocommit, reply::AUTOCOMMIT),
+        (session.variables.mode.has(SqlMode::NO_BACKSLASH_ESCAPES), reply::NO_BACKSLASH_ESCAPES),
+    ];
+    let flags = flags.iter().filter(|(is_set, _)| *is_set).fold(0, |all, (_, flag)| all | flag);
+    Status { flags, warnings: u16::try_from(session.diagnostics.reported).unwrap_or(u16::MAX) }
+}
+
+fn read_error(error: ReadError) -> Option<Error> {
+    match error {
+        ReadError::Closed => None,
+        ReadError::TooLarge => {
+            Some(Error::new(1153, "Got a packet bigger than 'max_allowed_packet' bytes"))
+        }
+        ReadError::OutOfOrder => Some(Error::new(1156, "Got packets out of order")),
+    }
+}

@@ -1,0 +1,69 @@
+//! The packets OK, EOF and ERR.
+
+use super::fields::{put_length, put_string};
+use super::handshake::Capabilities;
+use super::packet::Output;
+use bytes::BufMut;
+use sql_query::Outcome;
+use sql_types::Error;
+
+pub const IN_TRANSACTION: u16 = 1;
+pub const AUTOCOMMIT: u16 = 1 << 1;
+pub const MORE_RESULTS: u16 = 1 << 3;
+pub const NO_BACKSLASH_ESCAPES: u16 = 1 << 9;
+pub const IN_READ_ONLY_TRANSACTION: u16 = 1 << 13;
+
+/// Clients keep an error's message in a buffer of this size.
+const MESSAGE_MAX: usize = 511;
+
+/// What OK and EOF say about the session.
+#[derive(Clone, Copy, Default)]
+pub struct Status {
+    pub flags: u16,
+    pub warnings: u16,
+}
+
+pub fn ok(output: &mut Output, outcome: &Outcome, status: Status) {
+    output.write(|out| put_ok(out, 0x00, outcome, status));
+}
+
+pub fn error(output: &mut Output, error: &Error) {
+    output.write(|out| put_error(out, error));
+}
+
+/// What follows a list of column definitions.
+pub fn end_of_columns(output: &mut Output, agreed: Capabilities, status: Status) {
+    if !agreed.has(Capabilities::DEPRECATE_EOF) {
+        end_of_rows(output, agreed, status);
+    }
+}
+
+pub fn end_of_rows(output: &mut Output, agreed: Capabilities, status: Status) {
+    output.write(|out| {
+        if agreed.has(Capabilities::DEPRECATE_EOF) {
+            return put_ok(out, 0xfe, &Outcome::default(), status);
+        }
+        out.push(0xfe);
+        out.put_u16_le(status.warnings);
+        out.put_u16_le(status.flags);
+    });
+}
+
+pub fn put_error(out: &mut Vec<u8>, error: &Error) {
+    out.push(0xff);
+    out.put_u16_le(error.code);
+    out.push(b'#');
+    out.extend(error.sqlstate().bytes());
+    out.extend(error.message[..error.message.floor_char_boundary(MESSAGE_MAX)].bytes());
+}
+
+fn put_ok(out: &mut Vec<u8>, marker: u8, outcome: &Outcome, status: Status) {
+    out.push(marker);
+    put_length(out, outcome.affected_rows);
+    put_length(out, outcome.insert_id);
+    out.put_u16_le(status.flags);
+    out.put_u16_le(status.warnings);
+    if !outcome.info.is_empty() {
+        put_string(out, outcome.info.as_bytes());
+    }
+}
