@@ -52,6 +52,7 @@ pub mod redis;
 pub mod resp;
 pub mod rpc;
 pub mod same;
+pub mod sql;
 pub mod suite;
 pub mod terminal;
 pub mod turns;

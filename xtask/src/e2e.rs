@@ -18,6 +18,9 @@ const CLIENTS: &[&str] = &[
     "dtmcli==1.7.7.0",
     "requests==2.34.2",
     "PyMySQL==1.2.4",
+    "SQLAlchemy==2.1.10",
+    "alembic==1.20.1",
+    "Django==5.2.20",
     "psycopg==3.3.11",
     "psycopg-binary==3.3.11",
     "ruff==0.17.8",
@@ -63,6 +66,9 @@ const NODE_CLIENTS: &[&str] = &[
     "rocketmq-client-nodejs@1.0.8",
     "ioredis@5.11.1",
     "kafkajs@2.2.4",
+    "mysql2@3.27.0",
+    "knex@3.3.0",
+    "sequelize@6.37.8",
     "connect-redis@8.1.0",
     "express@5.3.0",
     "express-session@1.19.0",
@@ -99,6 +105,7 @@ impl Strangers {
 pub fn prepare() -> Result<Strangers, String> {
     need("redis-server", &["--version"], "redis-server")?;
     databases()?;
+    need("mariadb-dump", &["--version"], "mariadb-client")?;
     need("chromedriver", &["--version"], "chromium-driver")?;
     need("prometheus", &["--version"], "prometheus")?;
     need("ip", &["-V"], "iproute2")?;

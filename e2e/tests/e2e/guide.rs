@@ -47,6 +47,7 @@ const LISTENERS: &[(&str, u16)] = &[
     ("grpc", 8081),
     ("thrift", 9190),
     ("s3", 9000),
+    ("mysql", 3306),
 ];
 
 /// The ports that an example may listen on.

@@ -57,6 +57,7 @@ mod sessions;
 mod silent;
 mod snapshot;
 mod splitting;
+mod sql;
 mod stored;
 mod sync;
 mod transactions;

@@ -1,0 +1,194 @@
+"""The protocol, sessions and users, with PyMySQL and the command-line clients."""
+
+import os
+import subprocess
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+from conftest import PORTS, connect, error_of, rows, until
+from pymysql.constants import CLIENT
+from transcript import transcript
+
+SCRIPTS = Path(__file__).parent / "scripts"
+
+
+@pytest.mark.parametrize("name", sorted(path.stem for path in SCRIPTS.glob("*.sql")))
+def test_a_script_is_answered_as_by_mysql(name):
+    printed = "".join(f"{line}\n" for line in transcript(PORTS[0], SCRIPTS / f"{name}.sql"))
+    assert printed == (SCRIPTS / f"{name}.out").read_text()
+
+
+def test_a_definition_is_seen_on_every_node_at_once(db, database):
+    other = connect(-1, database=database)
+    rows(db, "CREATE TABLE t (c0 INT)")
+    for count in range(1, 6):
+        rows(other, f"INSERT INTO t (c{count - 1}) VALUES (1)")
+        rows(db, f"ALTER TABLE t ADD c{count} INT")
+        assert len(rows(other, "SELECT * FROM t")[0]) == count + 1
+    rows(db, "DROP TABLE t")
+    assert error_of(rows, other, "SELECT * FROM t") == 1146
+
+
+def test_several_statements_stop_at_the_first_error(db, database):
+    cursor = connect(database=database, client_flag=CLIENT.MULTI_STATEMENTS).cursor()
+    cursor.execute("SELECT ';'; CREATE TABLE t (a INT); SELECT b FROM t; DROP TABLE t;")
+    assert cursor.fetchall() == ((";",),)
+    assert cursor.nextset()
+    assert error_of(cursor.nextset) == 1054
+    assert rows(db, "SHOW TABLES") == [("t",)]
+    assert error_of(rows, db, "SELECT 1; DROP TABLE t") == 1064
+
+
+def test_statements_and_rows_may_span_packets():
+    connection = connect(max_allowed_packet=1 << 26)
+    assert rows(connection, "SELECT 1 /*" + " " * (17 << 20) + "*/") == [(1,)]
+    assert rows(connection, "SELECT REPEAT(REPEAT('ab', 1024), 9000)") == [("ab" * 9216000,)]
+
+
+def test_text_is_converted_for_a_latin1_client(db, database):
+    rows(db, "CREATE TABLE t (a VARCHAR(9), b BLOB)")
+    rows(db, "INSERT INTO t VALUES (%s, %s)", ("né", bytes(range(256))))
+    latin1 = connect(database=database, charset="latin1")
+    assert rows(latin1, "SELECT a, b FROM t WHERE a = 'né'") == [("né", bytes(range(256)))]
+
+
+def test_a_user_has_only_what_was_granted(db, database):
+    rows(db, "CREATE TABLE open (a INT)")
+    rows(db, "CREATE TABLE secret (a INT)")
+    rows(db, "CREATE USER app IDENTIFIED BY 'pass word'")
+    rows(db, "GRANT SELECT, INSERT ON open TO app")
+    login = {"user": "app", "password": "pass word", "database": database}
+    assert error_of(connect, **{**login, "password": "wrong"}) == 1045
+    assert error_of(connect, user="app") == 1045
+    assert error_of(connect, user="nobody") == 1045
+    app = until(lambda: connect(-1, **login))
+    rows(app, "INSERT INTO open VALUES (1)")
+    assert rows(app, "SHOW TABLES") == [("open",)]
+    assert rows(app, "SHOW DATABASES") == [("information_schema",), (database,)]
+    assert rows(app, "SELECT DISTINCT table_name FROM information_schema.columns") == [("open",)]
+    assert rows(app, "SHOW GRANTS")[1] == (
+        f"GRANT SELECT, INSERT ON `{database}`.`open` TO `app`@`%`",
+    )
+    for statement, code in [
+        ("SELECT * FROM secret", 1142),
+        ("SELECT * FROM missing", 1142),
+        ("SHOW CREATE TABLE secret", 1142),
+        ("DELETE FROM open", 1142),
+        ("DROP TABLE open", 1142),
+        ("CREATE DATABASE other", 1044),
+        ("GRANT ALL ON *.* TO app", 1227),
+        ("SET GLOBAL read_only = 1", 1227),
+        (f"KILL {db.thread_id()}", 1094),
+    ]:
+        assert (statement, error_of(rows, app, statement)) == (statement, code)
+    app = connect(**login)
+    native = ["mariadb", "--no-defaults", "--default-auth=mysql_native_password", "-h127.0.0.1"]
+    native += [f"-P{PORTS[0]}", "-uapp", "-Ne", "SELECT CURRENT_USER()"]
+    assert run(*native, "-ppass word") == b"app@%\n"
+    assert subprocess.run([*native, "-pwrong"], capture_output=True).returncode == 1
+    rows(db, f"GRANT ALL ON {database}.* TO app")
+    rows(db, "SET GLOBAL read_only = 1")
+    assert error_of(rows, app, "DELETE FROM secret") == 1290
+    rows(db, "SET GLOBAL read_only = 0")
+    rows(db, f"REVOKE DROP ON {database}.* FROM app")
+    rows(app, "DELETE FROM secret")
+    assert error_of(rows, app, "DROP TABLE secret") == 1142
+    rows(db, "DROP USER app")
+    assert error_of(rows, app, "SELECT * FROM open") == 1142
+
+
+def test_the_port_with_tls_requires_it():
+    port = int(os.environ["UNDERPIN_MYSQL_TLS"])
+    connection = connect(port=port, ssl_ca=os.environ["UNDERPIN_CA"], ssl_verify_cert=True)
+    assert rows(connection, "SELECT 1") == [(1,)]
+    assert error_of(connect, port=port, ssl_disabled=True) == 3159
+
+
+def test_a_statement_is_killed_from_another_node_or_runs_out_of_time(db, database):
+    rows(db, "CREATE TABLE t (a INT PRIMARY KEY)")
+    rows(db, "BEGIN")
+    rows(db, "INSERT INTO t VALUES (1)")
+    victim = connect(-1, database=database)
+    with ThreadPoolExecutor() as pool:
+        blocked = pool.submit(error_of, rows, victim, "INSERT INTO t VALUES (2), (1)")
+        running = "SELECT id FROM information_schema.processlist WHERE info LIKE 'INSERT%'"
+        assert until(lambda: rows(db, running)) == [(victim.thread_id(),)]
+        rows(db, f"KILL QUERY {victim.thread_id()}")
+        assert blocked.result() == 1317
+    rows(victim, "SET max_execution_time = 50")
+    assert error_of(rows, victim, "SELECT * FROM t WHERE a = 1 FOR UPDATE") == 3024
+    rows(victim, "SET max_execution_time = 0")
+    rows(victim, f"KILL {db.thread_id()}")
+    rows(victim, "INSERT INTO t VALUES (1)")
+    assert rows(victim, "SELECT * FROM t") == [(1,)]
+
+
+def test_a_closed_connection_frees_its_locks(db):
+    holder = connect(-1)
+    assert rows(holder, "SELECT GET_LOCK('closed', 0)") == [(1,)]
+    holder.close()
+    assert rows(db, "SELECT GET_LOCK('closed', 100)") == [(1,)]
+
+
+def test_load_data_reads_a_file_of_the_client(db, database, tmp_path):
+    path = tmp_path / "rows.csv"
+    lines = (f'{n},"a,""{n}""",\\N\r\n' for n in [*range(1500), 7])
+    path.write_bytes(("id,text,note\r\n" + "".join(lines)).encode())
+    rows(db, "CREATE TABLE t (id INT PRIMARY KEY, text TEXT, note TEXT, twice INT)")
+    load = (
+        f"LOAD DATA LOCAL INFILE '{path}' INTO TABLE t FIELDS TERMINATED BY ',' ENCLOSED BY '\"' "
+        "LINES TERMINATED BY '\\r\\n' IGNORE 1 LINES (@n, text, note) SET id = @n, twice = 2 * @n"
+    )
+    assert error_of(rows, db, load) == 3948
+    assert connect(database=database, local_infile=True).query(load) == 1500
+    assert rows(db, "SELECT * FROM t WHERE id = 1499") == [(1499, 'a,"1499"', None, 2998)]
+
+
+def test_snowflake_ids_are_unique_across_nodes(db, database):
+    rows(db, "CREATE TABLE t (id BIGINT AUTO_INCREMENT SNOWFLAKE PRIMARY KEY)")
+    for connection in [db, connect(-1, database=database)] * 2:
+        rows(connection, "INSERT INTO t VALUES (NULL), (NULL)")
+    assert rows(db, "SELECT COUNT(*), MIN(id) > 1 << 40 FROM t") == [(8, 1)]
+
+
+def run(*command, given=None):
+    done = subprocess.run(command, input=given, capture_output=True)
+    assert done.returncode == 0, done.stderr.decode()
+    return done.stdout
+
+
+def test_a_dump_loads_and_dumps_the_same(db, database):
+    """The clients are MariaDB's, unless UNDERPIN_MYSQL_BIN names a folder with MySQL's."""
+    folder = os.environ.get("UNDERPIN_MYSQL_BIN")
+    programs = (f"{folder}/mysql", f"{folder}/mysqldump") if folder else ("mariadb", "mariadb-dump")
+    options = ["--no-defaults", "-h127.0.0.1", f"-P{PORTS[0]}", "-uroot"]
+    client, dump = ([name, *options, "--default-character-set=utf8mb4"] for name in programs)
+    script = """
+        CREATE TABLE p (id INT AUTO_INCREMENT PRIMARY KEY, name VARCHAR(20) UNIQUE, data BLOB,
+            at TIMESTAMP(3), price DECIMAL(8,2) CHECK (price > 0), tags JSON, bits BIT(9));
+        CREATE TABLE c (p INT, kind ENUM('a','b'), FOREIGN KEY (p) REFERENCES p (id));
+        CREATE VIEW v AS SELECT name, kind FROM p JOIN c ON c.p = p.id;
+        INSERT INTO p VALUES (3, 'it''s 🍐', x'00ff5c27', '2020-01-02 03:04:05.678', 1.5,
+            '{"a": [1]}', 257);
+        INSERT INTO c VALUES (3, 'b'), (NULL, NULL);
+    """
+    run(*client, database, given=script.encode())
+    before = rows(db, "SELECT * FROM p")
+    dumped = run(*dump, "--skip-dump-date", "--routines", "--events", "--databases", database)
+    rows(db, f"DROP DATABASE {database}")
+    run(*client, given=dumped)
+    again = ["--skip-dump-date", "--routines", "--events", "--single-transaction", "--databases"]
+    assert run(*dump, *again, database) == dumped
+    assert rows(db, f"SELECT * FROM {database}.p") == before
+    assert run(*client, "-Ne", "SELECT * FROM v", database).decode() == "it's 🍐\tb\n"
+
+
+def test_the_shell_keeps_its_session_between_statements(database):
+    shell = [os.environ["UNDERPIN_BIN"], "sql", "--timeout", "60s", "--database", database]
+    script = "CREATE TABLE t (a TEXT);\nBEGIN;\nINSERT INTO t\nVALUES (';\n');\nROLLBACK;\n"
+    printed = run(*shell, given=f"{script}SELECT COUNT(*) AS n, NULL FROM t".encode())
+    assert printed.decode().splitlines()[-2:] == ["n  NULL", "0  NULL"]
+    failed = subprocess.run([*shell, "SELECT b FROM t"], capture_output=True, text=True)
+    assert failed.returncode == 1
+    assert "1054 (42S22): Unknown column 'b'" in failed.stderr

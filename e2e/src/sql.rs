@@ -1,0 +1,92 @@
+//! Clusters with the MySQL listener open.
+
+use crate::cluster::{Servers, Setup};
+use crate::place::{self, Folder};
+use crate::{resp, wait};
+use std::cell::Cell;
+use std::fs;
+use std::ops::Range;
+use std::path::Path;
+use std::process::Command;
+
+const CLIENTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/sql");
+
+/// Running servers whose user `root` may do everything without a password.
+pub struct SqlServers {
+    /// The processes.
+    pub servers: Servers,
+    /// The MySQL port of each node. The first node has the port after them too, with TLS.
+    pub ports: Range<u16>,
+    certificates: Folder,
+}
+
+impl SqlServers {
+    /// Starts `count` nodes.
+    pub fn start(count: u16) -> SqlServers {
+        let certificates = Folder::new("sql-tls");
+        let mut create = Command::new(place::underpin());
+        create.args(["cert", "create", "node", "127.0.0.1"]).current_dir(certificates.path());
+        crate::files::succeed(&mut create);
+        let first = place::ports(count + 1);
+        let (ports, next) = (first..first + count, Cell::new(first));
+        let prepare = |home: &Path| {
+            let (path, port) = (home.join("underpin.toml"), next.replace(next.get() + 1));
+            let config = fs::read_to_string(&path).expect("a node's configuration");
+            let mut config =
+                config.replace("[listen]", &format!("[listen]\nmysql = \"127.0.0.1:{port}\""));
+            if port == first {
+                let [certificate, key] =
+                    ["certs/node.pem", "certs/node.key"].map(|name| certificates.join(name));
+                config += &format!("\n[tls]\ncertificate = {certificate:?}\nkey = {key:?}\n");
+                config += &format!("mysql = \"127.0.0.1:{}\"\n", ports.end);
+            }
+            fs::write(path, config).expect("a node's configuration");
+        };
+        let servers = Servers::start_with(count, &Setup { prepare: &prepare, ..Setup::default() });
+        let root = ["ACL", "SETUSER", "root", "on", "nopass", "+@all", "~*"];
+        wait::until("the user root", wait::READY, || resp::ask(servers.address(0), &root).ok());
+        let nodes = SqlServers { servers, ports, certificates };
+        for node in 0..count.into() {
+            wait::until("a node to serve SQL", wait::READY, || {
+                nodes.try_query(node, "SELECT 1").ok()
+            });
+        }
+        nodes
+    }
+
+    /// Runs statements with MariaDB's client, and returns the rows or the error.
+    pub fn try_query(&self, node: usize, statements: &str) -> Result<String, String> {
+        let port = format!("-P{}", usize::from(self.ports.start) + node);
+        let options = ["--no-defaults", "-h127.0.0.1", &port, "-uroot", "-Ne", statements];
+        let output = Command::new("mariadb").args(options).output().expect("MariaDB's client");
+        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+        if output.status.success() { Ok(text(&output.stdout)) } else { Err(text(&output.stderr)) }
+    }
+
+    /// The same for statements that must succeed.
+    pub fn query(&self, node: usize, statements: &str) -> String {
+        self.try_query(node, statements).unwrap_or_else(|error| panic!("{statements}: {error}"))
+    }
+
+    /// A program in the folder of the clients, with an environment that names this cluster.
+    pub fn client(&self, program: impl AsRef<Path>) -> Command {
+        let ports = Vec::from_iter(self.ports.clone().map(|port| port.to_string()));
+        let mut command = Command::new(program.as_ref());
+        command.current_dir(CLIENTS).envs([
+            ("UNDERPIN_MYSQL", ports.join(",")),
+            ("UNDERPIN_MYSQL_TLS", self.ports.end.to_string()),
+            ("UNDERPIN_CA", self.certificates.join("certs/ca.pem").display().to_string()),
+            ("UNDERPIN_ENDPOINT", self.servers.address(0).to_string()),
+            ("UNDERPIN_BIN", place::underpin().display().to_string()),
+            ("PYTHONDONTWRITEBYTECODE", "1".into()),
+        ]);
+        command
+    }
+
+    /// Runs the tests in one of the clients' files.
+    pub fn pytest(&self, tests: &str) -> Command {
+        let mut command = self.client(place::python());
+        command.args(["-m", "pytest", "--quiet", "--tb=short", "-p", "no:cacheprovider", tests]);
+        command
+    }
+}

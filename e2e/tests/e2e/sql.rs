@@ -1,0 +1,141 @@
+//! SQL with real clients and applications. Their code is in `e2e/sql`.
+
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+use underpin_e2e::cluster::{self, Cluster};
+use underpin_e2e::files::succeed;
+use underpin_e2e::place::{self, Folder};
+use underpin_e2e::process::Process;
+use underpin_e2e::sql::SqlServers;
+use underpin_e2e::wait;
+
+const LONG: Duration = Duration::from_secs(300);
+
+#[test]
+fn pymysql_and_the_command_line_clients_work_on_three_nodes() {
+    succeed(&mut SqlServers::start(3).pytest("test_server.py"));
+}
+
+#[test]
+fn alembic_knex_and_sequelize_migrate_and_query() {
+    let nodes = SqlServers::start(1);
+    succeed(&mut nodes.pytest("test_alembic.py"));
+    succeed(nodes.client("node").arg("node_clients.cjs"));
+}
+
+#[test]
+fn the_tab_shows_tables_and_runs_statements() {
+    let nodes = SqlServers::start(1);
+    let page = format!("http://{}", nodes.servers.http(0));
+    succeed(nodes.client(place::python()).args(["../browser/sql.py", &page]));
+}
+
+#[test]
+fn a_restored_backup_has_the_tables_and_goes_on_counting() {
+    let nodes = SqlServers::start(1);
+    nodes.query(
+        0,
+        "CREATE DATABASE d; USE d;
+         CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, a TEXT, UNIQUE (a(5)));
+         CREATE VIEW v AS SELECT * FROM t;
+         INSERT INTO t (a) VALUES ('one'), ('two'); UPDATE t SET a = 'three' WHERE id = 2",
+    );
+    let backup = nodes.servers.home(0).join("sql.backup");
+    let backup = backup.to_str().unwrap();
+    nodes.servers.tell(0, &["backup", backup, "--without-tree"]);
+    let restored = SqlServers::start(1);
+    restored.servers.tell(0, &["restore", backup, "--without-tree"]);
+    wait::until("the restored table", LONG, || restored.try_query(0, "SELECT * FROM d.t").ok());
+    let read =
+        "INSERT INTO d.t (a) VALUES ('four'); SELECT a FROM d.v ORDER BY id; CHECK TABLE d.t";
+    assert_eq!(restored.query(0, read), "one\nthree\nfour\nd.t\tcheck\tstatus\tOK\n");
+    assert!(
+        restored.try_query(0, "INSERT INTO d.t (a) VALUES ('ONE')").unwrap_err().contains("1062")
+    );
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_transfers_and_index_builds_survive_killed_nodes() {
+    let (mut nodes, folder) = (SqlServers::start(3), Folder::new("bank"));
+    let mut bank = nodes.client(place::python());
+    let mut bank = Process::start_reading(bank.arg("bank.py"), &folder.join("log"), Stdio::piped());
+    let progress = |bank: &mut Process| {
+        let lines = bank.out().lines().count();
+        wait::until("more transfers", LONG, || {
+            assert!(bank.ended().is_none(), "{}", bank.log());
+            (bank.out().lines().count() >= lines + 2).then_some(())
+        });
+    };
+    for node in [0, 1, 2, 0] {
+        progress(&mut bank);
+        nodes.servers.kill(node);
+        progress(&mut bank);
+        Cluster::start(&mut nodes.servers, node);
+        cluster::ready(&nodes.servers);
+    }
+    nodes.servers.kill_all();
+    (0..3).for_each(|node| Cluster::start(&mut nodes.servers, node));
+    progress(&mut bank);
+    bank.end_input();
+    assert!(bank.wait(LONG).success(), "{}", bank.log());
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_django_migrates_and_serves_its_admin_site() {
+    succeed(&mut SqlServers::start(1).pytest("test_django.py"));
+}
+
+/// It needs Debian's packages php-cli and php-mysql.
+#[test]
+#[ignore = "deep tier"]
+fn deep_wordpress_installs_and_publishes() {
+    let folder = place::target().join("deep-wordpress");
+    if !folder.join("usr").exists() {
+        std::fs::create_dir_all(&folder).unwrap();
+        let unpack = "apt-get download wordpress wordpress-theme-twentytwentythree &&
+                      for package in *.deb; do dpkg -x $package .; done";
+        succeed(Command::new("sh").args(["-c", unpack]).current_dir(&folder));
+    }
+    succeed(SqlServers::start(1).pytest("test_wordpress.py").env("UNDERPIN_WORDPRESS", folder));
+}
+
+/// It needs Debian's package sysbench.
+#[test]
+#[ignore = "deep tier"]
+fn deep_sysbench_runs_its_workloads() {
+    let nodes = SqlServers::start(3);
+    nodes.query(0, "CREATE DATABASE sbtest");
+    let ports = Vec::from_iter(nodes.ports.clone().map(|port| port.to_string())).join(",");
+    let sysbench = |workload: &str, verb: &str| {
+        let address =
+            ["--mysql-host=127.0.0.1", &format!("--mysql-port={ports}"), "--mysql-user=root"];
+        let size = ["--table-size=2000", "--threads=4", "--events=100", "--time=0"];
+        succeed(Command::new("sysbench").arg(workload).args(address).args(size).arg(verb));
+    };
+    sysbench("oltp_read_write", "prepare");
+    for workload in ["oltp_point_select", "oltp_read_write", "oltp_update_index", "oltp_insert"] {
+        sysbench(workload, "run");
+    }
+    let checked = nodes.query(0, "SELECT COUNT(*) FROM sbtest.sbtest1; CHECK TABLE sbtest.sbtest1");
+    assert_eq!(checked, "2100\nsbtest.sbtest1\tcheck\tstatus\tOK\n");
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_mysqls_own_clients_dump_and_load() {
+    let nodes = SqlServers::start(1);
+    let dump = "test_server.py::test_a_dump_loads_and_dumps_the_same";
+    succeed(nodes.pytest(dump).env("UNDERPIN_MYSQL_BIN", mysql_programs()));
+}
+
+fn mysql_programs() -> PathBuf {
+    let folder = place::target().join("deep-mysql-client");
+    if !folder.join("bin/mysqldump").exists() {
+        let words = ["create", "-y", "-c", "conda-forge", "mysql-client=8.4", "-p"];
+        succeed(Command::new("micromamba").args(words).arg(&folder));
+    }
+    folder.join("bin")
+}
