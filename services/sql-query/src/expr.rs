@@ -69,7 +69,7 @@ pub(crate) enum Op {
     /// Returns its argument, and keeps it for `Kept`.
     Keep(CacheId),
     Kept(CacheId),
-    /// Looks its argument up in a long list of constants and parameters.
+    /// Looks its arguments up in a long list of constants and parameters.
     InList(Arc<InList>),
     UserVariable(String),
     Assign(String),
@@ -86,8 +86,12 @@ pub(crate) enum Op {
 
 pub(crate) struct InList {
     pub id: CacheId,
+    /// The values of all rows of the list, one row after the other.
     pub items: Vec<Expr>,
-    pub comparator: Comparator,
+    /// One for each column.
+    pub comparators: Vec<Comparator>,
+    /// For rows of several columns: the same condition with OR and AND, for the planner.
+    pub spelled_out: Option<Expr>,
 }
 
 pub(crate) struct Subquery {

@@ -2,7 +2,7 @@
 
 use crate::client::Pin;
 use crate::layout::{self, BUCKET, Field, KeyWrite, Version};
-use crate::{Direction, Isolation, Mode, Result, Savepoint, Transaction, View, versions};
+use crate::{Direction, Isolation, Mode, Result, Savepoint, Transaction, View};
 use base::KeyRange;
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
@@ -136,7 +136,7 @@ impl Scan {
             newest.push(Some(Version::decode(stored)?));
         }
         let pin = self.source.as_ref().and_then(Option::as_deref);
-        let values = versions::resolve(db, &keys, newest, pin).await?;
+        let values = self.txn.resolve(&keys, newest, pin).await?;
         Ok(keys.into_iter().zip(values).collect())
     }
 }

@@ -38,6 +38,8 @@ struct State {
     lock_timeout: Option<Duration>,
     pin: Option<Arc<Pin>>,
     catalog_version: u64,
+    /// The greatest timestamp of a version that a read of the newest state has returned.
+    newest_read: u64,
     holder: Option<Arc<Holder>>,
     held: Held,
     requires: Vec<Claim>,
@@ -99,6 +101,12 @@ impl Transaction {
         self.state().pin.as_ref().map(|pin| pin.snapshot)
     }
 
+    /// Whether a read of the newest state has returned anything that its snapshot does not have.
+    pub fn has_read_past_snapshot(&self) -> bool {
+        let state = self.state();
+        state.pin.as_ref().is_some_and(|pin| pin.snapshot.timestamp < state.newest_read)
+    }
+
     /// The newest version of the catalog that a snapshot or a lock of this transaction has shown.
     pub fn catalog_version(&self) -> u64 {
         self.state().catalog_version
@@ -119,7 +127,8 @@ impl Transaction {
             self.with_buffer(|buffer| keys.iter().map(|it| buffer.get(it)).collect())?;
         let unwritten = keys.iter().zip(&own).filter(|(_, own)| own.is_none());
         let unwritten: Vec<Bytes> = unwritten.map(|(key, _)| key.clone()).collect();
-        let stored = versions::read(self.database(), &unwritten, pin.as_deref()).await;
+        let newest = self.note(versions::newest(self.database(), &unwritten).await)?;
+        let stored = self.resolve(&unwritten, newest, pin.as_deref()).await;
         let mut stored = self.note(stored)?.into_iter();
         Ok(own.into_iter().map(|own| own.or_else(|| stored.next()).flatten()).collect())
     }
@@ -276,6 +285,21 @@ impl Transaction {
             return Ok(None);
         }
         self.pin().await.map(Some)
+    }
+
+    /// The values of keys at a snapshot, or their newest values, given their newest versions.
+    pub(crate) async fn resolve(
+        &self,
+        keys: &[Bytes],
+        newest: Vec<Option<crate::layout::Version>>,
+        at: Option<&Pin>,
+    ) -> Result<Vec<Option<Bytes>>> {
+        if at.is_none() {
+            let mut state = self.state();
+            let timestamps = newest.iter().flatten().map(|version| version.timestamp);
+            state.newest_read = timestamps.fold(state.newest_read, u64::max);
+        }
+        versions::resolve(self.database(), keys, newest, at).await
     }
 
     /// Ends the transaction if the result says so.

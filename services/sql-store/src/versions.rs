@@ -15,15 +15,14 @@ const KEYS_IN_READ: usize = 1_000;
 /// How many searches for an older version run at once.
 const SEARCHES_AT_ONCE: usize = 16;
 
-/// The values of keys at a snapshot, or their newest values.
-pub async fn read(db: &Database, keys: &[Bytes], at: Option<&Pin>) -> Result<Vec<Option<Bytes>>> {
+/// The newest versions of keys.
+pub async fn newest(db: &Database, keys: &[Bytes]) -> Result<Vec<Option<Version>>> {
     // A key that is too long to be written does not exist, and neither does its prefix.
     let data_key = |key: &Bytes| layout::data_key(&key[..key.len().min(KEY_BYTES_MAX + 1)]);
-    let newest = fetch(db, keys.iter().map(data_key).collect()).await?;
-    resolve(db, keys, newest, at).await
+    fetch(db, keys.iter().map(data_key).collect()).await
 }
 
-/// The same for keys whose newest versions have been read.
+/// The values of keys at a snapshot, or their newest values, given their newest versions.
 pub async fn resolve(
     db: &Database,
     keys: &[Bytes],

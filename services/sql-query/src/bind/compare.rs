@@ -45,22 +45,28 @@ impl<'a> Binder<'a> {
     }
 
     pub(super) fn in_list(&mut self, left: &'a ast::Expr, items: &[&'a ast::Expr]) -> Result<Expr> {
-        let mut left = self.row(left)?;
-        if left.len() > 1 {
-            let each = items.iter().map(|item| {
-                let right = self.row(item)?;
-                self.compare("=", left.clone(), right)
-            });
-            return Ok(Expr::logical(Op::Or, each.collect::<Result<_>>()?));
+        let left = self.row(left)?;
+        let (mut values, mut alternatives) = (Vec::new(), Vec::new());
+        for item in items {
+            let row = self.row(item)?;
+            if row.len() != left.len() {
+                return Err(wrong_width(left.len()));
+            }
+            if row.len() > 1 {
+                alternatives.push(self.compare("=", left.clone(), row.clone())?);
+            }
+            values.extend(row);
         }
-        let items = self.expressions(items)?;
-        let Some(common) = hashable_type(&items) else {
-            left.extend(items);
-            return self.function("in", left);
+        let spelled_out = (left.len() > 1).then(|| Expr::logical(Op::Or, alternatives));
+        let column = |at: usize| hashable_type(values[at..].iter().step_by(left.len()));
+        let common: Option<Vec<&Type>> = (0..left.len()).map(column).collect();
+        let Some(common) = common.filter(|_| items.len() > SHORT_LIST_MAX) else {
+            return spelled_out.map_or_else(|| self.function("in", [left, values].concat()), Ok);
         };
-        let comparator = Comparator::new(&left[0].ty, common)?;
-        let nullable = left.iter().chain(&items).any(|operand| operand.ty.nullable);
-        let list = Arc::new(InList { id: CacheId::new(), items, comparator });
+        let comparators = left.iter().zip(common).map(|(a, b)| Comparator::new(&a.ty, b));
+        let comparators = comparators.collect::<Result<_>>()?;
+        let nullable = left.iter().chain(&values).any(|operand| operand.ty.nullable);
+        let list = Arc::new(InList { id: CacheId::new(), items: values, comparators, spelled_out });
         Ok(Expr::new(Op::InList(list), left, Type::boolean().with_nullable(nullable)))
     }
 
@@ -146,13 +152,13 @@ fn first_row_of(mut block: Block) -> Block {
     block
 }
 
-/// Returns the common type of a long list of constants and parameters that all compare alike.
-fn hashable_type(items: &[Expr]) -> Option<&Type> {
+/// Returns the common type of a list of constants and parameters that all compare alike.
+fn hashable_type<'e>(items: impl Iterator<Item = &'e Expr> + Clone) -> Option<&'e Type> {
     let is_plain = |item: &Expr| matches!(item.op, Op::Constant(_) | Op::Parameter(_));
-    if items.len() <= SHORT_LIST_MAX || !items.iter().all(is_plain) {
+    if !items.clone().all(is_plain) {
         return None;
     }
-    let mut types = items.iter().map(|item| &item.ty).filter(|ty| ty.kind != Kind::Null);
+    let mut types = items.map(|item| &item.ty).filter(|ty| ty.kind != Kind::Null);
     let first = types.next()?;
     let alike = |ty: &Type| {
         (ty.is_integer() && first.is_integer())

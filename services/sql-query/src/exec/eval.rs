@@ -130,7 +130,7 @@ impl Run<'_> {
                 Ok(first())
             }
             Op::Kept(id) => Ok(self.kept.get(id).cloned().unwrap_or_default()),
-            Op::InList(list) => self.in_list(list, &values[0]),
+            Op::InList(list) => self.in_list(list, values),
             Op::UserVariable(name) => match self.session.user_variable(name) {
                 // The statement itself may have assigned a value of another type.
                 Some((value, ty)) if ty.kind == expr.ty.kind => Ok(value),

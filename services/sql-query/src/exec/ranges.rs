@@ -2,9 +2,10 @@
 
 use bytes::Bytes;
 use sql_store::KeyRange;
-use sql_types::{Kind, Result, Value, key};
+use sql_types::{Kind, Result, Type, Value, key};
 
 use super::Run;
+use crate::expr::Expr;
 use crate::layout::{Layout, Part};
 use crate::plan::{Bound, Choice, Probe, Scan};
 
@@ -94,7 +95,12 @@ async fn choice_values(
     choice: &Choice,
     run: &mut Run<'_>,
 ) -> Result<Option<Vec<Value>>> {
-    let mut values = match choice {
+    let sources = match choice {
+        Choice::List(values) => &values[..],
+        Choice::NullSafe(value) => std::slice::from_ref(value),
+        Choice::Subquery(subquery, _) => &subquery.rows.outputs,
+    };
+    let values = match choice {
         Choice::List(values) => run.evaluate_all(values).await?,
         Choice::NullSafe(value) => match run.evaluate(value).await? {
             Value::Null => return Ok(Some(vec![Value::Null])),
@@ -106,10 +112,10 @@ async fn choice_values(
             set.complete.concat()
         }
     };
-    values.retain(|value| !value.is_null());
+    let values = values.iter().zip(sources.iter().cycle()).filter(|(value, _)| !value.is_null());
     let ty = &layout.table.columns[part.column].ty;
     if let (Kind::Enum, Some(labels)) = (ty.kind, &ty.labels) {
-        let texts: Vec<Bytes> = values.iter().map(|value| value.to_bytes(run.cx)).collect();
+        let texts: Vec<Bytes> = values.map(|(value, _)| value.to_bytes(run.cx)).collect();
         // An invalid value is stored as number 0, whose text is empty.
         let labels = (0..).zip([""].into_iter().chain(labels.iter().map(String::as_str)));
         let equal = labels.filter(|(_, label)| {
@@ -117,7 +123,19 @@ async fn choice_values(
         });
         return Ok(Some(equal.map(|(number, _)| Value::Enum(number, Bytes::new())).collect()));
     }
-    Ok(values.iter().map(|value| key::probe(value, ty, run.cx)).collect())
+    Ok(values.map(|(value, source)| exact_key(value, source, ty, run)).collect())
+}
+
+/// Returns the value of the column's type that compares exactly as `value` does, if there is one.
+fn exact_key(value: &Value, source: &Expr, column: &Type, run: &Run<'_>) -> Option<Value> {
+    let exact = key::probe(value, column, run.cx)?;
+    let large = match exact {
+        Value::Int(integer) => integer.unsigned_abs() >= 1 << f64::MANTISSA_DIGITS,
+        Value::UInt(integer) => integer >= 1 << f64::MANTISSA_DIGITS,
+        _ => false,
+    };
+    // Such integers are equal to their neighbours when they are compared as doubles.
+    (!large || key::is_usable(column, &source.ty)).then_some(exact)
 }
 
 fn extend(layout: &Layout, prefix: &[u8], part: Part, value: &Value) -> Vec<u8> {
@@ -147,10 +165,14 @@ fn narrow(
         });
     };
     limit(&Value::Null, true, false);
-    let exact = || key::probe(value, &layout.table.columns[part.column].ty, run.cx);
+    let exact = |source| exact_key(value, source, &layout.table.columns[part.column].ty, run);
     match bound {
-        Bound::Lower { inclusive, .. } => exact().iter().for_each(|v| limit(v, true, *inclusive)),
-        Bound::Upper { inclusive, .. } => exact().iter().for_each(|v| limit(v, false, *inclusive)),
+        Bound::Lower { inclusive, value: source } => {
+            exact(source).iter().for_each(|v| limit(v, true, *inclusive))
+        }
+        Bound::Upper { inclusive, value: source } => {
+            exact(source).iter().for_each(|v| limit(v, false, *inclusive))
+        }
         Bound::Pattern(_) => {
             let pattern = value.to_bytes(run.cx);
             *range =

@@ -93,17 +93,18 @@ fn set_key(row: &[Value], comparators: &[Comparator], cx: &Context) -> Result<Ve
 }
 
 impl Run<'_> {
-    pub(super) fn in_list(&mut self, list: &InList, left: &Value) -> Result<Value> {
-        let comparators = [list.comparator];
+    pub(super) fn in_list(&mut self, list: &InList, left: &[Value]) -> Result<Value> {
+        let comparators = &list.comparators;
         if !self.sets.0.contains_key(&list.id) {
             let mut set = RowSet::new(self.memory.reserve());
-            for item in &list.items {
-                set.insert(vec![self.compute(item)?], &comparators, self.cx)?;
+            for items in list.items.chunks(comparators.len()) {
+                let row = items.iter().map(|item| self.compute(item)).collect::<Result<_>>()?;
+                set.insert(row, comparators, self.cx)?;
             }
             self.sets.0.insert(list.id, (Vec::new(), Arc::new(set)));
         }
         let (_, set) = &self.sets.0[&list.id];
-        set.any(std::slice::from_ref(left), Comparison::Equal, &comparators, self.cx)
+        set.any(left, Comparison::Equal, comparators, self.cx)
     }
 
     pub(super) async fn subquery_value(&mut self, expr: &Expr, left: &[Value]) -> Result<Value> {

@@ -78,8 +78,13 @@ impl Request<'_> {
         if !self.table.usable[PRIMARY] {
             candidates.push(vec![Probe { index: PRIMARY, equal: Vec::new(), bounds: Vec::new() }]);
         }
-        for condition in self.conditions.iter().filter(|condition| matches!(condition.op, Op::Or)) {
-            candidates.extend(self.union(condition, &restrictions));
+        for condition in self.conditions {
+            let alternatives = match &condition.op {
+                Op::Or => Some(*condition),
+                Op::InList(list) => list.spelled_out.as_ref(),
+                _ => None,
+            };
+            candidates.extend(alternatives.and_then(|any| self.union(any, &restrictions)));
         }
         let found = |probes: &Vec<Probe>| probes.iter().map(|probe| self.found(probe)).sum::<f64>();
         // Conditions that no index serves still make the result smaller.
@@ -289,6 +294,13 @@ impl Request<'_> {
                     value.ty.is_string()
                         && key::is_usable(&Type::varchar(1, ty.collation), &value.ty)
                 }
+                // Some drivers send every number as a double. The executor looks up those that are
+                // small enough to be exact.
+                ty if ty.kind == Kind::BigInt
+                    && (value.ty.is_numeric() || value.ty.is_string()) =>
+                {
+                    true
+                }
                 ty => key::is_usable(ty, &value.ty),
             }
     }
@@ -316,7 +328,7 @@ impl Request<'_> {
         };
         let all_keys = |values: &[Expr]| values.iter().all(|value| self.is_key(column, value));
         match (&condition.op, condition.as_call()) {
-            (Op::InList(list), _) if all_keys(&list.items) => {
+            (Op::InList(list), _) if condition.args.len() == 1 && all_keys(&list.items) => {
                 out.push(equal(column, Choice::List(list.items.clone())));
             }
             (Op::Any(subquery, Comparison::Equal, comparators), _)

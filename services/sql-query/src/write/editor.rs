@@ -76,13 +76,16 @@ pub(super) struct Editor<'w> {
     known: HashMap<Bytes, Option<Bytes>>,
     /// Keys of parent rows or of their unique entries that exist and are locked.
     pub parents: HashSet<Bytes>,
+    /// Beginnings of child keys that are known to have no row, for parents about to be deleted.
+    pub childless: HashSet<Bytes>,
     /// Rows that differ from their version in the transaction's snapshot.
     newer: HashSet<Bytes>,
 }
 
 impl<'w> Editor<'w> {
     pub fn new(writer: &'w TableWriter) -> Editor<'w> {
-        Editor { writer, known: HashMap::new(), parents: HashSet::new(), newer: HashSet::new() }
+        let (parents, childless, newer) = Default::default();
+        Editor { writer, known: HashMap::new(), parents, childless, newer }
     }
 
     /// Takes the locks and reads the keys that the changes will need, in few requests.
@@ -97,6 +100,9 @@ impl<'w> Editor<'w> {
         if run.settings.foreign_key_checks && !target.parents.is_empty() {
             foreign::find_parents(self, target, changes, run).await?;
         }
+        if run.settings.foreign_key_checks && !target.children.is_empty() && changes.len() > 1 {
+            Box::pin(foreign::find_childless(self, target, changes, run)).await?;
+        }
         // A later read of the snapshot through an index finds a row under its old entries. If this
         // transaction updates a newer version, it must write the entries of that version too.
         let transaction = run.transaction;
@@ -104,7 +110,7 @@ impl<'w> Editor<'w> {
         let updated: Vec<&Image> = updates.filter(|old| !old.entries.is_empty()).collect();
         if !updated.is_empty()
             && transaction.isolation() == Isolation::RepeatableRead
-            && transaction.snapshot_taken().is_some()
+            && transaction.has_read_past_snapshot()
         {
             let keys: Vec<Bytes> = updated.iter().map(|old| old.row.key.clone()).collect();
             let seen = transaction.get_many(&keys, View::Snapshot).await.map_err(store_error)?;
@@ -121,6 +127,7 @@ impl<'w> Editor<'w> {
     pub fn clear(&mut self) {
         self.known.clear();
         self.parents.clear();
+        self.childless.clear();
     }
 
     async fn lock(

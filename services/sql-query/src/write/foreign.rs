@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures_util::future::try_join_all;
 use sql_store::{Direction, KeyRange, Locked, Mode, View, Wait};
 use sql_types::{Error, Result, Value, key};
 
@@ -20,6 +21,7 @@ use crate::session::{Relation, Session};
 
 /// MySQL's limit.
 const CASCADE_DEPTH_MAX: usize = 15;
+const SEARCHES_AT_ONCE: usize = 64;
 
 /// A foreign key, seen from its child.
 pub(super) struct Parent {
@@ -79,6 +81,13 @@ impl Child {
         let columns: Vec<usize> = key.columns.iter().map(|&id| child.table.position(id)).collect();
         let (referenced, index) = (referenced_columns(parent, key)?, find_index(child, &columns));
         Some(Child { key: key.clone(), target, columns, referenced, index })
+    }
+
+    /// Returns the index to search for the children of a row, and how their keys begin.
+    fn search(&self, child: &Layout, parent: &[Value]) -> (usize, Bytes) {
+        let index = self.index.unwrap_or(PRIMARY);
+        let columns = if self.index.is_some() { &self.referenced[..] } else { &[] };
+        (index, index_prefix(child, index, parent, columns).into())
     }
 
     fn belongs(&self, table: &Table, child: &[Value], parent: &[Value]) -> bool {
@@ -179,6 +188,36 @@ pub(super) async fn check_parents(
     Ok(())
 }
 
+/// Searches for the children of many deleted rows at once, and notes the searches that find none.
+pub(super) async fn find_childless(
+    editor: &mut Editor<'_>,
+    target: &Target,
+    changes: &[Change<'_>],
+    run: &mut Run<'_>,
+) -> Result<()> {
+    let (writer, transaction) = (editor.writer, run.transaction);
+    let deleted = changes.iter().filter(|change| change.new.is_none()).filter_map(|c| c.old);
+    let mut prefixes = Vec::new();
+    for old in deleted {
+        let children = target.children.iter();
+        prefixes
+            .extend(children.map(|child| {
+                child.search(&writer.targets[child.target].layout, &old.row.values).1
+            }));
+    }
+    for prefixes in prefixes.chunks(SEARCHES_AT_ONCE) {
+        let searches = prefixes.iter().map(|prefix| async move {
+            let scan =
+                transaction.scan(KeyRange::of_prefix(prefix), Direction::Forward, View::Newest);
+            Ok(scan.expecting(1).next().await?.is_none().then(|| prefix.clone()))
+        });
+        editor
+            .childless
+            .extend(try_join_all(searches).await.map_err(store_error)?.into_iter().flatten());
+    }
+    Ok(())
+}
+
 /// Carries out the actions of the foreign keys that refer to the old row.
 pub(super) async fn update_children(
     editor: &mut Editor<'_>,
@@ -195,9 +234,11 @@ pub(super) async fn update_children(
             continue;
         }
         let layout = &editor.writer.targets[child.target].layout;
-        let index = child.index.unwrap_or(PRIMARY);
-        let columns = if child.index.is_some() { &child.referenced[..] } else { &[] };
-        let range = KeyRange::of_prefix(&index_prefix(layout, index, old, columns));
+        let (index, prefix) = child.search(layout, old);
+        if editor.childless.remove(&prefix) {
+            continue;
+        }
+        let range = KeyRange::of_prefix(&prefix);
         let action = if new.is_some() { child.key.on_update } else { child.key.on_delete };
         let restricts = matches!(action, ReferentialAction::NoAction | ReferentialAction::Restrict);
         let scan = run.transaction.scan(range, Direction::Forward, View::Newest);

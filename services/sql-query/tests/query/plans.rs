@@ -19,8 +19,8 @@ pub async fn thousand_rows() -> Connection {
 async fn indexes_bound_the_rows_that_are_read() {
     let mut c = thousand_rows().await;
     c.ok("CREATE VIEW v (x, y) AS SELECT id, n + 1 FROM t").await;
-    c.ok("CREATE TABLE e (state ENUM('new','old'), KEY (state))").await;
-    c.ok("INSERT INTO e VALUES ('new'), ('old'), ('old')").await;
+    c.ok("CREATE TABLE e (id BIGINT PRIMARY KEY, state ENUM('new','old'), KEY (state))").await;
+    c.ok("INSERT INTO e VALUES (1, 'new'), (2, 'old'), (3, 'old')").await;
     for (sql, most) in [
         ("SELECT * FROM t WHERE id = '5'", 1),
         ("SELECT * FROM t WHERE id BETWEEN 5 AND 14", 10),
@@ -35,6 +35,8 @@ async fn indexes_bound_the_rows_that_are_read() {
         ("SELECT * FROM (SELECT k, SUM(n) FROM t GROUP BY k) d WHERE k = 3", 10),
         ("SELECT * FROM (SELECT * FROM t ORDER BY n) d WHERE id = 3", 1),
         ("SELECT * FROM e WHERE state = 'NEW'", 1),
+        ("SELECT * FROM e WHERE id = 2e0", 1),
+        (&format!("SELECT * FROM t WHERE (k, n) IN ({}(2, 2))", "(1, 1), ".repeat(9)), 20),
         ("SELECT * FROM t a JOIN t b ON a.id = b.n WHERE b.k = 3", 20),
         ("SELECT * FROM t a LEFT JOIN t b ON b.k = a.id WHERE a.id < 3", 22),
         ("SELECT * FROM t a LEFT JOIN t b ON a.id = b.n WHERE b.id = 3", 2),
