@@ -86,8 +86,7 @@ pub(crate) struct Binder<'a> {
     /// The enclosing queries, innermost last.
     scopes: Vec<scope::Scope<'a>>,
     ctes: Vec<cte::Cte<'a>>,
-    /// A view reads its tables with the privileges of its definer.
-    in_view: bool,
+
     /// While the tables of an UPDATE or DELETE are bound, the privileges that they need are not
     /// known yet. Their names and slots are collected here.
     unchecked: Option<Vec<(TableName, std::ops::Range<Slot>)>>,
@@ -118,7 +117,7 @@ impl<'a> Binder<'a> {
             database,
             scopes: Vec::new(),
             ctes: Vec::new(),
-            in_view: false,
+
             unchecked: None,
             targets: Vec::new(),
             upserted: None,

@@ -42,7 +42,7 @@ impl<'a> Binder<'a> {
         }
         let name = self.table_name(path)?;
         let deferred = self.unchecked.is_some() && self.bindings.query_depth == 0;
-        if !self.in_view && !deferred {
+        if !deferred {
             self.check_privilege(Privilege::Select, &name)?;
         }
         let first = self.bindings.slots.count();
@@ -114,7 +114,7 @@ impl<'a> Binder<'a> {
         let bound = self.tracked(|outer| {
             let session = outer.session.as_deref_mut().map(|session| session as _);
             let mut binder = Binder::new(session, outer.cx, outer.bindings);
-            (binder.database, binder.in_view) = (view.default_database.clone(), true);
+            binder.database = view.default_database.clone();
             binder.query(&query)
         });
         let (mut block, dependencies) = bound

@@ -357,7 +357,7 @@ impl<'a> Binder<'a> {
                 self.check_privilege(Privilege::Select, name)?;
             }
         }
-        // A view does not lend its definer's privileges to writes.
+        // A write through a view also needs the privilege on the view's table.
         targets.iter().try_for_each(|target| self.check_privilege(privilege, &target.table.name))
     }
 

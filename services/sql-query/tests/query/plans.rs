@@ -95,8 +95,9 @@ async fn every_table_that_is_read_needs_the_privilege() {
         "INSERT INTO t (id) VALUES (1) ON DUPLICATE KEY UPDATE n = k",
         "REPLACE INTO t (id) VALUES (1)",
         "DELETE FROM v",
+        "SELECT * FROM v",
     ] {
         assert_eq!(c.code(sql).await, 1142, "{sql}");
     }
-    c.ok("SELECT * FROM v; UPDATE t SET n = 1 LIMIT 1").await;
+    c.ok("UPDATE t SET n = 1 LIMIT 1").await;
 }

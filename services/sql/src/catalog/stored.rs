@@ -13,7 +13,7 @@
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use sql_query::schema::{ColumnId, IndexId, Table, TableId, TableName, View};
+use sql_query::schema::{ColumnId, IndexId, Statistics, Table, TableId, TableName, View};
 use sql_types::{Error, Result, Value};
 use std::sync::Arc;
 
@@ -39,6 +39,9 @@ pub struct StoredTable {
     pub options: Vec<(String, String)>,
     /// Set while indexes are built. The definition does not change until they are done.
     pub build: Option<Build>,
+    /// What the last ANALYZE TABLE found.
+    #[serde(default)]
+    pub statistics: Option<Statistics>,
 }
 
 /// The statement whose indexes are being built.

@@ -44,6 +44,7 @@ pub fn empty(name: TableName, collation: Collation, temporary: bool, cx: &Contex
         implicit_indexes: Vec::new(),
         options: Vec::new(),
         build: None,
+        statistics: None,
     }
 }
 

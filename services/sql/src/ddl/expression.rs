@@ -8,13 +8,15 @@
 use crate::syntax::cursor::{bare_word, is_string};
 use crate::text::{quote_name, quote_string};
 use sql_query::schema::{Table, same_name};
-use sql_query::syntax::{byte_range, is_reserved, string_bytes, tokenize};
+use sql_query::syntax::{byte_range, is_reserved, portable, string_bytes, tokenize};
 use sql_types::{Result, SqlMode};
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 /// The stored form of an expression over the columns of `table`.
 pub fn normalize(source: &[u8], table: &Table, mode: SqlMode) -> Result<String> {
-    let all = tokenize(source, mode)?;
+    let source = portable(source, mode)?;
+    let source = source.as_bytes();
+    let all = tokenize(source, SqlMode::default())?;
     let mut tokens = &all[..];
     while tokens.len() > 2 && closing(tokens, 0) == Some(tokens.len() - 1) {
         tokens = &tokens[1..tokens.len() - 1];
@@ -41,7 +43,7 @@ pub fn normalize(source: &[u8], table: &Table, mode: SqlMode) -> Result<String> 
             }
             string if is_string(string) => (literal(string), true),
             Token::Neq => ("<>".into(), false),
-            Token::StringConcat if !mode.has(SqlMode::PIPES_AS_CONCAT) => ("or".into(), false),
+            Token::StringConcat => ("or".into(), false),
             other => (typed.to_string(), matches!(other, Token::Number(..) | Token::RParen)),
         };
         if !glued && !matches!(token.token, Token::Comma | Token::RParen | Token::Period) {

@@ -33,8 +33,7 @@ pub async fn create(op: &mut Operation<'_>, statement: &CreateView) -> Result<()
     let catalog = std::mem::replace(&mut op.session.catalog, Arc::new(edit.catalog().clone()));
     let columns = column_names(op, statement);
     op.session.catalog = catalog;
-    let query = String::from_utf8(statement.query.clone());
-    let query = query.map_err(|_| Error::unsupported("a view whose text is not UTF-8"))?;
+    let query = sql_query::syntax::portable(&statement.query, op.cx.mode)?;
     let default_database = op.session.database.clone();
     let view = Arc::new(View { name, query, default_database, columns: columns? });
     let (definer, created_micros) = (op.session.access.user().to_owned(), op.cx.now_micros);

@@ -9,7 +9,7 @@ use futures_util::future::BoxFuture;
 use sql_query::schema::{Table, TableName, View};
 use sql_query::{Privilege, Relation, Settings, VariableScope};
 use sql_store::Transaction;
-use sql_types::{Context, Error, Result, Type, Value};
+use sql_types::{Context, Error, Result, SqlMode, Type, Value};
 use std::sync::Arc;
 
 /// A table that has the columns of a view.
@@ -20,7 +20,8 @@ pub fn describe_view(
     cx: &Context,
 ) -> Result<Table> {
     let mut planner = Planner { session, catalog, database: view.default_database.as_deref() };
-    let plan = sql_query::parse(view.query.as_bytes(), cx.mode)?.plan(&mut planner, cx, &[])?;
+    let plan =
+        sql_query::parse(view.query.as_bytes(), SqlMode::default())?.plan(&mut planner, cx, &[])?;
     let mut table =
         Arc::unwrap_or_clone(draft::empty(view.name.clone(), cx.collation, false, cx).table);
     for (name, result) in view.columns.iter().zip(plan.columns().unwrap_or_default()) {

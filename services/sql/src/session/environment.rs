@@ -4,7 +4,7 @@ use super::{Session, functions};
 use crate::access::{self, INFORMATION_SCHEMA};
 use crate::{information_schema, variables};
 use futures_util::future::BoxFuture;
-use sql_query::schema::{Table, TableName};
+use sql_query::schema::{Statistics, Table, TableName};
 use sql_query::{Privilege, Relation, Settings, VariableScope};
 use sql_store::Transaction;
 use sql_types::{Result, Type, Value};
@@ -43,6 +43,12 @@ impl sql_query::Session for Session {
             return Vec::new();
         }
         self.catalog.children(parent).map(|child| Arc::clone(&child.table)).collect()
+    }
+
+    fn statistics(&mut self, table: &Table) -> Option<Arc<Statistics>> {
+        let stored =
+            self.catalog.table(&table.name).filter(|stored| stored.table.id == table.id)?;
+        stored.statistics.clone().map(Arc::new)
     }
 
     fn check_privilege(&mut self, privilege: Privilege, table: &TableName) -> Result<()> {

@@ -1,12 +1,13 @@
-//! CHECK, ANALYZE, OPTIMIZE and REPAIR TABLE. Only CHECK has work to do: it compares every index
-//! with the rows.
+//! CHECK, ANALYZE, OPTIMIZE and REPAIR TABLE. CHECK compares every index with the rows, and
+//! ANALYZE stores statistics for the planner. The others have no work to do.
 
 use super::{Done, ResultSink, Session};
 use crate::access;
+use crate::catalog::{Edit, StoredTable};
 use crate::show::Listing;
 use crate::syntax::Maintenance;
 use crate::syntax::cursor::Name;
-use sql_query::schema::TableName;
+use sql_query::schema::{Statistics, Table, TableName};
 use sql_query::{Environment, TableWriter, store_error};
 use sql_store::Isolation;
 use sql_types::{Context, Result};
@@ -30,7 +31,10 @@ pub async fn run(
     for name in names {
         let name = session.resolve(name)?;
         session.access.require(&access::SELECT, &name)?;
-        let lines = match examine(session, cx, &name, maintenance == Maintenance::Check).await {
+        if maintenance == Maintenance::Analyze {
+            session.access.require(&access::INSERT, &name)?;
+        }
+        let lines = match examine(session, cx, &name, maintenance).await {
             Ok(faults) if faults.is_empty() => vec![("status", "OK".to_owned())],
             Ok(faults) => {
                 let faults = faults.into_iter().map(|fault| ("Warning", fault));
@@ -59,7 +63,7 @@ async fn examine(
     session: &mut Session,
     cx: &mut Context,
     name: &TableName,
-    verifies: bool,
+    maintenance: Maintenance,
 ) -> Result<Vec<String>> {
     let txn = loop {
         let txn = session.store.begin(Isolation::RepeatableRead);
@@ -68,11 +72,34 @@ async fn examine(
         }
     };
     let table = Arc::clone(&session.base_table(name)?.table);
-    if !verifies {
+    let analyzes = maintenance == Maintenance::Analyze && !table.temporary;
+    if !analyzes && maintenance != Maintenance::Check {
         return Ok(Vec::new());
     }
-    let (writer, process) = (TableWriter::new(table, session, cx)?, Arc::clone(&session.process));
-    process
-        .interruptible(writer.verify(Environment { session, transaction: &txn, context: cx }))
-        .await?
+    let (writer, process) =
+        (TableWriter::new(Arc::clone(&table), session, cx)?, Arc::clone(&session.process));
+    let environment = Environment { session, transaction: &txn, context: cx };
+    if !analyzes {
+        return process.interruptible(writer.verify(environment)).await?;
+    }
+    let statistics = process.interruptible(writer.analyze(environment)).await??;
+    store_statistics(session, &table, statistics).await.map(|()| Vec::new())
+}
+
+/// Statistics change no result, so they need no metadata lock. They are dropped if the table's rows
+/// have been replaced meanwhile.
+async fn store_statistics(
+    session: &mut Session,
+    table: &Table,
+    statistics: Statistics,
+) -> Result<()> {
+    let txn = session.store.begin(Isolation::ReadCommitted);
+    let mut edit = Edit::begin(&session.engine.store, &session.engine.catalog, &txn).await?;
+    let Some(stored) = edit.catalog().table(&table.name).filter(|it| it.table.id == table.id)
+    else {
+        return Ok(());
+    };
+    edit.put_table(StoredTable { statistics: Some(statistics), ..StoredTable::clone(stored) })?;
+    edit.commit().await?;
+    session.refresh().await.map(drop)
 }

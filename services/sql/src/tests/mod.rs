@@ -2,6 +2,7 @@
 
 mod builds;
 mod fuzz;
+mod planning;
 
 use crate::engine::Engine;
 use crate::session::{Collected, Script, Session};

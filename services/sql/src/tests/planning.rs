@@ -1,0 +1,27 @@
+//! What the catalog contributes to plans.
+
+use super::{engine, run, session};
+use kit::testing::Cluster;
+
+#[tokio::test]
+async fn statistics_choose_the_selective_index() {
+    let cluster = Cluster::new(1);
+    let session = &mut session(&engine(&cluster, 1)).await;
+    let table = "CREATE TABLE t (id INT PRIMARY KEY, few INT, many INT, KEY (few), KEY (many));
+        INSERT INTO t WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 200)
+        SELECT i, i % 2, i FROM n";
+    run(session, table).await.unwrap();
+    let explain = "EXPLAIN FORMAT=TREE SELECT * FROM t WHERE few = 1 AND many = 7";
+    assert!(run(session, explain).await.unwrap().contains("using few"));
+    run(session, "ANALYZE TABLE t").await.unwrap();
+    assert!(run(session, explain).await.unwrap().contains("using many"));
+}
+
+#[tokio::test]
+async fn a_view_keeps_the_meaning_that_its_quotes_had() {
+    let cluster = Cluster::new(1);
+    let session = &mut session(&engine(&cluster, 1)).await;
+    let script = r#"CREATE TABLE t (a INT); INSERT INTO t VALUES (7); SET sql_mode = 'ANSI_QUOTES';
+        CREATE VIEW v AS SELECT "a" FROM t; SET sql_mode = DEFAULT; SELECT * FROM v"#;
+    assert_eq!(run(session, script).await.unwrap(), "7");
+}
