@@ -147,9 +147,12 @@ impl MemoryCluster {
     pub fn start(&self, db: &Database, id: u64, disk: MemoryDisk) {
         let (links, options) = (Arc::new((self.clone(), id)), self.options.clone());
         let store = Store::start(db.clone(), links, Arc::new(disk.clone()), options);
+        let new = disk.clone();
         let member = Member { id, zone: String::new(), alive: true, draining: false };
         if let Some(old) = locked(&self.nodes).insert(id, MemoryNode { member, disk, store }) {
             old.store.0.stopped.store(true, SeqCst);
+            // The old store's tasks may still run, but nothing that they write is durable.
+            old.disk.fail_syncs(!Arc::ptr_eq(&old.disk.0, &new.0));
         }
     }
 

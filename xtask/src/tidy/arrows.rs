@@ -35,7 +35,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     ("topics", &["base", "handle", "kit", "schemas", "sim"]),
     ("kafka", &["base", "handle", "kit", "topics", "sim"]),
     ("rocketmq", &["base", "handle", "kit", "topics", "sim"]),
-    ("chunks", &["base", "handle"]),
+    ("chunks", &["base", "handle", "sim"]),
     ("files", &["base", "handle", "kit", "chunks"]),
     ("fs", &["base", "kit"]),
     ("jobs", &["base", "handle", "kit", "fs", "sim"]),

@@ -1,5 +1,6 @@
 //! Whole clusters of stores on a virtual clock.
 
+mod simulation;
 mod world;
 
 use crate::blob::{Fragment, FragmentId};
