@@ -131,6 +131,7 @@ def test_links_and_forms_allow_only_what_was_signed(bucket, old, version):
     assert requests.get(link).status_code == 403
     link = s3.generate_presigned_url("get_object", {**at, "ResponseContentType": "a/b"})
     assert (requests.get(link).content, requests.get(link).headers["content-type"]) == (NEW, "a/b")
+    assert not requests.get(f"{link}&tagging&tagging").ok
     expired = s3.generate_presigned_url("get_object", at, ExpiresIn=-5 if version == "s3" else 1)
     while (answer := requests.get(expired)).ok:
         pass

@@ -32,7 +32,8 @@ impl FileServers {
             let config = fs::read_to_string(&path).expect("a node's configuration");
             fs::write(path, config.replace("[listen]", &listen)).expect("a node's configuration");
         };
-        let settings = &format!("[files]\nreserve_bytes = 1000000\n{settings}");
+        let reserve = if settings.contains("reserve_bytes") { "" } else { "reserve_bytes = 0" };
+        let settings = &format!("[files]\n{reserve}\n{settings}");
         let setup = Setup { settings, prepare: &prepare, ..Setup::default() };
         let servers = Servers::start_with(count, &setup);
         let endpoints = (first..first + count).map(|port| format!("http://127.0.0.1:{port}"));

@@ -37,7 +37,7 @@ impl Tape {
             .with_target(false)
             .with_ansi(false)
             .with_writer(self.clone());
-        // The S3 library logs an error for each request that it refuses, with the request's headers.
+        // The S3 library logs an error for each request that it refuses.
         let targets = Targets::new().with_default(level).with_target("s3s", LevelFilter::OFF);
         // A second call in one process (tests) keeps the first one's place.
         drop(tracing::subscriber::set_global_default(subscriber.finish().with(targets)));

@@ -33,7 +33,10 @@ async function s3(method, bucket, { key = "", query = {}, body } = {}) {
 async function overview(again) {
   const buckets = all(await parse(await s3("GET", "")), "Bucket").map((entry) => {
     const bucket = text(entry, "Name");
-    const remove = () => ({ cli: `underpin fs rb ${url(bucket)}`, run: () => s3("DELETE", bucket) });
+    const remove = () => ({
+      cli: `underpin fs rb ${url(bucket)}`,
+      run: () => s3("DELETE", bucket),
+    });
     return [
       h("a", { href: address({ bucket }), class: "data" }, bucket),
       time(text(entry, "CreationDate")),

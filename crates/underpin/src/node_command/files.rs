@@ -17,19 +17,18 @@ pub fn wait_until_moved(connect: &Connect, node: u64) -> Done {
     loop {
         let status =
             session.json("GET", "/v1/files/status", None, Duration::from_secs(10))?.json()?;
-        let mut nodes = status["nodes"].as_array().into_iter().flatten();
-        let is_known = nodes.all(|it| it["id"] != node || it["draining"] == true);
-        if !is_known || status["checking"] == true {
+        let own = status["nodes"].as_array().into_iter().flatten().find(|it| it["id"] == node);
+        // A dead node has nothing to hand over. Its removal starts the rebuilding.
+        let Some(own) = own.filter(|own| own["alive"] == true) else { return Ok(()) };
+        if own["draining"] != true || own["reachable"] != true || status["checking"] == true {
             if !std::mem::replace(&mut told.0, true) {
                 say(&format!("moving the files of n{node} to other nodes"));
             }
         } else if status["draining_blobs"] == 0 {
             return Ok(());
         } else if !std::mem::replace(&mut told.1, true) {
-            say(
-                "some files cannot move yet: they need one more live node with free space. Add one, \
-                 or stop the node first to accept less redundancy",
-            );
+            say("some files cannot move yet: they need one more live node with free space. \
+                 Add one, or stop this node first to accept less redundancy");
         }
         std::thread::sleep(Duration::from_millis(500));
     }

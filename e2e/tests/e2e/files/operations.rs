@@ -1,4 +1,4 @@
-//! Files through a backup and a restore, and when a node is removed.
+//! Files through a backup and a restore, when a node is removed, and on a full disk.
 
 use std::fs;
 use underpin_e2e::cluster::Cluster;
@@ -59,4 +59,18 @@ fn a_removed_node_hands_over_even_single_copies() {
     nodes.servers.tell((holder + 1) % 4, &["node", "remove", &(holder + 1).to_string()]);
     nodes.servers.kill(holder);
     assert!(run(&nodes, &folder, "fs cat s3://single/file") == text);
+}
+
+#[test]
+fn a_disk_without_room_refuses_large_uploads_and_nothing_else() {
+    let folder = Folder::new("files-full");
+    fs::write(folder.join("large"), "x".repeat(20_000)).unwrap();
+    fs::write(folder.join("small"), "inline").unwrap();
+    let nodes = FileServers::start(1, "reserve_bytes = 1000000000000000000\n");
+    run(&nodes, &folder, "fs mb s3://full");
+    run(&nodes, &folder, "fs cp small s3://full/key");
+    let mut upload = nodes.underpin();
+    let refused = upload.args(["fs", "cp"]).arg(folder.join("large")).arg("s3://full/key").output();
+    assert!(String::from_utf8_lossy(&refused.unwrap().stderr).contains("StorageFull"));
+    assert_eq!(run(&nodes, &folder, "fs cat s3://full/key"), "inline");
 }

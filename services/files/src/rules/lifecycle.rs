@@ -64,7 +64,7 @@ pub fn spawn(context: &Context, namespace: &Namespace) {
                     apply(&namespace, &bucket, namespace.now_ms().await?, abandoned_ms).await
                 };
                 if let Err(Error(error)) = applied.await {
-                    tracing::debug!(bucket = bucket.name, %error, "lifecycle rules were interrupted");
+                    tracing::debug!(bucket = bucket.name, %error, "expiry was interrupted");
                 }
             }
         }

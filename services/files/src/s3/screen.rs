@@ -63,6 +63,9 @@ pub fn check(head: &mut Parts, arrival: &Arrival) -> Result<bool> {
         }
     }
     resources.sort_unstable();
+    // The library leaves a repeated parameter out of a signature of version 2, but obeys it.
+    let are_distinct = resources.is_sorted_by(|one, next| one < next);
+    ensure(are_distinct, Code::InvalidArgument, "A query parameter is repeated.")?;
     check_resources(&head.method, arrival.key.is_empty(), &resources)?;
     check_headers(head)?;
     let is_upload = matches!(resources[..], [] | ["partNumber", "uploadId"]);

@@ -3,7 +3,7 @@
 use s3s::dto::{Timestamp, TimestampFormat};
 use std::time::{Duration, UNIX_EPOCH};
 
-/// A time to the second, which is all that HTTP's headers carry. Clients compare them with listings.
+/// A time to the second, so that listings agree with HTTP's headers, which carry no more.
 pub fn timestamp(unix_ms: u64) -> Timestamp {
     (UNIX_EPOCH + Duration::from_secs(unix_ms / 1_000)).into()
 }
