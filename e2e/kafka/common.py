@@ -13,8 +13,11 @@ DEADLINE = 120
 
 
 def settings(**more):
-    """A client's settings. Underscores stand for dots."""
-    return {"bootstrap.servers": BROKERS} | {k.replace("_", "."): v for k, v in more.items()}
+    """A client's settings. Underscores stand for dots, except in the names that have them."""
+    names = {
+        key: key if key in ("log_level", "error_cb") else key.replace("_", ".") for key in more
+    }
+    return {"bootstrap.servers": BROKERS} | {names[key]: value for key, value in more.items()}
 
 
 def name(prefix):

@@ -235,4 +235,40 @@ def test_an_abandoned_transaction_times_out():
     assert values(take(reader, 1)) == [b"behind it"]
 
 
+def test_a_share_group_gives_each_record_to_one_consumer_and_a_released_one_again():
+    orders, group = topic(3), name("group")
+    for partition in range(3):
+        produce(orders, [b"%d-%d" % (partition, n) for n in range(20)], partition=partition)
+    options = settings(group_id=group, share_acknowledgement_mode="explicit", max_poll_records=7)
+    consumers, seen = [ck.ShareConsumer(options), ck.ShareConsumer(options)], []
+    verdicts = {(b"0-3", 1): ck.AcknowledgeType.RELEASE, (b"1-4", 1): ck.AcknowledgeType.REJECT}
+
+    def work():
+        for worker in consumers:
+            for message in worker.poll(0.05):
+                assert not message.error(), message.error()
+                seen.append((message.value(), message.delivery_count()))
+                worker.acknowledge(message, verdicts.get(seen[-1], ck.AcknowledgeType.ACCEPT))
+            assert not any(worker.commit_sync().values())
+        return len(seen) >= 61
+
+    for worker in consumers:
+        worker.subscribe([orders])
+    until("all records", work)
+    first = [(b"%d-%d" % (partition, n), 1) for partition in range(3) for n in range(20)]
+    assert sorted(seen) == sorted([*first, (b"0-3", 2)])
+    for worker in consumers:
+        worker.close()
+    assert values(read_all(f"%DLQ%{group}")) == [b"1-4"]
+
+
+def test_a_delay_topic_holds_a_record_until_it_is_due():
+    reminders = topic(message_type="delay")
+    producer = ck.Producer(settings(enable_idempotence=True))
+    for value, delay in [(b"next year", 300 * 86_400_000), (b"soon", 500), (b"invalid", "x")]:
+        [(error, _)] = send(producer, reminders, [value], headers={"underpin-delay-ms": str(delay)})
+        assert bool(error) == (value == b"invalid")
+    assert values(until("the record", lambda: read_all(reminders))) == [b"soon"]
+
+
 main(globals())

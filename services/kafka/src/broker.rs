@@ -10,6 +10,7 @@ use kit::Context;
 use std::sync::Arc;
 use tokio::sync::{Notify, OnceCell, Semaphore};
 use topics::Topics;
+use topics::queue::Queues;
 
 /// How many bytes of large requests a node holds at once. Further ones wait in their sockets.
 const REQUEST_MEMORY_BYTES: usize = 256 << 20;
@@ -21,6 +22,7 @@ pub struct Broker {
     pub db: Database,
     pub options: Options,
     pub topics: Topics,
+    pub queues: Queues,
     pub groups: Coordinator,
     pub transactions: Transactions,
     pub metrics: Metrics,
@@ -36,6 +38,7 @@ impl Broker {
         let (topics, metrics) = (Topics::new(&db), Metrics::new(context.metrics()));
         Broker {
             context: topics::permissions::context(context),
+            queues: Queues::new(&topics),
             groups: Coordinator::new(topics.clone(), context.peers(), options.session_timeout),
             transactions: Transactions::new(topics.clone(), metrics.transactions.clone()),
             request_memory: Arc::new(Semaphore::new(REQUEST_MEMORY_BYTES)),

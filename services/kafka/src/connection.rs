@@ -4,7 +4,7 @@
 //! producer's partitions share one sync; only the batches of one partition wait for each other. Any
 //! other request waits for those before it, and runs alone.
 
-use crate::api::{self, Call, fetch::Polls, produce::Order};
+use crate::api::{self, Call, Reading, produce::Order};
 use crate::broker::Broker;
 use crate::frames::{FRAME_BYTES_MAX, Frame, Frames, SMALL_FRAME_BYTES};
 use crate::sasl::Login;
@@ -53,7 +53,7 @@ struct Session {
     frames: Frames,
     producing: VecDeque<Task<Answer>>,
     order: Order,
-    polls: Polls,
+    reading: Reading,
 }
 
 /// Serves a connection until it ends.
@@ -65,7 +65,7 @@ pub async fn serve(broker: Arc<Broker>, stream: Box<dyn Stream>, connection: Con
         frames: Frames::new(broker.request_memory.clone()),
         producing: VecDeque::new(),
         order: Order::default(),
-        polls: Polls::default(),
+        reading: Reading::default(),
         broker,
         stream,
         connection,
@@ -158,7 +158,7 @@ impl Session {
                         .push_back(self.broker.db.spawn(async { (produce.await, permit).0 }));
                     return Ok(());
                 }
-                api::answer(&call, request, &mut self.polls).await?
+                api::answer(&call, request, &mut self.reading).await?
             }
         };
         self.send(answer).await?;

@@ -10,6 +10,7 @@ use topics::{CONFIG_KEYS, Config, ConfigKey, ConfigKind, Error, Topic};
 // Kinds of resources.
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
+const GROUP: i8 = 32;
 
 // Where a value comes from.
 const SET_FOR_TOPIC: i8 = 1;
@@ -67,6 +68,14 @@ pub async fn replace(call: &Call, request: AlterConfigsRequest) -> AlterConfigsR
 pub async fn change(call: &Call, request: IncrementalAlterConfigsRequest) -> AlterConfigsResponse {
     let mut resources = Vec::new();
     for ResourceChanges { kind, name, changes } in request.resources {
+        // Share consumers often ask for this, and it is what every share group does here.
+        let is_as_always = |one: &ConfigChange| {
+            one.name == "share.auto.offset.reset" && one.value.as_deref() == Some("earliest")
+        };
+        if kind == GROUP && changes.iter().all(is_as_always) {
+            resources.push(AlteredResource { kind, name, ..default() });
+            continue;
+        }
         let change =
             |topic: &mut Topic| changes.iter().try_for_each(|one| apply(&mut topic.config, one));
         resources.push(alter(call, kind, name, request.validate_only, &change).await);

@@ -4,11 +4,12 @@ mod admin;
 pub mod cluster;
 mod commits;
 mod configs;
-pub mod fetch;
+mod fetch;
 mod group_admin;
 mod membership;
 mod positions;
 pub mod produce;
+mod shares;
 mod transactions;
 
 use crate::broker::Broker;
@@ -16,7 +17,6 @@ use crate::connection::{Answer, Close};
 use crate::errors::Refusal;
 use crate::transactions::channel::Origin;
 use crate::wire::{Api, ByTopic, Code, Header, Request};
-use fetch::Polls;
 use futures_util::future::{BoxFuture, FutureExt};
 use futures_util::{StreamExt, stream};
 use kit::{Action, Caller};
@@ -37,8 +37,15 @@ pub struct Call {
     pub tls: bool,
 }
 
+/// What a connection remembers between its consumer's requests.
+#[derive(Debug, Default)]
+pub struct Reading {
+    polls: fetch::Polls,
+    shares: shares::Shares,
+}
+
 /// Answers any request of a client that has logged in, except Produce.
-pub async fn answer(call: &Call, mut request: Request, polls: &mut Polls) -> Answer {
+pub async fn answer(call: &Call, mut request: Request, reading: &mut Reading) -> Answer {
     // The handlers' futures are large, so only the one that runs is allocated.
     macro_rules! run {
         ($handler:path $(, $more:expr)?) => {{
@@ -54,7 +61,10 @@ pub async fn answer(call: &Call, mut request: Request, polls: &mut Polls) -> Ans
         Api::Metadata => run!(or close: cluster::metadata),
         Api::DescribeCluster => run!(or close: cluster::describe),
         Api::FindCoordinator => run!(cluster::find_coordinator),
-        Api::Fetch => run!(fetch::fetch, polls),
+        Api::Fetch => run!(fetch::fetch, &mut reading.polls),
+        Api::ShareGroupHeartbeat => run!(shares::heartbeat, &mut reading.shares),
+        Api::ShareFetch => run!(shares::fetch, &mut reading.shares),
+        Api::ShareAcknowledge => run!(shares::acknowledge, &mut reading.shares),
         Api::ListOffsets => run!(positions::list_offsets),
         Api::OffsetForLeaderEpoch => run!(positions::epoch_ends),
         Api::DeleteRecords => run!(positions::delete_records),

@@ -64,6 +64,9 @@ impl Code {
     pub const UNSUPPORTED_ASSIGNOR: Code = Code(112);
     pub const STALE_MEMBER_EPOCH: Code = Code(113);
     pub const UNSUPPORTED_ENDPOINT_TYPE: Code = Code(115);
+    pub const INVALID_RECORD_STATE: Code = Code(121);
+    pub const SHARE_SESSION_NOT_FOUND: Code = Code(122);
+    pub const INVALID_SHARE_SESSION_EPOCH: Code = Code(123);
     pub const INVALID_REGULAR_EXPRESSION: Code = Code(128);
 
     /// The code of a result.

@@ -6,6 +6,7 @@ mod code;
 pub mod codec;
 mod groups;
 mod records;
+mod shares;
 mod transactions;
 
 pub use admin::*;
@@ -14,6 +15,7 @@ pub use code::Code;
 pub use codec::ByTopic;
 pub use groups::*;
 pub use records::*;
+pub use shares::*;
 pub use transactions::*;
 
 use bytes::Bytes;
@@ -77,6 +79,9 @@ apis! {
     ListTransactions = 66, 0..=1, 0;
     ConsumerGroupHeartbeat = 68, 0..=1, 0;
     ConsumerGroupDescribe = 69, 0..=1, 0;
+    ShareGroupHeartbeat = 76, 1..=1, 0;
+    ShareFetch = 78, 1..=1, 0;
+    ShareAcknowledge = 79, 1..=1, 0;
 }
 
 /// A request whose header has been read.

@@ -34,7 +34,7 @@ use crate::{Error, Result, Topic, Topics};
 use base::codec::Reader;
 use handle::db::{Database, Range, Transaction};
 use rows::{BUCKET, Entry, Keys};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use tail::Tail;
 
@@ -55,6 +55,8 @@ pub struct Queue {
     topic: Arc<Topic>,
     group: String,
     keys: Keys,
+    /// The partitions that it receives from, if not all.
+    partitions: Option<Arc<BTreeSet<u32>>>,
 }
 
 /// Where a message lies in its topic.
@@ -116,14 +118,15 @@ impl Queues {
 
     /// A group's queue. A new group begins with the oldest message.
     pub fn queue(&self, topic: &Arc<Topic>, group: &str) -> Result<Queue> {
-        if group.len() > GROUP_BYTES_MAX || Topic::check_name(group).is_err() {
-            return Err(Error::InvalidName(format!(
-                "{group:?} is not a group's name: use 1 to {GROUP_BYTES_MAX} letters, digits and \
-                 . _ - %"
-            )));
-        }
+        check_group(group)?;
         let keys = Keys::new(topic.id, group);
-        Ok(Queue { queues: self.clone(), topic: topic.clone(), group: group.into(), keys })
+        Ok(Queue {
+            queues: self.clone(),
+            topic: topic.clone(),
+            group: group.into(),
+            keys,
+            partitions: None,
+        })
     }
 
     /// The groups that have received from a topic.
@@ -160,6 +163,12 @@ impl Queues {
 }
 
 impl Queue {
+    /// The same queue, receiving from these partitions only.
+    #[must_use]
+    pub fn only(&self, partitions: BTreeSet<u32>) -> Queue {
+        Queue { partitions: Some(Arc::new(partitions)), ..self.clone() }
+    }
+
     /// Settles deliveries with one transaction. Returns for each whether its receipt was valid.
     pub async fn settle(&self, receipts: &[Receipt], how: Settlement) -> Result<Vec<bool>> {
         let now_ms = self.queues.topics.now_ms().await?;
@@ -204,6 +213,10 @@ impl Queue {
         Ok(self.db().delete_range(&BUCKET, &self.keys.all()).await.map(drop)?)
     }
 
+    fn receives_from(&self, partition: u32) -> bool {
+        self.partitions.as_ref().is_none_or(|only| only.contains(&partition))
+    }
+
     async fn cursors(&self) -> Result<Vec<u64>> {
         let keys = (0..self.topic.partitions).map(|partition| self.keys.cursor(partition));
         let rows = self.db().get_many(&BUCKET, keys).await?;
@@ -220,6 +233,17 @@ impl Queue {
     fn db(&self) -> &Database {
         self.queues.topics.database()
     }
+}
+
+/// Checks that a queue's group could have this name.
+pub fn check_group(group: &str) -> Result<()> {
+    if group.len() > GROUP_BYTES_MAX || Topic::check_name(group).is_err() {
+        return Err(Error::InvalidName(format!(
+            "{group:?} is not a group's name: use 1 to {GROUP_BYTES_MAX} letters, digits and \
+             . _ - %"
+        )));
+    }
+    Ok(())
 }
 
 fn decode_cursor(row: Option<bytes::Bytes>) -> Result<u64> {

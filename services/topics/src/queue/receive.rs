@@ -105,7 +105,7 @@ impl Queue {
             }
             turn.partition = (turn.partition + 1) % count;
             let (partition, index) = (turn.partition, turn.partition as usize);
-            if cursors[index] != tail.ends[index].load(Relaxed) {
+            if self.receives_from(partition) && cursors[index] != tail.ends[index].load(Relaxed) {
                 self.take_new(Position { partition, offset: cursors[index] }, request, found)
                     .await?;
             }
@@ -123,11 +123,20 @@ impl Queue {
         if now_ms.abs_diff(turn.rescanned_ms) >= RESCAN_MS {
             (turn.drained_ms, turn.rescanned_ms) = (0, now_ms);
         }
+        // The timers of other partitions may stand in front of ours until their consumers take them.
+        let others = if self.partitions.is_some() { SCAN_RECORDS } else { 0 };
         let from = self.keys.timers_at(turn.drained_ms.saturating_sub(OVERLAP_MS));
-        let range = Range::between(from, self.keys.timers_at(now_ms + 1)).limit(request.count);
-        let timers = db.range(&BUCKET, &range).await?;
+        let range =
+            Range::between(from, self.keys.timers_at(now_ms + 1)).limit(request.count + others);
+        let mut timers = db.range(&BUCKET, &range).await?;
         if timers.is_empty() {
             turn.drained_ms = now_ms;
+        }
+        timers.retain(|(_, row)| {
+            Position::decode(row.clone()).ok().is_none_or(|at| self.receives_from(at.partition))
+        });
+        timers.truncate(request.count);
+        if timers.is_empty() {
             return Ok(());
         }
         found.has_moved = true;
