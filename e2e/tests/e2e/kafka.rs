@@ -47,6 +47,17 @@ fn clients_log_in_with_sasl_and_tls_and_obey_the_rules_for_topics() {
 }
 
 #[test]
+fn a_backup_restores_records_at_their_offsets_and_the_groups() {
+    let (old, new) = (Brokers::start(1), Brokers::start(1));
+    let file = old.servers.home(0).join("topics.backup");
+    let file = file.to_str().unwrap();
+    succeed(old.python("restored.py").arg("fill"));
+    old.servers.tell(0, &["backup", file]);
+    new.servers.tell(0, &["restore", file]);
+    succeed(new.python("restored.py").arg("check"));
+}
+
+#[test]
 fn a_pipeline_is_exactly_once_while_a_node_and_workers_are_killed() {
     pipeline(&[Fault::Kill]);
 }
@@ -73,7 +84,7 @@ fn pipeline(faults: &[Fault]) {
     let mut program =
         Process::start_reading(&mut brokers.python("pipeline.py"), &log, Stdio::piped());
     let servers = &mut brokers.servers;
-    await_progress(servers, 0, &program);
+    await_progress(servers, 0, &mut program);
     for (round, fault) in faults.iter().enumerate() {
         let (node, other) = (round % 3, (round + 1) % 3);
         match fault {
@@ -84,7 +95,7 @@ fn pipeline(faults: &[Fault]) {
                 (0..3).filter(|one| *one != node).for_each(|one| Cluster::start(servers, one));
             }
         }
-        await_progress(servers, other, &program);
+        await_progress(servers, other, &mut program);
         match fault {
             Fault::Kill | Fault::KillAll => Cluster::start(servers, node),
             Fault::Freeze => servers.thaw(node),
@@ -97,9 +108,10 @@ fn pipeline(faults: &[Fault]) {
 }
 
 /// Waits until the pipeline's group has committed new offsets twice.
-fn await_progress(servers: &Servers, node: usize, program: &Process) {
+fn await_progress(servers: &Servers, node: usize, program: &mut Process) {
     let mut seen = Vec::new();
     let moved = wait::within(4 * wait::READY, || {
+        assert!(program.ended().is_none(), "the pipeline has ended:\n{}", program.log());
         std::thread::sleep(std::time::Duration::from_millis(200));
         let answer = http::get(servers.http(node), "/v1/consumer-groups/pipeline").ok()?;
         let group: Value = serde_json::from_str(&answer[answer.find('{')?..]).ok()?;

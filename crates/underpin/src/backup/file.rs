@@ -13,6 +13,7 @@
 //! The number in the first line is the format's. A newer version reads all older ones; an older one says
 //! that it is too old.
 
+use super::topics::Page;
 use base::Bytes;
 use base::checksum::{crc32c, crc32c_append};
 use base::codec::{DecodeError, Reader, Writer};
@@ -51,6 +52,8 @@ pub enum Part {
         /// Some of them.
         keys: Vec<Key>,
     },
+    /// Records of a topic's partition.
+    Batches(Page),
     /// The source of a library of functions.
     Library(Bytes),
     /// A namespace of ids.
@@ -172,6 +175,7 @@ impl Totals {
         match part {
             Part::Bucket(_) => self.buckets += 1,
             Part::Keys { keys, .. } => self.keys += keys.len() as u64,
+            Part::Batches(_) => {}
             Part::Namespace(_) => self.namespaces += 1,
             Part::Nodes(nodes) => self.nodes += nodes.len() as u64,
             Part::Head { .. }
@@ -244,6 +248,10 @@ impl Part {
                 out.varint(nodes.len() as u64);
                 nodes.iter().for_each(|node| node.encode(&mut out));
             }
+            Part::Batches(page) => {
+                out.u8(21);
+                page.encode(&mut out);
+            }
             Part::Library(source) => {
                 out.u8(6);
                 out.blob(source);
@@ -308,6 +316,7 @@ impl Part {
                 };
                 Part::Namespace(Namespace { name, ids })
             }
+            21 => Part::Batches(Page::decode(&mut from)?),
             3 => Part::Nodes(many(&mut from, Node::decode)?),
             4 => {
                 let (keys, namespaces, nodes) = (from.u64()?, from.u64()?, from.u64()?);

@@ -11,12 +11,14 @@ mod functions;
 mod ids;
 mod keys;
 mod moment;
+mod topics;
 mod tree;
 mod users;
 
 use crate::cli::Done;
 use crate::connect::{Connect, listener_port};
 use crate::report::{Exit, Failed, put, say};
+use crate::services::Session;
 use crate::terminal::Progress;
 use client::tree::TreeClient;
 use client::{Client, Command, Options};
@@ -76,6 +78,9 @@ struct Doors {
     /// Leave users out
     #[arg(long)]
     without_users: bool,
+    /// Leave the records of topics out
+    #[arg(long)]
+    without_records: bool,
     #[command(flatten)]
     connect: Connect,
     /// A node's address for ZooKeeper's clients; several may be split by commas [default:
@@ -241,6 +246,9 @@ fn save(
     let mut made = buckets::all(client)?;
     made.retain(|bucket| saved.buckets.contains(&bucket.number));
     buckets::save(options, &made, &mut output, &mut progress)?;
+    if !args.doors.without_records {
+        topics::save(options, client, &mut output, &mut progress)?;
+    }
     progress.finish();
     functions::save(client, &mut output)?;
     // Later than the moment, so that no key has an id that would be given out again.
@@ -361,7 +369,7 @@ fn check<R: Read>(
             Part::End(seen) => totals = seen,
             Part::Bucket(bucket) => contents.buckets.push(bucket),
             Part::Users(lines) => contents.users += lines.len(),
-            Part::Library(_) | Part::Namespace(_) | Part::Nodes(_) => {
+            Part::Batches(_) | Part::Library(_) | Part::Namespace(_) | Part::Nodes(_) => {
                 progress.add(0, input.bytes() - read)
             }
         }
@@ -403,6 +411,7 @@ fn load<R: Read>(
     let without_files = args.doors.without_files;
     let mut writing = Writing { options, buckets: BTreeMap::new(), client: None };
     let mut rest = tree::Rest::default();
+    let (session, mut deferred) = (Session::new(writing.options.clone()), Vec::new());
     let mut progress = Progress::new("restored", size);
     let mut read = 0;
     while let Some(part) = input
@@ -428,7 +437,12 @@ fn load<R: Read>(
                     files::check_rows(&bucket.name, &keys)?;
                 }
                 count = keys.len() as u64;
-                keys::load(&mut writing, database, keys)?;
+                match writing.buckets.get(&database) {
+                    Some(bucket) if topics::follows_records(&bucket.name) => {
+                        deferred.push((database, keys))
+                    }
+                    _ => keys::load(&mut writing, database, keys)?,
+                }
             }
             (Part::Bucket(bucket), _) => {
                 if buckets.is_empty() {
@@ -445,6 +459,8 @@ fn load<R: Read>(
                 }
                 writing.buckets.insert(bucket.number, bucket);
             }
+            (Part::Batches(_), _) if args.doors.without_records => {}
+            (Part::Batches(page), _) => topics::load(&session, &page)?,
             (Part::Users(lines), _) => users.extend(lines),
             (Part::Library(source), _) => functions::load(&mut client, source)?,
             (Part::Namespace(namespace), _) => ids::load(&mut client, namespace)?,
@@ -453,6 +469,9 @@ fn load<R: Read>(
         }
         progress.add(count, input.bytes() - read);
         read = input.bytes();
+    }
+    for (database, keys) in deferred {
+        keys::load(&mut writing, database, keys)?;
     }
     if let Some(tree) = &mut tree {
         rest.finish(tree)?;

@@ -4,6 +4,7 @@
 //! markers, and a restored partition has no transaction that could hang.
 
 use super::{Answer, Session, invalid, parse};
+use crate::Error;
 use crate::partition::committed;
 use crate::permissions::{MANAGE, READ};
 use crate::records::{Batch, Producer};
@@ -69,9 +70,8 @@ pub(super) async fn import(
     let partition = session.partition(&MANAGE, &name, index).await?;
     let (page, log): (Page, _) = (parse(body).await?, partition.log());
     if page.id != format!("{:032x}", partition.topic().id) {
-        return Err(invalid(format!(
-            "the batches belong to another topic that was also named {name:?}"
-        )));
+        // The batches belong to another topic of the same name.
+        return Err(Error::NoSuchTopic(name).into());
     }
     let (mut end, mut appended) = (partition.bounds().await?.end, 0);
     for (offset, text) in &page.batches {

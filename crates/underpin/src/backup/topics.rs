@@ -1,0 +1,148 @@
+//! The records of topics, which are not in any bucket.
+//!
+//! The snapshot has the catalog and the groups' offsets. The records are read afterwards through a
+//! node's HTTP port, so no offset in a backup lies beyond its records.
+
+use super::file::{Output, Part};
+use super::{buckets, written};
+use crate::report::{Exit, Failed};
+use crate::services::Session;
+use crate::terminal::Progress;
+use base::codec::{DecodeError, Reader, Writer};
+use base::{Bytes, base64};
+use client::{Client, Options};
+use kit::cli::{Session as _, escape};
+use serde_json::{Value, json};
+use std::time::{Duration, Instant};
+
+/// For how long a request is repeated while nodes are unavailable.
+const RETRY_MAX: Duration = Duration::from_secs(60);
+
+/// Some consecutive batches of a partition.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Page {
+    topic: String,
+    /// The topic's id, in hexadecimal.
+    id: String,
+    partition: u32,
+    /// The partition's first offset.
+    start: u64,
+    /// The offset behind these batches.
+    next: u64,
+    /// Each with its offset.
+    batches: Vec<(u64, Bytes)>,
+}
+
+/// Whether a bucket's keys must be restored after the records. A delayed message that is due would
+/// otherwise be released into the offsets that the records need.
+pub fn follows_records(bucket: &str) -> bool {
+    bucket == "_held"
+}
+
+/// Writes the committed records of all topics.
+pub fn save(
+    options: &Options,
+    client: &mut Client,
+    output: &mut Output,
+    progress: &mut Progress,
+) -> Result<(), Failed> {
+    if !buckets::system(client)?.iter().flatten().any(|bucket| bucket.name == "_topics") {
+        return Ok(());
+    }
+    let session = Session::new(options.clone());
+    let listed = send(&session, "GET", "/v1/topics", None)?.unwrap_or_default();
+    for topic in listed["topics"].as_array().into_iter().flatten() {
+        let name = topic["name"].as_str().unwrap_or_default();
+        for partition in 0..topic["partitions"].as_u64().unwrap_or(0) as u32 {
+            // The first answer says how far to read. An open transaction before that is waited for.
+            let (mut offset, mut end) = (0, None);
+            while end.is_none_or(|end| offset < end) {
+                let target = format!("{}?offset={offset}", path(name, partition));
+                let Some(answer) = send(&session, "GET", &target, None)? else { break };
+                let malformed = || Failed::new(Exit::No, "a node sent malformed batches");
+                let page = Page::of(name, partition, &answer).ok_or_else(malformed)?;
+                end = end.or(answer["end"].as_u64()).or(Some(0));
+                progress.add(0, page.batches.iter().map(|(_, bytes)| bytes.len() as u64).sum());
+                if std::mem::replace(&mut offset, page.next) < page.next {
+                    output.put(&Part::Batches(page)).map_err(written)?;
+                }
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Stores batches at their offsets. Those of a topic that is younger than the snapshot are skipped.
+pub fn load(session: &Session, page: &Page) -> Result<(), Failed> {
+    let batches = page.batches.iter().map(|(offset, bytes)| json!([offset, base64::encode(bytes)]));
+    let batches = Value::from_iter(batches);
+    let body = json!({"id": page.id, "start": page.start, "next": page.next, "batches": batches});
+    send(session, "POST", &path(&page.topic, page.partition), Some(&body)).map(drop)
+}
+
+impl Page {
+    pub fn encode(&self, out: &mut Writer) {
+        out.blob(self.topic.as_bytes());
+        out.blob(self.id.as_bytes());
+        out.u32(self.partition);
+        out.u64(self.start);
+        out.u64(self.next);
+        for (offset, bytes) in &self.batches {
+            out.u64(*offset);
+            out.blob(bytes);
+        }
+    }
+
+    pub fn decode(from: &mut Reader) -> Result<Page, DecodeError> {
+        let mut text = || from.blob().map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+        let (topic, id) = (text()?, text()?);
+        let (partition, start, next) = (from.u32()?, from.u64()?, from.u64()?);
+        let mut batches = Vec::new();
+        while from.left() > 0 {
+            batches.push((from.u64()?, from.blob()?));
+        }
+        Ok(Page { topic, id, partition, start, next, batches })
+    }
+
+    fn of(topic: &str, partition: u32, answer: &Value) -> Option<Page> {
+        let batch =
+            |pair: &Value| Some((pair[0].as_u64()?, base64::decode(pair[1].as_str()?)?.into()));
+        Some(Page {
+            topic: topic.into(),
+            id: answer["id"].as_str()?.into(),
+            partition,
+            start: answer["start"].as_u64()?,
+            next: answer["next"].as_u64()?,
+            batches: answer["batches"].as_array()?.iter().map(batch).collect::<Option<_>>()?,
+        })
+    }
+}
+
+fn path(topic: &str, partition: u32) -> String {
+    format!("/v1/topics/{}/partitions/{partition}/batches", escape(topic))
+}
+
+/// The answer, or `None` if the topic or the partition does not exist.
+fn send(
+    session: &Session,
+    method: &str,
+    target: &str,
+    body: Option<&Value>,
+) -> Result<Option<Value>, Failed> {
+    let began = Instant::now();
+    loop {
+        let failed = match session.json(method, target, body, RETRY_MAX) {
+            Ok(answer) if answer.status == 404 => return Ok(None),
+            answer => match answer.and_then(|answer| answer.json()) {
+                Ok(json) => return Ok(Some(json)),
+                Err(failed) => failed,
+            },
+        };
+        if !matches!(failed.exit, Exit::Unavailable | Exit::Unknown) || began.elapsed() > RETRY_MAX
+        {
+            let what = format!("the records of topics cannot be copied: {}", failed.what);
+            return Err(Failed { what, ..failed }.help("--without-records leaves them out"));
+        }
+        std::thread::sleep(Duration::from_secs(1));
+    }
+}
