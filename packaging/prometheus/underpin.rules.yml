@@ -99,6 +99,13 @@ groups:
         annotations:
           summary: "{{ $value }} uploads may be unreadable"
           description: "Too few of their fragments are on live nodes. Start the nodes that are down, and remove none of them."
+      - alert: UnderpinConsumerLag
+        expr: max(underpin_topics_consumer_lag_max) > 100000
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "A consumer group is {{ $value }} records behind"
+          description: "Find it with `underpin group list`. Start or add consumers, or delete a group that is no longer used."
       - alert: UnderpinTransactionsStuck
         expr: max(underpin_coordinator_stuck) > 0
         labels: { severity: warning }

@@ -48,6 +48,7 @@ const LISTENERS: &[(&str, u16)] = &[
     ("thrift", 9190),
     ("s3", 9000),
     ("mysql", 3306),
+    ("kafka", 9092),
 ];
 
 /// The ports that an example may listen on.
