@@ -7,7 +7,7 @@ import sys
 import urllib.request
 
 import confluent_kafka as ck
-from common import DEADLINE, consumer, main, read_all, send, settings, take, topic, values
+from common import DEADLINE, consumer, main, read_all, send, settings, take, topic, until, values
 
 sys.path.append(os.path.join(os.path.dirname(__file__), "..", "browser"))
 from browser import Browser
@@ -46,6 +46,20 @@ def test_a_topic_takes_only_records_of_its_own_schemas():
         assert send(producer, orders, [value])[0][0].code() == ck.KafkaError.INVALID_RECORD
     assert [error for error, _ in send(producer, orders, [good, None])] == [None, None]
     assert underpin("topic", "consume", orders, "--count", "1") == b'{"item":"tea"}\n'
+
+
+def test_a_repeated_message_of_the_outbox_relay_is_produced_once():
+    orders = topic()
+    for number in (1, 1, 2, 1, 3):
+        headers = {"Underpin-Message-Id": f"m{number}", "Underpin-Key": "a%20b"}
+        request = urllib.request.Request(
+            f"{HTTP}/v1/topics/{orders}/outbox", b"%d" % number, headers
+        )
+        urllib.request.urlopen(request).close()
+    until("the last message", lambda: b"3" in values(read_all(orders)))
+    assert [(m.key(), m.value()) for m in read_all(orders)] == [
+        (b"a b", v) for v in (b"1", b"2", b"3")
+    ]
 
 
 def test_the_command_line_shares_records_and_groups_with_kafka():

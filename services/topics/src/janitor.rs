@@ -15,6 +15,8 @@ use std::time::Duration;
 
 /// The pause between two rounds.
 const PAUSE: Duration = Duration::from_secs(15);
+/// A cluster without logs has little to tidy, and reads the catalog only once in this many rounds.
+const IDLE_ROUNDS: u64 = 20;
 /// By this time after a topic's deletion, no node is still creating its logs.
 const DELETION_SETTLES_MS: u64 = 120_000;
 /// The most pairs of a group and a topic whose lag is reported. Those with the most lag come first.
@@ -33,10 +35,11 @@ pub fn start(context: &Context, topics: &Topics) {
 }
 
 async fn keep_tidy(context: Context, topics: Topics, metrics: LagMetrics) {
-    loop {
+    for round in 1_u64.. {
         context.database().sleep(PAUSE).await;
+        let has_logs = context.database().list_logs(None).await.is_ok_and(|logs| !logs.is_empty());
         let first = context.nodes().await.iter().find(|node| node.alive).map(|node| node.id);
-        if first != Some(context.node()) {
+        if first != Some(context.node()) || !(has_logs || round.is_multiple_of(IDLE_ROUNDS)) {
             metrics.report(Vec::new());
             continue;
         }
@@ -155,7 +158,7 @@ mod tests {
         assert!(text.contains(r#"consumer_lag_max{node="1"} 7"#), "{text}");
 
         topics.catalog().delete("orders", None).await.unwrap();
-        tokio::time::sleep(Duration::from_secs(150)).await;
+        tokio::time::sleep(Duration::from_secs(330)).await;
         assert!(!context.metrics().text(1).contains("orders"));
         assert_eq!(topics.groups().offsets("a\"b\n").await.unwrap(), Offsets::new());
     }

@@ -4,12 +4,14 @@
 //! | --- | --- |
 //! | `catalog` | `/v1/topics`: listing, creating, changing and deleting topics |
 //! | `records` | producing and reading records as JSON |
+//! | `outbox` | the messages of the outbox relay |
 //! | `batches` | a partition's batches with their offsets, for backups |
 //! | `groups` | `/v1/consumer-groups`: lag, resetting offsets, deleting |
 
 mod batches;
 mod catalog;
 mod groups;
+mod outbox;
 mod records;
 #[cfg(test)]
 mod tests;
@@ -64,6 +66,7 @@ pub fn routes(context: &Context, topics: &Topics) -> Router {
             "/v1/topics/{topic}/partitions/{partition}/batches",
             get(batches::export).post(batches::import),
         )
+        .route("/v1/topics/{topic}/outbox", post(outbox::deliver))
         .route("/v1/consumer-groups", get(groups::list))
         .route("/v1/consumer-groups/{group}", get(groups::show).delete(groups::delete))
         .route("/v1/consumer-groups/{group}/offsets", post(groups::reset))
@@ -99,11 +102,14 @@ impl Session {
     }
 }
 
-async fn parse<T: DeserializeOwned>(body: Body) -> Result<T, Failure> {
+async fn read_body(body: Body) -> Result<bytes::Bytes, Failure> {
     let too_large = format!("the body is cut short or has more than {BODY_BYTES_MAX} bytes");
     let bytes = axum::body::to_bytes(body, BODY_BYTES_MAX).await;
-    let bytes = bytes.map_err(|_| Failure::Status(StatusCode::PAYLOAD_TOO_LARGE, too_large))?;
-    serde_json::from_slice(&bytes)
+    bytes.map_err(|_| Failure::Status(StatusCode::PAYLOAD_TOO_LARGE, too_large))
+}
+
+async fn parse<T: DeserializeOwned>(body: Body) -> Result<T, Failure> {
+    serde_json::from_slice(&read_body(body).await?)
         .map_err(|error| invalid(format!("the body is not the expected JSON: {error}")))
 }
 

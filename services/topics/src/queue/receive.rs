@@ -123,7 +123,8 @@ impl Queue {
         if now_ms.abs_diff(turn.rescanned_ms) >= RESCAN_MS {
             (turn.drained_ms, turn.rescanned_ms) = (0, now_ms);
         }
-        // The timers of other partitions may stand in front of ours until their consumers take them.
+        // The timers of other partitions may stand in front of ours until their consumers take
+        // them.
         let others = if self.partitions.is_some() { SCAN_RECORDS } else { 0 };
         let from = self.keys.timers_at(turn.drained_ms.saturating_sub(OVERLAP_MS));
         let range =
