@@ -41,7 +41,9 @@ fn clients_log_in_with_sasl_and_tls_and_obey_the_rules_for_topics() {
     brokers.servers = brokers.servers.started();
     let rules = ["read", "write", "group"].map(|action| format!("%S~topics:{action}:shop-*"));
     let words = ["ACL", "SETUSER", "shop", "on", ">secret", &rules[0], &rules[1], &rules[2]];
-    assert_eq!(resp::ask(brokers.servers.address(0), &words).unwrap().text(), "OK");
+    let made =
+        wait::until("the user", wait::READY, || resp::ask(brokers.servers.address(0), &words).ok());
+    assert_eq!(made.text(), "OK");
     let authority = brokers.servers.home(0).join("certs/ca.pem");
     succeed(brokers.python("logins.py").arg(format!("localhost:{port}")).arg(authority));
 }
@@ -53,7 +55,7 @@ fn a_backup_restores_records_at_their_offsets_and_the_groups() {
     let file = file.to_str().unwrap();
     succeed(old.python("restored.py").arg("fill"));
     old.servers.tell(0, &["backup", file]);
-    new.servers.tell(0, &["restore", file]);
+    new.servers.tell(0, &["restore", file, "--merge"]);
     succeed(new.python("restored.py").arg("check"));
 }
 

@@ -70,6 +70,8 @@ pub async fn serve(broker: Arc<Broker>, stream: Box<dyn Stream>, connection: Con
         stream,
         connection,
     };
+    // Some clients begin with a request that is larger than one before a login may be.
+    session.login.try_without_credentials(&session.broker.context, &session.connection).await;
     let Err(close) = session.run().await;
     if let Close::Malformed(Malformed(why)) = close {
         session.broker.metrics.malformed.add(1);
@@ -132,10 +134,7 @@ impl Session {
             self.order = Order::default();
         }
         let answer = match header.api {
-            Api::ApiVersions => {
-                self.login.try_without_credentials(&broker.context, &connection).await;
-                header.answer(api::cluster::api_versions(header.is_supported))
-            }
+            Api::ApiVersions => header.answer(api::cluster::api_versions(header.is_supported)),
             Api::SaslHandshake => {
                 header.answer(self.login.handshake(request.body()?, header.version))
             }
