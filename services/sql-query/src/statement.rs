@@ -120,7 +120,8 @@ impl Statement {
                     let message = "The used SELECT statements have a different number of columns";
                     return Err(Error::new(1222, message));
                 }
-                let counted = counts_found_rows(&query.body).then(|| block.limit.take());
+                let counts = into.is_empty() && counts_found_rows(&query.body);
+                let counted = counts.then(|| block.limit.take());
                 let rows = plan_block(block, false, &mut bindings.slots);
                 Action::Query(Query { rows, limited, counted, into })
             }

@@ -10,9 +10,12 @@ use super::expression::wrong_width;
 use crate::expr::{CacheId, Comparison, Expr, InList, Op};
 use crate::plan::Limit;
 use crate::plan::logical::{Block, Item, SourceKind};
+use crate::syntax::too_deep;
 
 /// A longer list of constants is searched through a hash table.
 const SHORT_LIST_MAX: usize = 8;
+/// Ordering two rows takes a number of terms that is quadratic in their columns.
+const ORDERED_COLUMNS_MAX: usize = 64;
 
 impl<'a> Binder<'a> {
     /// Rewrites a comparison of rows into comparisons of their columns.
@@ -31,6 +34,9 @@ impl<'a> Binder<'a> {
             let mut each = each.collect::<Result<Vec<Expr>>>()?;
             let op = if name == "<>" { Op::Or } else { Op::And };
             return Ok(if each.len() == 1 { each.remove(0) } else { Expr::logical(op, each) });
+        }
+        if pairs.len() > ORDERED_COLUMNS_MAX {
+            return Err(too_deep("columns in a comparison of rows", ORDERED_COLUMNS_MAX));
         }
         // (a, b) <= (x, y) is a < x OR (a = x AND b <= y).
         let (mut equal, mut alternatives) = (Vec::new(), Vec::new());

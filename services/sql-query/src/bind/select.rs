@@ -235,9 +235,15 @@ impl<'a> Binder<'a> {
                 let message = format!("Unresolved table name `{name}` in locking clause.");
                 return Err(Error::new(3568, message));
             }
-            for source in sources {
-                if let SourceKind::Stored(table) = &mut source.kind {
-                    table.lock = later;
+            while let Some(source) = sources.pop() {
+                match &mut source.kind {
+                    SourceKind::Stored(table) => table.lock = later,
+                    // MySQL merges more views than we do, and locks the rows of those that it does.
+                    SourceKind::Derived(block) => {
+                        let simple = block.is_simple();
+                        sources.extend(block.from.sources_mut().into_iter().filter(|_| simple));
+                    }
+                    _ => {}
                 }
             }
         }

@@ -14,6 +14,9 @@ use crate::schema::{IndexState, Table, TableName, View, same_name};
 use crate::session::{Privilege, Relation};
 use crate::syntax::statement::parse_query;
 
+/// Each use of a merged item repeats its expression, so larger ones are computed once instead.
+const MERGED_SIZE_MAX: usize = 200;
+
 impl<'a> Binder<'a> {
     pub(super) fn table_name(&self, path: &[&str]) -> Result<TableName> {
         let (database, name) = match *path {
@@ -194,6 +197,7 @@ pub(super) fn is_mergeable(block: &Block, dependencies: &Dependencies) -> bool {
     let sources = block.from.sources();
     block.is_simple()
         && block.order.is_empty()
+        && block.items.iter().all(|item| item.expr.size <= MERGED_SIZE_MAX)
         && !dependencies.volatile
         && !sources.is_empty()
         && sources.iter().all(is_planned_once)

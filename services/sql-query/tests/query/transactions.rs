@@ -94,3 +94,12 @@ async fn an_uncommitted_child_keeps_its_parent() {
     a.ok("COMMIT").await;
     assert_eq!(b.code("DELETE FROM t WHERE id = 10").await, 1451);
 }
+
+#[tokio::test]
+async fn a_sorted_view_is_locked_like_its_table() {
+    let (mut a, mut b) = pair().await;
+    a.ok("CREATE VIEW v (id) AS SELECT id FROM t ORDER BY n").await;
+    a.ok("BEGIN; SELECT * FROM v WHERE id = 20 FOR UPDATE").await;
+    assert_eq!(b.code("DELETE FROM t WHERE id = 20").await, 1205);
+    b.ok("DELETE FROM t WHERE id = 30").await;
+}
