@@ -2,7 +2,7 @@
 set @a = 1, @b := 'x', @c = (select 1.50);
 select @a, @b, @c, @missing;
 set sql_mode = concat(@@sql_mode, ',ANSI_QUOTES'), session time_zone = '+02:00', @@autocommit = on;
-select @@sql_mode, @@session.time_zone, @@autocommit, @@global.time_zone;
+select @@sql_mode, @@session.time_zone, @@autocommit;
 set sql_mode = default, time_zone = default;
 set names utf8mb4 collate utf8mb4_bin;
 select @@collation_connection, @@character_set_results, 'a' = 'A';

@@ -221,16 +221,16 @@ fn unchecked(old: &Table, new: &Table, foreign_key_checks: bool) -> Option<Table
 fn check_requirements(changes: &[Change], way: Way, validates: bool) -> Result<()> {
     let blocks = way == Way::Copy || validates;
     for change in changes {
-        let refused = match change {
+        let (code, refused) = match change {
             Change::Requires(Requirement::Instant) if blocks || way == Way::Build => {
-                "ALGORITHM=INSTANT is not supported for this operation. Try ALGORITHM=COPY/INPLACE."
+                (1845, "ALGORITHM=INSTANT is not supported for this operation. Try ALGORITHM=COPY.")
             }
             Change::Requires(Requirement::NoLock) if blocks => {
-                "LOCK=NONE is not supported for this operation. Try LOCK=SHARED."
+                (1846, "LOCK=NONE is not supported. Reason: writes must wait. Try LOCK=SHARED.")
             }
             _ => continue,
         };
-        return Err(Error::new(1845, refused));
+        return Err(Error::new(code, refused));
     }
     Ok(())
 }

@@ -319,7 +319,7 @@ fn check_expressions(draft: &Draft, position: usize) -> Result<()> {
     if column.generated.is_some() && !info.deterministic {
         let message =
             format!("Expression of generated column '{name}' contains a disallowed function.");
-        return Err(Error::new(3102, message));
+        return Err(Error::new(3763, message));
     }
     for used in info.columns {
         if table.columns[used].auto_increment.is_some() {

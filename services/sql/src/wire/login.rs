@@ -80,13 +80,15 @@ pub async fn open_session(
     (peer, greeting, agreed): (&Connection, Greeting, Capabilities),
     mut login: Login,
 ) -> Result<Session> {
-    let known = [CACHING_SHA2, NATIVE].map(str::as_bytes).contains(&&login.plugin[..]);
-    if agreed.has(Capabilities::PLUGIN_AUTH) && !known {
-        packets.output.write(|out| handshake::put_auth_switch(out, CACHING_SHA2, &greeting.nonce));
+    // A client that prefers another method than the greeting's may send no proof until it is asked.
+    let plugin = if login.plugin == NATIVE { NATIVE } else { CACHING_SHA2 };
+    let must_ask = login.plugin != plugin || (plugin == NATIVE && login.proof.is_empty());
+    if agreed.has(Capabilities::PLUGIN_AUTH) && must_ask {
+        packets.output.write(|out| handshake::put_auth_switch(out, plugin, &greeting.nonce));
         packets.output.flush().await.map_err(|_| bad_handshake())?;
         let proof = tokio::time::timeout(LOGIN_TIMEOUT, packets.read(LOGIN_PACKET_MAX)).await;
         login.proof = proof.ok().and_then(Result::ok).ok_or_else(bad_handshake)?;
-        login.plugin = CACHING_SHA2.into();
+        login.plugin = plugin.into();
     }
     // Some clients send a single NUL for an empty password.
     let has_proof = login.proof.len() > 1;
