@@ -1,6 +1,6 @@
 """The SQL tab of the web page.
 
-    sql.py http://127.0.0.1:7480
+sql.py http://127.0.0.1:7480
 """
 
 from browser import Browser

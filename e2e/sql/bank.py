@@ -85,7 +85,9 @@ def main():
     rows(connection, "CREATE DATABASE bank")
     connection.select_db("bank")
     rows(connection, "CREATE TABLE account (id INT PRIMARY KEY, balance INT, KEY (balance))")
-    rows(connection, "CREATE TABLE transfer (id INT PRIMARY KEY, source INT, target INT, amount INT)")
+    rows(
+        connection, "CREATE TABLE transfer (id INT PRIMARY KEY, source INT, target INT, amount INT)"
+    )
     for number in range(ACCOUNTS):
         rows(connection, f"INSERT INTO account VALUES ({number}, {BALANCE})")
     with ThreadPoolExecutor(6) as pool:

@@ -1,4 +1,4 @@
-"""WordPress from its installer on. UNDERPIN_WORDPRESS is a folder with Debian's packages unpacked."""
+"""WordPress from its installer on. UNDERPIN_WORDPRESS is a folder with its unpacked packages."""
 
 import os
 import re
@@ -58,12 +58,16 @@ def test_wordpress(site):
     form |= {"admin_password": "secret", "admin_password2": "secret", "pw_weak": "on"}
     assert "Success!" in browser.post(f"{url}/wp-admin/install.php?step=2", form).text
     browser.get(f"{url}/wp-login.php")
-    assert "Dashboard" in browser.post(f"{url}/wp-login.php", {"log": "admin", "pwd": "secret"}).text
+    assert (
+        "Dashboard" in browser.post(f"{url}/wp-login.php", {"log": "admin", "pwd": "secret"}).text
+    )
     nonce = browser.get(f"{url}/wp-admin/admin-ajax.php?action=rest-nonce").text
 
     def api(method, route, body=None):
         headers = {"X-WP-Nonce": nonce}
-        answer = browser.request(method, f"{url}/?rest_route=/wp/v2{route}", json=body, headers=headers)
+        answer = browser.request(
+            method, f"{url}/?rest_route=/wp/v2{route}", json=body, headers=headers
+        )
         assert answer.ok, answer.text
         return answer.json()
 

@@ -28,7 +28,9 @@ def answer(connection: Any, statement: str) -> Iterator[str]:
             return
         yield " | ".join(column[0] for column in cursor.description)
         for row in cursor.fetchall():
-            yield " | ".join(cell.decode() if isinstance(cell, bytes) else str(cell) for cell in row)
+            yield " | ".join(
+                cell.decode() if isinstance(cell, bytes) else str(cell) for cell in row
+            )
 
 
 def transcript(port: int, script: Path) -> Iterator[str]:

@@ -132,7 +132,9 @@ fn result_json(session: &Session, result: &Collected) -> Value {
     let warnings: Vec<_> = warnings.map(|warning| error_json(&warning.error)).collect();
     if result.columns.is_empty() {
         let sql_query::Outcome { affected_rows, insert_id, .. } = result.outcome;
-        return json!({"affected_rows": affected_rows, "insert_id": insert_id, "warnings": warnings});
+        return json!({
+            "affected_rows": affected_rows, "insert_id": insert_id, "warnings": warnings,
+        });
     }
     let columns = result.columns.iter().map(|it| json!({"name": it.name, "type": it.ty.name()}));
     json!({"columns": columns.collect::<Vec<_>>(), "rows": result.texts(), "warnings": warnings})

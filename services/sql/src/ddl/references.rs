@@ -186,7 +186,7 @@ fn check_key(child: &Table, key: &mut ForeignKey, parent: &Table, strict: bool) 
     Ok(())
 }
 
-/// Collations may differ while `foreign_key_checks` is off, so that tables can be converted in turn.
+/// Collations may differ while `foreign_key_checks` is off, so that tables are converted in turn.
 fn is_compatible(a: &Type, b: &Type, strict: bool) -> bool {
     if a.is_string() && b.is_string() {
         return a.collation == b.collation || !strict;

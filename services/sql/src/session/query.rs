@@ -14,7 +14,7 @@ use sql_store::{Isolation, Mode, View, Wait};
 use sql_types::{Context, Error, Result, Type, Value};
 use std::sync::Arc;
 
-/// How often a statement that is a transaction by itself is run if it loses a deadlock or its locks.
+/// How often a statement outside of a transaction is run if it loses a deadlock or its locks.
 const ATTEMPTS: u32 = 4;
 
 /// A plan with what it was made for.

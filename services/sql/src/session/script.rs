@@ -21,7 +21,7 @@ impl<'a> Script<'a> {
         Script { statements: vec![rest], rest, split_with: None, may_split }
     }
 
-    /// The next statement. The one before it may have changed `mode`, and with it where strings end.
+    /// The next statement. The one before it may have changed `mode`, and so where strings end.
     pub fn next(&mut self, mode: SqlMode) -> Option<&'a [u8]> {
         let quoting = [SqlMode::NO_BACKSLASH_ESCAPES, SqlMode::ANSI_QUOTES].map(|it| mode.has(it));
         if self.may_split && !self.is_done() && self.split_with.replace(quoting) != Some(quoting) {
