@@ -26,6 +26,8 @@ const CONCURRENCY: usize = 16;
 const TICK: Duration = Duration::from_millis(500);
 /// How often the other nodes look, and how overdue a timer must be for them.
 const STANDBY_MS: u64 = 10_000;
+/// How often the node in charge looks at the timers whatever its watch says.
+const RESCAN: Duration = Duration::from_secs(5);
 
 /// The timers of one kind, on one node.
 pub(super) struct Scanner {
@@ -118,15 +120,20 @@ impl Scanner {
 
     async fn serve(&self, alarm: &Alarm) {
         let db = self.held.db();
+        let mut rescanned = db.now();
         loop {
+            // A watch that hangs must not hold back every message.
+            if db.now() >= rescanned + RESCAN {
+                rescanned = db.now();
+                alarm.lower(0);
+            }
             let Ok(now_ms) = self.held.topics.now_ms().await else {
                 db.sleep(TICK).await;
                 continue;
             };
             let wait_ms = alarm.at_ms.load(SeqCst).saturating_sub(now_ms);
             if wait_ms > 0 {
-                // The cluster's clock may step meanwhile.
-                let wait = Duration::from_millis(wait_ms.min(STANDBY_MS));
+                let wait = Duration::from_millis(wait_ms).min(RESCAN);
                 db.within(wait, alarm.moved.notified()).await;
                 continue;
             }
