@@ -21,7 +21,10 @@ pub(crate) enum Domain {
     DateTime {
         literal: Option<Kind>,
     },
-    Time,
+    /// A literal is first rounded to the `digits` of the column.
+    Time {
+        digits: u8,
+    },
     /// `booleans` says that the side which is not JSON is a condition.
     Json {
         booleans: bool,
@@ -38,7 +41,7 @@ impl Comparator {
     pub fn of(ty: &Type) -> Comparator {
         Comparator(match ty.kind {
             Kind::Float | Kind::Double => Domain::Double,
-            Kind::Time => Domain::Time,
+            Kind::Time => Domain::Time { digits: 6 },
             Kind::Json => Domain::Json { booleans: false },
             _ if ty.has_date() => Domain::DateTime { literal: None },
             _ if ty.is_string() => Domain::String(ty.collation),
@@ -78,7 +81,7 @@ impl Comparator {
                 a.packed().cmp(&b.packed())
             }
             (Domain::DateTime { literal }, ..) => date(a, literal, cx)?.cmp(&date(b, literal, cx)?),
-            (Domain::Time, ..) => time(a, cx)?.cmp(&time(b, cx)?),
+            (Domain::Time { digits }, ..) => time(a, digits, cx)?.cmp(&time(b, digits, cx)?),
             (Domain::Json { booleans }, ..) => {
                 json(a, booleans, cx).compare(&json(b, booleans, cx))
             }
@@ -94,7 +97,7 @@ impl Comparator {
             Domain::Double => key::put_double(value.to_f64(cx)?, out),
             Domain::String(collation) => collation.sort_key(&value.to_bytes(cx), out),
             Domain::DateTime { literal } => out.extend(date(value, literal, cx)?.to_be_bytes()),
-            Domain::Time => out.extend(time(value, cx)?.to_be_bytes()),
+            Domain::Time { digits } => out.extend(time(value, digits, cx)?.to_be_bytes()),
             Domain::Json { booleans } => json(value, booleans, cx).sort_key(out),
         }
         Ok(())
@@ -114,7 +117,8 @@ fn special(a: &Type, b: &Type) -> Option<Domain> {
         _ if a.has_date() && (b.is_temporal() || column_and_literal) => {
             Domain::DateTime { literal: None }
         }
-        Kind::Time if b.kind == Kind::Time || column_and_literal && !b.has_date() => Domain::Time,
+        Kind::Time if b.kind == Kind::Time => Domain::Time { digits: 6 },
+        Kind::Time if column_and_literal && !b.has_date() => Domain::Time { digits: a.scale },
         Kind::Time if b.is_string() => Domain::String(b.collation),
         // Doubles would not tell large ids apart, which drivers often send as strings.
         _ if (a.is_integer() || a.kind == Kind::Decimal) && column_and_literal && b.is_string() => {
@@ -147,8 +151,8 @@ fn date(value: &Value, literal: Option<Kind>, cx: &Context) -> Result<u64> {
     }
 }
 
-fn time(value: &Value, cx: &Context) -> Result<i64> {
-    Ok(value.to_time(cx)?.map_or(0, |time| time.micros))
+fn time(value: &Value, digits: u8, cx: &Context) -> Result<i64> {
+    Ok(value.to_time(cx)?.map_or(0, |time| time.round(digits, cx.mode).micros))
 }
 
 fn json<'a>(value: &'a Value, booleans: bool, cx: &Context) -> Cow<'a, Json> {

@@ -39,6 +39,7 @@ pub fn is_usable(column: &Type, other: &Type) -> bool {
     match domain {
         _ if matches!(column.kind, Kind::Set | Kind::Json) => false,
         Domain::DateTime { .. } => column.has_date(),
+        Domain::Time { .. } => column.kind == Kind::Time,
         // Doubles tell all integers of 32 bits apart.
         Domain::Double if column.is_integer() => column.kind != Kind::BigInt,
         _ => domain == Comparator::of(column).0,
@@ -79,7 +80,11 @@ pub fn probe(value: &Value, column: &Type, cx: &Context) -> Option<Value> {
         }
         Domain::String(collation) => convert::string(value.to_bytes(cx), collation),
         Domain::DateTime { .. } => datetime_probe(value.to_datetime(cx).ok()??, column, cx)?,
-        Domain::Time => Value::Time(value.to_time(cx).ok()??),
+        Domain::Time { .. } => {
+            let time = value.to_time(cx).ok()??;
+            (time.round(column.scale, cx.mode).micros == time.micros)
+                .then_some(Value::Time(time))?
+        }
         Domain::Json { .. } => return None,
     })
 }
@@ -112,7 +117,9 @@ fn put_converted(value: &Value, ty: &Type, prefix: Option<u32>, out: &mut Vec<u8
         Domain::DateTime { .. } => {
             put_integer(value.read_datetime(cx).map_or(0, |date| date.value.packed()).into(), out);
         }
-        Domain::Time => put_integer(value.read_time(cx).map_or(0, |t| t.0.micros).into(), out),
+        Domain::Time { .. } => {
+            put_integer(value.read_time(cx).map_or(0, |t| t.0.micros).into(), out)
+        }
         Domain::Json { .. } => {
             out.push(1);
             match value {

@@ -260,6 +260,10 @@ impl Target<'_> {
     }
 
     fn label(&self, value: &Value) -> Result<Value> {
+        // What an invalid value was stored as may be copied, also in strict mode.
+        if let Value::Enum(0, _) = value {
+            return Ok(value.clone());
+        }
         let index = match value.as_bytes() {
             Some(text) => self.find(text).map_or_else(|| plain_number(text), |at| Some(at + 1)),
             None => self.whole(value)?,

@@ -2,7 +2,7 @@
 
 use super::call::{Binding, Call, integer};
 use super::{Definition, MANY, bit_pattern, define};
-use crate::{Charset, Coercibility, Collation, Result, Type, Value};
+use crate::{Charset, Coercibility, Collation, Kind, Result, Type, Value};
 use bytes::Bytes;
 
 pub(super) const FUNCTIONS: &[Definition] = &[
@@ -74,6 +74,14 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     define("find_in_set", (2, 2), search_type, |c| {
         let (wanted, list) = (c.bytes(0), c.bytes(1));
         let is_wanted = |item: &[u8]| c.site.collation.compare(item, &wanted).is_eq();
+        // For a literal and a SET column, MySQL gives the position in the column's definition.
+        if let (Value::Enum(mask, _), [needle, set]) = (&c[1], &c.site.types[..])
+            && set.kind == Kind::Set
+            && needle.coercibility == Coercibility::Literal
+        {
+            let found = set.labels().iter().position(|label| is_wanted(label.as_bytes()));
+            return count(found.filter(|at| mask >> at & 1 == 1).map_or(0, |at| at + 1));
+        }
         let found = list.split(|&byte| byte == b',').position(is_wanted);
         count(found.filter(|_| !list.is_empty()).map_or(0, |at| at + 1))
     }),

@@ -36,6 +36,10 @@ pub async fn rows(op: &mut Operation<'_>, old: &Arc<Table>, new: &Arc<Table>) ->
         let name = layout::auto_increment_counter(new.id);
         op.txn.set_counter(&name, last.map_err(store_error)?).await.map_err(store_error)?;
     }
+    if sources.iter().zip(&targets).all(|(&a, &b)| old.columns[a].ty == new.columns[b].ty) {
+        // MySQL would not look at the values, so zero dates that are stored must not fail.
+        op.cx.mode.0 &= !(SqlMode::NO_ZERO_DATE.0 | SqlMode::NO_ZERO_IN_DATE.0);
+    }
     op.session.overlay = Some(Arc::clone(new));
     let writer = TableWriter::new(Arc::new(target), op.session, op.cx)?;
     let mut batches = Batches::new(op, old, "copy to tmp table")?;
