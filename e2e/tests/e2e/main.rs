@@ -58,6 +58,7 @@ mod silent;
 mod snapshot;
 mod splitting;
 mod sql;
+mod sql_differential;
 mod stored;
 mod sync;
 mod transactions;

@@ -1,0 +1,186 @@
+"""Sends the same statements to MySQL 8.4 and to Underpin, and compares the answers.
+
+Each round makes three random tables, writes to them, queries them, alters them and does it again.
+Every query also runs on copies of Underpin's tables that have no indexes.
+"""
+
+import argparse
+import dataclasses
+import sys
+from collections import Counter
+from pathlib import Path
+from random import Random
+
+import features
+import prepared
+import schema
+import servers
+import statements
+
+FOLDER = Path(__file__).resolve().parent
+# A duplicate key, a missing parent, a remaining child and a failed CHECK.
+CONSTRAINT_ERRORS = {1062, 1451, 1452, 3819}
+
+
+class Diverged(Exception):
+    """The servers hold different data, so the rest of the round would say nothing."""
+
+
+class Comparison:
+    def __init__(self, mysql_port, underpin_port):
+        self.mysql = servers.connect(mysql_port)
+        self.underpin = servers.connect(underpin_port)
+        self.unindexed = servers.connect(underpin_port)
+        self.unindexed_mysql = servers.connect(mysql_port)
+        self.explained = Counter()
+        self.sent = []
+        self.errors = 0
+        self.differences = 0
+        self.place = "the script"
+        # The tables, while only queries are sent.
+        self.tables = []
+
+    def reset(self):
+        for statement in ["ROLLBACK", "DROP DATABASE IF EXISTS differential"]:
+            self.change(statement)
+        self.change("CREATE DATABASE differential")
+        for connection in (self.mysql, self.underpin):
+            connection.select_db("differential")
+            connection.ping(reconnect=False)
+        self.sent += ["COM_INIT_DB", "COM_PING"]
+
+    def compare(self, statement):
+        """Returns Underpin's answer if MySQL's is the same, and None otherwise."""
+        text = statement.removeprefix("~")
+        expected, seen = servers.run(self.mysql, text), servers.run(self.underpin, text)
+        self.sent.append(text)
+        self.errors += expected.error != 0
+        if text != statement:
+            expected, seen = (dataclasses.replace(a, rows=[], types=[]) for a in (expected, seen))
+        return seen if self.agree(text, "MySQL", expected, seen) else None
+
+    def agree(self, statement, other, expected, seen):
+        if expected == seen:
+            return True
+        if reason := other == "MySQL" and self.explain(statement, expected, seen):
+            self.explained[reason] += 1
+            print(f"\nExplained in {self.place} ({reason}): {statement}")
+            return True
+        self.differences += 1
+        print(f"\nDifference in {self.place}: {statement}")
+        for part in ["error", "affected", "insert_id", "names", "types", "rows"]:
+            a, b = getattr(expected, part), getattr(seen, part)
+            if a == b:
+                continue
+            if part == "rows" and sorted(a, key=repr) != sorted(b, key=repr):
+                a, b = [r for r in a if r not in b] or a, [r for r in b if r not in a] or b
+            print(f"  {part} of {other}: {str(a)[:2000]} {expected.message}")
+            print(f"  {part} of Underpin: {str(b)[:2000]} {seen.message}", flush=True)
+            break
+        return False
+
+    def explain(self, statement, expected, seen):
+        if {expected.error, seen.error} <= CONSTRAINT_ERRORS:
+            return "the servers report different violations"
+        text = statement.removeprefix("COM_STMT_EXECUTE ")
+        if self.tables and expected.rows != seen.rows and not expected.error and not seen.error:
+            run = servers.run if text == statement else prepared.run
+            copy_without_indexes(self.unindexed_mysql, self.tables)
+            if seen.names and run(self.unindexed_mysql, text).rows == seen.rows:
+                return "MySQL without indexes agrees with Underpin"
+        return None
+
+    def change(self, statement):
+        """Returns whether the statement succeeded."""
+        answer = self.compare(statement)
+        if answer is None:
+            raise Diverged
+        return answer.error == 0
+
+    def script(self):
+        self.reset()
+        for line in (FOLDER / "script.sql").read_text().splitlines():
+            if line and not line.startswith("--"):
+                self.compare(line.replace("{folder}", str(FOLDER)))
+
+    def round(self, seed):
+        random, self.place = Random(seed), f"round {seed}"
+        self.reset()
+        tables = schema.tables(random)
+        for table in tables:
+            if not self.change(table.create()):
+                return
+            self.change(statements.load(random, table))
+        for phase in range(2):
+            for _ in range(60):
+                self.change(statements.write(random, tables))
+            self.change("COMMIT")
+            for number in range(4 * phase):
+                table = random.choice(tables)
+                statement, columns = statements.alteration(random, table, number)
+                if self.change(statement):
+                    table.columns = columns
+            for table in tables:
+                self.change(f"SELECT * FROM {table.name}")
+                for statement in statements.descriptions(table):
+                    self.compare(statement)
+            copy_without_indexes(self.unindexed, tables)
+            self.tables = tables
+            for _ in range(200):
+                self.query(statements.query(random, tables))
+            for _ in range(30):
+                self.prepared_query(statements.query(random, tables))
+            self.tables = []
+
+    def prepared_query(self, statement):
+        expected, seen = (prepared.run(each, statement) for each in (self.mysql, self.underpin))
+        self.sent.append(f"COM_STMT_EXECUTE {statement}")
+        self.errors += expected.error != 0
+        self.agree(self.sent[-1], "MySQL", expected, seen)
+
+    def query(self, statement):
+        answer = self.compare(statement)
+        if answer and not answer.error:
+            plain = dataclasses.replace(servers.run(self.unindexed, statement), types=answer.types)
+            self.agree(statement, "Underpin without indexes", plain, answer)
+
+
+def copy_without_indexes(connection, tables):
+    cursor = connection.cursor()
+    cursor.execute("DROP DATABASE IF EXISTS unindexed")
+    cursor.execute("CREATE DATABASE unindexed")
+    cursor.execute("USE unindexed")
+    # Without primary keys, no column is known to depend on the grouped ones.
+    cursor.execute("SET sql_mode = ''")
+    for table in tables:
+        cursor.execute(f"CREATE TABLE {table.name} AS SELECT * FROM differential.{table.name}")
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("mysql_port", type=int)
+    parser.add_argument("underpin_port", type=int)
+    parser.add_argument("--statements", type=int, default=100_000)
+    parser.add_argument("--seed", type=int, default=0, help="the first round; 0 runs the script")
+    arguments = parser.parse_args()
+    comparison = Comparison(arguments.mysql_port, arguments.underpin_port)
+    seed = arguments.seed
+    while len(comparison.sent) < arguments.statements:
+        try:
+            comparison.round(seed) if seed else comparison.script()
+        except Diverged:
+            pass
+        seed += 1
+    print()
+    unused = features.report(comparison.sent)
+    print(f"Explained differences: {dict(comparison.explained)}")
+    print(f"Features that no statement used: {', '.join(unused) or 'none'}")
+    print(
+        f"{len(comparison.sent)} statements up to round {seed - 1}, of which MySQL refused "
+        f"{comparison.errors}; {comparison.differences} differences"
+    )
+    sys.exit(1 if comparison.differences or unused else 0)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,162 @@
+-- Statements that the generators do not make. Each line is one statement. After `~`, only the error
+-- number and the names of the columns are compared. Blank lines separate independent parts.
+
+CREATE TABLE a (id SERIAL, u VARCHAR(9) CHARACTER SET ascii UNIQUE, n INT DEFAULT 5)
+INSERT INTO a (u) VALUES ('a'), ('b'), ('c')
+SELECT LAST_INSERT_ID(), ROW_COUNT()
+INSERT INTO a VALUES (10, 'd', DEFAULT)
+INSERT INTO a VALUES (NULL, 'e', 1), (0, 'f', 2)
+INSERT INTO a (u) VALUES ('A')
+INSERT INTO a () VALUES ()
+INSERT INTO a (u) VALUES ('a') ON DUPLICATE KEY UPDATE n = n + 1, id = LAST_INSERT_ID(id)
+SELECT LAST_INSERT_ID()
+REPLACE INTO a (u) VALUES ('b')
+SELECT * FROM a ORDER BY id
+SELECT SQL_CALC_FOUND_ROWS id FROM a ORDER BY id LIMIT 2
+SELECT FOUND_ROWS()
+SELECT id FROM a FORCE INDEX (u) WHERE u > 'c'
+SELECT id FROM a IGNORE INDEX (u) WHERE u > 'c' LOCK IN SHARE MODE
+SELECT id FROM a USE INDEX (missing)
+CREATE TABLE b LIKE a
+SHOW CREATE TABLE b
+CREATE TABLE c AS SELECT id, u, n + 1 AS m, n / 2 AS h FROM a
+DESCRIBE c
+CREATE INDEX m ON c (m)
+CREATE UNIQUE INDEX h ON c (h)
+~SHOW INDEX FROM c
+~SHOW KEYS FROM c
+DROP INDEX m ON c
+RENAME TABLE c TO d
+ALTER TABLE d RENAME TO c
+~ANALYZE TABLE a
+~EXPLAIN SELECT * FROM a WHERE id = 1
+LOCK TABLES a WRITE, b READ
+UPDATE a SET n = 0 WHERE id < 3
+INSERT INTO b (u) VALUES ('x')
+UNLOCK TABLES
+TRUNCATE TABLE a
+INSERT INTO a (u) VALUES ('z')
+SELECT * FROM a
+DROP TABLE a, b, c
+DROP TABLE a
+DROP TABLE IF EXISTS a
+
+CREATE TABLE p (id INT PRIMARY KEY, n INT, CONSTRAINT positive CHECK (n > 0))
+CREATE TABLE q (id INT PRIMARY KEY, p INT, FOREIGN KEY (p) REFERENCES p (id) ON DELETE CASCADE)
+INSERT INTO p VALUES (1, 1), (2, 5)
+INSERT INTO q VALUES (1, 3)
+SET foreign_key_checks = 0
+INSERT INTO q VALUES (1, 3), (2, 1)
+SET foreign_key_checks = 1
+DROP TABLE p
+TRUNCATE p
+CREATE VIEW v AS SELECT p.id, n, COUNT(q.id) AS children FROM p LEFT JOIN q ON q.p = p.id GROUP BY p.id
+SELECT * FROM v WHERE n < 9
+CREATE OR REPLACE VIEW w (x) AS SELECT n FROM v
+SELECT x FROM w
+SHOW FULL TABLES
+SHOW TABLES LIKE 'p%'
+SELECT TABLE_NAME, TABLE_TYPE, ENGINE, TABLE_COLLATION FROM information_schema.TABLES WHERE TABLE_SCHEMA = DATABASE()
+SELECT TABLE_NAME FROM information_schema.VIEWS WHERE TABLE_SCHEMA = DATABASE()
+SELECT CONSTRAINT_NAME, UPDATE_RULE, DELETE_RULE FROM information_schema.REFERENTIAL_CONSTRAINTS WHERE CONSTRAINT_SCHEMA = DATABASE()
+SELECT CONSTRAINT_NAME, CHECK_CLAUSE FROM information_schema.CHECK_CONSTRAINTS WHERE CONSTRAINT_SCHEMA = DATABASE()
+SELECT DEFAULT_COLLATION_NAME FROM information_schema.SCHEMATA WHERE SCHEMA_NAME = DATABASE()
+SELECT TRIGGER_NAME FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA = DATABASE()
+~SHOW TABLE STATUS
+~SHOW DATABASES
+~SHOW PROCESSLIST
+SHOW CREATE DATABASE differential
+SHOW TRIGGERS
+SHOW EVENTS
+SHOW FUNCTION STATUS WHERE Db = 'differential'
+SHOW PROCEDURE STATUS WHERE Db = 'differential'
+SELECT nothing FROM p
+SELECT id FROM p, q
+SELECT * FROM p, p
+SELECT (SELECT id FROM p)
+SELECT id FROM p WHERE COUNT(*) > 1
+SELECT id, COUNT(*) FROM p
+SELECT id FROM p UNION SELECT id, n FROM p
+SELECT id FROM p WHERE id IN (SELECT id, n FROM p)
+SELECT DISTINCT n FROM p ORDER BY id + 1
+SELECT id FROM p ORDER BY 2
+SELECT nothing(1)
+SELEC 1
+INSERT INTO p VALUES (1)
+INSERT INTO p (id, id) VALUES (1, 1)
+INSERT INTO p VALUES (3, 1 / 0)
+UPDATE p SET n = (SELECT MAX(n) FROM p)
+CREATE TABLE p (id INT)
+CREATE TABLE r (id INT, id INT)
+CREATE TABLE r (t TEXT, KEY (t))
+CREATE TABLE r (id INT AUTO_INCREMENT)
+CREATE TABLE r (id INT DEFAULT 'x')
+CREATE TABLE r (v VARCHAR(1000), KEY (v))
+CREATE TABLE r (p BIGINT, FOREIGN KEY (p) REFERENCES p (id))
+ALTER TABLE q DROP FOREIGN KEY q_ibfk_1
+DROP VIEW v, w
+DROP TABLE q, p
+
+SET timestamp = 1700000000
+CREATE TEMPORARY TABLE m (id INT, at TIMESTAMP DEFAULT CURRENT_TIMESTAMP, changed DATETIME(3) DEFAULT CURRENT_TIMESTAMP(3) ON UPDATE CURRENT_TIMESTAMP(3))
+INSERT INTO m (id) VALUES (1), (2)
+SET timestamp = 1700000100, time_zone = '+05:30'
+UPDATE m SET id = 1
+SELECT *, NOW(), UNIX_TIMESTAMP(at) FROM m
+SELECT id FROM m WHERE at = '2023-11-15 03:43:20'
+SET timestamp = DEFAULT, time_zone = '+00:00'
+SET time_zone = 'Nowhere'
+SET sql_mode = ''
+INSERT INTO m VALUES ('7x', '0000-00-00', 'junk')
+SHOW WARNINGS
+SELECT * FROM m WHERE id = 7
+SET sql_mode = 'ANSI'
+SELECT "id" || 'x', @@sql_mode FROM m
+SET sql_mode = DEFAULT
+DROP TEMPORARY TABLE m
+
+CREATE TABLE l (id INT PRIMARY KEY, s VARCHAR(20))
+LOAD DATA LOCAL INFILE '{folder}/rows.csv' INTO TABLE l FIELDS TERMINATED BY ',' OPTIONALLY ENCLOSED BY '"' IGNORE 1 LINES
+SELECT * FROM l
+SET autocommit = 0
+SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED
+DELETE FROM l WHERE id = 1
+ROLLBACK
+SELECT COUNT(*), @@transaction_isolation, @@autocommit FROM l
+SET autocommit = 1, transaction_isolation = 'REPEATABLE-READ'
+SET @a = 1, @b := 'x', @c = 1.50
+SELECT @a + 1, @b, ROUND(@c, 2), @missing, @d := 7
+SELECT MAX(id), MIN(s) INTO @a, @b FROM l
+PREPARE s FROM 'SELECT id, ? FROM l WHERE id <= ? ORDER BY id'
+EXECUTE s USING @b, @a
+DEALLOCATE PREPARE s
+SELECT * FROM l
+DROP TABLE l
+
+SET NAMES utf8mb4 COLLATE utf8mb4_general_ci
+SELECT 'a' = 'a ', 'ß' = 's', @@collation_connection, @@character_set_client
+SET NAMES utf8mb4
+SET innodb_lock_wait_timeout = 5, unique_checks = 1, sql_notes = 1, net_write_timeout = 60
+SET character_set_results = utf8mb4
+SET no_such_variable = 1
+SELECT @@sql_mode, @@lower_case_table_names, @@default_storage_engine, @@sql_auto_is_null, @@time_zone
+SELECT @@max_allowed_packet, @@auto_increment_increment, @@innodb_lock_wait_timeout
+~SELECT VERSION(), @@version_comment, @@system_time_zone
+SHOW VARIABLES LIKE 'sql_mode'
+SELECT DATABASE(), SLEEP(0), GET_LOCK('l', 0), IS_FREE_LOCK('l'), RELEASE_LOCK('l')
+SELECT 1 = 1 && 2 = 2, 1 XOR 1 AND 0, 0 || 1, !0 + 1, - 2 * 3, 1 + 2 << 1, 2 ^ 3 * 2, NOT 1 = 2
+SELECT 'a' 'b' AS ab, _utf8mb4'x', x'41', 0b1000001, DATE '2020-01-01', TRUE, NULL, 1e2, .5
+SELECT JSON_ARRAY(TRUE, 1 = 1, 1 AND 1), 1 MEMBER OF ('[1]'), EXTRACT(YEAR_MONTH FROM '2020-02-03')
+SELECT CONVERT('é' USING latin1), CONVERT('12', SIGNED), CHAR(65 USING utf8mb4), POSITION('b' IN 'ab')
+SELECT * FROM JSON_TABLE('[{"a": 1}, {"a": 2}]', '$[*]' COLUMNS (n FOR ORDINALITY, a INT PATH '$.a')) j
+SELECT /*!40101 1 + */ 1 AS x
+KILL QUERY 999999999
+CREATE DATABASE other
+CREATE DATABASE other
+USE other
+DROP DATABASE other
+SELECT DATABASE()
+USE differential
+CREATE USER someone IDENTIFIED BY 'a long password'
+GRANT SELECT ON differential.* TO someone
+DROP USER someone
