@@ -25,6 +25,8 @@ mod groups;
 mod metrics;
 mod sasl;
 mod settings;
+#[cfg(test)]
+mod simulation;
 mod stored;
 mod sweeper;
 #[cfg(test)]

@@ -104,7 +104,8 @@ impl Partition {
             .await
     }
 
-    /// Like [`Partition::fetch`], but it does not wait, and it reads about `bytes_max` or one batch.
+    /// Like [`Partition::fetch`], but it does not wait, and it reads about `bytes_max` or one
+    /// batch.
     pub async fn fetch_some(
         &self,
         offset: u64,

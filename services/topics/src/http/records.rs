@@ -87,7 +87,8 @@ pub(super) async fn produce(session: Session, Path(name): Path<String>, body: Bo
         }
     }
     // A delayed record has no offset yet.
-    let place = |(partition, delta)| json!({"partition": partition, "offset": bases.get(&partition).map(|base| base + delta)});
+    let offset = |partition, delta| bases.get(&partition).map(|base| base + delta);
+    let place = |(index, delta)| json!({"partition": index, "offset": offset(index, delta)});
     Ok(Json(json!({"records": Vec::from_iter(places.into_iter().map(place))})))
 }
 
