@@ -105,6 +105,13 @@ pub(super) fn may(conn: &Conn, resp: &Resp, spec: &Spec, args: &[Bytes]) -> Resu
     }
 }
 
+/// Whether the user that a connection has logged in as is gone. That is seen only by a connection
+/// that was being worked on when the users changed; the others are closed at once.
+pub(super) fn is_deleted(conn: &Conn, resp: &Resp) -> bool {
+    let State { user, known, .. } = &conn.state;
+    user != DEFAULT && *known && resp.guard.knows() && resp.guard.user(user).is_none()
+}
+
 /// Whether this is UNDERPIN.USERS from a user who must not see verifiers and access keys. Whoever
 /// may run ACL SETUSER could give itself any of them anyway.
 pub(super) fn hides_secrets(conn: &Conn, resp: &Resp, spec: &Spec) -> bool {

@@ -397,6 +397,9 @@ impl Conn {
         if !resp.unreviewed.is_empty() {
             // Before this request can wake a blocked client that has just lost its right.
             revocation::review(resp, now, None, out);
+            if access::is_deleted(self, resp) {
+                return self.kill();
+            }
         }
         if let Err(wrong) = self.admit(resp, now, spec, args) {
             if spec.name == "exec" {

@@ -122,7 +122,8 @@ pub(super) fn must_close(conn: &Conn, resp: &Resp, before: &User) -> bool {
         };
         is_denied(&[command.into(), name.clone()])
     });
-    lost_channel
+    access::is_deleted(conn, resp)
+        || lost_channel
         || resp.monitors.contains(&conn.id) && is_denied(&["monitor".into()])
         || conn.tracking.is_some()
             && (has_lost_keys(conn, resp, before)
