@@ -260,6 +260,21 @@ fn buckets_and_topics_are_inputs() {
     );
 }
 
+#[test]
+fn the_tab_shows_attempts_and_cancels() {
+    let site = Site::start(1);
+    site.run(
+        r#"
+        run() { underpin job run --input s3://data/in/plain --attempts 1 "$@"; }
+        fails 1 run --output s3://data/a --mapper 'echo "<img src=x>" >&2; exit 3'
+        run sort --output s3://data/b --detach
+        "#,
+    );
+    let mut python = Command::new(place::python());
+    python.current_dir(env!("CARGO_MANIFEST_DIR")).env("PYTHONPATH", "browser");
+    succeed(python.args(["-B", "mapreduce/tab.py", &site.nodes.servers.http(0).to_string()]));
+}
+
 /// Python with the engines and the package of this repository.
 fn with_engines(site: &Site, script: &str) {
     let root = concat!(env!("CARGO_MANIFEST_DIR"), "/..");

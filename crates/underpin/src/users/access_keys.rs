@@ -76,7 +76,14 @@ fn users(client: &mut Client) -> Result<Users, Failed> {
 
 fn change(client: &mut Client, user: &[u8], rule: &str) -> Done {
     let words = [b"ACL", &b"SETUSER"[..], user, rule.as_bytes()].map(base::Bytes::copy_from_slice);
-    client.call(&Command::repeatable(words)).map(drop).map_err(Failed::call)
+    client.call(&Command::repeatable(words)).map(drop).map_err(|error| match error {
+        // An older leader does not know the rule, and would quote the secret.
+        client::Error::Refused { message, .. } if message.ends_with("Syntax error") => {
+            Failed::new(Exit::No, "access keys need a newer version on every node")
+                .help("finish the upgrade")
+        }
+        error => Failed::call(error),
+    })
 }
 
 fn draw<const N: usize>(alphabet: &[u8; 32]) -> String {
