@@ -261,6 +261,26 @@ fn buckets_and_topics_are_inputs() {
 }
 
 #[test]
+fn a_table_is_read_page_by_page_whatever_its_key() {
+    Site::start(1).run(
+        r#"
+        query() { underpin sql "$1" > /dev/null; }
+        query 'CREATE DATABASE shop'
+        rows=$(seq 1 200 | awk '{printf "%s(%d, \"o'\''\\\\%d\", NULL)", (NR > 1 ? "," : ""), $1 % 3, $1}')
+        seq 1 200 | awk '{printf "%d\to'\''\\\\%d\t\\N\n", $1 % 3, $1}' | sort > expected
+        number=0
+        for shape in 'b VARCHAR(9), c INT, PRIMARY KEY (a, b)' 'b VARBINARY(9) PRIMARY KEY, c INT' 'b TEXT, c INT'; do
+            table=t$((number += 1))
+            query "CREATE TABLE shop.$table (a BIGINT, $shape); INSERT INTO shop.$table VALUES $rows"
+            underpin job run sort --input sql://shop/$table --output s3://data/$table
+            parts s3://data/$table | diff - expected
+        done
+        fails 1 underpin job run sort --input sql://shop/none --output s3://data/none
+        "#,
+    );
+}
+
+#[test]
 fn the_tab_shows_attempts_and_cancels() {
     let site = Site::start(1);
     site.run(
