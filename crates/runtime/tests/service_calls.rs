@@ -28,6 +28,7 @@ fn tls() -> PeerTls {
     let key = PrivatePkcs8KeyDer::from(made.signing_key.serialize_der());
     let mut roots = RootCertStore::empty();
     roots.add(made.cert.der().clone()).unwrap();
+    #[allow(deprecated, reason = "the product uses the same provider")]
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let dials = ClientConfig::builder_with_provider(Arc::clone(&provider));
     let dials = dials.with_safe_default_protocol_versions().unwrap();

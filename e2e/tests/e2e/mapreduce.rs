@@ -19,7 +19,8 @@ struct Site {
 const INPUT: &str = r#"
     mkdir -p in/deep
     seq 1 40000 | awk '{printf "k%d\tword%d and %d\n", $1 % 997, $1 % 31, $1}' > in/plain
-    { printf 'k1\tcrlf\r\n\r\n\xff\xfe bad\n\n'; head -c 300000 /dev/zero | tr '\0' x; printf '\nend'; } > 'in/deep/a b+%'
+    { printf 'k1\tcrlf\r\n\r\n\xff\xfe bad\n\n'
+      head -c 300000 /dev/zero | tr '\0' x; printf '\nend'; } > 'in/deep/a b+%'
     seq 1 500 | sed 's/^/k/; s/$/\tpacked/' > packed
     { gzip -c packed; gzip -c packed; } > in/twice.gz
     echo hidden > in/_hidden
@@ -41,7 +42,8 @@ impl Site {
         let functions = r#"set -eu -o pipefail
             underpin() { "$BIN" "$@"; }
             parts() { underpin fs cat $(underpin fs ls "$1" | grep -o 's3://.*/part-.*'); }
-            fails() { local status=0; "${@:2}" 2>error || status=$?; [ $status = "$1" ] || { cat error; echo "$*: exit $status"; false; }; }
+            fails() { local status=0; "${@:2}" 2>error || status=$?
+                [ $status = "$1" ] || { cat error; echo "$*: exit $status"; false; }; }
             trap 'echo "failed: $BASH_COMMAND"' ERR
         "#;
         let mut shell = Command::new("bash");
@@ -92,7 +94,8 @@ fn jobs_give_what_coreutils_give() {
         run() { underpin job run "${@:2}" --output s3://data/$1 --split-size 200KB --memory 64KiB; }
         run sorted sort --input s3://data/in --reducers 3 | grep job.spills
         parts s3://data/sorted | cmp - <(sort all)
-        [ "$(underpin fs ls -r s3://data/sorted | grep -o '[^/]*$' | xargs)" = '_SUCCESS part-00000 part-00001 part-00002' ]
+        [ "$(underpin fs ls -r s3://data/sorted | grep -o '[^/]*$' | xargs)" \
+            = '_SUCCESS part-00000 part-00001 part-00002' ]
         [ "$(underpin fs cat s3://data/sorted/part-00001 | wc -l)" -gt 2000 ]
 
         run distinct distinct --input s3://data/in/
@@ -100,19 +103,23 @@ fn jobs_give_what_coreutils_give() {
         run found grep 'word7 |bad' --input s3://data/in/
         parts s3://data/found | cmp - <(grep -aE 'word7 |bad' all)
 
-        tr -s '[:space:]' '\n' < all | sort | uniq -c | sed -E 's/^ *([0-9]+) (.*)/\2\t\1/' | sort > counts
+        tr -s '[:space:]' '\n' < all | sort | uniq -c |
+            sed -E 's/^ *([0-9]+) (.*)/\2\t\1/' | sort > counts
         run words wordcount --input s3://data/in/ --reducers 2
         parts s3://data/words | sort | cmp - counts
 
-        printf '#!/bin/sh\ntr -s "[:space:]" "\\n" | grep -av "^$" | sed "s/$/\\t$ONE/"\necho reporter:counter:my,maps,1 >&2\n' > map
+        printf '#!/bin/sh\ntr -s "[:space:]" "\\n" | grep -av "^$" | sed "s/$/\\t$ONE/"\n' > map
+        echo 'echo reporter:counter:my,maps,1 >&2' >> map
         chmod +x map
         sum='awk -F"\t" "{n[\$1] += \$2} END {for (k in n) print k \"\t\" n[k]}"'
-        run streamed --input s3://data/in/ --file map --env ONE=1 --mapper ./map --combiner "$sum" --reducer "$sum" --reducers 2 | grep my.maps
+        run streamed --input s3://data/in/ --file map --env ONE=1 --mapper ./map \
+            --combiner "$sum" --reducer "$sum" --reducers 2 | grep my.maps
         parts s3://data/streamed | sort | cmp - counts
 
         run joined join --input s3://data/in/plain --right s3://data/in/twice.gz
         t=$'\t'
-        parts s3://data/joined | cmp - <(join -t "$t" <(sort -t "$t" -k1,1 in/plain) <(sort -t "$t" -k1,1 packed packed))
+        parts s3://data/joined |
+            cmp - <(join -t "$t" <(sort -t "$t" -k1,1 in/plain) <(sort -t "$t" -k1,1 packed packed))
         "#,
     );
 }
@@ -128,20 +135,22 @@ fn a_refused_failed_or_cancelled_job_leaves_nothing() {
         [ "$(underpin job list --json)" = '[]' ]
 
         fails 1 underpin job run --input s3://data/in/ --output s3://data/out --split-size 200KB \
-            --mapper 'cat; case $mapreduce_map_input_file in *.gz) echo "cannot parse" >&2; exit 7;; esac'
+            --mapper 'cat; case $mapreduce_map_input_file in
+                *.gz) echo "cannot parse" >&2; exit 7;; esac'
         grep 'exited with code 7.*s3://data/in/twice.gz, bytes 0 to' error
         grep 'cannot parse' error
         [ "$(underpin job logs 1 | grep -c '^cannot parse')" = 4 ]
 
         echo 'not gzip' | underpin fs cp - s3://data/broken.gz
-        fails 1 underpin job run sort --input s3://data/broken.gz --output s3://data/out --attempts 1
+        fails 1 underpin job run sort --input s3://data/broken.gz --output s3://data/out
         grep 's3://data/broken.gz' error
         fails 1 underpin job run --input s3://data/in/plain --output s3://data/out --attempts 1 \
             --mapper 'sleep 1000' --task-timeout 1
         grep task-timeout error
         "#,
     );
-    let hanging = r#"job run --input s3://data/in/ --output s3://data/out --reducer 'touch $TMPDIR/hangs-$$; sleep 1000'"#;
+    let hanging = "job run --input s3://data/in/ --output s3://data/out \
+                   --reducer 'touch $TMPDIR/hangs-$$; sleep 1000'";
     let mut interrupted = site.background("interrupted", hanging);
     site.wait_for_files("hangs-", 1);
     interrupted.signal("INT");
@@ -152,7 +161,8 @@ fn a_refused_failed_or_cancelled_job_leaves_nothing() {
     assert_eq!(cancelled.wait(wait::READY).code(), Some(1), "{}", cancelled.log());
     site.run(
         r#"
-        [ "$(underpin job list | awk 'NR > 1 {print $2}' | xargs)" = 'cancelled cancelled failed failed failed' ]
+        [ "$(underpin job list | awk 'NR > 1 {print $2}' | xargs)" \
+            = 'cancelled cancelled failed failed failed' ]
         fails 1 underpin fs ls -r s3://data/out
         fails 2 ls underpin-task-*
         "#,
@@ -196,7 +206,8 @@ fn the_output_is_the_same_when_workers_the_submitter_and_nodes_are_killed() {
         job["state"] == "succeeded" && ends(&job, "lost") + ends(&job, "superseded") >= 3,
         "{job}"
     );
-    site.run("parts s3://data/out | sort | cmp - <(sort all); [ $(underpin fs ls -r s3://data/out | wc -l) = 4 ]");
+    site.run("parts s3://data/out | sort | cmp - <(sort all)");
+    site.run("[ $(underpin fs ls -r s3://data/out | wc -l) = 4 ]");
 }
 
 #[test]
@@ -204,8 +215,9 @@ fn a_stuck_attempt_is_overtaken_and_the_history_survives_a_restore() {
     let site = Site::start(1);
     let _workers = ["first", "second"].map(|name| site.background(name, "worker --slots 1"));
     let id = site.run(
-        r#"underpin job run --detach --input s3://data/in/ --output s3://data/out --split-size 200KB \
-           --reducers 0 --mapper 'if mkdir $TMPDIR/once 2>/dev/null; then sleep 500; fi; cat'"#,
+        r#"underpin job run --detach --input s3://data/in/ --output s3://data/out \
+           --split-size 200KB --reducers 0 \
+           --mapper 'if mkdir $TMPDIR/once 2>/dev/null; then sleep 500; fi; cat'"#,
     );
     let job = site.finished_job(id.trim().parse().unwrap());
     assert!(job["state"] == "succeeded" && ends(&job, "done") > 4, "{job}");
@@ -231,7 +243,8 @@ fn fs_copies_moves_and_deletes() {
         underpin fs rb s3://other
         [ "$(underpin fs ls)" = s3://data/ ]
         [ "$(underpin fs ls s3://data/in | grep -c folder)" = 1 ]
-        underpin fs du s3://data --json | grep "\"bytes\":$(find in -type f -exec cat {} + | wc -c),"
+        underpin fs du s3://data --json |
+            grep "\"bytes\":$(find in -type f -exec cat {} + | wc -c),"
 
         echo outside | underpin fs cp - s3://data/odd/../escape
         fails 2 underpin fs cp -r s3://data/odd target
@@ -247,7 +260,8 @@ fn fs_copies_moves_and_deletes() {
 fn buckets_and_topics_are_inputs() {
     Site::start(1).run(
         r#"
-        underpin kv set 'user:1' $'two\nlines'; underpin kv set 'user:2' '{"a": "\""}'; underpin kv set other x
+        underpin kv set 'user:1' $'two\nlines'; underpin kv set 'user:2' '{"a": "\""}'
+        underpin kv set other x
         underpin job run sort --input kv://0/user: --output s3://data/keys
         parts s3://data/keys | cmp - <(printf '%s\t%s\n' user:1 'two\nlines' user:2 '{"a": "\""}')
 
@@ -266,12 +280,15 @@ fn a_table_is_read_page_by_page_whatever_its_key() {
         r#"
         query() { underpin sql "$1" > /dev/null; }
         query 'CREATE DATABASE shop'
-        rows=$(seq 1 200 | awk '{printf "%s(%d, \"o'\''\\\\%d\", NULL)", (NR > 1 ? "," : ""), $1 % 3, $1}')
+        rows=$(seq 1 200 |
+            awk '{printf "%s(%d, \"o'\''\\\\%d\", NULL)", (NR > 1 ? "," : ""), $1 % 3, $1}')
         seq 1 200 | awk '{printf "%d\to'\''\\\\%d\t\\N\n", $1 % 3, $1}' | sort > expected
         number=0
-        for shape in 'b VARCHAR(9), c INT, PRIMARY KEY (a, b)' 'b VARBINARY(9) PRIMARY KEY, c INT' 'b TEXT, c INT'; do
+        for shape in 'b VARCHAR(9), c INT, PRIMARY KEY (a, b)' \
+            'b VARBINARY(9) PRIMARY KEY, c INT' 'b TEXT, c INT'; do
             table=t$((number += 1))
-            query "CREATE TABLE shop.$table (a BIGINT, $shape); INSERT INTO shop.$table VALUES $rows"
+            query "CREATE TABLE shop.$table (a BIGINT, $shape)"
+            query "INSERT INTO shop.$table VALUES $rows"
             underpin job run sort --input sql://shop/$table --output s3://data/$table
             parts s3://data/$table | diff - expected
         done
@@ -325,9 +342,11 @@ fn deep_dask_and_spark_write_the_same_parts() {
         r#"
         trap 'kill $(jobs -p)' EXIT
         dask="$UNDERPIN_PYTHON -m dask"
-        $dask scheduler --host 127.0.0.1 --port $PORT --no-dashboard --dashboard-address 127.0.0.1:0 >dask.log 2>&1 &
+        $dask scheduler --host 127.0.0.1 --port $PORT --no-dashboard \
+            --dashboard-address 127.0.0.1:0 >dask.log 2>&1 &
         for _ in 1 2; do
-            $dask worker 127.0.0.1:$PORT --host 127.0.0.1 --nthreads 1 --no-nanny --no-dashboard >>dask.log 2>&1 &
+            $dask worker 127.0.0.1:$PORT --host 127.0.0.1 --nthreads 1 --no-nanny \
+                --no-dashboard >>dask.log 2>&1 &
         done
         same() {
             run() { underpin job run --input s3://data/in/ --split-size 400KB --slots 2 "$@"; }
@@ -340,14 +359,16 @@ fn deep_dask_and_spark_write_the_same_parts() {
         same distinct distinct --reducers 3
         same found grep 'word7 |bad'
         same joined join --right s3://data/in/twice.gz
-        same streamed --file map --env PREFIX=p --mapper ./map --combiner 'uniq' --reducer 'cut -f1 | uniq' --reducers 2
+        same streamed --file map --env PREFIX=p --mapper ./map \
+            --combiner 'uniq' --reducer 'cut -f1 | uniq' --reducers 2
         underpin fs cp -r s3://data/ got
         diff -r got/builtin got/dask
         diff -r got/builtin got/spark
 
         for engine in dask spark; do
             fails 1 underpin job run --engine $engine --slots 1 --input s3://data/in/plain \
-                --output s3://data/out --mapper 'echo "cannot $ACTION" >&2; exit 7' --env ACTION=parse
+                --output s3://data/out --mapper 'echo "cannot $ACTION" >&2; exit 7' \
+                --env ACTION=parse
             grep 'exited with code 7' error; grep 'cannot parse' error
             fails 1 underpin fs ls -r s3://data/out
         done

@@ -6,7 +6,8 @@ import { h, line, paged, table } from "./dom.js";
 import { lookAgain, view } from "./view.js";
 
 const TONES = {
-  succeeded: "good", done: "good", failed: "bad", lost: "poor", cancelled: "poor", superseded: "faint",
+  succeeded: "good", done: "good", failed: "bad", lost: "poor", cancelled: "poor",
+  superseded: "faint",
 };
 const REFRESH_MS = 2000;
 
@@ -81,7 +82,8 @@ async function detail(id, again) {
       `${job.reducers_done} of ${job.shape.reducers} reduce tasks are done.`),
     job.error !== "" && h("p", { class: "bad" }, line(job.error)),
     h("div", { class: "row" }, lookAgain(again),
-      job.outcome === null && button("Cancel", cancel, { confirm: "Cancel this job?", then: again })),
+      job.outcome === null
+        && button("Cancel", cancel, { confirm: "Cancel this job?", then: again })),
     h("h2", {}, "Attempts"),
     paged(["task", "result", `0 to ${took(job)}`, "worker", "notes"], rows),
     counters.length > 0 && [h("h2", {}, "Counters"), table(["counter", "value"], counters)],

@@ -6,8 +6,8 @@
 //! ```
 //!
 //! Each phase has tasks, and each run of a task is an *attempt* with a number that is unique in its
-//! job. An attempt writes under its own number, and the first that finishes wins its task. The job's
-//! row holds only what is in progress; an attempt that has ended becomes a row of its own.
+//! job. An attempt writes under its own number, and the first that finishes wins its task. The
+//! job's row holds only what is in progress; an attempt that has ended becomes a row of its own.
 
 use fs::Url;
 use serde::{Deserialize, Serialize};

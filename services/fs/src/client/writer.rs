@@ -8,8 +8,8 @@ use std::io::{self, Write};
 /// The size of the first thousand parts. It doubles with each further thousand.
 const PART_BYTES: usize = 8 << 20;
 
-/// An object as a stream. It appears with [`finish`](Writer::finish), and not at all if the writer is
-/// dropped before. A small object is one request, and a large one a multipart upload.
+/// An object as a stream. It appears with [`finish`](Writer::finish), and not at all if the writer
+/// is dropped before. A small object is one request, and a large one a multipart upload.
 #[derive(Debug)]
 pub struct Writer {
     client: Client,

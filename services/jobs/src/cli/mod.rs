@@ -36,8 +36,9 @@ struct JobArgs {
 enum Verb {
     /// Run a built-in job, or a mapper and a reducer as in Hadoop Streaming
     ///
-    /// The tasks run on this machine, and on any `underpin worker` of the cluster. The output appears
-    /// atomically as part-00000, part-00001 and so on, with an empty _SUCCESS. Ctrl-C cancels the job.
+    /// The tasks run on this machine, and on any `underpin worker` of the cluster. The output
+    /// appears atomically as part-00000, part-00001 and so on, with an empty _SUCCESS. Ctrl-C
+    /// cancels the job.
     Run(Box<run::Args>),
     /// List jobs, newest first
     List {

@@ -49,13 +49,15 @@ pub struct Args {
     pub(super) env: Vec<(String, String)>,
     /// The number of parts; with 0, each map task writes one [default: 1 for commands, by the size
     /// of the input for built-in jobs]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(..=i64::from(TASKS_MAX)))]
+    #[arg(long, value_name = "N")]
+    #[arg(value_parser = clap::value_parser!(u32).range(..=i64::from(TASKS_MAX)))]
     pub(super) reducers: Option<u32>,
     /// How much input a map task gets [default: 4MiB to 64MiB, by the size of the input]
     #[arg(long, value_name = "SIZE", value_parser = split_size)]
     pub(super) split_size: Option<u64>,
     /// How often a task may fail before the job does
-    #[arg(long, value_name = "N", default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..=100))]
+    #[arg(long, value_name = "N", default_value_t = 4)]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=100))]
     attempts: u32,
     /// Fail an attempt that neither reads, writes nor reports for so many seconds; 0 never does
     #[arg(long, value_name = "SECONDS", default_value_t = 600)]

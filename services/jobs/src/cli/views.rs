@@ -40,7 +40,8 @@ pub fn list(jobs: &[Detail]) -> Done {
 pub fn show(detail: &Detail) -> Done {
     let Detail { job, ended, now_ms, .. } = detail;
     let mut text = format!(
-        "job {} of {}: {}\nstate    {}, {}\noutput   {}\nmap      {} of {} tasks\nreduce   {} of {} tasks\n",
+        "job {} of {}: {}\nstate    {}, {}\noutput   {}\n\
+         map      {} of {} tasks\nreduce   {} of {} tasks\n",
         job.id,
         plain(&job.owner),
         plain(&job.submission.name),

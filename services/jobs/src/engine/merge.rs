@@ -28,8 +28,8 @@ impl<'a> Merge<'a> {
     }
 }
 
-/// Merges any number of streams, which are opened only when they are read. If there are many, groups
-/// of them are first merged into temporary files.
+/// Merges any number of streams, which are opened only when they are read. If there are many,
+/// groups of them are first merged into temporary files.
 pub fn merge_all<'a>(
     mut sources: impl ExactSizeIterator<Item = io::Result<Source<'a>>>,
     order: Order,

@@ -9,7 +9,8 @@ fn environment(control: &Control) -> Environment<'_> {
     Environment { control, memory_bytes: 600, spill_directory, work_directory, variables: vec![] }
 }
 
-/// Text with CRLF, empty lines, bytes below the tab, invalid UTF-8, a long line and no last newline.
+/// Text with CRLF, empty lines, bytes below the tab, invalid UTF-8, a long line and no last
+/// newline.
 fn awkward_text(seed: u64, lines: usize) -> Vec<u8> {
     let pieces: [&[u8]; 12] = [
         b"a",

@@ -1,5 +1,5 @@
-//! A job's inputs. Objects are read where they are. Anything else is first exported by the submitter
-//! to a temporary object, so that every attempt of a task reads the same lines.
+//! A job's inputs. Objects are read where they are. Anything else is first exported by the
+//! submitter to a temporary object, so that every attempt of a task reads the same lines.
 
 mod bucket;
 mod table;
