@@ -23,6 +23,17 @@ pub struct SqlServers {
 impl SqlServers {
     /// Starts `count` nodes.
     pub fn start(count: u16) -> SqlServers {
+        let nodes = SqlServers::start_unused(count);
+        for node in 0..count.into() {
+            wait::until("a node to serve SQL", wait::READY, || {
+                nodes.try_query(node, "SELECT 1").ok()
+            });
+        }
+        nodes
+    }
+
+    /// The same without any SQL connection, as a restore needs it.
+    pub fn start_unused(count: u16) -> SqlServers {
         let certificates = Folder::new("sql-tls");
         let mut create = Command::new(place::underpin());
         create.args(["cert", "create", "node", "127.0.0.1"]).current_dir(certificates.path());
@@ -45,13 +56,7 @@ impl SqlServers {
         let servers = Servers::start_with(count, &Setup { prepare: &prepare, ..Setup::default() });
         let root = ["ACL", "SETUSER", "root", "on", "nopass", "+@all", "~*"];
         wait::until("the user root", wait::READY, || resp::ask(servers.address(0), &root).ok());
-        let nodes = SqlServers { servers, ports, certificates };
-        for node in 0..count.into() {
-            wait::until("a node to serve SQL", wait::READY, || {
-                nodes.try_query(node, "SELECT 1").ok()
-            });
-        }
-        nodes
+        SqlServers { servers, ports, certificates }
     }
 
     /// Runs statements with MariaDB's client, and returns the rows or the error.

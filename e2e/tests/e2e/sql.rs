@@ -44,7 +44,7 @@ fn a_restored_backup_has_the_tables_and_goes_on_counting() {
     let backup = nodes.servers.home(0).join("sql.backup");
     let backup = backup.to_str().unwrap();
     nodes.servers.tell(0, &["backup", backup, "--without-tree"]);
-    let restored = SqlServers::start(1);
+    let restored = SqlServers::start_unused(1);
     restored.servers.tell(0, &["restore", backup, "--without-tree"]);
     wait::until("the restored table", LONG, || restored.try_query(0, "SELECT * FROM d.t").ok());
     let read =
