@@ -35,7 +35,8 @@ const STATEMENTS: &[&str] = &[
 
 /// The payloads of a valid conversation, each with its sequence number.
 fn conversation() -> Vec<(u8, Vec<u8>)> {
-    let login = [&[0x8d, 0xa2, 0x0b, 0, 0, 0, 0, 1, 45][..], &[0; 23], b"u\0\0d\0other\0"].concat();
+    let login =
+        [&[0x8d, 0xa2, 0x0b, 0, 0, 0, 0, 1, 45][..], &[0; 23], b"default\0\0d\0other\0"].concat();
     let types = [1, 0, 8, 0x80, 5, 0, 12, 0, 11, 0, 246, 0, 253, 0];
     let times = [7, 0xe4, 7, 2, 29, 1, 2, 3, 8, 1, 4, 0, 0, 0, 1, 2, 3];
     let start = [0x17, 1, 0, 0, 0, 0, 1, 0, 0, 0, 0, 1];
@@ -57,7 +58,7 @@ fn conversation() -> Vec<(u8, Vec<u8>)> {
         (0, b"\x02d".into()),
         (0, b"\x09".into()),
         (0, b"\x1f".into()),
-        (0, b"\x11u\0\0d\0\x2d\0other\0".into()),
+        (0, b"\x11default\0\0d\0\x2d\0other\0".into()),
         (2, Vec::new()),
         (0, b"\x03SELECT 'the end'".into()),
     ]
@@ -116,7 +117,8 @@ async fn damaged_packets_end_at_most_their_connection() {
     let output = talk(&engine, &conversation().iter().flat_map(frame).collect::<Vec<_>>()).await;
     for expected in [&b"long"[..], b"a\tb", b"Uptime", b"\x07the end"] {
         let text = String::from_utf8_lossy(expected);
-        assert!(output.windows(expected.len()).any(|part| part == expected), "{text} is missing");
+        let found = output.windows(expected.len()).any(|part| part == expected);
+        assert!(found, "{text} is missing in {}", output.escape_ascii());
     }
     assert_eq!(engine.processes.count(), 0);
 }
