@@ -73,6 +73,8 @@ pub(crate) enum Wish {
     Snapshot { shard: ShardId, to: ReplicaId },
     /// Hash all rows as this view shows them.
     Hash { shard: ShardId, index: Index, view: ViewId },
+    /// A script waits until this listing is filled.
+    List(ShardId, Box<state::kv::listing::Listing>),
     /// A request of a client here waited at this shard, which this node leads no more.
     Again(ShardId, Request),
     /// A transaction or a script took effect that says this.

@@ -25,6 +25,7 @@ use base::codec::DecodeError;
 use base::key::prefix_end;
 use base::{Bytes, Index, KeyRange, ReplicaId, ShardId, Stamp};
 use state::hash::StateHash;
+use state::kv::listing::Listing;
 use state::kv::scan::{Cursor, Moment, Walk, WalkReply, WalkRequest};
 use state::kv::{Batch, Outcome, Pieces, Progress, Walker, read_piece};
 use state::{Loader, Machine, RowKey, Space};
@@ -115,6 +116,7 @@ enum Purpose {
         shard: ShardId,
         to: ReplicaId,
     },
+    List(ShardId, Box<Listing>),
 }
 
 /// What a client wants to have scanned.
@@ -140,6 +142,8 @@ pub(crate) enum Found {
     Hash { shard: ShardId, index: Index, hash: u64 },
     /// A machine as it was read back from its rows.
     Load { shard: ShardId, scan: u64, machine: Box<Result<Machine, DecodeError>> },
+    /// Keys that a script waits for.
+    List(ShardId, Box<Listing>),
     /// Rows that are due.
     Sweep { shard: ShardId, found: Vec<(Space, Bytes)> },
     /// Rows of a snapshot; the scan pauses until [`Scans::resume`]. The last has `last` set.
@@ -303,6 +307,12 @@ impl Scans {
         let left = placed(descriptor, machine.memory_spans());
         let purpose = Purpose::Load { shard: descriptor.shard, loader: Ok(machine.loader()) };
         self.start(core.engine.open_view(), left, purpose)
+    }
+
+    /// Fills a listing of keys for a script.
+    pub fn list(&mut self, core: &mut Core, descriptor: &Descriptor, listing: Box<Listing>) {
+        let left = placed(descriptor, vec![listing.rows()]);
+        self.start(core.engine.open_view(), left, Purpose::List(descriptor.shard, listing));
     }
 
     /// Looks for rows that are due.
@@ -524,6 +534,11 @@ impl Scan {
                     *loader = Err(error);
                 }
             }
+            Purpose::List(_, listing) => {
+                if !rows.into_iter().all(|(place, _)| listing.walk(&place)) {
+                    self.left.clear();
+                }
+            }
             Purpose::Sweep { found, .. } => {
                 found.extend(rows.map(|(key, _)| (space, key)));
                 if found.len() >= state::SWEEP_ROWS_MAX {
@@ -619,6 +634,7 @@ impl Purpose {
                 let machine = loader.and_then(Loader::finish);
                 out.push(Found::Load { shard, scan: id, machine: Box::new(machine) });
             }
+            Purpose::List(shard, listing) => out.push(Found::List(shard, listing)),
             Purpose::Sweep { shard, found } => out.push(Found::Sweep { shard, found }),
             Purpose::Snapshot { shard, to } => {
                 let rows = Vec::new();

@@ -83,6 +83,12 @@ pub trait Rows {
     /// runs at the leader asks: see [`kv::Batch::computed`].
     fn ask(&self, _: &[RowKey]) {}
 
+    /// The keys that a script's `SCAN` or `KEYS` may find. While a listing is pending, the script
+    /// [lacks rows](Rows::lacks_rows).
+    fn list(&self, _: &kv::listing::ListRequest) -> kv::listing::Listed {
+        kv::listing::Listed::Unavailable
+    }
+
     /// Whether a row that was asked for is still to come, so that whatever this comes to is thrown away
     /// and begun again.
     fn lacks_rows(&self) -> bool {

@@ -243,6 +243,7 @@ impl Node {
             || self.core.outbox.is_busy()
             || !self.core.effects.is_empty()
             || !self.core.wanted.is_empty()
+            || self.core.wishes.iter().any(|wish| matches!(wish, Wish::List(..)))
             || !self.core.records.is_empty()
     }
 
@@ -402,6 +403,11 @@ impl Node {
                 }
             }
             Found::Load { shard, scan, machine } => self.load_machine(shard, scan, *machine),
+            Found::List(shard, listing) => {
+                if let Some(shard) = self.shards.get_mut(&shard) {
+                    shard.listed(&mut self.core, *listing);
+                }
+            }
             Found::Sweep { shard, found } => {
                 if let Some(shard) = self.shards.get_mut(&shard)
                     && shard.leads()
@@ -454,6 +460,11 @@ impl Node {
                 Wish::Hash { shard, index, view } => {
                     let descriptor = &self.shards[&shard].descriptor;
                     self.scans.hash(descriptor, index, view);
+                }
+                Wish::List(shard, listing) => {
+                    if let Some(shard) = self.shards.get(&shard) {
+                        self.scans.list(&mut self.core, &shard.descriptor, listing);
+                    }
                 }
                 Wish::Again(shard, mut request) => {
                     if let Some(until) = self.clients.deadline(request.conn, request.seq) {

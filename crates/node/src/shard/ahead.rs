@@ -56,11 +56,15 @@ impl Ahead {
 
     /// Whether a key of this space that begins with `prefix` changes.
     pub fn changes(&self, space: Space, prefix: &[u8]) -> bool {
-        let first = RowKey { space, key: Bytes::new() };
-        let rows = self.rows.range(first..).take_while(|(place, _)| place.space == space);
-        let mut keys = rows.filter_map(|(place, _)| row::key_of_place(&place.key).ok());
+        let mut keys = self.rows_of(space).filter_map(|place| row::key_of_place(&place.key).ok());
         let guarded = Guarded::decode(prefix);
         self.emptied.contains_key(&space) || keys.any(|(_, key)| guarded.contains(&key))
+    }
+
+    /// The rows of a space that the log changes.
+    pub fn rows_of(&self, space: Space) -> impl Iterator<Item = &RowKey> {
+        let rows = self.rows.range(RowKey { space, key: Bytes::new() }..).map(|(place, _)| place);
+        rows.take_while(move |place| place.space == space)
     }
 
     /// The command at `place` of `entry` changes these rows.

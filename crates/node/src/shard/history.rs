@@ -4,6 +4,7 @@
 //! them, with the version at which it stopped at another.
 
 use super::Shard;
+use super::listings::Listings;
 use crate::core::{Core, Origin};
 use api::watch::{KeyChange, Seen, Version, Watch, Watched};
 use api::{BYTES_IN_FLIGHT_MAX, Reply};
@@ -55,6 +56,7 @@ pub(super) struct History {
     /// Changes up to here may be forgotten.
     forgotten: Stamp,
     watchers: Watchers,
+    pub listings: Listings,
 }
 
 impl History {
@@ -65,6 +67,7 @@ impl History {
 
     /// A command with this stamp changed these rows.
     pub fn note(&mut self, at: Stamp, changes: &Changes) {
+        self.listings.note(changes);
         for change in changes {
             let (space, key) = match change {
                 Change::Put(place, row) => (place.space, key_of(&place.key, Some(row.clone()))),

@@ -14,6 +14,7 @@
 //! | `read` | reads and walks, and what they wait for |
 //! | `log` | queries of a `log` shard, and reads that wait for the next batch |
 //! | `inquiry` | questions about forwarded writes whose answer was lost |
+//! | `listings` | the keys that `SCAN` and `KEYS` find inside a script |
 //! | `rows`, `cold_reads` | rows in memory, and those that must be fetched |
 
 mod ahead;
@@ -25,6 +26,7 @@ mod holds;
 mod inquiry;
 mod large;
 mod legs;
+mod listings;
 mod log;
 mod moment;
 mod parts;

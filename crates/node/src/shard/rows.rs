@@ -8,6 +8,7 @@ use super::Shard;
 use super::ahead::Ahead;
 use super::history::History;
 use super::holds::Holds;
+use super::listings;
 use super::sleep::Sleepers;
 use super::write::{Halt, Proposal};
 use crate::core::{Asked, Core, Origin};
@@ -15,6 +16,7 @@ use crate::descriptor::Descriptor;
 use crate::effect::Fetch;
 use base::{Bytes, Stamp};
 use state::events::Events;
+use state::kv::listing::{ListRequest, Listed};
 use state::kv::{self, Batch};
 use state::legs::{Bounds, position};
 use state::{Change, Changes, Command, RowKey, Rows, Space, row};
@@ -67,6 +69,7 @@ impl Shard {
         for fetch in self.fetches.held.drain(..) {
             core.engine.fetch_ended(fetch);
         }
+        self.history.listings.clear();
     }
 
     /// Looks the rows up in memory; the engine's keys of those that must be fetched otherwise.
@@ -130,7 +133,9 @@ impl Shard {
     }
 
     pub(super) fn ask(&mut self, core: &mut Core, mut keys: Vec<Bytes>) {
-        keys.retain(|key| self.fetches.asked.insert(key.clone()));
+        keys.retain(|key| {
+            self.fetches.asked.insert(key.clone()) && !self.ask_for_listing(core, key)
+        });
         if !keys.is_empty() {
             let (rows, generation) = core.engine.fetch_started(keys.clone());
             let asked = Asked::Rows { shard: self.id, rows, keys: keys.clone() };
@@ -147,9 +152,6 @@ impl Shard {
         rows: Vec<Option<Bytes>>,
     ) {
         core.engine.fetched(fetch, rows);
-        for key in &keys {
-            self.fetches.asked.remove(key);
-        }
         self.fetches.held.push(fetch);
         let waiting =
             [self.writes.queue.front().map(|next| next.origin), self.first_to_miss_rows()];
@@ -163,13 +165,20 @@ impl Shard {
             let excess = self.fetches.held.len().saturating_sub(needed);
             self.fetches.held.drain(..excess).for_each(|fetch| core.engine.fetch_ended(fetch));
         }
-        // Nothing runs again before all of its rows are here.
+        self.arrived(core, &keys);
+    }
+
+    /// Lets those go on who waited for these keys. Nothing runs again before all of its rows are here.
+    pub(super) fn arrived(&mut self, core: &mut Core, keys: &[Bytes]) {
+        for key in keys {
+            self.fetches.asked.remove(key);
+        }
         let Fetches { asked, for_entry, for_queue, blocked, .. } = &mut self.fetches;
         *blocked &= next_awaited(asked, for_entry).is_some();
         if self.writes.halt == Some(Halt::Rows) && next_awaited(asked, for_queue).is_none() {
             self.writes.halt = None;
         }
-        self.read_again(core, &keys);
+        self.read_again(core, keys);
     }
 }
 
@@ -378,6 +387,20 @@ impl Rows for View<'_> {
 
     fn ask(&self, keys: &[RowKey]) {
         keys.iter().for_each(|key| drop(self.get(key)));
+    }
+
+    fn list(&self, request: &ListRequest) -> Listed {
+        let Some(mut listing) = self.history.listings.get(request).cloned() else {
+            self.missing.borrow_mut().push(listings::key_of(request));
+            return Listed::Pending;
+        };
+        if let Some(lead) = &self.lead {
+            lead.ahead.rows_of(row::space(request.bucket)).for_each(|at| listing.written(at));
+            // A transaction over several shards may be about to create a key.
+            let all = row::place(request.bucket.range(), b"");
+            self.met_held.set(self.met_held() || lead.holds.is_some_and(|it| it.keep_alone(&all)));
+        }
+        Listed::Ready(listing)
     }
 
     fn lacks_rows(&self) -> bool {

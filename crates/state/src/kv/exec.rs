@@ -13,6 +13,7 @@
 
 use super::check::fits;
 use super::lcs::lcs;
+use super::listing::{ListRequest, Listed};
 use super::number::{add_decimal, parse_integer};
 use super::{
     Answer, BUCKETS, Batch, Bucket, Condition, Expiry, ExpiryWhen, LcsWant, Op, Outcome, Wait, When,
@@ -531,6 +532,15 @@ impl Turn<'_> {
         let is_own =
             |at: &RowKey| self.overlay.as_ref().is_some_and(|it| it.others.contains_key(at));
         rows.split(is_own).for_each(|rows| self.rows.ask(rows));
+    }
+
+    /// See [`Rows::list`]. The keys that the batch itself has written are candidates too.
+    pub(crate) fn list(&self, request: &ListRequest) -> Listed {
+        let mut listed = self.rows.list(request);
+        if let (Listed::Ready(listing), Some(overlay)) = (&mut listed, &self.overlay) {
+            overlay.rows.keys().for_each(|at| listing.written(at));
+        }
+        listed
     }
 
     /// Says something on a channel, once what this comes to is applied.

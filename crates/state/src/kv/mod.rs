@@ -16,6 +16,7 @@ pub(crate) mod exec;
 pub mod glob;
 pub mod guarded;
 mod lcs;
+pub mod listing;
 pub mod number;
 mod op;
 mod pieces;

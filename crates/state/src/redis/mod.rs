@@ -49,6 +49,7 @@ pub mod rdb;
 pub mod replicated;
 mod scan;
 mod script;
+mod script_keys;
 pub mod session;
 mod set;
 pub mod shape;

@@ -12,6 +12,7 @@
 
 use super::args::is;
 use super::prefetch::Prefetcher;
+use super::script_keys::Scanner;
 use super::table::{self, NO_SCRIPT, PUBSUB, WRITE};
 use super::{Call, Said, Wrong, under};
 use crate::kv::{Answer, Bucket};
@@ -54,12 +55,13 @@ pub(super) struct World<'c, 'a, 't> {
     /// Calls since a row was missing: nothing of this run will count.
     blind: u32,
     prefetcher: Prefetcher,
+    scanner: Scanner,
 }
 
 impl<'c, 'a, 't> World<'c, 'a, 't> {
     /// What the script of a call may do.
     pub(super) fn of(on: &'c mut Call<'a, 't>) -> World<'c, 'a, 't> {
-        World { on, blind: 0, prefetcher: Prefetcher::default() }
+        World { on, blind: 0, prefetcher: Prefetcher::default(), scanner: Scanner::default() }
     }
 }
 
@@ -75,6 +77,16 @@ impl Host for World<'_, '_, '_> {
         }
         if let Some(value) = self.own(args) {
             return Ok(value);
+        }
+        if is(&args[0], "keys") || is(&args[0], "scan") {
+            self.on.turn.put_away();
+            let said = match (is(&args[0], "keys"), args.len()) {
+                (true, 2) => self.scanner.keys(self.on, &args[1]),
+                (false, 2..) => self.scanner.scan(self.on, args),
+                _ => return refused(refusal::ARITY),
+            };
+            let answer = said.unwrap_or_else(|wrong| Answer::Error(wrong.into_bytes()));
+            return if self.scanner.must_wait { Err(Abort) } else { Ok(value(answer, mode.resp3)) };
         }
         let Some(spec) = table::find(args) else { return refused(refusal::UNKNOWN) };
         if !spec.takes(args.len()) {

@@ -11,7 +11,7 @@
 //! that does not know it refuses the whole.
 
 use super::args::is;
-use super::table::{CONNECTION, FAST, Group, Spec};
+use super::table::{CONNECTION, FAST, Group, READ, Spec};
 use crate::kv::{BUCKETS, Bucket};
 use crate::users::{Denied, User, database_name};
 use base::Bytes;
@@ -58,10 +58,14 @@ pub(super) fn user(rules: &Bytes) -> User {
 
 /// Commands that scripts have besides those of the table, as rules see them.
 pub(super) fn about_no_key(args: &[Bytes]) -> Option<Spec<()>> {
-    let known = ["echo", "ping", "select", "time"].into_iter();
+    let known = ["echo", "keys", "ping", "scan", "select", "time"].into_iter();
     let name = known.into_iter().find(|name| args.first().is_some_and(|arg| is(arg, name)))?;
-    let (flags, keys) = (if name == "time" { FAST } else { CONNECTION | FAST }, (0, 0, 0));
-    let group = Group::Connection;
+    let flags = match name {
+        "keys" | "scan" => READ,
+        "time" => FAST,
+        _ => CONNECTION | FAST,
+    };
+    let (keys, group) = ((0, 0, 0), Group::Connection);
     Some(Spec { name, arity: -1, flags, keys, group, since: "", summary: "", run: () })
 }
 
