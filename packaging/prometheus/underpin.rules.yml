@@ -30,6 +30,12 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.node }} is full"
           description: "Free some space, delete keys, or make the disk larger; the node notices by itself."
+      - alert: UnderpinSegmentsDamaged
+        expr: increase(underpin_damaged_segments_total[1h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.node }} has found damaged files of topics"
+          description: "The node fetches them again from other replicas. Its log names the files; check its disk."
       - alert: UnderpinDiskLow
         expr: underpin_disk_free_bytes / underpin_disk_size_bytes < 0.1
         for: 5m

@@ -311,6 +311,8 @@ pub struct Status {
     pub shards: Vec<ShardStatus>,
     /// The disk has no room: writes are refused until some is free.
     pub disk_full: bool,
+    /// Segment files of topics that were found to be damaged since the node started.
+    pub damaged_segments: u64,
     /// Requests waiting.
     pub requests_waiting: u64,
     /// Bytes in memtables and row cache; clients are told what the whole process takes, where the

@@ -53,6 +53,7 @@ impl Node {
             nodes: self.node_statuses(now),
             shards: self.shared_shards().map(|shard| shard.status(self.core.me)).collect(),
             disk_full: self.core.disk_full(),
+            damaged_segments: self.damaged_segments(),
             requests_waiting: self.clients.waiting() as u64,
             memory_bytes: self.core.engine.memory_bytes() as u64,
             unflushed_bytes: self.core.engine.unflushed_bytes() as u64,

@@ -331,6 +331,11 @@ impl Page {
             &labels,
             status.disk_full,
         );
+        let (name, help) = (
+            "underpin_damaged_segments_total",
+            "Segment files of topics that were found damaged. Each is fetched again from a replica.",
+        );
+        Page::sample(self.family(name, "counter", help), name, &labels, status.damaged_segments);
         self.gauge(
             "underpin_requests_waiting",
             "Requests waiting in the node.",
