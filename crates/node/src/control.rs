@@ -56,6 +56,8 @@ pub(crate) const SLICES_LEVEL: u32 = 9;
 pub(crate) const RECEIPTS_LEVEL: u32 = 10;
 /// The apply level from which on any reason for a refusal passes between nodes.
 pub(crate) const REASONS_LEVEL: u32 = 10;
+/// The apply level from which on channels may travel over a multicast tree.
+pub(crate) const MULTICAST_LEVEL: u32 = 11;
 
 /// Why a node can't be removed just now.
 const MOVING: &str = "node: it has copies that are on their way to others; try again in a moment";

@@ -64,6 +64,9 @@ pub struct Options {
     pub snapshot_chunks: usize,
     /// The pause between two passes that check all segment files. Six hours.
     pub scrub_ns: u64,
+    /// Globs of the channels whose messages this node publishes over a multicast tree. None: in a
+    /// small cluster, sending directly is faster.
+    pub multicast_channels: Vec<base::Bytes>,
 }
 
 impl Default for Options {
@@ -98,6 +101,7 @@ impl Default for Options {
             flush_log_bytes: 32 << 20,
             memtables_bytes_max: 128 << 20,
             snapshot_chunks: 4,
+            multicast_channels: Vec::new(),
             scrub_ns: 6 * 3_600_000 * MILLISECOND,
         }
     }

@@ -17,7 +17,7 @@ use api::{Answer, Call, Consistency, Reply, log, tree};
 use base::codec::{DecodeError, Reader, Writer};
 use base::{Bytes, ConnId, Failure, Incarnation, Index, NodeId, ReplicaId, ShardId, Stamp, Term};
 use partition::Codec;
-use protocols::{liveness, raft};
+use protocols::{liveness, multicast, raft};
 use state::ShardKind;
 use state::id;
 use state::kv::scan::{WalkReply, WalkRequest};
@@ -72,6 +72,8 @@ pub(crate) enum Message {
     /// A request for a block of a log, or the response (over the bulk link). Only said to nodes that
     /// know it: apply level 11.
     Block(ShardId, BlockMessage),
+    /// About the multicast tree of channels. Only said to nodes that know it: apply level 11.
+    Multicast(multicast::Message),
 }
 
 /// Answers larger than this travel in parts of this size, in bytes: votes never wait behind them,
@@ -245,6 +247,10 @@ impl Message {
                 out.u64(shard.0);
                 message.encode(&mut out);
             }
+            Message::Multicast(message) => {
+                out.u8(19);
+                message.encode(&mut out);
+            }
             Message::Heard { number, heard } => {
                 out.u8(13);
                 out.u64(*number);
@@ -334,6 +340,7 @@ impl Message {
                 reason: r.bytes()?,
             },
             18 => Message::Block(ShardId(r.u64()?), BlockMessage::decode(&mut r)?),
+            19 => Message::Multicast(multicast::Message::decode(&mut r)?),
             seen => return Err(DecodeError::unknown("peer message", seen)),
         };
         r.end()?;

@@ -221,6 +221,8 @@ impl Tuning {
         let Tuning { node, limits, disk, timeout, traced_one_in, .. } = &mut tuning;
         *traced_one_in = config.number("traces.one_in");
         node.limits.value_bytes_max = size("limits.value_bytes_max");
+        node.multicast_channels =
+            config.multicast_channels.iter().map(|it| it.clone().into()).collect();
         node.requests_max = size("limits.requests_max");
         limits.connections_max = size("limits.connections_max");
         limits.client_bytes_max = size("limits.client_bytes_max");

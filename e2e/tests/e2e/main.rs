@@ -42,6 +42,7 @@ mod mapreduce;
 mod million;
 mod monitoring;
 mod moving;
+mod multicast;
 mod node_js;
 mod oracle;
 mod page;

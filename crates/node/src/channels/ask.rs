@@ -1,6 +1,7 @@
 //! Questions to all nodes, and what has been answered so far.
 
-use crate::control::{COMPUTED_LEVEL, TRACES_LEVEL};
+use super::Multicast;
+use crate::control::{COMPUTED_LEVEL, MULTICAST_LEVEL, TRACES_LEVEL};
 use crate::core::{Core, Origin};
 use crate::effect::Effect;
 use crate::node::Node;
@@ -9,12 +10,16 @@ use api::channel::{Ask, Call, Heard, Reply as Answered};
 use api::{Push, Reply, Told};
 use base::time::MILLISECOND;
 use base::{ConnId, Failure, Mono, NodeId, NotDone, Refusal};
+use protocols::multicast::Input;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use wire::peer::frame::BODY_MAX;
 
 /// How long other nodes may take to answer. Who has not answered by then counts as nobody.
 const PATIENCE: Duration = Duration::from_millis(300);
+
+/// The multicast tree adds at most this much to a message.
+const TREE_HEADER_BYTES: usize = 64;
 
 /// The number of what needs no answer.
 const NOBODYS: u64 = 0;
@@ -123,6 +128,23 @@ impl Node {
             let refusal = Refusal::TooLarge { what: "request", seen, allowed };
             return self.core.reply(origin, Err(Failure::Refused(refusal)));
         }
+        if let Ask::Publish(message) = ask
+            && self.map.apply_level >= MULTICAST_LEVEL
+            && body.len() + TREE_HEADER_BYTES <= BODY_MAX
+            && Multicast::carries(&self.core, &message.channel)
+        {
+            self.tend_multicast();
+            let is_ready = self.multicast.is_started() && self.multicast.has_room(&self.core);
+            if !is_ready && origin != Origin::Own {
+                let busy = NotDone::Busy { retry_after_ms: 100 };
+                return self.core.reply(origin, Err(Failure::NotDone(busy)));
+            }
+            if self.multicast.is_started() {
+                let delivered = self.multicast.publish(&mut self.core, message);
+                let heard = self.deliver(delivered);
+                return reply(&mut self.core, origin, heard);
+            }
+        }
         self.hear_of_events(ask);
         let heard = self.ask_here(ask);
         let now = self.core.now.mono;
@@ -142,6 +164,35 @@ impl Node {
             return reply(&mut self.core, origin, heard);
         }
         self.asking.open.insert(number, Open { origin, heard, missing, until: now + PATIENCE });
+    }
+
+    /// Passes an input to the multicast tree.
+    pub(crate) fn step_multicast(&mut self, input: Input) {
+        let delivered = self.multicast.step(&mut self.core, input);
+        self.deliver(delivered);
+    }
+
+    /// Starts the multicast tree once it is needed, and keeps its overlay to the nodes that live.
+    pub(crate) fn tend_multicast(&mut self) {
+        if self.multicast.needs_epoch(&self.core)
+            && let Some(index) = self.first_meta_index()
+        {
+            self.multicast.start(self.core.me, index.0);
+        }
+        if self.multicast.is_started() {
+            let lives = |node: &NodeId| {
+                *node == self.core.me || self.roster.is_linked(*node) && self.core.hears(*node)
+            };
+            let members = self.map.nodes.keys().copied().filter(lives).collect();
+            self.multicast.set_members(&mut self.core, members);
+        }
+    }
+
+    /// Hands messages to the subscribers of this node, and counts those.
+    fn deliver(&mut self, messages: Vec<api::channel::Message>) -> Heard {
+        let mut heard = Heard::By(0);
+        messages.into_iter().for_each(|message| heard.add(self.ask_here(&Ask::Publish(message))));
+        heard
     }
 
     /// Another node asks.

@@ -9,14 +9,17 @@
 //! ```
 //!
 //! A message is said once. Whoever is not connected then, or whose node can't be reached, never hears
-//! it, as with Redis.
+//! it, as with Redis. Channels can be configured to travel over a multicast tree instead, which spares
+//! the publisher's node and repairs short outages (`multicast`).
 
 mod ask;
 mod cached;
+mod multicast;
 mod pack;
 
 pub(crate) use ask::Asking;
 pub(crate) use cached::Cached;
+pub(crate) use multicast::Multicast;
 pub(crate) use pack::{decode_ask, decode_heard, encode_ask, encode_heard};
 
 use api::channel::{Ask, Counts, Heard, Kind, Message, Subscribed, Told};

@@ -14,7 +14,7 @@ mod requests;
 mod routing;
 
 use crate::across::Across;
-use crate::channels::{Asking, Channels};
+use crate::channels::{Asking, Channels, Multicast};
 use crate::clients::Clients;
 use crate::control::Agenda;
 use crate::copies::Copies;
@@ -47,6 +47,7 @@ use gathered::Gathered;
 use journal::Journal;
 use parked::Parked;
 use protocols::liveness::{self, Liveness};
+use protocols::multicast;
 use protocols::raft::{self};
 use reasons::Reasons;
 use requests::Intake;
@@ -108,6 +109,7 @@ pub struct Node {
     pub(crate) ids: Ids,
     pub(crate) channels: Channels,
     pub(crate) asking: Asking,
+    pub(crate) multicast: Multicast,
     pub(crate) copies: Copies,
     pub(crate) touch: Touch,
 
@@ -189,6 +191,7 @@ impl Node {
             ids: Ids::default(),
             channels: Channels::default(),
             asking: Asking::new(boot.boot),
+            multicast: Multicast::new(now.wall),
             copies: Copies::default(),
             across: Across::default(),
             spans: Spans::default(),
@@ -229,6 +232,7 @@ impl Node {
             self.core.lapse_at,
             Some(self.agenda.deadline()),
             self.ids.deadline(),
+            self.multicast.deadline(),
             self.tree_deadline(),
             self.tries_again_at(),
             self.across.deadline(),
@@ -261,6 +265,7 @@ impl Node {
                 self.tell_room(node);
                 self.tell_map(node);
                 self.tell_events(node);
+                self.step_multicast(multicast::Input::Reconnected(node));
                 self.tell_leads_to(node);
                 self.tell_sizes_to(node);
             }
@@ -370,6 +375,7 @@ impl Node {
                 self.answer_client(Origin::Client(conn, seq), false, Err(failure));
             }
             self.end_asking();
+            self.tend_multicast();
             self.control();
             self.watch_tree();
             self.look_for_quorums();
@@ -377,6 +383,9 @@ impl Node {
             self.tend_doubts();
             self.tend_copies();
             self.core.traces.tend(now.mono);
+        }
+        if self.multicast.deadline().is_some_and(|at| at <= now.mono) {
+            self.step_multicast(multicast::Input::Tick);
         }
         self.tend_tree();
         self.try_again();

@@ -14,6 +14,7 @@ use base::{
     ClusterId, ConnId, Failure, Incarnation, Membership, NodeId, Refusal, ReplicaId, ShardId,
 };
 use protocols::liveness::{self};
+use protocols::multicast;
 use protocols::raft::{self};
 use state::ShardKind;
 
@@ -83,6 +84,9 @@ impl Node {
                 self.acknowledged(shard, to, stream, next);
             }
             Message::Block(shard, message) => self.block_message(from, shard, message),
+            Message::Multicast(message) => {
+                self.step_multicast(multicast::Input::Message { from, message })
+            }
             Message::DiskFull(full) => self.peer_room(from, full),
             Message::Directory { index, map } => self.learn_map(index, map),
             Message::Sessions(sessions) => self.hear_sessions(&sessions),

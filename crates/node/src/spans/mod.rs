@@ -128,6 +128,13 @@ impl Node {
         }
     }
 
+    /// An index of the `meta` shard's log that was reached after this process began, and so is
+    /// higher than that of any earlier start. It is asked for by the first call.
+    pub(crate) fn first_meta_index(&mut self) -> Option<Index> {
+        self.knows_map();
+        if let Since::Known(index) = self.spans.since { Some(index) } else { None }
+    }
+
     /// The cluster's own log had come to this index; `None`: nobody could say.
     pub(crate) fn map_is_at(&mut self, index: Option<Index>) {
         self.spans.since = index.map_or(Since::Unknown, Since::Known);

@@ -307,6 +307,10 @@ impl Loaded {
                 _ => None,
             },
             lease_reads: self.text("raft.reads") == "lease",
+            multicast_channels: match self.values.get("pubsub.multicast_channels") {
+                Some((Value::List(patterns), _)) => patterns.clone(),
+                _ => Vec::new(),
+            },
             numbers: self.numbers(),
             log_level: self.text("logging.level").parse().expect("a choice of the table"),
         })

@@ -404,6 +404,17 @@ const BUILT_IN: &[Setting] = &[
         ],
     },
     Setting {
+        full_name: "pubsub.multicast_channels",
+        section: "pubsub",
+        key: "multicast_channels",
+        kind: Kind::List(|_| Ok(())),
+        default: "",
+        about: &[
+            "Patterns, as for PSUBSCRIBE, of the channels whose messages this node publishes over a",
+            "multicast tree. Other messages are sent to every node directly.",
+        ],
+    },
+    Setting {
         full_name: "zookeeper.tick_ms",
         section: "zookeeper",
         key: "tick_ms",
