@@ -15,6 +15,7 @@
 //! | [`redis`] | the commands of redis-benchmark beside Redis |
 //! | [`tls`] | what TLS costs, beside Redis' own |
 //! | [`shards`] | transactions over two shards beside PostgreSQL's, many shards beside one |
+//! | [`topics`], [`sagas`] | services beside NATS and PostgreSQL, under the load of [`closed_loop`] |
 //! | [`recipes`] | sessions, watches and locks beside ZooKeeper |
 //!
 //! CPU of servers and generator is counted apart, since on a small machine they take it from each
@@ -25,6 +26,7 @@
 mod balance;
 mod case;
 mod chart;
+mod closed_loop;
 mod echo;
 mod floors;
 mod histogram;
@@ -45,12 +47,14 @@ mod recovery;
 mod redis;
 mod report;
 mod run;
+mod sagas;
 mod servers;
 mod shards;
 mod spread;
 mod subject;
 mod timer;
 mod tls;
+mod topics;
 mod turn;
 mod verdict;
 mod wire;
@@ -83,6 +87,8 @@ fn main() -> ExitCode {
             "balance" => Timed::parse("balance", 3, rest).map(|options| balance::run(&options)),
             "levels" => Timed::parse("levels", 2, rest).map(|options| levels::run(&options)),
             "tls" => Timed::parse("tls", 3, rest).map(|options| tls::run(&options)),
+            "topics" => Timed::parse("topics", 3, rest).map(|options| topics::run(&options)),
+            "sagas" => Timed::parse("sagas", 5, rest).map(|options| sagas::run(&options)),
             "redis" => options::Redis::parse(rest).map(|options| redis::run(&options)),
             "shards" => options::Shards::parse(rest).map(|options| shards::run(&options)),
             "lock-holder" => Ok(locks::hold(rest)),

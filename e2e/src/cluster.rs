@@ -276,6 +276,11 @@ impl Servers {
         self.processes[node] = Some(Process::start(&mut shell, &log));
     }
 
+    /// The process ids of the nodes that run.
+    pub fn ids(&self) -> Vec<u32> {
+        self.processes.iter().flatten().map(Process::id).collect()
+    }
+
     /// Where a node listens for the others.
     pub fn peer(&self, node: usize) -> SocketAddr {
         SocketAddr::from(([127, 0, 0, 1], self.port(node, 1)))

@@ -61,6 +61,8 @@ fn peers<'a>(words: &[&'a str]) -> Vec<&'a str> {
         Some(&"recovery") => value("--peers").unwrap_or("etcd,zookeeper"),
         Some(&("redis" | "levels" | "tls")) => "redis",
         Some(&"shards") => "redis,databases",
+        Some(&"topics") => "nats-always",
+        Some(&"sagas") => "databases",
         Some(&"locks") => "redis,zookeeper,databases,clocks",
         Some(&"balance") => "nginx,haproxy,nsd,load",
         _ => "",

@@ -8,12 +8,13 @@ mod many;
 mod page;
 mod transfers;
 
+use crate::closed_loop::Speed;
 use crate::machine;
 use crate::options::Shards as Options;
 use crate::progress::Progress;
 use crate::run;
 use std::{fs, io};
-use transfers::{Bank, Speed};
+use transfers::Bank;
 
 /// What was measured, by subject.
 #[derive(Debug, Default)]

@@ -1,7 +1,8 @@
 //! The tables.
 
-use super::transfers::{Bank, Speed, TELLERS};
+use super::transfers::{Bank, TELLERS};
 use super::{Found, idle, many};
+use crate::closed_loop::Speed;
 use crate::spread::Spread;
 use serde_json::json;
 use std::fmt::Write;

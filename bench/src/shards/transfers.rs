@@ -1,9 +1,8 @@
 //! Money goes from an account on one shard or server to an account on another; many transfer at once.
 
-use crate::histogram::Histogram;
+use crate::closed_loop::{self, Speed};
 use crate::machine;
 use std::io;
-use std::sync::atomic::{AtomicU8, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 use tokio::runtime::{Builder, Runtime};
@@ -18,8 +17,6 @@ const MONEY: i64 = 1_000;
 /// Who transfers at the same time.
 pub const TELLERS: usize = 64;
 const PATIENCE: Duration = Duration::from_secs(30);
-/// Before it counts.
-const WARM: Duration = Duration::from_secs(1);
 /// The number that clients select the bucket by: the first of the ordered ones.
 const BUCKET: &str = "10000";
 
@@ -32,19 +29,6 @@ pub enum Bank {
     Three,
     /// Two servers of PostgreSQL and `PREPARE TRANSACTION`.
     Postgres,
-}
-
-/// What one turn showed.
-#[derive(Clone, Copy, Debug)]
-pub struct Speed {
-    /// Transfers a second.
-    pub rate: f64,
-    /// Half of them took no longer, and 99 of 100, in milliseconds.
-    pub p50_ms: f64,
-    /// The same.
-    pub p99_ms: f64,
-    /// Microseconds of the servers' processors for each.
-    pub server_us: f64,
 }
 
 impl Bank {
@@ -84,53 +68,19 @@ struct Pair {
 /// Fresh servers, and so many transfers as there is time for. In the end no money may be gone.
 pub fn measure(bank: Bank, each: Duration) -> io::Result<Speed> {
     let running = Running::start(bank)?;
-    let tellers: Vec<Teller> =
-        (0..TELLERS).map(|number| running.teller(number)).collect::<io::Result<_>>()?;
-    // 0: warms up, 1: counts, 2: ends.
-    let stage = AtomicU8::new(0);
-    let work = |number: usize, mut teller: Teller| -> io::Result<Vec<Duration>> {
+    let client = |number: usize| {
+        let mut teller = running.teller(number)?;
         let mut random = number as u64 * 0x9e37_79b9 + 1;
-        let mut draw = || {
+        let mut draw = move || {
             random = random.wrapping_mul(0x5851_f42d_4c95_7f2d).wrapping_add(0x1405_7b7e_f767_814f);
             (random >> 33) % ACCOUNTS
         };
-        let mut took = Vec::new();
-        while stage.load(Ordering::Relaxed) < 2 {
-            let asked = Instant::now();
-            teller.transfer(draw(), draw())?;
-            if stage.load(Ordering::Relaxed) == 1 {
-                took.push(asked.elapsed());
-            }
-        }
-        Ok(took)
+        Ok(Box::new(move || teller.transfer(draw(), draw())) as closed_loop::Client)
     };
-    let (took, cpu) = thread::scope(|scope| {
-        let work = &work;
-        let tellers = tellers.into_iter().enumerate();
-        let threads: Vec<_> =
-            tellers.map(|(number, teller)| scope.spawn(move || work(number, teller))).collect();
-        thread::sleep(WARM);
-        let before = machine::cpu_seconds(&running.processes());
-        stage.store(1, Ordering::Relaxed);
-        thread::sleep(each);
-        let cpu = machine::cpu_seconds(&running.processes()) - before;
-        stage.store(2, Ordering::Relaxed);
-        let joined = threads.into_iter().map(|thread| thread.join().expect("a teller"));
-        (joined.collect::<io::Result<Vec<_>>>(), cpu)
-    });
-    let mut histogram = Histogram::default();
-    let mut count = 0;
-    for duration in took?.into_iter().flatten() {
-        histogram.add(duration);
-        count += 1;
-    }
+    let clients = (0..TELLERS).map(client).collect::<io::Result<_>>()?;
+    let speed = closed_loop::measure(clients, each, &running.processes())?;
     running.audit()?;
-    Ok(Speed {
-        rate: f64::from(count) / each.as_secs_f64(),
-        p50_ms: histogram.percentile(50.0) as f64 / 1e3,
-        p99_ms: histogram.percentile(99.0) as f64 / 1e3,
-        server_us: cpu * 1e6 / f64::from(count.max(1)),
-    })
+    Ok(speed)
 }
 
 impl Running {
@@ -190,10 +140,7 @@ impl Running {
 
     fn processes(&self) -> Vec<u32> {
         match self {
-            Running::Underpin(servers) => {
-                let nodes = 0..servers.addresses().len();
-                nodes.filter_map(|node| Some(servers.process(node)?.id())).collect()
-            }
+            Running::Underpin(servers) => servers.ids(),
             Running::Postgres(databases) => {
                 databases.iter().flat_map(|it| machine::family(it.process.id())).collect()
             }
