@@ -19,7 +19,7 @@ def buckets(browser):
         visit(browser, f"keys?db={db}&new=")
         browser.sees(kind, "main select")
         fill(browser, {"Name": "greeting", "value": "a"})
-        browser.button("Make it").click()
+        browser.button("Create it").click()
         browser.field("Value").write("b")
         browser.button("Save").click()
         browser.until(f"the value in {kind}", lambda: redis("GET", "greeting", db=db) == "b")

@@ -37,7 +37,7 @@ def values(browser):
     browser.go(f"{BASE}/#/keys?new=")
     browser.field("Name").write("greeting")
     browser.field("value").write("hello")
-    browser.button("Make it").click()
+    browser.button("Create it").click()
     browser.field("Value").write("hello, world")
     browser.sees("underpin.cas greeting".upper().replace("GREETING", "greeting"), "#command-text")
     browser.button("Save").click()

@@ -148,7 +148,8 @@ fn phase(servers: &Servers, name: &'static str, bound_ms: u64, work: impl FnOnce
 /// Whether a line tells of such a turn; those that were long on the wall only are not for us.
 fn is_long(line: &str) -> bool {
     let cpu_ms = || line.split("cpu_ms=").nth(1)?.split(' ').next()?.parse::<u64>().ok();
-    line.contains("a turn took long") && cpu_ms().is_some_and(|ms| ms >= FLUSHING_MS)
+    line.contains("one iteration of the event loop was slow")
+        && cpu_ms().is_some_and(|ms| ms >= FLUSHING_MS)
 }
 
 /// What each node has said of turns that took long by the processor's time.

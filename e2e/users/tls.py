@@ -180,7 +180,7 @@ def new_files_are_taken_up() -> None:
     """Clients refuse each bad certificate of the server, which shows that it is the one in use."""
     stays = connect(RESP, context(ALICE))
     Path(f"{SERVER}.pem").write_text("no certificate")
-    until("a warning", lambda: "stay as they were" in Path("log").read_text())
+    until("a warning", lambda: "certificates stay in use" in Path("log").read_text())
     assert not alert(RESP, ALICE)
     for name, why in [
         ("expired", "has expired"),

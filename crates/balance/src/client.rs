@@ -40,6 +40,6 @@ pub fn ask(
     stream.take(ANSWER_MAX).read_to_string(&mut answer)?;
     let status = answer.get(9..12).and_then(|status| status.parse().ok());
     let parts = status.zip(answer.split_once("\r\n\r\n"));
-    let (status, (_, text)) = parts.ok_or_else(|| Error::other("this is no HTTP server"))?;
+    let (status, (_, text)) = parts.ok_or_else(|| Error::other("this is not an HTTP server"))?;
     Ok(Answer { status, text: text.to_owned() })
 }

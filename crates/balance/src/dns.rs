@@ -58,7 +58,7 @@ impl Responder {
     pub fn new(about: &config::Dns, registry: &Arc<Registry>) -> Result<Responder, String> {
         let domain = |domain: &String| {
             let mut name = Name::from_ascii(domain.trim_end_matches('.'))
-                .map_err(|error| format!("\"{domain}\" is no domain: {error}"))?;
+                .map_err(|error| format!("\"{domain}\" is not a domain name: {error}"))?;
             name.set_fqdn(true);
             Ok(name.to_lowercase())
         };

@@ -66,7 +66,9 @@ impl Gateway {
             let may = |address: &SocketAddr| may_reach(address.ip(), &self.about.inside);
             let allowed: Vec<SocketAddr> = found.into_iter().filter(may).collect();
             if allowed.is_empty() {
-                let why = format!("{host} lies inside, where this proxy does not lead\n");
+                let why = format!(
+                    "{host} is an internal address, which this proxy does not connect to\n"
+                );
                 return Err((StatusCode::FORBIDDEN, why));
             }
             TcpStream::connect(&*allowed).await.map_err(|error| failed(error.to_string()))

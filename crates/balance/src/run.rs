@@ -146,7 +146,7 @@ impl Balance {
     /// Changes to `config`, or stays as it is and says why.
     pub async fn apply(&mut self, config: Config) -> Result<(), String> {
         if config.needs_cluster() && self.cluster.is_none() {
-            return Err("address and share need a cluster, and there is none here".to_owned());
+            return Err("address and share need a cluster, and none is configured".to_owned());
         }
         for address in config.address.iter().filter(|it| !self.config.address.contains(it)) {
             prepare(address)?;
@@ -284,7 +284,7 @@ impl Balance {
             let now = match source.read().await {
                 Ok(now) => now,
                 Err(problem) => {
-                    tracing::warn!(%problem, "the configuration stays as it is");
+                    tracing::warn!(%problem, "the previous configuration stays in use");
                     continue;
                 }
             };

@@ -80,7 +80,7 @@ impl Sharing {
                 Ok(()) => self.trouble = false,
                 Err(problem) if !self.trouble => {
                     self.trouble = true;
-                    tracing::warn!(%problem, "other balancers can't be told or heard; we go on");
+                    tracing::warn!(%problem, "cannot exchange state with the other balancers; continuing alone");
                 }
                 Err(_) => {}
             }

@@ -87,7 +87,7 @@ impl Serve for Pipe {
         Box::pin(async move {
             if let Err(error) = self.connection(stream, &about).await {
                 let service = &self.service.name;
-                tracing::debug!(client = %about.client, %service, %error, "a connection came to nothing");
+                tracing::debug!(client = %about.client, %service, %error, "a connection failed");
             }
         })
     }

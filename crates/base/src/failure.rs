@@ -88,16 +88,16 @@ impl fmt::Display for NotDone {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             NotDone::Busy { retry_after_ms } => {
-                return write!(f, "the node is busy, ask again after {retry_after_ms} ms");
+                return write!(f, "the node is busy; retry after {retry_after_ms} ms");
             }
-            NotDone::LeaderChanged => "the leader changed, ask again",
-            NotDone::Moved => "the key is moving to another shard, ask again",
+            NotDone::LeaderChanged => "the leader changed; retry",
+            NotDone::Moved => "the key is moving to another shard; retry",
             NotDone::NoQuorum => "there is no quorum: too few nodes can be reached",
             NotDone::Deadline => {
                 "there was no leader in time: too few nodes can be reached, or they are busy"
             }
             NotDone::DiskFull => "the disk is full",
-            NotDone::Stopping => "the node is stopping, ask another one",
+            NotDone::Stopping => "the node is stopping; use another one",
         })
     }
 }

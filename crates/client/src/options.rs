@@ -18,7 +18,7 @@ pub struct Options {
     pub user: Option<String>,
     /// The password, if the cluster has one. Default: none.
     pub password: Option<String>,
-    /// For TLS: the certificate of whoever vouches for the nodes' own, in a PEM file. Default: none.
+    /// For TLS: the certificate of the authority that signed the nodes' certificates' own, in a PEM file. Default: none.
     pub ca_file: Option<PathBuf>,
     /// For TLS: this client's certificate and its key, in PEM files, if nodes ask for one. Default: none.
     pub certificate: Option<(PathBuf, PathBuf)>,

@@ -60,7 +60,7 @@ pub(crate) const REASONS_LEVEL: u32 = 10;
 pub(crate) const MULTICAST_LEVEL: u32 = 11;
 
 /// Why a node can't be removed just now.
-const MOVING: &str = "node: it has copies that are on their way to others; try again in a moment";
+const MOVING: &str = "node: its replicas are still moving to other nodes; try again in a moment";
 
 /// When a node next does something on its own account.
 #[derive(Debug)]
@@ -233,7 +233,7 @@ impl Node {
     /// vote any more.
     pub(crate) fn objection(&self, command: &meta::Command) -> Option<Refusal> {
         if let meta::Command::PlaceSpan { shard, .. } = command {
-            let why = "shard: no leader of it was heard of; move it once it has one";
+            let why = "shard: it has no known leader; move it once it has one";
             return self.is_being_founded(*shard).then_some(Refusal::Invalid(why));
         }
         let meta::Command::Remove { node } = command else { return None };
@@ -250,7 +250,7 @@ impl Node {
             return Some(Refusal::Invalid(MOVING));
         }
         let votes = self.map.nodes.contains_key(node) && self.shared_shards().any(votes);
-        votes.then_some(Refusal::Invalid("node: it has votes; drain it and wait until it has none"))
+        votes.then_some(Refusal::Invalid("node: it still has voting replicas; drain it first"))
     }
 
     /// Shards that other nodes may have, too.
@@ -298,7 +298,7 @@ impl Node {
         self.shards.wake_all();
         for shard in self.shards.values_quietly().filter(shared) {
             if let Err(error) = shard.transfer(&mut self.core, None) {
-                tracing::info!(shard = %shard.id, "leadership stays until the end: {error:?}");
+                tracing::info!(shard = %shard.id, "could not transfer the leadership before stopping: {error:?}");
             }
         }
         self.agenda.stop_by = Some(self.core.now.mono + STOP);

@@ -159,7 +159,7 @@ pub(crate) fn load(
             let descriptor = Descriptor::decode(row).map_err(damaged)?;
             if key != Descriptor::row_key(descriptor.shard) {
                 return Err(damaged(format!(
-                    "descriptor of {} in another's place",
+                    "the descriptor of {} is stored under another shard's key",
                     descriptor.shard
                 )));
             }

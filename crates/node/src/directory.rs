@@ -65,7 +65,7 @@ impl Node {
         self.follow_ring();
         self.seek_buckets_again();
         if self.map.is_removed(self.core.me) {
-            tracing::warn!(node = %self.core.me, "removed from the cluster: stopping for good");
+            tracing::warn!(node = %self.core.me, "removed from the cluster: stopping permanently");
             return self.stop();
         }
         // Buckets and shards, which change more often and may be thousands, all have from their own replica.

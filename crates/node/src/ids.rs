@@ -106,7 +106,7 @@ impl Source {
             Answer::Range { first, count } => Supply::Range { first, count },
             Answer::Worker { worker, epoch, fence, now_ms, until_ms, about } => {
                 let recipe = Recipe::decode(about)
-                    .map_err(|_| Answer::Invalid("something that this version has no words for"))?;
+                    .map_err(|_| Answer::Invalid("an error that this version does not know"))?;
                 Supply::Worker { held: (worker, fence), epoch, now_ms, until_ms, recipe }
             }
             Answer::Strict => {

@@ -137,7 +137,7 @@ fn read_token(token: &[u8], cluster: ClusterId) -> Result<Stamp, &'static str> {
     let parts = text.and_then(|text| text.split_once('-'));
     let number = |text: &str| u64::from_str_radix(text, 16).ok();
     let Some((stamp, told)) = parts.and_then(|(at, sum)| Some((number(at)?, number(sum)?))) else {
-        return Err("token: UNDERPIN.TOKEN gives one, to be handed on as it is");
+        return Err("token: pass a token from UNDERPIN.TOKEN unchanged");
     };
     match told == sum(Stamp(stamp), cluster) {
         true => Ok(Stamp(stamp)),
@@ -167,7 +167,7 @@ mod tests {
         assert!(read_token(&damaged, cluster).is_err());
         for text in ["", "u", "17", "u1", "u-", "uzz-1"] {
             assert!(
-                read_token(text.as_bytes(), cluster).unwrap_err().contains("gives one"),
+                read_token(text.as_bytes(), cluster).unwrap_err().contains("UNDERPIN.TOKEN"),
                 "{text}"
             );
         }

@@ -58,7 +58,7 @@ impl Node {
     pub(crate) fn take_over(&mut self, order: &TakeOver) -> u64 {
         let heard = |node: &NodeId| self.core.hears(*node);
         if let Some(alive) = order.lost.iter().find(|node| heard(node)) {
-            tracing::warn!(node = %self.core.me, "{alive} is said to be lost, and lives: nothing is done");
+            tracing::warn!(node = %self.core.me, "{alive} was declared lost, but is alive: nothing is recovered");
             return 0;
         }
         let mut taken = 0;
@@ -108,7 +108,7 @@ impl Node {
             "it is being copied"
         } else {
             let shard = self.shards.get_mut(id).expect("just seen");
-            tracing::warn!(node = %self.core.me, shard = %id, "goes on alone, by an operator's word");
+            tracing::warn!(node = %self.core.me, shard = %id, "continuing without the lost replicas, as the operator ordered");
             shard.drive(&mut self.core, |raft, context, effects| {
                 raft.take_over(context, |replica, _| others.contains(&replica), effects);
             });
@@ -119,7 +119,7 @@ impl Node {
 
     /// Nothing is left of a shard: it begins again, empty, with the copy that this node was to have.
     fn begin_empty(&mut self, id: ShardId, replica: ReplicaId) {
-        tracing::warn!(node = %self.core.me, shard = %id, "begins anew, by an operator's word");
+        tracing::warn!(node = %self.core.me, shard = %id, "starting again without data, as the operator ordered");
         let membership = Membership::of_voters([(replica, self.core.me)]);
         self.found_replica(id, self.map.spans[&id].kind(), replica, membership);
     }

@@ -159,7 +159,7 @@ impl Node {
             let shard = self.shards.get_mut(&id).expect("just listed");
             if shard.transfer(&mut self.core, Some(to)).is_ok() {
                 self.rooms.counts.left += 1;
-                tracing::info!(node = %self.core.me, shard = %id, "the disk is full: {to} is to lead");
+                tracing::info!(node = %self.core.me, shard = %id, "the disk is full: transferring the leadership to {to}");
             }
         }
     }

@@ -435,7 +435,7 @@ impl Node {
     /// The disk has no room for the snapshot that comes. What is there of it goes at once, since
     /// the next flush may need that room; and the memtable is emptied for the next one.
     fn refuse_for_room(&mut self, id: ShardId) {
-        tracing::warn!(node = %self.core.me, shard = %id, "no room for a snapshot of all rows");
+        tracing::warn!(node = %self.core.me, shard = %id, "the disk has no room for a snapshot");
         self.snapshots.rest_until = self.core.now.mono + FULL_REST;
         self.rooms.snapshot_refused();
         let incoming = self.snapshots.incoming.get(&id);

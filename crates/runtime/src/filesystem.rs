@@ -27,8 +27,8 @@ fn judge(number: u32) -> Option<String> {
         0x2fc1_2fc1 => ("ZFS", copies),
         0xca45_1a4e => ("bcachefs", copies),
         0xf2f5_2010 => ("F2FS", copies),
-        0x6969 => ("NFS", "may say that something is durable which is not"),
-        0xff53_4d42 | 0xfe53_4d42 => ("SMB", "may say that something is durable which is not"),
+        0x6969 => ("NFS", "may report data as durable when it is not"),
+        0xff53_4d42 | 0xfe53_4d42 => ("SMB", "may report data as durable when it is not"),
         _ => {
             return Some(format!("this file system ({number:#x}) was never tried; {SUPPORTED}"));
         }

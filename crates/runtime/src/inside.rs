@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
-const GONE: &str = "the node has ended";
+const GONE: &str = "the node has stopped";
 
 impl Cluster {
     /// The cluster as a database: `get`, `range`, `watch`, `transact`. `gateway` is the number of the
@@ -90,7 +90,7 @@ impl Line for Conversation {
     fn poll_receive(&mut self, context: &mut Context<'_>) -> Poll<Result<Bytes, String>> {
         self.heard
             .poll_recv(context)
-            .map(|heard| heard.ok_or_else(|| "the node ended the conversation".into()))
+            .map(|heard| heard.ok_or_else(|| "the node closed the connection".into()))
     }
 }
 

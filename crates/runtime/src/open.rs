@@ -71,7 +71,7 @@ pub(crate) fn open(path: &Path, options: &DiskOptions) -> Result<Opened, String>
         Wal::open(Box::new(disk), owned(&options.wal, &identity)).map_err(text)?;
     if let Some(torn) = recovered.torn {
         let node = identity.node;
-        tracing::info!(%node, at = %torn, "the log ended in a batch that was never finished");
+        tracing::info!(%node, at = %torn, "the log ended in an incomplete batch, which was discarded");
     }
     let (lock, segments) = (Box::new(lock), Box::new(RealDisk::new(path)));
     Ok(Opened { lock, identity, wal, recovered, tables, segments, system_rows, fresh })

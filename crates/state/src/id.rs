@@ -286,7 +286,7 @@ impl Turn<'_> {
         }
         let mut shared = self.shared();
         if shared.names.len() >= NAMESPACES_MAX {
-            return Err(Answer::Invalid("there are as many namespaces as there may be"));
+            return Err(Answer::Invalid("the limit on the number of namespaces is reached"));
         }
         shared.names.push(name.clone());
         self.changes.push(Change::Put(shared_place(), shared.encode()));
@@ -360,7 +360,7 @@ impl Turn<'_> {
         match epoch {
             _ if epoch >= EPOCHS => return Err(Answer::Invalid("the epoch is 0 to 3")),
             _ if epoch < shared.epoch => {
-                return Err(Answer::Invalid("the epoch never goes back: its ids would come again"));
+                return Err(Answer::Invalid("the epoch cannot decrease, because ids would repeat"));
             }
             _ => shared.epoch = epoch,
         }
@@ -607,16 +607,16 @@ impl Command {
 
 /// What [`Answer::Invalid`] may say; a reason's place is its encoding, so they are added at the end.
 const REASONS: [&str; 10] = [
-    "there are as many namespaces as there may be",
+    "the limit on the number of namespaces is reached",
     "a namespace of workers has no ranges",
     "a range has 1 to 4,294,967,296 numbers",
     "numbers have 63 bits",
     "the epoch is 0 to 3",
-    "the epoch never goes back: its ids would come again",
+    "the epoch cannot decrease, because ids would repeat",
     "a namespace's name has 1 to 64 bytes",
     "a namespace's options are too long",
     "a namespace has 1 to 1,024 workers",
-    "something that this version has no words for",
+    "an error that this version does not know",
 ];
 
 impl Answer {

@@ -63,8 +63,8 @@ pub const WORDS: &[&str] = &[
     "cluster",
     "incarnation",
     "cluster: the node belongs to another one",
-    "node: the cluster has none of that number",
-    "incarnation: another one is pinned for the node",
+    "node: there is no node with that number",
+    "incarnation: the node is registered with another one",
     "incarnation: it was replaced and can't come back",
     "apply level: the cluster needs a newer version",
     "that node has no voting replica of the shard",
@@ -83,9 +83,9 @@ pub const WORDS: &[&str] = &[
     "bucket: there is none of that name",
     "bucket: a name has a letter first, then letters, digits, '-', '_' and '.', 64 at most",
     "bucket: all numbers are used up",
-    "copies: there are 1 to 9 of a key",
-    "quorum: 1 to as many as there are copies",
-    "node: it has copies that are on their way to others; try again in a moment",
+    "copies: a key has 1 to 9 replicas",
+    "quorum: it must be between 1 and the number of replicas",
+    "node: its replicas are still moving to other nodes; try again in a moment",
 ];
 
 fn word_code(word: &str) -> Option<u64> {

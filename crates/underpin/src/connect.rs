@@ -21,7 +21,7 @@ pub struct Connect {
     /// A file that holds the password [default: the password in UNDERPIN_PASSWORD]
     #[arg(long, value_name = "FILE")]
     password_file: Option<PathBuf>,
-    /// For TLS: the certificate of whoever vouches for the nodes [default: UNDERPIN_CA_FILE]
+    /// For TLS: the certificate of the authority that signed the nodes' certificates [default: UNDERPIN_CA_FILE]
     #[arg(long, value_name = "FILE")]
     ca_file: Option<PathBuf>,
     /// For TLS: this client's certificate, if nodes ask for one; its key lies beside it as *.key
@@ -164,7 +164,7 @@ pub fn duration(text: &str) -> Result<Duration, String> {
     };
     let ms = number.parse::<u64>().ok().and_then(|number| number.checked_mul(unit_ms));
     match ms {
-        Some(0) => Err("must be more than nothing".to_owned()),
+        Some(0) => Err("must be greater than zero".to_owned()),
         Some(ms) => Ok(Duration::from_millis(ms)),
         None => Err(format!("`{number}` is not a number of {unit} in range")),
     }

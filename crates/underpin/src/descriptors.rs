@@ -18,7 +18,7 @@ pub fn raise() -> u64 {
         Ok(()) => count(limit.maximum),
         Err(error) => {
             // Some systems have a smaller limit of their own beside an unlimited hard one.
-            tracing::debug!(%error, "the limit on file descriptors stays as it is");
+            tracing::debug!(%error, "the limit on file descriptors could not be raised");
             count(limit.current)
         }
     }

@@ -172,7 +172,7 @@ fn explain(args: &Explain) -> Done {
         return put(&format!("time      {}", utc((bits >> 80) as u64)));
     }
     if args.id.parse::<u64>().is_err() {
-        let what = format!("`{}` is no number, no UUID and no ULID", args.id);
+        let what = format!("`{}` is not a number, a UUID or a ULID", args.id);
         return Err(Failed::new(Exit::Usage, what));
     }
     let words = ["ID.EXPLAIN", &args.namespace, &args.id].map(str::to_owned);

@@ -205,7 +205,7 @@ fn bind(listeners: BTreeMap<&'static str, Bind>) -> Result<Sockets, Failed> {
             TcpListener::bind(address).map(|it| (name, it)).map_err(|error| {
                 let protocol = name.to_uppercase();
                 Failed::new(Exit::No, format!("listening for {protocol} on {address}: {error}"))
-                    .help("give another address, or end the process that has this one")
+                    .help("use another address, or stop the process that has this one")
             })
         }
     };

@@ -51,7 +51,7 @@ pub fn run(args: &Args) -> Done {
             Some(lock) => break lock,
             None if args.wait.is_none() && !args.r#try => {}
             None => {
-                let text = format!("lock `{}`: others have it", args.name);
+                let text = format!("lock `{}`: another owner holds it", args.name);
                 return Err(Failed::new(Exit::No, text)
                     .help(format!("`underpin lock {}` shows who", args.name)));
             }
@@ -95,7 +95,7 @@ fn show(args: &Args) -> Done {
     let words = ["LOCK.SHOW".to_owned(), args.name.clone()];
     let answer = client.call(&Command::read(words)).map_err(Failed::call)?;
     let Some(holders) = field(&answer, "holders") else {
-        say("nobody has it");
+        say("nobody holds it");
         return Err(Failed::silent(Exit::No));
     };
     for holder in items(holders) {

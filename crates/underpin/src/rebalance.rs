@@ -85,9 +85,10 @@ fn simulated(args: &Args) -> Done {
         cases.into_iter().map(|case| (case, case.play(args.nodes, args.shards))).collect();
     put(table(&outcomes).text().trim_end())?;
     put(&format!(
-        "\n{} machines, {} shards with three copies each: what the emptiest and the fullest machine has of\n\
-         its fair share, how long it takes until nothing is left to move, and what is copied, next to the\n\
-         least possible. A copy travels at 16 MB/s, and a machine receives four at a time.",
+        "\n{} machines, {} shards with three replicas each. Shown are the emptiest and the \
+         fullest machine against\ntheir fair share, the time until nothing is left to move, and \
+         the bytes moved against the\nminimum. A replica moves at 16 MB/s, and a machine \
+         receives four at a time.",
         args.nodes, args.shards
     ))?;
     if let Some(path) = &args.picture {

@@ -63,14 +63,15 @@ pub fn run(args: &Args) -> Done {
         return tell(&stranded, &silent, &args.connect);
     }
     if let Some(more) = silent.difference(&lost).next() {
-        let what = format!("n{more} is silent, and not among those that are lost");
+        let what = format!("n{more} does not respond, and was not declared lost");
         let all = words(&silent, ",", "");
         return Err(Failed::new(Exit::Conflict, what).help(format!(
-            "start it, for its copies may have more; or, if its disk is lost as well: --lost {all}"
+            "start it, because its replicas may have newer data; or, if its disk is lost as well: \
+             --lost {all}"
         )));
     }
     if stranded.is_empty() {
-        let what = "a majority of every shard's copies is left; nothing was changed";
+        let what = "every shard still has a majority of its replicas; nothing was changed";
         return Err(Failed::new(Exit::Conflict, what).help(REPLACE));
     }
     go_on(&mut client, &lost)?;
@@ -94,7 +95,7 @@ fn check(client: &mut Client, lost: &BTreeSet<u64>) -> Result<BTreeSet<u64>, Fai
         match nodes.get(node) {
             Some(false) => {}
             Some(true) => {
-                let what = format!("n{node} is not lost: it lives; nothing was changed");
+                let what = format!("n{node} is not lost: it is running; nothing was changed");
                 return Err(Failed::new(Exit::Conflict, what));
             }
             None => {
@@ -121,9 +122,9 @@ fn look(client: &mut Client) -> Result<(Vec<Stranded>, BTreeSet<i64>), Failed> {
             return Ok((stranded(client, &answer, &answered)?, answered));
         };
         if since.elapsed() > ANSWERS {
-            let what = format!("n{missing} lives, and does not say which copies it has");
+            let what = format!("n{missing} is running, but does not list its replicas");
             return Err(Failed::new(Exit::Unavailable, what)
-                .help("does it run this version? `underpin status` shows how it is"));
+                .help("check with `underpin status` that it runs this version"));
         }
         std::thread::sleep(PAUSE);
     }
@@ -180,7 +181,7 @@ fn stranded(
 /// Says how it is, and changes nothing.
 fn tell(stranded: &[Stranded], silent: &BTreeSet<u64>, connect: &Connect) -> Done {
     if stranded.is_empty() {
-        put("a majority of every shard's copies is left: there is nothing to recover")?;
+        put("every shard still has a majority of its replicas: there is nothing to recover")?;
         return match silent.is_empty() {
             true => Ok(()),
             false => put(&format!("\n{} silent. If a disk is lost:  {REPLACE}", are(silent))),
@@ -196,7 +197,7 @@ fn tell(stranded: &[Stranded], silent: &BTreeSet<u64>, connect: &Connect) -> Don
         table.row([format!("s{shard}"), what.clone(), left, node, until]);
     }
     put(table.text().trim_end())?;
-    put("\nThese shards have lost most of their copies, and can't go on by themselves.")?;
+    put("\nThese shards have lost most of their replicas, and cannot recover by themselves.")?;
     let lost = match silent.is_empty() {
         true => String::new(),
         false => {
@@ -207,9 +208,7 @@ fn tell(stranded: &[Stranded], silent: &BTreeSet<u64>, connect: &Connect) -> Don
             format!(" --lost {}", words(silent, ",", ""))
         }
     };
-    put(
-        "Otherwise they can go on with the best copy. What was written after its time may be lost.",
-    )?;
+    put("Otherwise they can continue from the newest replica. Writes after its time may be lost.")?;
     put(&format!("\nNext:  underpin recover{lost} --yes{}", connect.flags()))
 }
 
@@ -248,8 +247,10 @@ fn go_on(client: &mut Client, lost: &BTreeSet<u64>) -> Done {
         if since.elapsed() > PATIENCE {
             let left: Vec<String> = stranded.iter().map(|it| format!("s{}", it.shard)).collect();
             let what = format!("no leader yet for {}", left.join(" "));
-            return Err(Failed::new(Exit::Unavailable, what)
-                .help("the nodes' logs say why; running this again goes on where it stopped"));
+            return Err(Failed::new(Exit::Unavailable, what).help(
+                "see the nodes' logs for the reason; running this again continues where it \
+                 stopped",
+            ));
         }
         std::thread::sleep(PAUSE);
     }
@@ -269,7 +270,7 @@ fn take(client: &mut Client, lost: &BTreeSet<u64>, stranded: &[&Stranded]) -> Do
     for (it, best) in copies {
         let with = match best.until {
             0 => "begins again, empty, on".to_owned(),
-            until => format!("goes on as of {} with the copy of", utc(until)),
+            until => format!("continues as of {} from the replica on", utc(until)),
         };
         say(&format!("s{}, {}, {with} n{}", it.shard, it.what, best.node));
         command.push(best.name.clone());
@@ -286,7 +287,7 @@ fn bury(client: &mut Client, node: u64) -> Done {
     let incarnation = draw_incarnation()?.to_string();
     let command = ["UNDERPIN.REPLACE".to_owned(), node.to_string(), incarnation];
     client.call(&Command::repeatable(command)).map_err(Failed::call)?;
-    say(&format!("the old disk of n{node} is never let in again"));
+    say(&format!("the old disk of n{node} can never rejoin the cluster"));
     Ok(())
 }
 

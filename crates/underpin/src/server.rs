@@ -74,7 +74,7 @@ pub fn run(args: &Args) -> Done {
     std::thread::spawn(move || drop(events_in.send(Event::Ended(watched.wait()))));
     let end = match events.recv() {
         Ok(Event::Signal) => {
-            tracing::info!(node = %config.node, "asked to stop: handing over");
+            tracing::info!(node = %config.node, "asked to stop: transferring leaderships");
             server.stop()
         }
         Ok(Event::Ended(end)) => end,

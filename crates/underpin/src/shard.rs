@@ -70,8 +70,11 @@ pub fn run(verb: &Verb) -> Done {
             let words = ["UNDERPIN.SHARD", "SPLIT", &args.shard.to_string(), key];
             args.connect.client(0)?.call(&Command::repeatable(words)).map_err(Failed::call)?;
             put(&match key {
-                "" => format!("s{} gives half of what it has to a new shard", args.shard),
-                key => format!("s{} gives what it has from {key:?} on to a new shard", args.shard),
+                "" => format!("s{} is splitting: half of its keys move to a new shard", args.shard),
+                key => format!(
+                    "s{} is splitting: its keys from {key:?} on move to a new shard",
+                    args.shard
+                ),
             })
         }
         Verb::Wait(args) => wait(&mut args.connect.client(0)?),

@@ -19,7 +19,7 @@ fn decode(bytes: Vec<u8>) -> std::io::Result<String> {
     String::from_utf8(bytes).map_err(|error| {
         let before = &error.as_bytes()[..error.utf8_error().valid_up_to()];
         let line = 1 + before.iter().filter(|byte| **byte == b'\n').count();
-        let what = format!("line {line} has letters that are no UTF-8; save the file as UTF-8");
+        let what = format!("line {line} is not valid UTF-8; save the file as UTF-8");
         Error::new(ErrorKind::InvalidData, what)
     })
 }
@@ -52,6 +52,6 @@ mod tests {
             assert_eq!(decode(bytes).unwrap(), text);
         }
         let wrong = decode(b"[auth]\npassword = \"gr\xfcn\"\n".to_vec()).unwrap_err().to_string();
-        assert_eq!(wrong, "line 2 has letters that are no UTF-8; save the file as UTF-8");
+        assert_eq!(wrong, "line 2 is not valid UTF-8; save the file as UTF-8");
     }
 }

@@ -12,7 +12,7 @@ const KINDS = {
   sharded: { text: "keys spread over shards", words: (shards) => ["SHARDS", shards] },
   ordered: { text: "keys in order", words: () => ["ORDERED"] },
   leaderless: { text: "no leader", words: () => [] },
-  paxos: { text: "no leader, copies agree", words: () => ["PAXOS"] },
+  paxos: { text: "no leader, Paxos for each key", words: () => ["PAXOS"] },
 };
 
 export default function buckets(at) {
@@ -56,7 +56,7 @@ function maker(then) {
   const shards = h("input", { type: "number", min: 1, max: 4096, value: 8, required: true });
   const kind = h("select", { onchange: () => (shards.disabled = kind.value !== "sharded") },
     Object.entries(KINDS).map(([value, { text }]) => h("option", { value }, text)));
-  return form("Create", [label("Name", name), label("Kind", kind), label("Copies", copies), label("Shards", shards)],
+  return form("Create", [label("Name", name), label("Kind", kind), label("Replicas", copies), label("Shards", shards)],
     () => plan(["UNDERPIN.BUCKET", "CREATE", name.value, ...KINDS[kind.value].words(shards.value), "COPIES", copies.value]), { then });
 }
 

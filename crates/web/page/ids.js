@@ -40,7 +40,7 @@ export default function ids() {
     told.textContent = `made ${new Date(ms).toISOString()}, epoch ${parts[3]}, worker ${parts[5]}, number ${parts[7]} of its time`;
   };
   return h("div", {}, h("h1", {}, "Ids"), list, told,
-    h("h2", {}, "What an id says"),
+    h("h2", {}, "The parts of an id"),
     form("Explain", [label("Id", id), label("Namespace", space)], () => plan(["ID.EXPLAIN", space.value, id.value]), { then: explain }),
     h("h2", {}, "New namespace"),
     form("Create", [label("Name", fresh), label("What", kind)], () => plan(["ID.CREATE", fresh.value, ...WORDS[kind.value]]), { then: load }));

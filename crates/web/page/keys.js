@@ -158,7 +158,7 @@ function maker(db, here) {
   choose();
   const make = () => plan(kindsOf(db)[kind.value].make(name.word, fields.map((it) => it.word)), db);
   return h("div", {}, h("h2", {}, "New key"),
-    form("Make it", [label("Name", name.nodes, "wide"), label("Type", kind), parts], make, {
+    form("Create it", [label("Name", name.nodes, "wide"), label("Type", kind), parts], make, {
       then: (answer) => {
         if (answer === null) throw new Error("there is a key of that name");
         last = { name: null };

@@ -38,7 +38,7 @@ export default function users() {
     return list.again();
   };
   return h("div", {}, h("h1", {}, "Users"), list,
-    h("h2", {}, "Make or change a user"),
+    h("h2", {}, "Create or change a user"),
     form("Save", [label("Name", name), label("New password", password), label("Rules", rules, "wide")], save, { then: saved }),
     h("p", { class: "faint" }, "Rules are added to those that the user has: ~app:* for keys, %L~jobs* for locks, %I~ for ids, " +
       "%T~/app* for the tree, &news for channels, +@read or -del for commands. resetkeys and -@all take them away."),

@@ -90,7 +90,7 @@ export function value(db, key, here) {
     if (type === "none") return h("p", {}, "There is no such key, or not any more.");
     const kinds = kindsOf(db);
     const body = type !== "string" ? items(db, key, kinds[type], load) : (kinds === LEADERLESS ? versions : text)(db, key, load);
-    const facts = [type, bytes > 0 && `about ${bytes.toLocaleString("en")} bytes`, ttl < 0 && "never ends", ttl >= 0 && `ends in ${lasting(ttl)}`];
+    const facts = [type, bytes > 0 && `about ${bytes.toLocaleString("en")} bytes`, ttl < 0 && "never expires", ttl >= 0 && `expires in ${lasting(ttl)}`];
     return [h("p", { class: "faint" }, facts.filter((it) => it).join(", ")), await body, about(db, key, ttl, here, load)];
   }));
 }
@@ -173,8 +173,8 @@ function about(db, key, ttl, here, load) {
     location.hash = here({ key: null });
   };
   return h("details", {}, h("summary", {}, "End, rename, delete"),
-    form("Set the end", label("Seconds from now", seconds), () => plan(["EXPIRE", key, seconds.value], db), { then: load }),
-    ttl > 0 && h("div", { class: "row" }, button("Never end", () => plan(["PERSIST", key], db), { then: load })),
+    form("Set the TTL", label("Seconds from now", seconds), () => plan(["EXPIRE", key, seconds.value], db), { then: load }),
+    ttl > 0 && h("div", { class: "row" }, button("Never expire", () => plan(["PERSIST", key], db), { then: load })),
     form("Rename", label("Name", name.nodes, "wide"), () => plan(["RENAMENX", key, name.word], db), {
       then: (done) => {
         if (done === 0) throw new Error("there is a key of that name");

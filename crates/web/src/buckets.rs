@@ -95,7 +95,7 @@ fn creation(name: &str, asked: &Value) -> Result<Words, String> {
             Value::Bool(false) if CHOICES.contains(setting) => continue,
             Value::Bool(true) if CHOICES.contains(setting) => None,
             Value::Number(number) if NUMBERS.contains(setting) => Some(number.to_string()),
-            other => return Err(format!("{setting}: {other} is not what it takes; {EXAMPLE}")),
+            other => return Err(format!("{setting}: {other} is not a valid value; {EXAMPLE}")),
         };
         command.push(Bytes::from(setting.to_uppercase()));
         command.extend(value.map(Bytes::from));

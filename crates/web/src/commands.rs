@@ -68,7 +68,7 @@ async fn facts(site: &Site) -> Result<Facts, String> {
         },
         Ok(_) => Err(ODD.to_owned()),
         Err(Failure::NotDone(why)) => Err(why.to_string()),
-        Err(_) => Err("this node is not in touch with who leads the tree".to_owned()),
+        Err(_) => Err("this node cannot reach the leader of the tree".to_owned()),
     }
 }
 

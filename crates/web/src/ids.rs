@@ -83,7 +83,11 @@ async fn uuids(uri: Uri, headers: HeaderMap) -> Result<Response, Refused> {
     let make = match option(&uri, "version").unwrap_or("7") {
         "7" => Uuid::now_v7,
         "4" => Uuid::new_v4,
-        other => return Err(Refused::wrong(format!("version {other}: UUIDs are made of 4 and 7"))),
+        other => {
+            return Err(Refused::wrong(format!(
+                "version {other}: only the UUID versions 4 and 7 are supported"
+            )));
+        }
     };
     Ok(show((0..count(&uri)?).map(|_| make().to_string()), &headers))
 }
@@ -128,7 +132,7 @@ fn option<'a>(uri: &'a Uri, name: &str) -> Option<&'a str> {
 fn count(uri: &Uri) -> Result<u64, Refused> {
     let Some(text) = option(uri, "count") else { return Ok(1) };
     let count = text.parse().ok().filter(|count| (1..=IDS_MAX).contains(count));
-    count.ok_or_else(|| Refused::wrong(format!("count={text}: it is 1 to {IDS_MAX}")))
+    count.ok_or_else(|| Refused::wrong(format!("count={text}: it must be 1 to {IDS_MAX}")))
 }
 
 /// New ids from the first node of this process that is not about to leave.
@@ -167,7 +171,7 @@ async fn new(
 /// An answer to something that was not asked is told to whoever can look into it.
 fn odd(answer: &impl std::fmt::Debug) -> Refused {
     tracing::error!(?answer, "not an answer to a request for ids");
-    Refused::not_now("the node's answer made no sense; its log says more")
+    Refused::not_now("the node's answer was not understood; see its log")
 }
 
 fn from_answer(answer: Answer, namespace: &str) -> Result<Vec<u64>, Refused> {
@@ -175,7 +179,7 @@ fn from_answer(answer: Answer, namespace: &str) -> Result<Vec<u64>, Refused> {
         Answer::Range { first, count } => Ok((first..first + count).collect()),
         Answer::NoSuchNamespace => Err(Refused(
             StatusCode::NOT_FOUND,
-            format!("there is no namespace `{namespace}`; make it: underpin id create"),
+            format!("there is no namespace `{namespace}`; create it: underpin id create"),
         )),
         Answer::Exhausted => Err(Refused::not_now("all numbers or workers are given out")),
         Answer::Invalid(why) => Err(Refused::wrong(why)),

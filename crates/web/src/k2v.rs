@@ -62,7 +62,7 @@ impl Bucket {
         let copies = |which: &str| {
             let Some(text) = query.get(which) else { return Ok(0) };
             let number = text.parse().ok().filter(|number| (1..=9).contains(number));
-            number.ok_or_else(|| wrong(&format!("{which}={text}: expected 1 to 9 copies")))
+            number.ok_or_else(|| wrong(&format!("{which}={text}: expected 1 to 9 replicas")))
         };
         Ok(Bucket { name: name.to_owned(), quorum: [copies("r")?, copies("w")?] })
     }
@@ -116,7 +116,7 @@ async fn talk(
     {
         None => Ok(answers.split_off(first)),
         Some(text) if text.starts_with("UNKNOWN") => {
-            let text = "it may be stored or not: read it again".to_owned();
+            let text = "it may or may not have been stored: read it again".to_owned();
             Err(Unanswered(StatusCode::GATEWAY_TIMEOUT, text).into_response())
         }
         Some(text) if text.starts_with("NOPERM") => {
@@ -255,7 +255,8 @@ async fn delete_item(
     let login = password::admit(&site, &headers).map_err(IntoResponse::into_response)?;
     let (bucket, key) = place(&asked).map_err(IntoResponse::into_response)?;
     let Some(token) = token_of(&headers) else {
-        let text = "X-Garage-Causality-Token is missing: what is to be deleted was read before";
+        let text = "X-Garage-Causality-Token is missing: read the item first, and send its token \
+                 with the delete";
         return Err(wrong(text).into_response());
     };
     talk((&site, client, &login), &bucket, vec![put(key, None, token)]).await?;

@@ -133,7 +133,7 @@ async fn no_icon() -> StatusCode {
 
 /// There is nothing here.
 pub(crate) async fn nothing(uri: Uri) -> Response {
-    let text = format!("there is nothing at {}; / says what there is\n", uri.path());
+    let text = format!("there is nothing at {}; / lists the routes\n", uri.path());
     let kind = [(header::CONTENT_TYPE, "text/plain; charset=utf-8")];
     (StatusCode::NOT_FOUND, kind, text).into_response()
 }

@@ -137,8 +137,8 @@ impl IntoResponse for Barred {
             }
             Barred::Open => (
                 StatusCode::FORBIDDEN,
-                "this port can be reached from elsewhere, so it shows data only to those who log in: \
-                 set [auth] password, or make a user with `underpin user set`"
+                "this port can be reached from other machines, so it shows data only after a \
+                 login: set [auth] password, or create a user with `underpin user set`"
                     .to_owned(),
             ),
             Barred::Kind(kind) => (
@@ -146,7 +146,7 @@ impl IntoResponse for Barred {
                 format!("content of type `{kind}`: say `Content-Type: application/json`"),
             ),
             Barred::Foreign(origin) => {
-                (StatusCode::FORBIDDEN, format!("a page of `{origin}` may not ask this server"))
+                (StatusCode::FORBIDDEN, format!("a page from `{origin}` may not call this server"))
             }
         };
         (code, text + "\n").into_response()

@@ -26,7 +26,7 @@ fn problem(bad: bool, what: impl Into<String>, help: impl Into<String>) -> Probl
 /// What one node shows.
 pub(crate) fn find(node: NodeId, status: Option<&Status>, links: &[LinkStatus]) -> Vec<Problem> {
     let Some(status) = status else {
-        let help = "its log says why it stopped; start it again: underpin server";
+        let help = "its log has the reason why it stopped; start it again: underpin server";
         return vec![problem(true, format!("{node} does not answer"), help)];
     };
     let mut found = Vec::new();
@@ -42,7 +42,8 @@ pub(crate) fn find(node: NodeId, status: Option<&Status>, links: &[LinkStatus]) 
         found.push(problem(true, what, help));
     }
     if status.disk_full {
-        let help = "free some space, delete keys, or make the disk larger; it notices by itself";
+        let help = "free some space, delete keys, or make the disk larger; writes resume \
+                 automatically";
         found.push(problem(true, format!("the disk of {node} is full"), help));
     }
     if status.memtables_full {
@@ -65,7 +66,12 @@ fn of_peer(peer: &NodeStatus, links: &[LinkStatus]) -> Vec<Problem> {
     let offset = peer.clock_offset_ms.filter(|offset| offset.unsigned_abs() > OFFSET_MS_MAX);
     let told = offset.map(|offset| {
         let what = format!("the clock of {node} is off by {offset} ms");
-        problem(false, what, "set it by NTP (chrony); keys end by the clocks of most nodes")
+        problem(
+            false,
+            what,
+            "synchronize it by NTP (chrony); keys expire by the clocks of the \
+                 majority of nodes",
+        )
     });
     told.into_iter().collect()
 }

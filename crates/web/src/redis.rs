@@ -115,7 +115,7 @@ pub(crate) async fn read(
         (StatusCode::PAYLOAD_TOO_LARGE, text).into_response()
     })?;
     let asked = serde_json::from_slice(&body).map_err(|error| {
-        (StatusCode::BAD_REQUEST, format!("the body is no JSON: {error}\n")).into_response()
+        (StatusCode::BAD_REQUEST, format!("the body is not JSON: {error}\n")).into_response()
     })?;
     Ok((login, asked))
 }
@@ -155,7 +155,8 @@ pub(crate) fn word(word: &Value) -> Result<Bytes, String> {
         Value::Number(number) => Some(number.to_string().into_bytes()),
         word => word["base64"].as_str().and_then(base::base64::decode),
     };
-    let wrong = || format!("{}: a word is a text, a number or {{\"base64\": …}}", shortened(word));
+    let wrong =
+        || format!("{}: an argument is a string, a number or {{\"base64\": …}}", shortened(word));
     bytes.map(Bytes::from).ok_or_else(wrong)
 }
 
@@ -190,14 +191,13 @@ impl From<Failure> for Unanswered {
             }
             Failure::Unknown => Unanswered(
                 StatusCode::GATEWAY_TIMEOUT,
-                "no answer in time: whether it was done can't be told, so read before asking again"
-                    .into(),
+                "no answer in time: the outcome is unknown, so read before sending it again".into(),
             ),
             Failure::Refused(Refusal::TooLarge { allowed, .. }) => Unanswered(
                 StatusCode::PAYLOAD_TOO_LARGE,
                 format!(
-                    "the answer has more than {allowed} bytes: ask for less at a time; what was to be \
-                     changed may be"
+                    "the answer has more than {allowed} bytes: ask for less at a time; any writes \
+                 may have taken effect"
                 ),
             ),
             Failure::Refused(why) => {

@@ -74,8 +74,7 @@ impl Talk {
         answers.drain(..self.preface.len().min(answers.len()));
         if answers.pop().is_none() || answers.len() != commands.len() {
             return Err(odd(
-                "not one answer to each command: what answers more than once, or not at all, needs a \
-                 Redis client"
+                "a command did not return exactly one reply: such commands need a Redis client"
                     .into(),
             ));
         }

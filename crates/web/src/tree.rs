@@ -75,7 +75,7 @@ async fn tree(
         .await;
     let heard = heard.map_err(|failure| Unanswered::from(failure).into_response())?;
     let told = ask.told(heard.concat().into()).map_err(|Malformed| {
-        let text = "the tree is not served here now: this node is not in touch with who leads it; ask again";
+        let text = "the tree is unavailable: this node cannot reach its leader; try again";
         Unanswered(StatusCode::SERVICE_UNAVAILABLE, text.into()).into_response()
     })?;
     Ok(json_response(&told))
@@ -87,7 +87,7 @@ impl Ask {
         let data = || if asked["data"].is_null() { Ok(Bytes::new()) } else { word(&asked["data"]) };
         let number = |name: &str, default: i64| match &asked[name] {
             Value::Null => Ok(default),
-            value => value.as_i64().ok_or_else(|| format!("{name}: {value} is no whole number")),
+            value => value.as_i64().ok_or_else(|| format!("{name}: {value} is not a whole number")),
         };
         let version = || {
             let version = number("version", -1)?;
@@ -222,11 +222,11 @@ fn stat(from: &mut Reader) -> Result<Value, Malformed> {
 
 fn refusal(code: i32) -> Value {
     let text = match code {
-        -8 => "this is no path, or nobody may change it",
+        -8 => "this is not a valid path, or it cannot be changed",
         -101 => "there is no such node",
         -102 => "the node's access list does not allow it",
         -103 => "the node has another version by now: read it again",
-        -108 => "its parent is a session's node, which has no children",
+        -108 => "its parent is an ephemeral node, which cannot have children",
         -110 => "there is such a node already",
         -111 => "it has children: delete them first",
         -125 => "a quota would be exceeded",

@@ -64,20 +64,21 @@ fn asked(query: &BTreeMap<String, String>) -> Result<Watch, Wrong> {
         Some(text) => text
             .parse::<u64>()
             .map(Some)
-            .map_err(|_| wrong(format!("{name}={text}: it is a whole number"))),
+            .map_err(|_| wrong(format!("{name}={text}: it must be a whole number"))),
     };
     let bytes = |text: &String| Bytes::copy_from_slice(text.as_bytes());
     let keys = match (query.get("key"), query.get("prefix")) {
         (Some(key), None) => Watched::Key(bytes(key)),
         (None, Some(prefix)) => Watched::Prefix(bytes(prefix)),
-        _ => return Err(wrong("say key=NAME or prefix=TEXT, and not both".into())),
+        _ => return Err(wrong("give either key=NAME or prefix=TEXT".into())),
     };
     let bucket = number("bucket")?.unwrap_or(0);
     let bucket = u16::try_from(bucket)
         .ok()
         .filter(|bucket| *bucket < BUCKETS || is_sharded(Bucket(*bucket)));
-    let bucket = bucket
-        .ok_or_else(|| wrong("bucket: it is 0 to 15, or the number of one with shards".into()))?;
+    let bucket = bucket.ok_or_else(|| {
+        wrong("bucket: it must be 0 to 15, or the number of a sharded bucket".into())
+    })?;
     let wait_s = number("wait")?.unwrap_or(0);
     if wait_s > WAIT_S_MAX {
         return Err(wrong(format!("wait={wait_s}: at most {WAIT_S_MAX} seconds; then ask again")));

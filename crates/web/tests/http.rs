@@ -169,7 +169,7 @@ fn a_browser_is_told_where_things_are() {
     assert!(site.until("/page/main.js", 200).contains("import"));
     site.until("/page/password.js", 404);
     site.until("/favicon.ico", 204);
-    assert_eq!(site.until("/nothing", 404), "there is nothing at /nothing; / says what there is\n");
+    assert_eq!(site.until("/nothing", 404), "there is nothing at /nothing; / lists the routes\n");
 }
 
 /// Whoever looks after a node asks again and again, also while it loses the others and sends all away.

@@ -73,7 +73,7 @@ fn a_killed_node_is_named_the_others_go_on_and_healing_brings_it_back() {
     assert_eq!(told_of(&terminal.shows("started again"), "started"), killed);
     works(nodes[killed], "with it");
     terminal.press("h");
-    terminal.shows("every node lives");
+    terminal.shows("every node is running");
 
     terminal.press("q");
     terminal.shows("stopped · temporary data removed");

@@ -70,13 +70,13 @@ fn one_of_three_nodes_goes_on_when_the_others_are_lost() {
     cluster::caught_up(&cluster);
     let (code, said) = recover(&cluster, 0, &["--yes"]);
     assert_eq!(code, Some(5), "{said}");
-    assert!(said.contains("a majority of every shard's copies is left"), "{said}");
+    assert!(said.contains("every shard still has a majority of its replicas"), "{said}");
 
     cluster.kill(2);
     wait::until("n3 to be silent", wait::READY, || {
         let (code, said) = recover(&cluster, 0, &["--lost", "3", "--yes"]);
         assert_eq!(code, Some(5), "{said}");
-        said.contains("a majority of every shard's copies is left").then_some(())
+        said.contains("every shard still has a majority of its replicas").then_some(())
     });
     assert_eq!(ask(&cluster, 0, &["SET", "last", "word"]).text(), "OK");
     // The last word has to be on the disk that is left.

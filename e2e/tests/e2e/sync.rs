@@ -131,6 +131,6 @@ fn a_torn_tail_is_cut_off_and_nothing_acknowledged_is_lost() {
     cluster::ready(&cluster);
     load.everyone(20);
     let said = cluster.process(node).unwrap().said();
-    assert!(said.contains("the log ended in a batch that was never finished"), "{said}");
+    assert!(said.contains("the log ended in an incomplete batch, which was discarded"), "{said}");
     kept(&cluster, load.finish());
 }

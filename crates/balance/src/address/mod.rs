@@ -83,7 +83,7 @@ pub fn prepare(about: &Address) -> Result<Voice, String> {
         .map_err(|_| format!("{address}: there is no network interface \"{interface}\""))?;
     let voice = Voice::new(interface, card.trim()).map_err(|error| {
         format!(
-            "cannot stand ready for {address}: {error}; moving an address needs root \
+            "cannot prepare to take over {address}: {error}; moving an address needs root \
              (CAP_NET_ADMIN and CAP_NET_RAW), and --dry-run shows what would be done"
         )
     })?;
@@ -91,8 +91,8 @@ pub fn prepare(about: &Address) -> Result<Voice, String> {
     let mut lines = there.lines().filter(|line| line.contains(&format!(" {address}/")));
     if lines.any(|line| line.contains("valid_lft forever")) {
         return Err(format!(
-            "{interface} has {address} for good, so it can't move; take it out of the system's \
-             network settings, and away by: ip address del {address}/32 dev {interface}"
+            "{interface} has {address} permanently, so it cannot move; remove it from the \
+             system's network settings, and run: ip address del {address}/32 dev {interface}"
         ));
     }
     Ok(voice)
@@ -198,7 +198,7 @@ impl Turn {
             }
             match self.claim.renew() {
                 Ok(Some(renewed)) => until = renewed,
-                Ok(None) => return Err("the lock is another's now".to_owned()),
+                Ok(None) => return Err("another balancer holds the lock now".to_owned()),
                 // Tried again while there is time.
                 Err(problem) => tracing::warn!(%problem, "the lock was not renewed"),
             }
@@ -212,7 +212,7 @@ impl Turn {
         let _ = ip(&["address", "del", &address, "dev", &self.about.interface]);
         tracing::info!(address = %self.about.address, "the address was given away");
         if let Err(problem) = self.claim.release() {
-            tracing::warn!(%problem, "the next owner has to wait for the lease's end");
+            tracing::warn!(%problem, "the next owner has to wait until the lease expires");
         }
     }
 

@@ -10,7 +10,12 @@ type Family = (&'static str, &'static str, &'static str, String);
 
 pub(super) fn page(api: &Api) -> String {
     let mut families: [Family; 9] = [
-        ("underpin_balance_answers_total", "counter", "Answers by class of status.", String::new()),
+        (
+            "underpin_balance_answers_total",
+            "counter",
+            "Responses by class of status.",
+            String::new(),
+        ),
         (
             "underpin_balance_relayed_total",
             "counter",
@@ -21,7 +26,7 @@ pub(super) fn page(api: &Api) -> String {
         (
             "underpin_balance_without_server_total",
             "counter",
-            "Requests that no server was left for.",
+            "Requests for which no server was available.",
             String::new(),
         ),
         ("underpin_balance_request_seconds", "histogram", "How long requests took.", String::new()),
@@ -31,12 +36,17 @@ pub(super) fn page(api: &Api) -> String {
             "Requests to a server.",
             String::new(),
         ),
-        ("underpin_balance_server_failures_total", "counter", "Those it failed.", String::new()),
-        ("underpin_balance_server_in_flight", "gauge", "Requests under way.", String::new()),
+        (
+            "underpin_balance_server_failures_total",
+            "counter",
+            "Requests that the server failed.",
+            String::new(),
+        ),
+        ("underpin_balance_server_in_flight", "gauge", "Requests in progress.", String::new()),
         (
             "underpin_balance_server_open_ratio",
             "gauge",
-            "How much of its share it gets.",
+            "The fraction of its normal share that the server gets.",
             String::new(),
         ),
     ];

@@ -83,8 +83,12 @@ impl Api {
     ) -> Result<Response<Body>, Infallible> {
         let answered = async {
             self.admit(&request)?;
-            let late =
-                |_| (StatusCode::REQUEST_TIMEOUT, "the body did not come in time\n".to_owned());
+            let late = |_| {
+                (
+                    StatusCode::REQUEST_TIMEOUT,
+                    "the request body did not arrive in time\n".to_owned(),
+                )
+            };
             let call = tokio::time::timeout(REQUEST_TIMEOUT, take_apart(request)).await;
             let call = call.map_err(late)??;
             let path: Vec<&str> = call.path.iter().map(String::as_str).collect();
@@ -107,21 +111,18 @@ impl Api {
             // Consul's clients show theirs in a header of its own.
             let shown = shown.or_else(|| request.headers().get("x-consul-token")?.to_str().ok());
             if !shown.is_some_and(|shown| is_same(shown, token)) {
-                let what = "show the API's token: Authorization: Bearer …\n";
+                let what = "send the API's token: Authorization: Bearer …\n";
                 return Err((StatusCode::UNAUTHORIZED, what.to_owned()));
             }
             return Ok(());
         }
         // A page in a browser on this machine must not get here by a name of its own.
         if !is_local(header(HOST).unwrap_or_default()) {
-            let what = "ask by an address or as localhost; other names need a token\n";
+            let what = "use an IP address or localhost as the host; other names need a token\n";
             return Err((StatusCode::FORBIDDEN, what.to_owned()));
         }
         if request.method() != Method::GET && header(ORIGIN).is_some() {
-            return Err((
-                StatusCode::FORBIDDEN,
-                "pages in browsers can't change services\n".to_owned(),
-            ));
+            return Err((StatusCode::FORBIDDEN, "web pages cannot change services\n".to_owned()));
         }
         Ok(())
     }

@@ -38,17 +38,19 @@ impl Config {
         for (at, Address { address, interface, lease }) in self.address.iter().enumerate() {
             if *lease < Span::seconds(5) {
                 return Err(format!(
-                    "the address {address} has a lease of {} ms; write 5s or more: the kernel, which \
-                     takes it away in time, counts seconds",
+                    "the address {address} has a lease of {} ms; write 5s or more, because the \
+                 kernel expires addresses in whole seconds",
                     lease.0.as_millis()
                 ));
             }
             let fits = |c: char| c.is_ascii_alphanumeric() || "-_.@".contains(c);
             if interface.is_empty() || !interface.chars().all(fits) {
-                return Err(format!("\"{interface}\" is no network interface; write eth0, say"));
+                return Err(format!(
+                    "\"{interface}\" is not the name of a network interface, such as eth0"
+                ));
             }
             if self.address[..at].iter().any(|other| other.address == *address) {
-                return Err(format!("the address {address} is there twice"));
+                return Err(format!("the address {address} is listed twice"));
             }
         }
         Ok(())

@@ -68,7 +68,7 @@ impl Config {
         let mut seen = BTreeSet::new();
         for listen in self.listen_addresses().filter(|listen| listen.port() != 0) {
             if !seen.insert(listen) {
-                return Err(format!("two listeners want {listen}; give one another port"));
+                return Err(format!("two listeners use {listen}; give one another port"));
             }
         }
         Ok(())
@@ -142,7 +142,7 @@ impl Server {
         let Server { id, address, weight, .. } = self;
         let port = address.rsplit_once(':').filter(|(host, _)| !host.is_empty());
         if port.and_then(|(_, port)| port.parse::<u16>().ok()).is_none() {
-            return Err(format!("\"{address}\" is no address of a server; write host:port"));
+            return Err(format!("\"{address}\" is not a server's address; write host:port"));
         }
         if !(1..=WEIGHT_MAX).contains(weight) {
             return Err(format!(
@@ -154,15 +154,13 @@ impl Server {
             let parts: Vec<&str> = mac.split(':').collect();
             let is_byte = |p: &&str| p.len() == 2 && p.bytes().all(|b| b.is_ascii_hexdigit());
             if parts.len() != 6 || !parts.iter().all(is_byte) {
-                return Err(format!(
-                    "\"{mac}\" is no network card's address; write 02:00:5e:00:00:01"
-                ));
+                return Err(format!("\"{mac}\" is not a MAC address; write 02:00:5e:00:00:01"));
             }
         }
         if let Some(public) = &self.public
             && !(public.starts_with("http://") || public.starts_with("https://"))
         {
-            return Err(format!("\"{public}\" is no public URL; write https://host"));
+            return Err(format!("\"{public}\" is not a public URL; write https://host"));
         }
         Ok(())
     }
@@ -197,7 +195,7 @@ mod tests {
                 "[[address]]\naddress = \"10.0.0.1\"\ninterface = \"a\"\nlease = \"1s\"",
                 "write 5s or more",
             ),
-            ("[[address]]\naddress = \"10.0.0.1\"\ninterface = \"a;b\"", "write eth0, say"),
+            ("[[address]]\naddress = \"10.0.0.1\"\ninterface = \"a;b\"", "such as eth0"),
             ("[[http]]\nlisten = \"127.0.0.1:1\"\nservice = \"web\"", "add [service.web]"),
             ("[[http]]\nlisten = \"127.0.0.1:1\"", "no servers"),
             (

@@ -50,7 +50,7 @@ impl<'de> Deserialize<'de> for Span {
 
             fn visit_str<E: Error>(self, text: &str) -> Result<Span, E> {
                 Span::read(text).ok_or_else(|| {
-                    E::custom(format!("\"{text}\" is no time; write 250ms, 5s, 2m or 1h"))
+                    E::custom(format!("\"{text}\" is not a duration; write 250ms, 5s, 2m or 1h"))
                 })
             }
         }

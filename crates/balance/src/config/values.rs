@@ -67,7 +67,7 @@ impl<'de> Deserialize<'de> for Network {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Network, D::Error> {
         let text = String::deserialize(from)?;
         Network::read(&text).ok_or_else(|| {
-            D::Error::custom(format!("\"{text}\" is no network; write 10.0.0.0/8 or an address"))
+            D::Error::custom(format!("\"{text}\" is not a network; write 10.0.0.0/8 or an address"))
         })
     }
 }

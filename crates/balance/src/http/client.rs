@@ -63,7 +63,7 @@ impl Serve for Listener {
         Box::pin(async move {
             let client = about.client;
             if let Err(error) = self.connection(stream, about).await {
-                tracing::debug!(%client, %error, "a connection came to nothing");
+                tracing::debug!(%client, %error, "a connection failed");
             }
         })
     }

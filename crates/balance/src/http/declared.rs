@@ -37,7 +37,7 @@ impl Declared {
     pub fn add_length(&mut self, value: &[u8]) -> Result<(), &'static str> {
         for digits in value.split(|byte| *byte == b',').map(<[u8]>::trim_ascii) {
             let length = number(digits, 10).filter(|length| i64::try_from(*length).is_ok());
-            let length = length.ok_or("its answer has a length that is no number")?;
+            let length = length.ok_or("its response has a Content-Length that is not a number")?;
             if self.length.replace(length).is_some_and(|before| before != length) {
                 return Err("its answer has two lengths");
             }

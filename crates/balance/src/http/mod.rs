@@ -113,7 +113,7 @@ impl Site {
         if request.method() == Method::CONNECT
             && request.extensions().get::<Protocol>().is_none_or(|it| it.as_str() == "h2c")
         {
-            let what = "this is no forward proxy; it can't CONNECT elsewhere\n";
+            let what = "this is not a forward proxy, so it does not support CONNECT\n";
             let mut response = refuse(StatusCode::METHOD_NOT_ALLOWED, what);
             // What an HTTP/1 client sends next need not be HTTP.
             response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));

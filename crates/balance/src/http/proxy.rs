@@ -26,7 +26,8 @@ use std::time::Duration;
 
 pub const TOO_LARGE: Refusal =
     (StatusCode::PAYLOAD_TOO_LARGE, "the body is larger than allowed here\n");
-const BODY_LATE: Refusal = (StatusCode::REQUEST_TIMEOUT, "the body did not come in time\n");
+const BODY_LATE: Refusal =
+    (StatusCode::REQUEST_TIMEOUT, "the request body did not arrive in time\n");
 const BODY_BROKEN: Refusal = (StatusCode::BAD_REQUEST, "the body broke off\n");
 const NO_TUNNEL: Refusal =
     (StatusCode::BAD_GATEWAY, "the server does not offer WebSockets over HTTP/2\n");
@@ -140,7 +141,7 @@ impl Context<'_> {
         };
         let Some(change) = change else {
             entry.status = StatusCode::BAD_GATEWAY;
-            return text(entry.status, "the server changed the protocol unasked\n");
+            return text(entry.status, "the server switched protocols without being asked\n");
         };
         change.agree(&mut head, chosen);
         entry.status = head.status;

@@ -19,14 +19,13 @@ pub fn answer(route: &Route, request: &Request<Source>, status: StatusCode) -> R
     let public = public.unwrap_or_else(|| format!("{scheme}://{}", about.address));
     let asked = host(request);
     if leads_back(&public, &asked) {
-        let what =
-            format!("{public} is where this request came to: it would go round in circles\n");
+        let what = format!("the request arrived at {public} itself, so a redirect would loop\n");
         return text(StatusCode::LOOP_DETECTED, what);
     }
     let path = request.uri().path_and_query().map_or("/", |path| path.as_str());
     let location = format!("{}{path}", public.trim_end_matches('/'));
     let Ok(location) = HeaderValue::try_from(location) else {
-        return text(StatusCode::BAD_REQUEST, "this path can't be sent elsewhere\n");
+        return text(StatusCode::BAD_REQUEST, "this path cannot be redirected\n");
     };
     let mut response = text(status, "");
     response.headers_mut().insert(LOCATION, location);

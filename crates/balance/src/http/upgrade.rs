@@ -103,7 +103,7 @@ impl Change {
     /// CONNECT every 2xx is a yes.
     pub fn denied(&self, status: StatusCode) -> Option<Response<Body>> {
         let misleads = self.by_connect && status.is_success();
-        misleads.then(|| text(StatusCode::BAD_GATEWAY, "the server keeps to its protocol\n"))
+        misleads.then(|| text(StatusCode::BAD_GATEWAY, "the server did not switch protocols\n"))
     }
 
     fn is_websocket(&self) -> bool {

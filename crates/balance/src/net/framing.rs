@@ -146,7 +146,7 @@ impl Head {
             let digits = !value.is_empty() && value.iter().all(u8::is_ascii_digit);
             let length = std::str::from_utf8(value).ok().filter(|_| digits);
             let Some(length) = length.and_then(|length| length.parse().ok()) else {
-                return Err(Unclear("a length that is no number"));
+                return Err(Unclear("a length that is not a number"));
             };
             if self.length.replace(length).is_some() {
                 return Err(Unclear("two lengths"));
@@ -179,7 +179,7 @@ fn chunk_size(line: &[u8]) -> Result<u64, Unclear> {
     let hexadecimal = (1..=15).contains(&digits.len()) && digits.iter().all(u8::is_ascii_hexdigit);
     let size = std::str::from_utf8(digits).ok().filter(|_| hexadecimal);
     let size = size.and_then(|digits| u64::from_str_radix(digits, 16).ok());
-    size.ok_or(Unclear("a chunk's size that is no number"))
+    size.ok_or(Unclear("a chunk size that is not a number"))
 }
 
 #[cfg(test)]
@@ -216,15 +216,15 @@ mod tests {
             ("Content-Length: 3\r\nTransfer-Encoding: chunked\r\n\r\n", "a length and chunks"),
             ("Transfer-Encoding: chunked\r\nContent-Length: 3\r\n\r\n", "a length and chunks"),
             ("Content-Length: 3\r\nContent-Length: 3\r\n", "two lengths"),
-            ("Content-Length: 3, 3\r\n", "a length that is no number"),
-            ("Content-Length: +3\r\n", "a length that is no number"),
-            ("Content-Length: 0x3\r\n", "a length that is no number"),
+            ("Content-Length: 3, 3\r\n", "a length that is not a number"),
+            ("Content-Length: +3\r\n", "a length that is not a number"),
+            ("Content-Length: 0x3\r\n", "a length that is not a number"),
             ("Transfer-Encoding: xchunked\r\n", "a transfer coding other than chunked"),
             ("Transfer-Encoding: chunked, identity\r\n", "a transfer coding other than chunked"),
             ("Transfer-Encoding : chunked\r\n", "white space around a header's name"),
             ("X: a\r\n Transfer-Encoding: chunked\r\n", "white space around a header's name"),
             ("X: a\nTransfer-Encoding: chunked\r\n", "a line that ends without a carriage return"),
-            ("Transfer-Encoding: chunked\r\n\r\n0x3\r\n", "a chunk's size that is no number"),
+            ("Transfer-Encoding: chunked\r\n\r\n0x3\r\n", "a chunk size that is not a number"),
             (
                 "Transfer-Encoding: chunked\r\n\r\n3\nabc",
                 "a line that ends without a carriage return",

@@ -43,11 +43,11 @@ impl Drop for Accepting {
     fn drop(&mut self) {
         let removed = if self.added { ip("del", self.address) } else { Ok(()) };
         if let Err(problem) = removed {
-            tracing::warn!(%problem, "the address stays");
+            tracing::warn!(%problem, "the address could not be removed");
         }
         for (path, before) in self.before.drain(..).rev() {
             if let Err(error) = std::fs::write(&path, before) {
-                tracing::warn!(path = %path.display(), %error, "a setting stays changed");
+                tracing::warn!(path = %path.display(), %error, "a setting could not be restored");
             }
         }
     }

@@ -82,7 +82,9 @@ impl Nft {
                 None => last = line,
             }
         }
-        first.map(Some).ok_or_else(|| Error::other(format!("it has ended, saying {last:?}")))
+        first
+            .map(Some)
+            .ok_or_else(|| Error::other(format!("it has exited with the message {last:?}")))
     }
 
     fn write(&self, rules: &str) -> Result<(), String> {

@@ -84,10 +84,7 @@ impl Planner {
             for view in &views {
                 let about = &view.server.about;
                 let mac = about.mac.clone().ok_or_else(|| {
-                    format!(
-                        "direct routing needs the network card of \"{}\": mac = \"…\"",
-                        about.id
-                    )
+                    format!("direct routing needs the MAC address of \"{}\": mac = \"…\"", about.id)
                 })?;
                 let next = self.numbers.len() as u32 + 1;
                 let known = self.numbers.entry((*listen, protocol, about.id.clone()));

@@ -143,7 +143,7 @@ impl Member {
     /// Nobody has reported in time.
     pub(super) fn miss(&mut self, now: Micros) {
         if self.reported() != Some(Status::Critical) {
-            self.report(now, Status::Critical, "nobody said in time that it is well");
+            self.report(now, Status::Critical, "it did not report its health in time");
         }
     }
 

@@ -481,7 +481,7 @@ impl State {
         let member = &mut self.members[at];
         member.health.eject(now, rules);
         let server = &member.server.about.id;
-        tracing::warn!(%server, "left out for a while: requests failed in a row");
+        tracing::warn!(%server, "ejected for a while, because consecutive requests failed");
         self.refresh(now)
     }
 

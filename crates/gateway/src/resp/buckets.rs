@@ -89,8 +89,12 @@ fn needs_leader(spec: &Spec) -> bool {
 }
 
 fn refused(spec: &Spec) -> Wrong {
-    format!("ERR '{}' needs a leader, and this bucket has none: SELECT 0 to 15 have one", spec.name)
-        .into()
+    format!(
+        "ERR '{}' needs a leader, and this bucket is leaderless; use one of the databases 0 \
+             to 15",
+        spec.name
+    )
+    .into()
 }
 
 /// UNDERPIN.QUORUM read write: how many copies must answer; 0 is what the bucket says.
@@ -111,7 +115,8 @@ pub(super) fn quorum(
 fn copies(text: &[u8], least: u8) -> Result<u8, Wrong> {
     let number = natural(text)?;
     let number = u8::try_from(number).ok().filter(|it| (least..=COPIES_MAX).contains(it));
-    number.ok_or_else(|| format!("ERR a number of copies is {least} to {COPIES_MAX}").into())
+    number
+        .ok_or_else(|| format!("ERR the number of replicas must be {least} to {COPIES_MAX}").into())
 }
 
 /// UNDERPIN.BUCKET CREATE name [COPIES n] [READ n] [WRITE n] [PAXOS] | DROP name | LIST | HELD
@@ -124,7 +129,7 @@ pub(super) fn bucket(_: &mut Conn, _: &mut Resp, context: &Context, args: &[Byte
     match &args[1..] {
         [word] if is(word, "list") => Ok(super::system_buckets::list(false)),
         [word] if is(word, "held") && agrees(context.db) => {
-            Err("ERR copies that agree are not counted by node; DBSIZE counts the keys".into())
+            Err("ERR a Paxos bucket does not count replicas by node; DBSIZE counts its keys".into())
         }
         [word] if is(word, "held") => {
             Ok((Call::Copies(Box::new(Ask::Held(context.db))), Want::Kv(Shape::Plain)))

@@ -251,10 +251,11 @@ fn change(resp: &Resp, name: &Bytes, value: &Bytes) -> Result<Result<Change, Str
     }
     Ok(Err(match &name[..] {
         "maxmemory" | "maxmemory-policy" => {
-            "no key is ever forgotten to save memory here; it stays as it is".to_owned()
+            "keys are never evicted here, so this setting cannot be changed".to_owned()
         }
-        "appendonly" => "what is written is always on the disks here".to_owned(),
-        _ => "can't set immutable config; a node has it from where it is started".to_owned(),
+        "appendonly" => "every write is always synced to disk here".to_owned(),
+        _ => "can't set immutable config; change it in the node's configuration and restart"
+            .to_owned(),
     }))
 }
 

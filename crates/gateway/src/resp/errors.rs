@@ -32,12 +32,13 @@ pub(super) const NO_MORE: Wrong = Wrong::of(
      This command is no longer allowed.",
 );
 pub(super) const NO_ROOM: Wrong = Wrong::of(
-    "TRYAGAIN this node holds as many unfinished requests as it may; it was not done, send it again",
+    "TRYAGAIN this node has reached its limit of unfinished requests; it was not done, send it \
+     again",
 );
 
 pub(super) const NO_ROOM_FOR_ANSWERS: Wrong = Wrong::of(
-    "TRYAGAIN there is no room for this answer, as too many are unread, this client's among them; read \
-     what is there, then send it again",
+    "TRYAGAIN too many replies are unread, some of them by this client; read the pending replies, \
+     then send it again",
 );
 
 pub(super) const FENCED: Wrong = Wrong::of(
@@ -59,12 +60,11 @@ pub(super) fn failure(spec: &Spec, failure: &Failure) -> Wrong {
     match failure {
         Failure::NotDone(reason) => not_done(reason),
         Failure::Unknown if spec.name.starts_with("id.") => Wrong::of(
-            "TRYAGAIN whether this was done can't be told; send it again, which at worst leaves \
-             numbers out",
+            "TRYAGAIN the outcome is unknown; send it again, which at worst skips some numbers",
         ),
         Failure::Unknown => Wrong::of(
-            "UNKNOWN whether this was done can't be told; read before sending it again, or use \
-             UNDERPIN.ONCE",
+            "UNKNOWN the command may or may not have taken effect; read before sending it again, \
+             or use UNDERPIN.ONCE",
         ),
         Failure::Refused(refused) => state::redis::errors::refusal(spec.name, refused),
     }
@@ -87,7 +87,8 @@ fn not_done(reason: &NotDone) -> Wrong {
             Wrong::of("TRYAGAIN the deadline passed before it began: not done, send it again")
         }
         NotDone::DiskFull => Wrong::of(
-            "OOM the disk is full: not done; reads and deletes go on, writes do once space is free",
+            "OOM the disk is full: not done; reads and deletes still work, and writes resume once \
+             space is free",
         ),
         NotDone::Stopping => {
             Wrong::of("TRYAGAIN this node is stopping: not done, send it to another node")

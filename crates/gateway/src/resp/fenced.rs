@@ -62,7 +62,8 @@ fn try_fenced(
             Ok((Op::Command(command), Shape::Plain))
         }
         _ => {
-            let text = format!("ERR '{}' can't be LOCK.FENCED: it works on no keys", spec.name);
+            let text =
+                format!("ERR '{}' can't be LOCK.FENCED: it does not operate on keys", spec.name);
             return Err(text.into());
         }
     };

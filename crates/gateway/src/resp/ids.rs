@@ -69,7 +69,9 @@ pub(super) fn create(_: &mut Conn, _: &mut Resp, context: &Context, args: &[Byte
             let (layout, now_ms) = (recipe.layout, context.now.wall.0 / MILLISECOND);
             if layout.tick(now_ms) >= layout.ticks() {
                 return Err(
-                    "ERR so many BITS of time are over already; give it more, or a START".into()
+                    "ERR a timestamp of so few BITS has overflowed already; give it more, or a \
+                 START"
+                        .into(),
                 );
             }
             let limit = recipe.layout.workers().min(WORKERS_MAX);
@@ -282,14 +284,17 @@ fn write_any(answer: &Answer, out: &mut Out) {
             }
         },
         Answer::NoSuchNamespace => out.error(
-            b"NONAMESPACE there is no such namespace of ids; make it: ID.CREATE name SNOWFLAKE | RANGES",
+            b"NONAMESPACE there is no such namespace of ids; create it: ID.CREATE name SNOWFLAKE \
+              | RANGES",
         ),
-        Answer::Exists => out.error(b"ERR there is a namespace of that name which is another"),
+        Answer::Exists => out.error(b"ERR a namespace of that name exists, with other settings"),
         Answer::Exhausted => out.error(
-            b"TRYAGAIN nothing is left of this namespace: all numbers are given out, or all workers \
+            b"TRYAGAIN this namespace is exhausted: all numbers are given out, or all workers \
               have an owner",
         ),
-        Answer::LeaseLost => out.error(b"NOLEASE the worker's lease ended; ask without one"),
+        Answer::LeaseLost => {
+            out.error(b"NOLEASE the worker's lease has expired; request a new one")
+        }
         Answer::Invalid(why) => out.error(format!("ERR {why}").as_bytes()),
     }
 }

@@ -47,10 +47,10 @@ fn level(args: &[Bytes]) -> Result<Consistency, Wrong> {
             Ok(ms @ 1..) if u128::from(ms) <= WITHIN_MAX.as_millis() => {
                 Ok(Consistency::Within { ms })
             }
-            _ => Err("ERR how old may it be? a number of milliseconds, up to a day".into()),
+            _ => Err("ERR the staleness must be a number of milliseconds, up to a day".into()),
         },
         (Some(Consistency::Within { .. }), _) => {
-            Err("ERR how old may it be? UNDERPIN.CONSISTENCY bounded milliseconds".into())
+            Err("ERR the staleness is missing: UNDERPIN.CONSISTENCY bounded milliseconds".into())
         }
         (Some(level), []) => Ok(level),
         (Some(_), _) => Err("ERR only 'bounded' takes a number".into()),

@@ -218,7 +218,7 @@ pub(super) fn queue(
     }
     if matches!(spec.run, Run::Call(_)) {
         return Err(format!(
-            "ERR '{}' can't be part of a transaction here: it is no operation on single keys",
+            "ERR '{}' can't be part of a transaction here: it does not operate on specific keys",
             spec.name
         )
         .into());

@@ -111,7 +111,8 @@ fn try_once(
             Ok((Op::Command(command), Shape::Plain))
         }
         _ => {
-            let text = format!("ERR '{}' can't be UNDERPIN.ONCE: it works on no keys", spec.name);
+            let text =
+                format!("ERR '{}' can't be UNDERPIN.ONCE: it does not operate on keys", spec.name);
             return Err(text.into());
         }
     };

@@ -38,9 +38,10 @@ pub(super) fn recover(
                 b"-" => Some(Vec::new()),
                 lost => numbers(lost).map(|nodes| nodes.into_iter().map(NodeId).collect()),
             };
-            let lost = lost.ok_or("ERR lost nodes are numbers with commas in between, or -")?;
+            let lost =
+                lost.ok_or("ERR give the lost nodes as numbers separated by commas, or -")?;
             let heirs = heirs.iter().map(|heir| parse(heir)).collect::<Option<_>>();
-            let heirs = heirs.ok_or("ERR a copy is named as UNDERPIN.RECOVER LIST names it")?;
+            let heirs = heirs.ok_or("ERR name each replica as UNDERPIN.RECOVER LIST shows it")?;
             (Ask::TakeOver(TakeOver { lost, heirs }), Shown::Count)
         }
         _ => return Err(SYNTAX),

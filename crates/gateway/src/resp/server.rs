@@ -52,8 +52,8 @@ pub(super) fn debug_error(
 
 /// MEMORY DOCTOR, MEMORY MALLOC-STATS
 pub(super) fn doctor(conn: &mut Conn, _: &mut Resp, _: Time, _: &[Bytes], buffer: &mut BytesMut) {
-    let text = "Nothing of this is kept here. What this node does with its time and its memory is among \
-                its metrics.\n";
+    let text = "These statistics are not kept. The node's metrics show its use of time and \
+                memory.\n";
     Out::new(buffer, conn.state.three).verbatim(text.as_bytes());
 }
 
@@ -120,11 +120,9 @@ pub(super) fn replicaof(
 ) {
     let result = match is(&args[1], "no") && is(&args[2], "one") {
         true => Ok("OK"),
-        false => {
-            Err("ERR a node here follows no Redis: the nodes of its cluster are its replicas, \
-                      and all of them take writes"
-                .into())
-        }
+        false => Err("ERR a node cannot replicate from Redis: the nodes of its cluster are its \
+                 replicas, and all of them accept writes"
+            .into()),
     };
     answer(conn, buffer, result);
 }
@@ -142,8 +140,8 @@ pub(super) fn no_cluster(
 
 /// FAILOVER
 pub(super) fn failover(conn: &mut Conn, _: &mut Resp, _: Time, _: &[Bytes], buffer: &mut BytesMut) {
-    let why = "ERR there is no single master to be replaced; UNDERPIN.TRANSFER hands a shard's \
-               leadership over";
+    let why = "ERR there is no single master to be replaced; UNDERPIN.TRANSFER transfers a \
+               shard's leadership";
     answer(conn, buffer, Err(why.into()));
 }
 
@@ -154,14 +152,14 @@ pub(super) fn swapdb(
     _: &Context,
     _: &[Bytes],
 ) -> Result<(Call, Want), Wrong> {
-    Err("ERR SWAPDB is not served: keys and their ends are stored under their database's number; \
-         MOVE or RENAME them in a transaction, or let clients SELECT the other database"
+    Err("ERR SWAPDB is not supported: keys and their TTLs are stored under their database's \
+         number; MOVE or RENAME them in a transaction, or let clients SELECT the other database"
         .into())
 }
 
 /// SHUTDOWN
 pub(super) fn shutdown(conn: &mut Conn, _: &mut Resp, _: Time, _: &[Bytes], buffer: &mut BytesMut) {
-    let why = "ERR no client may stop a node here; whoever runs its process can, by SIGTERM";
+    let why = "ERR clients cannot stop a node; send SIGTERM to its process";
     answer(conn, buffer, Err(why.into()));
 }
 
@@ -173,5 +171,5 @@ pub(super) fn no_modules(
     _: &[Bytes],
     buffer: &mut BytesMut,
 ) {
-    answer(conn, buffer, Err("ERR modules of Redis can't be loaded here".into()));
+    answer(conn, buffer, Err("ERR Redis modules are not supported".into()));
 }

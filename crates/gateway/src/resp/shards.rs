@@ -51,9 +51,9 @@ pub(super) fn create_any(name: String, options: &[Bytes]) -> Plan {
         }
     }
     let copies = u8::try_from(copies).ok().filter(|copies| (1..=COPIES_MAX).contains(copies));
-    let copies = copies.ok_or_else(|| format!("ERR a shard has 1 to {COPIES_MAX} copies"))?;
+    let copies = copies.ok_or_else(|| format!("ERR a shard has 1 to {COPIES_MAX} replicas"))?;
     if !(1..=SHARDS_MAX).contains(&shards) {
-        return Err(format!("ERR a bucket is made with 1 to {SHARDS_MAX} shards").into());
+        return Err(format!("ERR a bucket is created with 1 to {SHARDS_MAX} shards").into());
     }
     if ordered && shards > 1 {
         return Err(

@@ -259,7 +259,7 @@ const OWN: &[Spec] = &[
         NO_KEYS,
         Connection,
         "1.0.0",
-        "Says who the client is.",
+        "Authenticates the connection.",
         Local(local::auth),
     ),
     spec(
@@ -269,7 +269,7 @@ const OWN: &[Spec] = &[
         NO_KEYS,
         Connection,
         "2.4.0",
-        "About this node's connections.",
+        "Manages this node's connections.",
         Local(local::help),
     ),
     spec(
@@ -309,7 +309,7 @@ const OWN: &[Spec] = &[
         NO_KEYS,
         Connection,
         "6.2.0",
-        "About this connection.",
+        "Describes this connection.",
         Local(client::info),
     ),
     spec(
@@ -319,7 +319,7 @@ const OWN: &[Spec] = &[
         NO_KEYS,
         Connection,
         "2.4.0",
-        "Ends connections of this node.",
+        "Closes connections of this node.",
         Local(client::kill),
     ),
     spec(
@@ -329,7 +329,7 @@ const OWN: &[Spec] = &[
         NO_KEYS,
         Connection,
         "2.4.0",
-        "About all connections of this node.",
+        "Lists the connections of this node.",
         Local(client::list),
     ),
     spec(
@@ -379,7 +379,7 @@ const OWN: &[Spec] = &[
         NO_KEYS,
         Server,
         "2.8.13",
-        "About the commands.",
+        "Describes the commands.",
         Local(command::all),
     ),
     spec(
@@ -399,7 +399,7 @@ const OWN: &[Spec] = &[
         NO_KEYS,
         Server,
         "7.0.0",
-        "What commands do.",
+        "Returns the documentation of commands.",
         Local(command::docs),
     ),
     spec(
@@ -442,7 +442,16 @@ const OWN: &[Spec] = &[
         "The commands' names.",
         Local(command::list),
     ),
-    spec("config", -2, 0, NO_KEYS, Server, "2.0.0", "About the settings.", Local(local::help)),
+    spec(
+        "config",
+        -2,
+        0,
+        NO_KEYS,
+        Server,
+        "2.0.0",
+        "Reads and changes settings.",
+        Local(local::help),
+    ),
     spec(
         "config|get",
         -3,
@@ -461,7 +470,7 @@ const OWN: &[Spec] = &[
         NO_KEYS,
         Server,
         "1.0.0",
-        "How many keys there are.",
+        "Counts the keys.",
         Run::Call(walk::dbsize),
     ),
     spec(
@@ -471,7 +480,7 @@ const OWN: &[Spec] = &[
         NO_KEYS,
         Transactions,
         "2.0.0",
-        "Gives a transaction up.",
+        "Discards a transaction.",
         Flow(multi::discard),
     ),
     spec(
@@ -481,7 +490,7 @@ const OWN: &[Spec] = &[
         NO_KEYS,
         Connection,
         "1.0.0",
-        "Answers what it is given.",
+        "Returns its argument.",
         Local(local::echo),
     ),
     spec(
@@ -501,7 +510,7 @@ const OWN: &[Spec] = &[
         NO_KEYS,
         Connection,
         "6.0.0",
-        "Agrees on the protocol.",
+        "Negotiates the protocol version.",
         Local(local::hello),
     ),
     spec(
@@ -511,7 +520,7 @@ const OWN: &[Spec] = &[
         NO_KEYS,
         Underpin,
         "0.1.0",
-        "Makes a namespace of ids.",
+        "Creates a namespace of ids.",
         Run::Call(ids::create),
     ),
     spec(
@@ -541,7 +550,7 @@ const OWN: &[Spec] = &[
         NO_KEYS,
         Underpin,
         "0.1.0",
-        "How a namespace of ids is.",
+        "Describes a namespace of ids.",
         Run::Call(ids::info),
     ),
     spec(
@@ -562,7 +571,7 @@ const OWN: &[Spec] = &[
         NO_KEYS,
         Underpin,
         "0.1.0",
-        "A range of numbers for the caller alone.",
+        "Reserves a range of numbers.",
         Run::Call(ids::range),
     ),
     spec(
@@ -572,7 +581,7 @@ const OWN: &[Spec] = &[
         NO_KEYS,
         Underpin,
         "0.1.0",
-        "Ranges go on from a later number.",
+        "Makes later ranges begin at a higher number.",
         Run::Call(ids::skip),
     ),
     spec(
@@ -582,7 +591,7 @@ const OWN: &[Spec] = &[
         NO_KEYS,
         Underpin,
         "0.1.0",
-        "What a program needs to make ids by itself.",
+        "Leases a worker number, so that a program can generate ids itself.",
         Run::Call(ids::supply),
     ),
     spec(
@@ -592,7 +601,7 @@ const OWN: &[Spec] = &[
         NO_KEYS,
         Server,
         "1.0.0",
-        "How this node is.",
+        "Returns this node's state and statistics.",
         Run::Call(status::info),
     ),
     spec(
@@ -622,7 +631,7 @@ const OWN: &[Spec] = &[
         NO_KEYS,
         Scripting,
         "7.0.0",
-        "About libraries of functions.",
+        "Manages libraries of functions.",
         Local(local::help),
     ),
     spec(
@@ -644,7 +653,7 @@ const OWN: &[Spec] = &[
         NO_KEYS,
         Generic,
         "2.2.3",
-        "About how a value is kept.",
+        "Inspects how a value is stored.",
         Local(local::help),
     ),
     spec("object|help", 2, ANYTIME, NO_KEYS, Generic, "6.2.0", "Shows this.", Local(local::help)),
@@ -655,7 +664,7 @@ const OWN: &[Spec] = &[
         NO_KEYS,
         Connection,
         "1.0.0",
-        "Answers PONG, or what it is given.",
+        "Returns PONG, or its argument.",
         Local(channels::ping),
     ),
     spec(
@@ -665,7 +674,7 @@ const OWN: &[Spec] = &[
         NO_KEYS,
         Connection,
         "1.0.0",
-        "Ends the connection.",
+        "Closes the connection.",
         Flow(local::quit),
     ),
     spec("randomkey", 1, READ, NO_KEYS, Generic, "1.0.0", "Some key.", Run::Call(walk::randomkey)),
@@ -676,7 +685,7 @@ const OWN: &[Spec] = &[
         NO_KEYS,
         Connection,
         "6.2.0",
-        "Makes the connection as new.",
+        "Resets the connection.",
         Flow(channels::reset),
     ),
     spec(
@@ -686,7 +695,7 @@ const OWN: &[Spec] = &[
         NO_KEYS,
         Generic,
         "2.8.0",
-        "Walks over the keys.",
+        "Iterates over the keys.",
         Run::Call(walk::scan),
     ),
     spec(
@@ -696,7 +705,7 @@ const OWN: &[Spec] = &[
         NO_KEYS,
         Connection,
         "1.0.0",
-        "Chooses the database.",
+        "Selects a database or bucket.",
         Local(local::select),
     ),
     spec(
@@ -716,7 +725,7 @@ const OWN: &[Spec] = &[
         NO_KEYS,
         Underpin,
         "0.1.0",
-        "What this connection's reads must see.",
+        "Sets the consistency level of this connection's reads.",
         Local(levels::consistency),
     ),
     spec(
@@ -736,7 +745,7 @@ const OWN: &[Spec] = &[
         NO_KEYS,
         Underpin,
         "0.2.0",
-        "What this connection has seen, for another one to see as well.",
+        "Exports or imports a session token.",
         Run::Call(levels::token),
     ),
     spec(
@@ -746,7 +755,7 @@ const OWN: &[Spec] = &[
         NO_KEYS,
         Underpin,
         "0.2.0",
-        "What changed among some keys, once something did.",
+        "Waits for changes of keys and returns them.",
         Run::Call(watching::watch),
     ),
     spec(
@@ -756,7 +765,7 @@ const OWN: &[Spec] = &[
         NO_KEYS,
         Underpin,
         "0.1.0",
-        "A page of a database as it was at one moment.",
+        "Returns a page of a snapshot of one database.",
         Run::Call(copy::copy),
     ),
     spec(
@@ -766,7 +775,7 @@ const OWN: &[Spec] = &[
         NO_KEYS,
         Underpin,
         "0.2.0",
-        "All databases and buckets with shards as they were at one moment.",
+        "Reads a consistent snapshot of all databases and sharded buckets.",
         Run::Call(copy::moment),
     ),
     spec(
@@ -776,7 +785,7 @@ const OWN: &[Spec] = &[
         NO_KEYS,
         Underpin,
         "0.2.0",
-        "Makes, drops and lists buckets.",
+        "Creates, drops and lists buckets.",
         Run::Call(buckets::bucket),
     ),
     spec(
@@ -786,7 +795,7 @@ const OWN: &[Spec] = &[
         NO_KEYS,
         Underpin,
         "0.3.0",
-        "Keys of an ordered bucket, in their order.",
+        "Returns a range of keys of an ordered bucket.",
         Run::Call(shards::range),
     ),
     spec(
@@ -796,7 +805,7 @@ const OWN: &[Spec] = &[
         NO_KEYS,
         Underpin,
         "0.3.0",
-        "Lists, splits and moves shards of buckets that have their own.",
+        "Lists, splits and moves the shards of sharded buckets.",
         Run::Call(shards::shard),
     ),
     spec(
@@ -806,7 +815,7 @@ const OWN: &[Spec] = &[
         NO_KEYS,
         Underpin,
         "0.2.0",
-        "How many copies must answer this connection, in buckets without a leader.",
+        "Sets this connection's read and write quorums in leaderless buckets.",
         Local(buckets::quorum),
     ),
     spec(
@@ -816,7 +825,7 @@ const OWN: &[Spec] = &[
         NO_KEYS,
         Underpin,
         "0.2.0",
-        "Lets a node join, drains one or removes it.",
+        "Adds, drains or removes a node.",
         Run::Call(members::node),
     ),
     spec(
@@ -836,7 +845,7 @@ const OWN: &[Spec] = &[
         NO_KEYS,
         Underpin,
         "0.3.0",
-        "Has shards go on that lost most of their copies for good.",
+        "Recovers shards that have lost most of their replicas permanently.",
         Run::Call(recover::recover),
     ),
     spec(
@@ -846,7 +855,7 @@ const OWN: &[Spec] = &[
         NO_KEYS,
         Underpin,
         "0.1.0",
-        "Takes a node's fresh data directory for its old one.",
+        "Accepts a node's new data directory in place of its old one.",
         Run::Call(members::replace),
     ),
     spec(
@@ -866,7 +875,7 @@ const OWN: &[Spec] = &[
         NO_KEYS,
         Underpin,
         "0.1.0",
-        "How this node and its shards are.",
+        "Returns the state of this node and its shards.",
         Run::Call(status::status),
     ),
     spec(
@@ -876,7 +885,7 @@ const OWN: &[Spec] = &[
         NO_KEYS,
         Underpin,
         "0.1.0",
-        "Hands a shard's leadership over.",
+        "Transfers a shard's leadership.",
         Run::Call(status::transfer),
     ),
     spec(
@@ -906,7 +915,7 @@ const OWN: &[Spec] = &[
         ALL_KEYS,
         Transactions,
         "2.2.0",
-        "Lets a transaction depend on keys.",
+        "Makes a transaction conditional on keys.",
         Flow(multi::watch),
     ),
     spec(
@@ -916,7 +925,7 @@ const OWN: &[Spec] = &[
         NO_KEYS,
         Group::Streams,
         "5.0.0",
-        "About groups of consumers.",
+        "Manages consumer groups.",
         Local(local::help),
     ),
     spec(
@@ -940,16 +949,7 @@ const OWN: &[Spec] = &[
         "Shows this.",
         Local(local::help),
     ),
-    spec(
-        "memory",
-        -2,
-        0,
-        NO_KEYS,
-        Server,
-        "4.0.0",
-        "About the memory of keys.",
-        Local(local::help),
-    ),
+    spec("memory", -2, 0, NO_KEYS, Server, "4.0.0", "Inspects memory use.", Local(local::help)),
     spec("memory|help", 2, ANYTIME, NO_KEYS, Server, "4.0.0", "Shows this.", Local(local::help)),
 ];
 

@@ -68,7 +68,7 @@ fn parse(parent: &[u8]) -> Result<trace::Context, Wrong> {
     let text = std::str::from_utf8(parent).unwrap_or_default();
     let read = trace::Context::parse(text).map(|(context, _)| context);
     read.ok_or_else(|| {
-        "ERR that is no traceparent; one looks like \
+        "ERR that is not a traceparent, such as \
          00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
             .into()
     })
@@ -89,7 +89,7 @@ pub(super) fn get(
 ) -> Result<(Call, Want), Wrong> {
     let text = std::str::from_utf8(&args[2]).unwrap_or_default();
     let trace = u128::from_str_radix(text, 16);
-    let trace = trace.map_err(|_| "ERR a trace's id has 32 digits, 0 to f")?;
+    let trace = trace.map_err(|_| "ERR a trace id has 32 hexadecimal digits")?;
     let call = Call::Channel(Box::new(channel::Call::Ask(Ask::Trace(trace))));
     Ok((call, Want::Channel(Shown::Spans)))
 }

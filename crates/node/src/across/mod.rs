@@ -374,7 +374,7 @@ impl Node {
 
 /// What is to be said when a shard can't be found: its bucket was dropped.
 fn gone() -> Failure {
-    Failure::Refused(base::Refusal::Invalid("bucket: there is none of that number any more"))
+    Failure::Refused(base::Refusal::Invalid("bucket: it has been dropped"))
 }
 
 /// What is to be said when there was no time left.

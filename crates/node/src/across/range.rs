@@ -105,7 +105,8 @@ impl Node {
             }
             Walk::Page { cursor, count: wanted, .. } => {
                 let Some(start) = self.across.cursors.keys.get(&cursor.0).cloned() else {
-                    let why = "cursor: this node does not know it (any more); begin again with 0";
+                    let why = "cursor: it has expired or belongs to another node; start again \
+                 with 0";
                     return self.end_across(origin, Err(Failure::Refused(Refusal::Invalid(why))));
                 };
                 (left.start, count) = (start, *wanted);

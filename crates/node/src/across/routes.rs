@@ -48,7 +48,7 @@ pub(crate) enum Route {
     Several,
 }
 
-const DROPPED: Refusal = Refusal::Invalid("bucket: there is none of that number any more");
+const DROPPED: Refusal = Refusal::Invalid("bucket: it has been dropped");
 
 impl Node {
     /// Where a request goes.
@@ -60,7 +60,7 @@ impl Node {
                 Route::One(KV) => KV,
                 _ => {
                     return Err(Refusal::Invalid(
-                        "session: its requests are for the databases 0 to 15",
+                        "session: it works only in the databases 0 to 15",
                     ));
                 }
             },
@@ -68,13 +68,11 @@ impl Node {
                 if !is_ordered(*bucket) =>
             {
                 return Err(Refusal::Invalid(
-                    "range: the keys of this bucket lie in no order; one made with ORDERED has",
+                    "range: this bucket is not ordered; create one with ORDERED",
                 ));
             }
             Call::Walk(WalkRequest { bucket, walk: Walk::Copy { .. } }) if is_sharded(*bucket) => {
-                return Err(Refusal::Invalid(
-                    "copy: a bucket with shards of its own is copied by `underpin backup`",
-                ));
+                return Err(Refusal::Invalid("copy: use `underpin backup` for a sharded bucket"));
             }
             Call::Watch(watch) if is_sharded(watch.bucket) => return Ok(Route::Several),
             Call::Walk(walk) if is_sharded(walk.bucket) => return Ok(Route::Several),

@@ -503,7 +503,7 @@ impl Node {
             let shard = self.holder_of(id, bucket, &key).ok_or_else(gone)?;
             if *values.entry((bucket, home)).or_insert(shard) != shard {
                 return Err(Failure::Refused(Refusal::Invalid(
-                    "value: it is too large to be given to a key on another shard",
+                    "value: it is too large to be moved to a key on another shard",
                 )));
             }
         }

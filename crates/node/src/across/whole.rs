@@ -109,7 +109,7 @@ impl Node {
         let whole = coming.remove(&from).map(|(_, whole)| whole.freeze()).unwrap_or_default();
         match Message::decode(whole) {
             Ok(message @ Message::Forward { .. }) => self.message(from, message),
-            Ok(_) => self.unreadable(from, "pieces of something that is no request".into()),
+            Ok(_) => self.unreadable(from, "a message in pieces that is not a request".into()),
             Err(error) => self.unreadable(from, format!("pieces of a request: {error}")),
         }
     }

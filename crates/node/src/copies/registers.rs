@@ -494,7 +494,10 @@ impl Node {
         }
         // As long as one of each key's places was asked, it is known.
         if moving.lost >= usize::from(record.copies).div_ceil(2).max(1) && moving.lost > 0 {
-            tracing::warn!(bucket = record.name, "its copies were on too many nodes that are lost");
+            tracing::warn!(
+                bucket = record.name,
+                "too many of the nodes that had its replicas are lost"
+            );
         }
         let most = MOVED_AT_ONCE.saturating_sub(moving.under_way);
         let next: Vec<Key> = moving.keys.iter().take(most).cloned().collect();

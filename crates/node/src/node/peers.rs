@@ -36,7 +36,7 @@ impl Node {
         }
         match self.map.nodes.get(&node) {
             Some(_) if self.roster.is_given_up(node, incarnation) => Err(format!(
-                "{node} was given up by an operator: run \"underpin node replace\" on it"
+                "an operator has declared {node} lost: run \"underpin node replace\" on it"
             )),
             Some(_) if self.map.is_pinned(node, incarnation) => Ok(()),
             Some(known) => Err(format!(
@@ -147,7 +147,7 @@ impl Node {
         let Some(whole) = self.gathered.add((from, conn, seq), last, data) else { return };
         match Message::decode(whole) {
             Ok(message @ Message::Answered(..)) => self.message(from, message),
-            Ok(_) => self.unreadable(from, "parts of something that is no answer".into()),
+            Ok(_) => self.unreadable(from, "a message in parts that is not a reply".into()),
             Err(error) => self.unreadable(from, format!("parts of an answer: {error}")),
         }
     }

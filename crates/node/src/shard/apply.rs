@@ -338,13 +338,16 @@ fn meta_failure(answer: &state::meta::Answer) -> Option<&'static str> {
         Answer::BucketTaken => Some("bucket: there is one of that name, with other settings"),
         Answer::UnknownBucket => Some("bucket: there is none of that name"),
         Answer::AddressTaken(_) => Some(
-            "address: another node has it; to bring that one back on a new disk there is `node replace`",
+            "address: another node has it; use `node replace` to bring that node back on a new \
+             disk",
         ),
         Answer::NotDrained(_) => Some("node: drain it first"),
         Answer::LastNode(_) => Some("node: it is the last one that votes"),
         Answer::OtherCluster(_) => Some("cluster: the node belongs to another one"),
-        Answer::UnknownNode(_) => Some("node: the cluster has none of that number"),
-        Answer::OtherIncarnation { .. } => Some("incarnation: another one is pinned for the node"),
+        Answer::UnknownNode(_) => Some("node: there is no node with that number"),
+        Answer::OtherIncarnation { .. } => {
+            Some("incarnation: the node is registered with another one")
+        }
         Answer::DeadIncarnation { .. } => Some("incarnation: it was replaced and can't come back"),
         Answer::LevelTooLow { .. } => Some("apply level: the cluster needs a newer version"),
         Answer::Invalid(what) => Some(what),

@@ -319,8 +319,9 @@ impl Shard {
         self.writes.led_since = self.raft.shard_time(core);
         if source == raft::TimeSource::QuorumClocks {
             let (shard, term) = (self.id, self.raft.term());
-            tracing::warn!(node = %core.me, %shard, %term, "no replica kept shard time, and not all \
-                voters' clocks are known: if those that are run slow, keys will live longer");
+            tracing::warn!(node = %core.me, %shard, %term, "no replica knows the shard's time, and \
+                 some voters' clocks are unknown: if the known clocks run slow, keys will expire \
+                 late");
         }
         core.wishes.push(Wish::Routes(self.id));
     }

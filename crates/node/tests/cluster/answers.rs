@@ -35,7 +35,7 @@ fn a_refusal_keeps_its_reason_between_nodes() {
             nodes,
         };
         let answer = cluster.call(node, Call::Members(Box::new(create)));
-        assert!(format!("{answer:?}").contains("copies: there are 1 to 9"), "{answer:?}");
+        assert!(format!("{answer:?}").contains("has 1 to 9 replicas"), "{answer:?}");
     }
 }
 

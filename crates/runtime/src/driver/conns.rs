@@ -113,7 +113,7 @@ impl Shared {
         if core.conns.len() >= self.world.limits.connections_max {
             metrics.connections_refused.one();
             if let Err(error) = turn_away(stream, core.gateways[gateway].full()) {
-                tracing::trace!(%address, %error, "a client was turned away");
+                tracing::trace!(%address, %error, "a client's connection was refused");
             }
             return;
         }

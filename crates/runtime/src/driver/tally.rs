@@ -115,9 +115,9 @@ impl Tally {
         let Some(times) = self.seldom.due() else { return };
         let (ms, cpu_ms) = (wall.as_millis() as u64, cpu.as_millis() as u64);
         if wall > WALL_LONG {
-            tracing::warn!(%node, ms, cpu_ms, %parts, did = %work, times, "a turn took long");
+            tracing::warn!(%node, ms, cpu_ms, %parts, did = %work, times, "one iteration of the event loop was slow");
         } else {
-            tracing::info!(%node, ms, cpu_ms, %parts, did = %work, times, "a turn took long");
+            tracing::info!(%node, ms, cpu_ms, %parts, did = %work, times, "one iteration of the event loop was slow");
         }
     }
 }

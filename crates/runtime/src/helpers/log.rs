@@ -118,10 +118,9 @@ impl Log<'_> {
 fn stopped(error: WalError) -> String {
     match error {
         WalError::Io { .. } => format!(
-            "{error}; what of it reached the disk can't be known, so this node takes no further \
-             part: check the disk, then start the node again. It reads back what is there and gets \
-             the rest from the others; if the disk is broken, run \"underpin node replace\" on a new \
-             one"
+            "{error}; it is unknown what reached the disk, so this node stops: check the disk, \
+             then start the node again. It recovers what is there and gets the rest from the \
+             other nodes; if the disk is broken, run \"underpin node replace\" on a new one"
         ),
         error => error.to_string(),
     }

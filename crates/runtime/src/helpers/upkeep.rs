@@ -74,7 +74,7 @@ fn tell(done: Done, post: &Post) {
             post.metrics.compactions.one();
             post.metrics.compaction.observe(took);
             if !fits {
-                tracing::warn!("tables stay as they are: there is no room to merge them");
+                tracing::warn!("compaction was skipped: the disk has no room for it");
             }
         }
         Done::Full(full) => {

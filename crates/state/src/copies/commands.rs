@@ -110,12 +110,12 @@ pub(super) fn read(op: &Op, versions: &Versions, now_ms: u64) -> Said {
             _ => -1,
         }),
         Op::Command(args) => return read_command(args, holds, versions, now_ms),
-        _ => return Err("ERR this is no read".into()),
+        _ => return Err("ERR this is not a read".into()),
     })
 }
 
 fn read_command(args: &[Bytes], holds: Holds, versions: &Versions, now_ms: u64) -> Said {
-    let name = READS.iter().find(|known| is(&args[0], known)).ok_or("ERR this is no read")?;
+    let name = READS.iter().find(|known| is(&args[0], known)).ok_or("ERR this is not a read")?;
     let has = |set: &BTreeSet<Bytes>, member: &Bytes| count(usize::from(set.contains(member)));
     let texts = |all: BTreeSet<Bytes>| all.into_iter().map(Answer::Bytes).collect();
     Ok(match *name {
@@ -175,7 +175,7 @@ pub(super) fn write_context(clock: &Clock) -> Bytes {
 
 fn read_context(text: &[u8]) -> Result<Clock, Wrong> {
     const WRONG: Wrong = Wrong::of(
-        "ERR context: UNDERPIN.VERSIONS gives one, to be handed on as it is; '' if nothing was read",
+        "ERR context: pass the one from UNDERPIN.VERSIONS unchanged, or '' if nothing was read",
     );
     if text.is_empty() {
         return Ok(Clock::default());
@@ -218,14 +218,13 @@ pub(super) fn write(op: &Op, versions: &mut Versions, dot: Dot, now_ms: u64) -> 
         Op::Expire(_, expiry, _) => expire(holds, versions, dot, *expiry, now_ms)?,
         Op::Add(_, by) => add(holds, versions, dot, *by, now_ms)?,
         Op::Command(args) => return write_command(args, holds, versions, dot),
-        _ => return Err("ERR this is no write".into()),
+        _ => return Err("ERR this is not a write".into()),
     })
 }
 
 /// The newest string is written again with another end. What was added to it stays beside it, where it goes on.
 fn expire(holds: Holds, versions: &mut Versions, dot: Dot, expiry: Expiry, now_ms: u64) -> Said {
-    let before = text(holds)
-        .map_err(|_| "ERR only strings end by themselves in buckets without a leader")?;
+    let before = text(holds).map_err(|_| "ERR only strings can expire in leaderless buckets")?;
     let end = match expiry {
         Expiry::InMs(ms) => Some(now_ms.saturating_add_signed(ms)),
         Expiry::AtMs(ms) => Some(ms.max(0) as u64),
@@ -282,7 +281,7 @@ fn add(holds: Holds, versions: &mut Versions, dot: Dot, by: i64, now_ms: u64) ->
 }
 
 fn write_command(args: &[Bytes], holds: Holds, versions: &mut Versions, dot: Dot) -> Said {
-    let name = WRITES.iter().find(|known| is(&args[0], known)).ok_or("ERR this is no write")?;
+    let name = WRITES.iter().find(|known| is(&args[0], known)).ok_or("ERR this is not a write")?;
     let rest = &args[2..];
     match *name {
         "underpin.put" => {
@@ -296,9 +295,10 @@ fn write_command(args: &[Bytes], holds: Holds, versions: &mut Versions, dot: Dot
         }
         "underpin.renew" => {
             let [old] = rest else { return Err(arity(name)) };
-            let old = Versions::decode(old.clone()).map_err(
-                |_| "ERR versions: a backup has them, of this version or an earlier one",
-            )?;
+            let old = Versions::decode(old.clone()).map_err(|_| {
+                "ERR versions: expected the bytes from a backup of this version or an earlier \
+                 one"
+            })?;
             renew(versions, &old, dot);
             Ok(Answer::Done)
         }

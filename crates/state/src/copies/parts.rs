@@ -78,13 +78,16 @@ impl Parts {
                     (key.clone(), Op::Set { key, value, expiry, when, old })
                 };
                 // Of a key that is named twice the last value holds.
-                many(std::collections::BTreeMap::from_iter(pairs).into_iter().map(set).collect(), Join::Done)
+                many(
+                    std::collections::BTreeMap::from_iter(pairs).into_iter().map(set).collect(),
+                    Join::Done,
+                )
             }
             Op::Set { when: When::Absent | When::Present | When::Version(_), .. }
             | Op::SetMany { absent: true, .. }
             | Op::CompareAndSet { .. } => Err(
-                "ERR a condition needs nodes that agree, and this bucket takes writes without: SELECT 0 \
-                 to 15 have a leader"
+                "ERR conditional writes need a leader, and this bucket is leaderless; use one of \
+                 the databases 0 to 15"
                     .into(),
             ),
             op if super::commands::knows(&op) => match key_of(&op).cloned() {
@@ -117,7 +120,8 @@ impl Parts {
 
 fn not_here(name: &str) -> Wrong {
     format!(
-        "ERR {name} is not for buckets without a leader: they have strings, numbers, sets and hashes"
+        "ERR {name} is not supported in leaderless buckets, which have strings, numbers, sets and \
+         hashes"
     )
     .into()
 }

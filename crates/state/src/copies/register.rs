@@ -40,10 +40,7 @@ pub fn key_of(op: &Op) -> Result<Key, Wrong> {
     named.dedup();
     match named[..] {
         [key] => Ok(key.clone()),
-        _ => {
-            Err("ERR in this bucket each key has copies that agree for themselves: name one key"
-                .into())
-        }
+        _ => Err("ERR a Paxos bucket runs consensus for each key separately: name one key".into()),
     }
 }
 
@@ -62,7 +59,7 @@ pub fn change(bucket: Bucket, op: &Op, row: &Bytes, now_ns: u64) -> Changed {
     let answer = match outcome {
         Outcome::Answers(answers) => answers.into_iter().next().unwrap_or(Answer::Nil),
         Outcome::Aborted | Outcome::Wait(_) => {
-            return refused("ERR nobody can wait in this bucket");
+            return refused("ERR blocking commands are not supported in this bucket");
         }
     };
     let mut after = None;
@@ -72,7 +69,7 @@ pub fn change(bucket: Bucket, op: &Op, row: &Bytes, now_ns: u64) -> Changed {
             Change::Delete(at) if at == place => after = Some(Bytes::new()),
             // When it ends, its row says; and nobody else's script is looked for here.
             Change::Put(at, _) | Change::Delete(at) if at.space != place.space => {}
-            _ => return refused("ERR the value is too large for a bucket whose copies agree"),
+            _ => return refused("ERR the value is too large for a Paxos bucket"),
         }
     }
     Changed { answer, row: after.filter(|after| after != row) }

@@ -43,7 +43,8 @@ pub const LCS_CELLS_MAX: u64 = 1 << 24;
 
 /// What a command answers that panicked.
 const BROKEN: Answer = Answer::Error(Bytes::from_static(
-    b"ERR a bug in this command ended it, and nothing changed; the node's log says where it is",
+    b"ERR this command failed because of a bug, and nothing changed; see the node's log for \
+      details",
 ));
 
 impl Answer {

@@ -62,10 +62,10 @@ impl ClusterMap {
         check_name(name)?;
         let BucketRecord { copies, read, write, .. } = *wanted;
         if !(1..=COPIES_MAX).contains(&copies) {
-            return Err(Answer::Invalid("copies: there are 1 to 9 of a key"));
+            return Err(Answer::Invalid("copies: a key has 1 to 9 replicas"));
         }
         if !(1..=copies).contains(&read) || !(1..=copies).contains(&write) {
-            return Err(Answer::Invalid("quorum: 1 to as many as there are copies"));
+            return Err(Answer::Invalid("quorum: it must be between 1 and the number of replicas"));
         }
         if let Some(known) = self.bucket(name.as_bytes()) {
             let settings = |of: &BucketRecord| (of.copies, of.read, of.write, of.agrees);

@@ -177,10 +177,10 @@ impl ClusterMap {
         }
         super::buckets::check_name(system_name.unwrap_or(name))?;
         if !(1..=super::COPIES_MAX).contains(&copies) {
-            return Err(Answer::Invalid("copies: there are 1 to 9 of a shard"));
+            return Err(Answer::Invalid("copies: a shard has 1 to 9 replicas"));
         }
         if !(1..=SHARDS_MAX).contains(&nodes.len()) {
-            return Err(Answer::Invalid("shards: a bucket is made with 1 to 4096"));
+            return Err(Answer::Invalid("shards: a bucket is created with 1 to 4096"));
         }
         let range = match (system_name, ordered) {
             (Some(_), _) => SYSTEM..END,
@@ -223,7 +223,7 @@ impl ClusterMap {
         changes: &mut Changes,
     ) -> Result<(), Answer> {
         let Some(known) = self.spans.get(&from).cloned() else {
-            return Err(Answer::Invalid("shard: there is none of that number"));
+            return Err(Answer::Invalid("shard: there is no shard with that number"));
         };
         if known.log().is_some() {
             return Err(Answer::Invalid(
@@ -244,7 +244,9 @@ impl ClusterMap {
             return Err(Answer::Invalid("shard: it is being split already"));
         }
         if *at <= known.start || self.end_of(from).is_some_and(|end| *at >= end) {
-            return Err(Answer::Invalid("key: the shard has nothing on one side of it"));
+            return Err(Answer::Invalid(
+                "key: it must lie inside the shard's range, and not be its first key",
+            ));
         }
         self.check_homes(nodes)?;
         let shard = ShardId(self.give());
@@ -284,7 +286,9 @@ impl ClusterMap {
         for (at, node) in nodes.iter().enumerate() {
             let known = self.nodes.get(node).ok_or(Answer::UnknownNode(*node))?;
             if known.incarnation == Incarnation(0) || nodes[..at].contains(node) {
-                return Err(Answer::Invalid("nodes: each at most once, and known by now"));
+                return Err(Answer::Invalid(
+                    "nodes: name each node at most once, and only nodes that have registered",
+                ));
             }
         }
         if nodes.is_empty() { Err(Answer::Invalid("nodes: a shard needs one")) } else { Ok(()) }
@@ -309,7 +313,7 @@ impl ClusterMap {
         changes: &mut Changes,
     ) -> Result<(), Answer> {
         let Some(mut span) = self.spans.get(&shard).cloned() else {
-            return Err(Answer::Invalid("shard: there is none of that number"));
+            return Err(Answer::Invalid("shard: there is no shard with that number"));
         };
         let lives = |(node, incarnation): &Home| self.is_pinned(*node, *incarnation);
         let all = span.copies.into_iter().chain(span.leaving).filter(|(_, home)| lives(home));

@@ -156,10 +156,11 @@ pub fn refusal(name: &str, refusal: &Refusal) -> Wrong {
             _ => WRONG_TYPE,
         },
         Refusal::NoSuchSession => Wrong::of(
-            "NOSESSION no such session: it never was, it ended, or it was not used for too long",
+            "NOSESSION no such session: it never existed, was closed, or has expired",
         ),
         Refusal::NumberForgotten => Wrong::of(
-            "UNKNOWN whether this was done can't be told: its number lies below the session's window",
+            "UNKNOWN the outcome is no longer known: the request's number lies below the \
+             session's window",
         ),
         Refusal::AnswerForgotten => {
             Wrong::of("DONE this was done before, but its answer was too large to be kept")

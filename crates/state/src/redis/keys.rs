@@ -239,6 +239,9 @@ pub(super) fn memory_usage(on: &mut Call) -> Said {
 
 /// UNDERPIN.PUT, REMOVE, RENEW and VERSIONS, where a leader sees to it that there is one value.
 pub(super) fn leaderless(on: &mut Call) -> Said {
-    Err(format!("ERR '{}' is for buckets without a leader; `underpin bucket` makes one", on.name)
-        .into())
+    Err(format!(
+        "ERR '{}' works only in leaderless buckets; `underpin bucket` creates one",
+        on.name
+    )
+    .into())
 }

@@ -34,7 +34,7 @@ fn bell(name: &[u8], owner: &[u8]) -> Key {
 fn lease(arg: &[u8]) -> Result<u64, Wrong> {
     match natural(arg)? {
         ms @ 1..=LEASE_MS_MAX => Ok(ms),
-        ms => Err(format!("ERR a lease of {ms} ms: it lasts from 1 to {LEASE_MS_MAX} ms").into()),
+        ms => Err(format!("ERR a lease of {ms} ms: it must be 1 to {LEASE_MS_MAX} ms").into()),
     }
 }
 
@@ -112,11 +112,11 @@ pub(super) fn acquire(on: &mut Call) -> Said {
         }
         Wish::Waits { .. } => Ok(Answer::NilList),
         Wish::Shares => {
-            Err("ERR this owner shares the lock: it must release it before it can have it \
-                             for itself"
+            Err("ERR this owner holds the lock in shared mode, and must release it before \
+                 acquiring it exclusively"
                 .into())
         }
-        Wish::Crowded => Err("ERR too many wait for this lock".into()),
+        Wish::Crowded => Err("ERR too many clients are waiting for this lock".into()),
     }
 }
 

@@ -37,8 +37,8 @@ pub(super) fn set(on: &mut Call) -> Said {
     for word in &on.args[3..] {
         if matches!(word.first(), Some(b'>' | b'<')) {
             return Err(
-                "ERR passwords must be sealed before they get here; use ACL SETUSER outside \
-                        of MULTI and UNDERPIN.ONCE"
+                "ERR passwords cannot be hashed here; use ACL SETUSER outside of MULTI and \
+                 UNDERPIN.ONCE"
                     .into(),
             );
         }

@@ -484,7 +484,7 @@ impl<R: Read> Input<R> {
                     "is of format {number}, and this version reads up to {FORMAT}: restore it with a newer one"
                 ));
             }
-            None => return Err("is no backup of this program".into()),
+            None => return Err("is not an Underpin backup".into()),
         }
         let bytes = line.len() as u64;
         Ok(Input { from, blocks: 0, bytes, totals: Totals::default(), ended: false })

@@ -36,7 +36,10 @@ fn ids(client: &mut Client, name: &str) -> Result<Ids, Failed> {
         client.call(&Command::repeatable(["ID.SUPPLY", name, "1"])).map_err(Failed::call)?;
     let recipe = supply.get("recipe").and_then(Value::bytes).map(Bytes::copy_from_slice);
     let recipe = recipe.ok_or_else(|| {
-        Failed::new(Exit::Usage, format!("the cluster does not say how ids of `{name}` are made"))
+        Failed::new(
+            Exit::Usage,
+            format!("the cluster did not return the settings of the id namespace `{name}`"),
+        )
     })?;
     Ok(Ids::Snowflake { recipe, epoch: number(&supply, "epoch") as u32 })
 }
@@ -62,8 +65,8 @@ pub fn load(client: &mut Client, namespace: Namespace) -> Result<(), Failed> {
             let info = client.call(&Command::read(["ID.INFO", &name])).map_err(Failed::call)?;
             let next = info.get("next").and_then(Value::integer).unwrap_or_default();
             say(&format!(
-                "ids of `{name}` go on from {next}; if some were taken after the backup, say where to go \
-                 on: ID.SKIP {name} NUMBER"
+                "ids of `{name}` continue from {next}; if some were taken after the backup, skip \
+                 them: ID.SKIP {name} NUMBER"
             ));
             Ok(())
         }
@@ -79,9 +82,8 @@ fn raise(client: &mut Client, epoch: u32) -> Result<(), Failed> {
     match client.call(&Command::repeatable(["ID.EPOCH", &next])) {
         Ok(_) => Ok(()),
         Err(Error::Refused { .. }) => {
-            say(
-                "the epoch of ids can't be raised further: make sure that the old cluster makes none",
-            );
+            say("the epoch of ids cannot be raised further: make sure that the old cluster \
+                 generates no more");
             Ok(())
         }
         Err(error) => Err(Failed::call(error)),
@@ -93,7 +95,9 @@ fn snowflake(name: &str, recipe: Bytes) -> Result<Vec<String>, Failed> {
     let Recipe { layout, policy } = Recipe::decode(recipe).map_err(|why| {
         Failed::new(
             Exit::Usage,
-            format!("ids of `{name}` are made in a way that is not known here: {why}"),
+            format!(
+                "the id namespace `{name}` has settings that this version does not know: {why}"
+            ),
         )
     })?;
     let alike = |known: &Layout| Layout { start_ms: layout.start_ms, ..*known } == layout;

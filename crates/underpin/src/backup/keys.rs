@@ -57,12 +57,13 @@ impl Saved {
         if self.left_out.is_empty() {
             return Ok(());
         }
-        let failed = Failed::new(Exit::No, "all was written but some values of more than 64 MiB");
+        let failed =
+            Failed::new(Exit::No, "everything was written except some values of more than 64 MiB");
         let failed = self
             .left_out
             .iter()
             .fold(failed, |failed, key| failed.line("key", key.escape_ascii().to_string()));
-        Err(failed.help("upgrade all nodes; of a stream, acknowledge entries that are pending"))
+        Err(failed.help("upgrade all nodes; for a stream, acknowledge its pending entries"))
     }
 }
 
@@ -110,11 +111,11 @@ pub fn save<S: Sink>(
         if !output.go_back(place).map_err(written)? {
             break;
         }
-        say("a node was lost: keys are read anew");
+        say("a node was lost: reading the keys again");
         progress.take_back(keys);
     }
     Err(Failed::new(Exit::Unavailable, "a node was lost while its keys were read")
-        .help("start the backup again; into a file it goes on by itself"))
+        .help("start the backup again; a backup to a file retries automatically"))
 }
 
 /// Writes keys, some in a block.
@@ -151,7 +152,9 @@ pub fn load(writing: &mut Writing, database: u32, keys: Vec<Key>) -> Result<(), 
             None => match writing.buckets.get(&database) {
                 Some(bucket) => selected(&writing.options, bucket),
                 None => {
-                    let what = format!("the backup has keys of a database {database}, and no such");
+                    let what = format!(
+                        "the backup has keys of the database {database}, which does not exist"
+                    );
                     return Err(Failed::new(Exit::Usage, what));
                 }
             },

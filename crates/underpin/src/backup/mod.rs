@@ -37,7 +37,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// Save the whole cluster to a file: databases, buckets, services, ids, users and the tree
 ///
-/// The cluster goes on working. An older backup of the same name stays until the new one is whole.
+/// The cluster keeps serving. An older backup of the same name stays until the new one is whole.
 /// `underpin restore FILE --check` reads a backup over. The file holds the hashes of all passwords,
 /// so only its owner may read it.
 #[derive(Debug, clap::Args)]
@@ -146,8 +146,11 @@ pub fn run(args: &Args) -> Done {
     let head = head(&mut client)?;
     if args.file == Path::new("-") {
         if io::stdout().is_terminal() {
-            return Err(Failed::new(Exit::Usage, "a backup is nothing to look at")
-                .help("name a file, or send it on: underpin backup - | zstd > FILE"));
+            return Err(Failed::new(
+                Exit::Usage,
+                "a backup is binary, and is not written to a terminal",
+            )
+            .help("name a file, or use a pipe: underpin backup - | zstd > FILE"));
         }
         let stdout = io::stdout().as_fd().try_clone_to_owned().map_err(written)?;
         let stdout = File::from(stdout);
@@ -414,10 +417,9 @@ fn load<R: Read>(
     let (session, mut deferred) = (Session::new(writing.options.clone()), Vec::new());
     let mut progress = Progress::new("restored", size);
     let mut read = 0;
-    while let Some(part) = input
-        .next()
-        .map_err(|why| wrong(&args.file, why).help("what comes before that place was stored"))?
-    {
+    while let Some(part) = input.next().map_err(|why| {
+        wrong(&args.file, why).help("everything before that position was restored")
+    })? {
         // The first session may have ended while the keys were stored.
         if let Some(door) = door.take_if(|_| matches!(part, Part::Nodes(_))) {
             tree = Some(door.open()?);
@@ -490,5 +492,5 @@ fn check_empty(options: &Options, tree: Option<&mut TreeClient>) -> Done {
     }
     let what = if nodes { "the tree has nodes already" } else { "the cluster has keys already" };
     Err(Failed::new(Exit::Conflict, what)
-        .help("restore into a new cluster, or over what is there: --merge"))
+        .help("restore into a new cluster, or over the existing data with --merge"))
 }

@@ -54,7 +54,7 @@ impl Moment {
                 kept: Instant::now(),
             })
         };
-        moment().ok_or_else(|| Failed::new(Exit::Usage, "the cluster answered with no moment"))
+        moment().ok_or_else(|| Failed::new(Exit::Usage, "the cluster did not return a snapshot"))
     }
 
     fn nodes(&self) -> BTreeSet<i64> {

@@ -48,7 +48,7 @@ impl Door {
                     say(&format!("warning: {endpoint} is too old to say which cluster it is of"));
                     continue;
                 }
-                (false, true) => format!("{endpoint} is no node of this cluster"),
+                (false, true) => format!("{endpoint} is not a node of this cluster"),
                 // It is down, which `open` reports unless another endpoint answers.
                 (false, false) => continue,
             };
@@ -81,7 +81,7 @@ fn failed(path: &str, error: TreeError) -> Failed {
     match error {
         TreeError::Refused(code::NO_AUTH) => {
             Failed::new(Exit::Denied, format!("the access list of {path} does not allow it"))
-                .help("prove to be somebody who may do everything: --auth digest:super:PASSWORD")
+                .help("authenticate as a user with all rights: --auth digest:super:PASSWORD")
         }
         TreeError::Refused(code) => {
             Failed::new(Exit::Usage, format!("{path}: refused with ZooKeeper's code {code}"))
@@ -123,7 +123,9 @@ pub fn save(door: &Door, output: &mut Output) -> Result<(), Failed> {
             && whole_at.get_or_insert_with(Instant::now).elapsed() > RESTLESS_MAX
         {
             let what = "the tree changes faster than it can be read";
-            return Err(Failed::new(Exit::Unavailable, what).help("try again when it is calmer"));
+            return Err(
+                Failed::new(Exit::Unavailable, what).help("try again when there are fewer writes")
+            );
         }
     }
     let (mut block, mut bytes) = (Vec::new(), 0);

@@ -35,7 +35,7 @@ const PATIENCE: Duration = Duration::from_secs(10);
 
 /// Spread requests over servers: HTTP, TCP, DNS, packets
 ///
-/// Runs what a file says, without a cluster; changes of the file apply at once and cut no connection.
+/// It runs from a file, without a cluster. Changes of the file apply at once and close no connection.
 /// SIGHUP reloads the configuration and reopens the access log.
 /// `underpin balance spread` compares the algorithms.
 #[derive(Debug, clap::Args)]
@@ -176,7 +176,10 @@ impl Run {
                 () = reloading => {}
                 _ = asked => {}
             }
-            tracing::info!("asked to stop: open connections have {} s", PATIENCE.as_secs());
+            tracing::info!(
+                "asked to stop: open connections have {} s to finish",
+                PATIENCE.as_secs()
+            );
             balance.stop(PATIENCE).await;
             Ok(())
         })

@@ -16,7 +16,7 @@ pub enum Verb {
     List(List),
     /// Add a server to a service, or renew it
     Add(Add),
-    /// Forget a server; what it is working on goes on
+    /// Remove a server; its requests in progress continue
     Remove(One),
     /// Give a server nothing new
     Drain(One),
@@ -108,8 +108,9 @@ impl List {
             return put(answer.trim_end());
         }
         let read = serde_json::from_str(&answer);
-        let answer: Value = read
-            .map_err(|error| Failed::new(Exit::No, format!("no answer of a balancer: {error}")))?;
+        let answer: Value = read.map_err(|error| {
+            Failed::new(Exit::No, format!("the response is not from a balancer: {error}"))
+        })?;
         let services = answer.as_array().cloned().unwrap_or_else(|| vec![answer]);
         let mut table =
             Table::new(["service", "server", "weight", "state", "in flight", "requests", "check"]);

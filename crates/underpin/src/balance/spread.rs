@@ -58,8 +58,9 @@ pub fn run(args: &Spread) -> Done {
     }
     put(table.text().trim_end())?;
     put(&format!(
-        "\nShares in percent. Moved: of the other servers' clients, when {last} leaves; - where every\n\
-         request chooses anew. Times are simulated: 10 ms of work on average, half of what all can take."
+        "\nShares are in percent. Moved is the share of the other servers' clients that move when \
+         {last} leaves,\nor - if each request is balanced alone. Times are simulated: 10 ms of \
+         work on average, at half load."
     ))
 }
 

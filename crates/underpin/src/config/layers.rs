@@ -337,7 +337,7 @@ impl Loaded {
         let names_users = self.text("tls.client_user") == "common-name";
         if names_users && client_ca.is_none() {
             let what =
-                "`tls.client_user` reads certificates, and clients are asked for none".to_owned();
+                "`tls.client_user` needs client certificates, but none are requested".to_owned();
             problems.push(self.about("tls.client_user", what, "set `tls.client_ca`".to_owned()));
         }
         let safe = [
@@ -353,8 +353,10 @@ impl Loaded {
         ];
         for ((name, door), (safe, help)) in names.iter().zip(&doors).zip(safe) {
             if door.as_ref().is_some_and(|door| !door.is_loopback()) && !safe {
-                let what =
-                    format!("`{name}` can be reached by other machines, and nothing says who may");
+                let what = format!(
+                    "`{name}` can be reached by other machines, and no authentication is \
+                 configured"
+                );
                 problems.push(self.about(name, what, help.to_owned()));
             }
         }
@@ -454,16 +456,18 @@ impl Loaded {
         }
         let zookeeper = self.address("listen.zookeeper");
         if !zookeeper.is_loopback() && !self.tree_may_be_reached() {
-            problems.push(self.about(
-                "listen.zookeeper",
-                format!(
-                    "`listen.zookeeper` is {zookeeper}, which other machines reach, and ZooKeeper's \
-                     clients say no password"
+            problems.push(
+                self.about(
+                    "listen.zookeeper",
+                    format!(
+                        "`listen.zookeeper` is {zookeeper}, which other machines reach, and \
+                 ZooKeeper's clients send no password"
+                    ),
+                    "set `listen.zookeeper_open_to` to \"anyone\" if access lists are enough \
+                 protection, or `auth.login` to \"required\", or listen on 127.0.0.1"
+                        .into(),
                 ),
-                "set `listen.zookeeper_open_to` to \"anyone\" if access lists are all that keeps \
-                 others out, or `auth.login` to \"required\", or listen on 127.0.0.1"
-                    .into(),
-            ));
+            );
         }
         let http = self.address("listen.http");
         if !http.is_loopback() && self.text("listen.http_open_to") != "anyone" {
@@ -473,8 +477,8 @@ impl Loaded {
                     "`listen.http` is {http}, which other machines reach, and HTTP asks for no \
                      password"
                 ),
-                "set `listen.http_open_to` to \"anyone\" if whoever reaches it may see metrics and \
-                 health, or listen on 127.0.0.1"
+                "set `listen.http_open_to` to \"anyone\" if metrics and health may be public, or \
+                 listen on 127.0.0.1"
                     .into(),
             ));
         }

@@ -162,8 +162,8 @@ impl Config {
         let told = self.peers.get(&self.node).map(|address| address.port);
         if told.is_some_and(|port| port != self.peer.port && self.peer.port != 0) {
             warnings.push(format!(
-                "`cluster.peers` tells the others port {}, and `listen.peer` is {}: right only behind a \
-                 port mapping",
+                "`cluster.peers` advertises port {}, but `listen.peer` is {}: this works only \
+                 behind a port mapping",
                 told.unwrap_or_default(),
                 self.peer
             ));

@@ -9,9 +9,10 @@ use std::fmt::Write;
 /// A file that sets `set` (full names and TOML values) and shows the rest as comments.
 pub fn template(set: &BTreeMap<&str, String>) -> String {
     let mut out = String::from(
-        "# Configuration of one Underpin node. Commented lines show defaults. Each setting can also\n\
-         # come from an environment variable, UNDERPIN_SECTION__KEY, or from --set section.key=value.\n\
-         # `underpin config check` reads it over; `underpin config show --origin` says what holds.\n",
+        "# Configuration of one Underpin node. Commented lines show defaults. Each setting can \
+         also\n# come from an environment variable, UNDERPIN_SECTION__KEY, or from --set \
+         section.key=value.\n# `underpin config check` validates it; `underpin config show \
+         --origin` shows the effective values.\n",
     );
     for section in sections() {
         write!(out, "\n[{section}]\n").expect("a String takes everything");

@@ -126,7 +126,8 @@ impl Value {
             Kind::Bytes(min, max) => match bytes(text.trim()) {
                 Some(bytes) => Value::number(Some(bytes), text, min, max),
                 None => Err(format!(
-                    "`{text}` is no size: write a whole number of bytes, or of KB, MB, GB, KiB, MiB or GiB"
+                    "`{text}` is not a size: write a whole number of bytes, or of KB, MB, GB, \
+                 KiB, MiB or GiB"
                 )),
             },
             Kind::Address => Address::parse(text).map(Value::Address),
@@ -147,7 +148,7 @@ impl Value {
             Kind::Choice(words) => {
                 let known = words.iter().find(|word| word.eq_ignore_ascii_case(text.trim()));
                 let known =
-                    known.ok_or_else(|| format!("`{text}` is none of {}", words.join(", ")))?;
+                    known.ok_or_else(|| format!("`{text}` is not one of {}", words.join(", ")))?;
                 Ok(Value::Text((*known).to_owned()))
             }
         }
@@ -217,7 +218,7 @@ impl Value {
             let address =
                 Address::parse(address.trim()).map_err(|why| format!("node {id}: {why}"))?;
             if peers.insert(id, address).is_some() {
-                return Err(format!("node {id} is there twice"));
+                return Err(format!("node {id} is listed twice"));
             }
         }
         Ok(Value::Peers(peers))

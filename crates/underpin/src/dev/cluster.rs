@@ -218,7 +218,7 @@ impl Cluster {
             .map(|(id, _)| *id)
             .collect();
         if dead.is_empty() {
-            return vec!["every node lives".into()];
+            return vec!["every node is running".into()];
         }
         let mut lines = Vec::new();
         for id in dead {
@@ -270,7 +270,7 @@ impl Cluster {
             false => "stopped · temporary data removed".to_owned(),
             true => {
                 let path = self.place.path.display();
-                format!("stopped · data kept, go on with:  underpin dev --data {path}")
+                format!("stopped · data kept, continue with:  underpin dev --data {path}")
             }
         }
     }

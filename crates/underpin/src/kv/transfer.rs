@@ -152,7 +152,7 @@ pub fn export(args: &Export) -> Done {
     out.flush().map_err(|error| Failed::stdout(&error))?;
     progress.finish();
     if others > 0 {
-        say(&format!("left out {others} keys that are no strings"));
+        say(&format!("left out {others} keys that are not strings"));
     }
     if others > 0 || args.pattern == "*" {
         let bucket = &args.common.bucket;

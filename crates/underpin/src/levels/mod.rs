@@ -38,7 +38,7 @@ fn get() -> Op {
 
 /// A copy that is behind, read at each level.
 fn levels(tell: Tell) -> Done {
-    tell("1  One leader, and a copy that is behind: what a read there sees")?;
+    tell("1  One leader, and a replica that lags: what a read there sees")?;
     let mut world = World::new(3);
     let strong = Consistency::Strong;
     let writer = 1;
@@ -50,7 +50,7 @@ fn levels(tell: Tell) -> Done {
     // What it hears from the leader about its own requests tells how fresh it is.
     world.strong(behind, 9, strong, get());
     world.deaf = Some((NodeId(leader), NodeId(behind)));
-    tell(&format!("   n{leader} leads. Nothing that it says reaches n{behind} any more."))?;
+    tell(&format!("   n{leader} leads. Its messages no longer reach n{behind}."))?;
     world.strong(other, writer, strong, set("bread"));
     let token = match world.ask(other, writer, strong, Call::Token(None)) {
         Ok(api::Reply::Token(token)) => Some(token),
@@ -73,12 +73,12 @@ fn levels(tell: Tell) -> Done {
     tell(&format!("   n{behind}  GET cart  session, {follows}: {seen}"))?;
     world.heal();
     let seen = world.strong(behind, 13, Consistency::Session, get());
-    tell(&format!("   n{behind}  ... once it hears the leader again: {seen}"))
+    tell(&format!("   n{behind}  ... once it has caught up: {seen}"))
 }
 
 /// R + W against N.
 fn quorums(tell: Tell) -> Done {
-    tell("2  No leader, three copies: W of them have a write, R of them answer a read")?;
+    tell("2  No leader, three replicas: W of them store a write, R of them answer a read")?;
     for (write, read) in [(1, 1), (2, 2), (3, 1)] {
         let mut world = World::new(3);
         let bucket = world.bucket("carts");
@@ -131,7 +131,7 @@ fn versions(tell: Tell) -> Done {
 
 /// What either side of a cut network still does.
 fn cut(tell: Tell) -> Done {
-    tell("4  A cluster of five is cut in two: consistent, or available")?;
+    tell("4  A network partition splits five nodes: consistent, or available")?;
     let mut world = World::new(5);
     let bucket = world.bucket("carts");
     world.apart = [NodeId(1), NodeId(2)].into();

@@ -109,7 +109,7 @@ fn tls(
         let wished = wishes.iter().any(|(name, _)| *name == "peer_tls.certificate");
         return match token.tls && !wished {
             false => Ok(BTreeMap::new()),
-            true => Err(Failed::new(Exit::Usage, "the nodes of this cluster take links by TLS only")
+            true => Err(Failed::new(Exit::Usage, "the nodes of this cluster accept only TLS connections from peers")
                 .help(
                     "`underpin cert create NAME`, where the cluster's ca.key is, makes a certificate; bring \
                      NAME.pem, NAME.key and ca.pem here, and add --certificate NAME.pem",

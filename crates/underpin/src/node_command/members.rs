@@ -40,7 +40,7 @@ const PATIENCE: Duration = Duration::from_secs(15);
 
 /// What a node is refused by that still has copies which others don't, or votes in a change of members that is
 /// not over.
-const MOVES: [&str; 2] = ["copies that are on their way", "it has votes"];
+const MOVES: [&str; 2] = ["replicas that are still moving", "it has voting replicas"];
 
 fn number(text: &str) -> Result<u64, String> {
     let digits = text.strip_prefix(['n', 'N']).unwrap_or(text);
@@ -112,7 +112,7 @@ pub fn drain(args: &OneArgs) -> Done {
     let mut client = args.connect.client(0)?;
     empty(&mut client, args.node)?;
     let node = args.node;
-    put(&format!("n{node} has no votes and leads nothing: it can be stopped"))?;
+    put(&format!("n{node} has no voting replicas and leads no shard: it can be stopped"))?;
     let flags = args.connect.flags();
     put(&format!("\nNext:  underpin node undrain {node}{flags}   # to give it votes again"))?;
     put(&format!("       underpin node remove {node}{flags}    # to take it out for good"))
@@ -135,9 +135,10 @@ fn empty(client: &mut Client, node: u64) -> Done {
         } else if since.elapsed() > PATIENCE && !told {
             told = true;
             say(
-                "nothing has changed for a while: its votes go to nodes that are live and have caught \
-                 up, which `underpin status` shows; if it is lost with the only vote of a shard, see \
-                 `underpin recover`; Ctrl-C ends the waiting, not the draining",
+                "nothing has changed for a while. Its voting replicas can move only to nodes that \
+                 are up and have caught up, which `underpin status` shows. If it was lost with a \
+                 shard's only voting replica, see `underpin recover`. Ctrl-C stops the waiting, \
+                 not the draining",
             );
         }
         std::thread::sleep(Duration::from_millis(200));
@@ -147,7 +148,7 @@ fn empty(client: &mut Client, node: u64) -> Done {
 /// Lets one have votes again.
 pub fn undrain(args: &OneArgs) -> Done {
     tell(&mut args.connect.client(0)?, "UNDRAIN", args.node)?;
-    put(&format!("n{} may have votes again", args.node))
+    put(&format!("n{} may have voting replicas again", args.node))
 }
 
 /// Takes one out of the cluster.
@@ -168,7 +169,10 @@ pub fn remove(args: &OneArgs) -> Done {
         }
         if !told {
             told = true;
-            say(&format!("n{node} hands its copies to others, which must all be live or drained"));
+            say(&format!(
+                "n{node} is moving its replicas to other nodes, which must all be up or \
+                 drained"
+            ));
         }
         std::thread::sleep(Duration::from_millis(200));
     }

@@ -35,7 +35,7 @@ pub fn rebuild(args: &Args) -> Done {
             Exit::No,
             format!("{} has nothing to rebuild", config.data.display()),
         )
-        .help("for a lost disk there is `underpin node replace`"));
+        .help("for a lost disk, use `underpin node replace`"));
     }
     // Whoever holds the lock is a server that still uses the directory.
     let lock = DirectoryLock::take(&config.data)

@@ -60,7 +60,8 @@ pub fn run(args: &Args) -> Done {
     let (secret, password) = (config.secret, config.password);
     put(&Token { cluster, secret, password, endpoints, tls }.write())?;
     if std::io::stdout().is_terminal() {
-        say("\nWhoever has this can join the cluster and read all of it. On the new machine:");
+        say("\nAnyone with this token can join the cluster and read all its data. On the new \
+             machine:");
         say("  underpin node join TOKEN");
     }
     Ok(())
@@ -80,7 +81,7 @@ impl Token {
     pub fn read(text: &str) -> Result<Token, Failed> {
         let text: String = text.split_whitespace().collect();
         let wrong = |why: &str| {
-            Failed::new(Exit::Usage, format!("that is no token: {why}"))
+            Failed::new(Exit::Usage, format!("that is not a join token: {why}"))
                 .help("`underpin node token`, run on a node of the cluster, prints one")
         };
         let Some(coded) = text.strip_prefix(PREFIX) else {

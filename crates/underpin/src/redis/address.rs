@@ -30,13 +30,13 @@ impl Address {
             _ => return Err(wrong("the URL must begin with redis:// or rediss://")),
         };
         if rest.contains(['?', '#']) {
-            return Err(wrong("options behind the address mean nothing here"));
+            return Err(wrong("options after the address are not supported"));
         }
         let (who, place) = rest.rsplit_once('@').map_or((None, rest), |(who, at)| (Some(who), at));
         let (endpoint, database) = place.split_once('/').unwrap_or((place, ""));
         let database = match database.trim_end_matches('/') {
             "" => None,
-            text => Some(text.parse().map_err(|_| wrong("the database is no number"))?),
+            text => Some(text.parse().map_err(|_| wrong("the database is not a number"))?),
         };
         let port = endpoint.rsplit_once(':').filter(|(_, port)| !port.ends_with(']'));
         let has_port = port.is_some();
@@ -107,7 +107,7 @@ mod tests {
             ("redis://ann:s:e@[::1]:1/", "[::1]:1 ann s:e None"),
             ("redis://secret@[::1]", "[::1]:6379 - secret None"),
             ("redis://:%4@db1", "a % must be followed by two hexadecimal digits"),
-            ("redis://db1/x", "the database is no number"),
+            ("redis://db1/x", "the database is not a number"),
             ("redis://", "the address has no host"),
             ("rediss://db1", "rediss://db1:6379 - - None"),
             ("redis://ann:secret", "the port is not a number from 0 to 65535"),

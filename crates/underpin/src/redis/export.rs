@@ -58,8 +58,11 @@ pub fn run(args: &Export) -> Done {
 fn open(path: &Path) -> Result<(File, bool), Failed> {
     if path == Path::new("-") {
         if io::stdout().is_terminal() {
-            return Err(Failed::new(Exit::Usage, "this is nothing to look at")
-                .help("name a file, or pipe the output into `redis-cli -h HOST -p PORT --pipe`"));
+            return Err(Failed::new(
+                Exit::Usage,
+                "an RDB file is binary, and is not written to a terminal",
+            )
+            .help("name a file, or pipe the output into `redis-cli -h HOST -p PORT --pipe`"));
         }
         let stdout = io::stdout().as_fd().try_clone_to_owned();
         return Ok((File::from(stdout.map_err(|error| Failed::stdout(&error))?), false));

@@ -130,7 +130,7 @@ pub fn load_rdb<R: Read>(
     let mut progress = Progress::new("copied", bytes);
     let mut read = 0;
     let mut file = RdbFile::open(input, SLICE_BYTES)
-        .map_err(|why| Failed::new(Exit::No, format!("{name} is no file of Redis: {why}")))?;
+        .map_err(|why| Failed::new(Exit::No, format!("{name} is not a Redis file: {why}")))?;
     loop {
         job.check_interrupt()?;
         store.renew_leases()?;

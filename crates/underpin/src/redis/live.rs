@@ -103,7 +103,7 @@ impl Copies<'_> {
     /// Copies one primary, and starts again if it has lost the changes that are needed.
     fn copy(&self, source: &Source) -> Result<Copied, Failed> {
         let only = source.address.database;
-        say(&format!("asking the Redis at {} for all it has", source.address.endpoint));
+        say(&format!("requesting a full copy from the Redis at {}", source.address.endpoint));
         let mut primary = Primary::follow(source)?;
         loop {
             let mut store = Store::new(self.job.options.clone(), only);
@@ -211,6 +211,6 @@ impl Copies<'_> {
 }
 
 fn lost(why: &str) -> Failed {
-    Failed::new(Exit::Unavailable, format!("the Redis was lost: {why}"))
+    Failed::new(Exit::Unavailable, format!("the connection to Redis was lost: {why}"))
         .help("the keys copied so far are usable; for later changes, import into a new cluster")
 }

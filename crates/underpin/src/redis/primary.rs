@@ -80,7 +80,12 @@ impl Wire {
                 b'\n' if line.is_empty() => {}
                 b'\n' => return Ok(String::from_utf8_lossy(&line).trim_end().to_owned()),
                 byte if line.len() < 1_000 => line.push(byte),
-                _ => return Err(io::Error::new(ErrorKind::InvalidData, "this is no Redis")),
+                _ => {
+                    return Err(io::Error::new(
+                        ErrorKind::InvalidData,
+                        "this is not a Redis server",
+                    ));
+                }
             }
         }
     }
@@ -136,7 +141,7 @@ impl Wire {
         let text = self.text(&["INFO", "replication"])?;
         let offset = text.lines().find_map(|line| line.strip_prefix("master_repl_offset:"));
         offset.and_then(|offset| offset.trim().parse().ok()).ok_or_else(|| {
-            Failed::new(Exit::Usage, "INFO of this Redis does not say how far its changes go")
+            Failed::new(Exit::Usage, "INFO of this Redis does not report a replication offset")
         })
     }
 }
@@ -162,7 +167,7 @@ fn broke(error: io::Error) -> Failed {
         ErrorKind::WouldBlock | ErrorKind::TimedOut => "it does not answer".to_owned(),
         _ => error.to_string(),
     };
-    Failed::new(Exit::Unavailable, format!("the Redis was lost: {why}"))
+    Failed::new(Exit::Unavailable, format!("the connection to Redis was lost: {why}"))
 }
 
 /// A Redis that is followed.
@@ -204,7 +209,8 @@ impl Primary {
         let file_bytes = length.strip_prefix('$').and_then(|length| length.parse().ok());
         let file_bytes = file_bytes.ok_or_else(|| odd(&length))?;
         let spool = Spool::new().map_err(|error| {
-            let what = format!("cannot keep what comes in {}", std::env::temp_dir().display());
+            let what =
+                format!("cannot buffer the incoming data in {}", std::env::temp_dir().display());
             Failed::new(Exit::No, format!("{what}: {error}")).help("TMPDIR names another folder")
         })?;
         let (spool, stored) = (Arc::new(spool), Arc::new(AtomicU64::new(0)));
@@ -243,11 +249,11 @@ impl Receiver {
             if self.file_left > 0 {
                 break format!("it was lost while it sent its keys: {error}");
             }
-            say(&format!("the Redis was lost ({error}); trying to find it again"));
+            say(&format!("the connection to Redis was lost ({error}); reconnecting"));
             if let Err(why) = self.find_again() {
                 break why;
             }
-            say("found it again; nothing was missed");
+            say("reconnected; nothing was missed");
         };
         self.spool.end(why);
     }
@@ -258,7 +264,12 @@ impl Receiver {
         let (mut buffer, mut heard, mut told) = (vec![0; 256 << 10], Instant::now(), None);
         loop {
             match self.wire.stream.read(&mut buffer) {
-                Ok(0) => return Err(io::Error::new(ErrorKind::UnexpectedEof, "it hung up")),
+                Ok(0) => {
+                    return Err(io::Error::new(
+                        ErrorKind::UnexpectedEof,
+                        "it closed the connection early",
+                    ));
+                }
                 Ok(count) => {
                     heard = Instant::now();
                     self.spool.write(&buffer[..count])?;
@@ -271,7 +282,7 @@ impl Receiver {
                 Err(error) => return Err(error),
             }
             if heard.elapsed() > SILENCE {
-                return Err(io::Error::new(ErrorKind::TimedOut, "it says nothing"));
+                return Err(io::Error::new(ErrorKind::TimedOut, "it sends nothing"));
             }
             let due = told.is_none_or(|told: Instant| told.elapsed() >= Duration::from_secs(1));
             if self.file_left == 0 && due {

@@ -46,7 +46,7 @@ pub fn run(Verb::Create(args): &Verb) -> Done {
     std::fs::create_dir_all(directory).map_err(|error| Failed::file("make", directory, &error))?;
     let name = &args.names[0];
     if name == "ca" || name.contains('/') {
-        return Err(Failed::new(Exit::Usage, format!("`{name}` is no name of a server")));
+        return Err(Failed::new(Exit::Usage, format!("`{name}` is not a valid server name")));
     }
     let issuer = authority(directory)?;
     let mut params = CertificateParams::new(args.names.clone()).map_err(wrong)?;

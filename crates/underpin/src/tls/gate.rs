@@ -54,7 +54,7 @@ impl Gate {
             let (gate, place) = (Arc::clone(&self), lobby.enter(from.ip()).await);
             tokio::spawn(async move {
                 if let Err(error) = gate.attend(stream, from, place).await {
-                    tracing::debug!(%from, %error, "a connection by TLS has ended");
+                    tracing::debug!(%from, %error, "a TLS connection was closed");
                 }
             });
         }
@@ -64,7 +64,7 @@ impl Gate {
         runtime::prepare_socket(&stream, self.options.keepalive_s)?;
         let (mut outside, behind) = tokio::select! {
             greeted = timeout(HANDSHAKE_MAX, self.greet(stream)) => greeted??,
-            () = place.lost() => return Err(io::Error::other("too many are shaking hands")),
+            () = place.lost() => return Err(io::Error::other("too many TLS handshakes are in progress")),
         };
         let Ok(_inside) = self.room.try_acquire() else {
             return timeout(LINGER, outside.write_all(self.door.speaks.full())).await?;

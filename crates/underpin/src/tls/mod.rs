@@ -158,7 +158,7 @@ async fn renew<T>(files: Files, used: Arc<Mutex<T>>, read: fn(&Files) -> Result<
                 tracing::info!(%certificate, "the certificates for TLS have changed, and are in use");
             }
             Err(error) => {
-                tracing::warn!(%certificate, %error, "the certificates for TLS stay as they were");
+                tracing::warn!(%certificate, %error, "the previous TLS certificates stay in use");
             }
         }
         seen = now;

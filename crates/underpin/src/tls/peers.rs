@@ -84,7 +84,7 @@ fn doubt(files: &Files, at: UnixTime) -> Option<String> {
         Error::InvalidCertificate(CertificateError::ExpiredContext { not_after, .. }) => {
             let end = i64::try_from(not_after.as_secs()).ok()?;
             let end = time::OffsetDateTime::from_unix_timestamp(end).ok()?.date();
-            format!("it holds until {end}: make a new one with `underpin cert create`")
+            format!("it expires at {end}: create a new one with `underpin cert create`")
         }
         Error::InvalidCertificate(
             CertificateError::UnknownIssuer | CertificateError::BadSignature,

@@ -36,12 +36,15 @@ impl Collector {
     /// Reads `http://host:port`, perhaps with a path.
     pub fn parse(url: &str) -> Result<Collector, String> {
         const EXAMPLE: &str = "write it as http://127.0.0.1:4318";
-        let rest = url.strip_prefix("http://").ok_or_else(|| match url.starts_with("https://") {
-            true => "steps go out by plain HTTP only: name a collector on this machine, which can pass \
-                     them on by TLS"
-                .to_owned(),
-            false => format!("`{url}` is no address of a collector: {EXAMPLE}"),
-        })?;
+        let rest =
+            url.strip_prefix("http://").ok_or_else(|| match url.starts_with("https://") {
+                true => {
+                    "traces are exported by plain HTTP only: name a collector on this machine, \
+                 which can forward them by TLS"
+                        .to_owned()
+                }
+                false => format!("`{url}` is not a collector's address: {EXAMPLE}"),
+            })?;
         let (host, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
         let odd = |c: char| c.is_whitespace() || c.is_control() || matches!(c, '?' | '#' | '@');
         if rest.contains(odd) {
@@ -157,7 +160,7 @@ impl Exporter {
             let (node, collector) = (self.node, &self.collector);
             match &why {
                 Some(why) if !self.troubled => {
-                    tracing::warn!(%node, "traces: {collector} does not take them: {why}");
+                    tracing::warn!(%node, "traces: {collector} does not accept them: {why}");
                 }
                 None if self.troubled => tracing::info!(%node, "traces: {collector} takes them"),
                 _ => {}

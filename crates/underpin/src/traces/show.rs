@@ -37,7 +37,7 @@ pub fn run(args: &Args) -> Done {
         answer.map_err(Failed::call)?;
         return Err(Failed::new(
             Exit::No,
-            "no node had a part in it: the connection answers that itself",
+            "there are no steps: the connection answered that request itself",
         ));
     }
     put(tree(&steps).trim_end())?;

@@ -369,7 +369,7 @@ pub fn failed(path: &str, error: TreeError) -> Failed {
                 .help("name its nodes with --zookeeper or UNDERPIN_ZOOKEEPER")
         }
         TreeError::Lost(why) => Failed::new(Exit::Unknown, format!("outcome unknown: {why}"))
-            .help("look before trying again"),
+            .help("check the outcome before trying again"),
         TreeError::Refused(code) => {
             let (exit, what) = match code {
                 code::NO_NODE => (Exit::No, format!("there is no node {path}")),
@@ -379,16 +379,14 @@ pub fn failed(path: &str, error: TreeError) -> Failed {
                 code::BAD_VERSION => (Exit::Conflict, format!("{path} has another version")),
                 code::NODE_EXISTS => (Exit::Conflict, format!("there is a node {path} already")),
                 code::NOT_EMPTY => (Exit::Conflict, format!("{path} has children")),
-                -7 => (Exit::Unavailable, "the cluster has no time or no room for it now".into()),
-                -8 => {
-                    (Exit::Usage, format!("`{path}` is no path of a node, or may not be changed"))
-                }
+                -7 => (Exit::Unavailable, "the cluster is overloaded or its disk is full".into()),
+                -8 => (Exit::Usage, format!("`{path}` is not a valid path, or may not be changed")),
                 -125 => (Exit::Conflict, format!("the quota above {path} is used up")),
                 code => (Exit::Usage, format!("{path}: refused with ZooKeeper's code {code}")),
             };
             let failed = Failed::new(exit, what);
             match code {
-                code::NO_AUTH => failed.help("prove who you are: --auth digest:USER:PASSWORD"),
+                code::NO_AUTH => failed.help("authenticate with --auth digest:USER:PASSWORD"),
                 code::NOT_EMPTY => failed.help("--recursive deletes them too"),
                 _ => failed,
             }

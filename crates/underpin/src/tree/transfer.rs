@@ -471,7 +471,7 @@ impl Left {
                  them; --auth proves who you are",
             ),
             (&self.there, "were there already and stay as they are; --overwrite sets them"),
-            (&self.numbered, "have children with numbers, which begin anew there"),
+            (&self.numbered, "have sequential children, whose numbering starts again there"),
             (
                 &self.large,
                 "are larger than the server takes and were not copied, with all below them; \

@@ -163,12 +163,18 @@ fn draw(client: &mut Client) -> Result<String, Failed> {
 
 fn token(Show { name, connect }: &Show) -> Done {
     if name.contains(':') {
-        let what = format!("`{name}` has a colon, at which HTTP ends a name");
+        let what = format!(
+            "`{name}` contains a colon, which HTTP Basic authentication cannot \
+                 carry"
+        );
         return Err(Failed::new(Exit::Usage, what).help("make a user without one"));
     }
     let mut client = connect.client(0)?;
     if line(&mut client, name)?.split(' ').nth(2) == Some("nopass") {
-        let what = format!("`{name}` needs no password, and a token would lock out who has none");
+        let what = format!(
+            "`{name}` needs no password, and a token would lock out the clients \
+                 that send none"
+        );
         return Err(
             Failed::new(Exit::No, what).help("give it one first: `underpin user set --generate`")
         );

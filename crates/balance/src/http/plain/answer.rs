@@ -62,7 +62,7 @@ pub fn read(bytes: &[u8], asked: Asked, out: &mut Vec<u8>) -> Result<Option<Head
         Head { status, bytes: head, body: Length::Known(0), stays: true, closes: asked.closes };
     match status {
         ..100 => return Err("its answer has a status below 100"),
-        101 => return Err("it changed the protocol unasked"),
+        101 => return Err("it switched protocols without being asked"),
         100 => return Ok(Some(empty)),
         _ => {}
     }
@@ -209,7 +209,10 @@ impl Chunks {
             }
             if end.is_some() {
                 let mut line = std::mem::take(&mut self.line);
-                self.read(line.strip_suffix(b"\r\n").ok_or("its chunks are broken")?, out)?;
+                self.read(
+                    line.strip_suffix(b"\r\n").ok_or("its chunked encoding is malformed")?,
+                    out,
+                )?;
                 line.clear();
                 self.line = line;
             }
@@ -223,7 +226,7 @@ impl Chunks {
                 let digits = line.split(|byte| *byte == b';').next().unwrap_or_default();
                 let blanks = digits.iter().rev().take_while(|byte| b" \t".contains(byte)).count();
                 let size = number(&digits[..digits.len() - blanks], 16);
-                let size = size.ok_or("its chunks are broken")?;
+                let size = size.ok_or("its chunked encoding is malformed")?;
                 put_number::<16>(out, size);
                 out.extend_from_slice(b"\r\n");
                 if size == 0 { At::Trailers } else { At::Data(size) }
@@ -240,7 +243,7 @@ impl Chunks {
                 put_trailer(out, line)?;
                 At::Trailers
             }
-            _ => return Err("its chunks are broken"),
+            _ => return Err("its chunked encoding is malformed"),
         };
         Ok(())
     }
@@ -249,7 +252,7 @@ impl Chunks {
 fn put_trailer(out: &mut Vec<u8>, line: &[u8]) -> Result<(), &'static str> {
     let (block, mut fields) = ([line, b"\r\n\r\n"].concat(), [EMPTY_HEADER]);
     let Ok(Status::Complete((_, [field]))) = httparse::parse_headers(&block, &mut fields) else {
-        return Err("its chunks are broken");
+        return Err("its chunked encoding is malformed");
     };
     if may_be_trailer(field.name) {
         put(out, field.name, field.value);

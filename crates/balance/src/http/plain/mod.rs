@@ -213,7 +213,9 @@ impl Relay<'_> {
                 Err(Failed::Gone) => return Ok(false),
                 Err(Failed::Unreached(why)) => attempts.unreached(&mut ticket, &why),
                 Err(Failed::Stale { .. }) => {
-                    if let Err(refusal) = attempts.lost(&mut ticket, retry::LOST, "it hung up") {
+                    if let Err(refusal) =
+                        attempts.lost(&mut ticket, retry::LOST, "it closed the connection early")
+                    {
                         break Err(refusal);
                     }
                 }

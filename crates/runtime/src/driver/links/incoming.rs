@@ -70,7 +70,7 @@ impl Shared {
                 if refused {
                     self.world.metrics.links_refused.one();
                     if let Some(times) = self.core.borrow_mut().strangers.due() {
-                        tracing::warn!(%node, %address, times, "a peer was not let in: {text}");
+                        tracing::warn!(%node, %address, times, "a peer was refused: {text}");
                     }
                 } else {
                     tracing::debug!(%node, %address, "a peer left: {text}");
@@ -108,7 +108,8 @@ impl Shared {
                 return self.shake(line, machine, BytesMut::new(), input).await;
             }
             Some(tls) if tls.required && begun > 0 => Trouble::refused(format!(
-                "{} takes links by TLS only: set `[peer_tls] mode` on the node that dialed",
+                "{} accepts only TLS connections from peers: set `[peer_tls] mode` on the \
+                 connecting node",
                 self.world.node
             )),
             None if secure => Trouble::away("it speaks TLS, and `[peer_tls] mode` is off here"),
@@ -151,8 +152,8 @@ impl Shared {
         if let Some(times) = core.unreadable.due() {
             tracing::error!(
                 node = %self.world.node, peer = %from, times,
-                "a peer sent what can't be read, and its links were ended: {text}; do both run \
-                 versions that go together?"
+                "closed the connections of a peer that sent an unreadable message: {text}; check \
+                 that both nodes run compatible versions"
             );
         }
     }

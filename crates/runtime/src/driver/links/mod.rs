@@ -232,7 +232,7 @@ impl Shared {
         let line = self.reach(link, None).await?;
         if trouble.tls == Some(Tls::Certificate) {
             let (node, peer, kind) = (self.world.node, link.peer, link.kind);
-            tracing::warn!(%node, %peer, %kind, "a link goes without TLS: {}", trouble.text);
+            tracing::warn!(%node, %peer, %kind, "a peer connection does not use TLS: {}", trouble.text);
         }
         Ok(line)
     }

@@ -45,7 +45,7 @@ impl Shared {
     ) -> Result<(Peer, Line), Trouble> {
         let lost = |error: std::io::Error| Trouble::broken(&error);
         let broken = |error: frame::FrameError| {
-            Trouble::refused(format!("this is no Underpin node's peer port: {error}"))
+            Trouble::refused(format!("this is not the peer port of an Underpin node: {error}"))
         };
         loop {
             line.writer.send(&mut out).await.map_err(lost)?;

@@ -73,8 +73,8 @@ fn certificate(error: &Error) -> Option<String> {
 
 /// The other side's certificate was not taken.
 fn theirs(why: &CertificateError) -> String {
-    const RENEW: &str = "make a new one with `underpin cert create` and replace its file there; the \
-                         node takes it up by itself";
+    const RENEW: &str = "create a new one with `underpin cert create` and replace its file there; \
+                 the node reloads it automatically";
     match why {
         CertificateError::Expired => format!("its certificate has expired: {RENEW}"),
         CertificateError::ExpiredContext { time, not_after } => {
@@ -83,7 +83,7 @@ fn theirs(why: &CertificateError) -> String {
             format!("its certificate expired {ago} ago: {RENEW}")
         }
         CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
-            "its certificate holds only from a later time on: are the clocks of both machines right?"
+            "its certificate is not valid yet: check the clocks of both machines"
                 .to_owned()
         }
         CertificateError::UnknownIssuer | CertificateError::BadSignature => {
@@ -92,8 +92,8 @@ fn theirs(why: &CertificateError) -> String {
                 .to_owned()
         }
         CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
-            "its certificate is not for servers and clients both, as a node's has to be: make one \
-             with `underpin cert create`"
+            "its certificate is not valid for both servers and clients: create one with `underpin \
+             cert create`"
                 .to_owned()
         }
         other => format!("its certificate can't be used: {other}"),
@@ -104,18 +104,20 @@ fn theirs(why: &CertificateError) -> String {
 fn ours(alert: AlertDescription) -> Option<String> {
     let why = match alert {
         AlertDescription::CertificateExpired => {
-            "it has expired, or holds only later: make a new one with `underpin cert create`, and \
-             look at the clocks"
+            "it has expired or is not valid yet: create a new one with `underpin cert create`, \
+             and check the clocks"
         }
         AlertDescription::UnknownCA | AlertDescription::DecryptError => {
             "it is from an authority that is not in `[peer_tls] ca` there: make one with the \
              cluster's `ca.key` by `underpin cert create`"
         }
-        AlertDescription::CertificateRequired => "none was shown, and one is needed",
+        AlertDescription::CertificateRequired => {
+            "a certificate is required, and none was presented"
+        }
         AlertDescription::BadCertificate
         | AlertDescription::UnsupportedCertificate
         | AlertDescription::CertificateRevoked
-        | AlertDescription::CertificateUnknown => "its log says why",
+        | AlertDescription::CertificateUnknown => "see its log for the reason",
         _ => return None,
     };
     Some(format!("the other side refused this node's certificate: {why}"))

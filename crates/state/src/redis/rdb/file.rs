@@ -142,7 +142,7 @@ impl<S: Source> File<S> {
                 0xfd => ends_at_ms = Some(source.little(4)? * 1000),
                 ABOUT => return Ok(Some(Part::About(source.string()?, source.string()?))),
                 FUNCTIONS => return Ok(Some(Part::Functions(source.string()?))),
-                0xf6 => return Err(Broken("functions of a Redis that was never released")),
+                0xf6 => return Err(Broken("functions from a pre-release version of Redis")),
                 // How many keys a database and a slot have, and how often a key is used.
                 0xfb => drop((source.length()?, source.length()?)),
                 0xf4 => drop((source.length()?, source.length()?, source.length()?)),
@@ -151,7 +151,7 @@ impl<S: Source> File<S> {
                 0xf7 => drop(skip_module(source)?),
                 0xf3 if of_redis => skip_key_metadata(source)?,
                 0xf3 => return Err(Broken("it was written during a migration of slots")),
-                6 => return Err(Broken("a module's value in a form without an end of its own")),
+                6 => return Err(Broken("a module's value in a format that cannot be skipped")),
                 7 => {
                     let (database, name) = (self.database, source.string()?);
                     let kind = skip_module(source)?;
@@ -181,7 +181,7 @@ impl<S: Source> File<S> {
         let seen = self.source.sum;
         match self.source.little(8)? {
             told if told == seen || told == 0 => Ok(None),
-            _ => Err(Broken("its checksum is wrong: some of it was changed")),
+            _ => Err(Broken("its checksum is wrong: the data is damaged")),
         }
     }
 }
@@ -264,7 +264,7 @@ pub fn restore_functions(payload: Bytes) -> Result<Vec<Bytes>, Option<Broken>> {
     while !body.is_empty() {
         match body.byte().map_err(Some)? {
             FUNCTIONS => found.push(body.string().map_err(Some)?),
-            _ => return Err(Some(Broken("something else than functions"))),
+            _ => return Err(Some(Broken("something other than functions"))),
         }
     }
     Ok(found)

@@ -47,7 +47,7 @@ fn skip_tagged_parts(source: &mut impl Source) -> Read<()> {
             3 => drop(source.take(4)?),
             4 => drop(source.take(8)?),
             5 => drop(source.string()?),
-            _ => return Err(Broken("a module's value with a part of no known kind")),
+            _ => return Err(Broken("a module's value with a part of an unknown kind")),
         }
     }
 }

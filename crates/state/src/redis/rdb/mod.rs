@@ -181,7 +181,7 @@ impl Value {
         let value = Value::read(kind, dialect, &mut source).map_err(Some)?;
         match source.len() {
             0 if !value.is_empty() => Ok(value),
-            _ => Err(Some(Broken("more than a value, or less"))),
+            _ => Err(Some(Broken("not exactly one value"))),
         }
     }
 

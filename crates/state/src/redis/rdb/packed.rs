@@ -33,7 +33,7 @@ pub(super) fn listpack(mut source: Bytes) -> Read<Vec<Bytes>> {
             0xf2 => text(source.signed(3)?),
             0xf3 => text(source.signed(4)?),
             0xf4 => text(source.signed(8)?),
-            _ => return Err(Broken("an element of a listpack of no known kind")),
+            _ => return Err(Broken("a listpack element of an unknown kind")),
         };
         source.take(back_bytes(before - source.left()))?;
         found.push(element);
@@ -79,7 +79,7 @@ pub(super) fn ziplist(mut source: Bytes) -> Read<Vec<Bytes>> {
             0xf0 => text(source.signed(3)?),
             0xfe => text(source.signed(1)?),
             0xf1..=0xfd => text(i64::from(first & 15) - 1),
-            _ => return Err(Broken("an element of a ziplist of no known kind")),
+            _ => return Err(Broken("a ziplist element of an unknown kind")),
         });
     }
 }
@@ -88,7 +88,7 @@ pub(super) fn ziplist(mut source: Bytes) -> Read<Vec<Bytes>> {
 pub(super) fn intset(mut source: Bytes) -> Read<Vec<Bytes>> {
     let (size, count) = (source.little(4)? as usize, source.little(4)? as usize);
     if !matches!(size, 2 | 4 | 8) || count.checked_mul(size) != Some(source.left()) {
-        return Err(Broken("a set of integers whose length is not its own"));
+        return Err(Broken("an integer set with a wrong length"));
     }
     (0..count).map(|_| Ok(source.signed(size)?.to_string().into())).collect()
 }

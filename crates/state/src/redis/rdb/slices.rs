@@ -119,7 +119,7 @@ fn part_of_list(source: &mut impl Source) -> Read<Vec<Bytes>> {
     match source.length()? {
         1 => Ok(vec![source.string()?]),
         2 => listpack(source.string()?),
-        _ => Err(Broken("a part of a list of no known kind")),
+        _ => Err(Broken("a list node of an unknown kind")),
     }
 }
 
@@ -135,7 +135,7 @@ fn scored(elements: Vec<Bytes>) -> Read<Vec<(Bytes, f64)>> {
     pairs(elements)?.into_iter().map(score).collect()
 }
 
-const NO_SCORE: Broken = Broken("a score that is no number");
+const NO_SCORE: Broken = Broken("a score that is not a number");
 
 fn score_of(text: &[u8]) -> Read<f64> {
     number::parse(text).ok_or(NO_SCORE)

@@ -50,7 +50,7 @@ pub trait Source {
             1 => Ok(u64::from(first & 63) << 8 | u64::from(self.byte()?)),
             2 if first == 0x80 => Ok(self.big(4)?),
             2 if first == 0x81 => Ok(self.big(8)?),
-            2 => return Err(Broken("a length of no known form")),
+            2 => return Err(Broken("a length in an unknown encoding")),
             _ => Err(first & 63),
         })
     }
@@ -84,7 +84,7 @@ pub trait Source {
                     _ => Err(Broken("a packed string is too long")),
                 }
             }
-            Err(_) => Err(Broken("a string of no known kind")),
+            Err(_) => Err(Broken("a string in an unknown encoding")),
         }
     }
 }

@@ -33,7 +33,7 @@ pub(super) fn node(source: &mut impl Source, entries: &mut Vec<(Id, Vec<Bytes>)>
 pub(super) fn rest(kind: u8, entries: u64, source: &mut impl Source) -> Read<Stream> {
     let length = source.length()?;
     if length != entries {
-        return Err(Broken("a stream whose length is not its own"));
+        return Err(Broken("a stream with a wrong length"));
     }
     let last = id(source)?;
     let (deleted, added) = match kind {
@@ -67,7 +67,7 @@ fn read_node(first: Id, elements: Vec<Bytes>, entries: &mut Vec<(Id, Vec<Bytes>)
     let mut rest = elements.into_iter();
     let number = |rest: &mut std::vec::IntoIter<Bytes>| -> Read<i64> {
         let text = rest.next().ok_or(SHORT)?;
-        parse_integer(&text).ok_or(Broken("a part of a stream is no number"))
+        parse_integer(&text).ok_or(Broken("a part of a stream is not a number"))
     };
     let all = number(&mut rest)?.checked_add(number(&mut rest)?).ok_or(SHORT)?;
     let common = usize::try_from(number(&mut rest)?).map_err(|_| SHORT)?;

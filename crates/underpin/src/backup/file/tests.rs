@@ -106,5 +106,7 @@ fn no_damage_goes_unnoticed() {
         assert!(read(&damaged).is_err(), "a bit at {cut}");
     }
     assert!(read(b"UNDERPIN BACKUP 5\n").unwrap_err().contains("format 5"));
-    assert!(read(b"{\"key\":\"a\",\"value\":\"1\"}\n").unwrap_err().contains("no backup"));
+    assert!(
+        read(b"{\"key\":\"a\",\"value\":\"1\"}\n").unwrap_err().contains("not an Underpin backup")
+    );
 }

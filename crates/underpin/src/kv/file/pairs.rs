@@ -87,7 +87,7 @@ impl Pair {
             match (field(name), field(&encoded)) {
                 (Some(text), None) => Ok(text.as_bytes().to_vec()),
                 (None, Some(text)) => base64::decode(text.trim())
-                    .ok_or_else(|| format!("has `{encoded}` \"{text}\", which is no base64")),
+                    .ok_or_else(|| format!("has `{encoded}` \"{text}\", which is not base64")),
                 (None, None) => Err(format!("has no `{name}`")),
                 (Some(_), Some(_)) => Err(format!("has both `{name}` and `{encoded}`")),
             }
@@ -125,7 +125,7 @@ pub fn time_to_live(text: &str) -> Result<Option<u64>, String> {
                 Ok(Some(ttl_ms as u64))
             }
             _ => Err(format!(
-                "has `ttl_ms` {text}, which is no whole number of milliseconds above zero"
+                "has `ttl_ms` {text}, which is not a whole number of milliseconds above zero"
             )),
         },
     }

@@ -31,6 +31,6 @@ fn parse(row: &str) -> Result<Pair, String> {
         _ => return Err("is not key, value and time to live with tabs in between".into()),
     };
     let decode =
-        |text| base64::decode(text).ok_or_else(|| format!("has `{text}`, which is no base64"));
+        |text| base64::decode(text).ok_or_else(|| format!("has `{text}`, which is not base64"));
     Ok(Pair { key: decode(key)?, value: decode(value)?, ttl_ms })
 }

@@ -170,7 +170,7 @@ impl Table {
                 None | Some(b'\n') => return Ok((self.end(cell, quoted), false)),
                 Some(b' ') if quoted => {}
                 Some(_) if quoted => {
-                    return Err(Wrong::new(line, "goes on after a closing quote")
+                    return Err(Wrong::new(line, "continues after a closing quote")
                         .help("a quote within a cell is written twice: \"\""));
                 }
                 Some(byte) => cell.push(byte),
@@ -236,7 +236,7 @@ fn nameless(line: u64, lines: &[String]) -> Wrong {
         return Wrong::new(line, format!("`{first}` stands above what looks like JSON"))
             .help("JSON has no titles or comments: take such lines out");
     }
-    let why = format!("`{first}` is no JSON, and no line names columns `key` and `value`");
+    let why = format!("`{first}` is not JSON, and no line names columns `key` and `value`");
     Wrong::new(line, why).help(
         "put a line `key,value` above the first pair; or say how the file is written: --format",
     )

@@ -30,7 +30,7 @@ pub struct Text {
 /// The encoding of this name.
 pub fn encoding(name: &str) -> Result<&'static Encoding, String> {
     Encoding::for_label(name.trim().as_bytes()).ok_or_else(|| {
-        "it is none that browsers know: utf-8, utf-16le, windows-1252, gbk, shift_jis, …".to_owned()
+        "it is not a known encoding: utf-8, utf-16le, windows-1252, gbk, shift_jis, …".to_owned()
     })
 }
 
@@ -209,7 +209,7 @@ impl Text {
         let lines = self.text.iter().filter(|byte| **byte == b'\n').count() as u64;
         let name = self.encoding.name();
         let why = match self.raw.get(at) {
-            Some(byte) => format!("has a byte {byte:#04x}, which is no {name}"),
+            Some(byte) => format!("has a byte {byte:#04x}, which is not valid in {name}"),
             None => format!("ends within a character of {name}"),
         };
         let wrong = Wrong::new(self.line + lines, why);
