@@ -60,7 +60,7 @@ fn scripts_find_the_keys_that_they_find_in_redis() {
         ["EVAL", WRONG, "0", ""],
         ["EVAL", FLUSH, "0", "b:*"],
         ["EVAL", FLUSH, "0", "b:*"],
-        ["EVAL_RO", LIST, "0", "*"],
+        ["EVAL_RO", LIST, "0", "?:*"],
     ] {
         let [ours, theirs] = conns.each_mut().map(|conn| conn.repeated(&words));
         assert!(!matches!(theirs, Reply::Error(_)), "{theirs:?}");
@@ -90,7 +90,7 @@ fn scripts_find_the_keys_that_they_find_in_redis() {
     });
     assert_eq!(conn.repeated(&["EVAL", LIST, "0", "a:299?"]).items().len(), 10);
     for script in [LIST, FLUSH] {
-        let refusal = conn.repeated(&["EVAL", script, "0", "*"]).text();
+        let refusal = conn.call(&["EVAL", script, "0", "*"]).unwrap().text();
         assert!(refusal.contains("can't access at least one of the keys"), "{refusal}");
     }
 }
