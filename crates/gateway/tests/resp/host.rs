@@ -375,6 +375,7 @@ impl Host {
             nodes: (1..=3).map(node).collect(),
             shards: vec![shard],
             disk_full: false,
+            damaged_segments: 0,
             requests_waiting: 0,
             memory_bytes: 1024,
             unflushed_bytes: 512,

@@ -180,6 +180,9 @@ impl Node {
         if let Err(refusal) = self.check(&request.call) {
             return self.core.reply(origin, Err(Failure::Refused(refusal)));
         }
+        if self.is_ahead_of_map(&request.call) {
+            return self.core.reply(origin, Err(TRY_AGAIN));
+        }
         match self.route_of(&request.call) {
             Ok(Route::One(_)) if self.is_bulky(&request.call) => self.begin_across(request),
             Ok(Route::One(shard)) if is_given(shard) => {
@@ -196,6 +199,15 @@ impl Node {
             },
             Err(refusal) => self.core.reply(origin, Err(Failure::Refused(refusal))),
         }
+    }
+
+    /// Whether a request names a sharded bucket that this node has not heard of yet. Its keys must
+    /// not be looked for in the default shard.
+    fn is_ahead_of_map(&self, call: &Call) -> bool {
+        let Call::Kv(batch) = call else { return false };
+        let conditions = batch.conditions.iter().map(|condition| condition.bucket);
+        let mut buckets = batch.ops.iter().map(|(bucket, _)| *bucket).chain(conditions);
+        buckets.any(|bucket| is_sharded(bucket) && !self.map.sharded.contains_key(&bucket.0))
     }
 
     /// Whether the cluster's nodes are still telling each other which version they are.

@@ -76,3 +76,12 @@ fn the_replicas_of_a_new_bucket_never_look_behind_or_lost() {
     let shards = cluster.status(NodeId(1)).shards;
     assert!(shards.len() == 7 && shards.iter().all(|shard| !shard.is_forming), "{shards:?}");
 }
+
+#[test]
+fn a_write_to_a_bucket_that_the_node_does_not_know_yet_is_not_done() {
+    let mut cluster = settled();
+    let unknown = state::kv::Bucket(state::kv::sharded::SYSTEM);
+    let batch = state::kv::Batch::one(unknown, state::kv::Op::Add("k".into(), 1));
+    let answer = cluster.call(1, Call::Kv(batch));
+    assert!(matches!(answer, Err(base::Failure::NotDone(_))), "{answer:?}");
+}
