@@ -126,19 +126,19 @@ fn await_progress(servers: &Servers, node: usize, program: &mut Process) {
 }
 
 /// Servers with a `kafka` listener.
-struct Brokers {
-    servers: Servers,
+pub struct Brokers {
+    pub servers: Servers,
     /// The listeners, separated by commas.
-    addresses: String,
+    pub addresses: String,
 }
 
 impl Brokers {
-    fn start(count: u16) -> Brokers {
+    pub fn start(count: u16) -> Brokers {
         let brokers = Brokers::formatted(count);
         Brokers { servers: brokers.servers.started(), ..brokers }
     }
 
-    fn formatted(count: u16) -> Brokers {
+    pub fn formatted(count: u16) -> Brokers {
         let servers = Servers::formatted(count)
             .set("kafka.initial_rebalance_delay_ms=0")
             .set("kafka.heartbeat_interval_ms=200");

@@ -54,6 +54,7 @@ mod rocketmq;
 mod rpc;
 mod schemas;
 mod sdk;
+mod segments;
 mod serial;
 mod sessions;
 mod silent;
