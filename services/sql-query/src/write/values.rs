@@ -47,7 +47,8 @@ impl Target {
             return Err(Error::null_in_column(&column.name));
         }
         run.cx.warn(Error::null_in_column(&column.name))?;
-        Ok(column.ty.zero())
+        // An ENUM gets the empty value of invalid input, and not its first label.
+        Ok(if column.ty.kind == Kind::Enum { Value::Enum(0, "".into()) } else { column.ty.zero() })
     }
 
     /// Returns the default of a column that is not an expression.
