@@ -19,7 +19,7 @@ import statements
 
 FOLDER = Path(__file__).resolve().parent
 # A duplicate key, a missing parent, a remaining child and a failed CHECK.
-CONSTRAINT_ERRORS = {1062, 1451, 1452, 3819}
+CONSTRAINT_ERRORS = {1062, 1451, 1452, 1761, 3819}
 
 
 class Diverged(Exception):
@@ -82,6 +82,8 @@ class Comparison:
     def explain(self, statement, expected, seen):
         if {expected.error, seen.error} <= CONSTRAINT_ERRORS:
             return "the servers report different violations"
+        if (expected.error, seen.error) == (1265, 1138):
+            return "MySQL reports a NULL as truncated data when it copies a table"
         text = statement.removeprefix("COM_STMT_EXECUTE ")
         if self.tables and expected.rows != seen.rows and not expected.error and not seen.error:
             run = servers.run if text == statement else prepared.run

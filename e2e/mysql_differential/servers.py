@@ -55,11 +55,15 @@ def failure(connection, statement, error):
 
 def result(statement, columns, rows):
     rows = [tuple(map(normal, row, columns)) for row in rows]
+    if "IF(" in statement or "CASE " in statement:
+        rows = [tuple(map(without_scale, row, columns)) for row in rows]
     if any(word in statement for word in ["DISTINCT", "GROUP", "MIN(", "MAX(", *SET_OPERATIONS]):
         rows = [tuple(map(representative, row)) for row in rows]
     if statement.startswith("SHOW CREATE TABLE"):
         # MySQL puts each operator of an expression into parentheses.
-        rows = list(enumerate(rows[0][1].translate(None, b"()").splitlines()))
+        lines = [line.rstrip(b",") for line in rows[0][1].translate(None, b"()").splitlines()]
+        # It also lists the index of the virtual column g last.
+        rows = list(enumerate(sorted(lines, key=lambda line: line.startswith(b"  KEY `ig`"))))
     if not is_ordered(statement):
         rows.sort(key=repr)
     is_catalog = not statement.startswith(("SELECT", "WITH", "(")) or "_schema." in statement
@@ -99,6 +103,12 @@ def normal(value, column):
     if value is not None and column.type_code in (4, 5):
         return f"{float(value) + 0:.11g}"
     return value
+
+
+def without_scale(value, column):
+    """MySQL may send the result of IF with the scale of the branch instead of the column's."""
+    is_fraction = column.type_code == 246 and value and b"." in value
+    return value.rstrip(b"0").rstrip(b".") if is_fraction else value
 
 
 def representative(value):

@@ -85,8 +85,8 @@ WORDS = {
         "ROWS BETWEEN CURRENT ROW AND UNBOUNDED FOLLOWING",
     ],
 }
-# MySQL sorts JSON only in part, and its temporary tables turn BIT into an integer.
-SORTABLE = [family for family in schema.FAMILIES if family not in ("json", "bit")]
+# MySQL sorts JSON only in part, and its temporary tables turn BIT and YEAR into integers.
+SORTABLE = [family for family in schema.FAMILIES if family not in ("json", "bit", "year")]
 
 
 def fill(random, template, a, b):
