@@ -2,7 +2,8 @@
 
 use crate::cluster::{Servers, Setup};
 use crate::place::{self, Folder};
-use crate::{resp, wait};
+use crate::resp::{self, Reply};
+use crate::wait;
 use std::cell::Cell;
 use std::fs;
 use std::ops::Range;
@@ -32,7 +33,7 @@ impl SqlServers {
         nodes
     }
 
-    /// The same without any SQL connection, as a restore needs it.
+    /// The same without any key or SQL connection, as a restore needs it.
     pub fn start_unused(count: u16) -> SqlServers {
         let certificates = Folder::new("sql-tls");
         let mut create = Command::new(place::underpin());
@@ -55,7 +56,11 @@ impl SqlServers {
         };
         let servers = Servers::start_with(count, &Setup { prepare: &prepare, ..Setup::default() });
         let root = ["ACL", "SETUSER", "root", "on", "nopass", "+@all", "~*"];
-        wait::until("the user root", wait::READY, || resp::ask(servers.address(0), &root).ok());
+        for command in [&root[..], &["FLUSHALL"]] {
+            wait::until(command[0], wait::READY, || {
+                matches!(resp::ask(servers.address(0), command), Ok(Reply::Simple(_))).then_some(())
+            });
+        }
         SqlServers { servers, ports, certificates }
     }
 

@@ -8,7 +8,7 @@ use underpin_e2e::files::succeed;
 use underpin_e2e::place::{self, Folder};
 use underpin_e2e::process::Process;
 use underpin_e2e::sql::SqlServers;
-use underpin_e2e::{resp, wait};
+use underpin_e2e::wait;
 
 const LONG: Duration = Duration::from_secs(300);
 
@@ -45,7 +45,6 @@ fn a_restored_backup_has_the_tables_and_goes_on_counting() {
     let backup = backup.to_str().unwrap();
     nodes.servers.tell(0, &["backup", backup, "--without-tree"]);
     let restored = SqlServers::start_unused(1);
-    resp::ask(restored.servers.address(0), &["FLUSHALL"]).unwrap();
     restored.servers.tell(0, &["restore", backup, "--without-tree"]);
     wait::until("the restored table", LONG, || restored.try_query(0, "SELECT * FROM d.t").ok());
     let read =
