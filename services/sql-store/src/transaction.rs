@@ -170,7 +170,13 @@ impl Transaction {
 
     /// Locks a name until the transaction ends: a metadata lock.
     pub async fn lock_name(&self, name: &[u8], mode: Mode, wait: Wait) -> Result<()> {
-        self.lock_targets(vec![Target::name(name)], mode, wait.without_skip()).await.map(drop)
+        self.lock_names(&[name], mode, wait).await
+    }
+
+    /// Locks several names with one request.
+    pub async fn lock_names(&self, names: &[&[u8]], mode: Mode, wait: Wait) -> Result<()> {
+        let targets = names.iter().map(|name| Target::name(name)).collect();
+        self.lock_targets(targets, mode, wait.without_skip()).await.map(drop)
     }
 
     /// Lets the commit fail unless a lock of a session is still held.
