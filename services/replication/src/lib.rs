@@ -1,1 +1,47 @@
-//! MySQL replication in both directions.
+//! MySQL replication in both directions. It is a library that the SQL service calls.
+//!
+//! **As a source**, each transaction records its changes as binlog events, which the store commits
+//! with it in its change feed. The binlog is a view of that feed: an entry's sequence number is its
+//! GTID, and its offset gives its file and position. So every node serves the same binlog.
+//!
+//! **As a replica**, one elected node runs a receiver, which writes the source's transactions into
+//! a relay log, and an applier, which executes them. The applier stores its position in the same
+//! transaction as the rows, so each is applied exactly once, whichever nodes die.
+//!
+//! | module | what it is about |
+//! | --- | --- |
+//! | `binlog` | the bytes of events |
+//! | `gtid` | sets of transaction ids |
+//! | `identity` | the cluster's server id and UUID |
+//! | `source` | recording changes, and serving them to replicas |
+//! | `replica` | following another server |
+
+mod binlog;
+mod gtid;
+mod identity;
+pub mod replica;
+pub mod source;
+
+pub use binlog::event::Query;
+pub use binlog::table::RowChange;
+pub use gtid::{GtidSet, Uuid};
+pub use identity::Identity;
+
+use bytes::Bytes;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use sql_types::{Error, Result};
+
+const FORMAT: u8 = 1;
+
+/// A small record as it is stored: a format byte and JSON.
+fn encode(record: &impl Serialize) -> Bytes {
+    let mut bytes = vec![FORMAT];
+    serde_json::to_writer(&mut bytes, record).expect("records have only plain fields");
+    bytes.into()
+}
+
+fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
+    let record = bytes.strip_prefix(&[FORMAT]).and_then(|json| serde_json::from_slice(json).ok());
+    record.ok_or_else(|| Error::internal("a record of replication has an unknown format"))
+}

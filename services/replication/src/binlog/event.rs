@@ -1,0 +1,269 @@
+//! The frame of an event, and the events that carry no rows.
+
+use super::{Decoded, ReadExt, WriteExt, text};
+use crate::gtid::Uuid;
+use base::codec::{DecodeError, Reader, Writer};
+use bytes::Bytes;
+use sql_types::{Collation, SqlMode};
+
+pub const QUERY: u8 = 2;
+pub const STOP: u8 = 3;
+pub const ROTATE: u8 = 4;
+pub const FORMAT_DESCRIPTION: u8 = 15;
+pub const XID: u8 = 16;
+pub const TABLE_MAP: u8 = 19;
+pub const WRITE_ROWS_V1: u8 = 23;
+pub const DELETE_ROWS_V1: u8 = 25;
+pub const HEARTBEAT: u8 = 27;
+pub const ROWS_QUERY: u8 = 29;
+pub const WRITE_ROWS: u8 = 30;
+pub const UPDATE_ROWS: u8 = 31;
+pub const DELETE_ROWS: u8 = 32;
+pub const GTID: u8 = 33;
+pub const ANONYMOUS_GTID: u8 = 34;
+pub const PREVIOUS_GTIDS: u8 = 35;
+pub const XA_PREPARE: u8 = 38;
+pub const TRANSACTION_PAYLOAD: u8 = 40;
+pub const HEARTBEAT_V2: u8 = 41;
+pub const TAGGED_GTID: u8 = 42;
+pub const MARIADB_ANNOTATE_ROWS: u8 = 160;
+pub const MARIADB_CHECKPOINT: u8 = 161;
+pub const MARIADB_GTID: u8 = 162;
+pub const MARIADB_GTID_LIST: u8 = 163;
+
+/// The event is not in any file.
+pub const ARTIFICIAL: u16 = 0x20;
+/// A reader that does not know the event may skip it.
+pub const IGNORABLE: u16 = 0x80;
+/// The replica need not have the default database of the statement.
+pub const SUPPRESS_USE: u16 = 0x08;
+
+pub const HEADER_BYTES: usize = 19;
+pub const CHECKSUM_BYTES: usize = 4;
+/// Where the format description at the start of a file ends.
+pub const FILE_HEADER_BYTES: u64 = 127;
+const SERVER_VERSION: &str = "8.4.0-Underpin";
+const NO_FOREIGN_KEY_CHECKS: u32 = 1 << 26;
+
+/// An event without its checksum.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Event {
+    /// Seconds since the Unix epoch.
+    pub time: u32,
+    pub kind: u8,
+    pub server_id: u32,
+    /// Where it ends in its file, or 0.
+    pub end: u32,
+    pub flags: u16,
+    pub body: Bytes,
+}
+
+/// A statement, with the settings that its meaning depends on.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Query {
+    /// The text, in the character set of `client_collation`.
+    pub text: Bytes,
+    /// The default database.
+    pub database: Option<String>,
+    /// `sql_mode`.
+    pub mode: SqlMode,
+    /// `foreign_key_checks`.
+    pub foreign_key_checks: bool,
+    /// The number of a collation of `character_set_client`.
+    pub client_collation: u16,
+    /// The number of `collation_connection`.
+    pub connection_collation: u16,
+    /// The number of `collation_server`.
+    pub server_collation: u16,
+    /// `time_zone`, if the statement may depend on it.
+    pub time_zone: Option<String>,
+    /// The statement's `NOW()`, in microseconds since the Unix epoch.
+    pub now_micros: i64,
+}
+
+impl Event {
+    pub fn new(kind: u8, write: impl FnOnce(&mut Writer)) -> Event {
+        let mut out = Writer::new();
+        write(&mut out);
+        Event { kind, body: out.finish(), ..Event::default() }
+    }
+
+    /// Its length in a file.
+    pub fn size(&self) -> usize {
+        HEADER_BYTES + self.body.len() + CHECKSUM_BYTES
+    }
+
+    pub fn encode(&self) -> Bytes {
+        let mut out = Writer::with_capacity(self.size());
+        out.u32(self.time);
+        out.u8(self.kind);
+        out.u32(self.server_id);
+        out.u32(self.size() as u32);
+        out.u32(self.end);
+        out.u16(self.flags);
+        out.raw(&self.body);
+        let checksum = crc32fast::hash(out.buffer());
+        out.u32(checksum);
+        out.finish()
+    }
+
+    /// Reads the next event, and verifies its checksum if events have one.
+    pub fn read(input: &mut Reader, has_checksum: bool) -> Decoded<Event> {
+        let mut whole = input.clone();
+        let (time, kind, server_id) = (input.u32()?, input.u8()?, input.u32()?);
+        let (size, end, flags) = (input.u32()? as usize, input.u32()?, input.u16()?);
+        let frame = HEADER_BYTES + if has_checksum { CHECKSUM_BYTES } else { 0 };
+        let body = input.raw(size.checked_sub(frame).ok_or(DecodeError::Invalid("event size"))?)?;
+        if has_checksum && input.u32()? != crc32fast::hash(&whole.raw(size - CHECKSUM_BYTES)?) {
+            return Err(DecodeError::Invalid("checksum"));
+        }
+        Ok(Event { time, kind, server_id, end, flags, body })
+    }
+
+    pub fn reader(&self) -> Reader {
+        Reader::new(self.body.clone())
+    }
+
+    pub fn rotate(file: &str, position: u64) -> Event {
+        Event::new(ROTATE, |out| {
+            out.u64(position);
+            out.raw(file.as_bytes());
+        })
+    }
+
+    pub fn format_description() -> Event {
+        /// The length of the fixed part of each kind of event, as MySQL 8.4 has them.
+        const LENGTHS: [u8; 42] = [
+            0, 13, 0, 8, 0, 0, 0, 0, 4, 0, 4, 0, 0, 0, 99, 0, 4, 26, 8, 0, 0, 0, 8, 8, 8, 2, 0, 0,
+            0, 10, 10, 10, 42, 42, 0, 18, 52, 0, 10, 40, 0, 0,
+        ];
+        const CRC32: u8 = 1;
+        Event::new(FORMAT_DESCRIPTION, |out| {
+            out.u16(4);
+            out.raw(format!("{SERVER_VERSION:\0<50}").as_bytes());
+            out.u32(0);
+            out.u8(HEADER_BYTES as u8);
+            out.raw(&LENGTHS);
+            out.u8(CRC32);
+        })
+    }
+
+    /// The start of a transaction that depends on the one before it. `bytes` is its whole length.
+    pub fn gtid(uuid: Uuid, number: u64, micros: u64, bytes: u64) -> Event {
+        const LOGICAL_CLOCK: u8 = 2;
+        Event::new(GTID, |out| {
+            out.u8(0);
+            out.raw(&uuid.0);
+            out.u64(number);
+            out.u8(LOGICAL_CLOCK);
+            out.u64(number - 1);
+            out.u64(number);
+            out.little(micros, 7);
+            // The longest form of a length-encoded integer, so that the event has a fixed size.
+            out.u8(0xfe);
+            out.u64(bytes);
+            out.u32(80400);
+        })
+    }
+
+    pub fn xid(number: u64) -> Event {
+        Event::new(XID, |out| out.u64(number))
+    }
+}
+
+impl Query {
+    /// `BEGIN` or `COMMIT`. It names a collation that MariaDB knows too.
+    pub(crate) fn control(text: &'static str) -> Query {
+        let collation = Collation::Utf8mb4GeneralCi.id();
+        Query {
+            text: text.into(),
+            database: None,
+            mode: SqlMode(0),
+            foreign_key_checks: true,
+            client_collation: collation,
+            connection_collation: collation,
+            server_collation: collation,
+            time_zone: None,
+            now_micros: 0,
+        }
+    }
+
+    pub(crate) fn to_event(&self) -> Event {
+        let (mut status, is_control) = (Writer::new(), self.now_micros == 0);
+        status.u8(0);
+        status.u32(if self.foreign_key_checks { 0 } else { NO_FOREIGN_KEY_CHECKS });
+        status.u8(1);
+        status.u64(self.mode.0);
+        status.raw(b"\x06\x03std\x04");
+        for collation in [self.client_collation, self.connection_collation, self.server_collation] {
+            status.u16(collation);
+        }
+        if let Some(zone) = &self.time_zone {
+            status.u8(5);
+            status.u8(zone.len() as u8);
+            status.raw(zone.as_bytes());
+        }
+        if !is_control {
+            status.u8(13);
+            status.little(self.now_micros.rem_euclid(1_000_000) as u64, 3);
+            // explicit_defaults_for_timestamp, and default_collation_for_utf8mb4.
+            status.raw(&[16, 1, 18]);
+            status.u16(Collation::DEFAULT.id());
+        }
+        let database = self.database.as_deref().unwrap_or_default();
+        let event = Event::new(QUERY, |out| {
+            // The thread and the execution time.
+            out.u64(0);
+            out.u8(database.len() as u8);
+            out.u16(0);
+            out.u16(status.len() as u16);
+            out.raw(status.buffer());
+            out.raw(database.as_bytes());
+            out.u8(0);
+            out.raw(&self.text);
+        });
+        let flags = if is_control { SUPPRESS_USE } else { 0 };
+        Event { time: (self.now_micros / 1_000_000) as u32, flags, ..event }
+    }
+
+    /// The statement of an event, and the error that it had on the source, or 0.
+    pub(crate) fn from_event(event: &Event) -> Decoded<(Query, u16)> {
+        let mut input = event.reader();
+        input.u64()?;
+        let (database_bytes, error) = (input.u8()?, input.u16()?);
+        let mut status = Reader::new(input.prefixed(2)?);
+        let mut query =
+            Query { now_micros: i64::from(event.time) * 1_000_000, ..Query::control("") };
+        let database = text(&input.raw(database_bytes.into())?);
+        query.database = Some(database).filter(|name| !name.is_empty());
+        input.u8()?;
+        query.text = input.rest();
+        while status.left() > 0 {
+            match status.u8()? {
+                0 => query.foreign_key_checks = status.u32()? & NO_FOREIGN_KEY_CHECKS == 0,
+                1 => query.mode = SqlMode(status.u64()?),
+                4 => {
+                    query.client_collation = status.u16()?;
+                    query.connection_collation = status.u16()?;
+                    query.server_collation = status.u16()?;
+                }
+                5 => query.time_zone = Some(text(&status.prefixed(1)?)),
+                // MariaDB has its own number for the microseconds.
+                13 | 128 => query.now_micros += status.little(3)? as i64,
+                3 | 10 => drop(status.raw(4)?),
+                6 => drop(status.prefixed(1)?),
+                7 | 8 => drop(status.raw(2)?),
+                9 => drop(status.raw(8)?),
+                11 => drop((status.prefixed(1)?, status.prefixed(1)?)),
+                12 => {
+                    for _ in 0..Some(status.u8()?).filter(|count| *count != 254).unwrap_or(0) {
+                        status.terminated()?;
+                    }
+                }
+                // Variables come in ascending order, and none of the later ones matters here.
+                _ => break,
+            }
+        }
+        Ok((query, error))
+    }
+}

@@ -1,0 +1,141 @@
+//! Groups the events of a dump into transactions, and follows their positions.
+
+use super::relay::{Gtid, Relayed};
+use crate::binlog::event::{self, Event, Query};
+use crate::binlog::{Decoded, text};
+use crate::gtid::{self, Uuid};
+use base::codec::{DecodeError, Reader};
+use bytes::Bytes;
+use sql_store::TRANSACTION_BYTES_MAX;
+
+/// A MariaDB transaction of one statement, which no COMMIT follows.
+const MARIADB_STANDALONE: u8 = 1;
+/// A format description without the lengths of the kinds of events.
+const FORMAT_BYTES_MIN: usize = 81;
+
+pub struct Assembler {
+    has_checksum: bool,
+    /// Where the last event outside a transaction, or the last transaction, ended.
+    pub file: String,
+    pub offset: u64,
+    open: Option<Open>,
+}
+
+#[derive(Default)]
+struct Open {
+    transaction: Relayed,
+    /// Whether it goes on until a commit, rather than ending with its first statement.
+    has_begun: bool,
+    bytes: usize,
+}
+
+impl Assembler {
+    pub fn new(has_checksum: bool, file: String, offset: u64) -> Assembler {
+        Assembler { has_checksum, file, offset, open: None }
+    }
+
+    /// Takes one event, and returns the transaction that it completes.
+    pub fn take(&mut self, bytes: Bytes) -> Decoded<Option<Relayed>> {
+        if bytes.get(4) == Some(&event::FORMAT_DESCRIPTION) {
+            if bytes.len() < FORMAT_BYTES_MIN || bytes[event::HEADER_BYTES..][..2] != [4, 0] {
+                return Err(DecodeError::Invalid("format description"));
+            }
+            // It names its checksum in the byte before the four that it always has for one.
+            self.has_checksum = bytes[bytes.len() - 5] != 0;
+        }
+        let mut input = Reader::new(bytes);
+        let event = Event::read(&mut input, self.has_checksum)?;
+        input.end()?;
+        let (mut body, end) = (event.reader(), u64::from(event.end));
+        match event.kind {
+            event::ROTATE => (self.offset, self.file) = (body.u64()?, text(&body.rest())),
+            event::HEARTBEAT | event::HEARTBEAT_V2 => {}
+            event::FORMAT_DESCRIPTION
+            | event::STOP
+            | event::PREVIOUS_GTIDS
+            | event::MARIADB_CHECKPOINT
+            | event::MARIADB_GTID_LIST => self.offset = self.offset.max(end),
+            event::ROWS_QUERY | event::MARIADB_ANNOTATE_ROWS => {}
+            event::GTID => {
+                let (_flags, uuid) = (body.u8()?, Uuid::read(&mut body)?);
+                self.begin(&event, Gtid::MySql(uuid, gtid::number(body.u64()?)?), false);
+            }
+            event::ANONYMOUS_GTID => self.begin(&event, Gtid::None, false),
+            event::TAGGED_GTID => return Err(DecodeError::Invalid("event: it has a tagged GTID")),
+            event::MARIADB_GTID => {
+                let (number, domain, flags) = (body.u64()?, body.u32()?, body.u8()?);
+                self.begin(
+                    &event,
+                    Gtid::MariaDb { domain, number },
+                    flags & MARIADB_STANDALONE == 0,
+                );
+            }
+            _ if event.flags & event::IGNORABLE != 0 => {}
+            _ => return self.add(event),
+        }
+        Ok(None)
+    }
+
+    /// A transaction that is still open was cut short on the source, and never committed there.
+    fn begin(&mut self, event: &Event, gtid: Gtid, has_begun: bool) {
+        let transaction = Relayed { gtid, server_id: event.server_id, ..Relayed::default() };
+        self.open = Some(Open { transaction, has_begun, bytes: 0 });
+    }
+
+    fn add(&mut self, event: Event) -> Decoded<Option<Relayed>> {
+        let outside = DecodeError::Invalid("position: no transaction begins there");
+        let (open, end) = (self.open.as_mut().ok_or(outside)?, event.end);
+        let query = (event.kind == event::QUERY).then(|| Query::from_event(&event)).transpose()?;
+        let (keeps, ends) = match (event.kind, query.as_ref().map(|(query, _)| &query.text[..])) {
+            (_, Some(b"BEGIN")) => (false, false),
+            (event::XID, _) | (_, Some(b"COMMIT")) => (false, true),
+            (event::XA_PREPARE | event::TRANSACTION_PAYLOAD, _) | (_, Some(b"ROLLBACK")) => {
+                (true, true)
+            }
+            (_, Some(text)) => (true, !open.has_begun && !text.starts_with(b"XA START")),
+            _ => (true, false),
+        };
+        open.has_begun |= query.is_some();
+        open.bytes += event.size();
+        if open.bytes > TRANSACTION_BYTES_MAX {
+            return Err(DecodeError::Invalid("transaction: it is larger than 1 GiB"));
+        }
+        open.transaction.events.extend(keeps.then_some(event));
+        let Some(open) = self.open.take_if(|_| ends) else { return Ok(None) };
+        self.offset = end.into();
+        Ok(Some(Relayed { file: self.file.clone(), offset: self.offset, ..open.transaction }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::binlog::fuzz::damage;
+
+    #[test]
+    fn a_damaged_stream_is_refused_or_yields_the_same_transaction() {
+        let stream = [
+            Event::rotate("bin.000002", 4),
+            Event::format_description(),
+            Event::gtid(Uuid([1; 16]), 7, 0, 0),
+            Query::control("BEGIN").to_event(),
+            Event::new(event::TABLE_MAP, |out| out.u64(0)),
+            Event { end: 999, ..Event::xid(1) },
+        ];
+        let stream = stream.map(|event| event.encode());
+        let read = |stream: &[Bytes]| {
+            let mut assembler = Assembler::new(true, String::new(), 0);
+            stream.iter().try_fold(None, |_, event| assembler.take(event.clone()))
+        };
+        let whole = read(&stream).unwrap().unwrap();
+        assert_eq!((&*whole.file, whole.offset, whole.events.len()), ("bin.000002", 999, 1));
+        let random = &mut base::Random::new(1);
+        for round in 0..10_000 {
+            let mut damaged = stream.clone();
+            damaged[round % stream.len()] = damage(&stream[round % stream.len()], random);
+            // Nothing protects the byte that turns checksums off.
+            let has_checksums = damaged[1].iter().nth_back(4) != Some(&0);
+            assert!(!has_checksums || !read(&damaged).is_ok_and(|it| it.as_ref() != Some(&whole)));
+        }
+    }
+}

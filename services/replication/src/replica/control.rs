@@ -1,0 +1,273 @@
+//! What the statements of replication do. They work on any node.
+
+use super::state::{self, Applied, BUCKET, CONFIG, Config, RECEIVED, Received};
+use super::{Coordinates, Failure, Replica, Role, Source, database_error, relay};
+use crate::{GtidSet, Identity, Uuid};
+use sql_query::store_error;
+use sql_store::{Isolation, Transaction, View};
+use sql_types::{Error, Result};
+use std::time::Duration;
+
+/// Which roles a statement names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Roles {
+    /// `IO_THREAD`.
+    pub receiver: bool,
+    /// `SQL_THREAD`.
+    pub applier: bool,
+}
+
+/// What `SHOW REPLICA STATUS` tells.
+pub struct Status {
+    /// The options.
+    pub source: Source,
+    /// The source's server id, as of the last connection.
+    pub source_id: u32,
+    /// The same for its UUID.
+    pub source_uuid: Option<Uuid>,
+    /// The state of the receiver.
+    pub receiver: Role,
+    /// Whether the receiver has a connection.
+    pub is_connected: bool,
+    /// The state of the applier.
+    pub applier: Role,
+    /// The end of the relay log.
+    pub received: Coordinates,
+    /// How far it has been applied.
+    pub applied: Coordinates,
+    /// Whether all of it has.
+    pub is_drained: bool,
+    /// The age of the oldest transaction in the relay log.
+    pub lag_seconds: u64,
+    /// `sql_replica_skip_counter`.
+    pub skip: u64,
+}
+
+impl Roles {
+    /// The receiver and the applier.
+    pub const BOTH: Roles = Roles { receiver: true, applier: true };
+}
+
+impl Replica {
+    /// The state of the replica, unless it has no source.
+    pub async fn status(&self) -> Result<Option<Status>> {
+        let Some(config) = state::read::<Config>(&self.db, CONFIG).await? else { return Ok(None) };
+        let applied = self.applied().await?.within(&config);
+        let received: Option<Received> = state::read(&self.db, RECEIVED).await?;
+        let received = received.filter(|received| received.epoch == config.epoch);
+        let is_drained = received.as_ref().is_none_or(|it| it.next_segment <= applied.segment);
+        let oldest = relay::time_of(&self.db, config.epoch, applied.segment).await?;
+        let now = self.db.time().await.map_err(database_error)?.as_secs();
+        let nothing = || Coordinates { gtids: GtidSet::default(), ..applied.coordinates.clone() };
+        let Config { source, source_id, source_uuid, receiver, is_connected, applier, .. } = config;
+        Ok(Some(Status {
+            source,
+            source_id,
+            source_uuid,
+            receiver,
+            is_connected,
+            applier,
+            received: received.map_or_else(nothing, |received| received.coordinates),
+            applied: applied.coordinates,
+            is_drained,
+            lag_seconds: oldest.map_or(0, |time| now.saturating_sub(time.into())),
+            skip: applied.skip,
+        }))
+    }
+
+    /// The GTIDs of this cluster and those that it has applied, as of the transaction's snapshot.
+    pub async fn executed(txn: &Transaction, identity: Identity) -> Result<Coordinates> {
+        let last = txn.snapshot().await.map_err(store_error)?.feed_sequence;
+        let mut executed = Applied::read(txn, View::Snapshot).await?.coordinates;
+        executed.gtids.add(identity.uuid, 1, last);
+        Ok(executed)
+    }
+
+    /// Sets the source, and discards the relay log. Without a file and a position, the replica
+    /// continues after what it has applied, or at the first file of another server.
+    pub async fn change_source(
+        &self,
+        source: Source,
+        file: Option<String>,
+        offset: Option<u64>,
+    ) -> Result<()> {
+        if source.auto_position && (file.is_some() || offset.is_some()) {
+            let message =
+                "SOURCE_LOG_FILE and SOURCE_LOG_POS cannot be set with SOURCE_AUTO_POSITION";
+            return Err(Error::new(1776, message));
+        } else if source.ssl && source.ssl_ca.is_empty() {
+            let message = "SOURCE_SSL = 1 needs SOURCE_SSL_CA, a file with the authority of the \
+                           source's certificate on every node";
+            return Err(Error::new(1210, message));
+        }
+        let applied = self.applied().await?;
+        // Epochs only grow, also across a reset, so that old segments come before all new ones.
+        let received: Option<Received> = state::read(&self.db, RECEIVED).await?;
+        let used = applied.epoch.max(received.map_or(0, |received| received.epoch));
+        let changed = self.update(|old| {
+            let old = stopped(old)?.unwrap_or_default();
+            let is_same = (&old.source.host, old.source.port) == (&source.host, source.port);
+            let reached = applied.clone().within(&old).coordinates;
+            let mut start =
+                if is_same { (reached.file, reached.offset) } else { (String::new(), 4) };
+            if let Some(file) = &file {
+                start = (file.clone(), 4);
+            }
+            start.1 = offset.unwrap_or(start.1);
+            let epoch = used.max(old.epoch) + 1;
+            Ok(Some(Config { source: source.clone(), epoch, start, ..Config::default() }))
+        });
+        changed.await
+    }
+
+    /// Starts roles that are stopped, and forgets their errors.
+    pub async fn start(&self, roles: Roles) -> Result<()> {
+        let started = self.update(|config| {
+            let mut config =
+                config.filter(|it| !it.source.host.is_empty()).ok_or_else(no_source)?;
+            let Config { receiver, applier, .. } = &mut config;
+            for (role, is_named) in [(receiver, roles.receiver), (applier, roles.applier)] {
+                if is_named && role.run.is_none() {
+                    *role = Role { run: Some(self.db.random()), fault: None };
+                }
+            }
+            Ok(Some(config))
+        });
+        started.await.inspect(|()| self.started.notify_one())
+    }
+
+    /// Stops roles. No rows are received or applied after this returns.
+    pub async fn stop(&self, roles: Roles) -> Result<()> {
+        let stopped = self.update(|config| {
+            Ok(config.map(|mut config| {
+                config.receiver.run.take_if(|_| roles.receiver);
+                config.applier.run.take_if(|_| roles.applier);
+                config.is_connected &= !roles.receiver;
+                config
+            }))
+        });
+        stopped.await?;
+        if roles.applier { self.change_applied(|applied| applied.stops += 1).await } else { Ok(()) }
+    }
+
+    /// Forgets the relay log and the position, and with `all` the source too. GTIDs stay.
+    pub async fn reset(&self, all: bool) -> Result<()> {
+        let config: Option<Config> = state::read(&self.db, CONFIG).await?;
+        let Some(Config { source, epoch, .. }) = stopped(config)? else { return Ok(()) };
+        let kept =
+            Config { source, epoch: epoch + 1, start: (String::new(), 4), ..Config::default() };
+        self.update(|config| stopped(config).map(|_| (!all).then(|| kept.clone()))).await?;
+        relay::delete_before(&self.db, epoch + 1, 0).await
+    }
+
+    /// Stops the receiver, applies the rest of the relay log, and forgets the source. Returns the
+    /// state before the first step, with the positions after the second.
+    pub async fn promote(&self) -> Result<Status> {
+        let before = self.status().await?.ok_or_else(no_source)?;
+        self.stop(Roles { receiver: true, applier: false }).await?;
+        self.start(Roles { receiver: false, applier: true }).await?;
+        let Status { received, applied, .. } = loop {
+            let status = self.status().await?.ok_or_else(no_source)?;
+            if status.is_drained {
+                break status;
+            } else if status.applier.run.is_none() {
+                let why = status.applier.fault.map_or("it was stopped".into(), |it| it.message);
+                return Err(Error::new(1872, format!("The relay log cannot be applied: {why}")));
+            }
+            self.db.sleep(Duration::from_millis(20)).await;
+        };
+        self.stop(Roles::BOTH).await?;
+        self.reset(true).await.map(|()| Status { received, applied, ..before })
+    }
+
+    /// Counts GTIDs of other servers as applied: `SET GLOBAL gtid_purged`.
+    pub async fn add_gtids(&self, mut gtids: GtidSet, identity: Identity) -> Result<()> {
+        gtids.remove_server(identity.uuid);
+        self.change_applied(|applied| applied.coordinates.gtids.extend(&gtids)).await
+    }
+
+    /// Sets the position among MariaDB's GTIDs: `SET GLOBAL gtid_slave_pos`.
+    pub async fn set_domains(&self, text: &str) -> Result<()> {
+        let domains = Coordinates::parse_domains(text)?;
+        let config = stopped(state::read(&self.db, CONFIG).await?)?;
+        self.change_applied(|applied| applied.coordinates.domains = domains).await?;
+        // The relay log continues the old position.
+        let Some(Config { source, .. }) = config else { return Ok(()) };
+        self.change_source(source, None, None).await
+    }
+
+    /// Has the next transactions skipped: `SET GLOBAL sql_replica_skip_counter`.
+    pub async fn skip(&self, count: u64) -> Result<()> {
+        let config: Option<Config> = state::read(&self.db, CONFIG).await?;
+        if config.is_some_and(|config| config.applier.run.is_some()) {
+            return Err(must_stop());
+        }
+        self.change_applied(|applied| applied.skip = count).await
+    }
+
+    /// Lets a role change the configuration, unless its run has ended.
+    pub(super) async fn report(
+        &self,
+        run: Option<u64>,
+        change: impl Fn(&mut Config) + Sync,
+    ) -> Result<()> {
+        let updated = self.update(|mut config| {
+            config
+                .iter_mut()
+                .filter(|it| [it.receiver.run, it.applier.run].contains(&run))
+                .for_each(&change);
+            Ok(config)
+        });
+        updated.await
+    }
+
+    async fn update(
+        &self,
+        change: impl Fn(Option<Config>) -> Result<Option<Config>> + Sync,
+    ) -> Result<()> {
+        let change = &change;
+        let updated = self.db.transact(|txn| async move {
+            let old = txn.get(&BUCKET, CONFIG).await?.as_deref().map(crate::decode).transpose()?;
+            match change(old.clone())? {
+                new if new == old => {}
+                Some(new) => txn.set(&BUCKET, CONFIG, crate::encode(&new)),
+                None => txn.delete(&BUCKET, CONFIG),
+            }
+            Ok(())
+        });
+        updated.await.map_err(|Failure(error)| error)
+    }
+
+    async fn applied(&self) -> Result<Applied> {
+        Applied::read(&self.store.begin(Isolation::ReadCommitted), View::Snapshot).await
+    }
+
+    async fn change_applied(&self, change: impl FnOnce(&mut Applied)) -> Result<()> {
+        let txn = self.store.begin(Isolation::ReadCommitted);
+        let mut applied = Applied::lock(&txn).await?;
+        change(&mut applied);
+        applied.write(&txn)?;
+        txn.commit().await.map(drop).map_err(store_error)
+    }
+}
+
+pub(super) fn stopped(config: Option<Config>) -> Result<Option<Config>> {
+    match config.as_ref().and_then(|config| config.receiver.run.or(config.applier.run)) {
+        Some(_) => Err(must_stop()),
+        None => Ok(config),
+    }
+}
+
+fn must_stop() -> Error {
+    Error::new(
+        1198,
+        "This operation cannot be performed with a running replica; run STOP REPLICA first",
+    )
+}
+
+pub(super) fn no_source() -> Error {
+    Error::new(
+        1200,
+        "The server is not configured as replica; run CHANGE REPLICATION SOURCE TO first",
+    )
+}

@@ -1,0 +1,325 @@
+//! Copies the source's databases as of one instant, and compares tables with the source's.
+
+use super::connection::Connection;
+use super::control::{no_source, stopped};
+use super::state::{self, CONFIG};
+use super::{Replica, Source, login};
+use crate::Identity;
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use ring::digest::{Context, SHA256};
+use sql_types::{Error, Result};
+use std::time::Duration;
+
+/// An INSERT takes further rows until it has this size.
+const STATEMENT_BYTES: usize = 256 << 10;
+/// The source may be silent while it waits for its lock or sorts.
+const TIMEOUT: Duration = Duration::from_secs(600);
+const IS_USERS: &str = "NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')";
+/// Both sides read and write values under these settings.
+const SETTINGS: &str = "SET NAMES utf8mb4, time_zone = '+00:00', foreign_key_checks = 0, \
+    sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES'";
+
+/// A session of this cluster.
+pub trait Target: Send {
+    /// Runs a statement. A warning of an INSERT is an error, because it means a changed value.
+    fn execute<'a>(&'a mut self, statement: &'a [u8]) -> BoxFuture<'a, Result<()>>;
+    /// Runs a query, and digests its rows as the text protocol has them.
+    fn digest<'a>(&'a mut self, query: &'a str) -> BoxFuture<'a, Result<Digest>>;
+    /// Shows how far the work is.
+    fn report(&self, progress: String);
+}
+
+/// A summary of rows that does not depend on their order.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Digest {
+    /// How many there are.
+    pub rows: u64,
+    sum: u128,
+}
+
+/// One table on both sides.
+pub struct Comparison {
+    /// Its quoted name.
+    pub table: String,
+    /// On the source.
+    pub theirs: Digest,
+    /// Here, or why it cannot be read.
+    pub ours: Result<Digest>,
+}
+
+/// A connection to the replica's source.
+pub struct Copier<'a> {
+    replica: &'a Replica,
+    source: Source,
+    connection: Connection,
+}
+
+/// A table or a view of the source, with quoted names.
+struct Object {
+    database: String,
+    name: String,
+    is_view: bool,
+    /// The columns that are not generated, each with its type.
+    columns: Vec<(String, String)>,
+}
+
+impl Digest {
+    /// Adds a row.
+    pub fn add(&mut self, row: &[Option<Bytes>]) {
+        let mut hash = Context::new(&SHA256);
+        for value in row {
+            hash.update(&value.as_ref().map_or(u64::MAX, |it| it.len() as u64).to_le_bytes());
+            hash.update(value.as_deref().unwrap_or_default());
+        }
+        let first = *hash.finish().as_ref().first_chunk().expect("it has 32 bytes");
+        (self.rows, self.sum) = (self.rows + 1, self.sum.wrapping_add(u128::from_le_bytes(first)));
+    }
+}
+
+impl<'a> Copier<'a> {
+    /// Connects to the source that has been configured.
+    pub async fn connect(replica: &'a Replica) -> Result<Copier<'a>> {
+        let source = replica.status().await?.ok_or_else(no_source)?.source;
+        let mut connection = login::connect(&source).await?;
+        connection.timeout = TIMEOUT;
+        connection.query(&format!("{SETTINGS}, net_write_timeout = 3600")).await?;
+        Ok(Copier { replica, source, connection })
+    }
+
+    /// What the source has that a copy leaves out, and the settings that keep it from being
+    /// followed. Each has a kind and a name.
+    pub async fn obstacles(&mut self) -> Result<Vec<Vec<String>>> {
+        let mut found = Vec::new();
+        for (kind, noun) in
+            [("'TRIGGER'", "TRIGGER"), ("ROUTINE_TYPE", "ROUTINE"), ("'EVENT'", "EVENT")]
+        {
+            let query = format!(
+                "SELECT {kind}, CONCAT({noun}_SCHEMA, '.', {noun}_NAME) \
+                 FROM information_schema.{noun}S WHERE {noun}_SCHEMA {IS_USERS}"
+            );
+            found.extend(self.connection.query(&query).await?);
+        }
+        for (name, needed) in
+            [("log_bin", "1"), ("binlog_format", "ROW"), ("binlog_row_image", "FULL")]
+        {
+            let [value] = self.connection.first_row(&format!("SELECT @@global.{name}")).await?;
+            if value != needed {
+                found.push(vec!["SETTING".into(), format!("{name} is {value}, not {needed}")]);
+            }
+        }
+        Ok(found)
+    }
+
+    /// Copies all databases, none of which may exist here, and sets the replica's position to the
+    /// instant of the copy. Returns each table with the number of its rows.
+    pub async fn copy(
+        &mut self,
+        target: &mut dyn Target,
+        own: Identity,
+    ) -> Result<Vec<(String, u64)>> {
+        stopped(state::read(&self.replica.db, CONFIG).await?)?;
+        let position = self.begin_snapshot().await?;
+        target.execute(SETTINGS.as_bytes()).await?;
+        let databases = format!(
+            "SELECT SCHEMA_NAME FROM information_schema.SCHEMATA WHERE SCHEMA_NAME {IS_USERS}"
+        );
+        for name in self.connection.query(&databases).await?.concat() {
+            let [_, create] = self
+                .connection
+                .first_row(&format!("SHOW CREATE DATABASE {}", quote(&name)))
+                .await?;
+            target.execute(create.as_bytes()).await.map_err(|error| within(&name, error))?;
+        }
+        let (mut views, tables): (Vec<_>, Vec<_>) =
+            self.objects().await?.into_iter().partition(|it| it.is_view);
+        // All definitions come first, so that one that is not supported shows early.
+        for table in &tables {
+            self.create(table, target).await?;
+        }
+        // A view can be created only after those that it uses.
+        while !views.is_empty() {
+            let (count, mut failure) = (views.len(), Ok(()));
+            for view in std::mem::take(&mut views) {
+                if let Err(error) = self.create(&view, target).await {
+                    failure = Err(error);
+                    views.push(view);
+                }
+            }
+            if views.len() == count {
+                failure?;
+            }
+        }
+        let mut counts = Vec::new();
+        for table in &tables {
+            let count = self.copy_rows(table, target).await;
+            counts.push((table.path(), count.map_err(|error| within(&table.path(), error))?));
+        }
+        self.continue_from(position, own).await.map(|()| counts)
+    }
+
+    /// Compares each table of the source with ours. Both should be at rest.
+    pub async fn compare(&mut self, target: &mut dyn Target) -> Result<Vec<Comparison>> {
+        target.execute(SETTINGS.as_bytes()).await?;
+        let mut comparisons = Vec::new();
+        for table in self.objects().await?.iter().filter(|object| !object.is_view) {
+            target.report(format!("comparing {}", table.path()));
+            let (query, mut theirs) = (table.select(), Digest::default());
+            self.connection.begin_query(&query).await?;
+            while let Some(row) = self.connection.next_row().await? {
+                theirs.add(&row);
+            }
+            comparisons.push(Comparison {
+                table: table.path(),
+                theirs,
+                ours: target.digest(&query).await,
+            });
+        }
+        Ok(comparisons)
+    }
+
+    /// Returns the snapshot's file, position and GTIDs, if the source has a binlog.
+    async fn begin_snapshot(&mut self) -> Result<Option<[String; 3]>> {
+        let connection = &mut self.connection;
+        let has_binlog = connection.first_row("SELECT @@global.log_bin").await? == ["1"];
+        connection.query("SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ").await?;
+        if has_binlog {
+            connection.query("FLUSH TABLES WITH READ LOCK").await?;
+        }
+        connection.query("START TRANSACTION WITH CONSISTENT SNAPSHOT").await?;
+        if !has_binlog {
+            return Ok(None);
+        }
+        let [file, offset] = match connection.first_row("SHOW BINARY LOG STATUS").await {
+            Err(error) if error.code == 1064 => connection.first_row("SHOW MASTER STATUS").await?,
+            result => result?,
+        };
+        let [gtids] = connection
+            .first_row(match connection.is_mariadb() {
+                true => "SELECT @@global.gtid_binlog_pos",
+                false => "SELECT IF(@@global.gtid_mode = 'ON', @@global.gtid_executed, '')",
+            })
+            .await?;
+        connection.query("UNLOCK TABLES").await.map(|_| Some([file, offset, gtids]))
+    }
+
+    async fn continue_from(&mut self, position: Option<[String; 3]>, own: Identity) -> Result<()> {
+        let Some([file, offset, gtids]) = position else { return Ok(()) };
+        let source = Source { auto_position: !gtids.is_empty(), ..self.source.clone() };
+        if gtids.is_empty() {
+            return self.replica.change_source(source, Some(file), offset.parse().ok()).await;
+        } else if self.connection.is_mariadb() {
+            self.replica.set_domains(&gtids).await?;
+        } else {
+            self.replica.add_gtids(gtids.parse()?, own).await?;
+        }
+        self.replica.change_source(source, None, None).await
+    }
+
+    async fn objects(&mut self) -> Result<Vec<Object>> {
+        let query = format!(
+            "SELECT TABLE_SCHEMA, TABLE_NAME, TABLE_TYPE FROM information_schema.TABLES \
+             WHERE TABLE_SCHEMA {IS_USERS} ORDER BY 1, 2"
+        );
+        let mut objects = Vec::new();
+        for [database, name, kind] in self.connection.query(&query).await?.concat().as_chunks().0 {
+            let (database, name, is_view) = (quote(database), quote(name), kind == "VIEW");
+            let mut columns = Vec::new();
+            if !is_view {
+                let rows =
+                    self.connection.query(&format!("SHOW COLUMNS FROM {database}.{name}")).await?;
+                for [column, ty, _, _, _, extra] in rows.concat().as_chunks().0 {
+                    if !extra.contains("VIRTUAL GENERATED") && !extra.contains("STORED GENERATED") {
+                        columns.push((quote(column), ty.clone()));
+                    }
+                }
+            }
+            objects.push(Object { database, name, is_view, columns });
+        }
+        Ok(objects)
+    }
+
+    async fn create(&mut self, object: &Object, target: &mut dyn Target) -> Result<()> {
+        let [_, create] =
+            self.connection.first_row(&format!("SHOW CREATE TABLE {}", object.path())).await?;
+        target.execute(format!("USE {}", object.database).as_bytes()).await?;
+        target.execute(create.as_bytes()).await.map_err(|error| within(&object.path(), error))
+    }
+
+    async fn copy_rows(&mut self, table: &Object, target: &mut dyn Target) -> Result<u64> {
+        let names: Vec<&str> = table.columns.iter().map(|(name, _)| name.as_str()).collect();
+        let start = format!("INSERT INTO {} ({}) VALUES ", table.path(), names.join(", "));
+        let is_bytes = |ty: &str| {
+            ty.ends_with("blob")
+                || ["binary", "varbinary", "bit"].iter().any(|it| ty.starts_with(it))
+        };
+        let binary: Vec<bool> = table.columns.iter().map(|(_, ty)| is_bytes(ty)).collect();
+        let (mut statement, mut count) = (Vec::new(), 0);
+        self.connection.begin_query(&table.select()).await?;
+        loop {
+            let row = self.connection.next_row().await?;
+            if let Some(row) = &row {
+                statement.extend(if statement.is_empty() { start.as_bytes() } else { b"," });
+                write_row(row, &binary, &mut statement);
+                count += 1;
+            }
+            if statement.len() >= STATEMENT_BYTES || (row.is_none() && !statement.is_empty()) {
+                target.execute(&std::mem::take(&mut statement)).await?;
+                target.report(format!("copying {}: {count} rows", table.path()));
+            }
+            if row.is_none() {
+                return Ok(count);
+            }
+        }
+    }
+}
+
+impl Object {
+    fn path(&self) -> String {
+        format!("{}.{}", self.database, self.name)
+    }
+
+    /// A FLOAT is shown with six digits, which is not all that it has.
+    fn select(&self) -> String {
+        let exact = |(name, ty): &(String, String)| match ty.starts_with("float") {
+            true => format!("CAST({name} AS DOUBLE)"),
+            false => name.clone(),
+        };
+        format!(
+            "SELECT {} FROM {}",
+            Vec::from_iter(self.columns.iter().map(exact)).join(", "),
+            self.path()
+        )
+    }
+}
+
+fn write_row(row: &[Option<Bytes>], binary: &[bool], out: &mut Vec<u8>) {
+    const DIGITS: &[u8; 16] = b"0123456789abcdef";
+    for (index, (value, is_binary)) in row.iter().zip(binary).enumerate() {
+        out.push(if index == 0 { b'(' } else { b',' });
+        let Some(value) = value else {
+            out.extend(b"NULL");
+            continue;
+        };
+        out.extend(if *is_binary { &b"x'"[..] } else { b"'" });
+        for byte in value {
+            match byte {
+                _ if *is_binary => {
+                    out.extend([byte >> 4, byte & 15].map(|it| DIGITS[usize::from(it)]))
+                }
+                b'\'' | b'\\' => out.extend([b'\\', *byte]),
+                _ => out.push(*byte),
+            }
+        }
+        out.push(b'\'');
+    }
+    out.push(b')');
+}
+
+fn quote(name: &str) -> String {
+    format!("`{}`", name.replace('`', "``"))
+}
+
+fn within(object: &str, error: Error) -> Error {
+    Error::new(error.code, format!("Could not copy {object}: {}", error.message))
+}

@@ -1,0 +1,204 @@
+//! Connects to the source and logs in, with `caching_sha2_password` or `mysql_native_password`.
+
+use super::Source;
+use super::connection::{Connection, malformed};
+use crate::binlog::{Decoded, ReadExt, WriteExt, text};
+use base::codec::{DecodeError, Reader, Writer};
+use bytes::Bytes;
+use num_bigint::BigUint;
+use ring::digest::{Algorithm, SHA1_FOR_LEGACY_USE_ONLY as SHA1, SHA256, digest};
+use ring::rand::{SecureRandom, SystemRandom};
+use sql_types::{Error, Result};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, pem::PemObject};
+use tokio_rustls::rustls::{ClientConfig, RootCertStore, crypto};
+
+/// LONG_PASSWORD, PROTOCOL_41, TRANSACTIONS, SECURE_CONNECTION and PLUGIN_AUTH.
+const CAPABILITIES: u32 = 1 | 1 << 9 | 1 << 13 | 1 << 15 | 1 << 19;
+const SSL: u32 = 1 << 11;
+const NATIVE: &[u8] = b"mysql_native_password";
+const CACHING_SHA2: &[u8] = b"caching_sha2_password";
+pub const TIMEOUT: Duration = Duration::from_secs(30);
+
+struct Greeting {
+    version: String,
+    capabilities: u32,
+    nonce: Vec<u8>,
+    plugin: Bytes,
+}
+
+pub async fn connect(source: &Source) -> Result<Connection> {
+    let connecting =
+        tokio::time::timeout(TIMEOUT, TcpStream::connect((&*source.host, source.port)));
+    let stream = connecting.await.map_err(unreachable)?.map_err(unreachable)?;
+    let mut connection = Connection::new(Box::new(stream), TIMEOUT);
+    let greeting = Greeting::read(connection.read().await?).map_err(malformed)?;
+    connection.server_version = greeting.version;
+
+    let mut out = Writer::new();
+    out.u32(CAPABILITIES | if source.ssl { SSL } else { 0 });
+    out.u32(1 << 30);
+    // utf8mb4_general_ci, which MariaDB knows too.
+    out.u8(45);
+    out.raw(&[0; 23]);
+    if source.ssl {
+        if greeting.capabilities & SSL == 0 {
+            return Err(tls_error("the source does not offer TLS"));
+        }
+        connection.write(out.buffer()).await?;
+        connection = secure(connection, source).await?;
+    }
+    let plugin = if greeting.plugin == CACHING_SHA2 { CACHING_SHA2 } else { NATIVE };
+    out.raw(source.user.as_bytes());
+    out.u8(0);
+    out.packed_bytes(&scramble(plugin, source.password.as_bytes(), &greeting.nonce)?);
+    out.raw(plugin);
+    out.u8(0);
+    connection.write(out.buffer()).await?;
+    authenticate(&mut connection, source, greeting.nonce).await.map(|()| connection)
+}
+
+async fn authenticate(
+    connection: &mut Connection,
+    source: &Source,
+    mut nonce: Vec<u8>,
+) -> Result<()> {
+    let password = [source.password.as_bytes(), &[0]].concat();
+    // A switch of the method, a request for the password, the key, and the verdict.
+    for _ in 0..5 {
+        let packet = connection.read().await?;
+        let answer = match &packet[..] {
+            [0, ..] => return Ok(()),
+            [0xfe, ..] => {
+                let mut input = Reader::new(packet.slice(1..));
+                let plugin = input.terminated().map_err(malformed)?;
+                nonce = input.rest().iter().copied().take(20).collect();
+                scramble(&plugin, source.password.as_bytes(), &nonce)?
+            }
+            [1, 3] => continue,
+            [1, 4] if source.ssl => password.clone(),
+            [1, 4] if source.get_public_key => vec![2],
+            [1, pem @ ..] if source.get_public_key => {
+                encrypt(&xor(&password, &nonce), &text(pem)).map_err(malformed)?
+            }
+            _ => break,
+        };
+        connection.write(&answer).await?;
+    }
+    let advice =
+        "Authentication requires a secure connection; set SOURCE_SSL=1 or GET_SOURCE_PUBLIC_KEY=1";
+    Err(Error::new(2061, advice))
+}
+
+impl Greeting {
+    fn read(payload: Bytes) -> Decoded<Greeting> {
+        let mut input = Reader::new(payload);
+        if input.u8()? != 10 {
+            return Err(DecodeError::Invalid(
+                "greeting: the source does not speak MySQL's protocol",
+            ));
+        }
+        let (version, _connection_id) = (text(&input.terminated()?), input.u32()?);
+        let mut nonce = input.raw(9)?[..8].to_vec();
+        let capabilities = input.u16()?.into();
+        input.raw(16)?;
+        nonce.extend(&input.raw(13)?[..12]);
+        Ok(Greeting { version, capabilities, nonce, plugin: input.terminated()? })
+    }
+}
+
+async fn secure(plain: Connection, source: &Source) -> Result<Connection> {
+    let mut roots = RootCertStore::empty();
+    let authorities = CertificateDer::pem_file_iter(&source.ssl_ca);
+    let unreadable = |error| tls_error(format!("SOURCE_SSL_CA '{}': {error}", source.ssl_ca));
+    roots.add_parsable_certificates(authorities.map_err(unreadable)?.flatten());
+    #[allow(deprecated, reason = "for its lack of a post-quantum key exchange")]
+    let config = ClientConfig::builder_with_provider(Arc::new(crypto::ring::default_provider()));
+    let config = config.with_safe_default_protocol_versions().map_err(tls_error)?;
+    let config = Arc::new(config.with_root_certificates(roots).with_no_client_auth());
+    let name = ServerName::try_from(source.host.clone()).map_err(tls_error)?;
+    let (sequence, version) = (plain.sequence, plain.server_version);
+    let handshake =
+        tokio::time::timeout(TIMEOUT, TlsConnector::from(config).connect(name, plain.stream));
+    let stream = handshake.await.map_err(tls_error)?.map_err(tls_error)?;
+    let mut connection = Connection::new(Box::new(stream), TIMEOUT);
+    (connection.sequence, connection.server_version) = (sequence, version);
+    Ok(connection)
+}
+
+fn scramble(plugin: &[u8], password: &[u8], nonce: &[u8]) -> Result<Vec<u8>> {
+    Ok(match plugin {
+        NATIVE | CACHING_SHA2 if password.is_empty() => Vec::new(),
+        NATIVE => {
+            let once = hash(&SHA1, &[password]);
+            xor(&once, &hash(&SHA1, &[nonce, &hash(&SHA1, &[&once])]))
+        }
+        CACHING_SHA2 => {
+            let once = hash(&SHA256, &[password]);
+            xor(&once, &hash(&SHA256, &[&hash(&SHA256, &[&once]), nonce]))
+        }
+        _ => {
+            return Err(Error::new(
+                2059,
+                format!("The login method {} is not supported", text(plugin)),
+            ));
+        }
+    })
+}
+
+/// RSAES-OAEP with SHA-1 (RFC 8017, section 7.1.1), under a key in X.509's PEM form.
+fn encrypt(message: &[u8], pem: &str) -> Decoded<Vec<u8>> {
+    const INVALID: DecodeError = DecodeError::Invalid("RSA key");
+    let lines: String =
+        pem.lines().filter(|line| line.is_ascii() && !line.starts_with(['-', '\0'])).collect();
+    let mut info = der(&mut Reader::new(base::base64::decode(&lines).ok_or(INVALID)?.into()))?;
+    let (_algorithm, mut bits) = (der(&mut info)?, der(&mut info)?);
+    bits.u8()?;
+    let mut key = der(&mut bits)?;
+    let mut integer = || der(&mut key).map(|mut it| BigUint::from_bytes_be(&it.rest()));
+    let (modulus, exponent) = (integer()?, integer()?);
+    let size = modulus.bits().div_ceil(8) as usize;
+    if !(256..=1024).contains(&size) || exponent.bits() > 64 {
+        return Err(INVALID);
+    }
+    let (padding, mut seed) = (size.checked_sub(message.len() + 42).ok_or(INVALID)?, [0; 20]);
+    SystemRandom::new()
+        .fill(&mut seed)
+        .map_err(|_| DecodeError::Invalid("source of randomness"))?;
+    let mask = |seed: &[u8]| -> Vec<u8> {
+        (0..size as u32 / 20).flat_map(|count| hash(&SHA1, &[seed, &count.to_be_bytes()])).collect()
+    };
+    let block =
+        xor(&[&hash(&SHA1, &[]), &vec![0; padding], &[1][..], message].concat(), &mask(&seed));
+    let padded = BigUint::from_bytes_be(&[xor(&seed, &mask(&block)), block].concat());
+    let encrypted = padded.modpow(&exponent, &modulus).to_bytes_be();
+    Ok([vec![0; size - encrypted.len()], encrypted].concat())
+}
+
+/// The contents of the next DER value.
+fn der(input: &mut Reader) -> Decoded<Reader> {
+    let length = match (input.u8()?, input.u8()?) {
+        (_, short @ 0..0x80) => short.into(),
+        (_, long) => input.big(usize::from(long & 0x7f))?,
+    };
+    input.raw(length as usize).map(Reader::new)
+}
+
+fn hash(algorithm: &'static Algorithm, parts: &[&[u8]]) -> Vec<u8> {
+    digest(algorithm, &parts.concat()).as_ref().to_vec()
+}
+
+fn xor(bytes: &[u8], key: &[u8]) -> Vec<u8> {
+    bytes.iter().zip(key.iter().cycle()).map(|(byte, key)| byte ^ key).collect()
+}
+
+fn unreachable(why: impl std::fmt::Display) -> Error {
+    Error::new(2003, format!("Can't connect to the source: {why}"))
+}
+
+fn tls_error(why: impl std::fmt::Display) -> Error {
+    Error::new(2026, format!("SSL connection error: {why}"))
+}

@@ -1,0 +1,163 @@
+//! Reads the source's binlog into the relay log.
+
+use super::assembler::Assembler;
+use super::connection::{Connection, is_end, lost};
+use super::relay::{self, Relayed};
+use super::state::{self, Applied, Config, Coordinates, RECEIVED, Received};
+use super::{Replica, Source, login};
+use crate::source::{COM_BINLOG_DUMP, COM_BINLOG_DUMP_GTID};
+use crate::{GtidSet, Identity, Uuid};
+use base::codec::Writer;
+use sql_query::store_error;
+use sql_store::{Isolation, View};
+use sql_types::{Error, Result};
+use std::time::Duration;
+
+const COM_REGISTER_SLAVE: u8 = 0x15;
+const THROUGH_GTID: u16 = 4;
+/// A segment takes further transactions that have already arrived until it has this size.
+const SEGMENT_BYTES: usize = 512 << 10;
+/// The errors after which connecting again does not help.
+pub const FATAL: [u16; 3] = [SOURCE_REFUSES, SOURCE_UNFIT, DAMAGED_EVENT];
+const SOURCE_REFUSES: u16 = 13114;
+const SOURCE_UNFIT: u16 = 13117;
+const DAMAGED_EVENT: u16 = 13122;
+
+/// Follows the source over one connection, until something fails.
+pub async fn receive(replica: &Replica, config: &Config) -> Result<()> {
+    let (identity, source) = (Identity::load(&replica.store).await?, &config.source);
+    let txn = replica.store.begin(Isolation::RepeatableRead);
+    let applied = Applied::read(&txn, View::Snapshot).await?.within(config).coordinates;
+    let mut known = applied.gtids.clone();
+    known.add(identity.uuid, 1, txn.snapshot().await.map_err(store_error)?.feed_sequence);
+    drop(txn);
+    let stored: Option<Received> = state::read(&replica.db, RECEIVED).await?;
+    let mut end = stored.filter(|it| it.epoch == config.epoch).unwrap_or_else(|| {
+        let coordinates = Coordinates { gtids: GtidSet::default(), ..applied };
+        Received { epoch: config.epoch, next_segment: 0, coordinates }
+    });
+    known.extend(&end.coordinates.gtids);
+
+    let mut connection = login::connect(source).await?;
+    let (source_id, source_uuid, has_checksum) =
+        introduce(&mut connection, source, identity).await?;
+    request_dump(&mut connection, source, identity, &end.coordinates, &known).await?;
+    connection.timeout = login::TIMEOUT.max(Duration::from_millis(3 * source.heartbeat_ms));
+    let Coordinates { file, offset, .. } = end.coordinates.clone();
+    let (mut assembler, mut is_connected) = (Assembler::new(has_checksum, file, offset), false);
+    loop {
+        let mut segment = read_segment(&mut connection, &mut assembler).await?;
+        if !std::mem::replace(&mut is_connected, true) {
+            tracing::info!(host = source.host, port = source.port, "following the SQL source");
+            let connected = replica.report(config.receiver.run, |config| {
+                (config.source_id, config.source_uuid) = (source_id, source_uuid);
+                (config.is_connected, config.receiver.fault) = (true, None);
+            });
+            connected.await?;
+        }
+        // These have come back in a circle.
+        for own in segment.iter_mut().filter(|it| it.server_id == identity.server_id) {
+            own.events.clear();
+        }
+        let last = segment.last().map(|it| (&it.file, it.offset));
+        let last = last.unwrap_or((&end.coordinates.file, end.coordinates.offset));
+        if last != (&assembler.file, assembler.offset) {
+            let (file, offset) = (assembler.file.clone(), assembler.offset);
+            segment.push(Relayed { file, offset, ..Relayed::default() });
+        }
+        if !segment.is_empty() {
+            end = relay::append(&replica.db, config.receiver.run, &end, &segment).await?;
+            replica.received.notify_one();
+        }
+    }
+}
+
+/// Waits for an event, and returns the transactions that end with it or have arrived behind it.
+async fn read_segment(
+    connection: &mut Connection,
+    assembler: &mut Assembler,
+) -> Result<Vec<Relayed>> {
+    let (mut segment, mut bytes) = (Vec::new(), 0);
+    loop {
+        let packet = connection.read().await.map_err(|error| match error.code {
+            1236 => {
+                let message = format!("Got fatal error 1236 from source: '{}'", error.message);
+                Error::new(SOURCE_REFUSES, message)
+            }
+            _ => error,
+        })?;
+        if is_end(&packet) {
+            return Err(lost("it ended the binlog stream"));
+        }
+        bytes += packet.len();
+        segment.extend(assembler.take(packet.slice(1..)).map_err(|error| {
+            let Assembler { file, offset, .. } = &*assembler;
+            Error::new(
+                DAMAGED_EVENT,
+                format!("Cannot read an event after {file}:{offset}: {error}"),
+            )
+        })?);
+        if bytes >= SEGMENT_BYTES || !connection.has_packet() {
+            return Ok(segment);
+        }
+    }
+}
+
+/// Returns the source's server id and UUID, and whether its first event will have a checksum.
+async fn introduce(
+    connection: &mut Connection,
+    source: &Source,
+    identity: Identity,
+) -> Result<(u32, Option<Uuid>, bool)> {
+    let (nanos, own) = (source.heartbeat_ms * 1_000_000, identity.uuid);
+    let settings = format!(
+        "SET @master_heartbeat_period = {nanos}, @source_heartbeat_period = {nanos}, \
+         @master_binlog_checksum = @@global.binlog_checksum, \
+         @source_binlog_checksum = @@global.binlog_checksum, \
+         @slave_uuid = '{own}', @replica_uuid = '{own}', @mariadb_slave_capability = 4"
+    );
+    connection.query(&settings).await?;
+    let more =
+        if connection.is_mariadb() { "'', 'ON'" } else { "@@server_uuid, @@global.gtid_mode" };
+    let question = format!("SELECT @@server_id, @master_binlog_checksum, {more}");
+    let [server_id, checksum, uuid, gtid_mode] = &connection.first_row(&question).await?;
+    let unfit = |why: &str| Error::new(SOURCE_UNFIT, why);
+    let (server_id, uuid) = (server_id.parse().unwrap_or(0), Uuid::parse(uuid));
+    if server_id == identity.server_id || uuid == Some(own) {
+        return Err(unfit("The source is this cluster, or was restored from the same backup"));
+    } else if source.auto_position && gtid_mode != "ON" {
+        return Err(unfit("SOURCE_AUTO_POSITION = 1 needs a source with GTID_MODE = ON"));
+    }
+    let mut out = Writer::new();
+    out.u32(identity.server_id);
+    // No host, user, password, port, rank or source.
+    out.raw(&[0; 13]);
+    connection.command(COM_REGISTER_SLAVE, out.buffer()).await?;
+    connection.read().await.map(|_| (server_id, uuid, checksum != "NONE"))
+}
+
+async fn request_dump(
+    connection: &mut Connection,
+    source: &Source,
+    identity: Identity,
+    from: &Coordinates,
+    known: &GtidSet,
+) -> Result<()> {
+    let mut out = Writer::new();
+    if source.auto_position && !connection.is_mariadb() {
+        out.u16(THROUGH_GTID);
+        out.u32(identity.server_id);
+        out.bytes(b"");
+        out.u64(4);
+        out.nested(|out| known.write(out));
+        return connection.command(COM_BINLOG_DUMP_GTID, out.buffer()).await;
+    }
+    if source.auto_position {
+        connection.query(&format!("SET @slave_connect_state = '{}'", from.domains_text())).await?;
+    }
+    out.u32(from.offset.max(4) as u32);
+    out.u16(0);
+    out.u32(identity.server_id);
+    out.raw(from.file.as_bytes());
+    connection.command(COM_BINLOG_DUMP, out.buffer()).await
+}

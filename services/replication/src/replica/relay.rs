@@ -1,0 +1,199 @@
+//! The relay log: whole transactions that have been received and not yet applied.
+//!
+//! A *segment* is what the receiver writes at once. It is stored in chunks, and it exists once the
+//! end of the log has moved past it. The applier deletes it afterwards.
+
+use super::state::{BUCKET, CONFIG, Config, Coordinates, RECEIVED, Received};
+use super::{Failure, database_error};
+use crate::binlog::event::Event;
+use crate::binlog::table::damaged;
+use crate::binlog::{Decoded, text};
+use crate::gtid::Uuid;
+use base::codec::{DecodeError, Reader, Writer};
+use bytes::Bytes;
+use handle::db::{Database, Range};
+use sql_types::{Error, Result};
+
+const CHUNK_BYTES: usize = 1 << 20;
+const PREFIX: &[u8] = b"relay/";
+
+/// One transaction of the source. Without events, it only moves the position.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Relayed {
+    pub gtid: Gtid,
+    pub server_id: u32,
+    /// The file and the position at which it ends.
+    pub file: String,
+    pub offset: u64,
+    /// Without those that begin and end it.
+    pub events: Vec<Event>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Gtid {
+    #[default]
+    None,
+    MySql(Uuid, u64),
+    MariaDb {
+        domain: u32,
+        number: u64,
+    },
+}
+
+impl Relayed {
+    /// Moves coordinates past it.
+    pub fn advance(&self, coordinates: &mut Coordinates) {
+        coordinates.file.clone_from(&self.file);
+        coordinates.offset = self.offset;
+        match self.gtid {
+            Gtid::None => {}
+            Gtid::MySql(uuid, number) => coordinates.gtids.add(uuid, number, number),
+            Gtid::MariaDb { domain, number } => {
+                coordinates.domains.insert(domain, (self.server_id, number));
+            }
+        }
+    }
+
+    /// How messages name it.
+    pub fn describe(&self) -> String {
+        let gtid = match self.gtid {
+            Gtid::None => String::new(),
+            Gtid::MySql(uuid, number) => format!(" {uuid}:{number}"),
+            Gtid::MariaDb { domain, number } => format!(" {domain}-{}-{number}", self.server_id),
+        };
+        format!("transaction{gtid} that ends at {}:{}", self.file, self.offset)
+    }
+
+    fn write(&self, out: &mut Writer) {
+        match self.gtid {
+            Gtid::None => out.u8(0),
+            Gtid::MySql(uuid, number) => {
+                out.u8(1);
+                out.raw(&uuid.0);
+                out.u64(number);
+            }
+            Gtid::MariaDb { domain, number } => {
+                out.u8(2);
+                out.u32(domain);
+                out.u64(number);
+            }
+        }
+        out.u32(self.server_id);
+        out.blob(self.file.as_bytes());
+        out.varint(self.offset);
+        out.varint(self.events.len() as u64);
+        self.events.iter().for_each(|event| out.raw(&event.encode()));
+    }
+
+    fn read(input: &mut Reader) -> Decoded<Relayed> {
+        let gtid = match input.u8()? {
+            0 => Gtid::None,
+            1 => Gtid::MySql(Uuid::read(input)?, input.u64()?),
+            2 => Gtid::MariaDb { domain: input.u32()?, number: input.u64()? },
+            other => return Err(DecodeError::unknown("kind of GTID", other)),
+        };
+        let (server_id, file, offset) = (input.u32()?, text(&input.blob()?), input.varint()?);
+        let events =
+            (0..input.varint()?).map(|_| Event::read(input, true)).collect::<Decoded<_>>()?;
+        Ok(Relayed { gtid, server_id, file, offset, events })
+    }
+}
+
+/// Appends a segment, and returns the new end. It fails if the receiver has been stopped, or if
+/// another one has written meanwhile.
+pub async fn append(
+    db: &Database,
+    run: Option<u64>,
+    end: &Received,
+    transactions: &[Relayed],
+) -> Result<Received> {
+    let (mut out, mut next) = (Writer::new(), end.clone());
+    for transaction in transactions {
+        transaction.write(&mut out);
+        transaction.advance(&mut next.coordinates);
+    }
+    next.next_segment += 1;
+    let mut events = transactions.iter().flat_map(|transaction| &transaction.events);
+    // Chunks of different attempts have different keys. The first chunk names the right ones.
+    let (bytes, time, attempt) = (out.finish(), events.next().map_or(0, |it| it.time), db.random());
+    let segment = segment_key(end.epoch, end.next_segment);
+    let chunks: Vec<&[u8]> = bytes.chunks(CHUNK_BYTES).collect();
+    for (index, chunk) in chunks.iter().enumerate().skip(1) {
+        let value = [&[crate::FORMAT], *chunk].concat();
+        db.set(&BUCKET, chunk_key(&segment, attempt, index as u64), value)
+            .await
+            .map_err(database_error)?;
+    }
+    let mut first = Writer::new();
+    first.u8(crate::FORMAT);
+    first.u32(time);
+    first.u64(attempt);
+    first.u64(chunks.len() as u64);
+    first.raw(chunks[0]);
+    let (segment, first, new_end) = (&segment, &first.finish(), &crate::encode(&next));
+    let written = db.transact(|txn| async move {
+        let found = txn.get_many(&BUCKET, vec![CONFIG.into(), RECEIVED.into()]).await?;
+        let config: Option<Config> = found[0].as_deref().map(crate::decode).transpose()?;
+        let stored: Option<Received> = found[1].as_deref().map(crate::decode).transpose()?;
+        let next_segment =
+            stored.filter(|it| it.epoch == end.epoch).map_or(0, |it| it.next_segment);
+        if config.is_none_or(|it| it.receiver.run != run) || next_segment != end.next_segment {
+            return Err(Failure(Error::deadlock()));
+        }
+        txn.set(&BUCKET, segment, first);
+        txn.set(&BUCKET, RECEIVED, new_end);
+        Ok(())
+    });
+    written.await.map(|()| next).map_err(|Failure(error)| error)
+}
+
+/// The transactions of a segment, if it exists.
+pub async fn read(db: &Database, epoch: u64, segment: u64) -> Result<Option<Vec<Relayed>>> {
+    let key = segment_key(epoch, segment);
+    let Some((_, mut first)) = first_chunk(db, &key).await? else { return Ok(None) };
+    let (attempt, chunks) = (first.u64().map_err(damaged)?, first.u64().map_err(damaged)?);
+    let mut bytes = first.rest().to_vec();
+    for index in 1..chunks {
+        let chunk =
+            db.get(&BUCKET, chunk_key(&key, attempt, index)).await.map_err(database_error)?;
+        // Another applier has finished the segment and is deleting it.
+        let Some(chunk) = chunk else { return Ok(None) };
+        bytes.extend(&chunk.value[1..]);
+    }
+    let (mut input, mut transactions) = (Reader::new(bytes.into()), Vec::new());
+    while input.left() > 0 {
+        transactions.push(Relayed::read(&mut input).map_err(damaged)?);
+    }
+    Ok(Some(transactions))
+}
+
+/// When the source wrote the first event of a segment, if that exists and has events.
+pub async fn time_of(db: &Database, epoch: u64, segment: u64) -> Result<Option<u32>> {
+    let first = first_chunk(db, &segment_key(epoch, segment)).await?;
+    Ok(first.map(|(time, _)| time).filter(|time| *time > 0))
+}
+
+/// Deletes the segments before one, and all of earlier epochs.
+pub async fn delete_before(db: &Database, epoch: u64, segment: u64) -> Result<()> {
+    let range = Range::between(PREFIX, segment_key(epoch, segment));
+    // Chunks are large, and a page of them is read in order to be deleted.
+    while db.delete_range(&BUCKET, &range.clone().limit(32)).await.map_err(database_error)? == 32 {}
+    Ok(())
+}
+
+async fn first_chunk(db: &Database, key: &Bytes) -> Result<Option<(u32, Reader)>> {
+    let Some(stored) = db.get(&BUCKET, key).await.map_err(database_error)? else { return Ok(None) };
+    let mut input = Reader::new(stored.value);
+    match input.u8().map_err(damaged)? {
+        crate::FORMAT => Ok(Some((input.u32().map_err(damaged)?, input))),
+        other => Err(damaged(DecodeError::unknown("format", other))),
+    }
+}
+
+fn segment_key(epoch: u64, segment: u64) -> Bytes {
+    [PREFIX, &epoch.to_be_bytes(), &segment.to_be_bytes()].concat().into()
+}
+
+fn chunk_key(segment: &[u8], attempt: u64, index: u64) -> Vec<u8> {
+    [segment, &attempt.to_be_bytes(), &index.to_be_bytes()].concat()
+}

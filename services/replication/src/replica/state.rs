@@ -1,0 +1,188 @@
+//! What the replica stores.
+//!
+//! The configuration and the relay log lie in a bucket of their own, so that they cause no
+//! versions and no work for the transaction manager. The applier's position lies beside the rows.
+//! Changing the source begins a new *epoch*, which discards the relay log and both positions in it
+//! with one write.
+
+use super::database_error;
+use crate::{GtidSet, Uuid};
+use bytes::Bytes;
+use handle::db::{Bucket, Database};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use sql_query::store_error;
+use sql_store::{Mode, Transaction, View, Wait};
+use sql_types::{Error, Result};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+pub const BUCKET: Bucket = Bucket::system("_sql_replica");
+pub const CONFIG: &str = "config";
+pub const RECEIVED: &str = "received";
+const APPLIED: Bytes = Bytes::from_static(b"r/applied");
+
+/// The options of `CHANGE REPLICATION SOURCE TO`.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Source {
+    /// Its name or address.
+    pub host: String,
+    /// Its port.
+    pub port: u16,
+    /// A user there that may read the binlog.
+    pub user: String,
+    /// That user's password.
+    pub password: String,
+    /// Whether to ask by GTIDs rather than by file and position.
+    pub auto_position: bool,
+    /// Whether to use TLS.
+    pub ssl: bool,
+    /// A PEM file on every node with the authorities of the source's certificate.
+    pub ssl_ca: String,
+    /// Whether the password may be encrypted with a key that the source sends.
+    pub get_public_key: bool,
+    /// The longest pause between attempts to connect.
+    pub connect_retry_seconds: u64,
+    /// How often an idle source is to send a heartbeat.
+    pub heartbeat_ms: u64,
+}
+
+/// A place in the source's binlog.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Coordinates {
+    /// The file, or an empty text for the first one.
+    pub file: String,
+    /// The position in it.
+    pub offset: u64,
+    /// The GTIDs of MySQL and Underpin up to here.
+    pub gtids: GtidSet,
+    /// For each of MariaDB's domains, the server id and the number of the last GTID.
+    pub domains: BTreeMap<u32, (u32, u64)>,
+}
+
+/// The state of the receiver or of the applier.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Role {
+    /// Names the `START REPLICA` that it runs under, or `None` if it is stopped.
+    pub run: Option<u64>,
+    /// Its last error.
+    pub fault: Option<Fault>,
+}
+
+/// An error as `SHOW REPLICA STATUS` shows it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Fault {
+    /// MySQL's number.
+    pub code: u16,
+    /// What happened.
+    pub message: String,
+    /// When, since the Unix epoch.
+    pub seconds: u64,
+}
+
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Config {
+    pub source: Source,
+    pub epoch: u64,
+    /// The file and the position at which this epoch begins.
+    pub start: (String, u64),
+    pub receiver: Role,
+    pub applier: Role,
+    pub is_connected: bool,
+    /// As of the last connection.
+    pub source_id: u32,
+    pub source_uuid: Option<Uuid>,
+}
+
+/// The end of the relay log.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Received {
+    pub epoch: u64,
+    pub next_segment: u64,
+    pub coordinates: Coordinates,
+}
+
+/// How far the relay log has been applied. Its GTIDs outlast the epoch.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Applied {
+    pub epoch: u64,
+    pub segment: u64,
+    /// The next transaction of the segment.
+    pub transaction: usize,
+    /// Its next event. This is above 0 only after the first half of a `CREATE TABLE ... SELECT`.
+    pub event: usize,
+    pub coordinates: Coordinates,
+    /// How many transactions an administrator has asked to skip.
+    pub skip: u64,
+    /// Counts STOP REPLICA, which thereby fails the claim of a statement that is still running.
+    pub stops: u64,
+}
+
+impl Default for Source {
+    fn default() -> Source {
+        Source {
+            host: String::new(),
+            port: 3306,
+            user: String::new(),
+            password: String::new(),
+            auto_position: false,
+            ssl: false,
+            ssl_ca: String::new(),
+            get_public_key: false,
+            connect_retry_seconds: 60,
+            heartbeat_ms: 10_000,
+        }
+    }
+}
+
+impl Coordinates {
+    /// MariaDB's GTIDs, as `gtid_slave_pos` shows them.
+    pub fn domains_text(&self) -> String {
+        let each = |(domain, (server, number))| format!("{domain}-{server}-{number}");
+        self.domains.clone().into_iter().map(each).collect::<Vec<_>>().join(",")
+    }
+
+    pub(super) fn parse_domains(text: &str) -> Result<BTreeMap<u32, (u32, u64)>> {
+        let parse = |gtid: &str| {
+            let mut parts = gtid.splitn(3, '-');
+            let (domain, server) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
+            Some((domain, (server, parts.next()?.parse().ok()?)))
+        };
+        let gtids = text.split(',').map(str::trim).filter(|gtid| !gtid.is_empty());
+        let malformed = || Error::new(1772, format!("Malformed GTID list '{text:.200}'."));
+        gtids.map(parse).collect::<Option<_>>().ok_or_else(malformed)
+    }
+}
+
+impl Applied {
+    pub async fn read(txn: &Transaction, view: View) -> Result<Applied> {
+        let stored = txn.get(&APPLIED, view).await.map_err(store_error)?;
+        stored.map_or_else(|| Ok(Applied::default()), |bytes| crate::decode(&bytes))
+    }
+
+    /// Reads it under a lock. That lock keeps appliers apart, whatever the election says.
+    pub async fn lock(txn: &Transaction) -> Result<Applied> {
+        let wait = Wait::For(Duration::from_secs(3600));
+        txn.lock(&[APPLIED], Mode::Exclusive, wait).await.map_err(store_error)?;
+        Applied::read(txn, View::Newest).await
+    }
+
+    pub fn write(&self, txn: &Transaction) -> Result<()> {
+        txn.put(APPLIED, crate::encode(self)).map_err(store_error)
+    }
+
+    /// What it means in the configuration's epoch.
+    pub fn within(mut self, config: &Config) -> Applied {
+        if self.epoch != config.epoch {
+            (self.epoch, self.segment, self.transaction, self.event) = (config.epoch, 0, 0, 0);
+            (self.coordinates.file, self.coordinates.offset) = config.start.clone();
+        }
+        self
+    }
+}
+
+pub async fn read<T: DeserializeOwned>(db: &Database, key: &str) -> Result<Option<T>> {
+    let stored = db.get(&BUCKET, key).await.map_err(database_error)?;
+    stored.map(|stored| crate::decode(&stored.value)).transpose()
+}

@@ -1,0 +1,158 @@
+//! Runs the receiver and the applier on one elected node, for as long as they are started.
+//!
+//! The election only avoids wasted work. Both roles check their positions as they write, so a
+//! second instance of either can do no harm.
+
+use super::applier::Applier;
+use super::state::{self, CONFIG, Config, Fault};
+use super::{OpenSession, Replica, is_transient, receiver};
+use futures_util::future::{join3, select};
+use handle::db::election::{Election, Lease};
+use kit::metrics::Gauge;
+use sql_types::Error;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How often a node looks whether another has started the replica.
+const IDLE_POLL: Duration = Duration::from_secs(10);
+/// How often it looks for changes while the replica runs.
+const POLL: Duration = Duration::from_millis(250);
+
+pub struct Supervisor {
+    replica: Arc<Replica>,
+    node: u64,
+    open_session: OpenSession,
+    lag: Gauge,
+    broken: Gauge,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Kind {
+    Receiver,
+    Applier,
+}
+
+impl Supervisor {
+    pub fn new(replica: Arc<Replica>, context: &kit::Context, open_session: OpenSession) -> Self {
+        let gauge = |name, help| context.metrics().gauge(name, help, &[]);
+        let lag = gauge(
+            "underpin_sql_replica_lag_seconds",
+            "The age of the oldest transaction that was received and is not applied yet",
+        );
+        let broken = gauge("underpin_sql_replica_broken", "Whether the replica has an error");
+        Supervisor { replica, node: context.node(), open_session, lag, broken }
+    }
+
+    pub async fn run(self) {
+        let db = &self.replica.db;
+        let election = Election::new(db, "sql-replica", self.node);
+        loop {
+            let config: Option<Config> = state::read(db, CONFIG).await.ok().flatten();
+            if config.is_none() {
+                db.within(IDLE_POLL, self.replica.started.notified()).await;
+                continue;
+            }
+            // An error means that the cluster is unavailable, which only makes the wait longer.
+            let _ = election.leader().await;
+            if let Some(lease) = election.lease() {
+                let (receiver, applier) = (self.keep(Kind::Receiver), self.keep(Kind::Applier));
+                let roles = join3(receiver, applier, self.measure());
+                select(pin!(roles), pin!(self.until_replaced_or_reset(&lease))).await;
+                [&self.lag, &self.broken].iter().for_each(|gauge| gauge.set(0));
+                let _ = election.resign().await;
+            }
+            db.within(4 * POLL, self.replica.started.notified()).await;
+        }
+    }
+
+    async fn until_replaced_or_reset(&self, lease: &Lease) {
+        let db = &self.replica.db;
+        while !lease.has_ended() && !matches!(state::read::<Config>(db, CONFIG).await, Ok(None)) {
+            db.sleep(4 * POLL).await;
+        }
+    }
+
+    /// Runs a role whenever it is started.
+    async fn keep(&self, kind: Kind) {
+        loop {
+            let config = self.next_run(kind, None).await;
+            select(pin!(self.retry(kind, &config)), pin!(self.next_run(kind, kind.run(&config))))
+                .await;
+        }
+    }
+
+    /// Waits until the role's run is another than `current`.
+    async fn next_run(&self, kind: Kind, current: Option<u64>) -> Config {
+        loop {
+            match state::read(&self.replica.db, CONFIG).await {
+                Ok(Some(config)) if kind.run(&config) != current => return config,
+                _ => self.replica.db.sleep(POLL).await,
+            }
+        }
+    }
+
+    /// Runs a role again after each failure. One that needs an administrator ends its run.
+    async fn retry(&self, kind: Kind, config: &Config) {
+        let (replica, db, mut pause) = (&*self.replica, &self.replica.db, POLL / 4);
+        loop {
+            let began = db.now();
+            let result = match kind {
+                Kind::Receiver => receiver::receive(replica, config).await,
+                Kind::Applier => match (self.open_session)().await {
+                    Ok(session) => Applier::new(replica, config, session).run().await,
+                    Err(error) => Err(error),
+                },
+            };
+            let Err(error) = result else { return };
+            let stops = match kind {
+                Kind::Receiver => receiver::FATAL.contains(&error.code),
+                Kind::Applier => !is_transient(&error),
+            };
+            // These two mean that the role was stopped or replaced, or that it met a lock.
+            if !matches!(error.code, 1205 | 1213) && (stops || kind == Kind::Receiver) {
+                self.record(kind, config, &error, stops).await;
+            }
+            let longest =
+                if kind == Kind::Receiver { config.source.connect_retry_seconds } else { 1 };
+            pause = if db.now() - began > 4 * POLL + pause { POLL } else { pause * 2 };
+            pause = pause.min(Duration::from_secs(longest.max(1)));
+            db.sleep(pause).await;
+        }
+    }
+
+    async fn record(&self, kind: Kind, config: &Config, error: &Error, stops: bool) {
+        let Error { code, message } = error;
+        match stops {
+            true => tracing::error!(code, "the SQL replica has stopped: {message}"),
+            false => tracing::warn!(code, "the SQL replica will connect again: {message}"),
+        }
+        let seconds = self.replica.db.time().await.unwrap_or_default().as_secs();
+        let recorded = self.replica.report(kind.run(config), |config| {
+            config.is_connected &= kind != Kind::Receiver;
+            let role =
+                if kind == Kind::Receiver { &mut config.receiver } else { &mut config.applier };
+            role.fault = Some(Fault { code: *code, message: message.clone(), seconds });
+            role.run = role.run.filter(|_| !stops);
+        });
+        // If this fails, the role meets its error again.
+        let _ = recorded.await;
+    }
+
+    async fn measure(&self) {
+        loop {
+            if let Ok(Some(status)) = self.replica.status().await {
+                self.lag.set(status.lag_seconds);
+                self.broken
+                    .set(u64::from(status.receiver.fault.or(status.applier.fault).is_some()));
+            }
+            self.replica.db.sleep(4 * POLL).await;
+        }
+    }
+}
+
+impl Kind {
+    fn run(self, config: &Config) -> Option<u64> {
+        if self == Kind::Receiver { config.receiver.run } else { config.applier.run }
+    }
+}

@@ -1,0 +1,76 @@
+//! The files of the binlog. They are not stored: a file is a stretch of the feed's bytes.
+//!
+//! A transaction belongs to the file in whose stretch it begins. It may end beyond that stretch, and
+//! then the first transaction of the next file begins that much after the file's header.
+
+use crate::binlog::event::FILE_HEADER_BYTES;
+use sql_query::store_error;
+use sql_store::Store;
+use sql_types::{Error, Result};
+
+/// With the largest transaction on top, a position still fits in 32 bits.
+const FILE_BYTES: u64 = 1 << 30;
+
+/// A place in the binlog.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Position {
+    /// The number of the file, from 1.
+    file: u64,
+    /// The offset in that file.
+    pub offset: u64,
+}
+
+impl Position {
+    /// Where a transaction begins that has this offset in the feed.
+    pub fn of(feed_offset: u64) -> Position {
+        let offset = FILE_HEADER_BYTES + feed_offset % FILE_BYTES;
+        Position { file: 1 + feed_offset / FILE_BYTES, offset }
+    }
+
+    pub(super) fn parse(name: &str, offset: u64) -> Option<Position> {
+        let file: u32 = name.strip_prefix("binlog.")?.parse().ok().filter(|file| *file > 0)?;
+        Some(Position {
+            file: file.into(),
+            offset: offset.clamp(FILE_HEADER_BYTES, u32::MAX.into()),
+        })
+    }
+
+    /// The name of its file.
+    pub fn file_name(self) -> String {
+        format!("binlog.{:06}", self.file)
+    }
+
+    pub(super) fn feed_offset(self) -> u64 {
+        (self.file - 1) * FILE_BYTES + self.offset - FILE_HEADER_BYTES
+    }
+}
+
+/// The end of each file that has not been purged.
+pub async fn files(store: &Store) -> Result<Vec<Position>> {
+    let first = Position::of(store.seek_feed(0).await.map_err(store_error)?.1);
+    let last = Position::of(store.newest().await.map_err(store_error)?.feed_bytes);
+    let full = |file| Position { file, offset: FILE_HEADER_BYTES + FILE_BYTES };
+    Ok((first.file..last.file).map(full).chain([last]).collect())
+}
+
+/// Deletes the files before the named one.
+pub async fn purge(store: &Store, name: &str) -> Result<()> {
+    let known = files(store).await?;
+    let start = Position::parse(name, 0).filter(|it| known.iter().any(|end| end.file == it.file));
+    let start = start.ok_or_else(|| Error::new(1373, "Target log not found in binlog index"))?;
+    let (sequence, _) = store.seek_feed(start.feed_offset()).await.map_err(store_error)?;
+    store.trim_feed(sequence).await.map_err(store_error)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_end_of_a_transaction_and_the_start_of_the_next_file_are_the_same_place() {
+        let end = Position::parse("binlog.000001", FILE_HEADER_BYTES + FILE_BYTES + 40).unwrap();
+        let start = Position::of(end.feed_offset());
+        assert_eq!((&*start.file_name(), start.offset), ("binlog.000002", FILE_HEADER_BYTES + 40));
+        assert_eq!(start.feed_offset(), end.feed_offset());
+    }
+}

@@ -1,0 +1,10 @@
+//! The cluster as a source of replication.
+
+mod dump;
+mod files;
+mod recorder;
+
+pub use dump::{COM_BINLOG_DUMP, COM_BINLOG_DUMP_GTID, Dump, DumpSettings};
+pub use files::{Position, files, purge};
+pub(crate) use recorder::Origin;
+pub use recorder::Recorder;

@@ -1,0 +1,156 @@
+//! Records the changes of a transaction for the binlog.
+//!
+//! Each change becomes two pieces among the transaction's events: a heading, and its data. So a
+//! rollback to a savepoint takes back exactly its own changes. At the commit, [`assemble`] joins
+//! rows with equal headings, and makes a feed entry that has the events of the binlog with their
+//! final lengths. Only what the commit decides is left for the dump to fill in: times, positions
+//! and the GTID. Until then, the GTID event holds the transaction's [`Origin`].
+
+use crate::binlog::event::{self, Event, Query};
+use crate::binlog::{Decoded, table};
+use crate::gtid::Uuid;
+use base::codec::{DecodeError, Reader, Writer};
+use bytes::Bytes;
+use sql_query::schema::Table;
+use sql_query::store_error;
+use sql_store::Transaction;
+use sql_types::{Result, Value};
+use std::sync::Arc;
+
+/// The headings of pieces that are not rows. That of rows begins with the kind of their event.
+const ORIGIN: Bytes = Bytes::from_static(&[event::GTID]);
+const DEFINITION: Bytes = Bytes::from_static(&[event::QUERY]);
+/// An event takes further rows until it has this size.
+const ROWS_EVENT_BYTES: usize = 64 << 10;
+const HEADINGS_KEPT: usize = 12;
+
+/// One for each session.
+#[derive(Default)]
+pub struct Recorder {
+    /// The latest headings, with the table, the kind of change and `foreign_key_checks`.
+    headings: Vec<(Arc<Table>, u8, bool, Bytes)>,
+}
+
+/// Where a replicated transaction came from. The applier may join several into one.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Origin {
+    /// 0 for a transaction of this cluster.
+    pub server_id: u32,
+    /// The UUID and the first and last number of its GTIDs there.
+    pub gtids: Option<(Uuid, u64, u64)>,
+}
+
+impl Recorder {
+    /// Records an insert, an update or a delete.
+    pub fn row_changed(
+        &mut self,
+        txn: &Transaction,
+        table: &Arc<Table>,
+        (before, after): (Option<&[Value]>, Option<&[Value]>),
+        foreign_key_checks: bool,
+    ) -> Result<()> {
+        let kind = match (before, after) {
+            (None, _) => event::WRITE_ROWS,
+            (_, None) => event::DELETE_ROWS,
+            _ => event::UPDATE_ROWS,
+        };
+        let mut images = Writer::new();
+        for row in [before, after].into_iter().flatten() {
+            table::write_image(table, row, &mut images)?;
+        }
+        append(txn, self.heading(table, kind, foreign_key_checks), images.finish())
+    }
+
+    /// Records a statement that changes a definition. If the transaction has rows too, it
+    /// must be a `CREATE TABLE` that ends with `START TRANSACTION`.
+    pub fn definition(txn: &Transaction, query: &Query) -> Result<()> {
+        append(txn, DEFINITION, query.to_event().encode())
+    }
+
+    fn heading(&mut self, table: &Arc<Table>, kind: u8, checks: bool) -> Bytes {
+        let mut known = self.headings.iter();
+        if let Some(found) =
+            known.find(|it| Arc::ptr_eq(&it.0, table) && (it.1, it.2) == (kind, checks))
+        {
+            return found.3.clone();
+        }
+        let mut out = Writer::new();
+        out.u8(kind);
+        out.bytes(&table::table_map(table).encode());
+        out.raw(table::begin_rows(table, kind, checks).buffer());
+        let heading = out.finish();
+        self.headings.truncate(HEADINGS_KEPT - 1);
+        self.headings.insert(0, (Arc::clone(table), kind, checks, heading.clone()));
+        heading
+    }
+}
+
+impl Origin {
+    /// Notes the origin of whatever the transaction records.
+    pub fn record(self, txn: &Transaction) -> Result<()> {
+        append(txn, ORIGIN, self.to_event().encode())
+    }
+
+    pub fn from_event(event: &Event) -> Decoded<Origin> {
+        let mut input = event.reader();
+        if (event.kind, input.u8()?) != (event::GTID, crate::FORMAT) {
+            return Err(DecodeError::Invalid("format of a feed entry"));
+        }
+        let gtids = input.option(|input| Ok((Uuid::read(input)?, input.u64()?, input.u64()?)))?;
+        Ok(Origin { server_id: event.server_id, gtids })
+    }
+
+    fn to_event(self) -> Event {
+        let event = Event::new(event::GTID, |out| {
+            out.u8(crate::FORMAT);
+            out.option(self.gtids, |out, (uuid, first, last)| {
+                out.raw(&uuid.0);
+                out.u64(first);
+                out.u64(last);
+            });
+            out.buffer().resize(Event::gtid(Uuid::default(), 1, 0, 0).body.len(), 0);
+        });
+        Event { server_id: self.server_id, ..event }
+    }
+}
+
+fn append(txn: &Transaction, heading: Bytes, data: Bytes) -> Result<()> {
+    txn.encode_events_with(assemble);
+    let savepoint = txn.savepoint();
+    let appended = txn.append_event(heading).and_then(|()| txn.append_event(data));
+    appended.inspect_err(|_| txn.rollback_to(savepoint)).map_err(store_error)
+}
+
+fn assemble(pieces: &[Bytes]) -> Vec<Bytes> {
+    let (mut origin, mut events, mut has_rows) = (None, Vec::new(), false);
+    let mut pairs = pieces.as_chunks::<2>().0.iter().peekable();
+    while let Some([heading, data]) = pairs.next() {
+        if *heading == ORIGIN {
+            origin = Some(data.clone());
+        } else if *heading == DEFINITION {
+            events.insert(0, data.clone());
+        } else {
+            let mut input = Reader::new(heading.slice(1..));
+            events.push(input.bytes().expect("a heading has a table map"));
+            let rows = Event::new(heading[0], |out| {
+                out.raw(&input.rest());
+                out.raw(data);
+                while let Some([_, data]) =
+                    pairs.next_if(|[next, _]| next == heading && out.len() < ROWS_EVENT_BYTES)
+                {
+                    out.raw(data);
+                }
+            });
+            events.push(rows.encode());
+            has_rows = true;
+        }
+    }
+    if has_rows {
+        events.insert(0, Query::control("BEGIN").to_event().encode());
+        events.push(Event::xid(0).encode());
+    }
+    if !events.is_empty() {
+        events.insert(0, origin.unwrap_or_else(|| Origin::default().to_event().encode()));
+    }
+    events
+}
