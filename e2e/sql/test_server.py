@@ -164,6 +164,8 @@ def test_a_dump_loads_and_dumps_the_same(db, database):
     programs = (f"{folder}/mysql", f"{folder}/mysqldump") if folder else ("mariadb", "mariadb-dump")
     options = ["--no-defaults", "-h127.0.0.1", f"-P{PORTS[0]}", "-uroot"]
     client, dump = ([name, *options, "--default-character-set=utf8mb4"] for name in programs)
+    if folder:
+        dump.append("--set-gtid-purged=OFF")
     script = """
         CREATE TABLE p (id INT AUTO_INCREMENT PRIMARY KEY, name VARCHAR(20) UNIQUE, data BLOB,
             at TIMESTAMP(3), price DECIMAL(8,2) CHECK (price > 0), tags JSON, bits BIT(9));

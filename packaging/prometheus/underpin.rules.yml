@@ -118,3 +118,16 @@ groups:
         annotations:
           summary: "{{ $value }} global transactions are stuck"
           description: "A participant keeps failing. Run `underpin txn list --status stuck`, repair the participant, and retry."
+      - alert: UnderpinReplicaBehind
+        expr: max(underpin_sql_replica_lag_seconds) > 60
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The SQL replica is {{ $value | humanizeDuration }} behind its source"
+      - alert: UnderpinReplicaBroken
+        expr: max(underpin_sql_replica_broken) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The SQL replica cannot reach its source or apply its changes"
+          description: "SHOW REPLICA STATUS has the error."

@@ -50,6 +50,7 @@ mod peer_tls;
 mod recover;
 mod redis_py;
 mod reference;
+mod replication;
 mod rocketmq;
 mod rpc;
 mod schemas;

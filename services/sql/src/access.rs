@@ -24,12 +24,14 @@ pub const REFERENCES: Action = action("references", "Add a foreign key to DATABA
 pub const TEMPORARY: Action = action("temporary", "Create the temporary DATABASE.TABLE", false);
 pub const LOCK: Action = action("lock", "Use LOCK TABLES on DATABASE.TABLE", false);
 pub const PROCESS: Action = action("process", "See the statements of all users; on server", false);
+pub const REPLICATE: Action =
+    action("replicate", "Read the binlog, which has the changes of all tables; on server", true);
 pub const ADMIN: Action =
     action("admin", "Use SET GLOBAL, KILL and FLUSH, and write despite read_only; on server", true);
 
 pub const ACTIONS: &[Action] = &[
     SELECT, INSERT, UPDATE, DELETE, CREATE, DROP, ALTER, INDEX, REFERENCES, TEMPORARY, LOCK,
-    PROCESS, ADMIN,
+    PROCESS, REPLICATE, ADMIN,
 ];
 
 /// The resource of the actions that concern no database.

@@ -23,6 +23,8 @@ const PRIVILEGES: &[(&str, Action)] = &[
     ("CREATE TEMPORARY TABLES", access::TEMPORARY),
     ("LOCK TABLES", access::LOCK),
     ("PROCESS", access::PROCESS),
+    ("REPLICATION CLIENT", access::PROCESS),
+    ("REPLICATION SLAVE", access::REPLICATE),
     ("SUPER", access::ADMIN),
     ("RELOAD", access::ADMIN),
     ("CONNECTION_ADMIN", access::ADMIN),

@@ -15,7 +15,8 @@ pub const SQL: Command = Command { grammar: Sql::command, connects: true, run };
 #[derive(Debug, Parser)]
 #[command(name = "sql")]
 struct Sql {
-    /// The statements, separated by semicolons. Without them, they are read from standard input
+    /// The statements, separated by semicolons. Without them, they are read from standard input.
+    /// The word `promote` makes a replica independent of its source, and writable
     statements: Option<String>,
     /// The default database
     #[arg(long, short = 'D')]
@@ -38,7 +39,8 @@ fn run(matches: &ArgMatches, remote: &dyn Remote) -> Result<(), Failed> {
         sql.map_err(|it| Failed::new(Exit::Usage, it.to_string()))?;
     let mut shell = Shell { remote, json, database: database.into(), session: Value::Null };
     if let Some(statements) = statements {
-        return shell.send(&statements, false);
+        let statements = if statements == "promote" { "PROMOTE REPLICA" } else { &statements };
+        return shell.send(statements, false);
     }
     let result = shell.read_input();
     if !shell.session.is_null() {
@@ -96,7 +98,7 @@ impl Shell<'_> {
                 Err(Failed::new(Exit::Unavailable, "the node has too many sessions of this shell"))
             }
             Value::Null => Ok(()),
-            error => Err(Failed::new(exit_for(&error["code"]), error_text(error))),
+            error => Err(failure(error)),
         }
     }
 }
@@ -106,6 +108,10 @@ fn is_complete(text: &str) -> bool {
     let tokens = || sql_query::syntax::tokenize(text.as_bytes(), SqlMode::default());
     text.lines().next_back().is_some_and(|line| line.contains(';'))
         && tokens().is_ok_and(|all| all.last().is_some_and(|last| last.token == Token::SemiColon))
+}
+
+pub fn failure(error: &Value) -> Failed {
+    Failed::new(exit_for(&error["code"]), error_text(error))
 }
 
 fn exit_for(code: &Value) -> Exit {
@@ -141,11 +147,11 @@ fn result_text(result: &Value) -> String {
     rows.iter().map(line).collect::<Vec<_>>().join("\n")
 }
 
-fn items(list: &Value) -> &[Value] {
+pub fn items(list: &Value) -> &[Value] {
     list.as_array().map_or(&[], Vec::as_slice)
 }
 
 /// A value for a terminal, without escape sequences.
-fn cell(value: &Value) -> String {
+pub fn cell(value: &Value) -> String {
     value.as_str().unwrap_or("NULL").replace(|it: char| it.is_control() && it != '\n', " ")
 }

@@ -26,6 +26,7 @@ const SNOWFLAKE_BLOCK: u64 = 4096;
 pub struct Engine {
     pub context: Context,
     pub store: Store,
+    pub replication: crate::replication::Shared,
     pub catalog: Cache,
     pub processes: Arc<Processes>,
     pub statistics: Statistics,
@@ -44,6 +45,7 @@ impl Engine {
     pub fn start(context: &Context, store: Store) -> Arc<Engine> {
         Arc::new(Engine {
             context: context.clone(),
+            replication: crate::replication::Shared::new(&store),
             store,
             catalog: Cache::default(),
             processes: Processes::start(context.peers()),

@@ -15,6 +15,7 @@
 //! | `show`, `information_schema` | describe definitions as MySQL does |
 //! | `variables` | system variables and SET |
 //! | `access`, `accounts` | privileges, CREATE USER and GRANT |
+//! | `replication` | the binlog, and the statements that steer a replica |
 //! | `load` | LOAD DATA LOCAL |
 //! | `engine`, `process`, `statistics` | what a node's sessions share |
 
@@ -28,6 +29,7 @@ mod http;
 mod information_schema;
 mod load;
 mod process;
+mod replication;
 mod session;
 mod show;
 mod statistics;
@@ -38,27 +40,42 @@ mod text;
 mod variables;
 mod wire;
 
+pub use crate::replication::import::Import;
+
 use engine::Engine;
 use kit::{Context, Listener, Service, Setting, SettingKind, Started, StreamHandler, Tab};
 use sql_store::Store;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// Clients choose their dialect by this text.
 const VERSION: &str = "8.4.0-Underpin";
+
+const BINLOG_RETENTION: &str = "binlog_retention_hours";
 
 const MYSQL: Listener = Listener { name: "mysql", protocol: "MySQL", default_port: 3306 };
 
 /// What this service adds to the binary.
 pub const SERVICE: Service = Service {
     name: "sql",
-    settings: &[Setting {
-        key: "query_memory",
-        kind: SettingKind::Bytes(1 << 20, 1 << 40),
-        default: "268435456",
-        dev: None,
-        about: &["The memory that one SQL statement may use to sort, join and group rows."],
-    }],
+    settings: &[
+        Setting {
+            key: "query_memory",
+            kind: SettingKind::Bytes(1 << 20, 1 << 40),
+            default: "268435456",
+            dev: None,
+            about: &["The memory that one SQL statement may use to sort, join and group rows."],
+        },
+        Setting {
+            key: BINLOG_RETENTION,
+            kind: SettingKind::Number(0, 87_600),
+            default: "168",
+            dev: None,
+            about: &[
+                "How long the binlog keeps a transaction for replicas and change-capture tools.",
+            ],
+        },
+    ],
     listeners: &[MYSQL],
     actions: access::ACTIONS,
     tab: Some(Tab {
@@ -76,7 +93,10 @@ pub const SERVICE: Service = Service {
 };
 
 fn start(context: &Context) -> Result<Started, String> {
-    let engine = Engine::start(context, Store::start(context));
+    let feed_retention = Duration::from_secs(3600 * context.settings().number(BINLOG_RETENTION));
+    let options = sql_store::Options { feed_retention, ..Default::default() };
+    let engine = Engine::start(context, Store::start_with(context, options));
+    crate::replication::start(&engine);
     let served = Arc::clone(&engine);
     let handler: StreamHandler =
         Arc::new(move |stream, peer| Box::pin(wire::serve(Arc::clone(&served), stream, peer)));

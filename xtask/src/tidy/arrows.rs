@@ -42,7 +42,10 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     ("sql-types", &["base"]),
     ("sql-store", &["base", "handle", "kit", "sim"]),
     ("sql-query", &["kit", "sql-types", "sql-store"]),
-    ("sql", &["base", "handle", "kit", "sql-types", "sql-store", "sql-query", "sim"]),
+    (
+        "sql",
+        &["base", "handle", "kit", "replication", "sql-types", "sql-store", "sql-query", "sim"],
+    ),
     ("replication", &["base", "handle", "kit", "sql-types", "sql-store", "sql-query", "sim"]),
     ("balance", &["base", "protocols"]),
     ("lab", &["base", "protocols", "kit"]),

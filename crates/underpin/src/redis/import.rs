@@ -8,8 +8,10 @@ use crate::backup;
 use crate::cli::Done;
 use crate::connect::Connect;
 use crate::report::{Exit, Failed};
+use crate::services::remote::Remote;
 use crate::signals::{self, Hangups};
 use client::Options;
+use std::cell::Cell;
 use std::path::PathBuf;
 use std::sync::Mutex;
 use std::sync::mpsc::{Receiver, channel};
@@ -24,6 +26,10 @@ use std::time::Duration;
 /// A running Redis keeps serving; it must accept this program as a replica. The import ends when
 /// it has caught up. With --follow it continues: stop the programs that write to the Redis, press
 /// Ctrl-C here, and start them again with the cluster's address.
+///
+/// With mysql://user:password@host:port, the cluster copies all databases of a MySQL or MariaDB.
+/// With --follow it becomes a replica, and Ctrl-C compares the tables. --source-ca-file then names
+/// a file on the cluster's nodes, and turns TLS on.
 #[derive(Debug, clap::Args)]
 pub struct Import {
     /// redis://[user:password@]host[:port][/database], rediss://… for TLS, a file, the directory
@@ -79,6 +85,9 @@ impl Job {
 
 /// Runs the command.
 pub fn run(args: &Import) -> Done {
+    if args.from.starts_with("mysql://") {
+        return import_mysql(args);
+    }
     let options = args.connect.options(0)?;
     let source = match args.from.contains("://") {
         true => Some(source(args, &options)?),
@@ -106,6 +115,25 @@ pub fn run(args: &Import) -> Done {
         Some(source) => live::import(&job, &source),
         None => files::import(&job, &args.from),
     }
+}
+
+fn import_mysql(args: &Import) -> Done {
+    if args.merge || args.source_certificate.is_some() {
+        return Err(Failed::new(
+            Exit::Usage,
+            "--merge and --source-certificate are only for Redis",
+        ));
+    }
+    let (sender, receiver) = channel::<()>();
+    signals::watch(sender, Hangups::StopUnlessIgnored, || ())?;
+    let interrupted = Cell::new(false);
+    let is_interrupted = &|| {
+        interrupted.set(interrupted.get() || receiver.try_recv().is_ok());
+        interrupted.get()
+    };
+    let ca_file = args.source_ca_file.as_deref().and_then(|file| file.to_str());
+    let import = sql::Import { url: &args.from, ca_file, follows: args.follow, is_interrupted };
+    import.run(&Remote::new(Some(args.connect.clone())))
 }
 
 fn source(args: &Import, cluster: &Options) -> Result<Source, Failed> {

@@ -12,7 +12,7 @@
 pub mod commands;
 mod host;
 mod nodes;
-mod remote;
+pub mod remote;
 mod running;
 mod session;
 mod users;

@@ -17,6 +17,7 @@ use super::{Operation, alter, columns, indexes};
 use crate::catalog::stored::{self, progress_key};
 use crate::catalog::{Build, Catalog, StoredTable};
 use crate::engine::Engine;
+use crate::replication::binlog;
 use crate::session::Session;
 use serde::{Deserialize, Serialize};
 use sql_query::schema::{Index, IndexId, IndexState, Table, TableId};
@@ -62,7 +63,9 @@ pub async fn start(op: &mut Operation<'_>, old: &StoredTable, mut new: StoredTab
         .map_err(store_error)?;
     let mut edit = op.edit().await?;
     edit.put_table(new.clone())?;
+    binlog::claim(op.session, edit.transaction()).await?;
     edit.commit().await?;
+    binlog::note_claimed(op.session);
     run(op, &new).await
 }
 

@@ -80,8 +80,19 @@ pub async fn table(op: &mut Operation<'_>, statement: &CreateTable) -> Result<Ou
     }
     let (outcome, mut edit) = (filled?, op.edit().await?);
     stored.complete_since = edit.catalog().generation;
+    if statement.query.is_none() && statement.like.is_none() {
+        references::store(&mut edit, None, stored)?;
+        return op.publish(edit).await.map(|()| outcome);
+    }
+    // A replica gets the definition and the rows, since it may not have what they were made from.
+    let next_id = super::next_id(&statement.changes);
+    let mut text = crate::show::create_table::table(&stored, next_id, op.cx)?;
+    if outcome.affected_rows > 0 {
+        text += " START TRANSACTION";
+    }
+    let database = Some(stored.table.name.database.clone());
     references::store(&mut edit, None, stored)?;
-    op.publish(edit).await.map(|()| outcome)
+    op.publish_as(edit, database, text.as_bytes()).await.map(|()| outcome)
 }
 
 /// The parents of the foreign keys that the changes add. The user must be allowed to refer to them.
@@ -189,6 +200,7 @@ async fn fill(
     let names = source.columns.iter().map(|column| &column.name);
     let positions: Vec<usize> = names.filter_map(|name| table.column_named(name)).collect();
     op.session.overlay = Some(Arc::clone(table));
+    op.session.replication.fills_table = true;
     let writer = TableWriter::new(Arc::clone(table), op.session, op.cx)?;
     // The rows of a temporary table belong to the open transaction, like any others.
     let open = op.session.transactions.open().filter(|_| table.temporary);

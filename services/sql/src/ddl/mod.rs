@@ -29,6 +29,7 @@ pub mod scratch;
 mod view;
 
 use crate::catalog::{Catalog, Edit, metadata_lock};
+use crate::replication::binlog;
 use crate::session::Session;
 use crate::syntax::definition::Definition;
 use sql_query::schema::{TableId, TableName};
@@ -76,6 +77,7 @@ pub async fn execute(
         let mut operation = Operation { session, cx, txn: txn.clone(), text };
         let result = Box::pin(operation.run(definition)).await;
         session.overlay = None;
+        session.replication.fills_table = false;
         session.plan_epoch += 1;
         txn.rollback().await;
         match result {
@@ -164,7 +166,17 @@ impl<'a> Operation<'a> {
     /// Commits the edit that makes the statement's effect public.
     async fn publish(&mut self, edit: Edit) -> Result<()> {
         self.session.locks.fence(edit.transaction());
-        self.session.log_definition(edit.transaction(), self.text)?;
+        self.publish_as(edit, self.session.database.clone(), self.text).await
+    }
+
+    /// The same, with the default database and the text that the binlog is to have.
+    async fn publish_as(
+        &mut self,
+        edit: Edit,
+        database: Option<String>,
+        text: &[u8],
+    ) -> Result<()> {
+        binlog::definition(self.session, self.cx, edit.transaction(), (database, text)).await?;
         edit.commit().await?;
         // The statement has succeeded, and the next one catches up if this fails.
         let _ = self.session.refresh().await;

@@ -57,6 +57,9 @@ fn run_rare<'a>(
             Statement::Maintain(kind, names) => {
                 return maintenance::run(session, cx, *kind, names, sink).await;
             }
+            Statement::Replication(command) => {
+                return crate::replication::statements::run(session, cx, command, sink).await;
+            }
             Statement::Execute { name, variables } => {
                 return execute(session, cx, name, variables, sink).await;
             }

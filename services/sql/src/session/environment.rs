@@ -2,6 +2,7 @@
 
 use super::{Session, functions};
 use crate::access::{self, INFORMATION_SCHEMA};
+use crate::replication::{self, binlog};
 use crate::{information_schema, variables};
 use futures_util::future::BoxFuture;
 use sql_query::schema::{Statistics, Table, TableName};
@@ -16,7 +17,7 @@ impl sql_query::Session for Session {
     }
 
     fn settings(&self) -> Settings {
-        self.variables.settings.clone()
+        Settings { report_changes: binlog::records_rows(self), ..self.variables.settings.clone() }
     }
 
     fn relation(&mut self, name: &TableName) -> Result<Option<Relation>> {
@@ -72,6 +73,7 @@ impl sql_query::Session for Session {
     fn system_variable(&mut self, scope: VariableScope, name: &str) -> Result<Value> {
         self.planning.read_variables = true;
         self.planning.read_catalog |= variables::is_read_globally(scope, name);
+        replication::variables::note_read(self, name);
         variables::read(self, scope, name)
     }
 
@@ -106,12 +108,12 @@ impl sql_query::Session for Session {
 
     fn row_changed(
         &mut self,
-        _transaction: &Transaction,
-        _table: &Arc<Table>,
-        _before: Option<&[Value]>,
-        _after: Option<&[Value]>,
+        transaction: &Transaction,
+        table: &Arc<Table>,
+        before: Option<&[Value]>,
+        after: Option<&[Value]>,
     ) -> Result<()> {
-        Ok(())
+        binlog::row_changed(self, transaction, table, (before, after))
     }
 }
 

@@ -26,6 +26,7 @@ pub fn result_type(name: &str, arguments: usize) -> Option<Result<Type>> {
         "found_rows" | "row_count" => (0..=0, Type::bigint().not_null()),
         "release_all_locks" => (0..=0, Type::unsigned_bigint().not_null()),
         "sleep" => (1..=1, Type::bigint().not_null()),
+        "wait_for_executed_gtid_set" => (1..=2, Type::bigint()),
         "get_lock" => (2..=2, Type::boolean()),
         "release_lock" | "is_free_lock" => (1..=1, Type::boolean()),
         "is_used_lock" => (1..=1, Type::unsigned_bigint()),
@@ -59,6 +60,10 @@ pub async fn call(session: &mut Session, name: &str, arguments: &[Value]) -> Res
             session.process.set_state("User sleep");
             tokio::time::sleep(time.ok_or_else(|| Error::wrong_arguments("sleep."))?).await;
             Value::Int(0)
+        }
+        ("wait_for_executed_gtid_set", [gtids, rest @ ..]) => {
+            let timeout = rest.first().and_then(duration).filter(|time| !time.is_zero());
+            crate::replication::variables::wait_for(session, gtids, timeout).await?.into()
         }
         ("get_lock", [name, timeout]) => {
             get_lock(session, lock_name(name)?, duration(timeout).unwrap_or(YEAR)).await?.into()

@@ -129,6 +129,8 @@ pub async fn lock_tables(session: &mut Session, wanted: &[(Name, bool)]) -> Resu
 pub async fn lock_all(session: &mut Session) -> Result<()> {
     session.access.require_on_server(&access::ADMIN)?;
     session.transactions.commit().await?;
+    // mysqldump reads the GTIDs under this lock, when the identity could not be created.
+    crate::replication::identity(&session.engine).await?;
     let txn = begin_locking(session).await?;
     let wait = Wait::For(session.variables.metadata_lock_wait());
     let locked = txn.lock_range(KeyRange::of_prefix(b""), Mode::Shared, wait);

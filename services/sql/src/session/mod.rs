@@ -36,13 +36,13 @@ use crate::ddl::scratch;
 use crate::engine::Engine;
 use crate::load::Load;
 use crate::process::{self, Process};
+use crate::replication::{self, syntax::Command};
 use crate::statistics::SlowStatement;
 use crate::syntax::{self, Statement, cursor::Name};
 use crate::variables::Variables;
 use kit::Caller;
 use sql_query::schema::{Table, TableId, TableName};
 use sql_query::{Outcome, Privilege};
-use sql_store::Transaction;
 use sql_types::{Context, Error, Result, Type, Value};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -70,6 +70,7 @@ pub struct Session {
     pub listing: Option<(Arc<Table>, Vec<Vec<Value>>)>,
     /// Changes whenever something of the session changes that plans depend on.
     pub plan_epoch: u64,
+    pub replication: replication::State,
     planning: Planning,
     /// The statements of PREPARE, by name.
     prepared: BTreeMap<String, Prepared>,
@@ -131,6 +132,7 @@ impl Session {
             overlay: None,
             listing: None,
             plan_epoch: 0,
+            replication: replication::State::default(),
             planning: Planning::default(),
             prepared: BTreeMap::new(),
         })
@@ -302,11 +304,6 @@ impl Session {
         Err(Error::new(1290, message))
     }
 
-    /// Called in the transaction that makes a DDL statement public, just before its commit.
-    pub fn log_definition(&mut self, _transaction: &Transaction, _text: &[u8]) -> Result<()> {
-        Ok(())
-    }
-
     /// KILL. Without the permission `admin`, only the user's own sessions can be killed.
     pub async fn kill(&self, id: u64, query_only: bool) -> Result<()> {
         let owner = self.access.caller().filter(|_| !self.access.may_on_server(&access::ADMIN));
@@ -319,6 +316,7 @@ impl Session {
 
     /// Shows a statement in the process list, and returns the text that is shown.
     fn begin<'a>(&mut self, statement: &Statement, text: &'a [u8]) -> &'a [u8] {
+        replication::variables::forget(self);
         let text = shown(statement, text);
         self.process.begin(Some(text), self.database.as_deref());
         text
@@ -341,7 +339,11 @@ impl Drop for Session {
 
 /// What others may see of a statement. Passwords stay hidden.
 fn shown<'a>(statement: &Statement, text: &'a [u8]) -> &'a [u8] {
-    if matches!(statement, Statement::Account(_)) { b"(a statement about users)" } else { text }
+    match statement {
+        Statement::Account(_) => b"(a statement about users)",
+        Statement::Replication(Command::ChangeSource(_)) => b"CHANGE REPLICATION SOURCE TO ...",
+        _ => text,
+    }
 }
 
 /// The name of `information_schema` may be written in any case.

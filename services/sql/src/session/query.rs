@@ -7,7 +7,7 @@
 use super::{Collected, Done, Planning, ResultSink, Scope, Session};
 use crate::catalog::metadata_lock;
 use crate::catalog::stored::{self, GENERATION};
-use futures_util::future::try_join_all;
+use crate::replication::{self, WRITERS_LOCK};
 use sql_query::schema::{Table, TableName};
 use sql_query::{Environment, Outcome, Plan, Privilege, Statement, store_error};
 use sql_store::{Isolation, Mode, View, Wait};
@@ -119,7 +119,8 @@ pub async fn secure(
         }
         scope.txn.snapshot().await.map_err(store_error)?.catalog_version
     } else {
-        lock_definitions(session, scope, stored().map(|(table, _)| &table.name).collect()).await?;
+        let names = stored().map(|(table, _)| &table.name).collect();
+        lock_definitions(session, scope, names, writes).await?;
         scope.txn.catalog_version()
     };
     if session.catch_up(version).await? {
@@ -159,6 +160,10 @@ async fn plan(
         let (result, version) = (statement.plan(session, cx, values), session.catalog.version);
         let Planning { privileges, read_catalog, read_variables } =
             std::mem::take(&mut session.planning);
+        if replication::variables::were_missed(session) {
+            Box::pin(replication::variables::load(session)).await?;
+            continue;
+        }
         let error = match result {
             Ok(plan) => {
                 let valid_for = (!read_variables).then_some((version, session.plan_epoch));
@@ -181,15 +186,17 @@ async fn lock_definitions(
     session: &mut Session,
     scope: &Scope,
     mut names: Vec<&TableName>,
+    writes: bool,
 ) -> Result<()> {
     names.retain(|name| !session.transactions.holds(name));
-    if names.is_empty() {
+    if names.is_empty() && !writes {
         return Ok(());
     }
     let wait = Wait::For(session.variables.metadata_lock_wait());
     let locks: Vec<_> = names.iter().map(|name| metadata_lock(name)).collect();
-    let locked =
-        try_join_all(locks.iter().map(|lock| scope.txn.lock_name(lock, Mode::Shared, wait)));
+    let locks: Vec<_> =
+        locks.iter().map(Vec::as_slice).chain(writes.then_some(WRITERS_LOCK)).collect();
+    let locked = scope.txn.lock_names(&locks, Mode::Shared, wait);
     session.process.set_state("Waiting for table metadata lock");
     session.process.interruptible(locked).await?.map_err(store_error)?;
     session.process.set_state("executing");

@@ -34,7 +34,7 @@ impl Listing {
         Listing { table: information_schema::make_table(LISTING, headings), rows }
     }
 
-    fn with(headings: &str, rows: Vec<Row>) -> Listing {
+    pub fn with(headings: &str, rows: Vec<Row>) -> Listing {
         Listing::of(headings.split(','), rows)
     }
 
@@ -70,6 +70,9 @@ pub async fn run(
     // The warnings of a statement that failed in an outage must still be readable.
     if !matches!(show.subject, Subject::Warnings { .. } | Subject::WarningCount { .. }) {
         session.refresh().await?;
+    }
+    if let Subject::Variables { .. } = show.subject {
+        crate::replication::variables::load(session).await?;
     }
     let mut listing = list(session, cx, show).await?;
     match &show.filter {

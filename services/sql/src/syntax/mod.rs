@@ -54,6 +54,7 @@ pub enum Statement {
         variables: Vec<String>,
     },
     Deallocate(String),
+    Replication(crate::replication::syntax::Command),
 }
 
 /// A statement that begins or ends a transaction, or a part of it.
@@ -115,7 +116,10 @@ pub fn parse(text: &[u8], mode: SqlMode) -> Result<Statement> {
     if is_query(&cursor) {
         return query();
     }
-    let statement = statement(&mut cursor, mode)?;
+    let statement = match crate::replication::syntax::parse(&mut cursor)? {
+        Some(command) => Statement::Replication(command),
+        None => statement(&mut cursor, mode)?,
+    };
     cursor.take_token(&Token::SemiColon);
     cursor.expect_end().map(|()| statement)
 }

@@ -5,9 +5,10 @@ use super::{global_value, isolation};
 use crate::access;
 use crate::catalog::Edit;
 use crate::catalog::stored::{Key, Record};
+use crate::replication::{self, WRITERS_LOCK};
 use crate::session::{Session, query};
 use crate::syntax::set::{Assignment, Scope, Source};
-use sql_store::Isolation;
+use sql_store::{Isolation, Mode, Wait};
 use sql_types::{Charset, Coercibility, Collation, Context, Error, Result, Type, Value};
 
 pub async fn assign(session: &mut Session, cx: &mut Context, all: &[Assignment]) -> Result<()> {
@@ -55,7 +56,11 @@ async fn apply(session: &mut Session, values: Vec<(Scope, &'static str, Value)>)
         let companion = companion(scope, name, &value)?;
         for (name, value) in [(name, value)].into_iter().chain(companion) {
             match (scope, name, value) {
-                (Scope::Global, _, value) => globals.push((name, value)),
+                (Scope::Global, _, value) => {
+                    if !replication::variables::assign(session, name, &value).await? {
+                        globals.push((name, value));
+                    }
+                }
                 (Scope::NextTransaction, _, Value::Int(switch)) => {
                     session.transactions.next_read_only = Some(switch == 1);
                 }
@@ -127,8 +132,18 @@ fn companion(scope: Scope, name: &str, value: &Value) -> Result<Option<(&'static
     })
 }
 
-async fn store_globals(session: &mut Session, values: Vec<(&'static str, Value)>) -> Result<()> {
+pub async fn store_globals(
+    session: &mut Session,
+    values: Vec<(&'static str, Value)>,
+) -> Result<()> {
     let (engine, txn) = (&session.engine, session.store.begin(Isolation::ReadCommitted));
+    if values.iter().any(|(name, value)| {
+        matches!(*name, "read_only" | "super_read_only") && *value == true.into()
+    }) {
+        let wait = Wait::For(session.variables.metadata_lock_wait());
+        let locked = txn.lock_name(WRITERS_LOCK, Mode::Exclusive, wait);
+        session.process.interruptible(locked).await?.map_err(sql_query::store_error)?;
+    }
     let mut edit = Edit::begin(&engine.store, &engine.catalog, &txn).await?;
     for (name, value) in values {
         match value == definitions::find(name)?.default_value() {

@@ -6,7 +6,7 @@
 mod assign;
 pub mod definitions;
 
-pub use assign::assign;
+pub use assign::{assign, store_globals};
 
 use crate::catalog::Catalog;
 use crate::engine::Engine;
@@ -28,6 +28,8 @@ pub struct Variables {
     pub autocommit: bool,
     pub isolation: Isolation,
     pub read_only: bool,
+    /// `sql_log_bin`.
+    pub logs_changes: bool,
     pub mode: SqlMode,
     pub collation: Collation,
     /// A collation of the client's character set.
@@ -150,6 +152,7 @@ impl Variables {
         self.autocommit = self.number("autocommit") == 1;
         self.isolation = isolation(&self.text("transaction_isolation"));
         self.read_only = self.number("transaction_read_only") == 1;
+        self.logs_changes = self.number("sql_log_bin") == 1;
         self.mode = SqlMode::parse(&self.text("sql_mode"))?;
         self.zone = TimeZone::parse(&self.text("time_zone"))?;
         self.collation = Collation::from_name(&self.text("collation_connection"))?;
@@ -205,6 +208,9 @@ pub fn read(session: &Session, scope: VariableScope, name: &str) -> Result<Value
 }
 
 fn global_value(session: &Session, definition: &Definition) -> Value {
+    if let Some(value) = crate::replication::variables::read(session, definition.name) {
+        return value;
+    }
     match definition.name {
         "hostname" => format!("node-{}", session.engine.context.node()).into(),
         "port" => Value::UInt(session.engine.port.get().copied().unwrap_or(0).into()),

@@ -10,6 +10,7 @@ use super::rows::{self, Encoding, RowWriter};
 use crate::load::Load;
 use crate::session::{Done, PREPARED_MAX, Prepared, Request, Script, Session};
 use bytes::{BufMut, Bytes};
+use replication::source::{COM_BINLOG_DUMP, COM_BINLOG_DUMP_GTID};
 use sql_query::{Outcome, ResultColumn};
 use sql_types::{Error, Result, SqlMode, Type};
 use std::collections::BTreeMap;
@@ -24,6 +25,7 @@ const STATISTICS: u8 = 0x09;
 const PROCESS_KILL: u8 = 0x0c;
 const PING: u8 = 0x0e;
 const CHANGE_USER: u8 = 0x11;
+const REGISTER_REPLICA: u8 = 0x15;
 const STMT_PREPARE: u8 = 0x16;
 const STMT_EXECUTE: u8 = 0x17;
 const STMT_SEND_LONG_DATA: u8 = 0x18;
@@ -113,7 +115,10 @@ impl Connection {
                 reply::end_of_rows(&mut self.packets.output, self.agreed, status(&self.session));
                 return Ok(());
             }
-            PING => {}
+            command @ (COM_BINLOG_DUMP | COM_BINLOG_DUMP_GTID) => {
+                return Box::pin(self.dump(command, fields.rest())).await;
+            }
+            PING | REGISTER_REPLICA => {}
             INIT_DB => self.session.use_database(&String::from_utf8_lossy(&fields.rest())).await?,
             STMT_RESET => self.statement(fields.u32()?, "mysqld_stmt_reset")?.1.reset(),
             STMT_FETCH => return Err(Error::new(1421, "The statement has no open cursor.")),
@@ -139,6 +144,33 @@ impl Connection {
             }
         }
         Ok(())
+    }
+
+    /// Sends the binlog until its end, or until the client leaves.
+    async fn dump(&mut self, command: u8, payload: Bytes) -> Result<()> {
+        let mut dump =
+            crate::replication::binlog::dump(&mut self.session, command, payload).await?;
+        let process = Arc::clone(&self.session.process);
+        loop {
+            let events = tokio::select! {
+                events = process.interruptible(dump.next()) => Some(events??),
+                () = self.packets.input.closed() => None,
+            };
+            let Some(events) = events.ok_or_else(|| self.fatal(Error::interrupted()))? else {
+                reply::end_of_rows(&mut self.packets.output, self.agreed, status(&self.session));
+                return Ok(());
+            };
+            for (count, event) in (1..).zip(&events) {
+                self.packets.output.write(|out| {
+                    out.push(0);
+                    out.extend_from_slice(event);
+                });
+                let must_flush = self.packets.output.is_full() || count == events.len();
+                if must_flush && !self.flush().await {
+                    return Err(self.fatal(Error::interrupted()));
+                }
+            }
+        }
     }
 
     async fn prepare(&mut self, text: &[u8]) -> Result<()> {

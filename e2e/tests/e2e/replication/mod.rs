@@ -1,0 +1,233 @@
+//! Replication between Underpin, MariaDB and MySQL. The source's own rows are what is expected.
+
+mod servers;
+
+use servers::{Client, MySql, PATIENCE, Underpin, output};
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::process::Command;
+use underpin_e2e::cluster::Cluster;
+use underpin_e2e::database::{Database, Kind};
+use underpin_e2e::place::{self, Folder};
+use underpin_e2e::process::Process;
+use underpin_e2e::wait;
+
+/// All types of columns, changes of definitions, cascades, savepoints and tables without a key.
+const WORKLOAD: &str = include_str!("workload.sql");
+const BY_GTID: &str = "SOURCE_AUTO_POSITION = 1";
+const READ_ONLY: u16 = 1290;
+
+fn mariadb() -> Database {
+    let mut server = Database::start(Kind::MariaDb);
+    let arguments = ["--log-bin=bin", "--binlog-format=ROW", "--server-id=7"];
+    server.arguments.extend(arguments.map(String::from));
+    server.kill_and_restart();
+    server
+}
+
+fn wait_for(replica: &mut Client, column: &str, value: &str) {
+    wait::within(PATIENCE, || (replica.status()[column] == value).then_some(()))
+        .unwrap_or_else(|| panic!("{column} is not {value}: {:#?}", replica.status()));
+}
+
+#[test]
+fn a_chain_from_mariadb_applies_everything_once_while_nodes_die() {
+    let (maria, mut middle, last) = (mariadb(), Underpin::start(3), Underpin::start(1));
+    let mut source = Client::connect(maria.address);
+    source.run(WORKLOAD);
+    middle.client(0).follow(maria.address, BY_GTID);
+    last.client(0).follow(middle.addresses[1], BY_GTID);
+    source.book(1);
+    middle.client(2).catch_up(&mut source);
+    assert_eq!(middle.client(1).error("DELETE FROM shop.ledger"), READ_ONLY);
+    // The first node has both roles and the transaction manager. The second serves the binlog.
+    for node in [0, 1] {
+        source.book(100);
+        middle.nodes.servers.kill(node);
+        source.book(100);
+        middle.client(2).catch_up(&mut source);
+        middle.nodes.servers.start(node);
+    }
+    last.client(0).catch_up(&mut source);
+}
+
+#[test]
+fn what_cannot_be_applied_stops_the_applier_until_it_is_repaired_or_skipped() {
+    let (mut maria, underpin) = (mariadb(), Underpin::start(1));
+    let authority = maria.restart_with_tls();
+    let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
+    source.run(WORKLOAD);
+    source.book(1);
+    replica.follow(
+        maria.address,
+        &format!("SOURCE_SSL = 1, SOURCE_SSL_CA = '{}'", authority.display()),
+    );
+    replica.catch_up(&mut source);
+    assert_eq!(replica.error("CHANGE REPLICATION SOURCE TO SOURCE_PORT = 1"), 1198);
+
+    replica.run("SET GLOBAL super_read_only = OFF;\nINSERT INTO shop.ledger VALUES (3, 0)");
+    source.book(3);
+    wait_for(&mut replica, "Last_SQL_Errno", "1062");
+    let status = replica.status();
+    assert!(
+        status["Last_SQL_Error"].contains("table shop.ledger: Duplicate entry '3'"),
+        "{status:#?}"
+    );
+    assert_eq!(status["Replica_SQL_Running"], "No");
+    assert_eq!(replica.value("SELECT amount FROM shop.total"), "2");
+    replica.run("DELETE FROM shop.ledger WHERE id = 3;\nSTART REPLICA");
+    replica.catch_up(&mut source);
+
+    source.run("SET binlog_format = STATEMENT;\nDELETE FROM shop.ledger WHERE id = 404");
+    source.run("SET binlog_format = ROW;\nFLUSH LOGS");
+    source.book(1);
+    wait_for(&mut replica, "Last_SQL_Errno", "1235");
+    assert!(replica.status()["Last_SQL_Error"].contains("binlog_format=ROW"));
+    replica.run("SET GLOBAL sql_replica_skip_counter = 1;\nSTART REPLICA");
+    replica.catch_up(&mut source);
+
+    replica.run("STOP REPLICA");
+    replica.follow(maria.address, "SOURCE_LOG_FILE = 'bin.000404', SOURCE_LOG_POS = 4");
+    wait_for(&mut replica, "Last_IO_Errno", "13114");
+}
+
+#[test]
+fn a_switchover_reverses_the_direction_and_a_promotion_continues_the_ids() {
+    let (first, mut second) = (Underpin::start(1), Underpin::start(1));
+    let (mut one, mut two) = (first.client(0), second.client(0));
+    one.run(WORKLOAD);
+    two.follow(first.addresses[0], BY_GTID);
+    one.book(20);
+    switch_over(&mut one, &mut two);
+    one.follow(second.addresses[0], BY_GTID);
+    two.book(20);
+    one.catch_up(&mut two);
+
+    second.nodes.servers.kill(0);
+    one.run("PROMOTE REPLICA");
+    one.book(1);
+    assert_eq!(one.value("SELECT CONCAT(COUNT(*), ' ', MAX(id)) FROM shop.ledger"), "41 41");
+    assert_eq!(one.rows("SHOW REPLICA STATUS").len(), 0);
+}
+
+/// Makes the replica writable once it has everything, with the statements that MySQL has for it.
+fn switch_over(source: &mut Client, replica: &mut Client) {
+    source.run("SET GLOBAL super_read_only = ON");
+    let executed = source.value("SELECT @@GLOBAL.gtid_executed");
+    assert_eq!(
+        replica.value(&format!("SELECT WAIT_FOR_EXECUTED_GTID_SET('{executed}', 180)")),
+        "0"
+    );
+    replica.run("STOP REPLICA;\nRESET REPLICA ALL;\nSET GLOBAL read_only = OFF");
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_mysql_is_followed_and_follows() {
+    let (first, underpin, last) = (MySql::start(1), Underpin::start(1), MySql::start(2));
+    let [mut source, mut middle, mut end] =
+        [first.address, underpin.addresses[0], last.address].map(Client::connect);
+    source.run(
+        "SET sql_log_bin = 0;\nCREATE USER reader IDENTIFIED BY 'secret';\n\
+         GRANT REPLICATION SLAVE ON *.* TO reader;\nSET sql_log_bin = 1",
+    );
+    source.run(WORKLOAD);
+    source.run(
+        "INSERT INTO documents VALUES (8, JSON_ARRAY(1.50, DATE '2024-01-02', TIME '-01:02:03.5', \
+         TIMESTAMP '2024-01-02 03:04:05.6', x'00ff'));\nCREATE INDEX doubled ON changed ((a * 2));\n\
+         ALTER TABLE changed ADD b TIMESTAMP(6) DEFAULT NOW(6);\nINSERT INTO changed (id) VALUES (9)",
+    );
+    let login = "SOURCE_USER = 'reader', SOURCE_PASSWORD = 'secret', GET_SOURCE_PUBLIC_KEY = 1";
+    middle.follow(first.address, &format!("{BY_GTID}, {login}"));
+    end.follow(underpin.addresses[0], BY_GTID);
+    source.book(200);
+    middle.catch_up(&mut source);
+    end.catch_up(&mut source);
+
+    switch_over(&mut source, &mut middle);
+    source.follow(underpin.addresses[0], BY_GTID);
+    middle.book(20);
+    source.catch_up(&mut middle);
+    end.catch_up(&mut middle);
+
+    // From here on by file and position.
+    end.run("STOP REPLICA;\nCHANGE REPLICATION SOURCE TO SOURCE_AUTO_POSITION = 0;\nSTART REPLICA");
+    middle.book(20);
+    end.catch_up(&mut middle);
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_mysqlbinlog_reads_the_same_rows_and_a_dump_seeds_a_replica() {
+    let (mysql, underpin, folder) = (MySql::start(1), Underpin::start(1), Folder::new("dump"));
+    let addresses = [mysql.address, underpin.addresses[0]];
+    let [theirs, ours] = addresses.map(|address| {
+        let mut client = Client::connect(address);
+        client.run(WORKLOAD);
+        let file = client.value("SHOW BINARY LOG STATUS");
+        let options = ["-R", "-vv", "--verify-binlog-checksum", "--print-table-metadata", &file];
+        let listing = output(&mut MySql::tool("mysqlbinlog", address, &options));
+        let listing = String::from_utf8_lossy(&listing);
+        let lines = |starts: &'static [&str]| {
+            listing
+                .lines()
+                .filter(|line| starts.iter().any(|it| line.starts_with(it)))
+                .map(String::from)
+        };
+        // How often a table is described depends on how its rows are divided into events.
+        let metadata = BTreeSet::from_iter(lines(&["# Columns", "#  ", "# Primary"]));
+        Vec::from_iter(lines(&["###"]).chain(metadata))
+    });
+    for (theirs, ours) in theirs.iter().zip(&ours) {
+        assert!(theirs == ours, "MySQL has\n{theirs:.300}\nand Underpin has\n{ours:.300}");
+    }
+    assert!(theirs.len() == ours.len() && ours.len() > 500, "{} and {}", theirs.len(), ours.len());
+
+    let [mut replica, mut source] = addresses.map(Client::connect);
+    replica.run("DROP DATABASE shop");
+    let dump = std::thread::scope(|scope| {
+        scope.spawn(|| source.book(300));
+        let options = ["--single-transaction", "--hex-blob", "--databases", "shop"];
+        output(&mut MySql::tool("mysqldump", addresses[1], &options))
+    });
+    std::fs::write(folder.join("dump.sql"), dump).unwrap();
+    output(
+        MySql::tool("mysql", mysql.address, &[])
+            .stdin(File::open(folder.join("dump.sql")).unwrap()),
+    );
+    replica.follow(addresses[1], BY_GTID);
+    replica.catch_up(&mut source);
+}
+
+#[test]
+fn an_import_copies_a_source_that_is_written_follows_it_and_compares() {
+    let (maria, underpin, folder) = (mariadb(), Underpin::start(1), Folder::new("import"));
+    let mut source = Client::connect(maria.address);
+    source.run(WORKLOAD);
+    source.run("CREATE TRIGGER audit BEFORE DELETE ON total FOR EACH ROW SET @deleted = 1");
+    let command = |words: &[&str]| {
+        let mut command = Command::new(place::underpin());
+        command.args(words).args(["--endpoint", &underpin.nodes.servers.address(0).to_string()]);
+        command
+    };
+    let url = format!("mysql://root@{}", maria.address);
+    let mut import =
+        Process::start(&mut command(&["import", &url, "--follow"]), &folder.join("log"));
+    wait::until("the end of the copy", PATIENCE, || {
+        assert_eq!(import.ended(), None, "{}", import.log());
+        source.book(1);
+        import.log().contains("following").then_some(())
+    });
+    assert!(import.log().contains("the trigger shop.audit is not copied"), "{}", import.log());
+    let mut replica = underpin.client(0);
+    replica.catch_up(&mut source);
+    import.signal("INT");
+    assert!(import.wait(PATIENCE).success(), "{}", import.log());
+    assert!(import.out().contains("all 12 tables are the same"), "{}", import.out());
+
+    source.run("SET sql_log_bin = 0;\nUPDATE emptied SET a = 8");
+    let verdicts = replica.rows("COMPARE WITH REPLICATION SOURCE");
+    assert_eq!(verdicts.iter().filter(|row| row[3].as_deref() != Some(b"same")).count(), 1);
+    output(&mut command(&["sql", "promote"]));
+    replica.book(1);
+}

@@ -1,0 +1,93 @@
+//! What a session records for the binlog, and how it begins a dump.
+
+use super::identity;
+use crate::access;
+use crate::session::Session;
+use bytes::Bytes;
+use replication::Query;
+use replication::source::{Dump, DumpSettings, Recorder};
+use sql_query::schema::Table;
+use sql_store::Transaction;
+use sql_types::{Collation, Context, Result, Value};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The copy of a table that is being rebuilt is not recorded: the replica makes its own.
+pub fn records_rows(session: &Session) -> bool {
+    session.variables.logs_changes && (session.overlay.is_none() || session.replication.fills_table)
+}
+
+pub fn row_changed(
+    session: &mut Session,
+    txn: &Transaction,
+    table: &Arc<Table>,
+    change: (Option<&[Value]>, Option<&[Value]>),
+) -> Result<()> {
+    if table.temporary || !records_rows(session) {
+        return Ok(());
+    }
+    let checks = session.variables.settings.foreign_key_checks;
+    session.replication.recorder.row_changed(txn, table, change, checks)
+}
+
+/// Call this in the transaction that makes a definition public.
+pub async fn definition(
+    session: &Session,
+    cx: &Context,
+    txn: &Transaction,
+    (database, text): (Option<String>, &[u8]),
+) -> Result<()> {
+    claim(session, txn).await?;
+    if !session.variables.logs_changes {
+        return Ok(());
+    }
+    if let Some((claim, _)) = &session.replication.claim {
+        claim.record_origin(txn)?;
+    }
+    let zone = cx.zone.to_string();
+    let query = Query {
+        text: Bytes::copy_from_slice(text),
+        database,
+        mode: cx.mode,
+        foreign_key_checks: session.variables.settings.foreign_key_checks,
+        client_collation: Collation::Utf8mb4GeneralCi.id(),
+        connection_collation: cx.collation.id(),
+        server_collation: session.variables.server_collation().id(),
+        // The replica's system may be in another zone.
+        time_zone: Some(if zone == "SYSTEM" { "+00:00".into() } else { zone }),
+        now_micros: cx.now_micros,
+    };
+    Recorder::definition(txn, &query)
+}
+
+/// In the applier's session, moves its position past the running statement.
+pub async fn claim(session: &Session, txn: &Transaction) -> Result<()> {
+    match &session.replication.claim {
+        Some((claim, false)) => claim.store(txn).await,
+        _ => Ok(()),
+    }
+}
+
+/// Call this when the transaction of [`claim`] has committed and the statement goes on. An index
+/// build does that, because it is finished by another node if this one dies.
+pub fn note_claimed(session: &mut Session) {
+    if let Some((_, is_stored)) = &mut session.replication.claim {
+        *is_stored = true;
+    }
+}
+
+pub async fn dump(session: &mut Session, command: u8, payload: Bytes) -> Result<Dump> {
+    session.access.require_on_server(&access::REPLICATE)?;
+    session.transactions.rollback().await;
+    let variable = |name: &str| {
+        let names = ["source", "master"].map(|prefix| format!("{prefix}_{name}"));
+        names.iter().find_map(|name| Some(&session.user_variables.get(name)?.0))
+    };
+    let nanos = variable("heartbeat_period").and_then(|it| it.to_u64(&Context::default()).ok());
+    let heartbeat = nanos.filter(|it| *it > 0).map(|it| Duration::from_nanos(it.max(1_000_000)));
+    let checksum = variable("binlog_checksum").and_then(Value::as_str).map(String::from);
+    let (identity, settings) =
+        (identity(&session.engine).await?, DumpSettings { heartbeat, checksum });
+    session.process.begin(Some(b"Binlog Dump"), None);
+    Dump::begin(&session.engine.store, identity, (command, payload), settings).await
+}

@@ -1,0 +1,104 @@
+//! The statements that copy the source's data and compare it.
+
+use super::identity;
+use super::syntax::Transfer;
+use crate::information_schema::row;
+use crate::process::Process;
+use crate::session::{Collected, Presentation, Request, ResultSink, Session};
+use crate::show::Listing;
+use futures_util::future::BoxFuture;
+use replication::replica::{Comparison, Copier, Digest, Target};
+use sql_query::{ResultColumn, RowSink};
+use sql_types::{Error, Level, Result, Value};
+use std::sync::Arc;
+
+struct Worker {
+    session: Session,
+    /// The client's, which shows the progress.
+    process: Arc<Process>,
+}
+
+#[derive(Default)]
+struct Digester {
+    columns: Vec<ResultColumn>,
+    presentation: Presentation,
+    digest: Digest,
+}
+
+pub async fn run(session: &Session, transfer: Transfer) -> Result<Listing> {
+    let (engine, process) = (&session.engine, Arc::clone(&session.process));
+    let mut copier = Copier::connect(&engine.replication.replica).await?;
+    let mut worker = Worker { session: Session::internal(Arc::clone(engine)).await?, process };
+    Ok(match transfer {
+        Transfer::Check => {
+            let rows = copier.obstacles().await?.into_iter();
+            Listing::with("Kind,Name:text", rows.map(|it| row![&*it[0], &*it[1]]).collect())
+        }
+        Transfer::Copy => {
+            let counts = copier.copy(&mut worker, identity(engine).await?).await?.into_iter();
+            Listing::with(
+                "Table,Rows:uint",
+                counts.map(|(table, count)| row![table, count]).collect(),
+            )
+        }
+        Transfer::Compare => {
+            let row = |Comparison { table, theirs, ours }| match ours {
+                Ok(ours) => row![
+                    table,
+                    theirs.rows,
+                    ours.rows,
+                    if ours == theirs { "same" } else { "different" }
+                ],
+                Err(error) => row![table, theirs.rows, Value::Null, error.message],
+            };
+            let rows = copier.compare(&mut worker).await?.into_iter().map(row).collect();
+            Listing::with("Table,Source_Rows:uint,Rows:uint,Result:text", rows)
+        }
+    })
+}
+
+impl Target for Worker {
+    fn execute<'a>(&'a mut self, statement: &'a [u8]) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            self.session.collect(statement, &mut Collected::default()).await?;
+            let diagnostics = &self.session.diagnostics;
+            let mut warnings = diagnostics.warnings.iter().take(diagnostics.reported);
+            let changed = warnings
+                .find(|it| !matches!(it.level, Level::Note) && statement.starts_with(b"INSERT"));
+            changed.map_or(Ok(()), |warning| Err::<(), Error>(warning.error.clone()))
+        })
+    }
+
+    fn digest<'a>(&'a mut self, query: &'a str) -> BoxFuture<'a, Result<Digest>> {
+        Box::pin(async move {
+            let mut digester = Digester::default();
+            self.session.execute(Request::Text(query.as_bytes()), &mut digester).await?;
+            Ok(digester.digest)
+        })
+    }
+
+    fn report(&self, progress: String) {
+        self.process.set_state(progress);
+    }
+}
+
+impl ResultSink for Digester {
+    fn begin(&mut self, columns: &[ResultColumn], presentation: Presentation) {
+        (self.columns, self.presentation) = (columns.to_vec(), presentation);
+    }
+}
+
+impl RowSink for Digester {
+    fn push(&mut self, row: &[Value]) -> Result<bool> {
+        let texts = row
+            .iter()
+            .zip(&self.columns)
+            .map(|(value, it)| value.display(&it.ty, &self.presentation.cx));
+        self.digest.add(&Vec::from_iter(texts));
+        Ok(false)
+    }
+
+    fn flush(&mut self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async { Ok(()) })
+    }
+}

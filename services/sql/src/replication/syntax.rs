@@ -1,0 +1,95 @@
+//! The statements of replication, in their present and their older spellings.
+
+use crate::syntax::cursor::Cursor;
+use replication::replica::Roles;
+use sql_types::{Error, Result, Value};
+use sqlparser::tokenizer::Token;
+
+pub enum Command {
+    /// The names of the options lack their `SOURCE_` or `MASTER_`.
+    ChangeSource(Vec<(String, Value)>),
+    Start(Roles),
+    Stop(Roles),
+    Reset {
+        all: bool,
+    },
+    Promote,
+    Transfer(Transfer),
+    Purge(String),
+    ShowReplica {
+        old_names: bool,
+    },
+    ShowPosition,
+    ShowFiles,
+}
+
+/// The steps of an import.
+#[derive(Clone, Copy)]
+pub enum Transfer {
+    Check,
+    Copy,
+    Compare,
+}
+
+/// Reads a statement if it is one of these.
+pub fn parse(cursor: &mut Cursor) -> Result<Option<Command>> {
+    let mut sees = |alternatives: &[&'static str]| cursor.take_any(alternatives).is_some();
+    let command = if sees(&["CHANGE REPLICATION SOURCE TO", "CHANGE MASTER TO"]) {
+        Command::ChangeSource(cursor.list(option)?)
+    } else if sees(&["START REPLICA", "START SLAVE"]) {
+        Command::Start(roles(cursor))
+    } else if sees(&["STOP REPLICA", "STOP SLAVE"]) {
+        Command::Stop(roles(cursor))
+    } else if sees(&["RESET REPLICA", "RESET SLAVE"]) {
+        Command::Reset { all: cursor.take("ALL") }
+    } else if sees(&["PROMOTE REPLICA"]) {
+        Command::Promote
+    } else if sees(&["CHECK REPLICATION SOURCE"]) {
+        Command::Transfer(Transfer::Check)
+    } else if sees(&["COPY FROM REPLICATION SOURCE"]) {
+        Command::Transfer(Transfer::Copy)
+    } else if sees(&["COMPARE WITH REPLICATION SOURCE"]) {
+        Command::Transfer(Transfer::Compare)
+    } else if sees(&["PURGE BINARY LOGS TO", "PURGE MASTER LOGS TO"]) {
+        Command::Purge(cursor.string()?)
+    } else if sees(&["SHOW REPLICA STATUS"]) {
+        Command::ShowReplica { old_names: false }
+    } else if sees(&["SHOW SLAVE STATUS"]) {
+        Command::ShowReplica { old_names: true }
+    } else if sees(&["SHOW BINARY LOG STATUS", "SHOW MASTER STATUS"]) {
+        Command::ShowPosition
+    } else if sees(&["SHOW BINARY LOGS", "SHOW MASTER LOGS"]) {
+        Command::ShowFiles
+    } else {
+        return Ok(None);
+    };
+    if cursor.sees("UNTIL") {
+        return Err(Error::unsupported("START REPLICA UNTIL"));
+    } else if cursor.take("FOR CHANNEL") && !cursor.word_or_string()?.is_empty() {
+        return Err(Error::unsupported("named replication channels"));
+    }
+    Ok(Some(command))
+}
+
+fn option(cursor: &mut Cursor) -> Result<(String, Value)> {
+    let name = cursor.word()?.to_uppercase().replace("SOURCE_", "").replace("MASTER_", "");
+    cursor.expect_token(&Token::Eq)?;
+    let value = if name == "USE_GTID" {
+        (!cursor.word()?.eq_ignore_ascii_case("no")).into()
+    } else {
+        cursor.literal()?
+    };
+    Ok((name, value))
+}
+
+fn roles(cursor: &mut Cursor) -> Roles {
+    let mut named = Vec::new();
+    while let Some(role) = cursor.take_any(&["IO_THREAD", "RELAY_THREAD", "SQL_THREAD"]) {
+        named.push(role == "SQL_THREAD");
+        cursor.take_token(&Token::Comma);
+    }
+    match named.is_empty() {
+        true => Roles::BOTH,
+        false => Roles { receiver: named.contains(&false), applier: named.contains(&true) },
+    }
+}
