@@ -19,6 +19,13 @@ const READ_ONLY: u16 = 1290;
 
 fn mariadb() -> Database {
     let mut server = Database::start(Kind::MariaDb);
+    // This server has no system tables, and it serves GTIDs only if it has this one.
+    Client::connect(server.address).run(
+        "CREATE DATABASE mysql;\nCREATE TABLE mysql.gtid_slave_pos (\
+         domain_id INT UNSIGNED NOT NULL, sub_id BIGINT UNSIGNED NOT NULL, \
+         server_id INT UNSIGNED NOT NULL, seq_no BIGINT UNSIGNED NOT NULL, \
+         PRIMARY KEY (domain_id, sub_id))",
+    );
     let arguments = ["--log-bin=bin", "--binlog-format=ROW", "--server-id=7"];
     server.arguments.extend(arguments.map(String::from));
     server.kill_and_restart();
@@ -134,8 +141,10 @@ fn deep_mysql_is_followed_and_follows() {
     source.run(WORKLOAD);
     source.run(
         "INSERT INTO documents VALUES (8, JSON_ARRAY(1.50, DATE '2024-01-02', TIME '-01:02:03.5', \
-         TIMESTAMP '2024-01-02 03:04:05.6', x'00ff'));\nCREATE INDEX doubled ON changed ((a * 2));\n\
-         ALTER TABLE changed ADD b TIMESTAMP(6) DEFAULT NOW(6);\nINSERT INTO changed (id) VALUES (9)",
+         TIMESTAMP '2024-01-02 03:04:05.6', x'00ff'));\n\
+         CREATE INDEX doubled ON changed ((a * 2));\n\
+         ALTER TABLE changed ADD b TIMESTAMP(6) DEFAULT NOW(6);\n\
+         INSERT INTO changed (id) VALUES (9)",
     );
     let login = "SOURCE_USER = 'reader', SOURCE_PASSWORD = 'secret', GET_SOURCE_PUBLIC_KEY = 1";
     middle.follow(first.address, &format!("{BY_GTID}, {login}"));
@@ -168,15 +177,12 @@ fn deep_mysqlbinlog_reads_the_same_rows_and_a_dump_seeds_a_replica() {
         let options = ["-R", "-vv", "--verify-binlog-checksum", "--print-table-metadata", &file];
         let listing = output(&mut MySql::tool("mysqlbinlog", address, &options));
         let listing = String::from_utf8_lossy(&listing);
-        let lines = |starts: &'static [&str]| {
-            listing
-                .lines()
-                .filter(|line| starts.iter().any(|it| line.starts_with(it)))
-                .map(String::from)
-        };
+        let lines = || listing.lines().map(String::from);
+        let is_metadata =
+            |line: &String| ["# Columns", "#  ", "# Primary"].iter().any(|it| line.starts_with(it));
         // How often a table is described depends on how its rows are divided into events.
-        let metadata = BTreeSet::from_iter(lines(&["# Columns", "#  ", "# Primary"]));
-        Vec::from_iter(lines(&["###"]).chain(metadata))
+        let metadata = BTreeSet::from_iter(lines().filter(is_metadata));
+        Vec::from_iter(lines().filter(|line| line.starts_with("###")).chain(metadata))
     });
     for (theirs, ours) in theirs.iter().zip(&ours) {
         assert!(theirs == ours, "MySQL has\n{theirs:.300}\nand Underpin has\n{ours:.300}");
@@ -200,9 +206,10 @@ fn deep_mysqlbinlog_reads_the_same_rows_and_a_dump_seeds_a_replica() {
 }
 
 #[test]
-fn an_import_copies_a_source_that_is_written_follows_it_and_compares() {
-    let (maria, underpin, folder) = (mariadb(), Underpin::start(1), Folder::new("import"));
-    let mut source = Client::connect(maria.address);
+#[ignore = "deep tier"]
+fn deep_an_import_copies_a_source_that_is_written_follows_it_and_compares() {
+    let (mysql, underpin, folder) = (MySql::start(1), Underpin::start(1), Folder::new("import"));
+    let mut source = Client::connect(mysql.address);
     source.run(WORKLOAD);
     source.run("CREATE TRIGGER audit BEFORE DELETE ON total FOR EACH ROW SET @deleted = 1");
     let command = |words: &[&str]| {
@@ -210,7 +217,7 @@ fn an_import_copies_a_source_that_is_written_follows_it_and_compares() {
         command.args(words).args(["--endpoint", &underpin.nodes.servers.address(0).to_string()]);
         command
     };
-    let url = format!("mysql://root@{}", maria.address);
+    let url = format!("mysql://root@{}", mysql.address);
     let mut import =
         Process::start(&mut command(&["import", &url, "--follow"]), &folder.join("log"));
     wait::until("the end of the copy", PATIENCE, || {

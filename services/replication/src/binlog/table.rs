@@ -123,7 +123,8 @@ impl TableMap {
 
 impl Rows {
     pub fn is_rows(kind: u8) -> bool {
-        matches!(kind, event::WRITE_ROWS_V1..=event::DELETE_ROWS_V1 | event::WRITE_ROWS..=event::DELETE_ROWS)
+        (event::WRITE_ROWS_V1..=event::DELETE_ROWS_V1).contains(&kind)
+            || (event::WRITE_ROWS..=event::DELETE_ROWS).contains(&kind)
     }
 
     pub fn from_event(event: &Event) -> Decoded<Rows> {

@@ -229,8 +229,8 @@ async fn start_after(
     let newest = store.newest().await.map_err(store_error)?;
     if known.last(identity.uuid) > newest.feed_sequence {
         return Err(fatal(
-            "Replica has more GTIDs than the source has, using the source's SERVER_UUID. The source \
-             may have been restored from a backup; copy its data to the replica again",
+            "Replica has more GTIDs than the source has, using the source's SERVER_UUID. The \
+             source may have been restored from a backup; copy its data to the replica again",
         ));
     }
     let sequence = known.first_missing(identity.uuid);

@@ -1,7 +1,7 @@
 //! The files of the binlog. They are not stored: a file is a stretch of the feed's bytes.
 //!
-//! A transaction belongs to the file in whose stretch it begins. It may end beyond that stretch, and
-//! then the first transaction of the next file begins that much after the file's header.
+//! A transaction belongs to the file in whose stretch it begins. It may end beyond that stretch,
+//! and then the first transaction of the next file begins that much after the file's header.
 
 use crate::binlog::event::FILE_HEADER_BYTES;
 use sql_query::store_error;

@@ -60,7 +60,10 @@ impl Import<'_> {
         let failed = different.iter().fold(failed, |it, row| {
             it.line("table", format!("{}: {}", row["Table"], row["Result"]))
         });
-        Err(failed.help("if the source is still written, stop that and run: underpin sql 'COMPARE WITH REPLICATION SOURCE'"))
+        Err(failed.help(
+            "if the source is still written, stop that and run: \
+             underpin sql 'COMPARE WITH REPLICATION SOURCE'",
+        ))
     }
 
     fn copy(&self, cluster: &Cluster) -> Result<(), Failed> {
@@ -164,7 +167,8 @@ impl Import<'_> {
             format!("SOURCE_SSL = 1, SOURCE_SSL_CA = {}", quote_string(file))
         });
         Ok(format!(
-            "SOURCE_HOST = {host}, SOURCE_PORT = {port}, SOURCE_USER = {user}, SOURCE_PASSWORD = {password}, {security}"
+            "SOURCE_HOST = {host}, SOURCE_PORT = {port}, SOURCE_USER = {user}, \
+             SOURCE_PASSWORD = {password}, {security}"
         ))
     }
 }
