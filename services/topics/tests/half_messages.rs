@@ -14,13 +14,16 @@ use underpin_topics::queue::{Queues, Request, Settlement};
 use underpin_topics::{Config, Record, Result, Topic, Topics};
 
 const ORDERS: u128 = 60;
+const SECONDS: u64 = 6;
 const KEYS: u8 = 12;
+
+type Orders = Arc<Mutex<BTreeMap<u128, Decision>>>;
 
 /// A service with its own database, which holds the first decision about each order.
 #[derive(Clone)]
 struct Shop {
     topics: Topics,
-    orders: Arc<Mutex<BTreeMap<u128, Decision>>>,
+    orders: Orders,
 }
 
 impl Shop {
@@ -31,6 +34,10 @@ impl Shop {
     async fn place(&self, topic: &Arc<Topic>, id: u128) {
         let (db, held) = (self.topics.database(), Held::new(&self.topics));
         db.sleep(Duration::from_millis(id as u64 * 90)).await;
+        // A world with very slow disks could not work off all orders before its end.
+        if db.now() > Duration::from_secs(SECONDS) {
+            return;
+        }
         let (key, value) = (Some(vec![id as u8 % KEYS].into()), Some(vec![id as u8].into()));
         let (to, record) =
             (self.topics.partition(topic, 0).unwrap(), Record { key, value, ..Record::default() });
@@ -98,8 +105,7 @@ fn order_of(record: &Record) -> u8 {
     record.value.as_ref().unwrap()[0]
 }
 
-async fn world(dbs: Vec<Database>) -> std::result::Result<(), String> {
-    let orders = Arc::<Mutex<_>>::default();
+async fn world(dbs: Vec<Database>, orders: Orders) -> std::result::Result<(), String> {
     let shops: Vec<_> =
         dbs.iter().map(|db| Shop { topics: Topics::new(db), orders: orders.clone() }).collect();
     for (shop, db) in shops.iter().zip(&dbs) {
@@ -157,11 +163,15 @@ async fn world(dbs: Vec<Database>) -> std::result::Result<(), String> {
 }
 
 fn check(seeds: std::ops::RangeInclusive<u64>) {
-    for seed in seeds {
-        let service = |dbs| -> Later<_> { Box::pin(world(dbs)) };
-        let report = run_service(Run { seconds: 6, ..Run::of(seed) }, &service, None);
+    let mut decided = 0;
+    for seed in seeds.clone() {
+        let orders = Orders::default();
+        let service = |dbs| -> Later<_> { Box::pin(world(dbs, orders.clone())) };
+        let report = run_service(Run { seconds: SECONDS, ..Run::of(seed) }, &service, None);
         assert_eq!(report.violation, None, "seed {seed}");
+        decided += orders.lock().unwrap().len();
     }
+    assert!(decided >= 10 * seeds.count(), "only {decided} orders were placed");
 }
 
 #[test]
