@@ -55,7 +55,10 @@ impl Node {
     pub(crate) fn route_of(&self, call: &Call) -> Result<Route, Refusal> {
         let sharded = !self.map.sharded.is_empty();
         Ok(Route::One(match call {
-            Call::Kv(batch) if sharded => return self.route_of_batch(batch),
+            // A node that has just started may not know any sharded bucket yet.
+            Call::Kv(batch) if sharded || names_sharded_bucket(batch) => {
+                return self.route_of_batch(batch);
+            }
             Call::Once { batch, .. } if sharded => match self.route_of_batch(batch)? {
                 Route::One(KV) => KV,
                 _ => {
@@ -171,4 +174,9 @@ impl Node {
             self.clients.keys_moved();
         }
     }
+}
+
+fn names_sharded_bucket(batch: &Batch) -> bool {
+    batch.ops.iter().any(|(bucket, _)| is_sharded(*bucket))
+        || batch.conditions.iter().any(|condition| is_sharded(condition.bucket))
 }
