@@ -1,5 +1,6 @@
 """confluent-kafka's registry client and serializers, and the command line, against a cluster."""
 
+import base64
 import importlib
 import io
 import json
@@ -12,12 +13,15 @@ from pathlib import Path
 import fastavro
 import jsonschema
 import requests
+import thriftpy2
 from confluent_kafka.schema_registry import Schema, SchemaRegistryClient, SchemaRegistryError
 from confluent_kafka.schema_registry.avro import AvroDeserializer, AvroSerializer
 from confluent_kafka.schema_registry.json_schema import JSONDeserializer, JSONSerializer
 from confluent_kafka.schema_registry.protobuf import ProtobufDeserializer, ProtobufSerializer
 from confluent_kafka.serialization import SerializationContext
 from grpc_tools import protoc
+from thriftpy2.protocol import TBinaryProtocolFactory, TCompactProtocolFactory
+from thriftpy2.utils import deserialize, serialize
 
 NODES = os.environ["UNDERPIN_HTTP"].split(",")
 FOLDER = tempfile.TemporaryDirectory()
@@ -109,6 +113,38 @@ def protobuf():
     refused(42206, client().delete_subject, "common/item.proto")
 
 
+def thrift():
+    Path("shared.thrift").write_text("enum Size { S = 1, M } struct Item { 1: string sku }")
+    Path("old.thrift").write_text('struct Order { 1: required i64 id, 99: string note = "none" }')
+    Path("order.thrift").write_text("""include "shared.thrift"
+        typedef list<shared.Item> Items
+        union Payment { 1: string card, 2: bool cash }
+        struct Order {
+          1: required i64 id; 2: bool paid; 3: byte small; 4: i16 medium; 5: double price;
+          6: binary raw; 7: Items items; 8: shared.Size size = shared.Size.M; 9: optional i32 unset;
+          30: map<string, list<bool>> flags; 31: map<i32, double> rates; 32: set<i32> numbers;
+          33: Payment payment; 34: map<string, i32> empty;
+        }""")
+    idl = thriftpy2.load("order.thrift", module_name="order_thrift")
+    plain = {"id": -(2**63), "paid": False, "small": -128, "medium": 300, "price": 0.1}
+    plain |= {"flags": {"é": [True, False]}, "numbers": list(range(-9, 9)), "empty": {}}
+    order = idl.Order(**plain, raw=b"\0\xff", rates={7: 1.5}, payment=idl.Payment(cash=True))
+    order.items = [idl.shared.Item(sku="a"), idl.shared.Item()]
+    given = {**plain, "raw": base64.b64encode(order.raw).decode(), "rates": [[7, 1.5]]}
+    given |= {"payment": {"cash": True}, "items": [{"sku": "a"}, {}]}
+    protocols = {"thrift": TBinaryProtocolFactory(), "thrift-compact": TCompactProtocolFactory()}
+    for name, protocol in protocols.items():
+        words = ["--schema=order.thrift", "--import=shared.thrift", "--message=Order"]
+        words, theirs = [*words, "--type", name], serialize(order, protocol)
+        assert cli("encode", *words, given=json.dumps(given).encode()) == theirs
+        assert json.loads(cli("decode", *words, given=theirs)) == {**given, "size": "M"}
+        # Each version skips the fields that only the other has, and fills in its own defaults.
+        old = ["--schema=old.thrift", "--type", name]
+        assert json.loads(cli("decode", *old, given=theirs)) == {"id": order.id, "note": "none"}
+        ours = cli("encode", *old, given=b'{"id": 7}')
+        assert deserialize(idl.Order(), ours, protocol) == idl.Order(id=7)
+
+
 def json_schema():
     schema = {
         "title": "Order",
@@ -179,5 +215,5 @@ def tab():
         assert browser.complaints() == []
 
 
-for check in [avro, protobuf, json_schema, administration, tab]:
+for check in [avro, protobuf, thrift, json_schema, administration, tab]:
     check()

@@ -10,19 +10,23 @@
 //! | `api` | routes, permissions and the JSON of requests and answers |
 //! | `registry` | subjects, versions, ids, compatibility levels and modes, and their rows |
 //! | `formats` | parses and compares schemas, and converts records to and from JSON |
+//! | `converter` | converts records by a schema's file, also Thrift's |
 //! | `decoder` | decodes records in Confluent's framing for other services |
 //! | `diff` | the lines in which two versions differ |
 //! | `cli` | `underpin schema` |
 
 mod api;
 mod cli;
+mod converter;
 mod decoder;
 mod diff;
 mod error;
 mod formats;
 mod registry;
 
+pub use converter::{Converter, Encoding};
 pub use decoder::{DecodeError, Decoded, Decoder};
+pub use formats::Import;
 
 use kit::{Service, Started, Tab};
 

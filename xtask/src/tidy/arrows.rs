@@ -30,8 +30,9 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     ("participant", &["base", "client"]),
     ("coordinator", &["base", "handle", "kit", "sim"]),
     ("outbox", &["client", "kit", "participant"]),
-    ("rpc", &["base", "wire", "handle", "kit"]),
-    ("schemas", &["base", "handle", "kit", "sim"]),
+    ("thrift", &[]),
+    ("rpc", &["base", "wire", "handle", "kit", "thrift"]),
+    ("schemas", &["base", "handle", "kit", "thrift", "sim"]),
     ("topics", &["base", "handle", "kit", "schemas", "sim"]),
     ("kafka", &["base", "handle", "kit", "topics", "sim"]),
     ("rocketmq", &["base", "handle", "kit", "topics", "sim"]),
@@ -121,7 +122,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     ("e2e", &["participant", "client", "lock", "sim", "layer"]),
     // The harness that starts and stops clusters is e2e's; how fast the SDK makes ids and locks is asked
     // here.
-    ("bench", &["client", "lock", "e2e"]),
+    ("bench", &["client", "lock", "schemas", "e2e"]),
     // It sees processes, with the simulator's clients and judges.
     ("chaos", &["base", "wire", "sim", "e2e"]),
 ];

@@ -3,10 +3,9 @@
 //! A connection's first bytes show which combination the client uses. Its calls are answered one at
 //! a time. Each is converted to Protobuf and takes the same path as a gRPC call.
 //!
-//! The protocols are implemented here because Apache's crate only blocks, and both it and the
+//! The protocols are our own code because Apache's crate only blocks, and both it and the
 //! asynchronous alternatives need a Thrift compiler to generate a second copy of every message.
 
-mod cursor;
 #[cfg(test)]
 mod idl;
 mod parser;

@@ -5,12 +5,10 @@
 //! when more bytes arrive. Its time is linear in the input, and it never allocates memory because
 //! of a size that the input claims.
 
-use super::cursor::{Cursor, Read, Stop, malformed};
-use super::value::{
-    BINARY_ID, COMPACT_ID, Dialect, Fields, Header, Message, Protocol, Type, Value,
-};
+use super::value::{Dialect, Fields, Header, Message, Protocol, Type, Value};
 use crate::limits::{ITEMS_MAX, MESSAGE_BYTES_MAX};
 use bytes::{Buf, Bytes, BytesMut};
+use thrift::{BINARY_ID, COMPACT_ID, Cursor, Read, Stop, malformed};
 
 const DEPTH_MAX: usize = 32;
 
@@ -114,7 +112,8 @@ impl Partial {
             // Each step reads one whole token, or nothing.
             let allowed = self.frame_bytes.unwrap_or(MESSAGE_BYTES_MAX) - self.bytes;
             let available = input.len().min(allowed);
-            let mut cursor = Cursor { protocol: dialect.protocol, rest: &input[..available] };
+            let (protocol, rest) = (dialect.protocol, &input[..available]);
+            let mut cursor = Cursor { protocol, rest, size_max: MESSAGE_BYTES_MAX };
             let done = match self.step(&mut cursor) {
                 Err(Stop::Incomplete) if available < allowed => return Err(Stop::Incomplete),
                 Err(Stop::Incomplete) if dialect.framed => {

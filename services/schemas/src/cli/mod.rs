@@ -221,6 +221,8 @@ fn format_of(file: &Path, given: Option<Format>) -> Result<Format, Failed> {
         (_, "avsc") => Ok(Format::Avro),
         (_, "proto") => Ok(Format::Protobuf),
         (_, "json") => Ok(Format::Json),
+        (_, "thrift") => Err(usage("the registry does not store Thrift schemas".into())
+            .help("`underpin schema encode --schema FILE` and `decode` use the file itself")),
         _ => Err(usage(format!("{} does not end in .avsc, .proto or .json", file.display()))
             .help("add --type avro, --type protobuf or --type json")),
     }

@@ -1,14 +1,15 @@
 //! `underpin schema encode` and `decode`. The conversion runs in the command, not in the cluster.
 
-use super::{format_of, items, path, read, read_text, usage};
-use crate::formats::{Format, Import, Schema, split_frame};
+use super::{items, path, read, read_text, usage};
+use crate::converter::{Converter, Encoding};
+use crate::formats::{Import, Schema, split_frame};
 use crate::registry::IMPORTS_MAX;
 use kit::cli::Remote;
 use kit::cli::report::{self, Failed};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::io::Write;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 #[derive(Debug, clap::Args)]
 pub struct Conversion {
@@ -27,34 +28,40 @@ pub struct Conversion {
     /// The record has no header although its schema is a registered one
     #[arg(long, requires = "source")]
     raw: bool,
-    /// The language of the schema's file [default: by its ending: .avsc, .proto or .json]
+    /// The encoding [default: by the ending of the schema's file: .avsc, .proto, .thrift or .json]
     #[arg(long = "type", value_name = "TYPE", requires = "schema")]
-    format: Option<Format>,
+    encoding: Option<Encoding>,
     /// A file that the schema's file refers to; name each after those that it needs itself
     #[arg(long = "import", value_name = "[NAME=]FILE", requires = "schema")]
     imports: Vec<String>,
-    /// The Protobuf message [default: the first one, or the one that the header names]
+    /// The Protobuf message or Thrift struct [default: the first, or the one that the header names]
     #[arg(long)]
     message: Option<String>,
 }
 
 impl Conversion {
     pub fn encode(&self, remote: &dyn Remote) -> Result<(), Failed> {
-        let (schema, id) = self.chosen(remote)?.ok_or_else(|| {
-            usage("no schema is given".into()).help("add --schema, --id or --subject")
-        })?;
-        let record = serde_json::from_str(&read_text(&self.input)?);
-        let record =
-            record.map_err(|why| usage(format!("the input is not one JSON value: {why}")))?;
-        let bytes = schema.encode(&record, self.message.as_deref(), id).map_err(misfit)?;
+        let message = self.message.as_deref();
+        let bytes = match &self.schema {
+            Some(file) => self.converter(file)?.encode(&self.record()?, message),
+            None => {
+                let (schema, id) = self.registered(remote)?.ok_or_else(|| {
+                    usage("no schema is given".into()).help("add --schema, --id or --subject")
+                })?;
+                schema.encode(&self.record()?, message, id)
+            }
+        };
+        let bytes = bytes.map_err(misfit)?;
         let mut out = std::io::stdout();
         out.write_all(&bytes).and_then(|()| out.flush()).map_err(|error| Failed::stdout(&error))
     }
 
     pub fn decode(&self, remote: &dyn Remote) -> Result<(), Failed> {
-        let (chosen, bytes) = (self.chosen(remote)?, read(&self.input)?);
-        let record = match chosen {
-            Some((schema, None)) => schema.decode(&bytes, self.message.as_deref()),
+        let converter = self.schema.as_deref().map(|file| self.converter(file)).transpose()?;
+        let (registered, bytes) = (self.registered(remote)?, read(&self.input)?);
+        let record = match (converter, registered) {
+            (Some(converter), _) => converter.decode(&bytes, self.message.as_deref()),
+            (_, Some((schema, None))) => schema.decode(&bytes, self.message.as_deref()),
             _ => {
                 let (id, rest) = split_frame(&bytes).map_err(|why| {
                     usage(format!("the record has no header: {why}"))
@@ -69,22 +76,42 @@ impl Conversion {
         report::put(&record.map_err(misfit)?.to_string())
     }
 
-    /// The schema that the flags name, and the id for the header if there is one.
-    fn chosen(&self, remote: &dyn Remote) -> Result<Option<(Schema, Option<u32>)>, Failed> {
-        if let Some(file) = &self.schema {
-            let import = |flag: &String| {
-                let (name, file) = flag.split_once('=').unwrap_or((flag, flag));
-                Ok(Import { name: name.to_owned(), text: read_text(file.as_ref())? })
-            };
-            let imports: Vec<_> = self.imports.iter().map(import).collect::<Result<_, Failed>>()?;
-            let schema = Schema::parse(format_of(file, self.format)?, &read_text(file)?, &imports);
-            let schema = schema.map_err(|why| usage(format!("{}: {why}", file.display())))?;
-            return Ok(Some((schema, None)));
-        }
+    fn record(&self) -> Result<Value, Failed> {
+        let record = serde_json::from_str(&read_text(&self.input)?);
+        record.map_err(|why| usage(format!("the input is not one JSON value: {why}")))
+    }
+
+    fn converter(&self, file: &Path) -> Result<Converter, Failed> {
+        let import = |flag: &String| {
+            let (name, file) = flag.split_once('=').unwrap_or((flag, flag));
+            Ok(Import { name: name.to_owned(), text: read_text(file.as_ref())? })
+        };
+        let imports: Vec<_> = self.imports.iter().map(import).collect::<Result<_, Failed>>()?;
+        let encoding = self.encoding.map_or_else(|| encoding_of(file), Ok)?;
+        let converter = Converter::new(encoding, &read_text(file)?, &imports);
+        converter.map_err(|why| usage(format!("{}: {why}", file.display())))
+    }
+
+    /// The registered schema that the flags name, and the id for the header if there is one.
+    fn registered(&self, remote: &dyn Remote) -> Result<Option<(Schema, Option<u32>)>, Failed> {
         let by_id = self.id.map(|id| format!("/schemas/ids/{id}"));
         let target = by_id.or(self.subject.as_ref().map(|subject| path(subject, Some("latest"))));
         let found = target.map(|target| fetch(remote, &target)).transpose()?;
         Ok(found.map(|(schema, id)| (schema, id.filter(|_| !self.raw))))
+    }
+}
+
+fn encoding_of(file: &Path) -> Result<Encoding, Failed> {
+    match file.extension().unwrap_or_default().to_string_lossy().to_lowercase().as_str() {
+        "avsc" => Ok(Encoding::Avro),
+        "proto" => Ok(Encoding::Protobuf),
+        "thrift" => Ok(Encoding::Thrift),
+        "json" => Ok(Encoding::Json),
+        _ => {
+            let what =
+                format!("{} does not end in .avsc, .proto, .thrift or .json", file.display());
+            Err(usage(what).help("add --type avro, protobuf, thrift, thrift-compact or json"))
+        }
     }
 }
 

@@ -1,5 +1,5 @@
-//! The three schema languages. Nothing here does I/O: a schema can refer only to the texts that its
-//! caller passes in, never to a file or a URL.
+//! The registry's three schema languages, and Thrift. Nothing here does I/O: a schema can refer
+//! only to the texts that its caller passes in, never to a file or a URL.
 
 mod avro;
 mod json;
@@ -7,6 +7,7 @@ mod position;
 mod protobuf;
 #[cfg(test)]
 mod tests;
+pub mod thrift;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -31,8 +32,9 @@ pub enum Format {
 /// A schema that another one refers to.
 #[derive(Clone, Debug)]
 pub struct Import {
-    /// The name of an Avro type, the path of a Protobuf import, or the target of a `$ref`.
+    /// The name of an Avro type, the path of an imported file, or the target of a `$ref`.
     pub name: String,
+    /// The schema.
     pub text: String,
 }
 
@@ -47,11 +49,7 @@ pub enum Schema {
 impl Schema {
     /// Parses a schema. Each import must come after those that it needs itself.
     pub fn parse(format: Format, text: &str, imports: &[Import]) -> Result<Schema, String> {
-        if text.len() > SCHEMA_BYTES_MAX {
-            let size = text.len();
-            return Err(format!("it has {size} bytes, and the limit is {SCHEMA_BYTES_MAX}"));
-        }
-        let text = text.trim_start_matches('\u{feff}');
+        let text = checked(text)?;
         match format {
             Format::Avro => avro::Schema::parse(text, imports).map(Schema::Avro),
             Format::Protobuf => protobuf::Schema::parse(text, imports).map(Schema::Protobuf),
@@ -165,6 +163,14 @@ pub fn split_frame(record: &[u8]) -> Result<(u32, &[u8]), String> {
     }
 }
 
+/// A schema's text without a byte order mark, unless it is too long.
+fn checked(text: &str) -> Result<&str, String> {
+    match text.len() {
+        ..=SCHEMA_BYTES_MAX => Ok(text.trim_start_matches('\u{feff}')),
+        size => Err(format!("it has {size} bytes, and the limit is {SCHEMA_BYTES_MAX}")),
+    }
+}
+
 /// Appends a zigzag varint, as Avro and Confluent's message indexes use them.
 fn put_zigzag(number: i64, out: &mut Vec<u8>) {
     prost::encoding::encode_varint(((number << 1) ^ (number >> 63)).cast_unsigned(), out);
@@ -184,4 +190,17 @@ fn excerpt(value: &Value) -> String {
         other => other.to_string(),
     };
     text.replace(char::is_control, " ")
+}
+
+/// JSON has no numbers for these three, so they are strings.
+const SPECIAL_FLOATS: [(&str, f64); 3] =
+    [("NaN", f64::NAN), ("Infinity", f64::INFINITY), ("-Infinity", f64::NEG_INFINITY)];
+
+fn float(value: &Value) -> Option<f64> {
+    value.as_f64().or_else(|| Some(SPECIAL_FLOATS.iter().find(|(name, _)| value == name)?.1))
+}
+
+fn number(float: f64) -> Value {
+    let special = SPECIAL_FLOATS.iter().find(|(_, it)| *it == float || float.is_nan());
+    special.map_or(float.into(), |(name, _)| (*name).into())
 }

@@ -6,7 +6,7 @@
 
 use super::{Field, Schema, Shape, Type};
 use crate::formats::position::Fault;
-use crate::formats::{DEPTH_MAX, excerpt, put_zigzag, take_zigzag};
+use crate::formats::{DEPTH_MAX, excerpt, float, number, put_zigzag, take_zigzag};
 use serde_json::{Map, Value};
 
 /// How much one record may cost, roughly in bytes of memory. A few bytes of Avro can stand for
@@ -246,19 +246,6 @@ fn is_optional(branches: &[Type]) -> bool {
 
 fn first(object: &Map<String, Value>) -> Option<(&String, &Value)> {
     object.iter().next()
-}
-
-/// JSON has no numbers for these three, so they are strings.
-const SPECIAL_FLOATS: [(&str, f64); 3] =
-    [("NaN", f64::NAN), ("Infinity", f64::INFINITY), ("-Infinity", f64::NEG_INFINITY)];
-
-fn float(value: &Value) -> Option<f64> {
-    value.as_f64().or_else(|| Some(SPECIAL_FLOATS.iter().find(|(name, _)| value == name)?.1))
-}
-
-fn number(float: f64) -> Value {
-    let special = SPECIAL_FLOATS.iter().find(|(_, it)| *it == float || float.is_nan());
-    special.map_or(float.into(), |(name, _)| (*name).into())
 }
 
 fn latin1(value: &Value) -> Option<Vec<u8>> {

@@ -1,10 +1,9 @@
 //! Reads the smallest pieces of Thrift's two protocols: headers and scalars.
 
-use super::value::{
+use crate::{
     BINARY_ID, COMPACT_FALSE, COMPACT_ID, COMPACT_TRUE, Header, MessageKind, Protocol, Type,
     VERSION,
 };
-use crate::limits::MESSAGE_BYTES_MAX;
 
 const NAME_BYTES_MAX: usize = 256;
 
@@ -13,29 +12,42 @@ const NAME_BYTES_MAX: usize = 256;
 pub enum Stop {
     /// More bytes are needed.
     Incomplete,
+    /// The bytes are not Thrift, for this reason.
     Malformed(String),
 }
 
+/// The result of reading a piece.
 pub type Read<T> = Result<T, Stop>;
 
+/// Fails as [`Stop::Malformed`].
 pub fn malformed<T>(why: impl Into<String>) -> Read<T> {
     Err(Stop::Malformed(why.into()))
 }
 
-/// The start of a field. The compact protocol puts the value of a boolean here.
+/// The start of a field.
+#[derive(Debug)]
 pub struct FieldHeader {
+    /// Its number in the IDL.
     pub id: i16,
+    /// The type of its value.
     pub kind: Type,
+    /// The compact protocol puts the value of a boolean here.
     pub value: Option<bool>,
 }
 
+/// A position in encoded bytes.
+#[derive(Debug)]
 pub struct Cursor<'a> {
+    /// Their encoding.
     pub protocol: Protocol,
     /// The bytes that have not been read yet.
     pub rest: &'a [u8],
+    /// A string or a collection that claims a larger size is malformed.
+    pub size_max: usize,
 }
 
 impl<'a> Cursor<'a> {
+    /// The start of a message.
     pub fn header(&mut self) -> Read<Header> {
         let (name, kind, sequence) = match (self.protocol, self.rest.first()) {
             (Protocol::Compact, _) => {
@@ -113,6 +125,7 @@ impl<'a> Cursor<'a> {
         Ok(if self.protocol == Protocol::Compact { byte == COMPACT_TRUE } else { byte != 0 })
     }
 
+    /// An `i16`.
     pub fn i16(&mut self) -> Read<i16> {
         match self.protocol {
             Protocol::Binary => self.array().map(i16::from_be_bytes),
@@ -120,6 +133,7 @@ impl<'a> Cursor<'a> {
         }
     }
 
+    /// An `i32`.
     pub fn i32(&mut self) -> Read<i32> {
         match self.protocol {
             Protocol::Binary => self.array().map(i32::from_be_bytes),
@@ -127,6 +141,7 @@ impl<'a> Cursor<'a> {
         }
     }
 
+    /// An `i64`.
     pub fn i64(&mut self) -> Read<i64> {
         match self.protocol {
             Protocol::Binary => self.array().map(i64::from_be_bytes),
@@ -134,11 +149,21 @@ impl<'a> Cursor<'a> {
         }
     }
 
+    /// A `double`. The two protocols differ in the order of its bytes.
+    pub fn double(&mut self) -> Read<f64> {
+        match self.protocol {
+            Protocol::Binary => self.array().map(f64::from_be_bytes),
+            Protocol::Compact => self.array().map(f64::from_le_bytes),
+        }
+    }
+
+    /// A string or a binary.
     pub fn binary(&mut self) -> Read<&'a [u8]> {
         let size = self.size()?;
         self.take(size)
     }
 
+    /// So many bytes, as they are.
     pub fn take(&mut self, size: usize) -> Read<&'a [u8]> {
         self.rest.split_off(..size).ok_or(Stop::Incomplete)
     }
@@ -156,9 +181,10 @@ impl<'a> Cursor<'a> {
             Protocol::Compact => self.varint()?,
         };
         match usize::try_from(size) {
-            Ok(size @ ..=MESSAGE_BYTES_MAX) => Ok(size),
+            Ok(size) if size <= self.size_max => Ok(size),
             _ => malformed(format!(
-                "a size is {size}, but a message may have at most {MESSAGE_BYTES_MAX} bytes"
+                "a size is {size}, but a message may have at most {} bytes",
+                self.size_max
             )),
         }
     }
