@@ -23,6 +23,7 @@
 //! | `catalog` | the rows, and the transactions that count references |
 //! | `writer`, `reader`, `erasure` | the paths of the bytes |
 //! | `placement` | chooses nodes by zone and free space |
+//! | `locations` | which nodes store a range of bytes |
 //! | `store`, `message`, `cluster` | one node's store, and the calls between nodes |
 //! | `volumes`, `volume`, `disk` | one node's fragments, their file format, and the files |
 //! | `maintenance` | the background tasks, which start at the first use |
@@ -37,6 +38,7 @@ mod cluster;
 mod collector;
 mod disk;
 mod erasure;
+mod locations;
 mod maintenance;
 mod message;
 mod placement;
@@ -54,6 +56,7 @@ pub use blob::{BlobId, Extent, Redundancy};
 pub use catalog::{BlobInfo, CHUNKS};
 pub use cluster::{Cluster, Member};
 pub use disk::{Directory, Disk};
+pub use locations::bytes_by_node;
 pub use message::{Health, NodeStatus};
 pub use reader::Reader;
 pub use store::{Options, Store};

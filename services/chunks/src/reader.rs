@@ -34,13 +34,7 @@ impl Reader {
         range: Range<u64>,
         must_be_referenced: bool,
     ) -> Result<Option<Reader>, Error> {
-        let (mut wanted, mut start) = (Vec::new(), 0);
-        for extent in extents {
-            let within = |offset: u64| offset.saturating_sub(start).min(extent.size);
-            let span = within(range.start)..within(range.end);
-            wanted.extend((!span.is_empty()).then_some((*extent, span)));
-            start += extent.size;
-        }
+        let wanted = spans(extents, range);
         let blobs: Vec<BlobId> = wanted.iter().map(|(extent, _)| extent.blob).collect();
         let _pin = store.pin(blobs.clone());
         let rows = catalog::rows(&store.0.db, &blobs).await?;
@@ -89,6 +83,18 @@ impl Reader {
         }));
         true
     }
+}
+
+/// The blobs that a range of `extents` touches, each with its own part of the range.
+pub(crate) fn spans(extents: &[Extent], range: Range<u64>) -> Vec<(Extent, Range<u64>)> {
+    let (mut spans, mut start) = (Vec::new(), 0);
+    for extent in extents {
+        let within = |offset: u64| offset.saturating_sub(start).min(extent.size);
+        let span = within(range.start)..within(range.end);
+        spans.extend((!span.is_empty()).then_some((*extent, span)));
+        start += extent.size;
+    }
+    spans
 }
 
 /// Reads a fragment from its node, or recovers it from the other fragments of its chunk.

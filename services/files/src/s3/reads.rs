@@ -27,6 +27,9 @@ const OVERRIDES: [&str; 6] = [
     "expires",
 ];
 
+/// A HeadObject with this header gets it back as `NODE=BYTES,...` for the range that it names.
+const NODES: &str = "x-underpin-nodes";
+
 pub async fn get_object(api: &Api, request: S3Request<GetObjectInput>) -> Answer<GetObjectOutput> {
     let GetObjectInput { bucket, key, version_id, range, part_number, .. } = &request.input;
     let (bucket, version) = admit_read(api, &who(&request), bucket, key, version_id).await?;
@@ -51,8 +54,13 @@ pub async fn head_object(
     let HeadObjectInput { bucket, key, version_id, range, part_number, .. } = &request.input;
     let (bucket, version) = admit_read(api, &who(&request), bucket, key, version_id).await?;
     let object = find(api, Source { bucket: &bucket, key, version }).await?;
-    let (_, mut headers) = describe(&bucket, &object, &request.headers, range, part_number)?;
+    let (range, mut headers) = describe(&bucket, &object, &request.headers, range, part_number)?;
     override_headers(&mut headers, &who(&request), request.uri.query())?;
+    if request.headers.contains_key(NODES) && !who(&request).is_anonymous() {
+        let stored = chunks::bytes_by_node(&api.namespace.chunks, object.extents(), range).await?;
+        let pairs = Vec::from_iter(stored.iter().map(|(node, bytes)| format!("{node}={bytes}")));
+        set(&mut headers, NODES, pairs.join(","));
+    }
     let metadata = Some(object.attributes.metadata.into_iter().collect());
     Ok(S3Response::with_headers(HeadObjectOutput { metadata, ..Default::default() }, headers))
 }

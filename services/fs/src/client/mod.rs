@@ -169,6 +169,20 @@ impl Client {
         }))
     }
 
+    /// The nodes that store parts of a range that is not empty, each with its number of bytes. A
+    /// small object has none, because it is stored with its metadata.
+    pub fn locate(&self, url: &Url, range: Range<u64>) -> Result<Vec<(u64, u64)>> {
+        let nodes = header::HeaderName::from_static("x-underpin-nodes");
+        let mut request = Request::new(Method::HEAD, url);
+        request.headers.push((header::RANGE, format!("bytes={}-{}", range.start, range.end - 1)));
+        request.headers.push((nodes.clone(), "true".into()));
+        let pair = |text: &str| {
+            let (node, bytes) = text.split_once('=')?;
+            node.parse().ok().zip(bytes.parse().ok())
+        };
+        Ok(header_text(&self.send(&request)?, nodes).split(',').filter_map(pair).collect())
+    }
+
     /// A whole object, in memory.
     pub fn get(&self, url: &Url) -> Result<Bytes> {
         Ok(self.send(&Request::new(Method::GET, url))?.into_body())
