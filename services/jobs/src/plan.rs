@@ -5,7 +5,7 @@ use crate::engine::{Control, LineReader, Lines, Partitioner, Program, Side};
 use crate::job::TASKS_MAX;
 use fs::{Client, Object, Reader, Url};
 use serde::{Deserialize, Serialize};
-use std::io::{self, BufRead, BufReader, Read};
+use std::io::{self, Read};
 
 /// The plan's name in the temporary folder.
 pub const PLAN_NAME: &str = "plan.json";
@@ -82,20 +82,17 @@ impl Piece {
         &self,
         client: &Client,
         control: &'a Control,
-    ) -> io::Result<LineReader<Box<dyn BufRead + Send + 'a>>> {
+    ) -> io::Result<LineReader<Box<dyn Read + Send + 'a>>> {
         let (range, etag) = (self.start.saturating_sub(1)..self.size, Some(self.etag.clone()));
         let stored = Reader::new(client, self.url.clone(), range, etag).expected_end(self.end);
         let stored = Counted(stored, control);
-        let buffered = |bytes: Box<dyn Read + Send + 'a>| -> Box<dyn BufRead + Send + 'a> {
-            Box::new(BufReader::with_capacity(128 << 10, bytes))
-        };
         if !self.is_compressed() || self.size == 0 {
-            return LineReader::of_split(buffered(Box::new(stored)), self.start, self.end);
+            return LineReader::of_split(Box::new(stored), self.start, self.end);
         }
-        Ok(LineReader::new(buffered(match self.url.key.ends_with(".gz") {
+        Ok(LineReader::new(match self.url.key.ends_with(".gz") {
             true => Box::new(flate2::read::MultiGzDecoder::new(stored)),
             false => Box::new(zstd::Decoder::new(stored)?),
-        })))
+        }))
     }
 }
 
@@ -112,6 +109,8 @@ impl<R: Read> Read for Counted<'_, R> {
 /// Divides whole objects among map tasks, in their order. Splits are larger than `split_bytes` if
 /// there would be too many otherwise.
 pub fn split(objects: &[Piece], split_bytes: u64) -> Vec<Vec<Piece>> {
+    let divisible = objects.iter().filter(|object| !object.is_compressed()).map(Piece::bytes);
+    let split_bytes = split_bytes.max(divisible.sum::<u64>() / u64::from(TASKS_MAX - 1));
     let (mut splits, mut current, mut cost) = (Vec::new(), Vec::new(), 0);
     for object in objects {
         let step = if object.is_compressed() { object.size.max(1) } else { split_bytes };

@@ -50,7 +50,7 @@ pub fn pipe(
     let (fed, drained, status) = std::thread::scope(|scope| {
         scope.spawn(|| read_stderr(stderr, control));
         let feeder = scope.spawn(|| feed(input, stdin, control));
-        let mut output = LineReader::new(BufReader::with_capacity(PIPE_BUFFER_BYTES, stdout));
+        let mut output = LineReader::new(stdout);
         let drained = output.drain(&mut |line| control.check().and_then(|()| emit(line)));
         if drained.is_err() {
             control.kill_command();

@@ -1,31 +1,71 @@
 //! Merging sorted streams of lines.
 
 use super::{Environment, LineReader, Lines, Order, Source, write_line};
-use std::cmp::Ordering;
-use std::collections::BinaryHeap;
-use std::collections::binary_heap::PeekMut;
-use std::io::{self, BufReader, BufWriter, Seek};
+use std::io::{self, BufWriter, Seek};
 
 /// The most streams that are read at once.
 pub(super) const FAN_IN: usize = 32;
 pub(super) const FILE_BUFFER_BYTES: usize = 64 << 10;
 
-/// The lines of sorted streams, in order.
+/// The lines of sorted streams, in order. They play a tournament, so that a line takes only one
+/// comparison for each of its rounds.
 pub(super) struct Merge<'a> {
     order: Order,
-    unstarted: Vec<Source<'a>>,
-    heap: BinaryHeap<Head<'a>>,
+    heads: Vec<Head<'a>>,
+    /// The winner, and then the loser of each match. Match N is between the winners of matches 2N
+    /// and 2N + 1, and the streams follow the matches. It is empty before the first line.
+    tree: Vec<usize>,
 }
 
 struct Head<'a> {
     source: Source<'a>,
-    key_length: usize,
+    /// The key's first fifteen bytes, which decide most comparisons, or else [`ENDED`].
+    prefix: u128,
 }
+
+const ENDED: u128 = u128::MAX;
 
 impl<'a> Merge<'a> {
     pub fn new(order: Order, sources: Vec<Source<'a>>) -> Merge<'a> {
-        Merge { order, unstarted: sources, heap: BinaryHeap::new() }
+        let heads = sources.into_iter().map(|source| Head { source, prefix: ENDED }).collect();
+        Merge { order, heads, tree: Vec::new() }
     }
+
+    fn advance_stream(&mut self, stream: usize) -> io::Result<()> {
+        let Head { source, prefix } = &mut self.heads[stream];
+        *prefix =
+            if source.advance()? { prefix_of(self.order.split(source.line()).0) } else { ENDED };
+        Ok(())
+    }
+
+    /// Plays a match and those that lead to it, and returns its winner.
+    fn play(&mut self, game: usize) -> usize {
+        if let Some(stream) = game.checked_sub(self.heads.len()) {
+            return stream;
+        }
+        let (one, other) = (self.play(2 * game), self.play(2 * game + 1));
+        self.decide(game, one, other)
+    }
+
+    fn decide(&mut self, game: usize, one: usize, other: usize) -> usize {
+        let (first, second) = (&self.heads[one], &self.heads[other]);
+        let wins = match first.prefix == second.prefix && first.prefix != ENDED {
+            true => self.order.split(first.source.line()) <= self.order.split(second.source.line()),
+            false => first.prefix < second.prefix,
+        };
+        let (winner, loser) = std::hint::select_unpredictable(wins, (one, other), (other, one));
+        self.tree[game] = loser;
+        winner
+    }
+}
+
+fn prefix_of(key: &[u8]) -> u128 {
+    let bytes = key.first_chunk().copied().unwrap_or_else(|| {
+        let mut padded = [0; 16];
+        padded[..key.len()].copy_from_slice(key);
+        padded
+    });
+    u128::from_be_bytes(bytes) >> 8
 }
 
 /// Merges any number of streams, which are opened only when they are read. If there are many,
@@ -49,52 +89,36 @@ pub fn merge_all<'a>(
         })?;
         let mut file = out.into_inner()?;
         file.rewind()?;
-        merged
-            .push(Ok(Box::new(LineReader::new(BufReader::with_capacity(FILE_BUFFER_BYTES, file)))));
+        merged.push(Ok(Box::new(LineReader::new(file))));
     }
     merge_all(merged.into_iter(), order, environment)
 }
 
 impl Lines for Merge<'_> {
     fn advance(&mut self) -> io::Result<bool> {
-        if let Some(mut first) = self.heap.peek_mut() {
-            if first.source.advance()? {
-                first.key_length = self.order.key_length(first.source.line());
-            } else {
-                PeekMut::pop(first);
+        let streams = self.heads.len();
+        let winner = match self.tree.first().copied() {
+            None if streams == 0 => return Ok(false),
+            None => {
+                (0..streams).try_for_each(|stream| self.advance_stream(stream))?;
+                self.tree = vec![0; streams];
+                self.play(1)
             }
-        }
-        while let Some(mut source) = self.unstarted.pop() {
-            if source.advance()? {
-                self.heap.push(Head { key_length: self.order.key_length(source.line()), source });
+            Some(mut winner) => {
+                self.advance_stream(winner)?;
+                let mut game = usize::midpoint(streams, winner);
+                while game > 0 {
+                    winner = self.decide(game, winner, self.tree[game]);
+                    game /= 2;
+                }
+                winner
             }
-        }
-        Ok(!self.heap.is_empty())
+        };
+        self.tree[0] = winner;
+        Ok(self.heads[winner].prefix != ENDED)
     }
 
     fn line(&self) -> &[u8] {
-        self.heap.peek().map_or(&[], |first| first.source.line())
+        self.tree.first().map_or(&[], |winner| self.heads[*winner].source.line())
     }
 }
-
-/// The least line is the greatest head, as the heap wants it.
-impl Ord for Head<'_> {
-    fn cmp(&self, other: &Self) -> Ordering {
-        let own = self.source.line().split_at(self.key_length);
-        other.source.line().split_at(other.key_length).cmp(&own)
-    }
-}
-
-impl PartialOrd for Head<'_> {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl PartialEq for Head<'_> {
-    fn eq(&self, other: &Self) -> bool {
-        self.cmp(other).is_eq()
-    }
-}
-
-impl Eq for Head<'_> {}

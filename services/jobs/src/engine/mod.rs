@@ -6,12 +6,14 @@
 //! | file | what it is about |
 //! | --- | --- |
 //! | `lines` | reading lines, and those of one split |
-//! | `sorter` | sorting within a memory limit |
+//! | `buffer`, `sorter` | sorting in memory, and within a memory limit |
 //! | `merge` | merging sorted streams |
 //! | `command` | Hadoop Streaming's contract with a shell command |
 //! | `program` | the map and the reduce step of each kind of job |
+//! | `words` | counting words |
 //! | `control` | a running attempt's progress, counters and stop signal |
 
+mod buffer;
 mod command;
 mod control;
 mod lines;
@@ -20,6 +22,7 @@ mod program;
 mod sorter;
 #[cfg(test)]
 mod tests;
+mod words;
 
 pub use command::{pause_commands, pipe};
 pub use control::Control;
@@ -70,10 +73,11 @@ pub enum Order {
 }
 
 impl Order {
-    fn key_length(self, line: &[u8]) -> usize {
+    /// A line's key and its rest.
+    fn split(self, line: &[u8]) -> (&[u8], &[u8]) {
         match self {
-            Order::Key => split_key(line).0.len(),
-            Order::Line => line.len(),
+            Order::Key => split_key(line),
+            Order::Line => line.split_at(line.len()),
         }
     }
 }

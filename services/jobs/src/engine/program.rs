@@ -2,14 +2,11 @@
 
 use super::command::pipe;
 use super::{
-    Emit, Environment, LineReader, Lines, Order, Partitioner, Sorter, split_key, write_line,
+    Emit, Environment, LineReader, Lines, Order, Partitioner, Sorter, split_key, words, write_line,
 };
 use serde::{Deserialize, Serialize};
 use std::fs::File;
-use std::io::{self, BufReader, Seek, Write};
-
-/// What a hash table entry costs besides its word.
-const WORD_OVERHEAD_BYTES: usize = 80;
+use std::io::{self, Seek, Write};
 
 /// What a job computes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -84,7 +81,7 @@ impl Program {
                 pipe("mapper", mapper, input, environment, emit)
             }
             Program::Streaming { .. } | Program::Sort | Program::Distinct => input.drain(emit),
-            Program::WordCount => count_words(input, environment, emit),
+            Program::WordCount => words::count(input, environment, emit),
             Program::Grep { pattern } => {
                 let regex = regex(pattern)?;
                 input.drain(&mut |line| if regex.is_match(line) { emit(line) } else { Ok(()) })
@@ -92,9 +89,12 @@ impl Program {
             Program::Join => {
                 // The tag sorts a key's right lines before its left ones.
                 let tag: &[u8] = if side == Side::Right { b"\t0" } else { b"\t1" };
+                let mut tagged = Vec::new();
                 input.drain(&mut |line| {
                     let (key, rest) = split_key(line);
-                    emit(&[key, tag, rest].concat())
+                    tagged.clear();
+                    [key, tag, rest].iter().for_each(|part| tagged.extend_from_slice(part));
+                    emit(&tagged)
                 })
             }
         }
@@ -136,7 +136,7 @@ impl Program {
                 pipe("reducer", reducer, input, environment, emit)
             }
             Program::Streaming { .. } | Program::Sort | Program::Grep { .. } => input.drain(emit),
-            Program::WordCount => sum_counts(input, emit),
+            Program::WordCount => words::sum(input, emit),
             Program::Distinct => {
                 let mut last: Option<Vec<u8>> = None;
                 input.drain(&mut |line| {
@@ -155,44 +155,6 @@ impl Program {
 /// Matches bytes, as `LC_ALL=C grep` does, unless the pattern turns Unicode on with `(?u)`.
 fn regex(pattern: &str) -> io::Result<regex::bytes::Regex> {
     regex::bytes::RegexBuilder::new(pattern).unicode(false).build().map_err(io::Error::other)
-}
-
-fn count_words(input: &mut dyn Lines, environment: &Environment, emit: Emit) -> io::Result<()> {
-    let (mut counts, mut held) = (foldhash::HashMap::<Box<[u8]>, u64>::default(), 0);
-    while input.advance()? {
-        let words = input.line().split(|byte| matches!(byte, b' ' | b'\t'..=b'\r'));
-        for word in words.filter(|word| !word.is_empty()) {
-            if let Some(count) = counts.get_mut(word) {
-                *count += 1;
-                continue;
-            }
-            counts.insert(word.into(), 1);
-            held += word.len() + WORD_OVERHEAD_BYTES;
-            if held > environment.memory_bytes {
-                counts.drain().try_for_each(|(word, count)| emit(&counted(&word, count)))?;
-                held = 0;
-            }
-        }
-    }
-    counts.drain().try_for_each(|(word, count)| emit(&counted(&word, count)))
-}
-
-fn sum_counts(input: &mut dyn Lines, emit: Emit) -> io::Result<()> {
-    let (mut word, mut sum) = (Vec::new(), 0);
-    while input.advance()? {
-        let (key, rest) = split_key(input.line());
-        if key != word && sum > 0 {
-            emit(&counted(&word, std::mem::take(&mut sum)))?;
-        }
-        key.clone_into(&mut word);
-        let count = str::from_utf8(rest).ok().and_then(|it| it.trim_start().parse::<u64>().ok());
-        sum += count.ok_or_else(|| io::Error::other("a map task's output holds no count"))?;
-    }
-    if sum > 0 { emit(&counted(&word, sum)) } else { Ok(()) }
-}
-
-fn counted(word: &[u8], count: u64) -> Vec<u8> {
-    [word, b"\t", count.to_string().as_bytes()].concat()
 }
 
 fn join(input: &mut dyn Lines, environment: &Environment, emit: Emit) -> io::Result<()> {
@@ -240,8 +202,10 @@ impl Group {
     fn replay(&mut self, emit: Emit) -> io::Result<()> {
         if let Some(file) = &mut self.spilled {
             file.rewind()?;
-            LineReader::new(BufReader::new(file)).drain(emit)?;
+            LineReader::new(file).drain(emit)?;
         }
-        LineReader::new(&self.newest[..]).drain(emit)
+        self.newest
+            .split_inclusive(|byte| *byte == b'\n')
+            .try_for_each(|it| emit(&it[..it.len() - 1]))
     }
 }

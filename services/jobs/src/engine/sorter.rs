@@ -4,10 +4,11 @@
 //! name that holds the partitions one after the other. Whenever there are [`FAN_IN`] runs of one
 //! level, they are merged into one of the next.
 
+use super::buffer::Buffer;
 use super::merge::{FAN_IN, FILE_BUFFER_BYTES, Merge};
-use super::{Environment, LineReader, Lines, Order, Source, write_line};
+use super::{Environment, LineReader, Order, Source, write_line};
 use std::fs::File;
-use std::io::{self, BufReader, BufWriter, Read};
+use std::io::{self, BufWriter, Read};
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
 
@@ -26,24 +27,13 @@ pub struct Sorter<'a> {
     order: Order,
     partitioner: Partitioner<'a>,
     environment: &'a Environment<'a>,
-    bytes: Vec<u8>,
-    entries: Vec<Entry>,
+    buffer: Buffer,
     runs: Vec<Run>,
 }
 
 /// The result of a [`Sorter`].
 #[derive(Debug)]
 pub struct Sorted<'a>(Sorter<'a>);
-
-#[derive(Clone, Copy, Debug)]
-struct Entry {
-    partition: u32,
-    /// The key's first eight bytes, which decide most comparisons without a cache miss.
-    prefix: u64,
-    start: u32,
-    key_length: u32,
-    length: u32,
-}
 
 #[derive(Debug)]
 struct Run {
@@ -78,53 +68,31 @@ impl<'a> Sorter<'a> {
     /// An empty sorter.
     pub fn new(order: Order, partitioner: Partitioner<'a>, environment: &'a Environment) -> Self {
         assert!(environment.memory_bytes <= 2 << 30, "entries have offsets of 32 bits");
-        let (bytes, entries, runs) = Default::default();
-        Sorter { order, partitioner, environment, bytes, entries, runs }
+        let buffer = Buffer::new(order, partitioner.partitions());
+        Sorter { order, partitioner, environment, buffer, runs: Vec::new() }
     }
 
     /// Adds a line.
     pub fn push(&mut self, line: &[u8]) -> io::Result<()> {
-        let held = self.bytes.len() + self.entries.len() * size_of::<Entry>();
-        if held + line.len() > self.environment.memory_bytes {
+        let held = self.buffer.held();
+        if held > 0 && held + line.len() > self.environment.memory_bytes {
             self.spill()?;
         }
-        let key = &line[..self.order.key_length(line)];
-        let (mut prefix, shared) = ([0; 8], key.len().min(8));
-        prefix[..shared].copy_from_slice(&key[..shared]);
-        self.entries.push(Entry {
-            partition: self.partitioner.partition(key),
-            prefix: u64::from_be_bytes(prefix),
-            start: self.bytes.len() as u32,
-            key_length: key.len() as u32,
-            length: line.len() as u32,
-        });
-        self.bytes.extend_from_slice(line);
+        self.buffer.push(self.partitioner.partition(self.order.split(line).0), line);
         Ok(())
     }
 
     /// Sorts what is left.
     pub fn finish(mut self) -> Sorted<'a> {
-        self.sort();
+        self.buffer.sort();
         Sorted(self)
     }
 
-    fn sort(&mut self) {
-        let parts = |entry: &Entry| entry.line(&self.bytes).split_at(entry.key_length as usize);
-        self.entries.sort_unstable_by(|one, other| {
-            let rough = (one.partition, one.prefix).cmp(&(other.partition, other.prefix));
-            rough.then_with(|| parts(one).cmp(&parts(other)))
-        });
-    }
-
     fn spill(&mut self) -> io::Result<()> {
-        if self.entries.is_empty() {
-            return Ok(());
-        }
-        self.sort();
-        let run = self.write_run(0, |partition| self.in_memory(partition))?;
+        self.buffer.sort();
+        let run = self.write_run(0, |partition| self.buffer.partition(partition))?;
         self.environment.control.count("job.spills", 1);
-        self.bytes.clear();
-        self.entries.clear();
+        self.buffer.clear();
         self.runs.push(run);
         while let Some(first) = self.runs.len().checked_sub(FAN_IN)
             && self.runs[first].level == self.runs[self.runs.len() - 1].level
@@ -159,18 +127,12 @@ impl<'a> Sorter<'a> {
         }
         Ok(Run { file: out.into_inner().map_err(|it| failed(it.into_error()))?, offsets, level })
     }
-
-    fn in_memory(&self, partition: u32) -> Source<'_> {
-        let first = |wanted| self.entries.partition_point(|entry| entry.partition < wanted);
-        let entries = self.entries[first(partition)..first(partition + 1)].iter();
-        Box::new(InMemory { bytes: &self.bytes, entries, line: &[] })
-    }
 }
 
 impl Sorted<'_> {
     /// The lines of one partition, in order.
     pub fn partition(&self, partition: u32) -> Source<'_> {
-        let (sorter, in_memory) = (&self.0, self.0.in_memory(partition));
+        let (sorter, in_memory) = (&self.0, self.0.buffer.partition(partition));
         if sorter.runs.is_empty() {
             return in_memory;
         }
@@ -179,33 +141,10 @@ impl Sorted<'_> {
     }
 }
 
-impl Entry {
-    fn line<'a>(&self, bytes: &'a [u8]) -> &'a [u8] {
-        &bytes[self.start as usize..][..self.length as usize]
-    }
-}
-
 impl Run {
     fn partition(&self, partition: u32) -> Source<'_> {
         let left = self.offsets[partition as usize]..self.offsets[partition as usize + 1];
-        let segment = Segment { file: &self.file, left };
-        Box::new(LineReader::new(BufReader::with_capacity(FILE_BUFFER_BYTES, segment)))
-    }
-}
-
-struct InMemory<'a> {
-    bytes: &'a [u8],
-    entries: std::slice::Iter<'a, Entry>,
-    line: &'a [u8],
-}
-
-impl Lines for InMemory<'_> {
-    fn advance(&mut self) -> io::Result<bool> {
-        Ok(self.entries.next().inspect(|entry| self.line = entry.line(self.bytes)).is_some())
-    }
-
-    fn line(&self) -> &[u8] {
-        self.line
+        Box::new(LineReader::new(Segment { file: &self.file, left }))
     }
 }
 

@@ -100,6 +100,22 @@ fn a_sorter_merges_its_runs_when_there_are_many() {
 }
 
 #[test]
+fn lines_with_long_common_beginnings_are_sorted_in_memory_by_line_and_by_key() {
+    let text = awkward_text(6, 3_000);
+    let lines = text.split(|byte| *byte == b'\n').enumerate();
+    let padded = |(n, line): (usize, &[u8])| [&vec![b'a'; n % 5 * n % 240], line, b"\n"].concat();
+    let (input, control) = (lines.flat_map(padded).collect::<Vec<u8>>(), Control::default());
+    let environment = Environment { memory_bytes: 16 << 20, ..environment(&control) };
+    for (order, script) in [(Order::Line, "sort 0"), (Order::Key, r"sort -t $'\t' -k1,1 0")] {
+        let (mut sorter, mut out) =
+            (Sorter::new(order, Partitioner::Hash(1), &environment), vec![]);
+        LineReader::new(&input[..]).drain(&mut |line| sorter.push(line)).unwrap();
+        sorter.finish().partition(0).drain(&mut |line| write_line(&mut out, line)).unwrap();
+        assert!(out == shell(script, &[&input]), "{order:?}");
+    }
+}
+
+#[test]
 fn word_count_equals_coreutils() {
     let input = &[&awkward_text(3, 3_000)[..]];
     let count = r"tr -s '[:space:]' '\n' <0 | grep -av '^$' | sort | uniq -c |

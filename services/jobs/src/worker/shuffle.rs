@@ -10,7 +10,7 @@
 use crate::engine::{Control, LineReader, Source, write_line};
 use crate::plan::Counted;
 use fs::{Client, Reader, Url, Writer};
-use std::io::{self, BufReader, BufWriter, Write};
+use std::io::{self, BufWriter, Write};
 use std::ops::Range;
 
 const BUFFER_BYTES: usize = 128 << 10;
@@ -58,5 +58,5 @@ pub fn locate(
 /// The lines of a partition that is not empty.
 pub fn open<'a>(reader: Reader, control: &'a Control) -> io::Result<Source<'a>> {
     let frame = zstd::Decoder::new(Counted(reader, control))?;
-    Ok(Box::new(LineReader::new(BufReader::with_capacity(BUFFER_BYTES, frame))))
+    Ok(Box::new(LineReader::new(frame)))
 }
