@@ -76,6 +76,10 @@ impl Selection {
         while !offsets.is_empty() {
             let target = format!("{path}?offset={}&limit=10000&wait_ms=1000", offsets.start);
             let page = persist(|| get(client, &target)).map_err(interrupted)?;
+            let first = page["records"][0]["offset"].as_u64().or(page["next"].as_u64());
+            if first > Some(offsets.start) {
+                self.check_retained(client, partition, offsets.start)?;
+            }
             let inside =
                 |it: &&Value| it["offset"].as_u64().is_some_and(|at| offsets.contains(&at));
             for record in page["records"].as_array().into_iter().flatten().filter(inside) {
@@ -87,6 +91,23 @@ impl Selection {
             offsets.start = next.ok_or_else(stuck)?;
         }
         Ok(())
+    }
+
+    /// A read skips what compaction and transactions leave out, but also what has been deleted.
+    fn check_retained(&self, client: &Client, partition: u64, offset: u64) -> io::Result<()> {
+        let target = format!("/v1/topics/{}", escape(&self.name));
+        let topic = persist(|| get(client, &target)).map_err(interrupted)?;
+        let log =
+            topic["logs"].as_array().into_iter().flatten().find(|it| it["partition"] == partition);
+        match log.and_then(|log| log["start"].as_u64()) {
+            Some(start) if start > offset => Err(io::Error::other(format!(
+                "partition {partition} of {} lost its offsets {offset} to {} before they were \
+                 read; raise its retention, or begin later with ?from=OFFSET",
+                self.name,
+                start - 1
+            ))),
+            _ => Ok(()),
+        }
     }
 }
 
