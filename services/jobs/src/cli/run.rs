@@ -6,7 +6,7 @@ use super::setup::Setup;
 use super::{Done, Resources, random_token, signals, usage, views};
 use crate::client::{Client, persist};
 use crate::engine::{Program, Side};
-use crate::job::{Outcome, Report, Submission, TASKS_MAX};
+use crate::job::{Outcome, Submission, TASKS_MAX};
 use crate::messages::Assignment;
 use crate::worker::Worker;
 use fs::Url;
@@ -190,9 +190,8 @@ pub fn run(args: &Args, client: &Client, remote: &dyn Remote) -> Done {
         if let Some(attempt) = job.running.first() {
             let assignment = Assignment::new(&job, attempt.clone(), Vec::new());
             let control = worker.begin(&assignment);
-            let shape = setup.run(&client.files, &assignment, &control);
-            is_set_up = shape.is_ok();
-            let report = shape.map(|shape| Report { shape: Some(shape), ..Report::default() });
+            let report = setup.run(&client.files, &assignment, &control);
+            is_set_up = report.is_ok();
             worker.end(&assignment, &control, report);
         }
         if args.detach && is_set_up {

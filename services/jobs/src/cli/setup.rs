@@ -5,7 +5,8 @@ use super::inputs::Resolved;
 use super::run::Args;
 use super::usage;
 use crate::engine::{Control, Order, Program};
-use crate::job::{Shape, TASKS_MAX};
+use crate::job::{Report, Shape, TASKS_MAX};
+use crate::locality::Locations;
 use crate::messages::Assignment;
 use crate::plan::{self, FORMAT, PLAN_NAME, Piece, Plan, ShippedFile, digest};
 use crate::worker::Options;
@@ -17,8 +18,9 @@ use std::path::Path;
 
 /// Each task fetches the shipped files into memory.
 const FILE_BYTES_MAX: u64 = 256 << 20;
-/// How much input a reducer of a built-in job gets by default.
+/// How much input a reducer of a built-in job gets by default. It is less if slots would be idle.
 const REDUCER_BYTES: u64 = 128 << 20;
+const REDUCER_BYTES_MIN: u64 = 8 << 20;
 
 pub struct Setup<'a> {
     args: &'a Args,
@@ -54,7 +56,7 @@ impl<'a> Setup<'a> {
         client: &Client,
         assignment: &Assignment,
         control: &Control,
-    ) -> io::Result<Shape> {
+    ) -> io::Result<Report> {
         let Setup { args, program, options, external, inputs, files } = self;
         let mut objects = Vec::new();
         for (number, input) in inputs.into_iter().enumerate() {
@@ -66,7 +68,10 @@ impl<'a> Setup<'a> {
         let reducers = args.reducers.unwrap_or(match program {
             Program::Grep { .. } => 0,
             Program::Streaming { .. } => 1,
-            _ => total.div_ceil(REDUCER_BYTES).clamp(1, TASKS_MAX.into()) as u32,
+            _ => {
+                let busy = (total / REDUCER_BYTES_MIN).min(options.slots as u64);
+                total.div_ceil(REDUCER_BYTES).max(busy).clamp(1, TASKS_MAX.into()) as u32
+            }
         });
         let is_ranged = program.order() == Order::Line && reducers > 1;
         let bounds =
@@ -88,12 +93,14 @@ impl<'a> Setup<'a> {
         };
         if let Some(external) = external {
             let ready_parts = external.run(&plan, assignment, control, &options)?;
-            return Ok(Shape { ready_parts, ..Shape::default() });
+            let shape = Some(Shape { ready_parts, ..Shape::default() });
+            return Ok(Report { shape, ..Report::default() });
         }
         let bytes = serde_json::to_vec(&plan)?;
         let (maps, plan_digest) = (plan.splits.len() as u32, digest(&bytes));
         client.put(&assignment.temporary(PLAN_NAME), bytes)?;
-        Ok(Shape { maps, reducers, ready_parts: 0, plan_digest })
+        let shape = Some(Shape { maps, reducers, ready_parts: 0, plan_digest });
+        Ok(Report { shape, locations: Locations::find(client, &plan.splits)?, ..Report::default() })
     }
 }
 

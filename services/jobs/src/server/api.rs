@@ -3,6 +3,7 @@
 use super::store::Store;
 use super::{CANCEL, Error, READ, Result, SUBMIT, WORK};
 use crate::job::{Job, Report, STDERR_BYTES_MAX, Submission, TASKS_MAX};
+use crate::locality::{NODES_MAX, Nearness};
 use crate::messages::{Detail, Heartbeat, LeaseAnswer, LeaseRequest};
 use axum::extract::{FromRequestParts, Path, Query};
 use axum::http::request::Parts;
@@ -66,6 +67,12 @@ impl Session {
             self.context.authorize(&self.caller, action, &resource(&job.submission))?;
         }
         Ok(job)
+    }
+
+    /// The nearness of a job's map tasks to this node, through which the caller also reads.
+    async fn nearness(&self, id: u64) -> Result<Vec<Nearness>> {
+        let locations = self.store.locations(id).await?;
+        Ok(locations.nearness(self.context.node(), &self.context.nodes().await))
     }
 }
 
@@ -149,7 +156,9 @@ async fn lease(session: Session, Json(request): Json<LeaseRequest>) -> Result<Js
             }
         };
         for id in &jobs {
-            let (assignment, finished) = session.store.lease(*id, &request.worker).await?;
+            let nearness = session.nearness(*id).await?;
+            let (assignment, finished) =
+                session.store.lease(*id, &request.worker, &nearness).await?;
             let finished = finished && request.job.is_some();
             if assignment.is_some() || finished {
                 return Ok(Json(LeaseAnswer { assignment, finished }));
@@ -184,6 +193,13 @@ async fn finish(
         let most = shape.maps.max(shape.reducers).max(shape.ready_parts);
         require(most <= TASKS_MAX, &format!("at most {TASKS_MAX} tasks in a phase"))?;
         require(shape.plan_digest.len() <= 64, "a digest of at most 64 characters")?;
+        let tasks = &report.locations.0;
+        let fits =
+            tasks.len() <= shape.maps as usize && tasks.iter().all(|it| it.len() <= NODES_MAX);
+        require(fits, &format!("at most {NODES_MAX} locations for each map task"))?;
+        if !tasks.is_empty() {
+            session.store.set_locations(id, &report.locations).await?;
+        }
     }
     // A replacement character takes three bytes.
     for text in report.error.iter_mut().chain([&mut report.stderr]) {

@@ -6,11 +6,13 @@
 //! | `active/ID` | the [`Submission`] of a job that has not finished |
 //! | `finished/MILLISECONDS/ID` | the ID, so that old jobs are found |
 //! | `of/ID/attempt/NUMBER` | an attempt that has [`Ended`] |
+//! | `of/ID/locations` | the [`Locations`] of its map tasks, if they differ |
 //! | `of/ID/output/PHASE/TASK` | the [`TaskOutput`] of a task's winner |
 //! | `last-id` | the last ID that was given out |
 
 use super::{Error, Result};
 use crate::job::{End, Ended, Job, Phase, Report, Submission};
+use crate::locality::{Locations, Nearness};
 use crate::messages::{Assignment, Heartbeat, TaskOutput};
 use kit::Context;
 use kit::handle::db::{Bucket, Database, Range, Transaction, Watch};
@@ -99,25 +101,39 @@ impl Store {
         self.rows(Range::prefix(format!("of/{id:016x}/attempt/"))).await
     }
 
+    pub async fn locations(&self, id: u64) -> Result<Locations> {
+        let row = self.db.get(&JOBS, locations_key(id)).await?;
+        row.map_or(Ok(Locations::default()), |row| decode(&row.value))
+    }
+
+    pub async fn set_locations(&self, id: u64, locations: &Locations) -> Result<()> {
+        Ok(self.db.set(&JOBS, locations_key(id), encode(locations)).await?)
+    }
+
     /// Watches one job, or all.
     pub async fn watch(&self, id: Option<u64>) -> Result<Watch> {
         Ok(self.db.watch(&JOBS, id.map_or("job/".into(), job_key)).await?)
     }
 
     /// Leases a task if there is one. Also returns whether the job has finished.
-    pub async fn lease(&self, id: u64, worker: &str) -> Result<(Option<Assignment>, bool)> {
+    pub async fn lease(
+        &self,
+        id: u64,
+        worker: &str,
+        nearness: &[Nearness],
+    ) -> Result<(Option<Assignment>, bool)> {
         let change = |job: &mut Job, now_ms| {
             let lost = job.expire(now_ms, self.lease_ms);
-            (job.lease(worker, now_ms), lost)
+            (job.lease(worker, nearness, now_ms), lost)
         };
         let (attempt, job) = self.update(id, change).await?;
         let Some(attempt) = attempt else { return Ok((None, job.finished_ms.is_some())) };
-        let inputs = match job.input_phase() {
+        let inputs = match job.inputs() {
             None => Vec::new(),
             Some(_) if job.shape.ready_parts > 0 => (0..job.shape.ready_parts)
                 .map(|task| TaskOutput { phase: Phase::Setup, task, attempt: 0, bytes: 0 })
                 .collect(),
-            Some(phase) => self.rows(Range::prefix(outputs_prefix(id, phase))).await?,
+            Some((phase, count)) => self.outputs(id, phase, count).await?,
         };
         Ok((Some(Assignment::new(&job, attempt, inputs)), false))
     }
@@ -153,6 +169,18 @@ impl Store {
             (true, job) => Ok(job),
             (false, _) => Err(Error::Conflict(format!("job {id} has begun to publish its output"))),
         }
+    }
+
+    /// The outputs of all tasks of a phase. With fewer, the job would succeed with lines missing.
+    async fn outputs(&self, id: u64, phase: Phase, count: u32) -> Result<Vec<TaskOutput>> {
+        let outputs: Vec<TaskOutput> = self.rows(Range::prefix(outputs_prefix(id, phase))).await?;
+        if outputs.iter().map(|output| output.task).eq(0..count) {
+            return Ok(outputs);
+        }
+        // A backup that was taken while the job ran may hold its rows from different instants.
+        let (found, phase) = (outputs.len(), phase.name());
+        let what = format!("job {id} has {found} of {count} {phase} outputs");
+        Err(Error::Conflict(format!("{what}; cancel it and submit it again")))
     }
 
     /// Changes a job in a transaction. `change` also returns the attempts that it has ended.
@@ -221,6 +249,10 @@ fn job_key(id: u64) -> String {
 
 fn attempt_key(id: u64, attempt: u32) -> String {
     format!("of/{id:016x}/attempt/{attempt:08x}")
+}
+
+fn locations_key(id: u64) -> String {
+    format!("of/{id:016x}/locations")
 }
 
 fn outputs_prefix(id: u64, phase: Phase) -> String {

@@ -114,3 +114,16 @@ async fn an_old_job_is_deleted_by_a_later_submission() {
     assert_eq!(node.ask("", "/1", Value::Null).await.0, 404);
     assert_eq!(node.ask("", "/2", Value::Null).await.0, 200);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_worker_gets_the_tasks_that_its_node_stores_first() {
+    let cluster = Cluster::new(2);
+    let nodes = [1, 2].map(|node| Node::start(&cluster, node));
+    nodes[0].submit("", "a/", "firsttoken").await;
+    let mut report = shape(3);
+    report["locations"] = json!([[[1, 100]], [[1, 70], [2, 30]], [[2, 100]]]);
+    assert_eq!(nodes[0].ask("", "/1/attempts/0", report).await.1, true);
+    for task in [2, 1, 0] {
+        assert_eq!(nodes[1].lease("", None, 0).await.1["assignment"]["attempt"]["task"], task);
+    }
+}

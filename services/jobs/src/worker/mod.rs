@@ -147,9 +147,11 @@ impl Worker {
         // Without an answer it may have won. The job's cleanup deletes the object otherwise.
         if let Ok(false) = won {
             let _ = match attempt.phase {
-                Phase::Map | Phase::Reduce => self.client.files.delete(&assignment.own_location()),
+                Phase::Map | Phase::Reduce | Phase::Publish => {
+                    self.client.files.delete(&assignment.own_location())
+                }
                 Phase::Setup => tasks::clean_up(&self.client.files, assignment),
-                Phase::Publish | Phase::Cleanup => Ok(()),
+                Phase::Cleanup => Ok(()),
             };
         }
         if self.options.verbose {

@@ -9,8 +9,13 @@
 //! job. An attempt writes under its own number, and the first that finishes wins its task. The
 //! job's row holds only what is in progress; an attempt that has ended becomes a row of its own.
 
+#[cfg(test)]
+mod tests;
+
+use crate::locality::{Locations, Nearness};
 use fs::Url;
 use serde::{Deserialize, Serialize};
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 /// The most map tasks and the most reducers: all parts and `_SUCCESS` are published by one rename.
@@ -22,6 +27,8 @@ const COUNTERS_MAX: usize = 120;
 const LOSSES_MAX: u32 = 10;
 /// An attempt gets a backup once it has run this long, and twice as long as its phase's average.
 const BACKUP_AFTER_MS: u64 = 5_000;
+/// A worker chooses among so many tasks, counted from the first that was never started.
+const CHOICES_MAX: u32 = 128;
 
 /// Counters by `GROUP.NAME`.
 pub type Counters = BTreeMap<String, i64>;
@@ -109,6 +116,7 @@ pub struct Report {
     pub counters: Counters,
     /// The result of the setup.
     pub shape: Option<Shape>,
+    pub locations: Locations,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -164,6 +172,9 @@ pub struct Job {
     attempts: u32,
     /// The first task of this phase that was never started.
     next_task: u32,
+    /// Later tasks that were started, because they were nearer to a worker.
+    #[serde(default)]
+    started_ahead: Vec<u32>,
     open: Vec<OpenTask>,
     /// How long the winners of this phase took together.
     phase_busy_ms: u64,
@@ -190,10 +201,11 @@ impl Job {
             reducers_done: 0,
             attempts: 0,
             next_task: 0,
+            started_ahead: Vec::new(),
             open: Vec::new(),
             phase_busy_ms: 0,
         };
-        job.lease(&worker, now_ms);
+        job.lease(&worker, &[], now_ms);
         job
     }
 
@@ -209,7 +221,8 @@ impl Job {
     }
 
     /// Starts an attempt on `worker`: a retry, a new task, or else a backup of a slow attempt.
-    pub fn lease(&mut self, worker: &str, now_ms: u64) -> Option<Attempt> {
+    /// `nearness` is that of each map task to the worker, if it is known.
+    pub fn lease(&mut self, worker: &str, nearness: &[Nearness], now_ms: u64) -> Option<Attempt> {
         // The cleanup waits for attempts that may still write.
         if self.finished_ms.is_some() || self.phase == Phase::Cleanup && !self.running.is_empty() {
             return None;
@@ -217,11 +230,7 @@ impl Job {
         let mut open = self.open.iter().map(|open| open.task);
         let task = match open.clone().find(|task| self.attempts_of(*task).next().is_none()) {
             Some(retry) => retry,
-            None if self.next_task < self.tasks() => {
-                self.open.push(OpenTask { task: self.next_task, ..OpenTask::default() });
-                self.next_task += 1;
-                self.next_task - 1
-            }
+            None if self.next_task < self.tasks() => self.start_nearest(nearness),
             None => open.find(|task| self.needs_backup(*task, worker, now_ms))?,
         };
         self.running.push(Attempt {
@@ -284,11 +293,11 @@ impl Job {
         matches!(self.outcome, Some(Outcome::Cancelled | Outcome::Failed))
     }
 
-    /// The phase whose winners wrote what the tasks of the current phase read.
-    pub fn input_phase(&self) -> Option<Phase> {
+    /// The phase whose winners wrote what the tasks of the current phase read, and their number.
+    pub fn inputs(&self) -> Option<(Phase, u32)> {
         match self.phase {
-            Phase::Publish if self.shape.reducers > 0 => Some(Phase::Reduce),
-            Phase::Reduce | Phase::Publish => Some(Phase::Map),
+            Phase::Publish if self.shape.reducers > 0 => Some((Phase::Reduce, self.shape.reducers)),
+            Phase::Reduce | Phase::Publish => Some((Phase::Map, self.shape.maps)),
             Phase::Setup | Phase::Map | Phase::Cleanup => None,
         }
     }
@@ -318,6 +327,22 @@ impl Job {
             Phase::Reduce => self.shape.reducers,
             Phase::Setup | Phase::Publish | Phase::Cleanup => 1,
         }
+    }
+
+    /// A worker never waits for a nearer task: with none near, it takes the first.
+    fn start_nearest(&mut self, nearness: &[Nearness]) -> u32 {
+        let nearness = if self.phase == Phase::Map { nearness } else { &[] };
+        let choices = self.next_task..self.tasks().min(self.next_task + CHOICES_MAX);
+        let choices = choices.filter(|task| !self.started_ahead.contains(task));
+        let task = choices.min_by_key(|task| Reverse(nearness.get(*task as usize)));
+        let task = task.expect("the next task was never started");
+        self.open.push(OpenTask { task, ..OpenTask::default() });
+        self.started_ahead.push(task);
+        while let Some(at) = self.started_ahead.iter().position(|task| *task == self.next_task) {
+            self.started_ahead.swap_remove(at);
+            self.next_task += 1;
+        }
+        task
     }
 
     fn wants(&self, attempt: &Attempt) -> bool {
@@ -378,7 +403,9 @@ impl Job {
     }
 
     fn begin(&mut self, phase: Phase) {
-        (self.phase, self.next_task, self.open, self.phase_busy_ms) = (phase, 0, Vec::new(), 0);
+        (self.phase, self.next_task, self.phase_busy_ms) = (phase, 0, 0);
+        self.open.clear();
+        self.started_ahead.clear();
     }
 }
 
@@ -391,96 +418,5 @@ impl Phase {
             Phase::Publish => "publish",
             Phase::Cleanup => "cleanup",
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const LEASE_MS: u64 = 15_000;
-
-    fn job(maps: u32, reducers: u32) -> Job {
-        let (name, token, worker) = (String::new(), String::new(), "submitter".into());
-        let submission =
-            Submission { name, output: Url::default(), token, attempts_max: 2, worker };
-        let mut job = Job::new(1, "alice".into(), submission, 0);
-        let shape = Some(Shape { maps, reducers, ..Shape::default() });
-        job.finish(0, Report { shape, ..Report::default() }, 0);
-        job
-    }
-
-    fn succeed(job: &mut Job, attempt: &Attempt, now_ms: u64) -> Option<End> {
-        let report = Report { counters: [("n".into(), 1)].into(), ..Report::default() };
-        Some(job.finish(attempt.number, report, now_ms)?.end)
-    }
-
-    fn run_to_the_end(job: &mut Job) -> Vec<Phase> {
-        let step = || job.lease("w", 0).inspect(|it| assert!(succeed(job, it, 0).is_some()));
-        std::iter::from_fn(step).map(|attempt| attempt.phase).collect()
-    }
-
-    #[test]
-    fn phases_follow_each_other_and_an_empty_one_is_skipped() {
-        use Phase::*;
-        let (mut full, mut map_only) = (job(2, 1), job(1, 0));
-        assert_eq!(run_to_the_end(&mut full), [Map, Map, Reduce, Publish, Cleanup]);
-        assert_eq!(run_to_the_end(&mut map_only), [Map, Publish, Cleanup]);
-        assert_eq!((full.state(), map_only.state()), ("succeeded", "succeeded"));
-    }
-
-    #[test]
-    fn a_lost_attempt_is_repeated_and_its_late_report_counts_for_nothing() {
-        let mut job = job(1, 1);
-        let first = job.lease("a", 0).unwrap();
-        assert!(job.renew(first.number, 50, "", 10_000));
-        assert!(job.expire(20_000, LEASE_MS).is_empty() && job.lease("b", 20_000).is_none());
-        assert_eq!(job.expire(30_000, LEASE_MS)[0].end, End::Lost);
-        let second = job.lease("b", 30_000).unwrap();
-        assert_eq!(second.task, first.task);
-        assert_eq!(succeed(&mut job, &first, 31_000), None);
-        assert_eq!(succeed(&mut job, &second, 31_000), Some(End::Done));
-        assert_eq!(job.counters["n"], 1);
-    }
-
-    #[test]
-    fn a_slow_attempt_gets_one_backup_on_another_worker_and_the_first_to_finish_wins() {
-        let mut job = job(2, 1);
-        let (quick, slow) = (job.lease("a", 0).unwrap(), job.lease("b", 0).unwrap());
-        succeed(&mut job, &quick, 4_000);
-        assert_eq!((job.lease("a", 7_000), job.lease("b", 9_000)), (None, None));
-        let backup = job.lease("a", 9_000).unwrap();
-        assert_eq!((backup.task, job.lease("c", 99_000)), (slow.task, None));
-        assert_eq!(succeed(&mut job, &backup, 10_000), Some(End::Done));
-        assert!(!job.renew(slow.number, 0, "", 10_000));
-        assert_eq!(succeed(&mut job, &slow, 11_000), Some(End::Superseded));
-        assert_eq!((job.phase, job.counters["n"]), (Phase::Reduce, 2));
-    }
-
-    #[test]
-    fn a_failed_job_is_cleaned_up_after_its_other_attempts_have_stopped() {
-        let mut job = job(2, 1);
-        let other = job.lease("a", 0).unwrap();
-        for _ in 0..2 {
-            let attempt = job.lease("b", 0).unwrap();
-            job.finish(
-                attempt.number,
-                Report { error: Some("boom".into()), ..Report::default() },
-                0,
-            );
-        }
-        assert_eq!((job.lease("b", 0), job.state()), (None, "running"));
-        assert_eq!(succeed(&mut job, &other, 0), Some(End::Superseded));
-        assert_eq!(run_to_the_end(&mut job), [Phase::Cleanup]);
-        assert_eq!((job.state(), &*job.error), ("failed", "map task 1 failed: boom"));
-    }
-
-    #[test]
-    fn a_job_cannot_be_cancelled_once_it_publishes() {
-        let (mut early, mut late) = (job(1, 0), job(0, 0));
-        assert!(early.cancel() && !late.cancel());
-        run_to_the_end(&mut early);
-        run_to_the_end(&mut late);
-        assert_eq!((early.state(), late.state()), ("cancelled", "succeeded"));
     }
 }
