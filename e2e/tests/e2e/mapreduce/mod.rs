@@ -1,5 +1,7 @@
 //! `underpin job`, `underpin worker` and `underpin fs` on real servers, beside coreutils.
 
+mod deployments;
+
 use serde_json::Value;
 use std::process::Command;
 use underpin_e2e::cluster::Cluster;
@@ -211,7 +213,8 @@ fn the_output_is_the_same_when_workers_the_submitter_and_nodes_are_killed() {
 }
 
 #[test]
-fn a_stuck_attempt_is_overtaken_and_the_history_survives_a_restore() {
+#[ignore = "deep tier"]
+fn deep_a_stuck_attempt_is_overtaken_and_the_history_survives_a_restore() {
     let site = Site::start(1);
     let _workers = ["first", "second"].map(|name| site.background(name, "worker --slots 1"));
     let id = site.run(
@@ -230,7 +233,8 @@ fn a_stuck_attempt_is_overtaken_and_the_history_survives_a_restore() {
 }
 
 #[test]
-fn fs_copies_moves_and_deletes() {
+#[ignore = "deep tier"]
+fn deep_fs_copies_moves_and_deletes() {
     Site::start(1).run(
         r#"
         head -c 9000000 /dev/urandom > in/large; : > in/empty
@@ -257,7 +261,8 @@ fn fs_copies_moves_and_deletes() {
 }
 
 #[test]
-fn buckets_and_topics_are_inputs() {
+#[ignore = "deep tier"]
+fn deep_buckets_and_topics_are_inputs() {
     Site::start(1).run(
         r#"
         underpin kv set 'user:1' $'two\nlines'; underpin kv set 'user:2' '{"a": "\""}'
@@ -275,7 +280,8 @@ fn buckets_and_topics_are_inputs() {
 }
 
 #[test]
-fn a_table_is_read_page_by_page_whatever_its_key() {
+#[ignore = "deep tier"]
+fn deep_a_table_is_read_page_by_page_whatever_its_key() {
     Site::start(1).run(
         r#"
         query() { underpin sql "$1" > /dev/null; }
@@ -298,7 +304,8 @@ fn a_table_is_read_page_by_page_whatever_its_key() {
 }
 
 #[test]
-fn the_tab_shows_attempts_and_cancels() {
+#[ignore = "deep tier"]
+fn deep_the_tab_shows_attempts_and_cancels() {
     let site = Site::start(1);
     site.run(
         r#"
