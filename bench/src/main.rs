@@ -8,6 +8,8 @@
 //! | [`run`], [`turn`], [`histogram`], [`machine`] | turns, and what they showed |
 //! | [`report`], [`verdict`], [`chart`] | what comes of it |
 //! | [`recovery`] | how long nothing is acknowledged when a leader dies |
+//! | [`jobs`] | word count and sort beside Spark, Dask and coreutils |
+//! | [`encodings`] | Avro, Protobuf, Thrift and JSON in size and speed |
 //! | [`ids`] | how fast ids are made |
 //! | [`locks`] | locks in every kind of server, and which of them let two in |
 //! | [`balance`] | the load balancer beside nginx, HAProxy and nsd |
@@ -28,9 +30,11 @@ mod case;
 mod chart;
 mod closed_loop;
 mod echo;
+mod encodings;
 mod floors;
 mod histogram;
 mod ids;
+mod jobs;
 mod levels;
 mod load;
 mod locks;
@@ -83,6 +87,8 @@ fn main() -> ExitCode {
             "plot" => folder(rest).map(plot),
             "echo" => echo_words(rest).map(|(address, value)| echo::serve(address, value)),
             "ids" => Timed::parse("ids", 5, rest).map(|options| ids::run(&options)),
+            "jobs" => options::Jobs::parse(rest).map(|options| jobs::run(&options)),
+            "encodings" => Timed::parse("encodings", 3, rest).map(|it| encodings::run(&it)),
             "locks" => options::Locks::parse(rest).map(|options| locks::run(&options)),
             "balance" => Timed::parse("balance", 3, rest).map(|options| balance::run(&options)),
             "levels" => Timed::parse("levels", 2, rest).map(|options| levels::run(&options)),

@@ -14,6 +14,8 @@ cargo xtask bench recovery [OPTIONS]  time without acknowledged writes after the
 cargo xtask bench plot FOLDER         page and plots of a folder's raw data again
 cargo xtask bench tree [OPTIONS]      the coordination tree beside ZooKeeper, with sessions, watches, locks
 cargo xtask bench ids [OPTIONS]       how fast ids are made, in a program and by a cluster
+cargo xtask bench jobs [OPTIONS]      word count and sort beside PySpark, Dask and coreutils; memory; a small job
+cargo xtask bench encodings [OPTIONS] Avro, Protobuf, Thrift and JSON in size and speed; options as ids
 cargo xtask bench locks [OPTIONS]     locks in databases, Redis, ZooKeeper and Underpin: cost, and who lets two in
 cargo xtask bench balance [OPTIONS]   the load balancer beside nginx, HAProxy and nsd; a slow server
 cargo xtask bench tls [OPTIONS]       a client with a password, with TLS and without, beside Redis; options as ids
@@ -76,6 +78,13 @@ locks measures one owner and fifty, and then stops holders, kills servers, moves
   --seconds N         measured seconds of each                          [2]
   --rounds N          turns                                             [3]
   --name, --out       as above                                          [locks]
+
+jobs runs each job once on each system, and checks that all outputs are the same.
+
+  --megabytes N       of text, beside the peers                         [1000]
+  --peers LIST        of spark, dask, coreutils; or none                [all]
+  --memory-at LIST    megabytes at which Underpin's memory is compared  [200,2000]
+  --name, --out       as above                                          [jobs]
 
 redis has redis-benchmark send every command by 64 connections, plain and in pipelines of 16.
 
@@ -355,6 +364,47 @@ impl Timed {
             }
         }
         Ok(timed)
+    }
+}
+
+/// What of jobs is measured.
+#[derive(Clone, Debug)]
+pub struct Jobs {
+    /// The size of the text that all systems get.
+    pub megabytes: usize,
+    /// The systems beside Underpin.
+    pub peers: Vec<&'static str>,
+    /// The sizes at which Underpin's memory is compared.
+    pub memory_megabytes: Vec<usize>,
+    /// What the results are called.
+    pub name: String,
+    /// Where they go.
+    pub out: String,
+}
+
+impl Jobs {
+    /// Reads the words after `jobs`.
+    pub fn parse(words: &[String]) -> Result<Jobs, String> {
+        let mut jobs = Jobs {
+            megabytes: 1_000,
+            peers: crate::jobs::PEERS.into(),
+            memory_megabytes: vec![200, 2_000],
+            name: "jobs".into(),
+            out: OUT.into(),
+        };
+        let peer = |name: &str| crate::jobs::PEERS.into_iter().find(|peer| *peer == name);
+        for (flag, value) in pairs(words)? {
+            match flag {
+                "--megabytes" => jobs.megabytes = number(flag, value)?,
+                "--peers" if value == "none" => jobs.peers.clear(),
+                "--peers" => jobs.peers = list(flag, value, peer)?,
+                "--memory-at" => jobs.memory_megabytes = numbers(flag, value)?,
+                "--name" => jobs.name = value.into(),
+                "--out" => jobs.out = value.into(),
+                _ => return Err(format!("there is no option {flag}")),
+            }
+        }
+        Ok(jobs)
     }
 }
 

@@ -20,7 +20,7 @@ pub fn run(words: &[&str]) -> ExitCode {
     }
     let binaries = target().join("release");
     let mut bench = Command::new(binaries.join("underpin-bench"));
-    if matches!(words.first(), Some(&("tree" | "recipes" | "locks"))) {
+    if matches!(words.first(), Some(&("tree" | "recipes" | "locks" | "jobs"))) {
         match e2e::python() {
             Ok(python) => drop(bench.env("UNDERPIN_PYTHON", python)),
             Err(reason) => {
@@ -63,6 +63,7 @@ fn peers<'a>(words: &[&'a str]) -> Vec<&'a str> {
         Some(&"shards") => "redis,databases",
         Some(&"topics") => "nats-always",
         Some(&"sagas") => "databases",
+        Some(&"jobs") => value("--peers").unwrap_or("spark,dask"),
         Some(&"locks") => "redis,zookeeper,databases,clocks",
         Some(&"balance") => "nginx,haproxy,nsd,load",
         _ => "",
@@ -88,6 +89,11 @@ pub fn bring(peer: &str) -> Result<(), String> {
             e2e::need("sh", &["-c", "command -v wrk"], "wrk")?;
             e2e::need("dnsperf", &["-h"], "dnsperf")
         }
+        "spark" => {
+            e2e::need("java", &["-version"], "default-jre-headless")?;
+            python_package("pyspark==4.3.0")
+        }
+        "dask" => python_package("dask[dataframe]==2026.11.0"),
         "nats" => e2e::need("nats-server", &["--version"], "nats-server"),
         "zookeeper" => {
             e2e::need("java", &["-version"], "default-jre-headless")?;
@@ -100,6 +106,13 @@ pub fn bring(peer: &str) -> Result<(), String> {
         }
         _ => Ok(()),
     }
+}
+
+/// Adds a package to the Python of the end-to-end tests.
+fn python_package(pin: &str) -> Result<(), String> {
+    let status = Command::new(e2e::python()?).args(["-m", "pip", "install", "-q", pin]).status();
+    let is_installed = status.is_ok_and(|status| status.success());
+    is_installed.then_some(()).ok_or_else(|| format!("cannot install {pin}; is PyPI reachable?"))
 }
 
 #[cfg(test)]

@@ -51,6 +51,8 @@ cargo xtask COMMAND
   unique-ids       100 million ids of three servers that are killed again and again, one with its
                    clock set back: none twice; `--ids N` for another number
   bench ids ARGS…  how fast ids are made, in a program and by a cluster
+  bench jobs ARGS…  word count and sort beside PySpark, Dask and coreutils
+  bench encodings ARGS…  Avro, Protobuf, Thrift and JSON in size and speed
   bench locks ARGS…  how fast the classic locks change hands, and which of them let two in
   bench balance ARGS…  the load balancer beside nginx, HAProxy and nsd, one thread each
   bench tls ARGS…     what TLS costs, beside Redis' own
