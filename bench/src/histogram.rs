@@ -30,7 +30,6 @@ impl Histogram {
     }
 
     /// How many were counted.
-    #[cfg(test)]
     pub fn count(&self) -> u64 {
         self.count
     }
