@@ -49,7 +49,8 @@ pub struct Pin {
 impl Client {
     pub fn new(db: Database, options: Options, route: Arc<Route>) -> Client {
         Client {
-            id: db.random(),
+            // Client 0 stands for the prepared branches.
+            id: db.random().max(1),
             db,
             options,
             route,

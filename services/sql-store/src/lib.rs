@@ -28,6 +28,7 @@
 //! | module | what it is about |
 //! | --- | --- |
 //! | `store`, `session`, `transaction`, `scan` | the interface |
+//! | `branch` | prepared transactions, for XA |
 //! | `buffer` | a transaction's own writes, with savepoints |
 //! | `versions` | reading a key as of a snapshot |
 //! | `holder` | a transaction's or a session's requests for locks |
@@ -38,6 +39,7 @@
 //! | `feed` | reading and trimming the change feed |
 //! | `manager` | the lock table, group commit, and the collection of old versions |
 
+mod branch;
 mod buffer;
 mod client;
 mod commit;
@@ -57,6 +59,7 @@ mod types;
 mod versions;
 
 pub use base::KeyRange;
+pub use branch::Branch;
 pub use buffer::Savepoint;
 pub use options::Options;
 pub use scan::Scan;

@@ -110,6 +110,16 @@ pub struct CommitRequest {
     pub body: Body,
     pub changes_catalog: bool,
     pub destroys: Vec<KeyRange>,
+    pub branch: Option<BranchStep>,
+}
+
+/// What a commit does to the prepared branch of a name.
+#[derive(Clone, Debug)]
+pub enum BranchStep {
+    /// The branch takes over the holder's locks.
+    Prepare(Bytes),
+    /// The branch's locks are released.
+    Finish(Bytes),
 }
 
 /// All that a node has open.
@@ -189,8 +199,9 @@ pub enum Reply {
 fields!(Ticket: epoch, serial);
 fields!(Claim: holder, session, label, ticket);
 fields!(LockRequest: claim, number, targets, mode, on_conflict);
-fields!(CommitRequest: claim, requires, body, changes_catalog, destroys);
+fields!(CommitRequest: claim, requires, body, changes_catalog, destroys, branch);
 fields!(Heartbeat: client, sequence, oldest_snapshot, next_number, holders, cancelled);
+variants!(BranchStep: 0 Prepare(name), 1 Finish(name));
 variants!(Mode: 0 Shared, 1 Exclusive);
 variants!(Target: 0 Point(key), 1 Range(range));
 variants!(OnConflict: 0 Queue { left_ms }, 1 Fail, 2 Skip);

@@ -3,7 +3,7 @@
 use crate::buffer::{Buffer, fits, size};
 use crate::client::Pin;
 use crate::holder::Holder;
-use crate::message::{Body, Claim, CommitRequest, CounterChange, Target};
+use crate::message::{Body, BranchStep, Claim, CommitRequest, CounterChange, Target};
 use crate::{
     Committed, Direction, Error, Isolation, KEY_BYTES_MAX, Locked, Mode, NamedLock, Result,
     Savepoint, Scan, Session, Snapshot, View, Wait, commit, locked, versions,
@@ -47,6 +47,7 @@ struct State {
     encoder: Option<EventEncoder>,
     changes_catalog: bool,
     changes_counter: bool,
+    branch: Option<BranchStep>,
 }
 
 /// The locks that need not be asked for again.
@@ -273,6 +274,28 @@ impl Transaction {
         }
     }
 
+    /// Commits a step of a prepared branch, whose keys need no further locks.
+    pub(crate) async fn commit_as(&self, step: BranchStep) -> Result<()> {
+        self.state().branch = Some(step);
+        self.commit().await.map(drop)
+    }
+
+    /// Takes its writes and events away, as the commit would store them.
+    pub(crate) fn take_buffer(&self) -> Result<Buffer> {
+        let mut state = self.open()?;
+        let mut buffer = std::mem::take(&mut state.buffer);
+        if let Some(encode) = state.encoder.take() {
+            buffer.events = encode(&buffer.events);
+        }
+        Ok(buffer)
+    }
+
+    pub(crate) fn locks(&self) -> crate::branch::Locks {
+        let Held { points, ranges } = &self.state().held;
+        let points = points.iter().map(|(point, mode)| (Target::Point(point.clone()), *mode));
+        points.chain(ranges.iter().map(|(it, mode)| (Target::Range(it.clone()), *mode))).collect()
+    }
+
     pub(crate) fn database(&self) -> &Database {
         &self.0.session.client.db
     }
@@ -327,7 +350,7 @@ impl Transaction {
         let client = &self.0.session.client;
         let writes = state.buffer.take_writes();
         let mut targets: Vec<Target> = writes.iter().map(|(key, _)| Target::key(key)).collect();
-        targets.retain(|target| !state.held.covers(target, Mode::Exclusive));
+        targets.retain(|it| state.branch.is_none() && !state.held.covers(it, Mode::Exclusive));
         if !targets.is_empty() || holder.claim().ticket.is_none() {
             holder.lock(&targets, Mode::Exclusive, wait).await?;
         }
@@ -341,10 +364,10 @@ impl Transaction {
             true => Body::Inline { writes, events: events.concat().into() },
             false => Body::Staged(commit::stage(db, options, holder.id, &writes, events).await?),
         };
-        let State { requires, changes_catalog, .. } = state;
+        let State { requires, changes_catalog, branch, .. } = state;
         let (claim, destroys) = (holder.claim(), state.buffer.destroys);
-        commit::send(client, CommitRequest { claim, requires, body, changes_catalog, destroys })
-            .await
+        let request = CommitRequest { claim, requires, body, changes_catalog, destroys, branch };
+        commit::send(client, request).await
     }
 
     async fn pin(&self) -> Result<Arc<Pin>> {

@@ -1,8 +1,10 @@
 //! The nodes that the manager knows, their holders, and the calls that wait for a lock.
 
 use super::locks::{LockTable, Owner};
+use crate::branch;
 use crate::layout::HolderId;
-use crate::message::{Claim, Heartbeat, LockOutcome, LockRequest, Ticket};
+use crate::message::{BranchStep, Claim, Heartbeat, LockOutcome, LockRequest, Ticket};
+use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -13,6 +15,8 @@ pub struct Holders {
     table: LockTable,
     holders: BTreeMap<HolderId, Holder>,
     clients: BTreeMap<u64, Client>,
+    /// The owners of the locks of prepared branches. They belong to no node, and never expire.
+    branches: BTreeMap<Bytes, Owner>,
 }
 
 struct Holder {
@@ -32,8 +36,8 @@ struct Client {
 
 impl Holders {
     pub fn new(epoch: u64) -> Holders {
-        let (holders, clients) = Default::default();
-        Holders { epoch, tickets_issued: 0, table: LockTable::default(), holders, clients }
+        let (table, holders, clients, branches) = Default::default();
+        Holders { epoch, tickets_issued: 0, table, holders, clients, branches }
     }
 
     /// The ticket of the claim's holder, which is created if the claim has no ticket yet. Returns
@@ -96,6 +100,26 @@ impl Holders {
         self.wake();
     }
 
+    /// Call this between a holder's commit and its end.
+    pub fn step_branch(&mut self, id: HolderId, step: BranchStep) {
+        match step {
+            BranchStep::Prepare(name) => {
+                let (kept, owner) = (branch::name_lock(&name), self.new_branch(name));
+                self.table.share_with(id, owner, &kept);
+            }
+            BranchStep::Finish(name) => {
+                if let Some(owner) = self.branches.remove(&name) {
+                    self.table.release(owner.holder);
+                }
+            }
+        }
+    }
+
+    pub fn restore_branch(&mut self, name: Bytes, locks: branch::Locks) {
+        let owner = self.new_branch(name);
+        locks.into_iter().for_each(|(target, mode)| self.table.grant(owner, target, mode));
+    }
+
     /// Drops a holder with its locks. Returns false if it stays because it is committing.
     pub fn release(&mut self, id: HolderId) -> bool {
         let committing = self.holders.get(&id).is_some_and(|holder| holder.committing);
@@ -135,6 +159,12 @@ impl Holders {
 
     pub fn oldest_snapshot(&self) -> Option<u64> {
         self.clients.values().filter_map(|client| client.oldest_snapshot).min()
+    }
+
+    fn new_branch(&mut self, name: Bytes) -> Owner {
+        self.tickets_issued += 1;
+        let holder = HolderId { client: 0, number: self.tickets_issued };
+        *self.branches.entry(name).or_insert(Owner { holder, session: holder.number })
     }
 
     fn holders_of(&self, client: u64, below: u64) -> Vec<HolderId> {

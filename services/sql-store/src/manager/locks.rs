@@ -102,6 +102,20 @@ impl LockTable {
         self.serve_queue();
     }
 
+    /// Gives `heir` each lock but `except` of a holder that is about to be released.
+    pub fn share_with(&mut self, holder: HolderId, heir: Owner, except: &Target) {
+        let ranges = self.ranges.iter().filter(|(_, owner, _)| owner.holder == holder);
+        let mut locks: Vec<_> =
+            ranges.map(|(range, _, mode)| (Target::Range(range.clone()), *mode)).collect();
+        for point in self.points_of.get(&holder).into_iter().flatten() {
+            let held = self.points[point].iter().filter(|(owner, _)| owner.holder == holder);
+            locks.extend(held.map(|(_, mode)| (Target::Point(point.clone()), *mode)));
+        }
+        for (target, mode) in locks.into_iter().filter(|(target, _)| target != except) {
+            self.grant(heir, target, mode);
+        }
+    }
+
     pub fn take_ended(&mut self) -> Vec<(HolderId, LockOutcome)> {
         std::mem::take(&mut self.ended)
     }
@@ -159,7 +173,8 @@ impl LockTable {
         LockOutcome::Granted { skipped: Vec::new() }
     }
 
-    fn grant(&mut self, owner: Owner, target: Target, mode: Mode) {
+    /// Adds a lock without looking for conflicts.
+    pub fn grant(&mut self, owner: Owner, target: Target, mode: Mode) {
         match target {
             Target::Range(range) => self.ranges.push((range, owner, mode)),
             Target::Point(point) => {

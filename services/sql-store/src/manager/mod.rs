@@ -112,6 +112,9 @@ impl Manager {
         let mut writer = writer::Writer::new(Arc::clone(&manager), head);
         writer.finish_pending().await.map_err(|_| replaced())?;
         if manager.epoch > 1 {
+            for (name, locks) in crate::branch::stored_locks(&db).await? {
+                manager.state().holders.restore_branch(name, locks);
+            }
             db.sleep(predecessor_ends.saturating_sub(db.now())).await;
         }
         manager.spawn(writer.run());

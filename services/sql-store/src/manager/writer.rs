@@ -116,6 +116,9 @@ impl Writer {
     }
 
     fn answer(&self, (request, caller): Queued, reply: Reply) {
+        if let (Some(step), Reply::Committed(_)) = (request.branch, &reply) {
+            self.manager.state().holders.step_branch(request.claim.holder, step);
+        }
         self.manager.state().holders.end_commit(request.claim.holder);
         self.manager.commit_applied.notify_waiters();
         self.manager.metrics.commits.add(u64::from(matches!(reply, Reply::Committed(_))));

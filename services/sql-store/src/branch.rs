@@ -1,0 +1,160 @@
+//! Prepared transactions: the branches of a two-phase commit that somebody else coordinates.
+//!
+//! To prepare, a transaction commits a record of its writes and locks instead of the writes, and
+//! the manager hands its locks over to the branch. A new manager restores them from the record
+//! before it serves anything. To finish the branch, a later transaction deletes the record, with
+//! or without the writes, and its commit releases the locks.
+//!
+//! The record consists of ordinary keys, so it is atomic at any size and part of backups. They are
+//! guarded by a lock on the branch's name and by no key locks, so finishing never queues behind a
+//! request that waits for the branch.
+//!
+//! | key after [`PREFIX`] | value |
+//! | --- | --- |
+//! | `n` name | the caller's note |
+//! | `l` length, name, index | a piece of the list of locks |
+//! | `w` length, name, index | a piece of the writes and events |
+
+use crate::buffer::Buffer;
+use crate::layout::{self, BUCKET, Field, KeyWrite, Version};
+use crate::message::{BranchStep, Target};
+use crate::{Direction, Error, Isolation, Mode, Result, Store, Transaction, View, Wait};
+use base::KeyRange;
+use bytes::Bytes;
+use handle::db::Database;
+
+/// No other key may begin with this.
+const PREFIX: &[u8] = b"\0branch/";
+const NOTE: u8 = b'n';
+const LOCKS: u8 = b'l';
+const WRITES: u8 = b'w';
+const PIECE_BYTES: usize = 256 << 10;
+
+pub(crate) type Locks = Vec<(Target, Mode)>;
+
+/// A transaction that can be prepared. While it lasts, no other branch can have its name.
+pub struct Branch {
+    txn: Transaction,
+    name: Bytes,
+}
+
+impl Branch {
+    /// Makes a transaction a branch. Returns `None` if the name is in use.
+    pub async fn begin(txn: &Transaction, name: Bytes) -> Result<Option<Branch>> {
+        match txn.lock_name(&key(NOTE, &name), Mode::Exclusive, Wait::No).await {
+            Err(Error::WouldWait) => return Ok(None),
+            other => other?,
+        }
+        let is_free = txn.get(&key(NOTE, &name), View::Newest).await?.is_none();
+        Ok(is_free.then(|| Branch { txn: txn.clone(), name }))
+    }
+
+    /// Ends the transaction, and keeps its writes and locks until [`Branch::finish`], whatever
+    /// fails meanwhile. After any error but [`Error::Unknown`], it has been rolled back.
+    pub async fn prepare(self, note: Bytes) -> Result<()> {
+        let stored = self.write_record(note).await;
+        if stored.is_err() {
+            self.txn.rollback().await;
+        }
+        stored?;
+        self.txn.commit_as(BranchStep::Prepare(self.name)).await
+    }
+
+    /// The names and notes of all prepared branches.
+    pub async fn list(store: &Store) -> Result<Vec<(Bytes, Bytes)>> {
+        let (txn, start) = (store.begin(Isolation::RepeatableRead), key(NOTE, b""));
+        let notes = txn.scan(KeyRange::of_prefix(&start), Direction::Forward, View::Snapshot);
+        let notes = notes.collect().await?.into_iter();
+        Ok(notes.map(|(key, note)| (key.slice(start.len()..), note)).collect())
+    }
+
+    /// Commits or rolls back a prepared branch. Returns false if there is none with this name
+    /// whose note `accepts` approves of.
+    pub async fn finish(
+        store: &Store,
+        name: Bytes,
+        commit: bool,
+        accepts: impl Fn(&[u8]) -> bool,
+    ) -> Result<bool> {
+        let (txn, note_key) = (store.begin(Isolation::ReadCommitted), key(NOTE, &name));
+        // The lock of a branch that is not prepared yet is not waited for.
+        if txn.get(&note_key, View::Snapshot).await?.is_none() {
+            return Ok(false);
+        }
+        txn.lock_name(&note_key, Mode::Exclusive, txn.lock_wait()).await?;
+        if !txn.get(&note_key, View::Newest).await?.is_some_and(|note| accepts(&note)) {
+            txn.rollback().await;
+            return Ok(false);
+        }
+        txn.delete(note_key)?;
+        take_pieces(&txn, LOCKS, &name).await?;
+        let body = take_pieces(&txn, WRITES, &name).await?;
+        if commit {
+            let (writes, events) = <(Vec<KeyWrite>, Vec<Bytes>)>::decode(body)?;
+            for (key, value) in writes {
+                match value {
+                    Some(value) => txn.put(key, value)?,
+                    None => txn.delete(key)?,
+                }
+            }
+            events.into_iter().try_for_each(|event| txn.append_event(event))?;
+        }
+        txn.commit_as(BranchStep::Finish(name)).await.map(|()| true)
+    }
+
+    async fn write_record(&self, note: Bytes) -> Result<()> {
+        let Branch { txn, name } = self;
+        let mut buffer: Buffer = txn.take_buffer()?;
+        let writes = buffer.take_writes();
+        let keys: Vec<Bytes> = writes.iter().map(|(key, _)| key.clone()).collect();
+        txn.lock(&keys, Mode::Exclusive, txn.lock_wait()).await?;
+        let (mut locks, own) = (txn.locks(), name_lock(name));
+        locks.retain(|(target, _)| *target != own);
+        for (kind, bytes) in [(LOCKS, locks.encode()), (WRITES, (writes, buffer.events).encode())] {
+            for (index, piece) in (0_u32..).zip(bytes.chunks(PIECE_BYTES)) {
+                let key = [&pieces_prefix(kind, name)[..], &index.to_be_bytes()].concat();
+                txn.put(key.into(), bytes.slice_ref(piece))?;
+            }
+        }
+        txn.put(key(NOTE, name), note)
+    }
+}
+
+/// The lock that guards a branch's record.
+pub(crate) fn name_lock(name: &[u8]) -> Target {
+    Target::name(&key(NOTE, name))
+}
+
+/// The names and locks of all prepared branches. Nothing may be writing meanwhile.
+pub(crate) async fn stored_locks(db: &Database) -> Result<Vec<(Bytes, Locks)>> {
+    let (start, mut found) = (key(LOCKS, b""), Vec::<(Bytes, Vec<u8>)>::new());
+    let range = layout::stored_range(&KeyRange::of_prefix(&start));
+    for (key, version) in db.range(&BUCKET, &range).await? {
+        let Some(piece) = Version::decode(version)?.value else { continue };
+        let name = key.slice(layout::data_key(&start).len() + 2..key.len() - 4);
+        match found.last_mut().filter(|(last, _)| *last == name) {
+            Some((_, bytes)) => bytes.extend(piece),
+            None => found.push((name, piece.to_vec())),
+        }
+    }
+    found.into_iter().map(|(name, bytes)| Ok((name, Locks::decode(bytes.into())?))).collect()
+}
+
+/// Deletes the pieces of one kind, and returns them joined.
+async fn take_pieces(txn: &Transaction, kind: u8, name: &[u8]) -> Result<Bytes> {
+    let (range, mut bytes) = (KeyRange::of_prefix(&pieces_prefix(kind, name)), Vec::new());
+    let mut scan = txn.scan(range, Direction::Forward, View::Newest);
+    while let Some((key, piece)) = scan.next().await? {
+        bytes.extend(piece);
+        txn.delete(key)?;
+    }
+    Ok(bytes.into())
+}
+
+fn key(kind: u8, rest: &[u8]) -> Bytes {
+    [PREFIX, &[kind], rest].concat().into()
+}
+
+fn pieces_prefix(kind: u8, name: &[u8]) -> Bytes {
+    key(kind, &[&(name.len() as u16).to_be_bytes(), name].concat())
+}
