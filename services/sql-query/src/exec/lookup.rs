@@ -30,19 +30,19 @@ pub(super) struct RowTable {
 /// The first key and the offset of a part of a file.
 type Block = (Vec<u8>, u64);
 
-struct Builder {
+pub(super) struct Builder {
     table: RowTable,
     overflow: Option<Sorter>,
 }
 
 impl Builder {
-    fn new(memory: &Memory) -> Builder {
+    pub fn new(memory: &Memory) -> Builder {
         let (positions, reservation) = (HashMap::new(), memory.reserve());
         let table = RowTable { positions, buckets: Vec::new(), spilled: None, reservation };
         Builder { table, overflow: None }
     }
 
-    fn push(&mut self, key: Vec<u8>, row: Vec<Value>) -> Result<()> {
+    pub fn push(&mut self, key: Vec<u8>, row: Vec<Value>) -> Result<()> {
         if let Some(sorter) = &mut self.overflow {
             return sorter.push(key, row);
         }
@@ -63,7 +63,7 @@ impl Builder {
         Ok(())
     }
 
-    async fn finish(self, run: &mut Run<'_>) -> Result<Arc<RowTable>> {
+    pub async fn finish(self, run: &mut Run<'_>) -> Result<Arc<RowTable>> {
         let Builder { mut table, overflow } = self;
         if let (Some(sorter), Some(directory)) = (overflow, run.memory.directory.clone()) {
             let (mut rows, mut file) = (sorter.finish()?, SpillFile::create(&directory)?);
@@ -81,6 +81,20 @@ impl Builder {
             table.spilled = Some((file, blocks));
         }
         Ok(Arc::new(table))
+    }
+}
+
+impl RowTable {
+    pub fn contains(self: &Arc<Self>, key: Vec<u8>) -> Result<bool> {
+        Ok(Matches::new(self.clone(), key).next()?.is_some())
+    }
+
+    /// Returns every row, in no particular order.
+    pub fn rows(&self) -> impl Iterator<Item = Result<Vec<Value>>> {
+        let mut reader = self.spilled.as_ref().map(|(it, _)| it.read(0..it.end(), 2 * BLOCK_BYTES));
+        let spilled = std::iter::from_fn(move || reader.as_mut()?.next().transpose());
+        let spilled = spilled.map(|record| spill::decode(&record?.1));
+        self.buckets.iter().flatten().cloned().map(Ok).chain(spilled)
     }
 }
 

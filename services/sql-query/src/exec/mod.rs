@@ -1,8 +1,8 @@
 //! The executor pulls rows through a plan, one at a time.
 //!
 //! Each operator has a [`Cursor`] that leaves its current row in the slots of the [`Run`]. Rows
-//! stream unless an operator must keep them. Sorts, hash joins, grouping and DISTINCT move to
-//! temporary files at the memory limit; the other operators fail there.
+//! stream unless an operator must keep them. Those move to temporary files at the memory limit,
+//! except for a recursive query, which fails there.
 
 mod aggregate;
 mod eval;
@@ -10,6 +10,7 @@ mod join;
 mod json_table;
 mod lookup;
 pub(crate) mod memory;
+mod pages;
 mod ranges;
 mod scan;
 mod sets;

@@ -109,6 +109,10 @@ async fn choice_values(
         Choice::Subquery(subquery, comparator) => {
             let set =
                 Box::pin(run.row_set(subquery, std::slice::from_ref(comparator), false)).await?;
+            if set.overflow.is_some() {
+                // There are too many values to look up, so the scan is filtered instead.
+                return Ok(None);
+            }
             set.complete.concat()
         }
     };

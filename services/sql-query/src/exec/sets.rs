@@ -7,7 +7,7 @@ use sql_types::{Error, Result, Value};
 
 use super::memory::{Reservation, row_bytes};
 use super::simple::Replay;
-use super::sorter::Sorter;
+use super::sorter::{Sorted, Sorter};
 use super::{Advance, Cursor, Next, Run};
 use crate::expr::{CacheId, Expr, Slot};
 use crate::plan::{Difference, Node, Recursive};
@@ -98,41 +98,82 @@ impl Advance for Append<'_> {
     }
 }
 
+/// Streams the left side against the keys of the right. If those do not fit into memory, both
+/// sides are sorted together instead.
 pub(super) struct DifferenceCursor<'p> {
     difference: &'p Difference,
     left: Cursor<'p>,
     /// How many rows of the right side with each key are still unmatched.
     counts: HashMap<Vec<u8>, u64>,
     reservation: Option<Reservation>,
+    /// For each key, the right side's rows without their values, and then the left side's.
+    sorted: Option<Sorted>,
 }
 
 impl<'p> DifferenceCursor<'p> {
     pub fn new(difference: &'p Difference) -> DifferenceCursor<'p> {
-        let left = Cursor::new(&difference.left);
-        DifferenceCursor { difference, left, counts: HashMap::new(), reservation: None }
+        let (left, counts) = (Cursor::new(&difference.left), HashMap::new());
+        DifferenceCursor { difference, left, counts, reservation: None, sorted: None }
+    }
+
+    async fn read_right(&mut self, run: &mut Run<'_>) -> Result<()> {
+        let (keys, mut right) = (&self.difference.keys, Cursor::new(&self.difference.right));
+        let (reservation, mut full) = (self.reservation.insert(run.memory.reserve()), false);
+        while !full && right.next(run).await? {
+            let key = run.group_key(keys).await?;
+            if !self.counts.contains_key(&key) {
+                full = reservation.grow(row_bytes(&key, &[]), "INTERSECT or EXCEPT")?;
+            }
+            *self.counts.entry(key).or_default() += 1;
+        }
+        if !full {
+            return Ok(());
+        }
+        reservation.release();
+        let mut sorter = Sorter::new(&run.memory, None);
+        for (key, count) in std::mem::take(&mut self.counts) {
+            (0..count).try_for_each(|_| sorter.push(key.clone(), Vec::new()))?;
+        }
+        while right.next(run).await? {
+            sorter.push(run.group_key(keys).await?, Vec::new())?;
+        }
+        while self.left.next(run).await? {
+            sorter.push(run.group_key(keys).await?, run.evaluate_all(keys).await?)?;
+        }
+        self.sorted = Some(sorter.finish()?);
+        Ok(())
+    }
+
+    /// Puts the next row of the left side into the slots, and returns its key.
+    async fn next_left(&mut self, run: &mut Run<'_>) -> Result<Option<Vec<u8>>> {
+        let keys = &self.difference.keys;
+        let Some(sorted) = &mut self.sorted else {
+            let found = self.left.next(run).await?;
+            return if found { run.group_key(keys).await.map(Some) } else { Ok(None) };
+        };
+        while let Some((key, row)) = sorted.next()? {
+            run.pause().await?;
+            self.counts.retain(|known, _| *known == key);
+            if !row.is_empty() {
+                run.restore(&Vec::from_iter(keys.iter().filter_map(Expr::as_slot)), row);
+                return Ok(Some(key.to_vec()));
+            }
+            *self.counts.entry(key.to_vec()).or_default() += 1;
+        }
+        Ok(None)
     }
 }
 
 impl Advance for DifferenceCursor<'_> {
     fn advance<'a>(&'a mut self, run: &'a mut Run<'_>) -> Next<'a> {
         Box::pin(async move {
-            let Difference { right, keys, intersect, all, .. } = self.difference;
+            let Difference { intersect, all, .. } = self.difference;
             if self.reservation.is_none() {
-                let reservation = self.reservation.insert(run.memory.reserve());
-                let mut right = Cursor::new(right);
-                while right.next(run).await? {
-                    let key = run.group_key(keys).await?;
-                    if !self.counts.contains_key(&key) {
-                        reservation.require(row_bytes(&key, &[]), "INTERSECT or EXCEPT")?;
-                    }
-                    *self.counts.entry(key).or_default() += 1;
-                }
+                Box::pin(self.read_right(run)).await?;
             }
-            while self.left.next(run).await? {
-                let count = self.counts.get_mut(&run.group_key(keys).await?);
-                let matched =
-                    count.filter(|count| **count > 0).map(|count| *count -= u64::from(*all));
-                if matched.is_some() == *intersect {
+            while let Some(key) = self.next_left(run).await? {
+                let count = self.counts.get_mut(&key).filter(|count| **count > 0);
+                if count.map(|count| *count -= u64::from(*all)).is_some() == *intersect {
                     return Ok(true);
                 }
             }

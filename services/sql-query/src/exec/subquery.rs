@@ -1,14 +1,18 @@
 //! Evaluates subqueries and long IN lists. A result is kept until an outer value changes.
 
+use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::collections::HashSet;
 use std::sync::Arc;
 
 use sql_types::{Comparator, Context, Error, Result, Value, key};
 
+use super::lookup::{Builder, RowTable};
 use super::memory::{Reservation, row_bytes};
 use super::{Cursor, Run};
 use crate::expr::{Comparison, Expr, InList, Op, Subquery};
+
+const USER: &str = "the rows of IN, ANY or ALL";
 
 /// The distinct rows on the right of IN or ANY.
 pub(super) struct RowSet {
@@ -17,12 +21,15 @@ pub(super) struct RowSet {
     pub complete: Vec<Vec<Value>>,
     /// The rows with a NULL.
     partial: Vec<Vec<Value>>,
+    /// The rows without NULL that came after memory had run short.
+    pub overflow: Option<Arc<RowTable>>,
     reservation: Reservation,
 }
 
 impl RowSet {
     fn new(reservation: Reservation) -> RowSet {
-        RowSet { keys: HashSet::new(), complete: Vec::new(), partial: Vec::new(), reservation }
+        let (keys, complete, partial, overflow) = Default::default();
+        RowSet { keys, complete, partial, overflow, reservation }
     }
 
     fn insert(&mut self, row: Vec<Value>, comparators: &[Comparator], cx: &Context) -> Result<()> {
@@ -31,7 +38,7 @@ impl RowSet {
         if self.keys.insert(key) {
             let partial = row.iter().any(Value::is_null);
             if partial { &mut self.partial } else { &mut self.complete }.push(row);
-            self.reservation.require(bytes, "the rows of IN, ANY or ALL")?;
+            self.reservation.require(bytes, USER)?;
         }
         Ok(())
     }
@@ -56,15 +63,20 @@ impl RowSet {
         cx: &Context,
     ) -> Result<Value> {
         let hashed = comparison == Comparison::Equal && !left.iter().any(Value::is_null);
-        if hashed && self.keys.contains(&set_key(left, comparators, cx)?) {
-            return Ok(Value::from(true));
+        if hashed {
+            let (key, overflow) = (set_key(left, comparators, cx)?, self.overflow.as_ref());
+            if self.keys.contains(&key) || overflow.map_or(Ok(false), |it| it.contains(key))? {
+                return Ok(Value::from(true));
+            }
         }
         // Only a comparison other than equality can still hold.
         let can_hold = comparison != Comparison::Equal && !left[0].is_null();
         let mut unknown = false;
-        for row in self.partial.iter().chain(if hashed { &[][..] } else { &self.complete }) {
-            let mut outcome = Some(true);
-            for ((a, b), comparator) in left.iter().zip(row).zip(comparators) {
+        let kept = self.partial.iter().chain(if hashed { &[][..] } else { &self.complete });
+        let spilled = self.overflow.iter().filter(|_| !hashed).flat_map(|table| table.rows());
+        for row in kept.map(|row| Ok(Cow::from(row))).chain(spilled.map(|row| row.map(Cow::from))) {
+            let (row, mut outcome) = (row?, Some(true));
+            for ((a, b), comparator) in left.iter().zip(row.iter()).zip(comparators) {
                 match comparator.compare(a, b, cx)? {
                     Some(order) if comparison.holds(order) => {}
                     Some(_) => outcome = Some(false),
@@ -162,14 +174,20 @@ impl Run<'_> {
         }
         self.sets.0.remove(&subquery.id);
         let mut set = RowSet::new(self.memory.reserve());
-        let mut cursor = Cursor::new(&subquery.rows.node);
+        let (mut cursor, mut overflow) = (Cursor::new(&subquery.rows.node), None);
         while cursor.next(self).await? {
             let row = self.evaluate_all(&subquery.rows.outputs).await?;
             if extremes && !row[0].is_null() {
                 set.widen(row, Comparator::of(&subquery.rows.outputs[0].ty), self.cx)?;
+            } else if set.reservation.grow(0, USER)? && !row.iter().any(Value::is_null) {
+                let key = set_key(&row, comparators, self.cx)?;
+                overflow.get_or_insert_with(|| Builder::new(&self.memory)).push(key, row)?;
             } else {
                 set.insert(row, comparators, self.cx)?;
             }
+        }
+        if let Some(overflow) = overflow {
+            set.overflow = Some(overflow.finish(self).await?);
         }
         let set = Arc::new(set);
         self.sets.0.insert(subquery.id, (self.save(&subquery.outer), set.clone()));

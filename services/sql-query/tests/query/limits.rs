@@ -17,6 +17,12 @@ async fn spilling_changes_no_result() {
         "SELECT DISTINCT n * 7 % 900 FROM t",
         "SELECT COUNT(DISTINCT n % 900), SUM(DISTINCT n % 900), COUNT(*) FROM t",
         "WITH c AS (SELECT DISTINCT s FROM t) SELECT s FROM c UNION ALL SELECT s FROM c",
+        "SELECT id, RANK() OVER w, LAG(s, 300) OVER w, SUM(n) OVER (w RANGE 9 PRECEDING), \
+         COUNT(*) OVER () FROM t WINDOW w AS (ORDER BY n DIV 3) ORDER BY id",
+        "SELECT id, NULLIF(n, 5) IN (SELECT n * 2 FROM t), (n, NULL) IN (SELECT n * 3, s FROM t) FROM t",
+        "SELECT id FROM t WHERE id IN (SELECT n + 7 FROM t) OR id < 0 ORDER BY id",
+        "SELECT n DIV 2 h FROM t EXCEPT ALL SELECT n + 100 FROM t ORDER BY h",
+        "SELECT n DIV 2 h FROM t INTERSECT SELECT n + 100 FROM t ORDER BY h",
     ] {
         c.state.settings = underpin_sql_query::Settings::default();
         let expected = c.ok(sql).await;
@@ -25,7 +31,6 @@ async fn spilling_changes_no_result() {
         c.state.settings.spill_directory = Some(Arc::new(directory.path().into()));
         assert_eq!(c.ok(sql).await, expected, "{sql}");
     }
-    assert_eq!(c.code("SELECT RANK() OVER () FROM t").await, 3170);
     assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 0);
 }
 
