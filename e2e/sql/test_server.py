@@ -194,3 +194,32 @@ def test_the_shell_keeps_its_session_between_statements(database):
     failed = subprocess.run([*shell, "SELECT b FROM t"], capture_output=True, text=True)
     assert failed.returncode == 1
     assert "1054 (42S22): Unknown column 'b'" in failed.stderr
+
+
+def test_a_view_uses_its_tables_with_the_privileges_of_its_definer(db, database):
+    for statement in [
+        "CREATE TABLE t (id INT PRIMARY KEY, secret INT)",
+        "INSERT INTO t VALUES (1, 7)",
+        "DROP USER IF EXISTS owner, guest",
+        "CREATE USER owner, guest",
+        "GRANT SELECT, UPDATE ON t TO owner",
+        "CREATE DEFINER = owner VIEW lent AS SELECT id FROM t",
+        "CREATE SQL SECURITY INVOKER VIEW own AS SELECT id FROM t",
+        "GRANT ALL ON lent TO guest",
+        "GRANT ALL ON own TO guest",
+    ]:
+        rows(db, statement)
+    guest = until(lambda: connect(user="guest", database=database))
+    rows(guest, "PREPARE kept FROM 'SELECT * FROM lent'")
+    rows(guest, "UPDATE lent SET id = 2")
+    assert rows(guest, "EXECUTE kept") == [(2,)]
+    for statement, error in [
+        ("SELECT * FROM t", 1142),
+        ("SELECT * FROM own", 1356),
+        ("DELETE FROM lent", 1142),
+        ("CREATE OR REPLACE DEFINER = root VIEW own AS SELECT 1", 1227),
+        ("CREATE OR REPLACE VIEW lent AS SELECT secret FROM t", 1142),
+    ]:
+        assert error_of(rows, guest, statement) == error, statement
+    rows(db, "REVOKE SELECT ON t FROM owner")
+    assert error_of(rows, guest, "EXECUTE kept") in (1142, 1356)

@@ -211,6 +211,9 @@ pub struct View {
     pub default_database: Option<String>,
     /// The names of its columns.
     pub columns: Vec<String>,
+    /// The user with whose privileges it uses its tables. Without one, they are its invoker's.
+    #[serde(default)]
+    pub definer: Option<String>,
 }
 
 /// What the planner knows about the contents of a table.

@@ -43,6 +43,11 @@ pub trait Session: Send {
     /// Fails unless the user has the privilege on the table. It is called while planning.
     fn check_privilege(&mut self, privilege: Privilege, table: &TableName) -> Result<(), Error>;
 
+    /// The same for a table that a view uses with the privileges of its definer.
+    fn check_definer(&mut self, _: &str, it: Privilege, table: &TableName) -> Result<(), Error> {
+        self.check_privilege(it, table)
+    }
+
     /// Returns the rows of a virtual table. `equal` lists columns, by position, that the query
     /// compares with a constant. It is only a hint: the executor filters the rows again.
     fn virtual_rows<'a>(

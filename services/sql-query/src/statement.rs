@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use sql_types::{Context, Error, Level, Result, SqlMode, Type, Value};
 use sqlparser::ast::SetExpr;
@@ -49,6 +50,7 @@ pub struct Plan {
     parameters: Vec<Type>,
     collation: sql_types::Collation,
     reusable: bool,
+    time_limit: Option<Duration>,
 }
 
 pub(crate) enum Action {
@@ -97,6 +99,7 @@ impl Statement {
             parameters: bindings.parameters,
             collation: cx.collation,
             reusable: !bindings.reads_variables,
+            time_limit: self.0.time_limit,
         })
     }
 
@@ -162,6 +165,11 @@ impl Plan {
     /// Returns every stored table that the statement may touch, and whether it may change it.
     pub fn tables(&self) -> &[(Arc<Table>, bool)] {
         &self.tables
+    }
+
+    /// Returns the limit of the hint MAX_EXECUTION_TIME, which the caller enforces.
+    pub fn time_limit(&self) -> Option<Duration> {
+        self.time_limit
     }
 
     /// Returns whether the statement changes rows.

@@ -64,6 +64,20 @@ impl Access {
         &self.user
     }
 
+    /// The name among the cluster's users, which may differ from that of the login.
+    pub fn account_name(&self) -> String {
+        let name = self.caller.as_ref().map(|caller| String::from_utf8_lossy(&caller.user));
+        name.map_or_else(|| self.user.clone(), Into::into)
+    }
+
+    /// What another user may do. Returns `None` if that is this user, or if there is no such user.
+    pub fn of_user(&self, name: &str) -> Option<Access> {
+        let own = self.caller.as_ref().filter(|own| own.user != name)?;
+        let exists = self.context.users().list().iter().any(|user| user.name == name);
+        let caller = Caller { user: name.to_owned().into(), address: own.address };
+        exists.then(|| Access::new(self.context.clone(), Some(caller), name.to_owned()))
+    }
+
     pub fn host(&self) -> String {
         match &self.caller {
             Some(caller) if !caller.address.ip().is_loopback() => caller.address.ip().to_string(),

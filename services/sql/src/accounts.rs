@@ -27,6 +27,8 @@ const PRIVILEGES: &[(&str, Action)] = &[
     ("REPLICATION SLAVE", access::REPLICATE),
     ("SUPER", access::ADMIN),
     ("RELOAD", access::ADMIN),
+    ("XA_RECOVER_ADMIN", access::ADMIN),
+    ("SET_ANY_DEFINER", access::ADMIN),
     ("CONNECTION_ADMIN", access::ADMIN),
     ("SYSTEM_VARIABLES_ADMIN", access::ADMIN),
 ];

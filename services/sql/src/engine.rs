@@ -28,6 +28,7 @@ pub struct Engine {
     pub store: Store,
     pub replication: crate::replication::Shared,
     pub catalog: Cache,
+    pub analyzer: crate::analyzer::Analyzer,
     pub processes: Arc<Processes>,
     pub statistics: Statistics,
     /// The index builds that a task of this node waits for.
@@ -48,6 +49,7 @@ impl Engine {
             replication: crate::replication::Shared::new(&store),
             store,
             catalog: Cache::default(),
+            analyzer: Default::default(),
             processes: Processes::start(context.peers()),
             statistics: Statistics::new(context.metrics()),
             watched_builds: Mutex::default(),

@@ -16,11 +16,13 @@
 //! | `variables` | system variables and SET |
 //! | `access`, `accounts` | privileges, CREATE USER and GRANT |
 //! | `replication` | the binlog, and the statements that steer a replica |
+//! | `analyzer` | collects the planner's statistics in the background |
 //! | `load` | LOAD DATA LOCAL |
 //! | `engine`, `process`, `statistics` | what a node's sessions share |
 
 mod access;
 mod accounts;
+mod analyzer;
 mod catalog;
 mod cli;
 mod ddl;

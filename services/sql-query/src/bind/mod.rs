@@ -58,6 +58,8 @@ pub(crate) struct Bindings {
     assigned: HashMap<String, Type>,
     /// Every slot that a name has resolved to, in order.
     resolved: Vec<Slot>,
+    /// The tables and views that views name, with their slots and with the definer in force.
+    in_views: Vec<(TableName, std::ops::Range<Slot>, Option<String>)>,
     /// How many volatile expressions and queries there are so far.
     volatile_count: usize,
     query_count: usize,
@@ -83,6 +85,9 @@ pub(crate) struct Binder<'a> {
     cx: &'a Context,
     bindings: &'a mut Bindings,
     database: Option<String>,
+    in_view: bool,
+    /// The user whose privileges count, if it is not the session's.
+    definer: Option<String>,
     /// The enclosing queries, innermost last.
     scopes: Vec<scope::Scope<'a>>,
     ctes: Vec<cte::Cte<'a>>,
@@ -115,6 +120,8 @@ impl<'a> Binder<'a> {
             cx,
             bindings,
             database,
+            in_view: false,
+            definer: None,
             scopes: Vec::new(),
             ctes: Vec::new(),
 

@@ -28,7 +28,24 @@ impl<'a> Binder<'a> {
     }
 
     pub(super) fn check_privilege(&mut self, privilege: Privilege, name: &TableName) -> Result<()> {
-        self.session("a subquery")?.check_privilege(privilege, name)
+        self.check_as(self.definer.clone(), privilege, name)
+    }
+
+    /// Checks a write to the table that has `slot` against each view through which it goes.
+    pub(super) fn check_through_views(&mut self, privilege: Privilege, slot: Slot) -> Result<()> {
+        let passed = self.bindings.in_views.iter().filter(|(_, slots, _)| slots.contains(&slot));
+        for (name, _, definer) in passed.cloned().collect::<Vec<_>>() {
+            self.check_as(definer, privilege, &name)?;
+        }
+        Ok(())
+    }
+
+    fn check_as(&mut self, user: Option<String>, it: Privilege, name: &TableName) -> Result<()> {
+        let session = self.session("a subquery")?;
+        match user {
+            Some(definer) => session.check_definer(&definer, it, name),
+            None => session.check_privilege(it, name),
+        }
     }
 
     pub(super) fn named_table(
@@ -51,6 +68,11 @@ impl<'a> Binder<'a> {
         let first = self.bindings.slots.count();
         let joined = match self.session("a subquery")?.relation(&name)? {
             None => return Err(Error::no_such_table(&name.database, &name.name)),
+            // The invoker must not be able to replace a table of somebody else's view.
+            Some(Relation::Table(table)) if table.temporary && self.in_view => {
+                let message = format!("View's SELECT refers to a temporary table '{}'", name.name);
+                return Err(Error::new(1352, message));
+            }
             Some(Relation::Table(table)) => self.stored_table(table, alias, hints)?,
             Some(Relation::View(view)) => self.view(&view, alias)?,
             Some(Relation::Virtual(table)) => {
@@ -62,6 +84,10 @@ impl<'a> Binder<'a> {
                 Joined::of(Source { alias, slots, outer: Vec::new(), keys: Vec::new(), kind })
             }
         };
+        if self.in_view {
+            let slots = first..self.bindings.slots.count();
+            self.bindings.in_views.push((name.clone(), slots, self.definer.clone()));
+        }
         if let Some(unchecked) = self.unchecked.as_mut().filter(|_| deferred) {
             unchecked.push((name, first..self.bindings.slots.count()));
         }
@@ -118,10 +144,13 @@ impl<'a> Binder<'a> {
             let session = outer.session.as_deref_mut().map(|session| session as _);
             let mut binder = Binder::new(session, outer.cx, outer.bindings);
             binder.database = view.default_database.clone();
+            binder.in_view = true;
+            binder.definer = view.definer.clone().or_else(|| outer.definer.clone());
             binder.query(&query)
         });
-        let (mut block, dependencies) = bound
-            .map_err(|error| if matches!(error.code, 1146 | 1054) { invalid() } else { error })?;
+        let (mut block, dependencies) = bound.map_err(|error| {
+            if matches!(error.code, 1146 | 1054 | 1142) { invalid() } else { error }
+        })?;
         if block.items.len() != view.columns.len() {
             // A table has gained columns since `*` was expanded for the view's definition.
             let named = |name: &String| block.items.iter().find(|item| same_name(&item.name, name));

@@ -55,7 +55,7 @@ impl<'a> Binder<'a> {
         needed.extend((!insert.updates.is_empty()).then_some(Privilege::Update));
         for privilege in needed {
             self.check_privilege(privilege, &name)?;
-            self.check_privilege(privilege, &target.table.name)?;
+            self.check_through_views(privilege, target.slots.start)?;
         }
         let columns =
             self.insert_columns(insert, &target).and_then(|c| c.ok_or_else(not_insertable))?;
@@ -199,7 +199,8 @@ impl<'a> Binder<'a> {
             assignments.push(Assignment { column, value: self.assigned(value, target, column)? });
         }
         if self.bindings.resolved[resolved..].iter().any(|slot| target.slots.contains(slot)) {
-            self.check_privilege(Privilege::Select, &target.table.name)?;
+            let name = self.table_name(&names(&insert.table))?;
+            self.check_privilege(Privilege::Select, &name)?;
         }
         Ok(Some(Upsert { existing_slot, new_slot, assignments, carried: Vec::new() }))
     }
@@ -357,8 +358,7 @@ impl<'a> Binder<'a> {
                 self.check_privilege(Privilege::Select, name)?;
             }
         }
-        // A write through a view also needs the privilege on the view's table.
-        targets.iter().try_for_each(|target| self.check_privilege(privilege, &target.table.name))
+        targets.iter().try_for_each(|it| self.check_through_views(privilege, it.slots.start))
     }
 
     fn writer(&mut self, table: &Arc<Table>, changes_rows: bool) -> Result<TableWriter> {

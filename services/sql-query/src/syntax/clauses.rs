@@ -24,6 +24,7 @@ pub(super) struct Found {
     pub into: Vec<String>,
     pub parameter_count: usize,
     pub assigns: bool,
+    pub time_limit: Option<std::time::Duration>,
     /// An upper bound of how deep the parser recurses outside expressions.
     pub depth: usize,
 }

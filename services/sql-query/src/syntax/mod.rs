@@ -10,6 +10,7 @@
 mod calls;
 mod clauses;
 mod expression;
+mod hints;
 mod lexer;
 mod portable;
 mod reserved;

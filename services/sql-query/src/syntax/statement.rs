@@ -23,6 +23,7 @@ pub(crate) struct Syntax {
     pub parameter_count: usize,
     /// Whether it contains `:=`, so that user variables may change while it runs.
     pub assigns: bool,
+    pub time_limit: Option<std::time::Duration>,
 }
 
 pub(crate) enum Body {
@@ -76,14 +77,14 @@ pub(crate) enum Action {
 }
 
 pub(crate) fn parse_statement(sql: &[u8], mode: SqlMode) -> Result<Syntax> {
-    let ((explain, body), Found { into, parameter_count, assigns, .. }) =
+    let ((explain, body), Found { into, parameter_count, assigns, time_limit, .. }) =
         parse_all(sql, mode, |dialect, parser| {
             Ok((explain(dialect, parser)?, body(dialect, parser)?))
         })?;
     if !into.is_empty() && !matches!(body, Body::Query(_)) {
         return Err(Error::syntax("INTO is allowed only in the outermost SELECT"));
     }
-    Ok(Syntax { body, explain, into, parameter_count, assigns })
+    Ok(Syntax { body, explain, into, parameter_count, assigns, time_limit })
 }
 
 pub(crate) fn parse_query(sql: &[u8], mode: SqlMode) -> Result<Box<Query>> {
@@ -100,7 +101,10 @@ fn parse_all<T>(
     mode: SqlMode,
     parse: impl FnOnce(&MySql, &mut Parser) -> Parsed<T>,
 ) -> Result<(T, Found)> {
-    let (tokens, mut found) = clauses::prepare(tokenize(sql, mode)?)?;
+    let tokens = tokenize(sql, mode)?;
+    let time_limit = super::hints::time_limit(sql, &tokens);
+    let (tokens, mut found) = clauses::prepare(tokens)?;
+    found.time_limit = time_limit;
     let item_offsets = std::mem::take(&mut found.item_offsets);
     let dialect = MySql::for_statement(mode, sql, item_offsets, found.depth);
     let parser = Parser::new(&dialect).with_recursion_limit(4 * DEPTH_MAX);

@@ -76,6 +76,13 @@ pub enum Record {
     Global { name: String, value: Value },
 }
 
+impl StoredView {
+    /// The word after SQL SECURITY.
+    pub fn security(&self) -> &'static str {
+        if self.view.definer.is_some() { "DEFINER" } else { "INVOKER" }
+    }
+}
+
 impl Key {
     pub fn bytes(&self) -> Bytes {
         let name = match self {

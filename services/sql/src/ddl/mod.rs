@@ -66,7 +66,9 @@ pub async fn execute(
         Definition::DropTables { temporary, .. } => *temporary,
         _ => false,
     };
-    if !is_temporary {
+    if is_temporary {
+        session.transactions.check_temporary()?;
+    } else {
         session.transactions.commit().await?;
         session.refresh().await?;
         session.check_writable()?;

@@ -19,6 +19,14 @@ pub async fn create(op: &mut Operation<'_>, statement: &CreateView) -> Result<()
     if statement.existing != ExistingView::Forbidden {
         op.session.access.require(&access::DROP, &name)?;
     }
+    let user = &op.session.access;
+    let (definer, account) = match statement.definer.clone().filter(|name| name != user.user()) {
+        Some(other) if other != user.account_name() => {
+            user.require_on_server(&access::ADMIN)?;
+            (other.clone(), other)
+        }
+        _ => (user.user().to_owned(), user.account_name()),
+    };
     op.lock(|_| [name.clone()].into()).await?;
     let mut edit = op.edit().await?;
     match (edit.catalog().object(&name), statement.existing) {
@@ -35,9 +43,9 @@ pub async fn create(op: &mut Operation<'_>, statement: &CreateView) -> Result<()
     op.session.catalog = catalog;
     let query = sql_query::syntax::portable(&statement.query, op.cx.mode)?;
     let default_database = op.session.database.clone();
-    let view = Arc::new(View { name, query, default_database, columns: columns? });
-    let (definer, created_micros) = (op.session.access.user().to_owned(), op.cx.now_micros);
-    edit.put(Record::View(StoredView { view, definer, created_micros }))?;
+    let (columns, account) = (columns?, (!statement.runs_as_invoker).then_some(account));
+    let view = Arc::new(View { name, query, default_database, columns, definer: account });
+    edit.put(Record::View(StoredView { view, definer, created_micros: op.cx.now_micros }))?;
     op.publish(edit).await
 }
 

@@ -24,7 +24,7 @@ pub async fn next_id(session: &Session, table: &Table) -> Result<Option<u64>> {
     Ok(Some(last.map_err(store_error)?.saturating_add(1)))
 }
 
-/// Sizes are not tracked, so they are given as zero.
+/// The number of rows is that of the statistics. Sizes are not tracked, and are given as zero.
 pub async fn tables(session: &Session, objects: Vec<&Object>) -> Result<Vec<Row>> {
     let mut rows = Vec::new();
     for chunk in objects.chunks(64) {
@@ -64,7 +64,8 @@ pub fn view(object: &Object) -> Option<Row> {
     let Object::View(stored) = object else { return None };
     let (TableName { database, name }, query) = (stored.view.name.clone(), &*stored.view.query);
     let (definer, charset) = (format!("{}@%", stored.definer), ("utf8mb4", "utf8mb4_0900_ai_ci"));
-    Some(row!["def", database, name, query, "NONE", "NO", definer, "INVOKER", charset.0, charset.1])
+    let security = stored.security();
+    Some(row!["def", database, name, query, "NONE", "NO", definer, security, charset.0, charset.1])
 }
 
 pub fn statistics(table: &Table) -> Vec<Row> {
@@ -162,14 +163,15 @@ fn time(micros: i64) -> Value {
 }
 
 async fn table_row(session: &Session, object: &Object) -> Result<Row> {
-    let StoredTable { table, options, created_micros, .. } = match object {
+    let StoredTable { table, options, created_micros, statistics, .. } = match object {
         Object::Table(stored) => &**stored,
         Object::View(it) => return Ok(view_row(&it.view.name, "VIEW", it.created_micros, "VIEW")),
     };
     let options = options.iter().map(|(name, value)| format!("{}={value}", name.to_lowercase()));
     let options = options.collect::<Vec<_>>().join(" ");
     let mut row = row!["def", &*table.name.database, &*table.name.name, "BASE TABLE", "InnoDB"];
-    row.extend(row![10_i64, "Dynamic", 0_u64, 0_u64, 0_u64, 0_u64, 0_u64, 0_u64]);
+    let count = statistics.as_ref().map_or(0, |known| known.rows);
+    row.extend(row![10_i64, "Dynamic", count, 0_u64, 0_u64, 0_u64, 0_u64, 0_u64]);
     row.extend(row![next_id(session, table).await?, time(*created_micros), NULL, NULL]);
     row.extend(row![&*table.collation, NULL, options, &*table.comment]);
     Ok(row)

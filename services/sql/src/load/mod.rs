@@ -190,6 +190,7 @@ impl Load {
         let insert =
             self.writer.insert(environment, &self.mapping.columns, rows, self.on_duplicate, first);
         let done = process.interruptible(insert).await??;
+        crate::analyzer::note_changes(session, &self.table, done.affected_rows);
         self.outcome.affected_rows += done.affected_rows;
         self.outcome.generated_id = self.outcome.generated_id.or(done.generated_id);
         Ok(())

@@ -51,6 +51,7 @@ fn run_rare<'a>(
                 return ddl::execute(session, cx, definition, text).await.map(Done::Ok);
             }
             Statement::Show(statement) => return show::run(session, cx, statement, sink).await,
+            Statement::Xa(statement) => return super::xa::run(session, statement, sink).await,
             Statement::Load(load) => {
                 return Load::begin(session, load, text).await.map(Done::NeedsFile);
             }

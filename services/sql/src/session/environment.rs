@@ -53,8 +53,13 @@ impl sql_query::Session for Session {
     }
 
     fn check_privilege(&mut self, privilege: Privilege, table: &TableName) -> Result<()> {
-        self.planning.privileges.push((privilege, table.clone()));
-        check_privilege(self, privilege, table)
+        self.planning.privileges.push((privilege, table.clone(), None));
+        check_privilege(self, privilege, table, None)
+    }
+
+    fn check_definer(&mut self, definer: &str, it: Privilege, table: &TableName) -> Result<()> {
+        self.planning.privileges.push((it, table.clone(), Some(definer.to_owned())));
+        check_privilege(self, it, table, Some(definer))
     }
 
     fn virtual_rows<'a>(
@@ -117,7 +122,12 @@ impl sql_query::Session for Session {
     }
 }
 
-pub fn check_privilege(session: &Session, privilege: Privilege, table: &TableName) -> Result<()> {
+pub fn check_privilege(
+    session: &Session,
+    privilege: Privilege,
+    table: &TableName,
+    definer: Option<&str>,
+) -> Result<()> {
     let action = match privilege {
         _ if session.temporary.contains_key(table) => return Ok(()),
         _ if session.overlay.as_ref().is_some_and(|it| it.name == *table) => return Ok(()),
@@ -129,5 +139,8 @@ pub fn check_privilege(session: &Session, privilege: Privilege, table: &TableNam
         Privilege::Update => &access::UPDATE,
         Privilege::Delete => &access::DELETE,
     };
-    session.access.require(action, table)
+    match definer.and_then(|definer| session.access.of_user(definer)) {
+        Some(definer) => definer.require(action, table),
+        None => session.access.require(action, table),
+    }
 }

@@ -45,9 +45,12 @@ impl Locks {
         false
     }
 
+    pub fn has_tables(&self) -> bool {
+        self.tables.is_some() || self.everything.is_some()
+    }
+
     fn fences(&self) -> impl Iterator<Item = &NamedLock> {
-        let has_tables = self.tables.is_some() || self.everything.is_some();
-        let witness = self.witness.iter().filter(move |_| has_tables);
+        let witness = self.witness.iter().filter(|_| self.has_tables());
         witness.chain(self.named.values().map(|(lock, _)| lock))
     }
 

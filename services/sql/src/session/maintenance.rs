@@ -4,6 +4,7 @@
 use super::{Done, ResultSink, Session};
 use crate::access;
 use crate::catalog::{Edit, StoredTable};
+use crate::engine::Engine;
 use crate::show::Listing;
 use crate::syntax::Maintenance;
 use crate::syntax::cursor::Name;
@@ -58,6 +59,15 @@ pub async fn run(
     listing.send(session, sink).await
 }
 
+/// Analyzes a table in a session of its own.
+pub async fn refresh_statistics(engine: &Arc<Engine>, name: &TableName) -> Result<()> {
+    let mut session = Session::internal(Arc::clone(engine)).await?;
+    let text = format!("ANALYZE TABLE {}", crate::text::quote_name(&name.name));
+    session.process.begin(Some(text.as_bytes()), Some(&name.database));
+    let mut cx = session.new_context();
+    examine(&mut session, &mut cx, name, Maintenance::Analyze).await.map(drop)
+}
+
 /// Returns the faults of a table.
 async fn examine(
     session: &mut Session,
@@ -83,6 +93,11 @@ async fn examine(
         return process.interruptible(writer.verify(environment)).await?;
     }
     let statistics = process.interruptible(writer.analyze(environment)).await??;
+    let known = session.catalog.table(name).and_then(|stored| stored.statistics.as_ref());
+    let is_automatic = session.access.caller().is_none();
+    if is_automatic && known.is_some_and(|known| !crate::analyzer::differ(known, &statistics)) {
+        return Ok(Vec::new());
+    }
     store_statistics(session, &table, statistics).await.map(|()| Vec::new())
 }
 

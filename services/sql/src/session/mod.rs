@@ -8,6 +8,7 @@
 //! | `query` | plans and runs queries and changes of rows, against the right catalog |
 //! | `environment`, `functions` | what those statements ask of their session |
 //! | `transactions`, `locks` | transactions and savepoints; LOCK TABLES and GET_LOCK |
+//! | `xa` | transactions that the client commits in two phases |
 //! | `prepared`, `script` | prepared statements, and several statements in one text |
 //! | `maintenance`, `describe` | CHECK TABLE; the columns of a view |
 //! | `results` | where rows and warnings go |
@@ -17,12 +18,13 @@ mod dispatch;
 mod environment;
 mod functions;
 mod locks;
-mod maintenance;
+pub mod maintenance;
 mod prepared;
 pub mod query;
 mod results;
 mod script;
 mod transactions;
+mod xa;
 
 pub use describe::describe_view;
 pub use prepared::{PREPARED_MAX, Prepared};
@@ -79,7 +81,8 @@ pub struct Session {
 /// What the planner has asked the session for.
 #[derive(Default)]
 struct Planning {
-    privileges: Vec<(Privilege, TableName)>,
+    /// Each with the definer of the view that needs it, if there is one.
+    privileges: Vec<(Privilege, TableName, Option<String>)>,
     read_catalog: bool,
     read_variables: bool,
 }

@@ -22,7 +22,7 @@ pub struct CachedPlan {
     plan: Plan,
     /// The catalog's version and the session's epoch, or `None` if the plan is good for one run.
     valid_for: Option<(u64, u64)>,
-    privileges: Vec<(Privilege, TableName)>,
+    privileges: Vec<(Privilege, TableName, Option<String>)>,
     read_catalog: bool,
 }
 
@@ -92,6 +92,9 @@ pub async fn run(
         if is_alone && !plan.tables().is_empty() {
             session.transactions.forget_next();
         }
+        for (table, _) in plan.tables().iter().filter(|(_, written)| *written) {
+            crate::analyzer::note_changes(session, table, outcome.affected_rows);
+        }
         session.diagnostics.count(&mut outcome);
         return Ok(if plan.columns().is_some() { Done::Rows } else { Done::Ok(outcome) });
     }
@@ -106,6 +109,12 @@ pub async fn secure(
     writes: bool,
     read_catalog: bool,
 ) -> Result<bool> {
+    for (table, _) in tables {
+        match table.temporary {
+            true => session.transactions.check_temporary()?,
+            false => session.transactions.check_active()?,
+        }
+    }
     let stored = || tables.iter().filter(|(table, _)| !table.temporary);
     let version = if stored().next().is_none() {
         if !read_catalog {
@@ -150,8 +159,8 @@ async fn plan(
         && cached.valid_for == Some((session.catalog.version, session.plan_epoch))
         && cached.plan.accepts(values)
     {
-        for (privilege, table) in &cached.privileges {
-            super::environment::check_privilege(session, *privilege, table)?;
+        for (privilege, table, definer) in &cached.privileges {
+            super::environment::check_privilege(session, *privilege, table, definer.as_deref())?;
         }
         return Ok(cached);
     }
@@ -237,7 +246,7 @@ async fn execute(
     let process = Arc::clone(&session.process);
     if let Some(columns) = plan.columns() {
         sink.begin(columns, session.variables.presentation());
-        if let Some(limit) = session.variables.execution_time_max {
+        if let Some(limit) = plan.time_limit().or(session.variables.execution_time_max) {
             process.limit(limit);
         }
     }

@@ -1,6 +1,6 @@
 //! Transactions as MySQL's statements begin and end them.
 
-use super::Session;
+use super::{Session, xa};
 use crate::syntax::Control;
 use crate::variables::Variables;
 use sql_query::schema::TableName;
@@ -12,6 +12,8 @@ use std::collections::BTreeSet;
 pub struct Transactions {
     store: sql_store::Session,
     open: Option<Open>,
+    /// Set from XA START until the branch is prepared or has ended.
+    pub(super) xa: Option<Box<xa::Attached>>,
     /// What SET TRANSACTION has chosen for the next transaction.
     pub next_isolation: Option<Isolation>,
     pub next_read_only: Option<bool>,
@@ -42,7 +44,7 @@ impl Scope {
 
 impl Transactions {
     pub fn new(store: sql_store::Session) -> Transactions {
-        Transactions { store, open: None, next_isolation: None, next_read_only: None }
+        Transactions { store, open: None, xa: None, next_isolation: None, next_read_only: None }
     }
 
     pub fn open(&self) -> Option<Transaction> {
@@ -101,11 +103,37 @@ impl Transactions {
     }
 
     pub async fn commit(&mut self) -> Result<()> {
+        self.check_no_branch()?;
         let Some(open) = self.open.take() else { return Ok(()) };
         open.txn.commit().await.map(drop).map_err(store_error)
     }
 
+    /// Fails within an XA transaction.
+    pub fn check_no_branch(&self) -> Result<()> {
+        self.xa.as_ref().map_or(Ok(()), |branch| Err(xa::wrong_state(Some(branch.state))))
+    }
+
+    /// Fails within an XA transaction that takes no more work.
+    pub fn check_active(&self) -> Result<()> {
+        let is_active = self.xa.as_ref().is_some_and(|branch| branch.state == xa::State::Active);
+        if is_active { Ok(()) } else { self.check_no_branch() }
+    }
+
+    /// A branch can outlast its session, so it cannot use temporary tables.
+    pub fn check_temporary(&self) -> Result<()> {
+        let message = "XA: Temporary tables cannot be accessed inside XA transactions when \
+                       xa_detach_on_prepare=ON";
+        self.check_no_branch().map_err(|_| Error::new(4091, message))
+    }
+
+    pub(super) fn begin_branch(&mut self, variables: &Variables) -> Transaction {
+        self.begin(variables, None).txn.clone()
+    }
+
     pub async fn rollback(&mut self) {
+        if let Some(branch) = &mut self.xa {
+            branch.state = xa::State::RollbackOnly;
+        }
         if let Some(open) = self.open.take() {
             open.txn.rollback().await;
         }
@@ -131,6 +159,10 @@ impl Transactions {
 /// Runs BEGIN, COMMIT, ROLLBACK or a statement about a savepoint.
 pub async fn control(session: &mut Session, control: &Control) -> Result<()> {
     let Session { transactions, variables, locks, process, .. } = session;
+    match control {
+        Control::Begin { .. } | Control::End { .. } => transactions.check_no_branch()?,
+        _ => transactions.check_active()?,
+    }
     match control {
         Control::Begin { snapshot, read_only } => {
             transactions.commit().await?;

@@ -49,8 +49,9 @@ pub fn view(stored: &StoredView) -> String {
     let (definer, name) = (quote_name(&stored.definer), quote_name(&stored.view.name.name));
     let columns = quote_names(stored.view.columns.iter().map(|name| &**name), ",");
     format!(
-        "CREATE ALGORITHM=UNDEFINED DEFINER={definer}@`%` SQL SECURITY INVOKER VIEW {name} \
+        "CREATE ALGORITHM=UNDEFINED DEFINER={definer}@`%` SQL SECURITY {} VIEW {name} \
          ({columns}) AS {}",
+        stored.security(),
         stored.view.query
     )
 }

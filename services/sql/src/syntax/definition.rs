@@ -25,6 +25,9 @@ pub struct CreateView {
     pub existing: ExistingView,
     pub columns: Vec<String>,
     pub query: Vec<u8>,
+    /// `None` for the current user.
+    pub definer: Option<String>,
+    pub runs_as_invoker: bool,
 }
 
 /// What a statement expects of a view with the same name.
@@ -136,10 +139,10 @@ fn view(cursor: &mut Cursor, existing: ExistingView) -> Result<Definition> {
     if cursor.take("ALGORITHM") {
         cursor.skip_equals().expect_any(&["UNDEFINED", "MERGE", "TEMPTABLE"])?;
     }
-    if cursor.take("DEFINER") {
-        account::user(cursor.skip_equals())?;
-    }
-    cursor.take_any(&["SQL SECURITY DEFINER", "SQL SECURITY INVOKER"]);
+    let named = cursor.take("DEFINER");
+    let definer = if named { account::user(cursor.skip_equals())?.name } else { None };
+    let runs_as_invoker =
+        !cursor.take("SQL SECURITY DEFINER") && cursor.take("SQL SECURITY INVOKER");
     refuse_missing(cursor)?;
     cursor.expect("VIEW")?;
     let name = cursor.name()?;
@@ -149,5 +152,7 @@ fn view(cursor: &mut Cursor, existing: ExistingView) -> Result<Definition> {
     if cursor.ends_with("CHECK OPTION") {
         return Err(Error::unsupported("WITH CHECK OPTION"));
     }
-    Ok(Definition::CreateView(CreateView { name, existing, columns, query: cursor.rest() }))
+    let query = cursor.rest();
+    let view = CreateView { name, existing, columns, query, definer, runs_as_invoker };
+    Ok(Definition::CreateView(view))
 }

@@ -11,6 +11,7 @@ pub mod load;
 pub mod set;
 pub mod show;
 pub mod table;
+pub mod xa;
 
 use account::Account;
 use cursor::{Cursor, Name};
@@ -29,6 +30,7 @@ pub enum Statement {
     Definition(Definition),
     Account(Account),
     Transaction(Control),
+    Xa(xa::Xa),
     Set(Vec<set::Assignment>),
     Show(show::Show),
     Use(String),
@@ -190,7 +192,8 @@ fn statement(cursor: &mut Cursor, mode: SqlMode) -> Result<Statement> {
             Statement::Prepare { name, text: cursor.expression()? }
         }
         "EXECUTE" => execute(cursor)?,
-        "XA" | "CALL" | "HANDLER" | "CHECKSUM" | "INSTALL" | "UNINSTALL" | "SHUTDOWN" | "HELP"
+        "XA" => Statement::Xa(xa::parse(cursor)?),
+        "CALL" | "HANDLER" | "CHECKSUM" | "INSTALL" | "UNINSTALL" | "SHUTDOWN" | "HELP"
         | "RESTART" | "CLONE" | "IMPORT" | "SIGNAL" | "BINLOG" | "CACHE" => {
             return Err(Error::unsupported(keyword));
         }

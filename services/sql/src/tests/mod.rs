@@ -3,6 +3,7 @@
 mod builds;
 mod fuzz;
 mod planning;
+mod xa;
 
 use crate::engine::Engine;
 use crate::session::{Collected, Script, Session};

@@ -25,3 +25,18 @@ async fn a_view_keeps_the_meaning_that_its_quotes_had() {
         CREATE VIEW v AS SELECT "a" FROM t; SET sql_mode = DEFAULT; SELECT * FROM v"#;
     assert_eq!(run(session, script).await.unwrap(), "7");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_table_that_has_been_filled_is_analyzed_in_the_background() {
+    let cluster = Cluster::new(1);
+    let session = &mut session(&engine(&cluster, 1)).await;
+    let table = "CREATE TABLE t (a INT);
+        INSERT INTO t WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 600)
+        SELECT i FROM n";
+    let rows = "SELECT table_rows FROM information_schema.tables WHERE table_name = 't'";
+    for (write, expected) in [(table, "600"), ("INSERT INTO t TABLE t", "1200")] {
+        run(session, write).await.unwrap();
+        tokio::time::sleep(std::time::Duration::from_secs(600)).await;
+        assert_eq!(run(session, rows).await.unwrap(), expected);
+    }
+}

@@ -207,6 +207,7 @@ pub const ALL: &[Definition] = &[
     constant("version_compile_os", Kind::Text, "Linux"),
     both("wait_timeout", TIMEOUT, "28800"),
     session("warning_count", ANY, "0"),
+    both("xa_detach_on_prepare", Kind::Fixed, "ON"),
 ];
 
 pub fn find(name: &str) -> Result<&'static Definition> {
