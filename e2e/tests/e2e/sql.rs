@@ -39,14 +39,20 @@ fn a_restored_backup_has_the_tables_and_goes_on_counting() {
         "CREATE DATABASE d; USE d;
          CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, a TEXT, UNIQUE (a(5)));
          CREATE VIEW v AS SELECT * FROM t;
-         INSERT INTO t (a) VALUES ('one'), ('two'); UPDATE t SET a = 'three' WHERE id = 2",
+         INSERT INTO t (a) VALUES ('one'), ('two');
+         XA START 'x'; UPDATE t SET a = 'three' WHERE id = 2; XA END 'x'; XA PREPARE 'x'",
     );
     let backup = nodes.servers.home(0).join("sql.backup");
     let backup = backup.to_str().unwrap();
     nodes.servers.tell(0, &["backup", backup, "--without-tree"]);
-    let restored = SqlServers::start_unused(1);
+    let restored = SqlServers::start(1);
+    restored.query(0, "SHOW DATABASES; SELECT @@version_comment");
     restored.servers.tell(0, &["restore", backup, "--without-tree"]);
     wait::until("the restored table", LONG, || restored.try_query(0, "SELECT * FROM d.t").ok());
+    assert!(
+        restored.try_query(0, "SELECT * FROM d.t FOR UPDATE NOWAIT").unwrap_err().contains("3572")
+    );
+    restored.query(0, "XA COMMIT 'x'");
     let read =
         "INSERT INTO d.t (a) VALUES ('four'); SELECT a FROM d.v ORDER BY id; CHECK TABLE d.t";
     assert_eq!(restored.query(0, read), "one\nthree\nfour\nd.t\tcheck\tstatus\tOK\n");

@@ -139,6 +139,8 @@ pub struct Settings {
     pub found_rows: bool,
     /// `foreign_key_checks`. Default: true.
     pub foreign_key_checks: bool,
+    /// `sql_safe_updates`. Default: false.
+    pub safe_updates: bool,
     /// `auto_increment_increment`. Default: 1.
     pub auto_increment_increment: u64,
     /// `auto_increment_offset`. Default: 1.
@@ -162,6 +164,7 @@ impl Default for Settings {
         Settings {
             found_rows: false,
             foreign_key_checks: true,
+            safe_updates: false,
             auto_increment_increment: 1,
             auto_increment_offset: 1,
             select_limit: u64::MAX,

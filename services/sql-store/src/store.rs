@@ -1,6 +1,7 @@
 //! The entry point: one [`Store`] on each node.
 
 use crate::client::Client;
+use crate::layout::{BUCKET, HEAD};
 use crate::manager::Metrics;
 use crate::message::{Reply, Request};
 use crate::route::Route;
@@ -10,12 +11,15 @@ use handle::db::Database;
 use handle::peers::Peers;
 use kit::metrics::Registry;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 /// A node's access to the data of SQL. It is cheap to clone, and does nothing until it is used.
 #[derive(Clone)]
 pub struct Store {
     client: Arc<Client>,
+    /// Set once the bucket is known to exist.
+    is_used: Arc<AtomicBool>,
 }
 
 impl Store {
@@ -46,7 +50,7 @@ impl Store {
                 async move { route.answer(request).await }
             });
         }
-        Store { client: Arc::new(Client::new(db, options, route)) }
+        Store { client: Arc::new(Client::new(db, options, route)), is_used: Arc::default() }
     }
 
     /// Ends its background tasks, as the death of its process would. Later calls fail.
@@ -74,8 +78,15 @@ impl Store {
         self.session().begin(isolation)
     }
 
-    /// The state after all commits that have been acknowledged.
+    /// The state after all commits that have been acknowledged. This starts no manager in an
+    /// unused store, so a client that only connects leaves the cluster fit for a restore.
     pub async fn newest(&self) -> Result<Snapshot> {
+        if !self.is_used.load(Relaxed) {
+            if Box::pin(self.database().get(&BUCKET, HEAD)).await?.is_none() {
+                return Ok(Snapshot::default());
+            }
+            self.is_used.store(true, Relaxed);
+        }
         self.client.newest().await
     }
 

@@ -138,7 +138,12 @@ pub(super) fn conditional(args: Vec<Expr>, name: &str) -> Result<Expr> {
     let types: Vec<Type> = results.map(|(_, result)| result.ty.clone()).collect();
     let ty = Type::unify(&types, name)?.with_nullable(types.iter().any(|ty| ty.nullable));
     let args = args.into_iter().enumerate();
-    let args = args.map(|(at, arg)| if is_result(at) { arg.converted(&ty) } else { arg });
+    let convert = |arg: Expr| {
+        // As in MySQL, a decimal result keeps the scale of the chosen branch.
+        let scale = if ty.kind == sql_types::Kind::Decimal { arg.ty.scale } else { ty.scale };
+        arg.converted(&Type { scale: scale.min(ty.scale), ..ty.clone() })
+    };
+    let args = args.map(|(at, arg)| if is_result(at) { convert(arg) } else { arg });
     Ok(Expr::new(Op::Case, args.collect(), ty))
 }
 

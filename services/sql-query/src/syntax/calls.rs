@@ -159,14 +159,28 @@ fn trim(dialect: &MySql, parser: &mut Parser) -> Parsed {
 }
 
 fn json_value(dialect: &MySql, parser: &mut Parser) -> Parsed {
-    let mut value = call("json_value", dialect.expressions(parser)?);
-    if eat(parser, "RETURNING") {
-        value = cast_type(dialect, parser, value)?;
+    let mut arguments = vec![dialect.expression(parser)?];
+    parser.expect_token(&Token::Comma)?;
+    arguments.push(dialect.expression(parser)?);
+    let null = Expr::value(Value::Null);
+    let cast = eat(parser, "RETURNING").then(|| cast_type(dialect, parser, null)).transpose()?;
+    if is_word(&parser.peek_nth_token_ref(3).token, "EMPTY") && eat(parser, "DEFAULT") {
+        arguments.push(dialect.expression(parser)?);
+        ["ON", "EMPTY"].into_iter().try_for_each(|word| expect(parser, word))?;
+    }
+    while eat(parser, "NULL") {
+        expect(parser, "ON")?;
+        if !eat(parser, "EMPTY") {
+            expect(parser, "ERROR")?;
+        }
     }
     if parser.peek_token_ref().token != Token::RParen {
-        return dialect.fail(Error::unsupported("JSON_VALUE with ON EMPTY or ON ERROR"));
+        return dialect.fail(Error::unsupported("JSON_VALUE with ERROR, or with DEFAULT ON ERROR"));
     }
-    Ok(value)
+    let value = call("json_value", arguments);
+    let Some(Expr::Function(cast)) = cast else { return Ok(value) };
+    let target = tree::arguments_of(&cast).into_iter().skip(1).cloned();
+    Ok(call(tree::CAST, [value].into_iter().chain(target).collect()))
 }
 
 fn using_charset(parser: &mut Parser, value: Expr) -> Parsed {

@@ -94,10 +94,12 @@ async fn every_table_that_is_read_needs_the_privilege() {
         "INSERT INTO u SELECT id FROM t",
         "INSERT INTO t (id) VALUES (1) ON DUPLICATE KEY UPDATE n = k",
         "REPLACE INTO t (id) VALUES (1)",
-        "DELETE FROM v",
-        "SELECT * FROM v",
     ] {
         assert_eq!(c.code(sql).await, 1142, "{sql}");
     }
+    assert_eq!(c.code("SELECT * FROM v").await, 1356);
+    c.state.denied.remove(0);
+    assert_eq!(c.code("DELETE FROM v").await, 1142);
+    c.state.denied = vec![(Privilege::Select, "t")];
     c.ok("UPDATE t SET n = 1 LIMIT 1").await;
 }

@@ -32,7 +32,11 @@ impl Charset {
     pub fn from_name(name: &str) -> Result<Charset> {
         let wanted = if name.eq_ignore_ascii_case("utf8") { "utf8mb3" } else { name };
         let found = Charset::ALL.iter().find(|set| set.name().eq_ignore_ascii_case(wanted));
-        found.copied().ok_or_else(|| Error::new(1115, format!("Unknown character set: '{name}'")))
+        let is_missing = || MISSING.split(' ').any(|missing| missing.eq_ignore_ascii_case(name));
+        found.copied().ok_or_else(|| match is_missing() {
+            true => Error::unsupported(format!("the character set {name}")),
+            false => Error::new(1115, format!("Unknown character set: '{name}'")),
+        })
     }
 
     /// Its name in SQL.
@@ -121,3 +125,8 @@ fn latin1_byte(character: char) -> Option<u8> {
         _ => LATIN1_HIGH.chars().position(|c| c == character).map(|at| 0x80 + at as u8),
     }
 }
+
+/// MySQL's other character sets.
+const MISSING: &str = "armscii8 big5 cp1250 cp1251 cp1256 cp1257 cp850 cp852 cp866 cp932 dec8 \
+    eucjpms euckr gb18030 gb2312 gbk geostd8 greek hebrew hp8 keybcs2 koi8r koi8u latin2 latin5 \
+    latin7 macce macroman sjis swe7 tis620 ucs2 ujis utf16 utf16le utf32";

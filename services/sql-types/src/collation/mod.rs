@@ -107,7 +107,10 @@ impl Collation {
     pub fn from_name(name: &str) -> Result<Collation> {
         let wanted = name.to_ascii_lowercase().replace("utf8_", "utf8mb3_");
         let found = Collation::ALL.iter().find(|collation| collation.name() == wanted);
-        found.copied().ok_or_else(|| Error::new(1273, format!("Unknown collation: '{name}'")))
+        found.copied().ok_or_else(|| match is_of_mysql(&wanted) {
+            true => Error::unsupported(format!("the collation {name}")),
+            false => Error::new(1273, format!("Unknown collation: '{name}'")),
+        })
     }
 
     /// Finds a collation by its number on the wire.
@@ -152,5 +155,21 @@ impl Collation {
 
     fn scheme(self) -> Scheme {
         FACTS[self as usize].3
+    }
+}
+
+/// The languages for which MySQL has collations of their own.
+const LANGUAGES: &str = "bg bs croatian cs czech da danish de eo es esperanto estonian et german1 \
+    german2 gl hr hu hungarian icelandic is ja la latvian lithuanian lt lv mn nb nn persian pl \
+    polish ro roman romanian ru sinhala sk sl slovak slovenian spanish spanish2 sr sv swedish tr \
+    turkish vi vietnamese zh";
+
+/// Whether a name that is unknown here has the form of one of MySQL's collations.
+fn is_of_mysql(name: &str) -> bool {
+    let mut parts = name.split('_');
+    match (Charset::from_name(parts.next().unwrap_or_default()), parts.next()) {
+        (Ok(_), Some(language)) => LANGUAGES.split(' ').any(|known| known == language),
+        (Err(error), Some(_)) => error.code == 1235,
+        (_, None) => false,
     }
 }

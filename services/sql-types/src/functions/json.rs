@@ -23,12 +23,7 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     .taking_null(),
     define("json_extract,->", (2, MANY), document, |c| Ok(extract(c)?.into())),
     define("->>", (2, 2), long_text, |c| Ok(extract(c)?.map(|json| unquoted(&json)).into())),
-    define(
-        "json_value",
-        (2, 2),
-        |_| text(512),
-        |c| Ok(extract(c)?.filter(|json| *json != Json::Null).map(|json| unquoted(&json)).into()),
-    ),
+    define("json_value", (2, 3), |_| text(512), scalar),
     define("json_unquote", (1, 1), unquoted_type, unquote),
     define(
         "json_quote",
@@ -129,6 +124,15 @@ fn wrong_type(c: &Call) -> Error {
 
 fn paths(c: &Call, from: usize) -> Result<Vec<JsonPath>> {
     (from..c.count()).map(|at| JsonPath::parse(&c.text(at))).collect()
+}
+
+/// JSON_VALUE. A third argument is the result if nothing matches.
+fn scalar(c: &Call) -> Result<Value> {
+    let found = extract(&Call { arguments: &c.arguments[..2], ..*c })?;
+    Ok(match found {
+        None if c.count() == 3 => c.text(2).into(),
+        found => found.filter(|json| *json != Json::Null).map(|json| unquoted(&json)).into(),
+    })
 }
 
 fn extract(c: &Call) -> Result<Option<Json>> {

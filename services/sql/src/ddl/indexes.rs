@@ -156,7 +156,8 @@ pub fn drop_redundant(draft: &mut Draft) {
         let indexes = &mut draft.table.indexes;
         let Some(position) = indexes.iter().position(|index| index.id == id) else { continue };
         let columns: Vec<_> = indexes[position].parts.iter().map(|part| part.column).collect();
-        if indexes.iter().any(|other| other.id != id && begins_with(other, &columns)) {
+        let ascends = |it: &Index| it.parts.iter().take(columns.len()).all(|part| !part.descending);
+        if indexes.iter().any(|it| it.id != id && begins_with(it, &columns) && ascends(it)) {
             indexes.remove(position);
         }
     }

@@ -1,6 +1,7 @@
 //! The functions whose results come from the session.
 
 use super::Session;
+use ring::rand::{SecureRandom, SystemRandom};
 use sql_query::store_error;
 use sql_store::{Mode, Wait};
 use sql_types::{Coercibility, Collation, Context, Error, Result, Type, Value};
@@ -25,6 +26,7 @@ pub fn result_type(name: &str, arguments: usize) -> Option<Result<Type>> {
         "last_insert_id" => (0..=1, Type::unsigned_bigint().with_nullable(arguments == 1)),
         "found_rows" | "row_count" => (0..=0, Type::bigint().not_null()),
         "release_all_locks" => (0..=0, Type::unsigned_bigint().not_null()),
+        "random_bytes" => (1..=1, Type::varchar(1024, Collation::Binary)),
         "sleep" => (1..=1, Type::bigint().not_null()),
         "wait_for_executed_gtid_set" => (1..=2, Type::bigint()),
         "get_lock" => (2..=2, Type::boolean()),
@@ -55,6 +57,8 @@ pub async fn call(session: &mut Session, name: &str, arguments: &[Value]) -> Res
             diagnostics.assigned_insert_id = Some(diagnostics.last_insert_id);
             if id.is_null() { Value::Null } else { Value::UInt(diagnostics.last_insert_id) }
         }
+        ("random_bytes", [Value::Null]) => Value::Null,
+        ("random_bytes", [length]) => random_bytes(length.to_i64(cx)?)?,
         ("sleep", [seconds]) => {
             let time = duration(seconds).filter(|_| !seconds.is_null());
             session.process.set_state("User sleep");
@@ -74,6 +78,17 @@ pub async fn call(session: &mut Session, name: &str, arguments: &[Value]) -> Res
         ("is_used_lock", [name]) => holder(session, &lock_name(name)?).await?.into(),
         _ => return Err(Error::internal(format!("the session has no function {name}"))),
     })
+}
+
+/// Programs make keys and tokens of these, so they come from the operating system.
+fn random_bytes(length: i64) -> Result<Value> {
+    if !(1..=1024).contains(&length) {
+        return Err(Error::new(1690, "length value is out of range in 'random_bytes'"));
+    }
+    let mut bytes = vec![0; length as usize];
+    let filled = SystemRandom::new().fill(&mut bytes);
+    filled.map_err(|_| Error::internal("the operating system gave no random bytes"))?;
+    Ok(Value::Binary(bytes.into()))
 }
 
 /// `None` for a negative number.

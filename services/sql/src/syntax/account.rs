@@ -90,7 +90,8 @@ pub fn grant(cursor: &mut Cursor, preposition: &str) -> Result<Grant> {
 
 fn identified_users(cursor: &mut Cursor) -> Result<Vec<(User, Option<Vec<u8>>)>> {
     let users = cursor.list(|cursor| Ok((user(cursor)?, password(cursor)?)))?;
-    cursor.take("REQUIRE NONE");
+    let defaults = ["REQUIRE NONE", "PASSWORD EXPIRE NEVER", "PASSWORD EXPIRE DEFAULT"];
+    while cursor.take_any(&defaults).is_some() {}
     match cursor.keyword() {
         option if option.is_empty() => Ok(users),
         option => Err(Error::unsupported(format!("the account option {option}"))),

@@ -178,6 +178,7 @@ impl Variables {
             foreign_key_checks: self.number("foreign_key_checks") == 1,
             auto_increment_increment: self.number("auto_increment_increment"),
             auto_increment_offset: self.number("auto_increment_offset"),
+            safe_updates: self.number("sql_safe_updates") == 1,
             select_limit: self.number("sql_select_limit"),
             recursion_depth_max: self.number("cte_max_recursion_depth"),
             lock_wait: Duration::from_secs(self.number("innodb_lock_wait_timeout")),
