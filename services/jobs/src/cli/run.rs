@@ -52,7 +52,7 @@ pub struct Args {
     #[arg(long, value_name = "N")]
     #[arg(value_parser = clap::value_parser!(u32).range(..=i64::from(TASKS_MAX)))]
     pub(super) reducers: Option<u32>,
-    /// How much input a map task gets [default: 4MiB to 64MiB, by the size of the input]
+    /// How much input a map task gets [default: 4MiB to 32MiB, by the size of the input]
     #[arg(long, value_name = "SIZE", value_parser = split_size)]
     pub(super) split_size: Option<u64>,
     /// How often a task may fail before the job does

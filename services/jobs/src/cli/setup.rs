@@ -64,7 +64,7 @@ impl<'a> Setup<'a> {
             objects.extend(input.into_objects(client, staging, control)?);
         }
         let total: u64 = objects.iter().map(Piece::bytes).sum();
-        let split_bytes = (total / (2 * options.slots as u64)).clamp(4 << 20, 64 << 20);
+        let split_bytes = (total / (2 * options.slots as u64)).clamp(4 << 20, 32 << 20);
         let reducers = args.reducers.unwrap_or(match program {
             Program::Grep { .. } => 0,
             Program::Streaming { .. } => 1,

@@ -4,7 +4,7 @@ use super::{Environment, LineReader, Lines, Order, Source, write_line};
 use std::io::{self, BufWriter, Seek};
 
 /// The most streams that are read at once.
-pub(super) const FAN_IN: usize = 32;
+pub const FAN_IN: usize = 64;
 pub(super) const FILE_BUFFER_BYTES: usize = 64 << 10;
 
 /// The lines of sorted streams, in order. They play a tournament, so that a line takes only one

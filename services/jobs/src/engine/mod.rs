@@ -27,7 +27,7 @@ mod words;
 pub use command::{pause_commands, pipe};
 pub use control::Control;
 pub use lines::{LineReader, Lines, Source};
-pub use merge::merge_all;
+pub use merge::{FAN_IN, merge_all};
 pub use program::{Program, Side};
 pub use sorter::{Partitioner, Sorter};
 

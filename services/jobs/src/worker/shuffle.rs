@@ -14,6 +14,8 @@ use std::io::{self, BufWriter, Write};
 use std::ops::Range;
 
 const BUFFER_BYTES: usize = 128 << 10;
+/// A reducer holds a window for each map task, and sorted lines resemble only their neighbours.
+const WINDOW_BITS: u32 = 16;
 
 /// Writes the partitions of a map task.
 pub fn write<'a>(
@@ -24,8 +26,9 @@ pub fn write<'a>(
     let mut index = 0_u64.to_be_bytes().to_vec();
     for mut lines in partitions {
         if lines.advance()? {
-            let mut frame =
-                BufWriter::with_capacity(BUFFER_BYTES, zstd::Encoder::new(&mut *out, 1)?);
+            let mut encoder = zstd::Encoder::new(&mut *out, 1)?;
+            encoder.window_log(WINDOW_BITS)?;
+            let mut frame = BufWriter::with_capacity(BUFFER_BYTES, encoder);
             write_line(&mut frame, lines.line())?;
             lines.drain(&mut |line| control.check().and_then(|()| write_line(&mut frame, line)))?;
             frame.into_inner().map_err(io::IntoInnerError::into_error)?.finish()?;

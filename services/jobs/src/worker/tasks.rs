@@ -1,7 +1,7 @@
 //! What an attempt does in each phase.
 
 use super::{Options, shuffle};
-use crate::engine::{Control, Emit, Environment, Sorter, merge_all, write_line};
+use crate::engine::{Control, Emit, Environment, FAN_IN, Sorter, merge_all, write_line};
 use crate::job::Phase;
 use crate::messages::{Assignment, TaskOutput};
 use crate::plan::{FORMAT, PLAN_NAME, Piece, Plan, digest};
@@ -194,7 +194,9 @@ impl Task<'_> {
             segments.extend((!range.is_empty()).then_some((url, range)));
         }
         environment.control.expect(segments.iter().map(|(_, range)| range.end - range.start).sum());
-        let piece_bytes = (environment.memory_bytes as u64 / 128).clamp(64 << 10, 4 << 20);
+        // The streams that are open at once share a quarter of the memory.
+        let share = environment.memory_bytes / 4 / segments.len().clamp(1, FAN_IN);
+        let piece_bytes = share.clamp(64 << 10, 4 << 20) as u64;
         let sources = segments.into_iter().map(|(url, range)| {
             let reader = Reader::new(client, url, range, None).piece_bytes(piece_bytes);
             shuffle::open(reader, environment.control)
