@@ -7,7 +7,7 @@ use state::kv::scan::{Walk, WalkRequest};
 use state::kv::sharded::{at_position, is_ordered, is_sharded};
 use state::kv::{Batch, Bucket, Op};
 use state::meta::ClusterMap;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// How far shards that are being given their keys have come, as others said; see [`Node::learn_moved`].
 #[derive(Debug, Default)]
@@ -158,15 +158,30 @@ impl Node {
         Ok(self.across.moved.now_at(&self.map, shard, position).unwrap_or(shard))
     }
 
-    /// A shard says that it has given these keys to another one; or that it was not given them yet, of which
-    /// this knows nothing more.
+    /// A shard says that it has given some of these keys to another one, or that it was not given
+    /// them yet. Keys move in ascending order, so the lowest one that is to move has done so. Of
+    /// the others, only a local replica of their new shard can tell. A key that is wrongly taken
+    /// to have moved would be unreachable from this node until the split arrives there.
     pub(super) fn learn_moved<'a>(&mut self, keys: impl Iterator<Item = (Bucket, &'a Bytes)>) {
-        for (bucket, key) in keys.filter(|(bucket, _)| is_sharded(*bucket)) {
-            at_position(bucket, key, |position| self.learn_moved_at(bucket, position));
+        let mut positions: Vec<(Bucket, Bytes)> = keys
+            .filter(|(bucket, _)| is_sharded(*bucket))
+            .map(|(bucket, key)| (bucket, at_position(bucket, key, Bytes::copy_from_slice)))
+            .collect();
+        positions.sort_unstable();
+        let mut heirs = BTreeSet::new();
+        for (bucket, position) in positions {
+            let from = self.map.shard_at(bucket, &position);
+            let Some(heir) = from.and_then(|from| Moved::heir(&self.map, from, &position)) else {
+                continue;
+            };
+            let bounds = self.shards.get(&heir).and_then(|it| it.machine.ledger()?.bounds());
+            if heirs.insert(heir) || bounds.is_some_and(|it| it.around(&position).is_some()) {
+                self.learn_moved_at(bucket, &position);
+            }
         }
     }
 
-    /// The same of a position.
+    /// The same of one position.
     pub(super) fn learn_moved_at(&mut self, bucket: Bucket, position: &[u8]) {
         if let Some(from) = self.map.shard_at(bucket, position)
             && self.across.moved.learn(&self.map, from, position)

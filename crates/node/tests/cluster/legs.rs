@@ -210,6 +210,21 @@ fn a_key_is_written_where_it_is_held_whatever_its_node_has_heard_since() {
 }
 
 #[test]
+fn a_request_for_a_moved_key_does_not_send_its_other_keys_after_it() {
+    let (mut cluster, bucket, shard) = one_shard();
+    let cluster = &mut cluster;
+    let new = stalled_split(cluster, bucket, shard);
+    hand_over(cluster, bucket, [shard, new], part("m", "n"));
+    takes(cluster, new, Step::Settle { name: NAME, done: true });
+    let keys = ["z", "m2", "a", "m1"];
+    let ops = keys.map(|key| (bucket, Op::Add(text(key), 1))).into();
+    let written = ask(cluster, Call::Kv(Batch { conditions: Vec::new(), ops }));
+    assert_eq!(answer(cluster, written), Some(kv::Answer::Integer(1)));
+    let read = ask_for(cluster, bucket, Op::Get(text("t")));
+    assert_eq!(answer(cluster, read), Some(kv::Answer::Nil), "the split has not come this far");
+}
+
+#[test]
 fn a_pledge_holds_on_if_the_log_had_no_room_for_its_end() {
     let mut options = Options::default();
     options.raft.uncommitted_bytes_max = 1;
