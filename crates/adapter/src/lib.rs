@@ -139,9 +139,11 @@ impl Backend for Link {
         key: Bytes,
         expected: Version,
         write: Write,
+        rest: Commit,
         timeout: Duration,
     ) -> Later<Result<Version, Error>> {
-        self.later(|link| writes::compare_and_set(link, bucket, key, expected, write, timeout))
+        let place = (bucket, key);
+        self.later(|link| writes::compare_and_set(link, place, expected, write, rest, timeout))
     }
 
     fn add(

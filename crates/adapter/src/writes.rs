@@ -11,12 +11,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 pub async fn commit(link: Link, commit: Commit, timeout: Duration) -> Result<(), Error> {
-    let read = commit.keys.iter().map(|(bucket, ..)| bucket);
-    let scanned = commit.ranges.iter().map(|range| &range.bucket);
-    let written = commit.writes.iter().map(|(bucket, ..)| bucket);
-    let buckets: BTreeSet<Bucket> = read.chain(scanned).chain(written).cloned().collect();
     let (mut numbers, mut missing) = (BTreeMap::new(), Vec::new());
-    for bucket in buckets {
+    for bucket in buckets_of(&commit) {
         let number = match commit.writes.is_empty() {
             true => find(&link, &bucket, timeout).await?,
             false => Some(find_or_create(&link, &bucket, timeout).await?),
@@ -26,7 +22,10 @@ pub async fn commit(link: Link, commit: Commit, timeout: Duration) -> Result<(),
             None => missing.push(bucket),
         }
     }
-    let batch = batch(commit, &numbers)?;
+    let mut batch = batch(commit, &numbers)?;
+    if batch.ops.is_empty() && !batch.conditions.is_empty() {
+        batch.ops.push((kv::Bucket(0), Op::Say(Box::new(Answer::Done))));
+    }
     if !batch.ops.is_empty() {
         link.batch(batch, timeout).await?;
     }
@@ -37,6 +36,13 @@ pub async fn commit(link: Link, commit: Commit, timeout: Duration) -> Result<(),
         }
     }
     Ok(())
+}
+
+fn buckets_of(commit: &Commit) -> BTreeSet<Bucket> {
+    let read = commit.keys.iter().map(|(bucket, ..)| bucket);
+    let scanned = commit.ranges.iter().map(|range| &range.bucket);
+    let written = commit.writes.iter().map(|(bucket, ..)| bucket);
+    read.chain(scanned).chain(written).cloned().collect()
 }
 
 fn batch(commit: Commit, numbers: &BTreeMap<Bucket, kv::Bucket>) -> Result<Batch, Error> {
@@ -65,18 +71,15 @@ fn batch(commit: Commit, numbers: &BTreeMap<Bucket, kv::Bucket>) -> Result<Batch
         };
         batch.ops.push((numbers[&bucket], op));
     }
-    if batch.ops.is_empty() && !batch.conditions.is_empty() {
-        batch.ops.push((kv::Bucket(0), Op::Say(Box::new(Answer::Done))));
-    }
     Ok(batch)
 }
 
 pub async fn compare_and_set(
     link: Link,
-    bucket: Bucket,
-    key: Bytes,
+    (bucket, key): (Bucket, Bytes),
     Version(version): Version,
     write: Write,
+    mut rest: Commit,
     timeout: Duration,
 ) -> Result<Version, Error> {
     let (value, ttl) = match write {
@@ -84,8 +87,19 @@ pub async fn compare_and_set(
         Write::Delete => (None, None),
     };
     let deletes = value.is_none();
-    let op = Op::CompareAndSet { key, version, value, expiry: expiry(ttl) };
-    let version = integer(&link, &bucket, op, timeout).await?;
+    let number = find_or_create(&link, &bucket, timeout).await?;
+    if !rest.writes.is_empty() {
+        // An operation that meets another version does not stop its batch, but a condition does.
+        rest.keys.push((bucket, key.clone(), Version(version)));
+    }
+    let mut numbers = BTreeMap::new();
+    for bucket in buckets_of(&rest) {
+        let number = find_or_create(&link, &bucket, timeout).await?;
+        numbers.insert(bucket, number);
+    }
+    let mut batch = batch(rest, &numbers)?;
+    batch.ops.insert(0, (number, Op::CompareAndSet { key, version, value, expiry: expiry(ttl) }));
+    let version = integer(&link, batch, timeout).await?;
     Ok(if deletes { Version::ABSENT } else { Version(version as u64) })
 }
 
@@ -96,13 +110,13 @@ pub async fn add(
     amount: i64,
     timeout: Duration,
 ) -> Result<i64, Error> {
-    integer(&link, &bucket, Op::Add(key, amount), timeout).await
+    let bucket = find_or_create(&link, &bucket, timeout).await?;
+    integer(&link, Batch::one(bucket, Op::Add(key, amount)), timeout).await
 }
 
-/// Runs one write that answers an integer.
-async fn integer(link: &Link, bucket: &Bucket, op: Op, timeout: Duration) -> Result<i64, Error> {
-    let bucket = find_or_create(link, bucket, timeout).await?;
-    match link.batch(Batch::one(bucket, op), timeout).await?.first() {
+/// Runs a batch whose first operation answers an integer.
+async fn integer(link: &Link, batch: Batch, timeout: Duration) -> Result<i64, Error> {
+    match link.batch(batch, timeout).await?.first() {
         Some(Answer::Integer(number)) => Ok(*number),
         other => Err(failed(other)),
     }

@@ -4,7 +4,7 @@
 
 use base::Bytes;
 use handle::db::election::{Election, Leader, Lease};
-use handle::db::{Bucket, Database, Error, Range};
+use handle::db::{Bucket, Database, Error, Range, Transaction, Version};
 use std::time::Duration;
 use underpin_kit::testing::Cluster;
 use underpin_kit::{CallError, Service};
@@ -119,4 +119,22 @@ async fn ranges_are_read_backwards_and_deleted() {
     assert_eq!(last.await, Ok(vec![(key(898), Bytes::new()), (key(897), Bytes::new())]));
     assert_eq!(db.delete_range(&DATA, &Range::prefix("n/").after(key(0))).await, Ok(1198));
     assert_eq!(db.range(&DATA, &Range::prefix("")).await, Ok(vec![(key(0), Bytes::new())]));
+}
+
+#[tokio::test]
+async fn a_conditional_commit_applies_whole_or_not_at_all() {
+    let db = &underpin_kit::testing::database();
+    let commit = async |row: Version, other: Version, value: &'static str| {
+        let fill = |txn: &Transaction| {
+            txn.set(&DATA, "row", value);
+            txn.set(&DATA, "index", value);
+        };
+        db.commit_if(&DATA, &[("row".into(), row), ("other".into(), other)], fill).await
+    };
+    let first = commit(Version::ABSENT, Version::ABSENT, "1").await.unwrap();
+    assert_eq!(db.get(&DATA, "row").await.unwrap().unwrap().version, first);
+    assert_eq!(commit(Version::ABSENT, Version::ABSENT, "2").await, Err(Error::Conflict));
+    assert_eq!(commit(first, first, "3").await, Err(Error::Conflict));
+    assert_eq!(db.get(&DATA, "index").await.unwrap().unwrap().value, "1");
+    assert!(commit(first, Version::ABSENT, "4").await.unwrap() > first);
 }

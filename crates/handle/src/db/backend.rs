@@ -51,13 +51,15 @@ pub trait Backend: Send + Sync + 'static {
     /// Applies all writes if all reads still hold, and answers [`Error::Conflict`] otherwise.
     fn commit(&self, commit: Commit, timeout: Duration) -> Later<Result<(), Error>>;
 
-    /// Writes a key that has the expected version, and returns its new version.
+    /// Writes a key that has the expected version, and returns its new version. `rest` commits
+    /// atomically with it, and does not write the same key.
     fn compare_and_set(
         &self,
         bucket: Bucket,
         key: Bytes,
         expected: Version,
         write: Write,
+        rest: Commit,
         timeout: Duration,
     ) -> Later<Result<Version, Error>>;
 

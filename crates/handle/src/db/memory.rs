@@ -93,6 +93,18 @@ impl Store {
         }
     }
 
+    fn commit(&mut self, Commit { keys, ranges, writes }: Commit) -> Result<(), Error> {
+        let holds = keys.iter().all(|(bucket, key, read)| self.version(bucket, key) == *read)
+            && ranges.iter().all(|it| self.changes(&it.bucket, &it.keys, &it.before).is_empty());
+        if !holds {
+            return Err(Error::Conflict);
+        }
+        for (bucket, key, write) in writes {
+            self.write(bucket, key, write);
+        }
+        Ok(())
+    }
+
     fn position(&self) -> Position {
         Position([(SHARD, self.log.len() as u64)].into())
     }
@@ -153,20 +165,7 @@ impl Backend for Memory {
     }
 
     fn commit(&self, commit: Commit, _: Duration) -> Later<Result<(), Error>> {
-        self.request(move |store| {
-            let Commit { keys, ranges, writes } = commit;
-            let holds = keys.iter().all(|(bucket, key, read)| store.version(bucket, key) == *read)
-                && ranges
-                    .iter()
-                    .all(|it| store.changes(&it.bucket, &it.keys, &it.before).is_empty());
-            if !holds {
-                return Err(Error::Conflict);
-            }
-            for (bucket, key, write) in writes {
-                store.write(bucket, key, write);
-            }
-            Ok(())
-        })
+        self.request(move |store| store.commit(commit))
     }
 
     fn compare_and_set(
@@ -175,10 +174,11 @@ impl Backend for Memory {
         key: Bytes,
         expected: Version,
         write: Write,
+        rest: Commit,
         _: Duration,
     ) -> Later<Result<Version, Error>> {
         self.request(move |store| match store.version(&bucket, &key) == expected {
-            true => Ok(store.write(bucket, key, write)),
+            true => store.commit(rest).map(|()| store.write(bucket, key, write)),
             false => Err(Error::Conflict),
         })
     }

@@ -250,12 +250,31 @@ impl Database {
         expected: Version,
         write: Write,
     ) -> Result<Version, Error> {
-        let key = key.into_bytes();
-        self.write(|time_left| {
-            let (bucket, key, write) = (bucket.clone(), key.clone(), write.clone());
-            self.backend.compare_and_set(bucket, key, expected, write, time_left)
-        })
-        .await
+        self.swap(bucket, &key.into_bytes(), expected, &write, &Commit::default()).await
+    }
+
+    /// Commits the writes that `fill` makes, if all keys in `expected` have these versions. `fill`
+    /// must write the first of those keys, whose new version is returned. This is one request, so a
+    /// caller that already knows the versions saves the read of a [transaction](Self::transact).
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Conflict`] if a key has another version.
+    pub async fn commit_if(
+        &self,
+        bucket: &Bucket,
+        expected: &[(Bytes, Version)],
+        fill: impl FnOnce(&Transaction),
+    ) -> Result<Version, Error> {
+        let ((key, version), others) = expected.split_first().expect("a key is expected");
+        let mut writes = transaction::writes_of(self, fill);
+        let write = writes.remove(&(bucket.clone(), key.clone())).expect("the key is written");
+        let rest = Commit {
+            keys: others.iter().map(|(key, it)| (bucket.clone(), key.clone(), *it)).collect(),
+            ranges: Vec::new(),
+            writes: writes.into_iter().map(|((bucket, key), it)| (bucket, key, it)).collect(),
+        };
+        self.swap(bucket, key, *version, &write, &rest).await
     }
 
     /// Adds to a counter without conflicting with other additions, and returns its new value. A
@@ -343,6 +362,21 @@ impl Database {
         }
         entries.truncate(range.limit);
         Ok(entries)
+    }
+
+    async fn swap(
+        &self,
+        bucket: &Bucket,
+        key: &Bytes,
+        expected: Version,
+        write: &Write,
+        rest: &Commit,
+    ) -> Result<Version, Error> {
+        self.write(|time_left| {
+            let (bucket, key, write) = (bucket.clone(), key.clone(), write.clone());
+            self.backend.compare_and_set(bucket, key, expected, write, rest.clone(), time_left)
+        })
+        .await
     }
 
     async fn write_one(&self, bucket: &Bucket, key: Bytes, write: Write) -> Result<(), Error> {

@@ -168,6 +168,16 @@ fn version_of(found: Option<&Versioned>) -> Version {
     found.map_or(Version::ABSENT, |found| found.version)
 }
 
+/// The writes that `fill` makes. It cannot wait, so it reads nothing.
+pub(super) fn writes_of(
+    db: &Database,
+    fill: impl FnOnce(&Transaction),
+) -> BTreeMap<(Bucket, Bytes), Write> {
+    let txn = Transaction { db: db.clone(), state: Arc::default() };
+    fill(&txn);
+    std::mem::take(&mut locked(&txn.state).writes)
+}
+
 /// Runs `work` until it commits, fails, or the time is over.
 pub(super) async fn run<T, E, F>(
     db: &Database,
