@@ -1,6 +1,6 @@
 //! The coordinator's operations. HTTP, JSON-RPC and gRPC all arrive here.
 
-use crate::driver::{Change, Driver, Step};
+use crate::driver::{Change, Driver, Step, Stored};
 use crate::error::{Error, Result};
 use crate::limits::InFlight;
 use crate::topics::{self, Subscriber};
@@ -50,7 +50,8 @@ impl Coordinator {
             Some(txn) => requests::prepare(&txn, request).map(|()| txn),
             None => new.clone(),
         };
-        self.apply(&request.gid, false, change).await
+        let step = self.driver.step(&request.gid, Some(Stored::default()), change).await?;
+        Ok(self.follow(step, false).await)
     }
 
     /// Commits a prepared transaction, or begins a saga or a message.
@@ -67,7 +68,10 @@ impl Coordinator {
             Some(mut txn) => requests::submit(&mut txn, request, context.now_ms).map(|()| txn),
             None => new.clone(),
         };
-        let txn = self.apply(&request.gid, request.wait_result, change).await?;
+        // Only a saga's gid is new as a rule. The others have usually been prepared.
+        let guess = (mode == Mode::Saga).then(Stored::default);
+        let step = self.driver.step(&request.gid, guess, change).await?;
+        let txn = self.follow(step, request.wait_result).await;
         match txn.status {
             _ if !request.wait_result || mode == Mode::Workflow => Ok(()),
             Status::Succeed => Ok(()),
@@ -156,16 +160,21 @@ impl Coordinator {
         if url.is_empty() { Ok(()) } else { self.driver.participants.check(field, url, protocol) }
     }
 
-    /// Commits a change and makes the calls that follow from it, in the background unless `wait`.
+    /// Commits a change to a transaction that exists, and makes the calls that follow from it.
     async fn apply(&self, gid: &str, wait: bool, change: impl Change) -> Result<Transaction> {
-        let step = self.driver.step(gid, change).await?;
+        let step = self.driver.step(gid, None, change).await?;
+        Ok(self.follow(step, wait).await)
+    }
+
+    /// Makes a step's calls, in the background unless `wait`.
+    async fn follow(&self, step: Step, wait: bool) -> Transaction {
         if step.calls.is_empty() {
-            return Ok(step.txn);
+            return step.row.txn;
         }
-        let txn = step.txn.clone();
+        let txn = step.row.txn.clone();
         let task = self.drive(step);
         // A database error after the commit leaves the transaction accepted and unfinished.
-        Ok(if wait { task.await.unwrap_or(txn) } else { txn })
+        if wait { task.await.unwrap_or(txn) } else { txn }
     }
 
     /// Drives in a task of its own, which goes on if the client disconnects.

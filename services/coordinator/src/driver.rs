@@ -4,6 +4,9 @@
 //! commit it unless another node wrote it meanwhile. The node whose commit began some calls makes
 //! them, and its next step records their outcomes. No node owns a transaction, so a slow or
 //! partitioned node can at worst repeat a call that was already decided.
+//!
+//! A step skips the read if it can guess the row: a new gid has none, and after a call the row is
+//! usually as the previous step left it. The commit checks the guess.
 
 use crate::error::{Error, Result};
 use crate::limits::RetryBudgets;
@@ -12,14 +15,17 @@ use crate::participants::Participants;
 use crate::store::{self, BUCKET, ROW_BYTES_MAX, Row};
 use crate::transaction::Transaction;
 use crate::transaction::progress::{self, Call, Context, Outcome, Policy};
+use bytes::Bytes;
 use futures_util::future::join_all;
-use handle::db::{self, Database};
+use handle::db::{self, Database, Version};
 use kit::metrics::Registry;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// How often a step is tried when the outcome of its commit is unknown.
 const COMMIT_TRIES: usize = 3;
+/// How long a step is tried again while other writers come first.
+const CONFLICTS_LAST: Duration = Duration::from_secs(10);
 /// A timer with at least this much time left is not moved while calls are made.
 const TIMER_SLACK_MS: u64 = 1000;
 
@@ -45,25 +51,27 @@ pub struct Driver {
     budgets: RetryBudgets,
 }
 
-/// A transaction as it was committed, with the calls that this node must now make.
+/// A transaction's row as it was committed, with the calls that this node must now make.
 #[derive(Clone, Debug)]
 pub struct Step {
-    pub txn: Transaction,
+    pub row: Row,
+    pub version: Version,
     pub calls: Vec<Call>,
     /// The size of the row, or 0 if this step changed nothing.
     pub bytes: usize,
+}
+
+/// What a step takes the stored row to be. The default is that there is none.
+#[derive(Debug, Default)]
+pub struct Stored {
+    row: Option<Row>,
+    version: Version,
 }
 
 /// A change to a transaction, which is `None` if it does not exist. It may run several times.
 pub trait Change: Fn(Option<Transaction>, &Context<'_>) -> Result<Transaction> + Sync {}
 
 impl<F: Fn(Option<Transaction>, &Context<'_>) -> Result<Transaction> + Sync> Change for F {}
-
-/// Tells a failure of the database apart from a refusal by the change.
-enum StepError {
-    Database(db::Error),
-    Change(Error),
-}
 
 impl Driver {
     pub fn new(
@@ -81,23 +89,49 @@ impl Driver {
         Ok(u64::try_from(self.db.time().await?.as_millis()).unwrap_or(u64::MAX))
     }
 
-    /// Applies a change, advances the transaction, and commits it.
-    pub async fn step(&self, gid: &str, change: impl Change) -> Result<Step> {
-        // Every write that this call has sent. One with an unknown outcome may land at any time.
-        let sent: Mutex<Vec<(u64, Step)>> = Mutex::default();
-        let mut tries = 0;
+    /// Applies a change, advances the transaction, and commits it. A wrong guess only costs time.
+    pub async fn step(
+        &self,
+        gid: &str,
+        mut guess: Option<Stored>,
+        change: impl Change,
+    ) -> Result<Step> {
+        // Writes with an unknown outcome. Each may land at any time.
+        let mut unknown: Vec<Step> = Vec::new();
+        let (deadline, mut pause_ms_max) = (self.db.now() + CONFLICTS_LAST, 1);
         loop {
-            tries += 1;
-            match self.db.transact(|to| self.try_step(to, gid, &change, &sent)).await {
-                Ok(step) => {
-                    if step.bytes > 0 {
-                        self.counters.stored(&step.txn);
-                    }
-                    return Ok(step);
+            let is_guess = guess.is_some();
+            let Stored { row: old, version } = match guess.take() {
+                Some(guess) => guess,
+                None => self.read(gid).await?,
+            };
+            let has_landed =
+                |sent: &Step| old.as_ref().is_some_and(|old| old.write_id == sent.row.write_id);
+            if let Some(index) = unknown.iter().position(has_landed) {
+                return Ok(self.committed(unknown.swap_remove(index), version));
+            }
+            let (row, calls, value) = match self.plan(old.as_ref(), &change, self.now_ms().await?) {
+                Ok((row, calls, Some(value))) => (row, calls, value),
+                // Without a commit, nothing would check the guess.
+                _ if is_guess => continue,
+                Ok((row, calls, None)) => return Ok(Step { row, version, calls, bytes: 0 }),
+                Err(error) => return Err(error),
+            };
+            let step = Step { row, version, calls, bytes: value.len() };
+            let put = |to: &db::Transaction| {
+                store::put(to, old.as_ref(), &step.row, value, self.options.retention);
+            };
+            match self.db.commit_if(&BUCKET, &[(store::row_key(gid), version)], put).await {
+                Ok(version) => return Ok(self.committed(step, version)),
+                Err(db::Error::Conflict) if is_guess => {}
+                Err(db::Error::Conflict) if self.db.now() < deadline => {
+                    self.db.sleep(Duration::from_millis(self.db.random() % pause_ms_max)).await;
+                    pause_ms_max = (pause_ms_max * 2).min(128);
                 }
-                Err(StepError::Database(db::Error::Unknown(_))) if tries < COMMIT_TRIES => {}
-                Err(StepError::Database(error)) => return Err(error.into()),
-                Err(StepError::Change(error)) => return Err(error),
+                Err(db::Error::Unknown(_)) if unknown.len() + 1 < COMMIT_TRIES => {
+                    unknown.push(step);
+                }
+                Err(error) => return Err(error.into()),
             }
         }
     }
@@ -106,19 +140,20 @@ impl Driver {
     /// database fails, the transaction's timer makes some node take it up again.
     pub async fn drive(&self, mut step: Step) -> Result<Transaction> {
         while !step.calls.is_empty() {
-            let Step { txn, calls, .. } = &step;
-            let outcomes = join_all(calls.iter().map(|call| self.call(txn, call))).await;
+            let Step { row, version, calls, .. } = step;
+            let outcomes = join_all(calls.iter().map(|call| self.call(&row.txn, call))).await;
+            let (gid, created_ms) = (row.txn.gid.clone(), row.txn.created_ms);
             let record = |found: Option<Transaction>, context: &Context<'_>| {
-                let same = found.filter(|found| found.created_ms == txn.created_ms);
-                let mut found = same.ok_or_else(|| Error::unknown_gid(&txn.gid))?;
+                let same = found.filter(|found| found.created_ms == created_ms);
+                let mut found = same.ok_or_else(|| Error::unknown_gid(&gid))?;
                 for (call, outcome) in calls.iter().zip(&outcomes) {
                     progress::record(&mut found, call, outcome, context);
                 }
                 Ok(found)
             };
-            step = self.step(&txn.gid, record).await?;
+            step = self.step(&gid, Some(Stored { row: Some(row), version }), record).await?;
         }
-        Ok(step.txn)
+        Ok(step.row.txn)
     }
 
     async fn call(&self, txn: &Transaction, call: &Call) -> Outcome {
@@ -131,31 +166,34 @@ impl Driver {
         outcome
     }
 
-    async fn try_step(
-        &self,
-        to: db::Transaction,
-        gid: &str,
-        change: &impl Change,
-        sent: &Mutex<Vec<(u64, Step)>>,
-    ) -> std::result::Result<Step, StepError> {
-        let now_ms = self.now_ms().await?;
-        let stored = to.get(&BUCKET, store::row_key(gid)).await?;
-        let old = stored.as_ref().map(|value| Row::decode(gid, value)).transpose()?;
-        let mut sent = sent.lock().expect("no step panics");
-        let landed = |id: u64| old.as_ref().is_some_and(|old| old.write_id == id);
-        if let Some((_, step)) = sent.iter().find(|(id, _)| landed(*id)) {
-            return Ok(step.clone());
-        }
+    async fn read(&self, gid: &str) -> Result<Stored> {
+        let Some(found) = self.db.get(&BUCKET, store::row_key(gid)).await? else {
+            return Ok(Stored::default());
+        };
+        Ok(Stored { row: Some(Row::decode(gid, &found.value)?), version: found.version })
+    }
 
+    fn committed(&self, step: Step, version: Version) -> Step {
+        self.counters.stored(&step.row.txn);
+        Step { version, ..step }
+    }
+
+    /// The next row, the calls that it begins, and its encoding unless nothing has changed.
+    fn plan(
+        &self,
+        old: Option<&Row>,
+        change: &impl Change,
+        now_ms: u64,
+    ) -> Result<(Row, Vec<Call>, Option<Bytes>)> {
         let context = Context {
             now_ms,
             policy: &self.options.policy,
             random: &|| self.db.random(),
             admit_retry: &|url| self.budgets.admit(url, self.db.now()),
         };
-        let mut txn = change(old.as_ref().map(|old| old.txn.clone()), &context)?;
+        let mut txn = change(old.map(|old| old.txn.clone()), &context)?;
         let calls = progress::advance(&mut txn, &context);
-        let timer_ms = match (old.as_ref().and_then(|old| old.timer_ms), txn.wake_ms) {
+        let timer_ms = match (old.and_then(|old| old.timer_ms), txn.wake_ms) {
             (Some(timer_ms), Some(wake_ms))
                 if !calls.is_empty() && (now_ms + TIMER_SLACK_MS..=wake_ms).contains(&timer_ms) =>
             {
@@ -163,26 +201,23 @@ impl Driver {
             }
             (_, wake_ms) => wake_ms,
         };
-        let unchanged = |old: &Row| old.txn == txn && old.timer_ms.is_none_or(|ms| ms > now_ms);
-        if old.as_ref().is_some_and(unchanged) {
-            return Ok(Step { txn, calls, bytes: 0 });
+        let unchanged = |old: &&Row| old.txn == txn && old.timer_ms.is_none_or(|ms| ms > now_ms);
+        if let Some(old) = old.filter(unchanged) {
+            return Ok((Row { txn, ..*old }, calls, None));
         }
 
         let new = Row { write_id: self.db.random(), timer_ms, txn };
         let value = new.encode();
         let bytes = value.len();
         // Only requests that add data are refused, so that every transaction can finish.
-        if bytes > ROW_BYTES_MAX && old.as_ref().is_none_or(|old| has_grown(&old.txn, &new.txn)) {
+        if bytes > ROW_BYTES_MAX && old.is_none_or(|old| has_grown(&old.txn, &new.txn)) {
             let problem = format!(
                 "the transaction would take {bytes} bytes, and the limit is {ROW_BYTES_MAX}; \
                  send references to large data"
             );
-            return Err(Error::invalid("payloads", problem).into());
+            return Err(Error::invalid("payloads", problem));
         }
-        store::put(&to, old.as_ref(), &new, value, self.options.retention);
-        let step = Step { txn: new.txn, calls, bytes };
-        sent.push((new.write_id, step.clone()));
-        Ok(step)
+        Ok((new, calls, Some(value)))
     }
 }
 
@@ -190,16 +225,4 @@ fn has_grown(old: &Transaction, new: &Transaction) -> bool {
     new.branches.len() > old.branches.len()
         || new.progress.len() > old.progress.len()
         || new.result.len() > old.result.len()
-}
-
-impl From<db::Error> for StepError {
-    fn from(error: db::Error) -> StepError {
-        StepError::Database(error)
-    }
-}
-
-impl From<Error> for StepError {
-    fn from(error: Error) -> StepError {
-        StepError::Change(error)
-    }
 }

@@ -86,7 +86,7 @@ async fn wake(driver: &Driver, timer: &Entry) -> Result<()> {
     let gid = timer.gid();
     let unchanged =
         |found: Option<Transaction>, _: &Context<'_>| found.ok_or_else(|| Error::unknown_gid(&gid));
-    match driver.step(&gid, unchanged).await {
+    match driver.step(&gid, None, unchanged).await {
         Ok(step) if step.bytes > 0 => driver.drive(step).await.map(drop),
         Ok(_) | Err(Error::NotFound(_)) => remove_if_orphaned(driver, timer).await,
         Err(error) => Err(error),
