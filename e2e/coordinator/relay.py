@@ -4,10 +4,11 @@ import json
 import os
 import subprocess
 import unittest
+import urllib.request
 
 import redis
 from bank import connect
-from support import Participant, gid, underpin, until
+from support import NODES, Participant, gid, underpin, until
 from underpin.transactions import Outbox
 
 
@@ -113,6 +114,27 @@ class Relay:
             self.assertNotEqual(first[b"id"], second[b"id"])
             until("an empty table", lambda: self.status()["pending"] == 0)
             process.kill()
+
+    def test_rows_reach_a_topic_once_and_in_order_although_the_relay_is_killed(self):
+        topic, keys = self.table, ["a", "b é"]
+        underpin("topic", "create", topic, "--partitions", "1")
+        for number in range(60):
+            self.outbox.add(self.db, topic, keys[number % 2], number)
+
+        def records():
+            url = f"{NODES[0]}/v1/topics/{topic}/partitions/0/records?limit=1000"
+            with urllib.request.urlopen(url, timeout=60) as answer:
+                return json.load(answer)["records"]
+
+        to = NODES[0] + "/v1/topics/{topic}/outbox"
+        first = self.relay(to=to)
+        until("the first record", records)
+        first.kill()
+        self.relay(to=to, says="relay")
+        until("all rows", lambda: self.status()["pending"] == 0 and len(records()) >= 60)
+        for start, key in enumerate(keys):
+            values = [int(one["value"]) for one in records() if one["key"] == key]
+            self.assertEqual(values, list(range(start, 60, 2)))
 
     def test_mistakes_are_reported_at_once(self):
         relay = ["outbox", "relay", *self.source[:2]]

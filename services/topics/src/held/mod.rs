@@ -13,16 +13,18 @@
 //!
 //! Every step is one transaction that reads the message's row, so the first decision wins. A
 //! decision is remembered for a day, so that repeating it succeeds and contradicting it fails.
-//! Nothing about a waiting message is in memory.
+//! Waiting messages are on disk; memory holds only a bounded cache of recent half messages.
 //!
 //! | module | its job |
 //! | --- | --- |
 //! | `rows` | the layout of the bucket `_held` |
+//! | `recent` | the half messages that this node has just stored |
 //! | `timers` | finds what is due |
 //! | `release` | appends due messages to their partition, exactly once |
 //! | `checks` | check-back and parking |
 
 mod checks;
+mod recent;
 mod release;
 mod rows;
 #[cfg(test)]
@@ -32,9 +34,11 @@ mod timers;
 pub use checks::{CheckPolicy, Checker};
 
 use crate::records::{Batch, BatchError, Compression, Record};
-use crate::{Partition, Result, Topic, Topics, validation};
-use handle::db::{Database, Range, Transaction};
+use crate::{Error, Partition, Result, Topic, Topics, validation};
+use handle::db::{self, Database, Range, Transaction, Version};
+use recent::Recent;
 use rows::{BUCKET, Clock, Timer};
+use std::time::Duration;
 use xxhash_rust::xxh3::xxh3_128;
 
 /// A header that delays a record by this many milliseconds.
@@ -45,11 +49,14 @@ pub const DELIVER_AT_HEADER: &str = "underpin-deliver-at-ms";
 pub const DELAY_MS_MAX: u64 = 365 * 24 * 3_600_000;
 /// How many messages of a batch are stored with one transaction.
 const MESSAGES_PER_COMMIT: usize = 256;
+/// How long a caller waits for a message that is due to be released.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// The held messages of a cluster. It checks no permissions, and it is cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Held {
     topics: Topics,
+    recent: Recent,
 }
 
 /// What a message waits for.
@@ -108,7 +115,7 @@ impl Held {
     /// The held messages of these topics. Nothing is released until some node [runs](Held::run)
     /// them.
     pub fn new(topics: &Topics) -> Held {
-        Held { topics: topics.clone() }
+        Held { topics: topics.clone(), recent: Recent::default() }
     }
 
     /// An id that is equal for equal parts, so that a producer's retry stores no second message.
@@ -133,6 +140,22 @@ impl Held {
         let stored_ms = self.topics.now_ms().await?;
         let waiting = waiting(to, id, State::Delayed, stored_ms, due_ms.max(stored_ms));
         self.store(to, vec![(waiting, record)]).await.map(drop)
+    }
+
+    /// Stores a message unless its id is known, and waits until its place in the partition is fixed.
+    /// A message that is stored afterwards therefore follows it, whatever the clocks say.
+    pub async fn deliver_once(&self, to: &Partition, id: u128, record: &Record) -> Result<()> {
+        self.delay(to, id, record, 0).await?;
+        let key = &rows::key(State::Delayed.tag(), to.topic().id, id);
+        let (deadline, mut pause_ms) = (self.db().now() + RELEASE_TIMEOUT, 1);
+        while self.db().now() < deadline {
+            self.db().sleep(Duration::from_millis(pause_ms)).await;
+            if self.db().get(&BUCKET, key).await?.is_none() {
+                return Ok(());
+            }
+            pause_ms += 1 + pause_ms / 4;
+        }
+        Err(Error::Failed(db::Error::Unknown("the message is stored, but not released yet".into())))
     }
 
     /// Stores a Kafka batch for a topic of the type `delay`. Each record waits as long as its
@@ -189,18 +212,27 @@ impl Held {
     /// Decides a message. For a delayed one, a rollback recalls it and a commit releases it now.
     pub async fn decide(&self, topic: &Topic, id: u128, decision: Decision) -> Result<Outcome> {
         let now_ms = self.topics.now_ms().await?;
-        let decide = |txn: Transaction| async move {
-            let waiting = match rows::find(&txn, topic.id, id).await? {
-                Ok(waiting) => waiting,
-                Err(Outcome::Decided(earlier)) if earlier == decision => return Ok(Outcome::Done),
-                Err(outcome) => return Ok(outcome),
-            };
-            rows::remove(&txn, topic.id, &waiting);
-            rows::remember(&txn, topic.id, &waiting, decision);
-            let timer = Timer { due_ms: now_ms, ..Timer::of(topic.id, &waiting) };
+        let apply = &|txn: &Transaction, waiting: &Waiting| {
+            rows::remove(txn, topic.id, waiting);
+            rows::remember(txn, topic.id, waiting, decision);
+            let timer = Timer { due_ms: now_ms, ..Timer::of(topic.id, waiting) };
             match decision {
-                Decision::Commit => timer.set(&txn, Clock::Release),
-                Decision::Rollback => timer.delete_body(&txn),
+                Decision::Commit => timer.set(txn, Clock::Release),
+                Decision::Rollback => timer.delete_body(txn),
+            }
+        };
+        if let Some((half, version)) = self.recent.take(topic.id, id) {
+            let unchanged = [(rows::key(half.state.tag(), topic.id, id), version)];
+            match self.db().commit_if(&BUCKET, &unchanged, |txn| apply(txn, &half)).await {
+                Err(db::Error::Conflict) => {}
+                result => return Ok(result.map(|_| Outcome::Done)?),
+            }
+        }
+        let decide = |txn: Transaction| async move {
+            match rows::find(&txn, topic.id, id).await? {
+                Ok(waiting) => apply(&txn, &waiting),
+                Err(Outcome::Decided(earlier)) if earlier == decision => {}
+                Err(outcome) => return Ok(outcome),
             }
             Ok(Outcome::Done)
         };
@@ -265,16 +297,32 @@ impl Held {
             encoded.push((Waiting { bytes: batch.bytes().len() as u32, ..waiting }, batch));
         }
         let (topic, encoded) = (to.topic().id, &encoded);
+        let write = &|txn: &Transaction, waiting: &Waiting, batch: &Batch| {
+            rows::insert(txn, topic, waiting);
+            Timer::of(topic, waiting).set_body(txn, batch);
+        };
+        // Ids are new unless the producer is repeating its request, so the first try reads nothing.
+        let keys = || encoded.iter().flat_map(|(it, _)| rows::keys_of(topic, it.id));
+        let first = &encoded[0].0;
+        let mut absent: Vec<_> = keys().map(|key| (key, Version::ABSENT)).collect();
+        absent.swap(0, first.state.index());
+        let write_all = |txn: &Transaction| encoded.iter().for_each(|it| write(txn, &it.0, &it.1));
+        match self.db().commit_if(&BUCKET, &absent, write_all).await {
+            Ok(version) => {
+                if first.state == State::Half {
+                    self.recent.insert(topic, first.clone(), version);
+                }
+                return Ok(Outcome::Done);
+            }
+            Err(db::Error::Conflict) => {}
+            Err(error) => return Err(error.into()),
+        }
         let store = |txn: Transaction| async move {
-            let keys = encoded.iter().flat_map(|(waiting, _)| rows::keys_of(topic, waiting.id));
-            txn.get_many(&BUCKET, keys.collect()).await?;
+            txn.get_many(&BUCKET, keys().collect()).await?;
             let mut outcome = Outcome::Done;
             for (waiting, batch) in encoded {
                 match rows::find(&txn, topic, waiting.id).await? {
-                    Err(Outcome::NotFound) => {
-                        rows::insert(&txn, topic, waiting);
-                        Timer::of(topic, waiting).set_body(&txn, batch);
-                    }
+                    Err(Outcome::NotFound) => write(&txn, waiting, batch),
                     Err(dropped @ Outcome::Decided(Decision::Rollback)) => outcome = dropped,
                     Ok(_) | Err(_) => {}
                 }

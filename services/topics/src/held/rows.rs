@@ -56,6 +56,11 @@ impl State {
         }
     }
 
+    /// The position of its key among [`keys_of`].
+    pub(super) fn index(self) -> usize {
+        STATES.iter().position(|state| *state == self).expect("every state is listed")
+    }
+
     fn clock(self) -> Option<Clock> {
         match self {
             State::Delayed => Some(Clock::Release),

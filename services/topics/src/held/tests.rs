@@ -120,6 +120,17 @@ async fn delayed_messages_come_on_time_also_after_a_node_has_died() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn messages_that_are_delivered_one_after_another_keep_their_order_whatever_their_ids() {
+    let cluster = kit::testing::Cluster::new(2);
+    let (held, to, _) = running(&cluster).await;
+    for (id, key) in [(3, "a"), (2, "b"), (3, "a"), (1, "c")] {
+        held.deliver_once(&to, id, &record(key, "v", 0)).await.unwrap();
+    }
+    held.db().sleep(MINUTE).await;
+    assert_eq!(keys(&to).await, ["a", "b", "c"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_release_that_stalls_or_dies_at_any_step_happens_once() {
     for (steps, resumes) in (0..).flat_map(|steps| [(steps, false), (steps, true)]) {
         let (topics, to) = partition(&[]).await;

@@ -26,8 +26,8 @@ const CONCURRENCY: usize = 16;
 const TICK: Duration = Duration::from_millis(500);
 /// How often the other nodes look, and how overdue a timer must be for them.
 const STANDBY_MS: u64 = 10_000;
-/// How often the node in charge looks at the timers whatever its watch says.
-const RESCAN: Duration = Duration::from_secs(5);
+/// The longest sleep, after which the cluster's clock is read again.
+const SLEEP_MAX: Duration = Duration::from_secs(5);
 
 /// The timers of one kind, on one node.
 pub(super) struct Scanner {
@@ -112,6 +112,7 @@ impl Scanner {
                     let added = seen.changes.into_iter().filter_map(|change| change.value);
                     let earliest = added.map(|row| decode(row).map_or(0, |it| it.due_ms)).min();
                     alarm.lower(if seen.missed { 0 } else { earliest.unwrap_or(u64::MAX) });
+                    db.sleep(self.clock.gathering()).await;
                 }
             }
             db.sleep(TICK).await;
@@ -120,20 +121,14 @@ impl Scanner {
 
     async fn serve(&self, alarm: &Alarm) {
         let db = self.held.db();
-        let mut rescanned = db.now();
         loop {
-            // A watch that hangs must not hold back every message.
-            if db.now() >= rescanned + RESCAN {
-                rescanned = db.now();
-                alarm.lower(0);
-            }
             let Ok(now_ms) = self.held.topics.now_ms().await else {
                 db.sleep(TICK).await;
                 continue;
             };
             let wait_ms = alarm.at_ms.load(SeqCst).saturating_sub(now_ms);
             if wait_ms > 0 {
-                let wait = Duration::from_millis(wait_ms).min(RESCAN);
+                let wait = Duration::from_millis(wait_ms).min(SLEEP_MAX);
                 db.within(wait, alarm.moved.notified()).await;
                 continue;
             }
@@ -203,6 +198,14 @@ impl Scanner {
             }
             Clock::Check => held.check(&topic, first, &*self.checker, self.policy).await,
         }
+    }
+}
+
+impl Clock {
+    /// How long new timers gather after the watch has reported some. Under load, this makes one
+    /// report and one release serve many messages.
+    fn gathering(self) -> Duration {
+        Duration::from_millis(if self == Clock::Release { 5 } else { 100 })
     }
 }
 

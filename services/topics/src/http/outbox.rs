@@ -1,7 +1,8 @@
 //! Takes the messages of `underpin outbox relay`.
 //!
 //! The relay delivers at least once. So its message is [held](crate::held) under its id and
-//! released at once, and a repeat finds the id taken.
+//! released at once, and a repeat finds the id taken. The answer waits for the release, so that the
+//! next message with the same key cannot overtake it.
 
 use super::{Answer, Session, invalid, read_body};
 use crate::Record;
@@ -36,6 +37,6 @@ pub(super) async fn deliver(
     let partition = topics.partition(&topic, topic.partition_of(key.as_ref().unwrap_or(&id)))?;
     let headers = vec![(ID_HEADER.into(), Some(id.clone()))];
     let record = Record { offset: 0, timestamp_ms: now_ms as i64, key, value, headers };
-    Held::new(topics).delay(&partition, Held::id_of(&[b"outbox", &id]), &record, now_ms).await?;
+    Held::new(topics).deliver_once(&partition, Held::id_of(&[b"outbox", &id]), &record).await?;
     Ok(Json(json!({"partition": partition.index()})))
 }
