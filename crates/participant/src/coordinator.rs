@@ -59,7 +59,7 @@ pub struct Branches<'a> {
 }
 
 impl Coordinator {
-    /// A client for the nodes with these URLs, such as `http://127.0.0.1:8080`.
+    /// A client for the nodes with these URLs, such as `http://127.0.0.1:7480`.
     pub fn new<S: AsRef<str>>(endpoints: impl IntoIterator<Item = S>) -> Coordinator {
         let url = |endpoint: S| {
             endpoint.as_ref().trim_end_matches('/').trim_end_matches("/api/dtmsvr").to_owned()

@@ -43,7 +43,7 @@ class Coordinator:
     ) -> None:
         urls = [endpoints] if isinstance(endpoints, str) else list(endpoints)
         if not urls:
-            raise ValueError("endpoints is empty; expected a URL such as http://127.0.0.1:8080")
+            raise ValueError("endpoints is empty; expected a URL such as http://127.0.0.1:7480")
         self._urls = [url.rstrip("/").removesuffix("/api/dtmsvr") for url in urls]
         self._next = 0
         self._headers = {}
