@@ -18,6 +18,7 @@
 //! | [`tls`] | what TLS costs, beside Redis' own |
 //! | [`shards`] | transactions over two shards beside PostgreSQL's, many shards beside one |
 //! | [`topics`], [`sagas`] | services beside NATS and PostgreSQL, under the load of [`closed_loop`] |
+//! | [`messages`] | half messages beside plain ones |
 //! | [`recipes`] | sessions, watches and locks beside ZooKeeper |
 //!
 //! CPU of servers and generator is counted apart, since on a small machine they take it from each
@@ -39,9 +40,11 @@ mod levels;
 mod load;
 mod locks;
 mod machine;
+mod messages;
 mod op;
 mod options;
 mod pace;
+mod plain_http;
 mod plan;
 #[cfg(test)]
 mod policies;
@@ -94,7 +97,8 @@ fn main() -> ExitCode {
             "levels" => Timed::parse("levels", 2, rest).map(|options| levels::run(&options)),
             "tls" => Timed::parse("tls", 3, rest).map(|options| tls::run(&options)),
             "topics" => Timed::parse("topics", 3, rest).map(|options| topics::run(&options)),
-            "sagas" => Timed::parse("sagas", 5, rest).map(|options| sagas::run(&options)),
+            "messages" => Timed::parse("messages", 3, rest).map(|options| messages::run(&options)),
+            "sagas" => Timed::parse("sagas", 3, rest).map(|options| sagas::run(&options)),
             "redis" => options::Redis::parse(rest).map(|options| redis::run(&options)),
             "shards" => options::Shards::parse(rest).map(|options| shards::run(&options)),
             "lock-holder" => Ok(locks::hold(rest)),

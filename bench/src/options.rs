@@ -22,6 +22,7 @@ cargo xtask bench tls [OPTIONS]       a client with a password, with TLS and wit
 cargo xtask bench levels [OPTIONS]    each level of consistency, R and W of buckets without a leader, and Redis
 cargo xtask bench redis [OPTIONS]     one node beside Redis: redis-benchmark's commands, a large sorted set
 cargo xtask bench topics [OPTIONS]    producing to a topic beside NATS JetStream, both syncing; options as ids
+cargo xtask bench messages [OPTIONS]  a half message with its commit beside a plain one; options as ids
 cargo xtask bench sagas [OPTIONS]     two-step sagas beside the same commits in PostgreSQL; options as ids
 cargo xtask million [--keys N]        a million keys: figures, and turns within their bounds
 cargo xtask unique-ids [--ids N]      ids of servers that are killed again and again: none twice

@@ -1,4 +1,4 @@
-//! Just enough HTTP/1.1 for a coordinator's clients and for participants that do nothing.
+//! Just enough HTTP/1.1 for clients of services, and for participants that do nothing.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -17,11 +17,20 @@ impl Connection {
         Ok(Connection(BufReader::new(stream)))
     }
 
-    /// Posts JSON. Any status but 200 is an error.
-    pub fn post(&mut self, path: &str, body: &str) -> io::Result<()> {
-        self.send(&format!("POST {path} HTTP/1.1\r\nhost: localhost"), body)?;
+    /// Posts JSON, and returns the answer's body. Any status but 200 is an error.
+    pub fn post(&mut self, path: &str, body: &str) -> io::Result<String> {
+        self.request("POST", path, body)
+    }
+
+    /// The same for `GET`.
+    pub fn get(&mut self, path: &str) -> io::Result<String> {
+        self.request("GET", path, "")
+    }
+
+    fn request(&mut self, method: &str, path: &str, body: &str) -> io::Result<String> {
+        self.send(&format!("{method} {path} HTTP/1.1\r\nhost: localhost"), body)?;
         match self.receive()? {
-            (status, _) if status.starts_with("HTTP/1.1 200") => Ok(()),
+            (status, body) if status.starts_with("HTTP/1.1 200") => Ok(body),
             (status, body) => Err(io::Error::other(format!("{path}: {status}{body}"))),
         }
     }

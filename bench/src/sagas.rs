@@ -3,12 +3,11 @@
 //! That coordinator is the load generator itself. It makes the commits that DTM makes for a saga,
 //! and calls the same participant in between, but it receives no request.
 
-mod http;
-
 use crate::closed_loop::{self, Client, Speed};
 use crate::options::Timed as Options;
+use crate::plain_http::{self, Connection};
+use crate::spread::Spread;
 use crate::{machine, run};
-use http::Connection;
 use serde_json::json;
 use std::fmt::Write;
 use std::net::SocketAddr;
@@ -36,35 +35,61 @@ const END: &str = "UPDATE transactions SET status = 'succeed' WHERE gid = $1";
 
 static LAST_GID: AtomicU64 = AtomicU64::new(0);
 
-/// Measures both, and then Underpin again with `UNDERPIN_WAITING` transactions that wait.
+/// Measures both. Then it compares a cluster in which `UNDERPIN_WAITING` transactions wait with a
+/// new one.
 pub fn run(options: &Options) -> io::Result<()> {
     let folder = run::folder(&options.out, &options.name)?;
-    let (time, participant) = (Duration::from_secs(options.seconds as u64), http::participant()?);
+    let time = Duration::from_secs(options.seconds as u64);
+    let participant = plain_http::participant()?;
+    let fresh = || sagas(&coordinators(), participant, time);
     let rounds = closed_loop::in_turns(options.rounds, |ours| match ours {
-        true => sagas(&coordinators(), participant, time),
+        true => fresh(),
         false => in_postgres(participant, time),
     })?;
-    let (servers, waiting) = (coordinators(), place::number("UNDERPIN_WAITING", 1_000_000));
-    let before = sagas(&servers, participant, time)?.rate;
-    prepare(&servers, waiting)?;
-    let after = sagas(&servers, participant, time)?.rate;
-    let peak = machine::peak_memory(&servers.ids()).into_iter().max().unwrap_or(0) >> 20;
     let mut page = format!(
         "# Sagas\n\n{CLIENTS} clients each run one two-step saga after another, with a participant \
-         that does nothing. Cells show the median [lowest–highest] of {} rounds.\n\n\
-         | Underpin, sagas/s | PostgreSQL, sagas/s | ratio | Underpin p99, ms | PostgreSQL p99, ms \
-         |\n|{}\n| {} |\n\nOne cluster ran {before:.0} sagas a second, and then {after:.0} with \
-         {waiting} other transactions waiting. No node used more than {peak} MiB.\n\n",
+         that does nothing. Underpin has three nodes, and PostgreSQL is one server. Cells show the \
+         median [lowest–highest] of {} rounds. Processor time is that of all servers.\n\n{}",
         options.rounds,
-        " --- |".repeat(5),
-        closed_loop::cells(&rounds, 1.0),
+        table(["Underpin", "PostgreSQL"], &rounds),
     );
+    let waiting = place::number("UNDERPIN_WAITING", 1_000_000);
+    if waiting > 0 {
+        let (servers, mut peaks) = (coordinators(), Vec::new());
+        for _ in 0..4 {
+            prepare(&servers, waiting / 4)?;
+            let peak = machine::peak_memory(&servers.ids()).into_iter().max().unwrap_or(0);
+            peaks.push((peak >> 20).to_string());
+        }
+        let rounds = closed_loop::in_turns(options.rounds, |is_full| match is_full {
+            true => sagas(&servers, participant, time),
+            false => fresh(),
+        })?;
+        let _ = write!(
+            page,
+            "## With {waiting} transactions waiting\n\n{}After each quarter of them was begun, the \
+             highest peak memory of a node was {} MiB.\n\n",
+            table(["with them", "a new cluster"], &rounds),
+            peaks.join(", "),
+        );
+    }
     for (name, fact) in machine::facts(&folder) {
         let _ = writeln!(page, "- {name}: {fact}");
     }
     fs::write(folder.join("summary.md"), &page)?;
     println!("{page}\nwritten to {}", folder.display());
     Ok(())
+}
+
+fn table([one, other]: [&str; 2], rounds: &[[Speed; 2]]) -> String {
+    let [one_us, other_us] = [0, 1]
+        .map(|side| Spread::of(rounds.iter().map(|it| it[side].server_us)).unwrap_or_default());
+    format!(
+        "| {one}, sagas/s | {other}, sagas/s | ratio | {one}, p99 ms | {other}, p99 ms | \
+         {one}, µs a saga | {other}, µs a saga |\n|{}\n| {} | {one_us:.0} | {other_us:.0} |\n\n",
+        " --- |".repeat(7),
+        closed_loop::cells(rounds, 1.0),
+    )
 }
 
 fn coordinators() -> Servers {
@@ -88,7 +113,7 @@ fn sagas(servers: &Servers, participant: SocketAddr, time: Duration) -> io::Resu
                 "gid": gid(), "trans_type": "saga", "wait_result": true,
                 "steps": [step, step], "payloads": ["{}", "{}"],
             });
-            connection.post("/api/dtmsvr/submit", &saga.to_string())
+            connection.post("/api/dtmsvr/submit", &saga.to_string()).map(drop)
         }) as Client)
     };
     closed_loop::measure((0..CLIENTS).map(client).collect::<io::Result<_>>()?, time, &servers.ids())
@@ -102,7 +127,7 @@ fn prepare(servers: &Servers, count: u64) -> io::Result<()> {
             let body = json!({"gid": gid(), "trans_type": "tcc", "timeout_to_fail": 86_400});
             let mut post = || connection.post("/api/dtmsvr/prepare", &body.to_string());
             // A shard that is being split may ask for a retry.
-            post().or_else(|_| post())
+            post().or_else(|_| post()).map(drop)
         })
     };
     thread::scope(|scope| {
