@@ -1,14 +1,15 @@
 //! RocketMQ's official clients, half messages and queues. Most checks are in `e2e/rocketmq`.
 
+mod delayed;
+
 use participant::{Coordinator, Error, HalfMessage};
-use serde_json::json;
 use std::fs;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 use underpin_e2e::cluster::{self, Cluster, Servers};
 use underpin_e2e::database::{Database, Kind};
 use underpin_e2e::process::Process;
-use underpin_e2e::{http, place, resp, wait};
+use underpin_e2e::{place, resp, wait};
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 
@@ -111,32 +112,6 @@ fn a_message_is_delivered_exactly_if_its_row_was_committed() {
 #[ignore = "deep tier"]
 fn deep_ten_thousand_orders_survive_the_deaths_of_producers_and_nodes() {
     orders(10_000);
-}
-
-#[test]
-#[ignore = "deep tier"]
-fn deep_a_million_delayed_messages_need_bounded_memory() {
-    let servers = Servers::start(1);
-    servers.tell(0, &["topic", "create", "later", "--type", "delay"]);
-    let hold = |count: u64| {
-        for batch in 0..count / 1_000 {
-            let delay_ms = (3_600_000 + batch * 7_919 % 82_800 * 1_000).to_string();
-            let record =
-                json!({"value": "v".repeat(1_000), "headers": [["underpin-delay-ms", delay_ms]]});
-            let body = json!({"records": vec![record; 1_000]}).to_string();
-            let answer =
-                http::send(servers.http(0), "POST", "/v1/topics/later/records", &body).unwrap();
-            assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
-        }
-        servers.process(0).unwrap().fact("RssAnon") >> 10
-    };
-    let half = place::number("UNDERPIN_DELAYED", 1_000_000) / 2;
-    let (first, second) = (hold(half), hold(half));
-    println!("{first} MiB with {half} waiting messages of 1 kB, {second} MiB with twice as many");
-    assert!(second < first + 200, "the memory grows with the messages");
-    servers.tell(0, &["message", "send", "later", "soon", "--delay-ms", "100"]);
-    let received = servers.tell(0, &["message", "receive", "later", "g", "--wait-ms", "30000"]);
-    assert_eq!(received.trim(), "soon");
 }
 
 fn orders(count: u32) {
