@@ -145,6 +145,8 @@ pub struct Settings {
     pub auto_increment_increment: u64,
     /// `auto_increment_offset`. Default: 1.
     pub auto_increment_offset: u64,
+    /// The first id that a replicated statement generated on its source. Default: none.
+    pub insert_id: Option<u64>,
     /// `sql_select_limit`. Default: no limit.
     pub select_limit: u64,
     /// `cte_max_recursion_depth`. Default: 1000, as in MySQL.
@@ -167,6 +169,7 @@ impl Default for Settings {
             safe_updates: false,
             auto_increment_increment: 1,
             auto_increment_offset: 1,
+            insert_id: None,
             select_limit: u64::MAX,
             recursion_depth_max: 1000,
             lock_wait: Duration::from_secs(50),

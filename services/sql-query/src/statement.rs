@@ -75,6 +75,16 @@ impl Statement {
         self.0.parameter_count
     }
 
+    /// Returns whether it is an INSERT, a REPLACE, an UPDATE or a DELETE.
+    pub fn changes_rows(&self) -> bool {
+        matches!(self.0.body, Body::Insert(_) | Body::Change(_))
+    }
+
+    /// Returns whether it sets user variables.
+    pub fn assigns_variables(&self) -> bool {
+        self.0.assigns || !self.0.into.is_empty()
+    }
+
     /// Resolves names, checks privileges and chooses indexes. Only the types of `parameters`
     /// matter; to learn the columns before they are known, pass NULL for each.
     pub fn plan(

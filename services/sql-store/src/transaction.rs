@@ -48,6 +48,10 @@ struct State {
     changes_catalog: bool,
     changes_counter: bool,
     branch: Option<BranchStep>,
+    /// The newest values of keys that were read ahead under a lock.
+    prefetched: BTreeMap<Bytes, Option<Bytes>>,
+    /// How far it has raised counters.
+    raised: BTreeMap<Vec<u8>, u64>,
 }
 
 /// The locks that need not be asked for again.
@@ -124,14 +128,28 @@ impl Transaction {
             self.lock(keys, Mode::Shared, self.lock_wait()).await?;
         }
         let pin = self.source(view).await?;
-        let own: Vec<_> =
-            self.with_buffer(|buffer| keys.iter().map(|it| buffer.get(it)).collect())?;
+        let own: Vec<_> = {
+            let State { buffer, prefetched, .. } = &*self.open()?;
+            let fetched = |key| prefetched.get(key).filter(|_| view == View::Newest).cloned();
+            keys.iter().map(|key| buffer.get(key).or_else(|| fetched(key))).collect()
+        };
         let unwritten = keys.iter().zip(&own).filter(|(_, own)| own.is_none());
         let unwritten: Vec<Bytes> = unwritten.map(|(key, _)| key.clone()).collect();
         let newest = self.note(versions::newest(self.database(), &unwritten).await)?;
         let stored = self.resolve(&unwritten, newest, pin.as_deref()).await;
         let mut stored = self.note(stored)?.into_iter();
         Ok(own.into_iter().map(|own| own.or_else(|| stored.next()).flatten()).collect())
+    }
+
+    /// Locks keys exclusively and keeps their newest values, so that reading them costs no request.
+    pub async fn prefetch(&self, mut keys: Vec<Bytes>) -> Result<()> {
+        keys.sort_unstable();
+        keys.dedup();
+        self.lock(&keys, Mode::Exclusive, self.lock_wait()).await?;
+        let newest = self.note(versions::newest(self.database(), &keys).await)?;
+        let values = self.resolve(&keys, newest, None).await?;
+        self.open()?.prefetched.extend(keys.into_iter().zip(values));
+        Ok(())
     }
 
     /// Opens a scan. It reads nothing until it is asked.
@@ -229,13 +247,18 @@ impl Transaction {
 
     /// Makes all later ids of a counter greater than `last`.
     pub async fn raise_counter(&self, counter: &[u8], last: u64) -> Result<()> {
-        self.state().changes_counter = true;
-        self.change_counter(counter, CounterChange::Raise(last)).await.map(drop)
+        if self.open()?.raised.get(counter).is_none_or(|raised| *raised < last) {
+            self.state().changes_counter = true;
+            self.change_counter(counter, CounterChange::Raise(last)).await?;
+            self.state().raised.insert(counter.to_vec(), last);
+        }
+        Ok(())
     }
 
     /// Makes a counter continue after `last`. Setting it to 0 removes it.
     pub async fn set_counter(&self, counter: &[u8], last: u64) -> Result<()> {
         self.state().changes_counter = true;
+        self.state().raised.remove(counter);
         self.change_counter(counter, CounterChange::Set(last)).await.map(drop)
     }
 

@@ -77,6 +77,13 @@ impl Ids {
         let step = run.settings.auto_increment_increment.max(1);
         let offset = Some(run.settings.auto_increment_offset).filter(|offset| *offset <= step);
         let align = |id: u64| id.saturating_add((offset.unwrap_or(0) + step - id % step) % step);
+        if let Some(first) = run.settings.insert_id {
+            // Nothing is reserved, so `flush` raises the counter above these ids.
+            let is_first = std::mem::replace(&mut self.last_reserved, 1) == 0;
+            let id = if is_first { first } else { align(self.next) };
+            (self.next, self.explicit) = (id.saturating_add(1), self.explicit.max(id));
+            return Ok(id);
+        }
         if align(self.next) >= self.end {
             self.flush(run).await?;
             self.last_reserved =

@@ -83,6 +83,17 @@ impl TableWriter {
         Ok(())
     }
 
+    /// Adds the keys that [`TableWriter::apply_row`] is likely to read for a row image.
+    pub fn keys_read(&self, row: &[Value], keys: &mut Vec<Bytes>) {
+        let layout = &self.own().layout;
+        if !layout.has_row_ids() {
+            let key = Bytes::from(layout.parts_key(PRIMARY, row));
+            let unique = (1..layout.indexes.len()).filter(|&at| layout.indexes[at].unique);
+            keys.extend(unique.map(|at| layout.entry(at, &key, row).key));
+            keys.push(key);
+        }
+    }
+
     fn whole_row(&self, values: &[Value], run: &mut Run<'_>) -> Result<Vec<Value>> {
         let (target, place) = (self.own(), Place { number: 1, refuses_null: true });
         if values.len() != target.table().columns.len() {
