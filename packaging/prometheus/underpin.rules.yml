@@ -131,3 +131,10 @@ groups:
         annotations:
           summary: "The SQL replica cannot reach its source or apply its changes"
           description: "SHOW REPLICA STATUS has the error."
+      - alert: UnderpinChangefeedBroken
+        expr: max(underpin_sql_changefeeds_broken) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} changefeeds cannot publish"
+          description: "SHOW CHANGEFEEDS has the errors."

@@ -15,21 +15,28 @@
 //! | `identity` | the cluster's server id and UUID |
 //! | `source` | recording changes, and serving them to replicas |
 //! | `replica` | following another server |
+//! | `changefeed` | the changes as a topic of JSON records |
+//! | `duty` | electing the node that does background work |
 
 mod binlog;
+pub mod changefeed;
+mod duty;
 mod gtid;
 mod identity;
 pub mod replica;
 pub mod source;
 
 pub use binlog::event::Query;
+pub use binlog::statement::Statement;
 pub use binlog::table::RowChange;
 pub use gtid::{GtidSet, Uuid};
 pub use identity::Identity;
 
 use bytes::Bytes;
+use kit::metrics::Gauge;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use sql_query::store_error;
 use sql_types::{Error, Result};
 
 const FORMAT: u8 = 1;
@@ -44,4 +51,25 @@ fn encode(record: &impl Serialize) -> Bytes {
 fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
     let record = bytes.strip_prefix(&[FORMAT]).and_then(|json| serde_json::from_slice(json).ok());
     record.ok_or_else(|| Error::internal("a record of replication has an unknown format"))
+}
+
+fn database_error(error: handle::db::Error) -> Error {
+    store_error(error.into())
+}
+
+/// Whether trying again may help: after a lock wait, a deadlock or an outage of this cluster.
+fn is_transient(error: &Error) -> bool {
+    let outages = [sql_store::Error::Unavailable, sql_store::Error::Unknown];
+    let is_outage =
+        outages.iter().any(|outage| store_error(outage(String::new())).code == error.code);
+    is_outage || matches!(error.code, 1205 | 1213)
+}
+
+/// Gauges that only the elected node reports.
+struct ClearOnDrop<'a>([&'a Gauge; 2]);
+
+impl Drop for ClearOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.iter().for_each(|gauge| gauge.set(0));
+    }
 }

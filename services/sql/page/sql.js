@@ -1,10 +1,11 @@
-// The SQL tab: the databases with their tables, a console, and this node's slow statements.
+// The SQL tab: the databases with their tables, a console, this node's slow statements, and replication.
 
 import { ask } from "./api.js";
 import { h, paged, table } from "./dom.js";
+import { replication } from "./sql-replication.js";
 import { lookAgain, trouble, view } from "./view.js";
 
-const PARTS = { "": "Schemas", console: "Console", slow: "Slow statements" };
+const PARTS = { "": "Schemas", console: "Console", slow: "Slow statements", replication: "Replication" };
 
 const address = (query) => `#/sql?${new URLSearchParams(query)}`;
 const quoted = (name) => `\`${name.replaceAll("`", "``")}\``;
@@ -17,7 +18,9 @@ export default function sql(query) {
   return view(async (again) => [
     h("h1", {}, "SQL"),
     h("div", { class: "row" }, h("nav", { "aria-label": "SQL" }, parts), part !== "console" && lookAgain(again)),
-    part === "console" ? consoleOf(database) : part === "slow" ? await slow() : await schemas(database, name),
+    part === "console" ? consoleOf(database)
+      : part === "slow" ? await slow()
+        : part === "replication" ? await replication(resultsOf) : await schemas(database, name),
   ].flat());
 }
 

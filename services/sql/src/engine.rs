@@ -46,7 +46,7 @@ impl Engine {
     pub fn start(context: &Context, store: Store) -> Arc<Engine> {
         Arc::new(Engine {
             context: context.clone(),
-            replication: crate::replication::Shared::new(&store),
+            replication: crate::replication::Shared::new(context, &store),
             store,
             catalog: Cache::default(),
             analyzer: Default::default(),
@@ -84,6 +84,7 @@ impl Engine {
             build::watch(self, &catalog);
         }
         if searched == 0 && catalog.version > 0 {
+            self.replication.wake();
             let engine = Arc::clone(self);
             // If this fails, it is tried again before new scratch data is written.
             self.store.database().spawn(async move { scratch::sweep_once(&engine).await });

@@ -45,9 +45,22 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     ("sql-query", &["kit", "sql-types", "sql-store"]),
     (
         "sql",
-        &["base", "handle", "kit", "replication", "sql-types", "sql-store", "sql-query", "sim"],
+        &[
+            "base",
+            "handle",
+            "kit",
+            "replication",
+            "sql-types",
+            "sql-store",
+            "sql-query",
+            "topics",
+            "sim",
+        ],
     ),
-    ("replication", &["base", "handle", "kit", "sql-types", "sql-store", "sql-query", "sim"]),
+    (
+        "replication",
+        &["base", "handle", "kit", "sql-types", "sql-store", "sql-query", "topics", "sim"],
+    ),
     ("balance", &["base", "protocols"]),
     ("lab", &["base", "protocols", "kit"]),
     (

@@ -9,6 +9,8 @@ use sql_types::{Collation, SqlMode};
 pub const QUERY: u8 = 2;
 pub const STOP: u8 = 3;
 pub const ROTATE: u8 = 4;
+pub const INTVAR: u8 = 5;
+pub const USER_VARIABLE: u8 = 14;
 pub const FORMAT_DESCRIPTION: u8 = 15;
 pub const XID: u8 = 16;
 pub const TABLE_MAP: u8 = 19;
@@ -79,6 +81,8 @@ pub struct Query {
     pub time_zone: Option<String>,
     /// The statement's `NOW()`, in microseconds since the Unix epoch.
     pub now_micros: i64,
+    /// `auto_increment_increment` and `auto_increment_offset`.
+    pub auto_increment: (u16, u16),
 }
 
 impl Event {
@@ -185,6 +189,7 @@ impl Query {
             server_collation: collation,
             time_zone: None,
             now_micros: 0,
+            auto_increment: (1, 1),
         }
     }
 
@@ -250,7 +255,8 @@ impl Query {
                 5 => query.time_zone = Some(text(&status.prefixed(1)?)),
                 // MariaDB has its own number for the microseconds.
                 13 | 128 => query.now_micros += status.little(3)? as i64,
-                3 | 10 => drop(status.raw(4)?),
+                3 => query.auto_increment = (status.u16()?, status.u16()?),
+                10 => drop(status.raw(4)?),
                 6 => drop(status.prefixed(1)?),
                 7 | 8 => drop(status.raw(2)?),
                 9 => drop(status.raw(8)?),

@@ -4,12 +4,16 @@
 //! | --- | --- |
 //! | `event` | the frame of an event, and the events without rows |
 //! | `table` | table maps, and the events that carry rows |
+//! | `shape` | a table as its table map describes it |
+//! | `statement` | a statement that changes rows, with its context |
 //! | `value` | a value in a row image |
 //! | `decimal`, `json` | the two values with a format of their own |
 
 mod decimal;
 pub mod event;
 mod json;
+pub mod shape;
+pub mod statement;
 pub mod table;
 mod value;
 

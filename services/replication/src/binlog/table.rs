@@ -4,11 +4,12 @@
 //! leaves out its own.
 
 use super::event::{self, Event};
+use super::shape::{Shape, has_sign};
 use super::value::{self, BLOB, Format};
 use super::{Decoded, ReadExt, WriteExt, text};
 use base::codec::{DecodeError, Reader, Writer};
 use sql_query::schema::{Column, Table, TableName};
-use sql_types::{Error, Json, Kind, Result, Value};
+use sql_types::{Error, Json, Kind, Result, Type, Value};
 
 const STATEMENT_END: u16 = 1;
 const NO_FOREIGN_KEY_CHECKS: u16 = 2;
@@ -27,7 +28,7 @@ pub struct RowChange {
 pub struct TableMap {
     pub id: u64,
     pub name: TableName,
-    formats: Vec<Format>,
+    pub(super) formats: Vec<Format>,
 }
 
 /// An event with rows that have not been decoded yet.
@@ -84,7 +85,11 @@ pub fn write_image(table: &Table, row: &[Value], out: &mut Writer) -> Result<()>
 
 impl TableMap {
     pub fn from_event(event: &Event) -> Decoded<TableMap> {
-        let mut input = event.reader();
+        TableMap::read(&mut event.reader())
+    }
+
+    /// Reads up to the bitmap of nullable columns.
+    pub(super) fn read(input: &mut Reader) -> Decoded<TableMap> {
         let (id, _flags) = (input.little(6)?, input.u16()?);
         let mut name = || input.packed_bytes().and_then(|name| input.u8().map(|_| text(&name)));
         let name = TableName { database: name()?, name: name()? };
@@ -176,6 +181,28 @@ impl Rows {
         }
         Ok(changes)
     }
+
+    /// The changes of an event that this cluster has written.
+    pub fn decode_as(mut self, Shape { columns, .. }: &Shape) -> Result<Vec<RowChange>> {
+        let read = |input: &mut Reader| {
+            let nulls = input.raw(columns.len().div_ceil(8))?;
+            let value = |(index, (_, ty)): (usize, &(String, Type))| match bit(&nulls, index) {
+                true => Ok(Value::Null),
+                false => value::read(input, ty),
+            };
+            columns.iter().enumerate().map(value).collect::<Decoded<_>>()
+        };
+        let mut changes = Vec::new();
+        while !self.is_empty() {
+            let mut image = |has: bool| has.then(|| read(&mut self.images)).transpose();
+            let (before, after) = (image(self.has_before), image(self.has_after));
+            changes.push(RowChange {
+                before: before.map_err(damaged)?,
+                after: after.map_err(damaged)?,
+            });
+        }
+        Ok(changes)
+    }
 }
 
 pub fn damaged(error: DecodeError) -> Error {
@@ -218,9 +245,8 @@ fn write_metadata(table: &Table, columns: &[&Column], out: &mut Writer) {
     let has_labels = |kind| matches!(kind, Kind::Enum | Kind::Set);
     // These two bitmaps begin with the highest bit.
     let reversed = |bytes: Vec<u8>| Vec::from_iter(bytes.into_iter().map(u8::reverse_bits));
-    let has_sign = |kind| matches!(kind, Kind::Year | Kind::Decimal | Kind::Float | Kind::Double);
     field(1, &|out| {
-        let numbers = types().filter(|ty| ty.is_integer() || has_sign(ty.kind));
+        let numbers = types().filter(|ty| has_sign(ty));
         out.raw(&reversed(bitmap(numbers.map(|ty| ty.unsigned || ty.kind == Kind::Year))));
     });
     for (tag, labelled) in [(3, false), (11, true)] {

@@ -1,15 +1,19 @@
 //! Executes the relay log.
 //!
 //! Consecutive transactions of one server are applied as one transaction here, together with the
-//! position after them. A statement that changes a definition runs alone, and stores the position
-//! through its [`Claim`]. What cannot be applied stops the applier; all before it is committed.
+//! position after them. Such a batch locks each of its tables once and reads all its rows with one
+//! request, so its cost in requests does not grow with its size.
+//!
+//! A statement that changes a definition runs alone, and stores the position through its
+//! [`Claim`]. What cannot be applied stops the applier; all before it is committed.
 
+use super::actions::{self, Action};
 use super::relay::{self, Gtid, Relayed};
-use super::state::{self, Applied, CONFIG, Config};
+use super::state::{Applied, Config};
 use super::{Replica, is_transient};
-use crate::binlog::event::{self, Event, Query};
-use crate::binlog::table::{RowChange, Rows, TableMap, damaged};
-use crate::binlog::text;
+use crate::binlog::event::{Event, Query};
+use crate::binlog::statement::Statement;
+use crate::binlog::table::RowChange;
 use crate::source::Origin;
 use futures_util::future::BoxFuture;
 use sql_query::schema::{Table, TableName};
@@ -24,30 +28,55 @@ use std::time::Duration;
 const BATCH_BYTES: usize = 256 << 10;
 /// How often the applier looks for segments that another node may have written.
 const POLL: Duration = Duration::from_secs(1);
-/// The source's own tables, which do not exist here.
-const SYSTEM_DATABASES: [&str; 3] = ["mysql", "sys", "performance_schema"];
+/// The most segments that are read at once.
+const SEGMENTS_MAX: usize = 64;
 
 /// What the applier needs of the SQL engine.
 pub trait Session: Send {
-    /// Locks a table's definition for the transaction, and returns it.
+    /// Locks a table's definition and all its rows for the transaction, and returns it.
     fn open<'a>(
         &'a mut self,
         txn: &'a Transaction,
         name: &'a TableName,
     ) -> BoxFuture<'a, Result<Arc<Table>>>;
 
+    /// Reads ahead what these changes will need.
+    fn prefetch<'a>(
+        &'a mut self,
+        txn: &'a Transaction,
+        all: &'a [&'a Changes],
+    ) -> BoxFuture<'a, Result<()>>;
+
     /// Changes rows of a table that has been opened.
     fn apply<'a>(
         &'a mut self,
         txn: &'a Transaction,
-        table: Arc<Table>,
-        changes: Vec<RowChange>,
-        foreign_key_checks: bool,
+        changes: &'a Changes,
     ) -> BoxFuture<'a, Result<()>>;
 
-    /// Runs a statement that changes a definition, and fails for one that changes rows. The
-    /// statement must call [`Claim::store`] in the transaction that gives it its effect.
+    /// Runs a statement that changes rows. It fails if the result could differ from the source's.
+    fn execute<'a>(
+        &'a mut self,
+        txn: &'a Transaction,
+        statement: &'a Statement,
+    ) -> BoxFuture<'a, Result<()>>;
+
+    /// Runs a statement that changes a definition. The statement must call [`Claim::store`] in the
+    /// transaction that gives it its effect.
     fn define<'a>(&'a mut self, query: &'a Query, claim: Claim) -> BoxFuture<'a, Result<()>>;
+
+    /// Turns `read_only` off.
+    fn make_writable(&mut self) -> BoxFuture<'_, Result<()>>;
+}
+
+/// The rows of one event.
+pub struct Changes {
+    /// Their table.
+    pub table: Arc<Table>,
+    /// The changes, in order.
+    pub rows: Vec<RowChange>,
+    /// `foreign_key_checks`.
+    pub foreign_key_checks: bool,
 }
 
 /// The step of the applier's position that goes with one statement.
@@ -77,17 +106,46 @@ pub struct Applier<'a> {
     replica: &'a Replica,
     config: &'a Config,
     session: Box<dyn Session>,
+    /// The tables that the current batch has locked.
+    tables: BTreeMap<TableName, Arc<Table>>,
+}
+
+/// Consecutive segments of the relay log.
+struct Window {
+    first: u64,
+    segments: Vec<Vec<Relayed>>,
+}
+
+/// A transaction of a batch.
+struct Member<'a> {
+    relayed: &'a Relayed,
+    actions: Vec<Action<Changes>>,
+    /// The position and the origin of the batch if it ends before this transaction.
+    before: (Applied, Option<Origin>),
+}
+
+impl Window {
+    fn segment(&self, applied: &Applied) -> Option<&[Relayed]> {
+        Some(self.segments.get(usize::try_from(applied.segment.checked_sub(self.first)?).ok()?)?)
+    }
+
+    /// How many segments of this size make a batch.
+    fn next_count(&self) -> usize {
+        let events = self.segments.iter().flatten().flat_map(|relayed| &relayed.events);
+        let bytes: usize = events.map(Event::size).sum();
+        (BATCH_BYTES * self.segments.len() / bytes.max(1)).clamp(1, SEGMENTS_MAX)
+    }
 }
 
 impl<'a> Applier<'a> {
     pub fn new(replica: &'a Replica, config: &'a Config, session: Box<dyn Session>) -> Applier<'a> {
-        Applier { replica, config, session }
+        Applier { replica, config, session, tables: BTreeMap::new() }
     }
 
     /// Runs until something fails.
     pub async fn run(&mut self) -> Result<()> {
         let (db, epoch) = (&self.replica.db, self.config.epoch);
-        let (mut deleted_at, mut has_garbage) = (db.now(), true);
+        let (mut deleted_at, mut has_garbage, mut count) = (db.now(), true, 1);
         let mut applied = Applied::read(&self.begin(), View::Newest).await?.within(self.config);
         loop {
             let number = applied.segment;
@@ -95,113 +153,134 @@ impl<'a> Applier<'a> {
                 relay::delete_before(db, epoch, number).await?;
                 (deleted_at, has_garbage) = (db.now(), false);
             }
-            let Some(segment) = relay::read(db, epoch, number).await? else {
+            let segments = relay::read(db, epoch, number, count).await?;
+            if segments.is_empty() {
                 if db.within(POLL, self.replica.received.notified()).await.is_none() {
                     applied = Applied::read(&self.begin(), View::Newest).await?.within(self.config);
                 }
                 continue;
-            };
-            while applied.segment == number {
-                applied = self.step(number, &segment).await?;
             }
-            has_garbage = true;
+            let window = Window { first: number, segments };
+            while window.segment(&applied).is_some() {
+                applied = self.step(&window).await?;
+            }
+            (has_garbage, count) = (true, window.next_count());
         }
     }
 
     /// Applies one batch or one statement, and returns the position afterwards.
-    async fn step(&mut self, number: u64, segment: &[Relayed]) -> Result<Applied> {
+    async fn step(&mut self, window: &Window) -> Result<Applied> {
         let txn = self.begin();
         let stored = Applied::lock(&txn).await?;
         // STOP REPLICA changes the configuration first, and then waits for this lock.
-        let config: Option<Config> = state::read(&self.replica.db, CONFIG).await?;
+        let config = self.replica.config().await?;
         if config.is_none_or(|config| config.applier.run != self.config.applier.run) {
             return Err(Error::deadlock());
         }
+        self.tables.clear();
         let (mut applied, mut origin, mut bytes) = (stored.clone().within(self.config), None, 0);
-        let first = applied.transaction;
-        while applied.segment == number && bytes < BATCH_BYTES {
-            let (relayed, is_first) = (&segment[applied.transaction], applied.transaction == first);
+        let (mut batch, mut is_first) = (Vec::new(), true);
+        while let Some(segment) = window.segment(&applied).filter(|_| bytes < BATCH_BYTES) {
+            let relayed = &segment[applied.transaction];
             let events = remaining_events(relayed, &mut applied);
             if !events.is_empty() {
                 let Some(joined) = join(origin, relayed) else { break };
-                if let Some(query) = definition(&events[0]).map_err(|it| explain(relayed, it))? {
-                    if !is_first {
-                        break;
+                let decoded = match actions::definition(&events[0]) {
+                    Ok(None) => self.decode(&txn, relayed, events).await,
+                    Ok(Some(_)) if !is_first => break,
+                    Ok(Some(query)) => {
+                        txn.rollback().await;
+                        applied.event += 1;
+                        if events.len() == 1 {
+                            finish(&mut applied, segment);
+                        }
+                        let claim = Claim { before: stored, after: applied, origin: joined };
+                        return self.define(&query, claim).await.map_err(|it| explain(relayed, it));
                     }
-                    txn.rollback().await;
-                    applied.event += 1;
-                    if events.len() == 1 {
-                        finish(&mut applied, segment);
-                    }
-                    let claim = Claim { before: stored, after: applied, origin: joined };
-                    return self.define(&query, claim).await.map_err(|it| explain(relayed, it));
-                }
-                let savepoint = txn.savepoint();
-                match self.apply(&txn, events).await {
-                    Ok(()) => origin = Some(joined),
-                    Err(error) if is_first || is_transient(&error) => {
-                        return Err(explain(relayed, error));
-                    }
-                    // The next step meets the error again.
-                    Err(_) => {
-                        txn.rollback_to(savepoint);
-                        break;
-                    }
-                }
+                    Err(error) => Err(error),
+                };
+                let Some(actions) = postpone(decoded, relayed, is_first)? else { break };
+                batch.push(Member { relayed, actions, before: (applied.clone(), origin) });
+                origin = Some(joined);
                 bytes += events.iter().map(Event::size).sum::<usize>();
             }
             finish(&mut applied, segment);
+            is_first = false;
+        }
+        if let Some(earlier) = self.apply_batch(&txn, batch, &stored).await? {
+            (applied, origin) = earlier;
         }
         origin.map(|origin| origin.record(&txn)).transpose()?;
         applied.write(&txn)?;
         txn.commit().await.map(|_| applied).map_err(store_error)
     }
 
-    async fn apply(&mut self, txn: &Transaction, events: &[Event]) -> Result<()> {
-        let (mut maps, mut savepoints) = (BTreeMap::new(), BTreeMap::new());
-        savepoints.insert(Vec::new(), txn.savepoint());
-        for event in events {
-            match event.kind {
-                event::TABLE_MAP => {
-                    let map = TableMap::from_event(event).map_err(damaged)?;
-                    maps.insert(map.id, map);
-                }
-                kind if Rows::is_rows(kind) => {
-                    let rows = Rows::from_event(event).map_err(damaged)?;
-                    let no_map = || Error::new(1610, "a row event has no table map");
-                    if !rows.is_empty() {
-                        let map = maps.get(&rows.table_id).ok_or_else(no_map)?;
-                        self.apply_rows(txn, map, rows).await.map_err(|error| {
-                            let TableName { database, name } = &map.name;
-                            Error::new(
-                                error.code,
-                                format!("table {database}.{name}: {}", error.message),
-                            )
-                        })?;
+    async fn decode(
+        &mut self,
+        txn: &Transaction,
+        relayed: &Relayed,
+        events: &[Event],
+    ) -> Result<Vec<Action<Changes>>> {
+        let mut decoded = Vec::new();
+        for action in actions::read(relayed, events)? {
+            decoded.push(match action {
+                Action::Rows((map, rows)) => {
+                    let (name, foreign_key_checks) = (&map.name, rows.foreign_key_checks);
+                    if !self.tables.contains_key(name) {
+                        let table = self.session.open(txn, name).await;
+                        self.tables.insert(name.clone(), table.map_err(|it| within(name, it))?);
                     }
+                    let table = Arc::clone(&self.tables[name]);
+                    let rows = rows.decode(&map, &table).map_err(|it| within(name, it))?;
+                    Action::Rows(Changes { table, rows, foreign_key_checks })
                 }
-                event::QUERY => match control(&Query::from_event(event).map_err(damaged)?.0.text) {
-                    Some(Control::Savepoint(name)) => savepoints.extend([(name, txn.savepoint())]),
-                    Some(Control::RollbackTo(name)) if savepoints.contains_key(&name) => {
-                        txn.rollback_to(savepoints[&name]);
-                    }
-                    _ => return Err(unsupported(event)),
-                },
-                _ => return Err(unsupported(event)),
+                Action::Statement(statement) => Action::Statement(statement),
+                Action::Savepoint(name) => Action::Savepoint(name),
+                Action::RollbackTo(name) => Action::RollbackTo(name),
+            });
+        }
+        Ok(decoded)
+    }
+
+    /// Returns where the batch ends if a transaction after the position `stored` has failed.
+    async fn apply_batch(
+        &mut self,
+        txn: &Transaction,
+        batch: Vec<Member<'_>>,
+        stored: &Applied,
+    ) -> Result<Option<(Applied, Option<Origin>)>> {
+        let actions = batch.iter().flat_map(|member| &member.actions);
+        let rows =
+            actions.filter_map(|it| if let Action::Rows(rows) = it { Some(rows) } else { None });
+        self.session.prefetch(txn, &Vec::from_iter(rows)).await?;
+        let start = stored.clone().within(self.config);
+        for Member { relayed, actions, before } in batch {
+            let savepoint = txn.savepoint();
+            if postpone(self.apply(txn, &actions).await, relayed, before.0 == start)?.is_none() {
+                txn.rollback_to(savepoint);
+                return Ok(Some(before));
+            }
+        }
+        Ok(None)
+    }
+
+    async fn apply(&mut self, txn: &Transaction, actions: &[Action<Changes>]) -> Result<()> {
+        let mut savepoints = BTreeMap::from([(&[][..], txn.savepoint())]);
+        for action in actions {
+            match action {
+                Action::Rows(changes) => {
+                    let applied = self.session.apply(txn, changes).await;
+                    applied.map_err(|error| within(&changes.table.name, error))?;
+                }
+                Action::Statement(statement) => self.session.execute(txn, statement).await?,
+                Action::Savepoint(name) => savepoints.extend([(&name[..], txn.savepoint())]),
+                Action::RollbackTo(name) => {
+                    let unknown = || Error::new(1305, "a savepoint does not exist");
+                    txn.rollback_to(*savepoints.get(&name[..]).ok_or_else(unknown)?);
+                }
             }
         }
         Ok(())
-    }
-
-    async fn apply_rows(&mut self, txn: &Transaction, map: &TableMap, rows: Rows) -> Result<()> {
-        let TableName { database, name } = &map.name;
-        if SYSTEM_DATABASES.contains(&database.as_str()) {
-            tracing::debug!("changes of the source's system table {database}.{name} are left out");
-            return Ok(());
-        }
-        let (table, checks) = (self.session.open(txn, &map.name).await?, rows.foreign_key_checks);
-        let changes = rows.decode(map, &table)?;
-        self.session.apply(txn, table, changes, checks).await
     }
 
     async fn define(&mut self, query: &Query, claim: Claim) -> Result<Applied> {
@@ -272,51 +351,17 @@ fn join(batch: Option<Origin>, next: &Relayed) -> Option<Origin> {
     is_same_server.then_some(Origin { server_id: next.server_id, gtids })
 }
 
-enum Control {
-    Savepoint(Vec<u8>),
-    /// An empty name stands for the start of the transaction.
-    RollbackTo(Vec<u8>),
+/// Leaves the failure of a transaction that is not its batch's first to the next batch, so that
+/// those before it are committed.
+fn postpone<T>(result: Result<T>, relayed: &Relayed, is_first: bool) -> Result<Option<T>> {
+    match result {
+        Err(error) if is_first || is_transient(&error) => Err(explain(relayed, error)),
+        result => Ok(result.ok()),
+    }
 }
 
-fn control(statement: &[u8]) -> Option<Control> {
-    let name = |prefix: &[u8]| statement.strip_prefix(prefix).map(<[u8]>::to_ascii_lowercase);
-    let rollback = name(b"ROLLBACK TO ").or_else(|| name(b"ROLLBACK").filter(Vec::is_empty));
-    name(b"SAVEPOINT ").map(Control::Savepoint).or(rollback.map(Control::RollbackTo))
-}
-
-/// The statement of an event, unless it only controls a transaction.
-fn definition(event: &Event) -> Result<Option<Query>> {
-    if event.kind != event::QUERY {
-        return Ok(None);
-    }
-    let (mut query, error) = Query::from_event(event).map_err(damaged)?;
-    if error != 0 {
-        let statement = text(&query.text);
-        let message =
-            format!("'{statement:.200}' failed part way on the source, with error {error}");
-        return Err(Error::new(13146, message));
-    }
-    // MySQL logs CREATE TABLE ... SELECT as such a statement, followed by the rows.
-    if let Some(create) = query.text.strip_suffix(b" START TRANSACTION") {
-        query.text = query.text.slice_ref(create);
-    }
-    Ok(control(&query.text).is_none().then_some(query))
-}
-
-fn unsupported(event: &Event) -> Error {
-    let what = match event.kind {
-        event::QUERY | 5 | 13 | 14 | 17 | 18 => {
-            "statement events; set binlog_format=ROW on the source"
-        }
-        26 => "an incident event; the source has lost changes, so copy its data again",
-        event::XA_PREPARE => "replicated XA transactions",
-        39 => "partial JSON updates; set binlog_row_value_options='' on the source",
-        event::TRANSACTION_PAYLOAD | 165..=171 => {
-            "compressed events; turn compression off on the source"
-        }
-        other => return Error::unsupported(format!("binlog events of type {other}")),
-    };
-    Error::unsupported(what)
+fn within(TableName { database, name }: &TableName, error: Error) -> Error {
+    Error::new(error.code, format!("table {database}.{name}: {}", error.message))
 }
 
 fn explain(relayed: &Relayed, error: Error) -> Error {

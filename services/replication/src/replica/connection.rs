@@ -3,30 +3,34 @@
 use crate::binlog::{ReadExt, text};
 use base::codec::{DecodeError, Reader};
 use bytes::{Buf, Bytes, BytesMut};
+use futures_util::FutureExt;
 use sql_types::{Error, Result};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
+const COM_QUIT: u8 = 1;
 const COM_QUERY: u8 = 3;
 /// A payload of this length continues in the next packet.
 const FULL: usize = 0xff_ffff;
 /// The largest `max_allowed_packet` of MySQL.
 const PAYLOAD_BYTES_MAX: usize = 1 << 30;
-const READ_BYTES: usize = 1 << 20;
+/// The room for a read grows from the first size to the second while reads fill it.
+const READ_BYTES: (usize, usize) = (16 << 10, 1 << 20);
 
 pub struct Connection {
-    pub stream: Box<dyn kit::Stream>,
+    pub stream: Box<dyn kit::Stream + Sync>,
     /// How long the server may be silent.
     pub timeout: Duration,
     pub sequence: u8,
     pub server_version: String,
     input: BytesMut,
+    read_bytes: usize,
 }
 
 impl Connection {
-    pub fn new(stream: Box<dyn kit::Stream>, timeout: Duration) -> Connection {
+    pub fn new(stream: Box<dyn kit::Stream + Sync>, timeout: Duration) -> Connection {
         let (server_version, input) = Default::default();
-        Connection { stream, timeout, sequence: 0, server_version, input }
+        Connection { stream, timeout, sequence: 0, server_version, input, read_bytes: READ_BYTES.0 }
     }
 
     pub async fn command(&mut self, command: u8, arguments: &[u8]) -> Result<()> {
@@ -51,10 +55,25 @@ impl Connection {
 
     /// Sends a statement, and returns whether rows follow.
     pub async fn begin_query(&mut self, statement: &str) -> Result<bool> {
-        self.command(COM_QUERY, statement.as_bytes()).await?;
-        let has_rows = self.read().await?[0] != 0;
-        while has_rows && !is_end(&self.read().await?) {}
-        Ok(has_rows)
+        Ok(self.send_query(statement.as_bytes()).await?.is_none())
+    }
+
+    /// Sends a statement, and returns its OK packet, or `None` if rows follow.
+    pub async fn send_query(&mut self, statement: &[u8]) -> Result<Option<Bytes>> {
+        self.command(COM_QUERY, statement).await?;
+        let ok = Some(self.read().await?).filter(|packet| packet[0] == 0);
+        while ok.is_none() && !is_end(&self.read().await?) {}
+        Ok(ok)
+    }
+
+    /// Says goodbye, so that the server does not count the connection as aborted.
+    pub async fn quit(mut self) {
+        let _ = self.command(COM_QUIT, &[]).await;
+    }
+
+    /// Whether the server has closed an idle connection. It sends nothing else on one.
+    pub fn has_ended(&mut self) -> bool {
+        !self.input.is_empty() || self.stream.read_u8().now_or_never().is_some()
     }
 
     pub async fn next_row(&mut self) -> Result<Option<Vec<Option<Bytes>>>> {
@@ -76,12 +95,12 @@ impl Connection {
     }
 
     pub async fn write(&mut self, payload: &[u8]) -> Result<()> {
-        if payload.len() >= FULL {
-            return Err(Error::new(1153, "A request to the source would exceed 16 MiB"));
+        let last = payload.len().is_multiple_of(FULL).then_some(&[][..]);
+        for piece in payload.chunks(FULL).chain(last) {
+            let header = (piece.len() as u32 | u32::from(self.sequence) << 24).to_le_bytes();
+            self.sequence = self.sequence.wrapping_add(1);
+            self.stream.write_all(&[&header, piece].concat()).await.map_err(lost)?;
         }
-        let header = (payload.len() as u32 | u32::from(self.sequence) << 24).to_le_bytes();
-        self.sequence = self.sequence.wrapping_add(1);
-        self.stream.write_all(&[&header, payload].concat()).await.map_err(lost)?;
         self.stream.flush().await.map_err(lost)
     }
 
@@ -90,12 +109,15 @@ impl Connection {
         let mut payload = BytesMut::new();
         loop {
             while !self.has_packet() {
-                self.input.reserve(READ_BYTES);
+                if self.input.capacity() - self.input.len() < self.read_bytes / 4 {
+                    self.input.reserve(self.read_bytes);
+                }
                 let read =
                     tokio::time::timeout(self.timeout, self.stream.read_buf(&mut self.input));
                 let silent = |_| lost(format!("it was silent for {} s", self.timeout.as_secs()));
-                if read.await.map_err(silent)?.map_err(lost)? == 0 {
-                    return Err(lost("it closed the connection"));
+                match read.await.map_err(silent)?.map_err(lost)? {
+                    0 => return Err(lost("it closed the connection")),
+                    count => self.read_bytes = self.read_bytes.max(4 * count).min(READ_BYTES.1),
                 }
             }
             let length = self.input.get_uint_le(3) as usize;

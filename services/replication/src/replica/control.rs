@@ -49,9 +49,14 @@ impl Roles {
 }
 
 impl Replica {
+    /// The options of the source, if there is one.
+    pub async fn source(&self) -> Result<Option<Source>> {
+        Ok(self.config().await?.map(|config| config.source))
+    }
+
     /// The state of the replica, unless it has no source.
     pub async fn status(&self) -> Result<Option<Status>> {
-        let Some(config) = state::read::<Config>(&self.db, CONFIG).await? else { return Ok(None) };
+        let Some(config) = self.config().await? else { return Ok(None) };
         let applied = self.applied().await?.within(&config);
         let received: Option<Received> = state::read(&self.db, RECEIVED).await?;
         let received = received.filter(|received| received.epoch == config.epoch);
@@ -125,6 +130,7 @@ impl Replica {
         let started = self.update(|config| {
             let mut config =
                 config.filter(|it| !it.source.host.is_empty()).ok_or_else(no_source)?;
+            config.is_promoting &= !roles.receiver;
             let Config { receiver, applier, .. } = &mut config;
             for (role, is_named) in [(receiver, roles.receiver), (applier, roles.applier)] {
                 if is_named && role.run.is_none() {
@@ -133,7 +139,9 @@ impl Replica {
             }
             Ok(Some(config))
         });
-        started.await.inspect(|()| self.started.notify_one())
+        started.await?;
+        self.duty.announce().await;
+        Ok(())
     }
 
     /// Stops roles. No rows are received or applied after this returns.
@@ -152,7 +160,7 @@ impl Replica {
 
     /// Forgets the relay log and the position, and with `all` the source too. GTIDs stay.
     pub async fn reset(&self, all: bool) -> Result<()> {
-        let config: Option<Config> = state::read(&self.db, CONFIG).await?;
+        let config = self.config().await?;
         let Some(Config { source, epoch, .. }) = stopped(config)? else { return Ok(()) };
         let kept =
             Config { source, epoch: epoch + 1, start: (String::new(), 4), ..Config::default() };
@@ -160,9 +168,9 @@ impl Replica {
         relay::delete_before(&self.db, epoch + 1, 0).await
     }
 
-    /// Stops the receiver, applies the rest of the relay log, and forgets the source. Returns the
+    /// Stops the receiver, applies the rest of the relay log, and stops the applier. Returns the
     /// state before the first step, with the positions after the second.
-    pub async fn promote(&self) -> Result<Status> {
+    pub async fn drain(&self) -> Result<Status> {
         let before = self.status().await?.ok_or_else(no_source)?;
         self.stop(Roles { receiver: true, applier: false }).await?;
         self.start(Roles { receiver: false, applier: true }).await?;
@@ -176,8 +184,7 @@ impl Replica {
             }
             self.db.sleep(Duration::from_millis(20)).await;
         };
-        self.stop(Roles::BOTH).await?;
-        self.reset(true).await.map(|()| Status { received, applied, ..before })
+        self.stop(Roles::BOTH).await.map(|()| Status { received, applied, ..before })
     }
 
     /// Counts GTIDs of other servers as applied: `SET GLOBAL gtid_purged`.
@@ -189,7 +196,7 @@ impl Replica {
     /// Sets the position among MariaDB's GTIDs: `SET GLOBAL gtid_slave_pos`.
     pub async fn set_domains(&self, text: &str) -> Result<()> {
         let domains = Coordinates::parse_domains(text)?;
-        let config = stopped(state::read(&self.db, CONFIG).await?)?;
+        let config = stopped(self.config().await?)?;
         self.change_applied(|applied| applied.coordinates.domains = domains).await?;
         // The relay log continues the old position.
         let Some(Config { source, .. }) = config else { return Ok(()) };
@@ -198,11 +205,28 @@ impl Replica {
 
     /// Has the next transactions skipped: `SET GLOBAL sql_replica_skip_counter`.
     pub async fn skip(&self, count: u64) -> Result<()> {
-        let config: Option<Config> = state::read(&self.db, CONFIG).await?;
+        let config = self.config().await?;
         if config.is_some_and(|config| config.applier.run.is_some()) {
             return Err(must_stop());
         }
         self.change_applied(|applied| applied.skip = count).await
+    }
+
+    /// Notes that an automatic promotion begins or has failed. It begins only if the replica has
+    /// not been stopped since `seen`, and this returns whether it has.
+    pub(super) async fn mark_promoting(&self, seen: &Config, begins: bool) -> Result<bool> {
+        let marked = self.update(|config| {
+            Ok(config.map(|config| {
+                let is_promoting = begins && config.receiver.run == seen.receiver.run;
+                Config { is_promoting, ..config }
+            }))
+        });
+        marked.await?;
+        Ok(self.config().await?.is_some_and(|config| config.is_promoting))
+    }
+
+    pub(super) async fn config(&self) -> Result<Option<Config>> {
+        state::read(&self.db, CONFIG).await
     }
 
     /// Lets a role change the configuration, unless its run has ended.
@@ -238,7 +262,7 @@ impl Replica {
         updated.await.map_err(|Failure(error)| error)
     }
 
-    async fn applied(&self) -> Result<Applied> {
+    pub(super) async fn applied(&self) -> Result<Applied> {
         Applied::read(&self.store.begin(Isolation::ReadCommitted), View::Snapshot).await
     }
 

@@ -2,8 +2,8 @@
 
 use super::connection::Connection;
 use super::control::{no_source, stopped};
-use super::state::{self, CONFIG};
-use super::{Replica, Source, login};
+use super::state::Config;
+use super::{Mark, Replica, Source, login};
 use crate::Identity;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -15,7 +15,14 @@ use std::time::Duration;
 const STATEMENT_BYTES: usize = 256 << 10;
 /// The source may be silent while it waits for its lock or sorts.
 const TIMEOUT: Duration = Duration::from_secs(600);
+/// How long a comparison may block the source's writers, and how often it tries.
+const LOCK_TIME: Duration = Duration::from_secs(1);
+const LOCK_ATTEMPTS: u32 = 5;
 const IS_USERS: &str = "NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')";
+const SNAPSHOT: [&str; 2] = [
+    "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ",
+    "START TRANSACTION WITH CONSISTENT SNAPSHOT",
+];
 /// Both sides read and write values under these settings.
 const SETTINGS: &str = "SET NAMES utf8mb4, time_zone = '+00:00', foreign_key_checks = 0, \
     sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES'";
@@ -81,7 +88,7 @@ impl<'a> Copier<'a> {
     /// Connects to the source that has been configured.
     pub async fn connect(replica: &'a Replica) -> Result<Copier<'a>> {
         let source = replica.status().await?.ok_or_else(no_source)?.source;
-        let mut connection = login::connect(&source).await?;
+        let mut connection = login::connect(&source, 0).await?;
         connection.timeout = TIMEOUT;
         connection.query(&format!("{SETTINGS}, net_write_timeout = 3600")).await?;
         Ok(Copier { replica, source, connection })
@@ -100,13 +107,16 @@ impl<'a> Copier<'a> {
             );
             found.extend(self.connection.query(&query).await?);
         }
-        for (name, needed) in
-            [("log_bin", "1"), ("binlog_format", "ROW"), ("binlog_row_image", "FULL")]
-        {
+        for (name, needed) in [("log_bin", "1"), ("binlog_row_image", "FULL")] {
             let [value] = self.connection.first_row(&format!("SELECT @@global.{name}")).await?;
             if value != needed {
                 found.push(vec!["SETTING".into(), format!("{name} is {value}, not {needed}")]);
             }
+        }
+        // With MIXED, the source logs rows for the statements that are not deterministic.
+        if self.connection.first_row("SELECT @@global.binlog_format").await? == ["STATEMENT"] {
+            let problem = "binlog_format is STATEMENT, not ROW or MIXED";
+            found.push(vec!["SETTING".into(), problem.into()]);
         }
         Ok(found)
     }
@@ -118,7 +128,7 @@ impl<'a> Copier<'a> {
         target: &mut dyn Target,
         own: Identity,
     ) -> Result<Vec<(String, u64)>> {
-        stopped(state::read(&self.replica.db, CONFIG).await?)?;
+        stopped(self.replica.config().await?)?;
         let position = self.begin_snapshot().await?;
         target.execute(SETTINGS.as_bytes()).await?;
         let databases = format!(
@@ -158,9 +168,14 @@ impl<'a> Copier<'a> {
         self.continue_from(position, own).await.map(|()| counts)
     }
 
-    /// Compares each table of the source with ours. Both should be at rest.
+    /// Compares each table of the source with ours. While the replica runs, both are read at
+    /// the same position of the binlog, so the source may be written meanwhile.
     pub async fn compare(&mut self, target: &mut dyn Target) -> Result<Vec<Comparison>> {
         target.execute(SETTINGS.as_bytes()).await?;
+        let is_running = |it: Config| it.receiver.run.is_some() && it.applier.run.is_some();
+        if self.replica.config().await?.is_some_and(is_running) {
+            self.begin_both_snapshots(target).await?;
+        }
         let mut comparisons = Vec::new();
         for table in self.objects().await?.iter().filter(|object| !object.is_view) {
             target.report(format!("comparing {}", table.path()));
@@ -178,29 +193,49 @@ impl<'a> Copier<'a> {
         Ok(comparisons)
     }
 
+    /// Blocks the source's writers until the replica has caught up, which it nearly has by then.
+    async fn begin_both_snapshots(&mut self, target: &mut dyn Target) -> Result<()> {
+        let (replica, connection) = (self.replica, &mut self.connection);
+        for _ in 0..LOCK_ATTEMPTS {
+            target.report("waiting for the replica to catch up".into());
+            if !replica.reach(&Mark::read(connection).await?, TIMEOUT).await? {
+                break;
+            }
+            connection.query("FLUSH TABLES WITH READ LOCK").await?;
+            let is_level = replica.reach(&Mark::read(connection).await?, LOCK_TIME).await?;
+            for statement in SNAPSHOT.iter().filter(|_| is_level) {
+                connection.query(statement).await?;
+                target.execute(statement.as_bytes()).await?;
+            }
+            connection.query("UNLOCK TABLES").await?;
+            if is_level {
+                return Ok(());
+            }
+        }
+        Err(Error::new(1205, "The replica is too far behind to be compared with its source"))
+    }
+
     /// Returns the snapshot's file, position and GTIDs, if the source has a binlog.
     async fn begin_snapshot(&mut self) -> Result<Option<[String; 3]>> {
         let connection = &mut self.connection;
         let has_binlog = connection.first_row("SELECT @@global.log_bin").await? == ["1"];
-        connection.query("SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ").await?;
         if has_binlog {
             connection.query("FLUSH TABLES WITH READ LOCK").await?;
         }
-        connection.query("START TRANSACTION WITH CONSISTENT SNAPSHOT").await?;
+        for statement in SNAPSHOT {
+            connection.query(statement).await?;
+        }
         if !has_binlog {
             return Ok(None);
         }
-        let [file, offset] = match connection.first_row("SHOW BINARY LOG STATUS").await {
-            Err(error) if error.code == 1064 => connection.first_row("SHOW MASTER STATUS").await?,
-            result => result?,
-        };
+        let Mark { file, offset, .. } = Mark::read(connection).await?;
         let [gtids] = connection
             .first_row(match connection.is_mariadb() {
                 true => "SELECT @@global.gtid_binlog_pos",
                 false => "SELECT IF(@@global.gtid_mode = 'ON', @@global.gtid_executed, '')",
             })
             .await?;
-        connection.query("UNLOCK TABLES").await.map(|_| Some([file, offset, gtids]))
+        connection.query("UNLOCK TABLES").await.map(|_| Some([file, offset.to_string(), gtids]))
     }
 
     async fn continue_from(&mut self, position: Option<[String; 3]>, own: Identity) -> Result<()> {

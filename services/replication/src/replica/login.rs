@@ -30,16 +30,18 @@ struct Greeting {
     plugin: Bytes,
 }
 
-pub async fn connect(source: &Source) -> Result<Connection> {
+/// `wanted` are further capabilities.
+pub async fn connect(source: &Source, wanted: u32) -> Result<Connection> {
     let connecting =
         tokio::time::timeout(TIMEOUT, TcpStream::connect((&*source.host, source.port)));
     let stream = connecting.await.map_err(unreachable)?.map_err(unreachable)?;
+    stream.set_nodelay(true).map_err(unreachable)?;
     let mut connection = Connection::new(Box::new(stream), TIMEOUT);
     let greeting = Greeting::read(connection.read().await?).map_err(malformed)?;
     connection.server_version = greeting.version;
 
     let mut out = Writer::new();
-    out.u32(CAPABILITIES | if source.ssl { SSL } else { 0 });
+    out.u32(CAPABILITIES | wanted | if source.ssl { SSL } else { 0 });
     out.u32(1 << 30);
     // utf8mb4_general_ci, which MariaDB knows too.
     out.u8(45);

@@ -9,30 +9,38 @@
 //! | `connection`, `login` | a client of MySQL's protocol |
 //! | `receiver`, `assembler` | from the source's events to whole transactions in the relay log |
 //! | `relay` | the relay log |
-//! | `applier` | from the relay log to tables |
+//! | `applier`, `actions` | from the relay log to tables |
+//! | `failover` | automatic promotion |
+//! | `upstream` | running clients' statements on the source |
 
+mod actions;
 mod applier;
 mod assembler;
 mod connection;
 mod control;
 mod copy;
+mod failover;
 mod login;
 mod receiver;
 mod relay;
 mod state;
 mod supervisor;
+mod upstream;
 
-pub use applier::{Claim, Session};
+pub use applier::{Changes, Claim, Session};
 pub use control::{Roles, Status};
 pub use copy::{Comparison, Copier, Digest, Target};
 pub use state::{Coordinates, Fault, Role, Source};
+pub use upstream::{Answer, Mark, Upstream};
 
+use crate::duty::Duty;
+use crate::{database_error, is_transient};
 use futures_util::future::BoxFuture;
 use handle::db::Database;
-use sql_query::store_error;
 use sql_store::Store;
 use sql_types::{Error, Result};
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use tokio::sync::Notify;
 
 /// Opens a session that may do everything, also while the cluster is read-only.
@@ -42,17 +50,23 @@ pub type OpenSession = Box<dyn Fn() -> BoxFuture<'static, Result<Box<dyn Session
 pub struct Replica {
     store: Store,
     db: Database,
-    /// Wakes the supervisor.
-    started: Notify,
+    duty: Duty,
+    /// Counts what the receiver has read from the source.
+    packets: AtomicU64,
     /// Wakes the applier.
     received: Notify,
 }
 
 impl Replica {
     /// It sends no request until it is used.
-    pub fn new(store: Store) -> Arc<Replica> {
-        let (db, started, received) = (store.database().clone(), Notify::new(), Notify::new());
-        Arc::new(Replica { store, db, started, received })
+    pub fn new(context: &kit::Context, store: Store) -> Arc<Replica> {
+        let (db, duty) = (store.database().clone(), Duty::new("sql-replica", context));
+        Arc::new(Replica { store, db, duty, packets: AtomicU64::new(0), received: Notify::new() })
+    }
+
+    /// Lets this node look for a source that a restore may have brought.
+    pub fn wake(&self) {
+        self.duty.wake();
     }
 
     /// Lets this node take over the receiver and the applier when they have no node.
@@ -74,16 +88,4 @@ impl From<Error> for Failure {
     fn from(error: Error) -> Failure {
         Failure(error)
     }
-}
-
-fn database_error(error: handle::db::Error) -> Error {
-    store_error(error.into())
-}
-
-/// Whether trying again may help: after a lock wait, a deadlock or an outage of this cluster.
-fn is_transient(error: &Error) -> bool {
-    let outages = [sql_store::Error::Unavailable, sql_store::Error::Unknown];
-    let is_outage =
-        outages.iter().any(|outage| store_error(outage(String::new())).code == error.code);
-    is_outage || matches!(error.code, 1205 | 1213)
 }

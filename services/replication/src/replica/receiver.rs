@@ -4,13 +4,14 @@ use super::assembler::Assembler;
 use super::connection::{Connection, is_end, lost};
 use super::relay::{self, Relayed};
 use super::state::{self, Applied, Config, Coordinates, RECEIVED, Received};
-use super::{Replica, Source, login};
+use super::{Replica, Source, failover, login};
 use crate::source::{COM_BINLOG_DUMP, COM_BINLOG_DUMP_GTID};
 use crate::{GtidSet, Identity, Uuid};
 use base::codec::Writer;
 use sql_query::store_error;
 use sql_store::{Isolation, View};
 use sql_types::{Error, Result};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 const COM_REGISTER_SLAVE: u8 = 0x15;
@@ -38,7 +39,7 @@ pub async fn receive(replica: &Replica, config: &Config) -> Result<()> {
     });
     known.extend(&end.coordinates.gtids);
 
-    let mut connection = login::connect(source).await?;
+    let mut connection = login::connect(source, 0).await?;
     let (source_id, source_uuid, has_checksum) =
         introduce(&mut connection, source, identity).await?;
     request_dump(&mut connection, source, identity, &end.coordinates, &known).await?;
@@ -47,6 +48,7 @@ pub async fn receive(replica: &Replica, config: &Config) -> Result<()> {
     let (mut assembler, mut is_connected) = (Assembler::new(has_checksum, file, offset), false);
     loop {
         let mut segment = read_segment(&mut connection, &mut assembler).await?;
+        replica.packets.fetch_add(1, Ordering::Relaxed);
         if !std::mem::replace(&mut is_connected, true) {
             tracing::info!(host = source.host, port = source.port, "following the SQL source");
             let connected = replica.report(config.receiver.run, |config| {
@@ -109,7 +111,9 @@ async fn introduce(
     source: &Source,
     identity: Identity,
 ) -> Result<(u32, Option<Uuid>, bool)> {
-    let (nanos, own) = (source.heartbeat_ms * 1_000_000, identity.uuid);
+    let limit_ms =
+        if source.auto_promote_seconds > 0 { failover::HEARTBEAT_MS_MAX } else { u64::MAX };
+    let (nanos, own) = (source.heartbeat_ms.min(limit_ms) * 1_000_000, identity.uuid);
     let settings = format!(
         "SET @master_heartbeat_period = {nanos}, @source_heartbeat_period = {nanos}, \
          @master_binlog_checksum = @@global.binlog_checksum, \

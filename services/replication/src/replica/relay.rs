@@ -147,29 +147,43 @@ pub async fn append(
     written.await.map(|()| next).map_err(|Failure(error)| error)
 }
 
-/// The transactions of a segment, if it exists.
-pub async fn read(db: &Database, epoch: u64, segment: u64) -> Result<Option<Vec<Relayed>>> {
-    let key = segment_key(epoch, segment);
-    let Some((_, mut first)) = first_chunk(db, &key).await? else { return Ok(None) };
-    let (attempt, chunks) = (first.u64().map_err(damaged)?, first.u64().map_err(damaged)?);
-    let mut bytes = first.rest().to_vec();
-    for index in 1..chunks {
-        let chunk =
-            db.get(&BUCKET, chunk_key(&key, attempt, index)).await.map_err(database_error)?;
-        // Another applier has finished the segment and is deleting it.
-        let Some(chunk) = chunk else { return Ok(None) };
-        bytes.extend(&chunk.value[1..]);
+/// The transactions of consecutive segments from `first` on: at most `count`, and none if the first
+/// does not exist.
+pub async fn read(
+    db: &Database,
+    epoch: u64,
+    first: u64,
+    count: usize,
+) -> Result<Vec<Vec<Relayed>>> {
+    let range = Range::between(segment_key(epoch, first), segment_key(epoch, u64::MAX));
+    let rows = db.range(&BUCKET, &range.limit(count)).await.map_err(database_error)?;
+    let mut segments = Vec::new();
+    for (key, value) in rows {
+        if key != segment_key(epoch, first + segments.len() as u64) {
+            break;
+        }
+        let (_, mut input) = heading(value)?;
+        let (attempt, chunks) = (input.u64().map_err(damaged)?, input.u64().map_err(damaged)?);
+        let mut bytes = input.rest().to_vec();
+        for index in 1..chunks {
+            let chunk = db.get(&BUCKET, chunk_key(&key, attempt, index)).await;
+            // Another applier has finished the segment and is deleting it.
+            let Some(chunk) = chunk.map_err(database_error)? else { return Ok(segments) };
+            bytes.extend(&chunk.value[1..]);
+        }
+        let (mut input, mut transactions) = (Reader::new(bytes.into()), Vec::new());
+        while input.left() > 0 {
+            transactions.push(Relayed::read(&mut input).map_err(damaged)?);
+        }
+        segments.push(transactions);
     }
-    let (mut input, mut transactions) = (Reader::new(bytes.into()), Vec::new());
-    while input.left() > 0 {
-        transactions.push(Relayed::read(&mut input).map_err(damaged)?);
-    }
-    Ok(Some(transactions))
+    Ok(segments)
 }
 
 /// When the source wrote the first event of a segment, if that exists and has events.
 pub async fn time_of(db: &Database, epoch: u64, segment: u64) -> Result<Option<u32>> {
-    let first = first_chunk(db, &segment_key(epoch, segment)).await?;
+    let stored = db.get(&BUCKET, segment_key(epoch, segment)).await.map_err(database_error)?;
+    let first = stored.map(|stored| heading(stored.value)).transpose()?;
     Ok(first.map(|(time, _)| time).filter(|time| *time > 0))
 }
 
@@ -181,11 +195,11 @@ pub async fn delete_before(db: &Database, epoch: u64, segment: u64) -> Result<()
     Ok(())
 }
 
-async fn first_chunk(db: &Database, key: &Bytes) -> Result<Option<(u32, Reader)>> {
-    let Some(stored) = db.get(&BUCKET, key).await.map_err(database_error)? else { return Ok(None) };
-    let mut input = Reader::new(stored.value);
+/// The time in a segment's first chunk, and what follows it.
+fn heading(chunk: Bytes) -> Result<(u32, Reader)> {
+    let mut input = Reader::new(chunk);
     match input.u8().map_err(damaged)? {
-        crate::FORMAT => Ok(Some((input.u32().map_err(damaged)?, input))),
+        crate::FORMAT => Ok((input.u32().map_err(damaged)?, input)),
         other => Err(damaged(DecodeError::unknown("format", other))),
     }
 }

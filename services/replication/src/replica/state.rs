@@ -46,6 +46,8 @@ pub struct Source {
     pub connect_retry_seconds: u64,
     /// How often an idle source is to send a heartbeat.
     pub heartbeat_ms: u64,
+    /// How long the source may be unreachable before the replica is promoted, or 0 for ever.
+    pub auto_promote_seconds: u64,
 }
 
 /// A place in the source's binlog.
@@ -93,6 +95,9 @@ pub struct Config {
     /// As of the last connection.
     pub source_id: u32,
     pub source_uuid: Option<Uuid>,
+    /// Whether an automatic promotion has begun.
+    #[serde(default)]
+    pub is_promoting: bool,
 }
 
 /// The end of the relay log.
@@ -132,6 +137,7 @@ impl Default for Source {
             get_public_key: false,
             connect_retry_seconds: 60,
             heartbeat_ms: 10_000,
+            auto_promote_seconds: 0,
         }
     }
 }

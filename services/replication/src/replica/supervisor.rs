@@ -4,24 +4,20 @@
 //! second instance of either can do no harm.
 
 use super::applier::Applier;
-use super::state::{self, CONFIG, Config, Fault};
-use super::{OpenSession, Replica, is_transient, receiver};
-use futures_util::future::{join3, select};
-use handle::db::election::{Election, Lease};
+use super::state::{self, BUCKET, CONFIG, Config, Fault};
+use super::{OpenSession, Replica, failover, is_transient, receiver};
+use futures_util::future::{join4, select};
 use kit::metrics::Gauge;
 use sql_types::Error;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How often a node looks whether another has started the replica.
-const IDLE_POLL: Duration = Duration::from_secs(10);
 /// How often it looks for changes while the replica runs.
 const POLL: Duration = Duration::from_millis(250);
 
 pub struct Supervisor {
     replica: Arc<Replica>,
-    node: u64,
     open_session: OpenSession,
     lag: Gauge,
     broken: Gauge,
@@ -41,36 +37,17 @@ impl Supervisor {
             "The age of the oldest transaction that was received and is not applied yet",
         );
         let broken = gauge("underpin_sql_replica_broken", "Whether the replica has an error");
-        Supervisor { replica, node: context.node(), open_session, lag, broken }
+        Supervisor { replica, open_session, lag, broken }
     }
 
     pub async fn run(self) {
-        let db = &self.replica.db;
-        let election = Election::new(db, "sql-replica", self.node);
-        loop {
-            let config: Option<Config> = state::read(db, CONFIG).await.ok().flatten();
-            if config.is_none() {
-                db.within(IDLE_POLL, self.replica.started.notified()).await;
-                continue;
-            }
-            // An error means that the cluster is unavailable, which only makes the wait longer.
-            let _ = election.leader().await;
-            if let Some(lease) = election.lease() {
-                let (receiver, applier) = (self.keep(Kind::Receiver), self.keep(Kind::Applier));
-                let roles = join3(receiver, applier, self.measure());
-                select(pin!(roles), pin!(self.until_replaced_or_reset(&lease))).await;
-                [&self.lag, &self.broken].iter().for_each(|gauge| gauge.set(0));
-                let _ = election.resign().await;
-            }
-            db.within(4 * POLL, self.replica.started.notified()).await;
-        }
-    }
-
-    async fn until_replaced_or_reset(&self, lease: &Lease) {
-        let db = &self.replica.db;
-        while !lease.has_ended() && !matches!(state::read::<Config>(db, CONFIG).await, Ok(None)) {
-            db.sleep(4 * POLL).await;
-        }
+        let has_source = || async { Ok(self.replica.db.get(&BUCKET, CONFIG).await?.is_some()) };
+        let roles = || async {
+            let _cleared = crate::ClearOnDrop([&self.lag, &self.broken]);
+            let watch = failover::watch(&self.replica, &self.open_session);
+            join4(self.keep(Kind::Receiver), self.keep(Kind::Applier), self.measure(), watch).await;
+        };
+        self.replica.duty.run(has_source, roles).await;
     }
 
     /// Runs a role whenever it is started.

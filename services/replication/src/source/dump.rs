@@ -36,6 +36,7 @@ pub struct Dump {
     identity: Identity,
     heartbeat: Option<Duration>,
     is_blocking: bool,
+    client_id: u32,
     /// What the client already has, if it asked by GTIDs.
     known: Option<GtidSet>,
     next_sequence: u64,
@@ -78,6 +79,7 @@ impl Dump {
             identity,
             heartbeat: settings.heartbeat,
             is_blocking,
+            client_id: request.server_id,
             known: request.known,
             next_sequence,
             first_offset: position.feed_offset(),
@@ -116,6 +118,12 @@ impl Dump {
             }
         }
         Ok(Some(std::mem::take(&mut self.ready)))
+    }
+
+    /// How far it is, for the process list.
+    pub fn progress(&self) -> String {
+        let (file, offset) = (self.position.file_name(), self.position.offset);
+        format!("Sent up to {file}:{offset} to server {}", self.client_id)
     }
 
     fn send_entry(&mut self, entry: &FeedEntry) -> Result<()> {

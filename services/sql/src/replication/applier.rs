@@ -1,18 +1,21 @@
 //! The session in which the replica's applier runs.
 
+use super::{determinism, statements};
 use crate::catalog::metadata_lock;
 use crate::ddl;
 use crate::engine::Engine;
-use crate::session::Session;
+use crate::session::{Collected, Session};
 use crate::syntax::{self, Statement, cursor::Cursor, definition::Definition};
 use crate::text::quote_string;
 use futures_util::future::BoxFuture;
-use replication::replica::{self, Claim};
+use replication::replica::{self, Changes, Claim};
 use replication::{Query, RowChange};
-use sql_query::schema::{Table, TableName};
+use sql_query::layout::{auto_increment_counter, table_range};
+use sql_query::schema::{AutoIncrement, Table, TableId, TableName};
 use sql_query::{Environment, TableWriter, store_error};
 use sql_store::{Mode, Transaction, Wait};
-use sql_types::{Charset, Collation, Error, Result, SqlMode};
+use sql_types::{Charset, Collation, Context, Error, Result, SqlMode};
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -36,14 +39,17 @@ const MAINTENANCE: &[&str] = &["FLUSH", "ANALYZE", "OPTIMIZE", "REPAIR"];
 struct Applier {
     session: Session,
     /// For the catalog's version and for `foreign_key_checks`.
-    writers: BTreeMap<(TableName, bool), Arc<TableWriter>>,
+    writers: BTreeMap<(TableId, bool), Arc<TableWriter>>,
     writers_version: u64,
+    /// The last SET that the session has run.
+    settings: String,
 }
 
 pub fn open(engine: Arc<Engine>) -> BoxFuture<'static, Result<Box<dyn replica::Session>>> {
     Box::pin(async move {
         let session = Session::internal(engine).await?;
-        let applier = Applier { session, writers: BTreeMap::new(), writers_version: 0 };
+        let (writers, writers_version, settings) = Default::default();
+        let applier = Applier { session, writers, writers_version, settings };
         Ok(Box::new(applier) as Box<dyn replica::Session>)
     })
 }
@@ -55,101 +61,216 @@ impl replica::Session for Applier {
         name: &'a TableName,
     ) -> BoxFuture<'a, Result<Arc<Table>>> {
         Box::pin(async move {
-            let wait = Wait::For(self.session.variables.metadata_lock_wait());
-            txn.lock_name(&metadata_lock(name), Mode::Shared, wait).await.map_err(store_error)?;
-            self.session.catch_up(txn.catalog_version()).await?;
-            Ok(Arc::clone(&self.session.catalog.base_table(name)?.table))
+            self.lock_definitions(txn, [name]).await?;
+            let table = Arc::clone(&self.session.catalog.base_table(name)?.table);
+            let locked = txn.lock_range(table_range(table.id), Mode::Exclusive, self.wait());
+            locked.await.map(|()| table).map_err(store_error)
+        })
+    }
+
+    fn prefetch<'a>(
+        &'a mut self,
+        txn: &'a Transaction,
+        all: &'a [&'a Changes],
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let (cx, mut keys, mut ids) = (self.row_context(), Vec::new(), BTreeMap::new());
+            for changes in all {
+                let (writer, table) = (self.writer(changes, &cx)?, &changes.table);
+                let mut columns = table.columns.iter();
+                let id =
+                    columns.position(|it| it.auto_increment == Some(AutoIncrement::Sequential));
+                for RowChange { before, after } in &changes.rows {
+                    before.iter().chain(after).for_each(|row| writer.keys_read(row, &mut keys));
+                    if let (None, Some(row), Some(at)) = (before, after, id) {
+                        let last: &mut i64 = ids.entry(table.id).or_default();
+                        *last = row[at].to_i64(&cx).unwrap_or(0).max(*last);
+                    }
+                }
+            }
+            for (table, last) in ids {
+                let counter = auto_increment_counter(table);
+                txn.raise_counter(&counter, last as u64).await.map_err(store_error)?;
+            }
+            txn.prefetch(keys).await.map_err(store_error)
         })
     }
 
     fn apply<'a>(
         &'a mut self,
         txn: &'a Transaction,
-        table: Arc<Table>,
-        changes: Vec<RowChange>,
-        foreign_key_checks: bool,
+        changes: &'a Changes,
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            let Applier { session, writers, writers_version } = self;
-            session.variables.settings.foreign_key_checks = foreign_key_checks;
-            let mut cx = session.new_context();
-            cx.mode = SqlMode::NO_AUTO_VALUE_ON_ZERO;
-            if std::mem::replace(writers_version, session.catalog.version)
-                != session.catalog.version
-            {
-                writers.clear();
-            }
-            let key = (table.name.clone(), foreign_key_checks);
-            if !writers.contains_key(&key) {
-                writers.insert(key.clone(), Arc::new(TableWriter::new(table, session, &cx)?));
-            }
-            for RowChange { before, after } in &changes {
+            let mut cx = self.row_context();
+            let (writer, session) = (self.writer(changes, &cx)?, &mut self.session);
+            for RowChange { before, after } in &changes.rows {
                 let environment = Environment { session, transaction: txn, context: &mut cx };
-                writers[&key].apply_row(environment, before.as_deref(), after.as_deref()).await?;
+                writer.apply_row(environment, before.as_deref(), after.as_deref()).await?;
             }
             Ok(())
         })
     }
 
+    fn execute<'a>(
+        &'a mut self,
+        txn: &'a Transaction,
+        statement: &'a replication::Statement,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let text = decode(&statement.query);
+            let result = self.change_rows(txn, statement, &text).await;
+            self.session.variables.settings.insert_id = None;
+            result.map_err(|error| within(&text, error))
+        })
+    }
+
     fn define<'a>(&'a mut self, query: &'a Query, claim: Claim) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            let charset = Collation::from_id(query.client_collation).map(Collation::charset);
-            let text = charset
-                .filter(|it| *it == Charset::Latin1)
-                .unwrap_or(Charset::Binary)
-                .decode(&query.text);
+            let text = decode(query);
             self.session.replication.claim = Some((claim, false));
-            let result = define(&mut self.session, query, &text).await;
+            let result = self.change_definition(query, &text).await;
             self.session.replication.claim = None;
-            let shown = String::from_utf8_lossy(&text);
-            result.map_err(|error| {
-                Error::new(error.code, format!("{}, in '{shown:.200}'", error.message))
-            })
+            result.map_err(|error| within(&text, error))
         })
+    }
+
+    fn make_writable(&mut self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(statements::set_read_only(&mut self.session, false))
     }
 }
 
-async fn define(session: &mut Session, query: &Query, text: &[u8]) -> Result<()> {
-    let tokens = sql_query::syntax::tokenize(text, query.mode)?;
-    let mut cursor = Cursor::new(text, &tokens);
-    if let Some(verb) = cursor.take_any(ACCOUNTS) {
-        tracing::warn!(
-            "the SQL source has run {verb}; users are not replicated, so repeat it here"
-        );
-        return Ok(());
-    } else if cursor.take_any(MAINTENANCE).is_some() {
-        return Ok(());
+impl Applier {
+    fn wait(&self) -> Wait {
+        Wait::For(self.session.variables.metadata_lock_wait())
     }
-    let definition = match syntax::parse(text, query.mode)? {
-        Statement::Definition(definition) => definition,
-        Statement::Nothing => return Ok(()),
-        _ => {
-            return Err(Error::unsupported(
-                "statement events; set binlog_format=ROW on the source",
-            ));
+
+    /// Returns whether the session's catalog was out of date.
+    async fn lock_definitions<'a>(
+        &mut self,
+        txn: &Transaction,
+        names: impl IntoIterator<Item = &'a TableName>,
+    ) -> Result<bool> {
+        for lock in Vec::from_iter(names.into_iter().map(metadata_lock)) {
+            txn.lock_name(&lock, Mode::Shared, self.wait()).await.map_err(store_error)?;
         }
-    };
-    let server = Collation::from_id(query.server_collation);
-    if server.is_none() && matches!(definition, Definition::CreateDatabase { collation: None, .. })
-    {
-        return Err(Error::unsupported(format!(
-            "the source's collation number {}",
-            query.server_collation
-        )));
+        self.session.catch_up(txn.catalog_version()).await
     }
-    let settings = format!(
-        "SET sql_mode = '{}', foreign_key_checks = {}, collation_server = {}, \
-         collation_connection = {}, time_zone = {}, timestamp = {}.{:06}",
-        SqlMode(query.mode.0 & !SqlMode::PAD_CHAR_TO_FULL_LENGTH.0),
-        u8::from(query.foreign_key_checks),
-        quote_string(server.unwrap_or_default().name()),
-        quote_string(Collation::from_id(query.connection_collation).unwrap_or_default().name()),
-        quote_string(query.time_zone.as_deref().unwrap_or("SYSTEM")),
-        query.now_micros / 1_000_000,
-        query.now_micros % 1_000_000,
-    );
-    session.collect(settings.as_bytes(), &mut Default::default()).await?;
-    session.database.clone_from(&query.database);
-    let mut cx = session.new_context();
-    ddl::execute(session, &mut cx, &definition, text).await.map(drop)
+
+    fn row_context(&self) -> Context {
+        let mut cx = self.session.variables.context(0);
+        cx.mode = SqlMode::NO_AUTO_VALUE_ON_ZERO;
+        cx
+    }
+
+    fn writer(&mut self, changes: &Changes, cx: &Context) -> Result<Arc<TableWriter>> {
+        let Applier { session, writers, writers_version, .. } = self;
+        session.variables.settings.foreign_key_checks = changes.foreign_key_checks;
+        if std::mem::replace(writers_version, session.catalog.version) != session.catalog.version {
+            writers.clear();
+        }
+        let key = (changes.table.id, changes.foreign_key_checks);
+        if let Some(writer) = writers.get(&key) {
+            return Ok(Arc::clone(writer));
+        }
+        let writer = Arc::new(TableWriter::new(Arc::clone(&changes.table), session, cx)?);
+        Ok(Arc::clone(writers.entry(key).or_insert(writer)))
+    }
+
+    /// Gives the session the settings that a statement had on the source.
+    async fn adopt(&mut self, query: &Query) -> Result<Context> {
+        let collation = |id| quote_string(Collation::from_id(id).unwrap_or_default().name());
+        let settings = format!(
+            "SET sql_mode = '{}', collation_server = {}, collation_connection = {}, \
+             time_zone = {}, auto_increment_increment = {}, auto_increment_offset = {}",
+            SqlMode(query.mode.0 & !SqlMode::PAD_CHAR_TO_FULL_LENGTH.0),
+            collation(query.server_collation),
+            collation(query.connection_collation),
+            quote_string(query.time_zone.as_deref().unwrap_or("SYSTEM")),
+            query.auto_increment.0,
+            query.auto_increment.1,
+        );
+        let session = &mut self.session;
+        if settings != self.settings {
+            session.collect(settings.as_bytes(), &mut Collected::default()).await?;
+            self.settings = settings;
+        }
+        session.variables.settings.foreign_key_checks = query.foreign_key_checks;
+        session.database.clone_from(&query.database);
+        let mut cx = session.new_context();
+        cx.now_micros = query.now_micros;
+        Ok(cx)
+    }
+
+    async fn change_rows(
+        &mut self,
+        txn: &Transaction,
+        statement: &replication::Statement,
+        text: &[u8],
+    ) -> Result<()> {
+        let mut cx = self.adopt(&statement.query).await?;
+        let parsed = sql_query::parse(text, cx.mode)?;
+        self.session.variables.settings.insert_id = statement.insert_id;
+        self.session.diagnostics.last_insert_id = statement.last_insert_id;
+        self.session.user_variables = statement.variables.iter().cloned().collect();
+        self.session.catch_up(txn.catalog_version()).await?;
+        let plan = loop {
+            let plan = parsed.plan(&mut self.session, &cx, &[])?;
+            let names = Vec::from_iter(plan.tables().iter().map(|(table, _)| &table.name));
+            if !self.lock_definitions(txn, names).await? {
+                break plan;
+            }
+        };
+        let written = plan.tables().iter().filter(|(_, is_written)| *is_written);
+        determinism::check(statement, (text, cx.mode), written.map(|(table, _)| &**table))?;
+        txn.begin_statement();
+        let environment =
+            Environment { session: &mut self.session, transaction: txn, context: &mut cx };
+        plan.execute(environment, &[], &mut Collected::default()).await.map(drop)
+    }
+
+    async fn change_definition(&mut self, query: &Query, text: &[u8]) -> Result<()> {
+        let tokens = sql_query::syntax::tokenize(text, query.mode)?;
+        let mut cursor = Cursor::new(text, &tokens);
+        if let Some(verb) = cursor.take_any(ACCOUNTS) {
+            tracing::warn!(
+                "the SQL source has run {verb}; users are not replicated, so repeat it here"
+            );
+            return Ok(());
+        } else if cursor.take_any(MAINTENANCE).is_some() {
+            return Ok(());
+        }
+        let refuse = |what: &str| {
+            Err(Error::unsupported(format!("{what}; set binlog_format=ROW on the source")))
+        };
+        let definition = match syntax::parse(text, query.mode)? {
+            // It would be lost when the applier moves to another node.
+            Statement::Definition(Definition::CreateTable(table)) if table.temporary => {
+                return refuse("replicated temporary tables");
+            }
+            Statement::Definition(definition) => definition,
+            Statement::Nothing => return Ok(()),
+            _ => return refuse("this statement event"),
+        };
+        if matches!(definition, Definition::CreateDatabase { collation: None, .. })
+            && Collation::from_id(query.server_collation).is_none()
+        {
+            let number = query.server_collation;
+            return Err(Error::unsupported(format!("the source's collation number {number}")));
+        } else if matches!(definition, Definition::CreateTable(_)) {
+            determinism::check_creation(&tokens)?;
+        }
+        let mut cx = self.adopt(query).await?;
+        ddl::execute(&mut self.session, &mut cx, &definition, text).await.map(drop)
+    }
+}
+
+fn decode(query: &Query) -> Cow<'_, [u8]> {
+    let charset = Collation::from_id(query.client_collation).map(Collation::charset);
+    charset.filter(|it| *it == Charset::Latin1).unwrap_or(Charset::Binary).decode(&query.text)
+}
+
+fn within(statement: &[u8], error: Error) -> Error {
+    let shown = String::from_utf8_lossy(statement);
+    Error::new(error.code, format!("{}, in '{shown:.200}'", error.message))
 }

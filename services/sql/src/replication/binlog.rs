@@ -56,6 +56,7 @@ pub async fn definition(
         // The replica's system may be in another zone.
         time_zone: Some(if zone == "SYSTEM" { "+00:00".into() } else { zone }),
         now_micros: cx.now_micros,
+        auto_increment: (1, 1),
     };
     Recorder::definition(txn, &query)
 }

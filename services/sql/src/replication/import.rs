@@ -48,22 +48,20 @@ impl Import<'_> {
             return copied.and(reset.map(drop));
         }
         cluster.rows("START REPLICA")?;
-        report::say("following; stop the programs that write to the source, and then press Ctrl-C");
+        report::say("following; press Ctrl-C to compare the tables");
         self.follow(&cluster)?;
         let tables = self.watch(&cluster, "COMPARE WITH REPLICATION SOURCE", &|| false)?;
         let different: Vec<&Row> = tables.iter().filter(|row| row["Result"] != "same").collect();
         if different.is_empty() {
-            report::say("the cluster still follows; switch to it with: underpin sql promote");
+            report::say("the cluster still follows; to switch to it, stop the source's writers and run: \
+                 underpin sql promote");
             return report::put(&format!("all {} tables are the same", tables.len()));
         }
         let failed = Failed::new(Exit::No, format!("{} tables are not the same", different.len()));
         let failed = different.iter().fold(failed, |it, row| {
             it.line("table", format!("{}: {}", row["Table"], row["Result"]))
         });
-        Err(failed.help(
-            "if the source is still written, stop that and run: \
-             underpin sql 'COMPARE WITH REPLICATION SOURCE'",
-        ))
+        Err(failed.help("drop the databases, reset the replica, and import them again"))
     }
 
     fn copy(&self, cluster: &Cluster) -> Result<(), Failed> {
@@ -88,10 +86,10 @@ impl Import<'_> {
         report::put(&format!("copied {} tables with {rows} rows", tables.len()))
     }
 
-    /// Returns when it has been interrupted and the position has stood still for a moment.
+    /// Shows each new position until it is interrupted.
     fn follow(&self, cluster: &Cluster) -> Result<(), Failed> {
-        let (mut last_position, mut polls_at_rest, mut interrupted_polls) = (String::new(), 0, 0);
-        for poll in 1u64.. {
+        let mut shown = String::new();
+        for poll in (1u64..).take_while(|_| !(self.is_interrupted)()) {
             std::thread::sleep(POLL);
             let status = cluster.rows("SHOW REPLICA STATUS")?.pop();
             let status =
@@ -103,20 +101,11 @@ impl Import<'_> {
             let lag = &status["Seconds_Behind_Source"];
             let position =
                 format!("{}:{}", status["Relay_Source_Log_File"], status["Exec_Source_Log_Pos"]);
-            polls_at_rest =
-                if position == last_position && lag == "0" { polls_at_rest + 1 } else { 0 };
-            if poll % u64::from(POLLS_BETWEEN_REPORTS) == 0 && polls_at_rest < POLLS_BETWEEN_REPORTS
-            {
-                report::say(&format!("at {position}, {lag} s behind {error}"));
+            let line = format!("at {position}, {lag} s behind {error}");
+            if poll % u64::from(POLLS_BETWEEN_REPORTS) == 0 && line != shown {
+                report::say(&line);
+                shown = line;
             }
-            interrupted_polls += u32::from((self.is_interrupted)());
-            // A source that is still written never comes to rest.
-            let gives_up =
-                interrupted_polls > 5 * POLLS_BETWEEN_REPORTS && (lag == "0" || lag == "NULL");
-            if polls_at_rest.min(interrupted_polls) >= 5 || gives_up {
-                break;
-            }
-            last_position = position;
         }
         Ok(())
     }

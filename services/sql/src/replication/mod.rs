@@ -7,11 +7,16 @@
 //! | `variables` | the variables that are computed, such as `gtid_executed` |
 //! | `binlog` | what a session records, and the dump commands |
 //! | `copy`, `import` | copying the source's data, and `underpin import mysql://…` |
-//! | `applier` | the session that executes the relay log |
+//! | `applier`, `determinism` | the session that executes the relay log |
+//! | `forward` | running a replica's writes on its source |
+//! | `changefeeds` | the statements about topics of changes |
 
 mod applier;
 pub mod binlog;
+pub mod changefeeds;
 mod copy;
+mod determinism;
+pub mod forward;
 pub mod import;
 pub mod statements;
 mod status;
@@ -20,6 +25,7 @@ pub mod variables;
 
 use crate::engine::Engine;
 use replication::Identity;
+use replication::changefeed::Changefeeds;
 use replication::replica::{Claim, Replica};
 use replication::source::Recorder;
 use sql_store::Store;
@@ -33,6 +39,7 @@ pub const WRITERS_LOCK: &[u8] = b"writers";
 /// What the sessions of a node share.
 pub struct Shared {
     replica: Arc<Replica>,
+    changefeeds: Arc<Changefeeds>,
     identity: OnceCell<Identity>,
 }
 
@@ -48,16 +55,27 @@ pub struct State {
 }
 
 impl Shared {
-    pub fn new(store: &Store) -> Shared {
-        Shared { replica: Replica::new(store.clone()), identity: OnceCell::new() }
+    pub fn new(context: &kit::Context, store: &Store) -> Shared {
+        Shared {
+            replica: Replica::new(context, store.clone()),
+            changefeeds: Changefeeds::new(context, store.clone()),
+            identity: OnceCell::new(),
+        }
+    }
+
+    /// Takes up the work that a restore has brought.
+    pub fn wake(&self) {
+        self.replica.wake();
+        self.changefeeds.wake();
     }
 }
 
-/// Lets this node run the replica when it is elected to.
+/// Lets this node run the replica and the changefeeds when it is elected to.
 pub fn start(engine: &Arc<Engine>) {
     let shared = Arc::clone(engine);
     let open = Box::new(move || applier::open(Arc::clone(&shared)));
     engine.replication.replica.supervise(&engine.context, open);
+    engine.replication.changefeeds.supervise();
 }
 
 pub async fn identity(engine: &Engine) -> Result<Identity> {

@@ -1,7 +1,7 @@
 //! Runs the statements of replication.
 
 use super::syntax::Command;
-use super::{copy, identity, status};
+use super::{changefeeds, copy, identity, status};
 use crate::information_schema::row;
 use crate::session::{Done, ResultSink, Session};
 use crate::show::Listing;
@@ -19,7 +19,11 @@ pub async fn run(
     command: &Command,
     sink: &mut dyn ResultSink,
 ) -> Result<Done> {
-    if let Command::ShowReplica { .. } | Command::ShowPosition | Command::ShowFiles = command {
+    if let Command::ShowReplica { .. }
+    | Command::ShowPosition
+    | Command::ShowFiles
+    | Command::ShowChangefeeds = command
+    {
         if !session.access.may_on_server(&access::ADMIN)
             && !session.access.may_on_server(&access::REPLICATE)
         {
@@ -55,9 +59,12 @@ async fn execute(
         Command::Reset { all } => replica.reset(*all).await?,
         Command::Purge(name) => source::purge(store, name).await?,
         Command::Transfer(transfer) => return copy::run(session, *transfer).await.map(Some),
+        Command::Changefeed(change) => changefeeds::change(session, change).await?,
+        Command::ShowChangefeeds => return changefeeds::listing(session).await.map(Some),
         Command::Promote => {
-            let status = replica.promote().await?;
-            return set_read_only(session, false).await.map(|()| Some(promotion(&status)));
+            let status = replica.drain().await?;
+            set_read_only(session, false).await?;
+            return replica.reset(true).await.map(|()| Some(promotion(&status)));
         }
         Command::ShowReplica { old_names } => {
             let executed = Replica::executed(
@@ -118,6 +125,7 @@ async fn change_source(replica: &Replica, options: &[(String, Value)], cx: &Cont
             "SSL_CA" => source.ssl_ca = text()?,
             "GET_PUBLIC_KEY" => source.get_public_key = number(1)? == 1,
             "CONNECT_RETRY" => source.connect_retry_seconds = number(u32::MAX.into())?,
+            "AUTO_PROMOTE_SECONDS" => source.auto_promote_seconds = number(u32::MAX.into())?,
             // The certificate is always verified, and the receiver never gives up.
             "SSL_VERIFY_SERVER_CERT" | "RETRY_COUNT" => {}
             "HEARTBEAT_PERIOD" => {
@@ -134,7 +142,7 @@ async fn change_source(replica: &Replica, options: &[(String, Value)], cx: &Cont
     replica.change_source(source, file, offset).await
 }
 
-async fn set_read_only(session: &mut Session, is_on: bool) -> Result<()> {
+pub async fn set_read_only(session: &mut Session, is_on: bool) -> Result<()> {
     let values = ["read_only", "super_read_only"].map(|name| (name, Value::from(is_on)));
     variables::store_globals(session, values.into()).await
 }

@@ -1,5 +1,6 @@
 //! The statements of replication, in their present and their older spellings.
 
+use super::changefeeds::{self, Change};
 use crate::syntax::cursor::Cursor;
 use replication::replica::Roles;
 use sql_types::{Error, Result, Value};
@@ -21,6 +22,8 @@ pub enum Command {
     },
     ShowPosition,
     ShowFiles,
+    Changefeed(Change),
+    ShowChangefeeds,
 }
 
 /// The steps of an import.
@@ -60,6 +63,12 @@ pub fn parse(cursor: &mut Cursor) -> Result<Option<Command>> {
         Command::ShowPosition
     } else if sees(&["SHOW BINARY LOGS", "SHOW MASTER LOGS"]) {
         Command::ShowFiles
+    } else if sees(&["CREATE CHANGEFEED"]) {
+        Command::Changefeed(changefeeds::parse_create(cursor)?)
+    } else if sees(&["DROP CHANGEFEED"]) {
+        Command::Changefeed(changefeeds::parse_drop(cursor)?)
+    } else if sees(&["SHOW CHANGEFEEDS"]) {
+        Command::ShowChangefeeds
     } else {
         return Ok(None);
     };

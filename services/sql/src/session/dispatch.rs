@@ -4,6 +4,7 @@ use super::{
     Done, PREPARED_MAX, Prepared, ResultSink, Session, locks, maintenance, query, transactions,
 };
 use crate::load::Load;
+use crate::replication::forward;
 use crate::syntax::Statement;
 use crate::syntax::show::{Show, Subject};
 use crate::{access, accounts, ddl, show, variables};
@@ -18,6 +19,12 @@ pub async fn run(
     text: &[u8],
     sink: &mut dyn ResultSink,
 ) -> Result<Done> {
+    if forward::is_active(session)
+        && let Some(done) =
+            Box::pin(forward::run(session, cx, (statement, text, &[]), sink)).await?
+    {
+        return Ok(done);
+    }
     match statement {
         Statement::Query(query) if query.parameter_count() > 0 => {
             Err(Error::syntax("a placeholder is allowed only in a prepared statement"))

@@ -5,6 +5,7 @@
 
 use super::query::{self, CachedPlan};
 use super::{Done, ResultSink, Session, dispatch};
+use crate::replication::forward;
 use crate::syntax::{self, Statement};
 use sql_query::ResultColumn;
 use sql_query::syntax::{byte_range, tokenize};
@@ -86,7 +87,15 @@ impl Prepared {
             return dispatch::run(session, cx, &syntax::parse(&text, cx.mode)?, &text, sink).await;
         };
         std::mem::swap(&mut session.database, &mut self.database);
-        let result = query::run(session, cx, query, &mut self.plan, values, sink).await;
+        let mut forwarded = Ok(None);
+        if forward::is_active(session) {
+            let request = (&self.statement, &self.text[..], values);
+            forwarded = Box::pin(forward::run(session, cx, request, sink)).await;
+        }
+        let result = match forwarded.transpose() {
+            Some(result) => result,
+            None => query::run(session, cx, query, &mut self.plan, values, sink).await,
+        };
         std::mem::swap(&mut session.database, &mut self.database);
         result
     }

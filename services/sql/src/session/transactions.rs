@@ -1,6 +1,7 @@
 //! Transactions as MySQL's statements begin and end them.
 
 use super::{Session, xa};
+use crate::replication::forward::Link;
 use crate::syntax::Control;
 use crate::variables::Variables;
 use sql_query::schema::TableName;
@@ -17,6 +18,8 @@ pub struct Transactions {
     /// What SET TRANSACTION has chosen for the next transaction.
     pub next_isolation: Option<Isolation>,
     pub next_read_only: Option<bool>,
+    /// Set once the session has forwarded a statement to the replica's source.
+    pub link: Option<Box<Link>>,
 }
 
 /// A transaction that outlasts its statement.
@@ -44,7 +47,14 @@ impl Scope {
 
 impl Transactions {
     pub fn new(store: sql_store::Session) -> Transactions {
-        Transactions { store, open: None, xa: None, next_isolation: None, next_read_only: None }
+        Transactions {
+            store,
+            open: None,
+            xa: None,
+            next_isolation: None,
+            next_read_only: None,
+            link: None,
+        }
     }
 
     pub fn open(&self) -> Option<Transaction> {
@@ -105,6 +115,9 @@ impl Transactions {
     pub async fn commit(&mut self) -> Result<()> {
         self.check_no_branch()?;
         let Some(open) = self.open.take() else { return Ok(()) };
+        if let Some(link) = &mut self.link {
+            Box::pin(link.commit()).await?;
+        }
         open.txn.commit().await.map(drop).map_err(store_error)
     }
 
@@ -133,6 +146,9 @@ impl Transactions {
     pub async fn rollback(&mut self) {
         if let Some(branch) = &mut self.xa {
             branch.state = xa::State::RollbackOnly;
+        }
+        if let Some(link) = &mut self.link {
+            Box::pin(link.rollback()).await;
         }
         if let Some(open) = self.open.take() {
             open.txn.rollback().await;

@@ -180,6 +180,7 @@ pub const ALL: &[Definition] = &[
     both("read_buffer_size", ANY, "131072"),
     global("read_only", Kind::Switch, "OFF"),
     both("read_rnd_buffer_size", ANY, "262144"),
+    global("replica_forward_writes", Kind::Switch, "OFF"),
     constant("report_host", Kind::Text, ""),
     constant("require_secure_transport", Kind::Switch, "OFF"),
     constant("secure_file_priv", Kind::Text, "NULL"),

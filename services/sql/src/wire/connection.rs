@@ -160,6 +160,7 @@ impl Connection {
                 reply::end_of_rows(&mut self.packets.output, self.agreed, status(&self.session));
                 return Ok(());
             };
+            process.set_state(dump.progress());
             for (count, event) in (1..).zip(&events) {
                 self.packets.output.write(|out| {
                     out.push(0);

@@ -1,0 +1,126 @@
+//! A table as its table map describes it, for readers that do not have its definition of that time.
+
+use super::event::Event;
+use super::table::TableMap;
+use super::value::{BLOB, Format};
+use super::{Decoded, ReadExt, text};
+use base::codec::{DecodeError, Reader};
+use sql_query::schema::TableName;
+use sql_types::{Collation, Kind, Type};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// The tags of the fields of `binlog_row_metadata=FULL`.
+const SIGNS: u8 = 1;
+const COLLATIONS: u8 = 3;
+const NAMES: u8 = 4;
+const SET_LABELS: u8 = 5;
+const ENUM_LABELS: u8 = 6;
+const KEY: u8 = 8;
+const KEY_WITH_PREFIXES: u8 = 9;
+const LABEL_COLLATIONS: u8 = 11;
+
+#[derive(Debug)]
+pub struct Shape {
+    pub name: TableName,
+    pub columns: Vec<(String, Type)>,
+    /// The positions of the columns of the primary key.
+    pub key: Vec<usize>,
+}
+
+impl Shape {
+    /// Reads a table map that this cluster has written.
+    pub fn from_event(event: &Event) -> Decoded<Shape> {
+        let mut input = event.reader();
+        let TableMap { name, formats, .. } = TableMap::read(&mut input)?;
+        let (nullable, mut fields) = (input.raw(formats.len().div_ceil(8))?, BTreeMap::new());
+        while input.left() > 0 {
+            fields.insert(input.u8()?, Reader::new(input.packed_bytes()?));
+        }
+        let signs = fields.remove(&SIGNS).map(|mut signs| signs.rest()).unwrap_or_default();
+        let mut signs = signs.iter().flat_map(|byte| (0..8).map(move |bit| byte << bit >= 0x80));
+        let mut columns = Vec::new();
+        for (index, format) in formats.into_iter().enumerate() {
+            let mut ty = base_type(format)?;
+            ty.nullable = nullable[index / 8] >> (index % 8) & 1 == 1;
+            if has_sign(&ty) {
+                ty.unsigned = signs.next().unwrap_or_default();
+            } else if ty.is_string() {
+                describe_string(&mut ty, &mut fields)?;
+            }
+            columns.push((text(&field(&mut fields, NAMES)?.packed_bytes()?), ty));
+        }
+        let mut key = Vec::new();
+        for (tag, numbers) in [(KEY, 1), (KEY_WITH_PREFIXES, 2)] {
+            while let Some(parts) = fields.get_mut(&tag).filter(|parts| parts.left() > 0) {
+                let part = (0..numbers).map(|_| parts.packed()).collect::<Decoded<Vec<_>>>()?;
+                let position = usize::try_from(part[0]).ok().filter(|it| *it < columns.len());
+                key.push(position.ok_or(DecodeError::Invalid("column of the primary key"))?);
+            }
+        }
+        Ok(Shape { name, columns, key })
+    }
+}
+
+/// Whether a table map has a sign for a column of this type.
+pub fn has_sign(ty: &Type) -> bool {
+    ty.is_integer() || matches!(ty.kind, Kind::Year | Kind::Decimal | Kind::Float | Kind::Double)
+}
+
+/// The inverse of [`Format::of`]. The length of a string is still in bytes.
+fn base_type(Format { code, parameters: [first, second] }: Format) -> Decoded<Type> {
+    let sized = |kind, length| Type { length, ..Type::new(kind) };
+    let fractional = |kind| Type { scale: first.min(6), ..Type::new(kind) };
+    Ok(match (code, first) {
+        (1, _) => Type::new(Kind::TinyInt),
+        (2, _) => Type::new(Kind::SmallInt),
+        (3, _) => Type::new(Kind::Int),
+        (4, _) => Type::new(Kind::Float),
+        (5, _) => Type::new(Kind::Double),
+        (6, _) => Type::null(),
+        (8, _) => Type::new(Kind::BigInt),
+        (9, _) => Type::new(Kind::MediumInt),
+        (10, _) => Type::new(Kind::Date),
+        (13, _) => Type::new(Kind::Year),
+        (15, _) => sized(Kind::VarChar, u16::from_le_bytes([first, second]).into()),
+        (16, _) => sized(Kind::Bit, u32::from(first) + 8 * u32::from(second)),
+        (17, _) => fractional(Kind::Timestamp),
+        (18, _) => fractional(Kind::DateTime),
+        (19, _) => fractional(Kind::Time),
+        (245, _) => Type::json(),
+        (246, 1..=65) if second <= first => Type::decimal(first.into(), second),
+        (BLOB, 1) => Type::new(Kind::TinyText),
+        (BLOB, 2) => Type::new(Kind::Text),
+        (BLOB, 3) => Type::new(Kind::MediumText),
+        (BLOB, 4) => Type::new(Kind::LongText),
+        (254, 247) => Type::new(Kind::Enum),
+        (254, 248) => Type::new(Kind::Set),
+        (254, _) => sized(Kind::Char, u16::from_le_bytes([second, (first ^ 254) >> 4]).into()),
+        _ => return Err(DecodeError::unknown("type of a column", code)),
+    })
+}
+
+fn describe_string(ty: &mut Type, fields: &mut BTreeMap<u8, Reader>) -> Decoded<()> {
+    let labels = match ty.kind {
+        Kind::Enum => Some(ENUM_LABELS),
+        Kind::Set => Some(SET_LABELS),
+        _ => None,
+    };
+    let id = field(fields, labels.map_or(COLLATIONS, |_| LABEL_COLLATIONS))?.packed()?;
+    let collation = u16::try_from(id).ok().and_then(Collation::from_id);
+    ty.collation = collation.ok_or(DecodeError::Invalid("collation"))?;
+    let charset = ty.collation.charset();
+    if let Kind::Char | Kind::VarChar = ty.kind {
+        ty.length /= charset.max_bytes();
+    } else if let Some(tag) = labels {
+        let input = field(fields, tag)?;
+        let labels =
+            (0..input.packed()?).map(|_| Ok(text(&charset.decode(&input.packed_bytes()?))));
+        ty.labels = Some(Arc::new(labels.collect::<Decoded<_>>()?));
+    }
+    Ok(())
+}
+
+fn field(fields: &mut BTreeMap<u8, Reader>, tag: u8) -> Decoded<&mut Reader> {
+    fields.get_mut(&tag).ok_or(DecodeError::Invalid("table map: it lacks metadata"))
+}

@@ -1,0 +1,126 @@
+//! A change of a row as the records that Debezium's MySQL connector makes of it, with its JSON
+//! converter, `schemas.enable=false` and `decimal.handling.mode=string`.
+
+use crate::Identity;
+use crate::binlog::shape::Shape;
+use crate::binlog::table::RowChange;
+use crate::source::Position;
+use base::base64;
+use bytes::Bytes;
+use serde_json::{Value as Json, json};
+use sql_types::{Context, DateTime, Kind, Type, Value};
+use topics::Record;
+
+const DAY_MICROS: i64 = 86_400_000_000;
+
+/// What the records of one event share.
+pub struct Envelope<'a> {
+    /// The name of the changefeed.
+    pub name: &'a str,
+    pub shape: &'a Shape,
+    pub identity: Identity,
+    pub transaction: u64,
+    /// Where the transaction begins.
+    pub position: Position,
+    /// When it was committed.
+    pub time_ms: i64,
+}
+
+impl Envelope<'_> {
+    /// A deletion is followed by a tombstone, and a new key is a deletion and an insertion.
+    /// `number` counts the transaction's earlier records.
+    pub fn records(&self, change: &RowChange, number: u64) -> Vec<Record> {
+        let (before, after) = (change.before.as_deref(), change.after.as_deref());
+        let [old_key, new_key] = [before, after].map(|row| row.and_then(|row| self.key(row)));
+        let record = |key: &Option<Bytes>, value| Record {
+            timestamp_ms: self.time_ms,
+            key: key.clone(),
+            value,
+            ..Record::default()
+        };
+        if before.is_some() && after.is_some() && old_key == new_key {
+            return vec![record(&new_key, Some(self.value("u", before, after, number)))];
+        }
+        let mut records = Vec::new();
+        if before.is_some() {
+            records.push(record(&old_key, Some(self.value("d", before, None, number))));
+            records.extend(old_key.is_some().then(|| record(&old_key, None)));
+        }
+        if after.is_some() {
+            let number = number + records.len() as u64;
+            records.push(record(&new_key, Some(self.value("c", None, after, number))));
+        }
+        records
+    }
+
+    fn key(&self, row: &[Value]) -> Option<Bytes> {
+        let key = &self.shape.key;
+        (!key.is_empty()).then(|| self.object(row, key.iter().copied()).into())
+    }
+
+    fn value(
+        &self,
+        op: &str,
+        before: Option<&[Value]>,
+        after: Option<&[Value]>,
+        row: u64,
+    ) -> Bytes {
+        let image = |row: &[Value]| self.object(row, 0..row.len());
+        let [before, after] = [before, after].map(|row| row.map_or("null".into(), image));
+        let source = json!({
+            "version": env!("CARGO_PKG_VERSION"),
+            "connector": "mysql",
+            "name": self.name,
+            "ts_ms": self.time_ms,
+            "snapshot": "false",
+            "db": self.shape.name.database,
+            "table": self.shape.name.name,
+            "server_id": self.identity.server_id,
+            "gtid": format!("{}:{}", self.identity.uuid, self.transaction),
+            "file": self.position.file_name(),
+            "pos": self.position.offset,
+            "row": row,
+        });
+        let rest = format!(r#""op":"{op}","ts_ms":{},"transaction":null"#, self.time_ms);
+        format!(r#"{{"before":{before},"after":{after},"source":{source},{rest}}}"#).into()
+    }
+
+    /// The members are in the order of the columns.
+    fn object(&self, row: &[Value], positions: impl Iterator<Item = usize>) -> String {
+        let member = |at: usize| {
+            let (name, ty) = &self.shape.columns[at];
+            format!("{}:{}", json!(name), field(&row[at], ty))
+        };
+        format!("{{{}}}", Vec::from_iter(positions.map(member)).join(","))
+    }
+}
+
+fn field(value: &Value, ty: &Type) -> Json {
+    // A date that does not exist, such as 0000-00-00, is NULL or else the epoch.
+    let micros = |time: &DateTime| match time.month == 0 || time.day == 0 {
+        true => (!ty.nullable).then_some(0),
+        false => Some(time.unix_micros()),
+    };
+    match value {
+        Value::Null => Json::Null,
+        Value::Int(number) => json!(number),
+        Value::UInt(number) => json!(number),
+        // Widening it would show digits that it does not have.
+        Value::Float(number) => json!(number.to_string().parse::<f64>().ok()),
+        Value::Double(number) => json!(number),
+        Value::Bits(bits) if ty.kind == Kind::Bit && ty.length == 1 => json!(bits[..] != [0]),
+        Value::Bits(bits) => json!(base64::encode(&Vec::from_iter(bits.iter().rev().copied()))),
+        Value::Binary(bytes) => json!(base64::encode(bytes)),
+        Value::Date(date) => json!(micros(date).map(|it| it.div_euclid(DAY_MICROS))),
+        Value::DateTime(time) if ty.scale > 3 => json!(micros(time)),
+        Value::DateTime(time) => json!(micros(time).map(|it| it.div_euclid(1000))),
+        Value::Timestamp(time) => json!(micros(time).map(|micros| {
+            let time = DateTime { digits: ty.scale, ..DateTime::from_unix_micros(micros) };
+            time.to_string().replace(' ', "T") + "Z"
+        })),
+        Value::Time(time) => json!(time.micros),
+        Value::Decimal(_) | Value::Text(_) | Value::Enum(..) | Value::Json(_) => {
+            json!(value.to_text(&Context::default()))
+        }
+    }
+}

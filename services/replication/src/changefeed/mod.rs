@@ -1,0 +1,208 @@
+//! Changefeeds: the changes of tables as a topic of JSON records.
+//!
+//! | module | what it is about |
+//! | --- | --- |
+//! | `envelope` | one change as records in Debezium's format |
+//! | `reader` | from the binlog to a numbered stream of records |
+//! | `publisher` | from that stream to the topic, exactly once |
+
+mod envelope;
+mod publisher;
+mod reader;
+
+use crate::duty::Duty;
+use crate::{Identity, database_error};
+use futures_util::future::{join_all, select};
+use handle::db::{self, Bucket, Database, Range, Version, Write};
+use kit::metrics::Gauge;
+use serde::{Deserialize, Serialize};
+use sql_query::schema::TableName;
+use sql_query::store_error;
+use sql_store::Store;
+use sql_types::{Error, Result};
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+use topics::Topics;
+
+/// Each changefeed is one row, under the name of its topic.
+const BUCKET: Bucket = Bucket::system("_sql_changefeeds");
+const CHANGEFEEDS_MAX: usize = 100;
+const POLL: Duration = Duration::from_secs(1);
+
+/// One node's access to the changefeeds. Any node can control them.
+pub struct Changefeeds {
+    store: Store,
+    db: Database,
+    topics: Topics,
+    duty: Duty,
+    behind: Gauge,
+    broken: Gauge,
+}
+
+/// A changefeed as it is stored.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Changefeed {
+    /// The name of its topic.
+    pub topic: String,
+    /// A database with one of its tables or with all. Without any, it has all tables.
+    pub tables: Vec<(String, Option<String>)>,
+    /// Why it cannot go on. It keeps trying.
+    pub error: Option<String>,
+    /// Tells it from an earlier one on the same topic.
+    id: u64,
+    progress: publisher::Progress,
+}
+
+/// Where a new changefeed begins.
+#[derive(Clone, Copy)]
+pub enum Start {
+    /// With the next transaction.
+    Now,
+    /// With the oldest transaction of the binlog.
+    Oldest,
+    /// With the transaction whose GTID has this number.
+    At(u64),
+}
+
+impl Changefeed {
+    /// The number of the first transaction that may not be in the topic yet.
+    pub fn next_transaction(&self) -> u64 {
+        self.progress.done.transaction
+    }
+
+    fn includes(&self, name: &TableName) -> bool {
+        let matches = |(database, table): &(String, Option<String>)| {
+            *database == name.database && table.as_ref().is_none_or(|it| *it == name.name)
+        };
+        self.tables.is_empty() || self.tables.iter().any(matches)
+    }
+}
+
+impl Changefeeds {
+    /// It sends no request until it is used.
+    pub fn new(context: &kit::Context, store: Store) -> Arc<Changefeeds> {
+        let (db, gauge) =
+            (store.database().clone(), |name, help| context.metrics().gauge(name, help, &[]));
+        Arc::new(Changefeeds {
+            topics: Topics::new(&db),
+            duty: Duty::new("sql-changefeeds", context),
+            behind: gauge(
+                "underpin_sql_changefeed_lag_transactions",
+                "How many transactions the slowest changefeed has yet to publish",
+            ),
+            broken: gauge("underpin_sql_changefeeds_broken", "How many changefeeds have an error"),
+            store,
+            db,
+        })
+    }
+
+    /// Lets this node publish when it is elected to.
+    pub fn supervise(self: &Arc<Self>) {
+        let this = Arc::clone(self);
+        self.db.spawn(async move {
+            let first = Range::prefix("").limit(1);
+            let has_work = || async { Ok(!this.db.range(&BUCKET, &first).await?.is_empty()) };
+            this.duty.run(has_work, || this.publish_all()).await;
+        });
+    }
+
+    /// Lets this node look for changefeeds that a restore may have brought.
+    pub fn wake(&self) {
+        self.duty.wake();
+    }
+
+    /// Creates a changefeed. A topic that does not exist is created with one partition.
+    pub async fn create(
+        &self,
+        topic: &str,
+        tables: Vec<(String, Option<String>)>,
+        start: Start,
+    ) -> Result<()> {
+        let oldest = self.store.feed_start().await.map_err(store_error)?;
+        let next = self.store.newest().await.map_err(store_error)?.feed_sequence + 1;
+        let first = match start {
+            Start::Now => next,
+            Start::Oldest => oldest,
+            Start::At(number) if (oldest..=next).contains(&number) => number,
+            Start::At(number) => {
+                let message = format!("A changefeed can begin at {oldest} to {next}, not {number}");
+                return Err(Error::new(1236, message));
+            }
+        };
+        if self.list().await?.len() >= CHANGEFEEDS_MAX {
+            let message = format!("A cluster can have at most {CHANGEFEEDS_MAX} changefeeds");
+            return Err(Error::new(1210, message));
+        }
+        let created = self.topics.catalog().get_or_create(topic, 1, topics::Config::default());
+        created.await.map_err(topic_error)?;
+        let progress = publisher::Progress::at(first);
+        let feed =
+            Changefeed { topic: topic.into(), tables, error: None, id: self.db.random(), progress };
+        let row = Write::set(crate::encode(&feed));
+        match self.db.compare_and_set(&BUCKET, topic, Version::ABSENT, row).await {
+            Err(db::Error::Conflict) => {
+                return Err(Error::new(1050, format!("Changefeed '{topic}' already exists")));
+            }
+            result => result.map_err(database_error)?,
+        };
+        self.duty.announce().await;
+        Ok(())
+    }
+
+    /// Removes a changefeed, and returns whether it existed. Its topic stays.
+    pub async fn remove(&self, topic: &str) -> Result<bool> {
+        let existed = self.db.get(&BUCKET, topic).await.map_err(database_error)?.is_some();
+        if existed {
+            self.db.delete(&BUCKET, topic).await.map_err(database_error)?;
+        }
+        Ok(existed)
+    }
+
+    /// All changefeeds, by the names of their topics.
+    pub async fn list(&self) -> Result<Vec<Changefeed>> {
+        let rows = self.db.range(&BUCKET, &Range::prefix("")).await.map_err(database_error)?;
+        rows.iter().map(|(_, row)| crate::decode(row)).collect()
+    }
+
+    /// Starts all publishers again whenever a changefeed is created or removed.
+    async fn publish_all(&self) {
+        let _cleared = crate::ClearOnDrop([&self.behind, &self.broken]);
+        loop {
+            let (Ok(feeds), Ok(identity)) = (self.list().await, Identity::load(&self.store).await)
+            else {
+                self.db.sleep(POLL).await;
+                continue;
+            };
+            let publishers = join_all(feeds.iter().map(|it| publisher::run(self, it, identity)));
+            let forever = async {
+                publishers.await;
+                std::future::pending::<()>().await;
+            };
+            select(pin!(forever), pin!(self.measure_until_changed(&feeds))).await;
+        }
+    }
+
+    async fn measure_until_changed(&self, known: &[Changefeed]) {
+        loop {
+            self.db.sleep(POLL).await;
+            let (Ok(feeds), Ok(newest)) = (self.list().await, self.store.newest().await) else {
+                continue;
+            };
+            if !feeds.iter().map(|it| it.id).eq(known.iter().map(|it| it.id)) {
+                return;
+            }
+            let behind =
+                |it: &Changefeed| (newest.feed_sequence + 1).saturating_sub(it.next_transaction());
+            self.behind.set(feeds.iter().map(behind).max().unwrap_or(0));
+            self.broken.set(feeds.iter().filter(|it| it.error.is_some()).count() as u64);
+        }
+    }
+}
+
+fn topic_error(error: topics::Error) -> Error {
+    match error {
+        topics::Error::Failed(error) => database_error(error),
+        other => Error::new(1210, format!("The topic cannot be written: {other}")),
+    }
+}

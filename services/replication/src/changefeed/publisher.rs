@@ -1,0 +1,153 @@
+//! Appends a changefeed's records to its topic, each exactly once.
+//!
+//! The publisher works in rounds. It first stores where the round ends in the stream of records,
+//! and then appends one batch to each partition as an idempotent producer. Whoever continues after
+//! a failure makes the same batches from the same stretch of the stream, with the same sequence
+//! numbers, so a partition that has its batch ignores the second. The row is replaced only by
+//! compare-and-set, so two publishers cannot begin different rounds.
+
+use super::reader::{Place, Reader};
+use super::{BUCKET, Changefeed, Changefeeds, POLL, topic_error};
+use crate::{Identity, database_error, is_transient};
+use futures_util::future::join_all;
+use handle::db::log::Rejection;
+use handle::db::{self, Version, Write};
+use serde::{Deserialize, Serialize};
+use sql_types::{Error, Result};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use topics::records::{Batch, Compression, Producer};
+use topics::{Record, Topic};
+
+/// A round takes records up to this size, and at least one.
+const ROUND_BYTES: usize = 512 << 10;
+/// Kafka's sequence numbers wrap around after this one.
+const SEQUENCE_MAX: u32 = i32::MAX as u32;
+
+/// The last round that was begun.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Progress {
+    /// Where it begins. All records before this place are in the topic.
+    pub done: Place,
+    until: Place,
+    producer: i64,
+    /// The topic's id, and the number of partitions that the round's records are spread over.
+    topic: (String, u32),
+    /// For each partition, the sequence number of the round's first record.
+    sequences: BTreeMap<u32, u32>,
+}
+
+struct Publisher<'a> {
+    feeds: &'a Changefeeds,
+    feed: Changefeed,
+    version: Version,
+}
+
+type Batches = BTreeMap<u32, Vec<Record>>;
+
+impl Progress {
+    pub fn at(transaction: u64) -> Progress {
+        let start = Place { transaction, record: 0 };
+        Progress { done: start, until: start, ..Progress::default() }
+    }
+}
+
+/// Publishes until the changefeed has been removed.
+pub async fn run(feeds: &Changefeeds, known: &Changefeed, identity: Identity) {
+    loop {
+        if let Ok(stored) = feeds.db.get(&BUCKET, &known.topic).await {
+            let read = |row: db::Versioned| Some((crate::decode(&row.value).ok()?, row.version));
+            let found: Option<(Changefeed, _)> = stored.and_then(read);
+            let Some((feed, version)) = found.filter(|(it, _)| it.id == known.id) else { return };
+            let mut publisher = Publisher { feeds, feed, version };
+            if let Err(error) = publisher.publish(identity).await
+                && !is_transient(&error)
+                && publisher.feed.error.as_ref() != Some(&error.message)
+            {
+                tracing::error!(topic = known.topic, "a changefeed is stuck: {}", error.message);
+                let error = Some(error.message);
+                let _ = publisher.store(Changefeed { error, ..publisher.feed.clone() }).await;
+            }
+        }
+        feeds.db.sleep(POLL).await;
+    }
+}
+
+impl Publisher<'_> {
+    async fn publish(&mut self, identity: Identity) -> Result<()> {
+        let (feeds, feed) = (self.feeds, self.feed.clone());
+        let mut reader = Reader::new(&feeds.store, &feed, identity, feed.progress.done);
+        let mut records = reader.read_until(feed.progress.until).await?;
+        loop {
+            let topic = feeds.topics.catalog().cached(&feed.topic).await.map_err(topic_error)?;
+            let mut next = self.feed.progress.clone();
+            if !self.append(&topic, records, &mut next.sequences).await? {
+                // The topic was created again or restored, and has forgotten the producer.
+                next.producer = 1 << 62 | (feeds.db.random() >> 2) as i64;
+                (next.topic, next.sequences) = (describe(&topic), BTreeMap::new());
+                return self.continue_with(next, identity).await;
+            }
+            records = reader.read_some(ROUND_BYTES, POLL).await?;
+            (next.done, next.until) = (next.until, reader.place());
+            // A round keeps the number of partitions that it began with.
+            next.topic.1 = topic.partitions;
+            self.store(Changefeed { progress: next, error: None, ..self.feed.clone() }).await?;
+        }
+    }
+
+    async fn continue_with(&mut self, progress: Progress, identity: Identity) -> Result<()> {
+        self.store(Changefeed { progress, ..self.feed.clone() }).await?;
+        Box::pin(self.publish(identity)).await
+    }
+
+    /// Appends the stored round, and advances `sequences`. Returns false if that needs a new
+    /// producer. A publisher that was replaced gets false too, and then fails to store one.
+    async fn append(
+        &self,
+        topic: &Arc<Topic>,
+        records: Vec<Record>,
+        sequences: &mut BTreeMap<u32, u32>,
+    ) -> Result<bool> {
+        let Progress { producer, topic: (id, partitions), .. } = &self.feed.progress;
+        if *id != describe(topic).0 {
+            return Ok(false);
+        }
+        let (mut spread, mut batches) = (Topic::clone(topic), Batches::new());
+        spread.partitions = *partitions;
+        for record in records {
+            // The records of tables without a key stay in order, in the first partition.
+            let partition = record.key.as_ref().map_or(0, |key| spread.partition_of(key));
+            batches.entry(partition).or_default().push(record);
+        }
+        let appends = batches.iter().map(|(index, records)| {
+            let next = sequences.entry(*index).or_default();
+            let producer = Producer { id: *producer, epoch: 0, sequence: *next as i32 };
+            *next = (*next + records.len() as u32) & SEQUENCE_MAX;
+            let batch = Batch::encode(records, Compression::None).produced_by(producer, false);
+            async move { self.feeds.topics.partition(topic, *index)?.append(batch, None).await }
+        });
+        for result in join_all(Vec::from_iter(appends)).await {
+            match result {
+                Err(topics::Error::Rejected(Rejection::OutOfSequence { .. })) => return Ok(false),
+                result => result.map_err(topic_error)?,
+            };
+        }
+        Ok(true)
+    }
+
+    async fn store(&mut self, feed: Changefeed) -> Result<()> {
+        if feed != self.feed {
+            let (db, row) = (&self.feeds.db, Write::set(crate::encode(&feed)));
+            self.version = match db.compare_and_set(&BUCKET, &feed.topic, self.version, row).await {
+                Err(db::Error::Conflict) => return Err(Error::deadlock()),
+                result => result.map_err(database_error)?,
+            };
+            self.feed = feed;
+        }
+        Ok(())
+    }
+}
+
+fn describe(topic: &Topic) -> (String, u32) {
+    (format!("{:x}", topic.id), topic.partitions)
+}

@@ -1,0 +1,148 @@
+//! The stream of a changefeed's records. It is the same whenever it is read.
+
+use super::Changefeed;
+use super::envelope::Envelope;
+use crate::Identity;
+use crate::binlog::event::{self, Event};
+use crate::binlog::shape::Shape;
+use crate::binlog::table::{Rows, damaged};
+use crate::source::Position;
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use sql_query::store_error;
+use sql_store::{FeedEntry, Store};
+use sql_types::{Error, Result};
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+use topics::Record;
+
+const SHAPES_KEPT: usize = 256;
+
+/// A place in the stream.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Place {
+    /// The number of its GTID.
+    pub transaction: u64,
+    /// How many records of the transaction come before it.
+    pub record: u64,
+}
+
+pub struct Reader<'a> {
+    store: &'a Store,
+    feed: &'a Changefeed,
+    identity: Identity,
+    start: Place,
+    /// The place after the records that have been decoded.
+    decoded: Place,
+    /// The transactions from there on. The first has lost the events that have been decoded.
+    entries: VecDeque<FeedEntry>,
+    /// Records of one transaction, which end at `decoded`.
+    ready: VecDeque<Record>,
+    /// The table of the next row event.
+    shape: Option<Arc<Shape>>,
+    /// By the body of the table map.
+    shapes: BTreeMap<Bytes, Arc<Shape>>,
+}
+
+impl<'a> Reader<'a> {
+    pub fn new(store: &'a Store, feed: &'a Changefeed, identity: Identity, start: Place) -> Self {
+        let (entries, ready, shape, shapes) = Default::default();
+        let decoded = Place { record: 0, ..start };
+        Reader { store, feed, identity, start, decoded, entries, ready, shape, shapes }
+    }
+
+    /// Where the next record is.
+    pub fn place(&self) -> Place {
+        Place { record: self.decoded.record - self.ready.len() as u64, ..self.decoded }
+            .max(self.start)
+    }
+
+    /// The records before a place that the stream has reached earlier.
+    pub async fn read_until(&mut self, end: Place) -> Result<Vec<Record>> {
+        let mut records = Vec::new();
+        while self.place() < end {
+            match self.ready.pop_front() {
+                Some(record) => records.push(record),
+                None if self.entries.is_empty() => self.fetch(super::POLL).await?,
+                None => self.decode_event()?,
+            }
+        }
+        Ok(records)
+    }
+
+    /// Waits up to `wait` for transactions, and returns about `bytes_max` of their records.
+    pub async fn read_some(&mut self, bytes_max: usize, wait: Duration) -> Result<Vec<Record>> {
+        if self.entries.is_empty() {
+            self.fetch(wait).await?;
+        }
+        let (mut records, mut bytes) = (Vec::new(), 0);
+        while !self.entries.is_empty() {
+            let Some(record) = self.ready.front() else {
+                self.decode_event()?;
+                continue;
+            };
+            bytes += record.memory_bytes();
+            if bytes > bytes_max && !records.is_empty() {
+                break;
+            }
+            records.extend(self.ready.pop_front());
+        }
+        Ok(records)
+    }
+
+    async fn fetch(&mut self, wait: Duration) -> Result<()> {
+        let next = self.decoded.transaction;
+        self.entries = match self.store.read_feed(next, wait).await {
+            Err(sql_store::Error::Trimmed { first }) => {
+                let message = format!(
+                    "It needs transaction {next}, and the binlog begins with {first}. Create the \
+                     changefeed again, and consider raising sql.binlog_retention_hours"
+                );
+                return Err(Error::new(1236, message));
+            }
+            result => result.map_err(store_error)?.into(),
+        };
+        Ok(())
+    }
+
+    /// Decodes the next event of the first transaction, or moves past that. No record is ready.
+    fn decode_event(&mut self) -> Result<()> {
+        let Some(entry) = self.entries.front_mut().filter(|it| !it.events.is_empty()) else {
+            self.entries.pop_front();
+            self.decoded = Place { transaction: self.decoded.transaction + 1, record: 0 };
+            return Ok(());
+        };
+        let mut input = base::codec::Reader::new(entry.events.clone());
+        let event = Event::read(&mut input, true).map_err(damaged)?;
+        entry.events = input.rest();
+        if event.kind == event::TABLE_MAP {
+            if self.shapes.len() >= SHAPES_KEPT {
+                self.shapes.clear();
+            }
+            if !self.shapes.contains_key(&event.body) {
+                let shape = Arc::new(Shape::from_event(&event).map_err(damaged)?);
+                self.shapes.insert(Bytes::copy_from_slice(&event.body), shape);
+            }
+            self.shape = Some(Arc::clone(&self.shapes[&event.body]));
+        } else if Rows::is_rows(event.kind)
+            && let Some(shape) = self.shape.as_ref().filter(|it| self.feed.includes(&it.name))
+        {
+            let envelope = Envelope {
+                name: &self.feed.topic,
+                shape,
+                identity: self.identity,
+                transaction: entry.sequence,
+                position: Position::of(entry.offset),
+                time_ms: entry.time.as_millis() as i64,
+            };
+            for change in Rows::from_event(&event).map_err(damaged)?.decode_as(shape)? {
+                for record in envelope.records(&change, self.decoded.record) {
+                    self.ready.extend((self.decoded >= self.start).then_some(record));
+                    self.decoded.record += 1;
+                }
+            }
+        }
+        Ok(())
+    }
+}

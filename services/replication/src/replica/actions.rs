@@ -1,0 +1,124 @@
+//! Turns the events of a transaction into what the applier has to do.
+
+use super::relay::{Gtid, Relayed};
+use crate::binlog::event::{self, Event, Query};
+use crate::binlog::statement::Statement;
+use crate::binlog::table::{Rows, TableMap, damaged};
+use crate::binlog::text;
+use sql_query::syntax::{byte_range, tokenize};
+use sql_types::{Error, Result, SqlMode};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// The source's own tables, which do not exist here.
+const SYSTEM_DATABASES: [&str; 3] = ["mysql", "sys", "performance_schema"];
+/// The first words of the statements that change rows.
+const VERBS: [&str; 7] = ["INSERT", "UPDATE", "DELETE", "REPLACE", "WITH", "SELECT", "DO"];
+
+/// `R` is the rows, before or after they are decoded.
+pub enum Action<R> {
+    Rows(R),
+    Statement(Box<Statement>),
+    Savepoint(Vec<u8>),
+    /// An empty name stands for the start of the transaction.
+    RollbackTo(Vec<u8>),
+}
+
+pub type Encoded = (Arc<TableMap>, Rows);
+
+/// The statement of an event, if it changes a definition.
+pub fn definition(event: &Event) -> Result<Option<Query>> {
+    if event.kind != event::QUERY {
+        return Ok(None);
+    }
+    let mut query = query(event)?;
+    // MySQL logs CREATE TABLE ... SELECT as such a statement, followed by the rows.
+    if let Some(create) = query.text.strip_suffix(b" START TRANSACTION") {
+        query.text = query.text.slice_ref(create);
+    }
+    Ok((control(&query.text).is_none() && !changes_rows(&query)).then_some(query))
+}
+
+/// The actions of events that change no definition.
+pub fn read(relayed: &Relayed, events: &[Event]) -> Result<Vec<Action<Encoded>>> {
+    let (mut maps, mut actions, mut context) = (BTreeMap::new(), Vec::new(), Vec::new());
+    for event in events {
+        match event.kind {
+            event::TABLE_MAP => {
+                let map = TableMap::from_event(event).map_err(damaged)?;
+                maps.insert(map.id, Arc::new(map));
+            }
+            kind if Rows::is_rows(kind) => {
+                let rows = Rows::from_event(event).map_err(damaged)?;
+                if !rows.is_empty() {
+                    let no_map = || Error::new(1610, "a row event has no table map");
+                    let map = maps.get(&rows.table_id).ok_or_else(no_map)?;
+                    if !SYSTEM_DATABASES.contains(&map.name.database.as_str()) {
+                        actions.push(Action::Rows((Arc::clone(map), rows)));
+                    }
+                }
+            }
+            event::INTVAR | event::USER_VARIABLE => context.push(event),
+            event::QUERY => {
+                let mut query = query(event)?;
+                if let Some(action) = control(&query.text) {
+                    actions.push(action);
+                    continue;
+                } else if !changes_rows(&query) {
+                    return Err(unsupported(event));
+                }
+                if let Gtid::MariaDb { .. } = relayed.gtid {
+                    // MariaDB's upper bits are other modes, and it cuts fractions of a second off.
+                    let common = query.mode.0 & u64::from(u32::MAX);
+                    query.mode = SqlMode(common | SqlMode::TIME_TRUNCATE_FRACTIONAL.0);
+                }
+                let statement = Statement::new(query, &std::mem::take(&mut context));
+                actions.push(Action::Statement(Box::new(statement.map_err(damaged)?)));
+            }
+            _ => return Err(unsupported(event)),
+        }
+    }
+    Ok(actions)
+}
+
+fn query(event: &Event) -> Result<Query> {
+    let (query, error) = Query::from_event(event).map_err(damaged)?;
+    if error == 0 {
+        return Ok(query);
+    }
+    let statement = text(&query.text);
+    let message = format!("'{statement:.200}' failed part way on the source, with error {error}");
+    Err(Error::new(13146, message))
+}
+
+fn changes_rows(Query { text, mode, .. }: &Query) -> bool {
+    let is_verb = |word: &[u8]| VERBS.iter().any(|it| it.as_bytes().eq_ignore_ascii_case(word));
+    match text.split(|byte| !byte.is_ascii_alphabetic()).next().unwrap_or_default() {
+        // It begins with a comment.
+        [] => tokenize(text, *mode)
+            .is_ok_and(|tokens| tokens.first().is_some_and(|it| is_verb(&text[byte_range(it)]))),
+        word => is_verb(word),
+    }
+}
+
+fn control(statement: &[u8]) -> Option<Action<Encoded>> {
+    let name = |prefix: &[u8]| statement.strip_prefix(prefix).map(<[u8]>::to_ascii_lowercase);
+    let rollback = name(b"ROLLBACK TO ").or_else(|| name(b"ROLLBACK").filter(Vec::is_empty));
+    name(b"SAVEPOINT ").map(Action::Savepoint).or(rollback.map(Action::RollbackTo))
+}
+
+fn unsupported(event: &Event) -> Error {
+    let what = match event.kind {
+        event::QUERY => "this statement inside a transaction; set binlog_format=ROW on the source",
+        13 => "statement events with RAND(); set binlog_format=ROW on the source",
+        17 | 18 => "LOAD DATA as a statement event; set binlog_format=ROW on the source",
+        26 => "an incident event; the source has lost changes, so copy its data again",
+        event::XA_PREPARE => "replicated XA transactions",
+        39 => "partial JSON updates; set binlog_row_value_options='' on the source",
+        event::TRANSACTION_PAYLOAD | 165..=171 => {
+            "compressed events; turn compression off on the source"
+        }
+        other => return Error::unsupported(format!("binlog events of type {other}")),
+    };
+    Error::unsupported(what)
+}

@@ -1,0 +1,76 @@
+//! Promotes the replica when its source has been unreachable for `AUTO_PROMOTE_SECONDS`.
+//!
+//! The receiver's silence alone proves nothing, since this cluster may be the one that is stalled.
+//! So it only starts probes, which are new connections. Any answer of the source, also a refused
+//! login, means that it is alive.
+
+use super::state::{self, CONFIG, Config};
+use super::{OpenSession, Replica, is_transient, login};
+use sql_types::Result;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+/// The longest heartbeat period of a source that is watched.
+pub const HEARTBEAT_MS_MAX: u64 = 250;
+const PAUSE: Duration = Duration::from_millis(2 * HEARTBEAT_MS_MAX);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+
+pub async fn watch(replica: &Replica, open_session: &OpenSession) {
+    let (db, mut packets, mut failing_since) = (&replica.db, 0, None);
+    loop {
+        db.sleep(PAUSE).await;
+        let Ok(Some(config)) = state::read::<Config>(db, CONFIG).await else { continue };
+        let earlier = std::mem::replace(&mut packets, replica.packets.load(Ordering::Relaxed));
+        if !config.is_promoting {
+            let probed_at = db.now();
+            if packets != earlier || !is_watched(&config) || answers(replica, &config).await {
+                failing_since = None;
+                continue;
+            }
+            let silence = probed_at - *failing_since.get_or_insert(probed_at);
+            if silence.as_secs() < config.source.auto_promote_seconds {
+                continue;
+            }
+        }
+        if let Err(error) = promote(replica, &config, open_session).await
+            && !is_transient(&error)
+        {
+            tracing::error!("the SQL replica cannot be promoted: {}", error.message);
+            let _ = replica.mark_promoting(&config, false).await;
+        }
+    }
+}
+
+/// A source that has never answered is more likely misspelled than dead.
+fn is_watched(config: &Config) -> bool {
+    let is_running = config.receiver.run.is_some() && config.applier.run.is_some();
+    config.source.auto_promote_seconds > 0 && is_running && config.source_id != 0
+}
+
+async fn answers(replica: &Replica, config: &Config) -> bool {
+    match replica.db.within(PROBE_TIMEOUT, login::connect(&config.source, 0)).await {
+        Some(Ok(connection)) => {
+            connection.quit().await;
+            true
+        }
+        Some(Err(error)) => !matches!(error.code, 2003 | 2013),
+        None => false,
+    }
+}
+
+/// Each step can be repeated, and the mark has the next elected node do that.
+async fn promote(replica: &Replica, config: &Config, open_session: &OpenSession) -> Result<()> {
+    if !config.is_promoting && !replica.mark_promoting(config, true).await? {
+        return Ok(());
+    }
+    let applied = replica.drain().await?.applied;
+    open_session().await?.make_writable().await?;
+    tracing::warn!(
+        file = applied.file,
+        offset = applied.offset,
+        gtids = [applied.gtids.to_string(), applied.domains_text()].concat(),
+        "the SQL replica was promoted, because its source is unreachable; what the source \
+         committed after this position is not here"
+    );
+    replica.reset(true).await
+}

@@ -1,0 +1,129 @@
+//! A connection over which a session of the replica runs statements on the source.
+
+use super::connection::{Connection, malformed};
+use super::{Coordinates, Replica, Source, login};
+use crate::GtidSet;
+use crate::binlog::{ReadExt, text};
+use base::codec::Reader;
+use bytes::Bytes;
+use sql_query::Outcome;
+use sql_types::Result;
+use std::time::Duration;
+
+const FOUND_ROWS: u32 = 1 << 1;
+/// A statement may wait for locks and then work for long.
+const STATEMENT_TIMEOUT: Duration = Duration::from_secs(3600);
+const POLL_MAX: Duration = Duration::from_millis(100);
+
+/// A session on the source, as the user of `CHANGE REPLICATION SOURCE TO`.
+pub struct Upstream {
+    source: Source,
+    connection: Connection,
+}
+
+/// How the source has answered a statement.
+pub enum Answer {
+    /// What it did, and the number of its warnings.
+    Done(Outcome, u16),
+    /// Rows follow.
+    Rows,
+}
+
+/// The end of the source's binlog at some instant.
+#[derive(Clone, Debug)]
+pub struct Mark {
+    pub(super) file: String,
+    pub(super) offset: u64,
+    /// Empty for MariaDB, and for MySQL without GTIDs.
+    gtids: GtidSet,
+}
+
+impl Upstream {
+    /// With `found_rows`, an UPDATE reports the rows that it matched.
+    pub async fn connect(source: Source, found_rows: bool) -> Result<Upstream> {
+        let connection = login::connect(&source, if found_rows { FOUND_ROWS } else { 0 }).await?;
+        Ok(Upstream { source, connection })
+    }
+
+    /// Whether it leads to this source, and has not been closed from there.
+    pub fn is_usable_for(&mut self, source: &Source) -> bool {
+        self.source == *source && !self.connection.has_ended()
+    }
+
+    /// The source that it leads to.
+    pub fn source(&self) -> &Source {
+        &self.source
+    }
+
+    /// Runs a short statement with a small result. NULL is an empty text.
+    pub async fn query(&mut self, statement: &str) -> Result<Vec<Vec<String>>> {
+        self.connection.timeout = login::TIMEOUT;
+        self.connection.query(statement).await
+    }
+
+    /// Sends a client's statement.
+    pub async fn send(&mut self, statement: &[u8]) -> Result<Answer> {
+        self.connection.timeout = STATEMENT_TIMEOUT;
+        let Some(packet) = self.connection.send_query(statement).await? else {
+            return Ok(Answer::Rows);
+        };
+        let mut input = Reader::new(packet.slice(1..));
+        let mut read = || Ok((input.packed()?, input.packed()?, input.u16()?, input.u16()?));
+        let (affected_rows, insert_id, _status, warnings) = read().map_err(malformed)?;
+        let info = text(&input.packed_bytes().unwrap_or_default());
+        Ok(Answer::Done(Outcome { affected_rows, insert_id, info, ..Outcome::default() }, warnings))
+    }
+
+    /// The next row after [`Answer::Rows`].
+    pub async fn next_row(&mut self) -> Result<Option<Vec<Option<Bytes>>>> {
+        self.connection.next_row().await
+    }
+
+    /// A mark behind everything that has been committed.
+    pub async fn mark(&mut self) -> Result<Mark> {
+        self.connection.timeout = login::TIMEOUT;
+        Mark::read(&mut self.connection).await
+    }
+}
+
+impl Mark {
+    pub(super) async fn read(connection: &mut Connection) -> Result<Mark> {
+        let [file, offset, _, _, gtids] = match connection.is_mariadb() {
+            true => {
+                let [file, offset] = connection.first_row("SHOW MASTER STATUS").await?;
+                [file, offset, String::new(), String::new(), String::new()]
+            }
+            false => match connection.first_row("SHOW BINARY LOG STATUS").await {
+                Err(error) if error.code == 1064 => {
+                    connection.first_row("SHOW MASTER STATUS").await?
+                }
+                result => result?,
+            },
+        };
+        Ok(Mark { file, offset: offset.parse().unwrap_or(u64::MAX), gtids: gtids.parse()? })
+    }
+
+    /// Either test is enough: a replica that began at a file's position lacks the earlier GTIDs.
+    fn is_reached(&self, applied: &Coordinates) -> bool {
+        let place = |file: &str, offset| (file.len(), file.to_owned(), offset);
+        (self.gtids != GtidSet::default() && applied.gtids.includes(&self.gtids))
+            || place(&applied.file, applied.offset) >= place(&self.file, self.offset)
+    }
+}
+
+impl Replica {
+    /// Waits until everything before a mark has been applied, or the source has been forgotten.
+    /// Returns false if `timeout` passes first.
+    pub async fn reach(&self, mark: &Mark, timeout: Duration) -> Result<bool> {
+        let began = self.db.now();
+        loop {
+            let Some(config) = self.config().await? else { return Ok(true) };
+            let is_reached = mark.is_reached(&self.applied().await?.within(&config).coordinates);
+            let waited = self.db.now() - began;
+            if is_reached || waited >= timeout {
+                return Ok(is_reached);
+            }
+            self.db.sleep((waited / 4).clamp(POLL_MAX / 50, POLL_MAX)).await;
+        }
+    }
+}

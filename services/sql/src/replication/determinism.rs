@@ -1,0 +1,98 @@
+//! Whether a statement event is sure to have the same effect here as on the source.
+//!
+//! This errs on the side of refusing. A source with `binlog_format=MIXED` logs rows for the
+//! statements that are refused here.
+
+use crate::syntax::cursor::bare_word;
+use replication::Statement;
+use sql_query::schema::{ColumnDefault, Table};
+use sql_query::syntax::tokenize;
+use sql_types::{Error, Result, SqlMode};
+use sqlparser::tokenizer::{Token, TokenWithSpan};
+
+/// The functions whose results depend on the server, the session or chance.
+const FUNCTIONS: &[&str] = &[
+    "CONNECTION_ID",
+    "CURRENT_ROLE",
+    "FOUND_ROWS",
+    "GET_LOCK",
+    "IS_FREE_LOCK",
+    "IS_USED_LOCK",
+    "LOAD_FILE",
+    "RAND",
+    "RANDOM_BYTES",
+    "RELEASE_ALL_LOCKS",
+    "RELEASE_LOCK",
+    "ROW_COUNT",
+    "SESSION_USER",
+    "SLEEP",
+    "SYSDATE",
+    "SYSTEM_USER",
+    "USER",
+    "UUID",
+    "UUID_SHORT",
+    "VERSION",
+];
+
+const ORDER: &str = "the order of a query's rows";
+
+/// `written` are the tables that the statement may change.
+pub fn check<'a>(
+    statement: &Statement,
+    (text, mode): (&[u8], SqlMode),
+    written: impl Iterator<Item = &'a Table>,
+) -> Result<()> {
+    let tokens = tokenize(text, mode)?;
+    let has = |word: &str| tokens.iter().any(|it| is_word(it, word));
+    let mut reason = varying_part(&tokens);
+    let inserts = is_word(&tokens[0], "INSERT") || is_word(&tokens[0], "REPLACE");
+    // Which row gets which id, or wins against which, depends on the order of the query's rows.
+    let resolves = is_word(&tokens[0], "REPLACE") || has("IGNORE") || has("DUPLICATE");
+    if inserts && has("SELECT") && has("FROM") && (resolves || statement.insert_id.is_some()) {
+        reason = Some(ORDER.into());
+    } else if is_word(&tokens[0], "UPDATE") && has("IGNORE") {
+        reason = Some("the order in which rows are updated".into());
+    }
+    for column in written.filter(|_| inserts || has("DEFAULT")).flat_map(|table| &table.columns) {
+        if let Some(ColumnDefault::Expression(sql)) = &column.default {
+            reason = reason.or(varying_part(&tokenize(sql.as_bytes(), SqlMode::default())?));
+        }
+    }
+    refuse(reason)
+}
+
+/// The same for CREATE TABLE, which may have a query.
+pub fn check_creation(tokens: &[TokenWithSpan]) -> Result<()> {
+    let Some(query) = tokens.iter().position(|it| is_word(it, "SELECT")) else { return Ok(()) };
+    let is_ordered =
+        |token| ["AUTO_INCREMENT", "IGNORE", "REPLACE"].iter().any(|it| is_word(token, it));
+    let order = tokens[..query].iter().any(is_ordered).then(|| ORDER.into());
+    refuse(varying_part(tokens).or(order))
+}
+
+fn refuse(reason: Option<String>) -> Result<()> {
+    let Some(reason) = reason else { return Ok(()) };
+    Err(Error::unsupported(format!(
+        "statement events that depend on {reason}; set binlog_format=ROW on the source"
+    )))
+}
+
+fn varying_part(tokens: &[TokenWithSpan]) -> Option<String> {
+    tokens.iter().enumerate().find_map(|(at, token)| {
+        let is_call = tokens.get(at + 1).is_some_and(|next| next.token == Token::LParen);
+        match &token.token {
+            Token::Word(word) if word.quote_style == Some('$') => Some("a system variable".into()),
+            Token::Assignment => Some("the order of assignments to a user variable".into()),
+            _ if is_word(token, "LIMIT") => Some("the rows that LIMIT chooses".into()),
+            _ if is_word(token, "CURRENT_USER") => Some("CURRENT_USER".into()),
+            _ if is_call => {
+                FUNCTIONS.iter().find(|it| is_word(token, it)).map(|it| format!("{it}()"))
+            }
+            _ => None,
+        }
+    })
+}
+
+fn is_word(token: &TokenWithSpan, word: &str) -> bool {
+    bare_word(&token.token).is_some_and(|it| it.eq_ignore_ascii_case(word))
+}
