@@ -5,7 +5,7 @@
 //! (defaults, generated columns, checks, views) are kept as SQL text that names columns.
 
 use serde::{Deserialize, Serialize};
-use sql_types::{Type, Value};
+use sql_types::{Error, Type, Value};
 
 /// Identifies the stored data of a table. TRUNCATE and a rebuild give the table a new id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -240,6 +240,22 @@ impl Table {
     /// Returns the primary key, unless the rows have hidden ids.
     pub fn primary_key(&self) -> Option<&Index> {
         self.indexes.iter().find(|index| index.id == IndexId::PRIMARY)
+    }
+}
+
+impl View {
+    /// Returns the error to report when the view's query cannot be planned.
+    pub fn failure(&self, error: Error) -> Error {
+        if matches!(error.code, 1049 | 1054 | 1142 | 1146) { self.invalid() } else { error }
+    }
+
+    pub(crate) fn invalid(&self) -> Error {
+        let TableName { database, name } = &self.name;
+        let message = format!(
+            "View '{database}.{name}' references invalid table(s) or column(s) or function(s) or \
+             definer/invoker of view lack rights to use them"
+        );
+        Error::new(1356, message)
     }
 }
 

@@ -4,7 +4,7 @@ use sql_types::{Aggregate, Argument, Cast, Charset, Error, Function, Result, Typ
 use sqlparser::ast;
 
 use super::Binder;
-use super::expression::{coalesce, column_path, conditional};
+use super::expression::{coalesce, column_path, conditional, json_as_text};
 use crate::expr::{Expr, Op};
 use crate::schema::ColumnDefault;
 use crate::syntax::tree::{self, arguments_of, as_call, as_text, name_of};
@@ -25,6 +25,10 @@ impl<'a> Binder<'a> {
             ("=" | "<>" | "<" | "<=" | ">" | ">=" | "<=>", [left, right]) => {
                 let (left, right) = (self.row(left)?, self.row(right)?);
                 self.compare(name, left, right)
+            }
+            ("between", _) => {
+                let args = self.expressions(&args)?.into_iter().map(json_as_text).collect();
+                self.function(name, args)
             }
             ("in", [left, items @ ..]) => self.in_list(left, items),
             (tree::ANY | tree::ALL, [operator, left, ast::Expr::Subquery(query)]) => {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use sql_types::{Collation, Error, Result, Type};
+use sql_types::{Collation, Error, Kind, Result, Type};
 use sqlparser::ast::{self, CaseWhen};
 
 use super::{Binder, with_stack};
@@ -96,7 +96,8 @@ impl<'a> Binder<'a> {
             let mut condition = self.expression(&branch.condition)?;
             if let Some((next, later)) = &mut operand {
                 let operand = std::mem::replace(next, later.clone());
-                condition = self.function("=", vec![operand, condition])?;
+                condition =
+                    self.function("=", vec![json_as_text(operand), json_as_text(condition)])?;
             }
             args.extend([condition, self.expression(&branch.result)?]);
         }
@@ -120,6 +121,16 @@ pub(super) fn wrong_width(expected: usize) -> Error {
     Error::new(1241, format!("Operand should contain {expected} column(s)"))
 }
 
+/// MySQL's CASE and BETWEEN compare the text of a JSON value.
+pub(super) fn json_as_text(expr: Expr) -> Expr {
+    if expr.ty.kind != Kind::Json {
+        return expr;
+    }
+    let text = Type { collation: Collation::Utf8mb4Bin, ..Type::new(Kind::LongText) };
+    let nullable = expr.ty.nullable;
+    expr.converted(&text.with_nullable(nullable))
+}
+
 /// Returns an expression for the first use of `expr`, and one for later uses of the same value.
 fn once(expr: Expr) -> (Expr, Expr) {
     if !expr.volatile {
@@ -140,7 +151,7 @@ pub(super) fn conditional(args: Vec<Expr>, name: &str) -> Result<Expr> {
     let args = args.into_iter().enumerate();
     let convert = |arg: Expr| {
         // As in MySQL, a decimal result keeps the scale of the chosen branch.
-        let scale = if ty.kind == sql_types::Kind::Decimal { arg.ty.scale } else { ty.scale };
+        let scale = if ty.kind == Kind::Decimal { arg.ty.scale } else { ty.scale };
         arg.converted(&Type { scale: scale.min(ty.scale), ..ty.clone() })
     };
     let args = args.map(|(at, arg)| if is_result(at) { convert(arg) } else { arg });

@@ -97,6 +97,8 @@ pub(crate) struct Binder<'a> {
     unchecked: Option<Vec<(TableName, std::ops::Range<Slot>)>>,
     /// The tables that the statement changes, which its subqueries may not read.
     targets: Vec<(TableId, String)>,
+    /// The subqueries of such a statement may read its table under another alias.
+    inserts_one_row: bool,
     /// In ON DUPLICATE KEY UPDATE: the slots of the existing row, which those of the new follow.
     upserted: Option<std::ops::Range<Slot>>,
 }
@@ -127,6 +129,7 @@ impl<'a> Binder<'a> {
 
             unchecked: None,
             targets: Vec::new(),
+            inserts_one_row: false,
             upserted: None,
         }
     }

@@ -100,7 +100,9 @@ impl<'a> Binder<'a> {
         alias: &str,
         hints: &[TableIndexDirective],
     ) -> Result<Joined> {
-        if let Some((_, target)) = self.targets.iter().find(|(id, _)| *id == table.id) {
+        let conflicts =
+            |(id, name): &&(_, String)| *id == table.id && (!self.inserts_one_row || name == alias);
+        if let Some((_, target)) = self.targets.iter().find(conflicts) {
             let message =
                 format!("You can't specify target table '{target}' for update in FROM clause");
             return Err(Error::new(1093, message));
@@ -129,16 +131,7 @@ impl<'a> Binder<'a> {
     }
 
     fn view(&mut self, view: &View, alias: &str) -> Result<Joined> {
-        let TableName { database, name } = &view.name;
-        let invalid = || {
-            Error::new(
-                1356,
-                format!(
-                    "View '{database}.{name}' references invalid table(s) or column(s) or \
-                     function(s) or definer/invoker of view lack rights to use them"
-                ),
-            )
-        };
+        let database = &view.name.database;
         let query = parse_query(view.query.as_bytes(), SqlMode::default())?;
         let bound = self.tracked(|outer| {
             let session = outer.session.as_deref_mut().map(|session| session as _);
@@ -148,14 +141,12 @@ impl<'a> Binder<'a> {
             binder.definer = view.definer.clone().or_else(|| outer.definer.clone());
             binder.query(&query)
         });
-        let (mut block, dependencies) = bound.map_err(|error| {
-            if matches!(error.code, 1146 | 1054 | 1142) { invalid() } else { error }
-        })?;
+        let (mut block, dependencies) = bound.map_err(|error| view.failure(error))?;
         if block.items.len() != view.columns.len() {
             // A table has gained columns since `*` was expanded for the view's definition.
             let named = |name: &String| block.items.iter().find(|item| same_name(&item.name, name));
             let items = view.columns.iter().map(|name| named(name).cloned());
-            block.items = items.collect::<Option<_>>().ok_or_else(invalid)?;
+            block.items = items.collect::<Option<_>>().ok_or_else(|| view.invalid())?;
         }
         rename(&mut block.items, view.columns.iter())?;
         let known = self.scope().fields.len();

@@ -62,6 +62,7 @@ impl<'a> Binder<'a> {
         let (rows, updates) = match &insert.source {
             InsertSource::Rows(rows) => {
                 self.targets = vec![(target.table.id, name.name.clone())];
+                self.inserts_one_row = rows.len() == 1;
                 let rows = self.insert_rows(rows, &columns, &target, insert.columns.is_some())?;
                 self.add_new_row(insert, &columns, &existing, &target)?;
                 (rows, self.upsert(insert, &target, existing, Vec::new())?)

@@ -53,7 +53,11 @@ pub(super) fn parse(dialect: &MySql, parser: &mut Parser, name: String) -> Parse
         }
         "char" => {
             let bytes = call("char", dialect.expressions(parser)?);
-            if eat(parser, "USING") { using_charset(parser, bytes)? } else { bytes }
+            match eat(parser, "USING") {
+                true if eat(parser, "UTF16") => call("char using utf16", vec![bytes]),
+                true => using_charset(parser, bytes)?,
+                false => bytes,
+            }
         }
         "extract" => {
             let unit = unit(parser)?;

@@ -168,6 +168,7 @@ const LANGUAGES: &str = "bg bs croatian cs czech da danish de eo es esperanto es
 fn is_of_mysql(name: &str) -> bool {
     let mut parts = name.split('_');
     match (Charset::from_name(parts.next().unwrap_or_default()), parts.next()) {
+        (Ok(_), Some(_)) if name == "latin1_general_cs" => true,
         (Ok(_), Some(language)) => LANGUAGES.split(' ').any(|known| known == language),
         (Err(error), Some(_)) => error.code == 1235,
         (_, None) => false,

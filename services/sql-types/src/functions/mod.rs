@@ -191,7 +191,7 @@ static DEFINITIONS: LazyLock<BTreeMap<&str, &Definition>> = LazyLock::new(|| {
 /// MySQL's functions that are missing here, besides the spatial ones.
 const MISSING: &str = "aes_decrypt aes_encrypt benchmark compress extractvalue format_bytes \
     format_pico_time json_schema_valid json_schema_validation_report json_storage_free \
-    json_storage_size linestring load_file name_const point polygon random_bytes \
+    json_storage_size linestring load_file name_const point polygon icu_version \
     statement_digest statement_digest_text uncompress uncompressed_length updatexml \
     validate_password_strength";
 

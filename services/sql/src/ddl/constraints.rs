@@ -103,7 +103,7 @@ fn add_foreign_key(draft: &mut Draft, spec: &ForeignKeySpec) -> Result<()> {
         None => Err(Error::new(1072, format!("Key column '{name}' doesn't exist in table"))),
     };
     let columns = spec.columns.iter().map(id_of).collect::<Result<Vec<_>>>()?;
-    if !table.indexes.iter().any(|index| indexes::begins_with(index, &columns)) {
+    if !table.indexes.iter().any(|index| indexes::replaces_implicit(index, &columns)) {
         let part = |name: &String| PartSpec {
             source: PartSource::Column(name.clone(), None),
             descending: false,

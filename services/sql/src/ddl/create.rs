@@ -56,6 +56,10 @@ pub async fn table(op: &mut Operation<'_>, statement: &CreateTable) -> Result<Ou
         Some((query, _)) => Some(read_source(op, query).await?),
         None => None,
     };
+    if !statement.temporary {
+        // Without autocommit, the query has begun a transaction that could not see the new table.
+        op.session.transactions.commit().await?;
+    }
     let columns = source.as_ref().map_or(&[][..], |source| &source.columns);
     let mut stored = define(op, name, statement, columns)?;
     let id = op.new_table_id().await?;

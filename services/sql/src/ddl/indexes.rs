@@ -20,6 +20,11 @@ pub fn begins_with(index: &Index, columns: &[ColumnId]) -> bool {
         && index.parts.iter().zip(columns).all(|(p, id)| p.column == *id && p.prefix.is_none())
 }
 
+/// Whether a foreign key on these columns needs no index of its own beside this one.
+pub fn replaces_implicit(index: &Index, columns: &[ColumnId]) -> bool {
+    begins_with(index, columns) && index.parts[..columns.len()].iter().all(|part| !part.descending)
+}
+
 /// Drops indexes.
 pub fn drop(draft: &mut Draft, changes: &[Change]) -> Result<()> {
     let table = &mut draft.table;
@@ -156,8 +161,7 @@ pub fn drop_redundant(draft: &mut Draft) {
         let indexes = &mut draft.table.indexes;
         let Some(position) = indexes.iter().position(|index| index.id == id) else { continue };
         let columns: Vec<_> = indexes[position].parts.iter().map(|part| part.column).collect();
-        let ascends = |it: &Index| it.parts.iter().take(columns.len()).all(|part| !part.descending);
-        if indexes.iter().any(|it| it.id != id && begins_with(it, &columns) && ascends(it)) {
+        if indexes.iter().any(|it| it.id != id && replaces_implicit(it, &columns)) {
             indexes.remove(position);
         }
     }

@@ -20,8 +20,8 @@ pub fn describe_view(
     cx: &Context,
 ) -> Result<Table> {
     let mut planner = Planner { session, catalog, database: view.default_database.as_deref() };
-    let plan =
-        sql_query::parse(view.query.as_bytes(), SqlMode::default())?.plan(&mut planner, cx, &[])?;
+    let query = sql_query::parse(view.query.as_bytes(), SqlMode::default())?;
+    let plan = query.plan(&mut planner, cx, &[]).map_err(|error| view.failure(error))?;
     let mut table =
         Arc::unwrap_or_clone(draft::empty(view.name.clone(), cx.collation, false, cx).table);
     for (name, result) in view.columns.iter().zip(plan.columns().unwrap_or_default()) {

@@ -344,8 +344,18 @@ fn options(cursor: &mut Cursor, out: &mut Vec<Change>) -> Result<bool> {
 }
 
 const ROW_FORMATS: &[&str] = &["DEFAULT", "DYNAMIC", "FIXED", "COMPRESSED", "REDUNDANT", "COMPACT"];
-const UNSUPPORTED_OPTIONS: &[&str] =
-    &["PARTITION BY", "TABLESPACE", "ENCRYPTION", "COMPRESSION", "DATA DIRECTORY", "UNION"];
+const UNSUPPORTED_OPTIONS: &[&str] = &[
+    "PARTITION BY",
+    "TABLESPACE",
+    "ENCRYPTION",
+    "COMPRESSION",
+    "DATA DIRECTORY",
+    "UNION",
+    "PASSWORD",
+    "CONNECTION",
+    "INDEX DIRECTORY",
+    "INSERT_METHOD",
+];
 
 fn requirement(cursor: &mut Cursor, out: &mut Vec<Change>) -> Result<bool> {
     let choices: &[&str] = match cursor.take_any(&["ALGORITHM", "LOCK"]) {
