@@ -94,6 +94,68 @@ fn deep_django_migrates_and_serves_its_admin_site() {
     succeed(&mut SqlServers::start(1).pytest("test_django.py"));
 }
 
+#[test]
+#[ignore = "deep tier"]
+fn deep_a_prepared_branch_keeps_its_locks_while_nodes_are_killed() {
+    let mut nodes = SqlServers::start(3);
+    nodes.query(
+        0,
+        "CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY, a INT, UNIQUE (a));
+         XA START 'x'; INSERT INTO d.t VALUES (1, 7); XA END 'x'; XA PREPARE 'x'",
+    );
+    let check = |nodes: &SqlServers, node: usize| {
+        let listed = wait::until("SQL", LONG, || nodes.try_query(node, "XA RECOVER").ok());
+        assert_eq!(listed, "1\t1\t0\tx\n");
+        let rival = "SET innodb_lock_wait_timeout = 1; INSERT INTO d.t VALUES (2, 7)";
+        let waited = || nodes.try_query(node, rival).unwrap_err().contains("1205").then_some(());
+        wait::until("a lock wait", LONG, waited);
+    };
+    for node in 0..3 {
+        nodes.servers.kill(node);
+        check(&nodes, (node + 1) % 3);
+        Cluster::start(&mut nodes.servers, node);
+        cluster::ready(&nodes.servers);
+    }
+    nodes.servers.kill_all();
+    (0..3).for_each(|node| Cluster::start(&mut nodes.servers, node));
+    check(&nodes, 2);
+    let committed = nodes.query(2, "XA COMMIT 'x'; XA RECOVER; SELECT * FROM d.t FOR UPDATE");
+    assert_eq!(committed, "1\t7\n");
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_mysqlclient_and_connector_python_write_and_read() {
+    let drivers = python_drivers();
+    succeed(SqlServers::start(1).pytest("test_drivers.py").env("PYTHONPATH", drivers));
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_djangos_own_tests_pass() {
+    let (drivers, source) = (python_drivers(), place::target().join("django-5.2.20"));
+    if !source.exists() {
+        let words = ["-m", "pip", "download", "--no-deps", "--no-binary=django", "django==5.2.20"];
+        succeed(Command::new(place::python()).args(words).current_dir(place::target()));
+        let words = ["xf", "django-5.2.20.tar.gz"];
+        succeed(Command::new("tar").args(words).current_dir(place::target()));
+    }
+    let folders = [("PYTHONPATH", drivers), ("UNDERPIN_DJANGO", source)];
+    succeed(SqlServers::start(1).pytest("test_django_suite.py").envs(folders));
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_typeorm_migrates_and_queries() {
+    let folder = place::target().join("deep-typeorm");
+    if !folder.join("node_modules/typeorm").exists() {
+        let words = ["install", "--no-audit", "typeorm@1.1.4", "mysql2@3", "--prefix"];
+        succeed(Command::new("npm").args(words).arg(&folder));
+    }
+    let (nodes, modules) = (SqlServers::start(1), folder.join("node_modules"));
+    succeed(nodes.client("node").arg("typeorm.cjs").env("NODE_PATH", modules));
+}
+
 /// It needs Debian's packages php-cli and php-mysql.
 #[test]
 #[ignore = "deep tier"]
@@ -135,6 +197,17 @@ fn deep_mysqls_own_clients_dump_and_load() {
     let nodes = SqlServers::start(1);
     let dump = "test_server.py::test_a_dump_loads_and_dumps_the_same";
     succeed(nodes.pytest(dump).env("UNDERPIN_MYSQL_BIN", mysql_programs()));
+}
+
+/// Building mysqlclient needs Debian's packages libmariadb-dev and pkg-config.
+fn python_drivers() -> PathBuf {
+    let folder = place::target().join("deep-mysql-drivers");
+    if !folder.join("MySQLdb").exists() {
+        let packages = ["mysqlclient==2.3.2", "mysql-connector-python==26.10.0"];
+        let mut pip = Command::new(place::python());
+        succeed(pip.args(["-m", "pip", "install", "--target"]).arg(&folder).args(packages));
+    }
+    folder
 }
 
 fn mysql_programs() -> PathBuf {
