@@ -18,8 +18,8 @@ import servers
 import statements
 
 FOLDER = Path(__file__).resolve().parent
-# A duplicate key, a missing parent, a remaining child and a failed CHECK.
-CONSTRAINT_ERRORS = {1062, 1451, 1452, 1761, 3819}
+# A NULL, a duplicate key, a missing parent, a remaining child and a failed CHECK.
+CONSTRAINT_ERRORS = {1048, 1062, 1451, 1452, 1761, 3819}
 
 
 class Diverged(Exception):
@@ -84,6 +84,10 @@ class Comparison:
             return "the servers report different violations"
         if (expected.error, seen.error) == (1265, 1138):
             return "MySQL reports a NULL as truncated data when it copies a table"
+        refuses_zero_date = expected.error == 1292 and "'0000-00-00" in expected.message
+        if refuses_zero_date and not seen.error and statement.startswith("ALTER TABLE"):
+            self.explained["MySQL refuses stored zero dates when it copies a table"] += 1
+            raise Diverged
         text = statement.removeprefix("COM_STMT_EXECUTE ")
         if self.tables and expected.rows != seen.rows and not expected.error and not seen.error:
             run = servers.run if text == statement else prepared.run

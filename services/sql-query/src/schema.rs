@@ -214,6 +214,12 @@ pub struct View {
     /// The user with whose privileges it uses its tables. Without one, they are its invoker's.
     #[serde(default)]
     pub definer: Option<String>,
+    /// ALGORITHM=TEMPTABLE, which makes it read-only.
+    #[serde(default)]
+    pub materialized: bool,
+    /// WITH CASCADED CHECK OPTION.
+    #[serde(default)]
+    pub checks_writes: bool,
 }
 
 /// What the planner knows about the contents of a table.

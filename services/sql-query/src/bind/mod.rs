@@ -60,6 +60,8 @@ pub(crate) struct Bindings {
     resolved: Vec<Slot>,
     /// The tables and views that views name, with their slots and with the definer in force.
     in_views: Vec<(TableName, std::ops::Range<Slot>, Option<String>)>,
+    /// For each table of a view that has a CHECK OPTION: the check, and whether the view has joins.
+    view_checks: Vec<(crate::write::ViewCheck, bool)>,
     /// How many volatile expressions and queries there are so far.
     volatile_count: usize,
     query_count: usize,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use sql_types::{Error, Result, SqlMode};
+use sql_types::{Error, Result, SqlMode, Type, Value};
 use sqlparser::ast::{self, TableIndexDirective, TableIndexHintType};
 
 use super::scope::Field;
@@ -13,6 +13,7 @@ use crate::plan::logical::{Block, Item, Joined, Source, SourceKind, Stored};
 use crate::schema::{IndexState, Table, TableName, View, same_name};
 use crate::session::{Privilege, Relation};
 use crate::syntax::statement::parse_query;
+use crate::write::ViewCheck;
 
 /// Each use of a merged item repeats its expression, so larger ones are computed once instead.
 const MERGED_SIZE_MAX: usize = 200;
@@ -141,7 +142,7 @@ impl<'a> Binder<'a> {
             binder.definer = view.definer.clone().or_else(|| outer.definer.clone());
             binder.query(&query)
         });
-        let (mut block, dependencies) = bound.map_err(|error| view.failure(error))?;
+        let (mut block, mut dependencies) = bound.map_err(|error| view.failure(error))?;
         if block.items.len() != view.columns.len() {
             // A table has gained columns since `*` was expanded for the view's definition.
             let named = |name: &String| block.items.iter().find(|item| same_name(&item.name, name));
@@ -149,6 +150,18 @@ impl<'a> Binder<'a> {
             block.items = items.collect::<Option<_>>().ok_or_else(|| view.invalid())?;
         }
         rename(&mut block.items, view.columns.iter())?;
+        // What is volatile is not merged, and so cannot be written.
+        dependencies.volatile |= view.materialized;
+        if view.checks_writes {
+            let sources = block.from.sources();
+            let always = || Expr::constant(Value::Int(1), Type::boolean());
+            let condition = Expr::all(block.from.conditions.clone()).unwrap_or_else(always);
+            for source in &sources {
+                let (view, condition) = (view.name.clone(), condition.clone());
+                let check = ViewCheck { view, first: source.slots.start, condition };
+                self.bindings.view_checks.push((check, sources.len() > 1));
+            }
+        }
         let known = self.scope().fields.len();
         let joined = self.derived(block, dependencies, alias, database)?;
         self.scope().fields[known..].iter_mut().for_each(|field| field.keeps_spelling = true);

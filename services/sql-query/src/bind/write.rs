@@ -72,7 +72,7 @@ impl<'a> Binder<'a> {
             }
         };
         let changes_rows = insert.replace || updates.is_some();
-        let writer = self.writer(&target.table, changes_rows)?;
+        let writer = self.writer(&target, changes_rows)?;
         let on_duplicate = match (insert.replace, insert.ignore) {
             (true, _) => OnDuplicate::Replace,
             (_, true) => OnDuplicate::Ignore,
@@ -284,7 +284,7 @@ impl<'a> Binder<'a> {
         let block = Block { from, order, limit, items, ..Block::default() };
         let node = plan_block(block, false, &mut self.bindings.slots).node;
         let targets = targets.iter().zip(assignments).map(|(target, assignments)| {
-            let writer = self.writer(&target.table, true)?;
+            let writer = self.writer(target, true)?;
             Ok(ChangeTarget { writer, first: target.slots.start, assignments })
         });
         let targets = targets.collect::<Result<_>>()?;
@@ -362,9 +362,16 @@ impl<'a> Binder<'a> {
         targets.iter().try_for_each(|it| self.check_through_views(privilege, it.slots.start))
     }
 
-    fn writer(&mut self, table: &Arc<Table>, changes_rows: bool) -> Result<TableWriter> {
-        let cx = self.cx;
-        let writer = TableWriter::build(table.clone(), self.session("a write")?, cx, changes_rows)?;
+    fn writer(&mut self, target: &Written, changes_rows: bool) -> Result<TableWriter> {
+        let (cx, table) = (self.cx, target.table.clone());
+        let mut writer = TableWriter::build(table, self.session("a write")?, cx, changes_rows)?;
+        let checks = self.bindings.view_checks.iter();
+        for (check, joins) in checks.filter(|(check, _)| check.first == target.slots.start) {
+            if *joins {
+                return Err(Error::unsupported("writes through a join WITH CHECK OPTION"));
+            }
+            writer.view_checks.push(check.clone());
+        }
         writer.tables().for_each(|(table, written)| self.bindings.add_table(table, written));
         Ok(writer)
     }

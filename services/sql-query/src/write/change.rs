@@ -198,7 +198,8 @@ impl Pass<'_> {
         assignments.iter().zip(assigned).for_each(|(given, value)| new[given.column] = value);
         let place = Place { number: self.number, refuses_null: false };
         let new = own.complete_update(&old.row.values, new, assignments, place, run);
-        let new = forgive(new, self.plan.ignore, run)?.flatten();
-        Ok(new.map(|new| (old, Some(Image::of_values(own, new, &key)))))
+        let Some(new) = forgive(new, self.plan.ignore, run)?.flatten() else { return Ok(None) };
+        let passes = self.target.writer.passes_views(&new, self.plan.ignore, run).await?;
+        Ok(passes.then(|| (old, Some(Image::of_values(own, new, &key)))))
     }
 }

@@ -220,6 +220,9 @@ impl<'w> Inserter<'w> {
             }
         }
         self.records += 1;
+        if !self.editor.writer.passes_views(&values, ignores, run).await? {
+            return Ok(());
+        }
         self.pending.push(Pending { values, carried, place, generated_id });
         if self.pending.len() >= BATCH_ROWS { Box::pin(self.flush(run)).await } else { Ok(()) }
     }
@@ -365,6 +368,9 @@ impl<'w> Inserter<'w> {
             self.duplicates += u64::from(run.settings.found_rows);
             return Ok(());
         };
+        if !self.editor.writer.passes_views(&new, ignores, run).await? {
+            return Ok(());
+        }
         let new = Image::of_values(target, new, key);
         let change = Change { old: Some(&old), new: Some(&new) };
         self.editor.prepare(OWN, &[change], run).await?;

@@ -13,6 +13,7 @@ mod ids;
 mod insert;
 mod maintenance;
 mod values;
+mod views;
 
 use std::sync::Arc;
 
@@ -28,6 +29,7 @@ use foreign::{Child, Parent};
 
 pub(crate) use change::{ChangePlan, ChangeTarget};
 pub(crate) use insert::{InsertPlan, NewRows, Upsert};
+pub(crate) use views::ViewCheck;
 
 /// How many rows share one request for locks.
 const BATCH_ROWS: usize = 512;
@@ -55,6 +57,7 @@ pub enum OnDuplicate {
 
 /// Writes the rows of one table. It checks no privileges.
 pub struct TableWriter {
+    pub(crate) view_checks: Vec<ViewCheck>,
     /// The table itself, and then those that its foreign keys can reach.
     targets: Vec<Target>,
 }
@@ -128,7 +131,7 @@ impl TableWriter {
                 }
             }
         }
-        Ok(TableWriter { targets })
+        Ok(TableWriter { view_checks: Vec::new(), targets })
     }
 
     fn own(&self) -> &Target {

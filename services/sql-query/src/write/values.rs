@@ -201,7 +201,7 @@ impl Target {
 /// With IGNORE, turns the violation of a constraint into a warning and `None`.
 pub(super) fn forgive<T>(result: Result<T>, ignore: bool, run: &Run<'_>) -> Result<Option<T>> {
     match result {
-        Err(error) if ignore && matches!(error.code, 1062 | 1451 | 1452 | 3819) => {
+        Err(error) if ignore && matches!(error.code, 1062 | 1369 | 1451 | 1452 | 3819) => {
             run.cx.record(Level::Warning, error);
             Ok(None)
         }

@@ -12,7 +12,15 @@ pub fn create(sql: &str, number: usize, hides_indexes: bool) -> (String, Relatio
     let name = TableName { database: "d".into(), name: short.clone() };
     if sql.starts_with("CREATE VIEW") {
         let (columns, query) = (list(sql, "VIEW"), sql.split_once(" AS ").unwrap().1.into());
-        let view = View { name, query, default_database: Some("d".into()), columns, definer: None };
+        let view = View {
+            name,
+            query,
+            default_database: Some("d".into()),
+            columns,
+            definer: None,
+            materialized: false,
+            checks_writes: false,
+        };
         return (short, Relation::View(Arc::new(view)));
     }
     let mut table = Table {

@@ -44,7 +44,16 @@ pub async fn create(op: &mut Operation<'_>, statement: &CreateView) -> Result<()
     let query = sql_query::syntax::portable(&statement.query, op.cx.mode)?;
     let default_database = op.session.database.clone();
     let (columns, account) = (columns?, (!statement.runs_as_invoker).then_some(account));
-    let view = Arc::new(View { name, query, default_database, columns, definer: account });
+    let CreateView { materialized, checks_writes, .. } = *statement;
+    let view = Arc::new(View {
+        name,
+        query,
+        default_database,
+        columns,
+        definer: account,
+        materialized,
+        checks_writes,
+    });
     edit.put(Record::View(StoredView { view, definer, created_micros: op.cx.now_micros }))?;
     op.publish(edit).await
 }

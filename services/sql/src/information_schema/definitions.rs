@@ -65,7 +65,8 @@ pub fn view(object: &Object) -> Option<Row> {
     let (TableName { database, name }, query) = (stored.view.name.clone(), &*stored.view.query);
     let (definer, charset) = (format!("{}@%", stored.definer), ("utf8mb4", "utf8mb4_0900_ai_ci"));
     let security = stored.security();
-    Some(row!["def", database, name, query, "NONE", "NO", definer, security, charset.0, charset.1])
+    let check = if stored.view.checks_writes { "CASCADED" } else { "NONE" };
+    Some(row!["def", database, name, query, check, "NO", definer, security, charset.0, charset.1])
 }
 
 pub fn statistics(table: &Table) -> Vec<Row> {

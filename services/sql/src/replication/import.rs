@@ -53,8 +53,10 @@ impl Import<'_> {
         let tables = self.watch(&cluster, "COMPARE WITH REPLICATION SOURCE", &|| false)?;
         let different: Vec<&Row> = tables.iter().filter(|row| row["Result"] != "same").collect();
         if different.is_empty() {
-            report::say("the cluster still follows; to switch to it, stop the source's writers and run: \
-                 underpin sql promote");
+            report::say(
+                "the cluster still follows; to switch to it, stop the source's writers and run: \
+                 underpin sql promote",
+            );
             return report::put(&format!("all {} tables are the same", tables.len()));
         }
         let failed = Failed::new(Exit::No, format!("{} tables are not the same", different.len()));

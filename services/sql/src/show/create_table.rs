@@ -48,11 +48,12 @@ pub fn table(stored: &StoredTable, next_id: Option<u64>, cx: &Context) -> Result
 pub fn view(stored: &StoredView) -> String {
     let (definer, name) = (quote_name(&stored.definer), quote_name(&stored.view.name.name));
     let columns = quote_names(stored.view.columns.iter().map(|name| &**name), ",");
+    let algorithm = if stored.view.materialized { "TEMPTABLE" } else { "UNDEFINED" };
+    let check = if stored.view.checks_writes { " WITH CASCADED CHECK OPTION" } else { "" };
+    let (security, query) = (stored.security(), &stored.view.query);
     format!(
-        "CREATE ALGORITHM=UNDEFINED DEFINER={definer}@`%` SQL SECURITY {} VIEW {name} \
-         ({columns}) AS {}",
-        stored.security(),
-        stored.view.query
+        "CREATE ALGORITHM={algorithm} DEFINER={definer}@`%` SQL SECURITY {security} VIEW {name} \
+         ({columns}) AS {query}{check}"
     )
 }
 

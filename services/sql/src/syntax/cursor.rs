@@ -268,6 +268,15 @@ impl<'a> Cursor<'a> {
         self.text(start, self.at)
     }
 
+    /// The same without these keywords at the end, if the statement ends with them.
+    pub fn rest_before(&mut self, keywords: &str) -> Option<Vec<u8>> {
+        let end = self.tokens.len().checked_sub(keywords.split(' ').count())?;
+        (self.at <= end && self.ends_with(keywords)).then(|| {
+            let start = std::mem::replace(&mut self.at, self.tokens.len());
+            self.text(start, end)
+        })
+    }
+
     /// Whether the statement ends with these keywords.
     pub fn ends_with(&self, keywords: &str) -> bool {
         let at = self.tokens.len().saturating_sub(keywords.split(' ').count());

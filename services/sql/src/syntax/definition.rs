@@ -28,6 +28,8 @@ pub struct CreateView {
     /// `None` for the current user.
     pub definer: Option<String>,
     pub runs_as_invoker: bool,
+    pub materialized: bool,
+    pub checks_writes: bool,
 }
 
 /// What a statement expects of a view with the same name.
@@ -136,9 +138,8 @@ fn database_options(cursor: &mut Cursor) -> Result<Option<Collation>> {
 }
 
 fn view(cursor: &mut Cursor, existing: ExistingView) -> Result<Definition> {
-    if cursor.take("ALGORITHM") {
-        cursor.skip_equals().expect_any(&["UNDEFINED", "MERGE", "TEMPTABLE"])?;
-    }
+    let materialized = cursor.take("ALGORITHM")
+        && cursor.skip_equals().expect_any(&["UNDEFINED", "MERGE", "TEMPTABLE"])? == "TEMPTABLE";
     let named = cursor.take("DEFINER");
     let definer = if named { account::user(cursor.skip_equals())?.name } else { None };
     let runs_as_invoker =
@@ -149,10 +150,21 @@ fn view(cursor: &mut Cursor, existing: ExistingView) -> Result<Definition> {
     let listed = cursor.peek() == &Token::LParen;
     let columns = if listed { cursor.group(Cursor::identifier)? } else { Vec::new() };
     cursor.expect("AS")?;
-    if cursor.ends_with("CHECK OPTION") {
-        return Err(Error::unsupported("WITH CHECK OPTION"));
+    if cursor.ends_with("LOCAL CHECK OPTION") {
+        return Err(Error::unsupported("WITH LOCAL CHECK OPTION"));
     }
-    let query = cursor.rest();
-    let view = CreateView { name, existing, columns, query, definer, runs_as_invoker };
+    let options = ["WITH CHECK OPTION", "WITH CASCADED CHECK OPTION"];
+    let checked = options.into_iter().find_map(|option| cursor.rest_before(option));
+    let (checks_writes, query) = (checked.is_some(), checked.unwrap_or_else(|| cursor.rest()));
+    let view = CreateView {
+        name,
+        existing,
+        columns,
+        query,
+        definer,
+        runs_as_invoker,
+        materialized,
+        checks_writes,
+    };
     Ok(Definition::CreateView(view))
 }
