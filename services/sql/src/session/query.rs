@@ -42,10 +42,11 @@ pub async fn evaluate(
     cx: &mut Context,
     text: &[u8],
 ) -> Result<(Value, Type)> {
-    let statement = sql_query::parse(&[b"SELECT (", text, b") LIMIT 1"].concat(), cx.mode)?;
+    let text = [b"SELECT (", text, b") LIMIT 1"].concat();
+    let statement = crate::syntax::parse(&text, cx.mode)?;
     let (found_rows, mut result) =
         (session.diagnostics.found_rows, Collected::with_limit(usize::MAX));
-    run_once(session, cx, &statement, &mut result).await?;
+    Box::pin(super::dispatch::run(session, cx, &statement, &text, &mut result)).await?;
     session.diagnostics.found_rows = found_rows;
     let value = result.rows.pop().and_then(|mut row| row.pop()).unwrap_or_default();
     Ok((value, result.columns.pop().map_or_else(Type::null, |column| column.ty)))

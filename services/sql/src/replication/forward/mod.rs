@@ -69,9 +69,11 @@ pub async fn run(
             // It runs here too, for the temporary tables.
             return Ok(None);
         }
-        Statement::Transaction(Control::Begin { snapshot: true, .. }) => {
-            session.transactions.commit().await?;
-        }
+        Statement::Transaction(Control::Begin { snapshot: true, .. })
+        | Statement::LockTables(_)
+        | Statement::LockAll => session.transactions.commit().await?,
+        // CREATE TEMPORARY TABLE may have a query.
+        Statement::Definition(_) => {}
         _ => return Ok(None),
     }
     let timeout = session.variables.settings.lock_wait;

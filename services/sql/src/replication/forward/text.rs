@@ -117,21 +117,23 @@ pub fn values(
         return Err(Error::new(1412, "a table has other columns there than here"));
     }
     let value = |(text, column): (Option<Bytes>, &ResultColumn)| {
-        text.map_or(Ok(Value::Null), |text| value(text, &column.ty, cx))
+        text.map_or(Value::Null, |text| value(text, &column.ty, cx))
     };
-    row.into_iter().zip(columns).map(value).collect()
+    Ok(row.into_iter().zip(columns).map(value).collect())
 }
 
-fn value(text: Bytes, ty: &Type, cx: &Context) -> Result<Value> {
-    let text = Value::string(text);
-    match ty.kind {
-        _ if ty.is_temporal() => sql_types::store(text, ty, "", 1, cx),
+/// A value that does not fit the type that was planned here stays as the source has sent it.
+fn value(bytes: Bytes, ty: &Type, cx: &Context) -> Value {
+    let text = Value::string(bytes.clone());
+    let converted = match ty.kind {
+        Kind::Bit => Ok(Value::Bits(bytes)),
         Kind::Float => text.to_f64(cx).map(|number| Value::Float(number as f32)),
         Kind::Double => text.to_f64(cx).map(Value::Double),
-        _ if ty.is_integer() => {
-            Ok(text.as_str().and_then(|it| Value::number(it).ok()).unwrap_or(text))
-        }
-        // The others are texts or bytes in both protocols.
-        _ => Ok(text),
-    }
+        Kind::Enum | Kind::Set | Kind::Json => sql_types::store(text.clone(), ty, "", 1, cx),
+        _ if ty.is_temporal() => sql_types::store(text.clone(), ty, "", 1, cx),
+        _ if ty.is_numeric() || ty.kind == Kind::Year => Value::number(&text.to_text(cx)),
+        _ if ty.is_text() => return text,
+        _ => Ok(Value::Binary(bytes)),
+    };
+    converted.unwrap_or(text)
 }
