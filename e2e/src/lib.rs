@@ -17,6 +17,7 @@
 //! | [`redis`] | Redis as the oracle |
 //! | [`busy`], [`same`] | a Redis that is full and written to; what differs between two servers |
 //! | [`database`] | MariaDB and PostgreSQL |
+//! | [`mysql`] | MySQL and MariaDB with a binlog |
 //! | [`writers`] | writers that remember what they were told |
 //! | [`oracle`] | random requests to Redis and to Underpin, compared byte by byte |
 //! | [`suite`] | redis-py's own tests |
@@ -42,6 +43,7 @@ pub mod ids;
 pub mod jobs;
 pub mod metrics;
 pub mod million;
+pub mod mysql;
 pub mod network;
 pub mod oracle;
 pub mod others;

@@ -78,6 +78,31 @@ impl SqlServers {
         self.try_query(node, statements).unwrap_or_else(|error| panic!("{statements}: {error}"))
     }
 
+    /// The numbers of the shards that hold SQL's data, as far as a node answers.
+    pub fn sql_shards(&self, node: usize) -> Vec<i64> {
+        let listed = resp::ask(self.servers.address(node), &["UNDERPIN.SHARD", "LIST"]);
+        let is_sql = |shard: &&Reply| shard.field("bucket").is_some_and(|it| it.text() == "_sql");
+        let shards = listed.iter().flat_map(Reply::items).filter(is_sql);
+        shards.filter_map(|shard| shard.field("shard")?.number()).collect()
+    }
+
+    /// Begins the next of six splits. They cut through the first two tables, and part the rows from
+    /// the binlog and from old versions.
+    pub fn split_sql_shard(&self, node: usize, round: usize) {
+        let index = |table: u64, index: u32| {
+            [&b"dt"[..], &table.to_be_bytes(), &index.to_be_bytes()].concat()
+        };
+        let keys = [index(2, 0), b"u".into(), index(1, 1), b"f".into(), index(2, 1), b"h".into()];
+        // Only the shard that has the key accepts, and only when it is not being split.
+        wait::until("a split", wait::READY, || {
+            self.sql_shards(node).into_iter().find(|shard| {
+                let shard = shard.to_string();
+                let words = [b"UNDERPIN.SHARD", &b"SPLIT"[..], shard.as_bytes(), &keys[round]];
+                matches!(resp::ask(self.servers.address(node), &words), Ok(Reply::Simple(_)))
+            })
+        });
+    }
+
     /// A program in the folder of the clients, with an environment that names this cluster.
     pub fn client(&self, program: impl AsRef<Path>) -> Command {
         let ports = Vec::from_iter(self.ports.clone().map(|port| port.to_string()));

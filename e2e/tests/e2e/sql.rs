@@ -63,7 +63,7 @@ fn a_restored_backup_has_the_tables_and_goes_on_counting() {
 
 #[test]
 #[ignore = "deep tier"]
-fn deep_transfers_and_index_builds_survive_killed_nodes() {
+fn deep_transfers_and_index_builds_survive_killed_nodes_and_splits() {
     let (mut nodes, folder) = (SqlServers::start(3), Folder::new("bank"));
     let mut bank = nodes.client(place::python());
     let mut bank = Process::start_reading(bank.arg("bank.py"), &folder.join("log"), Stdio::piped());
@@ -74,8 +74,9 @@ fn deep_transfers_and_index_builds_survive_killed_nodes() {
             (bank.out().lines().count() >= lines + 2).then_some(())
         });
     };
-    for node in [0, 1, 2, 0] {
+    for (round, node) in [0, 1, 2, 0, 1, 2].into_iter().enumerate() {
         progress(&mut bank);
+        nodes.split_sql_shard(node, round);
         nodes.servers.kill(node);
         progress(&mut bank);
         Cluster::start(&mut nodes.servers, node);
@@ -84,8 +85,11 @@ fn deep_transfers_and_index_builds_survive_killed_nodes() {
     nodes.servers.kill_all();
     (0..3).for_each(|node| Cluster::start(&mut nodes.servers, node));
     progress(&mut bank);
+    wait::until("all splits", LONG, || (nodes.sql_shards(0).len() == 7).then_some(()));
+    progress(&mut bank);
     bank.end_input();
     assert!(bank.wait(LONG).success(), "{}", bank.log());
+    println!("{}", bank.out().lines().last().unwrap_or_default());
 }
 
 #[test]

@@ -1,19 +1,30 @@
 //! Replication between Underpin, MariaDB and MySQL. The source's own rows are what is expected.
 
+mod chain;
 mod servers;
+mod standby;
 
 use servers::{Client, MySql, PATIENCE, Underpin, output};
 use std::collections::BTreeSet;
 use std::fs::File;
+use std::net::SocketAddr;
 use std::process::Command;
-use underpin_e2e::cluster::Cluster;
 use underpin_e2e::database::{Database, Kind};
+use underpin_e2e::files::succeed;
+use underpin_e2e::metrics::Metrics;
 use underpin_e2e::place::{self, Folder};
 use underpin_e2e::process::Process;
 use underpin_e2e::wait;
 
 /// All types of columns, changes of definitions, cascades, savepoints and tables without a key.
 const WORKLOAD: &str = include_str!("workload.sql");
+/// Statement events, with each kind of context that they can have.
+const STATEMENTS: &str = include_str!("statements.sql");
+/// Only the tables of [`Client::book`].
+const LEDGER: &str = "CREATE DATABASE shop CHARACTER SET utf8mb4 COLLATE utf8mb4_general_ci;
+CREATE TABLE shop.ledger (id INT AUTO_INCREMENT PRIMARY KEY, amount INT);
+CREATE TABLE shop.total (amount INT);
+INSERT INTO shop.total VALUES (0)";
 const BY_GTID: &str = "SOURCE_AUTO_POSITION = 1";
 const READ_ONLY: u16 = 1290;
 
@@ -38,32 +49,12 @@ fn wait_for(replica: &mut Client, column: &str, value: &str) {
 }
 
 #[test]
-fn a_chain_from_mariadb_applies_everything_once_while_nodes_die() {
-    let (maria, mut middle, last) = (mariadb(), Underpin::start(3), Underpin::start(1));
-    let mut source = Client::connect(maria.address);
-    source.run(WORKLOAD);
-    middle.client(0).follow(maria.address, BY_GTID);
-    last.client(0).follow(middle.addresses[1], BY_GTID);
-    source.book(1);
-    middle.client(2).catch_up(&mut source);
-    assert_eq!(middle.client(1).error("DELETE FROM shop.ledger"), READ_ONLY);
-    // The first node has both roles and the transaction manager. The second serves the binlog.
-    for node in [0, 1] {
-        source.book(100);
-        middle.nodes.servers.kill(node);
-        source.book(100);
-        middle.client(2).catch_up(&mut source);
-        middle.nodes.servers.start(node);
-    }
-    last.client(0).catch_up(&mut source);
-}
-
-#[test]
-fn what_cannot_be_applied_stops_the_applier_until_it_is_repaired_or_skipped() {
+fn rows_and_statements_are_applied_and_what_cannot_be_stops_the_applier() {
     let (mut maria, underpin) = (mariadb(), Underpin::start(1));
     let authority = maria.restart_with_tls();
     let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
     source.run(WORKLOAD);
+    source.run(STATEMENTS);
     source.book(1);
     replica.follow(
         maria.address,
@@ -82,14 +73,21 @@ fn what_cannot_be_applied_stops_the_applier_until_it_is_repaired_or_skipped() {
     );
     assert_eq!(status["Replica_SQL_Running"], "No");
     assert_eq!(replica.value("SELECT amount FROM shop.total"), "2");
+    let metric = |name: &str, holds: fn(f64) -> bool| {
+        let read = || Some(Metrics::of(underpin.nodes.servers.http(0)).ok()?.value(name));
+        wait::until(name, PATIENCE, || read().filter(|value| holds(*value)));
+    };
+    metric("underpin_sql_replica_broken", |value| value == 1.0);
+    metric("underpin_sql_replica_lag_seconds", |value| value > 0.0);
     replica.run("DELETE FROM shop.ledger WHERE id = 3;\nSTART REPLICA");
-    replica.catch_up(&mut source);
+    replica.await_total(&mut source);
+    metric("underpin_sql_replica_lag_seconds", |value| value == 0.0);
 
-    source.run("SET binlog_format = STATEMENT;\nDELETE FROM shop.ledger WHERE id = 404");
+    source.run("SET binlog_format = STATEMENT;\nDELETE FROM shop.ledger WHERE id = UUID_SHORT()");
     source.run("SET binlog_format = ROW;\nFLUSH LOGS");
     source.book(1);
     wait_for(&mut replica, "Last_SQL_Errno", "1235");
-    assert!(replica.status()["Last_SQL_Error"].contains("binlog_format=ROW"));
+    assert!(replica.status()["Last_SQL_Error"].contains("depend on UUID_SHORT()"));
     replica.run("SET GLOBAL sql_replica_skip_counter = 1;\nSTART REPLICA");
     replica.catch_up(&mut source);
 
@@ -99,22 +97,22 @@ fn what_cannot_be_applied_stops_the_applier_until_it_is_repaired_or_skipped() {
 }
 
 #[test]
-fn a_switchover_reverses_the_direction_and_a_promotion_continues_the_ids() {
-    let (first, mut second) = (Underpin::start(1), Underpin::start(1));
-    let (mut one, mut two) = (first.client(0), second.client(0));
-    one.run(WORKLOAD);
-    two.follow(first.addresses[0], BY_GTID);
-    one.book(20);
-    switch_over(&mut one, &mut two);
-    one.follow(second.addresses[0], BY_GTID);
-    two.book(20);
-    one.catch_up(&mut two);
-
-    second.nodes.servers.kill(0);
-    one.run("PROMOTE REPLICA");
-    one.book(1);
-    assert_eq!(one.value("SELECT CONCAT(COUNT(*), ' ', MAX(id)) FROM shop.ledger"), "41 41");
-    assert_eq!(one.rows("SHOW REPLICA STATUS").len(), 0);
+#[ignore = "deep tier"]
+fn deep_the_tab_shows_the_source_the_replicas_and_the_topics() {
+    let clusters = [1, 1, 1].map(Underpin::start);
+    let [mut first, mut middle, mut last] = clusters.each_ref().map(|it| it.client(0));
+    first.run(LEDGER);
+    middle.follow(clusters[0].addresses[0], BY_GTID);
+    middle.run("CREATE CHANGEFEED changes FOR `<i>shop`.*");
+    last.follow(clusters[1].addresses[0], BY_GTID);
+    last.catch_up(&mut first);
+    let nodes = &clusters[1].nodes;
+    let (page, status) = (format!("http://{}", nodes.servers.http(0)), last.status());
+    let mut browser = nodes.client(place::python());
+    browser.args(["../browser/replication.py", &page, &clusters[0].addresses[0].to_string()]);
+    succeed(
+        browser.arg(format!("{}:{}", status["Source_Log_File"], status["Exec_Source_Log_Pos"])),
+    );
 }
 
 /// Makes the replica writable once it has everything, with the statements that MySQL has for it.
@@ -207,9 +205,21 @@ fn deep_mysqlbinlog_reads_the_same_rows_and_a_dump_seeds_a_replica() {
 
 #[test]
 #[ignore = "deep tier"]
-fn deep_an_import_copies_a_source_that_is_written_follows_it_and_compares() {
-    let (mysql, underpin, folder) = (MySql::start(1), Underpin::start(1), Folder::new("import"));
-    let mut source = Client::connect(mysql.address);
+fn deep_an_import_copies_follows_and_compares_a_mysql_that_is_written() {
+    let mysql = MySql::start(1);
+    import_from(mysql.address);
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_an_import_copies_follows_and_compares_a_mariadb_that_is_written() {
+    let maria = MySql::start_mariadb(1);
+    import_from(maria.address);
+}
+
+fn import_from(address: SocketAddr) {
+    let (underpin, folder) = (Underpin::start(1), Folder::new("import"));
+    let mut source = Client::connect(address);
     source.run(WORKLOAD);
     source.run("CREATE TRIGGER audit BEFORE DELETE ON total FOR EACH ROW SET @deleted = 1");
     let command = |words: &[&str]| {
@@ -217,7 +227,7 @@ fn deep_an_import_copies_a_source_that_is_written_follows_it_and_compares() {
         command.args(words).args(["--endpoint", &underpin.nodes.servers.address(0).to_string()]);
         command
     };
-    let url = format!("mysql://root@{}", mysql.address);
+    let url = format!("mysql://root@{address}");
     let mut import =
         Process::start(&mut command(&["import", &url, "--follow"]), &folder.join("log"));
     wait::until("the end of the copy", PATIENCE, || {
@@ -229,7 +239,11 @@ fn deep_an_import_copies_a_source_that_is_written_follows_it_and_compares() {
     let mut replica = underpin.client(0);
     replica.catch_up(&mut source);
     import.signal("INT");
-    assert!(import.wait(PATIENCE).success(), "{}", import.log());
+    let ended = wait::until("the end of the comparison", PATIENCE, || {
+        source.book(1);
+        import.ended()
+    });
+    assert!(ended.success(), "{}", import.log());
     assert!(import.out().contains("all 12 tables are the same"), "{}", import.out());
 
     source.run("SET sql_log_bin = 0;\nUPDATE emptied SET a = 8");

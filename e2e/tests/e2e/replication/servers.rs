@@ -4,11 +4,9 @@ use mysql::prelude::Queryable;
 use mysql::{Conn, OptsBuilder, Row};
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
-use underpin_e2e::place::{self, Folder};
-use underpin_e2e::process::Process;
+pub use underpin_e2e::mysql::MySql;
 use underpin_e2e::sql::SqlServers;
 use underpin_e2e::wait;
 
@@ -21,17 +19,14 @@ pub struct Underpin {
     pub addresses: Vec<SocketAddr>,
 }
 
-/// MySQL 8.4 with GTIDs.
-pub struct MySql {
-    pub address: SocketAddr,
-    _process: Process,
-    _folder: Folder,
-}
-
 impl Client {
     pub fn connect(address: SocketAddr) -> Client {
+        Client::connect_as(address, "root")
+    }
+
+    pub fn connect_as(address: SocketAddr, user: &str) -> Client {
         let options = OptsBuilder::new().ip_or_hostname(Some("127.0.0.1")).tcp_port(address.port());
-        let options = options.user(Some("root")).prefer_socket(false);
+        let options = options.user(Some(user)).prefer_socket(false);
         let options = options.init(vec!["SET NAMES utf8mb4", "SET time_zone = '+00:00'"]);
         Client(wait::until("a connection", PATIENCE, || Conn::new(options.clone()).ok()))
     }
@@ -62,12 +57,14 @@ impl Client {
     }
 
     pub fn status(&mut self) -> BTreeMap<String, String> {
-        let row: Row = self.0.query_first("SHOW REPLICA STATUS").unwrap().expect("a source");
+        self.try_status().unwrap()
+    }
+
+    fn try_status(&mut self) -> mysql::Result<BTreeMap<String, String>> {
+        let row: Row = self.0.query_first("SHOW REPLICA STATUS")?.expect("a source");
         let names: Vec<_> = row.columns_ref().iter().map(|it| it.name_str().into_owned()).collect();
-        names
-            .into_iter()
-            .zip(row.unwrap().into_iter().map(|it| text(&mysql::from_value(it))))
-            .collect()
+        let values = row.unwrap().into_iter().map(|it| text(&mysql::from_value(it)));
+        Ok(names.into_iter().zip(values).collect())
     }
 
     pub fn follow(&mut self, source: SocketAddr, options: &str) {
@@ -78,21 +75,32 @@ impl Client {
         ));
     }
 
-    /// Waits until this replica has the source's rows. A role that stops fails the test.
-    pub fn catch_up(&mut self, source: &mut Client) {
-        let expected = source.contents();
+    /// Waits until this replica has the source's last booking. A role that stops fails the test.
+    pub fn await_total(&mut self, source: &mut Client) {
+        let expected = source.value("SELECT amount FROM shop.total");
         wait::within(PATIENCE, || {
-            let status = self.status();
+            let status = self.try_status().ok()?;
             let is_stopped = |role: &str| status[role] == "No";
             assert!(
                 !is_stopped("Replica_IO_Running") && !is_stopped("Replica_SQL_Running"),
                 "{status:#?}"
             );
             let total = self.0.query_first::<String, _>("SELECT amount FROM shop.total").ok()??;
-            (total == text(&expected["total"][0][0])).then_some(())
+            (total == expected).then_some(())
         })
         .unwrap_or_else(|| panic!("the replica is behind: {:#?}", self.status()));
-        let found = self.contents();
+    }
+
+    pub fn await_changefeeds(&mut self) {
+        let is_done = |row: &Vec<_>| text(&row[3]) == "0" && text(&row[4]).is_empty();
+        wait::within(PATIENCE, || self.rows("SHOW CHANGEFEEDS").iter().all(is_done).then_some(()))
+            .unwrap_or_else(|| panic!("{}", text(&self.rows("SHOW CHANGEFEEDS")[0][4])));
+    }
+
+    /// The same as `await_total`, after which all rows must be the source's.
+    pub fn catch_up(&mut self, source: &mut Client) {
+        self.await_total(source);
+        let (expected, found) = (source.contents(), self.contents());
         assert_eq!(Vec::from_iter(found.keys()), Vec::from_iter(expected.keys()));
         for (table, rows) in &expected {
             assert_eq!(found[table].len(), rows.len(), "the rows of {table}");
@@ -130,7 +138,10 @@ impl Client {
 
 impl Underpin {
     pub fn start(count: u16) -> Underpin {
-        let nodes = SqlServers::start(count);
+        Underpin::of(SqlServers::start(count))
+    }
+
+    pub fn of(nodes: SqlServers) -> Underpin {
         let addresses =
             nodes.ports.clone().map(|port| (Ipv4Addr::LOCALHOST, port).into()).collect();
         Underpin { nodes, addresses }
@@ -139,47 +150,11 @@ impl Underpin {
     pub fn client(&self, node: usize) -> Client {
         Client::connect(self.addresses[node])
     }
-}
 
-impl MySql {
-    pub fn start(server_id: u32) -> MySql {
-        let (folder, port) = (Folder::new("mysql"), place::ports(1));
-        let command = || {
-            let mut command = Command::new(MySql::program("mysqld"));
-            command.args(["--no-defaults", "--user=root", "--character-set-server=utf8mb4"]);
-            command.arg(format!("--datadir={}", folder.join("data").display()));
-            command
-        };
-        output(command().arg("--initialize-insecure"));
-        let mut command = command();
-        command.args(["--bind-address=127.0.0.1", "--socket=its.sock", "--mysqlx=OFF"]);
-        command.args([
-            "--gtid-mode=ON",
-            "--enforce-gtid-consistency=ON",
-            "--binlog-row-metadata=FULL",
-        ]);
-        command.args([format!("--port={port}"), format!("--server-id={server_id}")]);
-        let process = Process::start(&mut command, &folder.join("log"));
-        MySql { address: (Ipv4Addr::LOCALHOST, port).into(), _process: process, _folder: folder }
-    }
-
-    /// One of its programs, which are installed by the first call.
-    pub fn program(name: &str) -> PathBuf {
-        let folder = place::target().join("deep-mysql-8.4");
-        if !folder.join("bin").join(name).exists() {
-            let words =
-                ["create", "-y", "-c", "conda-forge", "mysql-server=8.4", "mysql-client=8.4"];
-            output(Command::new("micromamba").args(words).arg("-p").arg(&folder));
-        }
-        folder.join("bin").join(name)
-    }
-
-    /// Runs one of its clients against a server.
-    pub fn tool(name: &str, server: SocketAddr, arguments: &[&str]) -> Command {
-        let mut command = Command::new(MySql::program(name));
-        command.args(["--no-defaults", "-h127.0.0.1", "-uroot", &format!("-P{}", server.port())]);
-        command.args(arguments);
-        command
+    /// The JSON values in a topic.
+    pub fn topic_values(&self, topic: &str) -> Vec<serde_json::Value> {
+        let lines = self.nodes.servers.tell(0, &["topic", "consume", topic]);
+        lines.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
     }
 }
 

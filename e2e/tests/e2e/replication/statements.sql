@@ -1,0 +1,23 @@
+SET binlog_format = STATEMENT, time_zone = '+02:00', sql_mode = 'STRICT_ALL_TABLES';
+USE shop;
+CREATE TABLE logged (id INT AUTO_INCREMENT PRIMARY KEY, a VARCHAR(20), n DECIMAL(10,3),
+  at TIMESTAMP(6) DEFAULT NOW(6), day DATETIME, UNIQUE (a));
+BEGIN;
+INSERT INTO logged (a) VALUES ('a gap in the ids');
+ROLLBACK;
+INSERT INTO logged (a, day) VALUES ('one', NOW()), ('two', '2024-01-01 00:00:00.7');
+INSERT INTO logged (a, n) VALUES ('after', LAST_INSERT_ID());
+INSERT INTO logged (id, a) VALUES (NULL, 'next'), (50, 'given'), (NULL, 'above');
+SET @text = 'größer', @exact = 1.25, @whole = -7, @real = 2e0, @nothing = NULL;
+BEGIN;
+/* from a framework */ INSERT INTO logged (a, n) VALUES (@text, @exact + @whole * @real);
+SAVEPOINT s;
+UPDATE logged SET n = IFNULL(@nothing, id) WHERE n IS NULL;
+COMMIT;
+INSERT INTO logged (a) VALUES ('one') ON DUPLICATE KEY UPDATE n = n + 1;
+SET auto_increment_increment = 10, auto_increment_offset = 3;
+REPLACE INTO logged (a) VALUES ('two'), ('three');
+SET auto_increment_increment = 1, auto_increment_offset = 1;
+INSERT INTO logged (id, a) SELECT id + 1000, CONCAT(a, '!') FROM logged WHERE id < 5;
+DELETE FROM logged WHERE a = 'next';
+SET binlog_format = ROW, time_zone = '+00:00';
