@@ -15,6 +15,7 @@
 //! | [`balance`] | the load balancer beside nginx, HAProxy and nsd |
 //! | [`levels`] | levels of consistency, and buckets without a leader |
 //! | [`redis`] | the commands of redis-benchmark beside Redis |
+//! | [`replication`] | applying a backlog, and the delay of a commit, beside a MySQL replica |
 //! | [`tls`] | what TLS costs, beside Redis' own |
 //! | [`shards`] | transactions over two shards beside PostgreSQL's, many shards beside one |
 //! | [`topics`], [`sagas`] | services beside NATS and PostgreSQL, under the load of [`closed_loop`] |
@@ -52,6 +53,7 @@ mod progress;
 mod recipes;
 mod recovery;
 mod redis;
+mod replication;
 mod report;
 mod run;
 mod sagas;
@@ -95,6 +97,7 @@ fn main() -> ExitCode {
             "locks" => options::Locks::parse(rest).map(|options| locks::run(&options)),
             "balance" => Timed::parse("balance", 3, rest).map(|options| balance::run(&options)),
             "levels" => Timed::parse("levels", 2, rest).map(|options| levels::run(&options)),
+            "replication" => Timed::parse("replication", 3, rest).map(|it| replication::run(&it)),
             "tls" => Timed::parse("tls", 3, rest).map(|options| tls::run(&options)),
             "topics" => Timed::parse("topics", 3, rest).map(|options| topics::run(&options)),
             "messages" => Timed::parse("messages", 3, rest).map(|options| messages::run(&options)),

@@ -65,6 +65,7 @@ fn peers<'a>(words: &[&'a str]) -> Vec<&'a str> {
         Some(&"sagas") => "databases",
         Some(&"jobs") => value("--peers").unwrap_or("spark,dask"),
         Some(&"locks") => "redis,zookeeper,databases,clocks",
+        Some(&"replication") => "sysbench",
         Some(&"balance") => "nginx,haproxy,nsd,load",
         _ => "",
     };

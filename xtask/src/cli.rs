@@ -57,6 +57,7 @@ cargo xtask COMMAND
   bench balance ARGS…  the load balancer beside nginx, HAProxy and nsd, one thread each
   bench tls ARGS…     what TLS costs, beside Redis' own
   bench levels ARGS…  what each level of consistency costs, and R and W of buckets without a leader
+  bench replication ARGS…  a backlog and the delay of a commit, beside a MySQL replica
   bench redis ARGS…  one node beside Redis: every command of redis-benchmark, a large sorted set
   bench kv ARGS…   throughput, latency, CPU and memory beside Redis, etcd, ZooKeeper and NATS;
                    `cargo xtask bench kv --help` for its own options. --suite goals measures
