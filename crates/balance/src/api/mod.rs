@@ -335,7 +335,7 @@ mod tests {
             ("{}", "missing field `address`"),
             (r#"{"address": "a"}"#, "write host:port"),
             (r#"{"address": "a:1", "wieght": 2}"#, "unknown field `wieght`"),
-            (r#"{"address": "a:1", "lease": "soon"}"#, "is no time"),
+            (r#"{"address": "a:1", "lease": "soon"}"#, "is not a duration"),
         ] {
             let (_, why) = registration("a", body.as_bytes()).expect_err(body);
             assert!(why.contains(expected), "{body}: {why}");

@@ -207,7 +207,7 @@ mod tests {
             (
                 "[[tcp]]\nlisten = \"127.0.0.1:1\"\nservers = [\"a:1\"]\n\
                  [[http]]\nlisten = \"127.0.0.1:1\"\nservers = [\"a:1\"]",
-                "two listeners want 127.0.0.1:1",
+                "two listeners use 127.0.0.1:1",
             ),
         ] {
             let problem = Config::parse(text).expect_err(text);
