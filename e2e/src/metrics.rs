@@ -33,6 +33,13 @@ impl Metrics {
         self.0.iter().find(|(sample, _)| of(sample)).map_or(0.0, |(_, value)| *value)
     }
 
+    /// The value of the metric with this name and this label; 0 if there is none.
+    pub fn labelled(&self, name: &str, label: &str, value: &str) -> f64 {
+        let (start, pair) = (format!("{name}{{"), format!("{label}=\"{value}\""));
+        let found = self.0.iter().find(|(it, _)| it.starts_with(&start) && it.contains(&pair));
+        found.map_or(0.0, |(_, value)| *value)
+    }
+
     /// A histogram: how often it took no longer than each bound, in seconds.
     pub fn histogram(&self, name: &str) -> Vec<(f64, f64)> {
         let bucket = format!("{name}_bucket{{");

@@ -3,7 +3,7 @@
 use crate::grammar::{grammar, in_order};
 use crate::report::{Exit, Failed};
 use crate::{
-    backup, balance, bucket, completions, config_command, dev, format, health, id, init, kv,
+    backup, balance, bench, bucket, completions, config_command, dev, format, health, id, init, kv,
     levels, lock, manual, node_command, rebalance, recover, redis, report, ring, server, shard,
     status, tls, traces, tree, users,
 };
@@ -32,6 +32,7 @@ enum Noun {
     Status(status::Args),
     Trace(traces::Args),
     Health(health::Args),
+    Bench(bench::Args),
     Backup(backup::Args),
     Restore(backup::Restore),
     Import(redis::Import),
@@ -121,6 +122,7 @@ fn run(noun: Noun) -> Done {
         Noun::Status(args) => status::run(&args),
         Noun::Trace(args) => traces::run(&args),
         Noun::Health(args) => health::run(&args),
+        Noun::Bench(args) => bench::run(&args),
         Noun::Backup(args) => backup::run(&args),
         Noun::Restore(args) => backup::restore(&args),
         Noun::Import(args) => redis::import(&args),

@@ -11,8 +11,10 @@
 //! | sending traces to a collector | `traces/export.rs` |
 //! | a balancer's link to a cluster | `balance/cluster.rs` |
 
+mod availability;
 mod backup;
 mod balance;
+mod bench;
 mod bucket;
 mod cli;
 mod completions;

@@ -1,5 +1,6 @@
 //! `underpin status`: how the cluster is, as one of its nodes sees it.
 
+use crate::availability;
 use crate::cli::Done;
 use crate::connect::Connect;
 use crate::node_command::state;
@@ -34,7 +35,7 @@ const ELECTION_MAX: Duration = Duration::from_secs(2);
 pub fn run(args: &Args) -> Done {
     let mut client = args.connect.client(0)?;
     let started = Instant::now();
-    let status = loop {
+    let mut status = loop {
         let status = ask(&mut client)?;
         // Without a majority of the nodes there is nothing to wait for.
         if leaderless(&status).is_empty() || !majority(&status) || started.elapsed() > ELECTION_MAX
@@ -43,6 +44,9 @@ pub fn run(args: &Args) -> Done {
         }
         std::thread::sleep(Duration::from_millis(100));
     };
+    if let Some(report) = availability::ask(args.connect.options(0)?, client.endpoint()) {
+        status["availability"] = report;
+    }
     match args.output {
         Output::Json => put(&status.to_string())?,
         Output::Table => put(text(&status).trim_end())?,
@@ -111,6 +115,9 @@ fn text(status: &Value) -> String {
     out.push('\n');
     out.push_str(&shards(status).text());
     out.push_str(&replicas(status));
+    if let Some(report) = status.get("availability") {
+        out.push_str(&format!("\n{}", availability::text(report)));
+    }
     out
 }
 
@@ -203,7 +210,7 @@ pub fn size(bytes: u64) -> String {
 }
 
 /// The two largest units that say how long it is.
-fn duration(ms: u64) -> String {
+pub fn duration(ms: u64) -> String {
     let seconds = ms / 1_000;
     match seconds {
         0..60 => format!("{seconds} s"),

@@ -57,6 +57,7 @@ mod schemas;
 mod sdk;
 mod segments;
 mod serial;
+mod service_levels;
 mod sessions;
 mod silent;
 mod snapshot;

@@ -39,6 +39,7 @@ pub const ALL: &[Service] = &[
     fs::SERVICE,
     jobs::SERVICE,
     sql::SERVICE,
+    monitor::SERVICE,
 ];
 
 /// The listeners that services declare, each once.

@@ -1,0 +1,48 @@
+//! The part of `underpin status` that shows the cluster's availability.
+
+use crate::services::Session;
+use crate::status::{duration, list, word};
+use crate::table::Table;
+use client::Options;
+use kit::cli::Session as _;
+use serde_json::Value;
+use std::time::Duration;
+
+/// The status must not wait long for an HTTP port that cannot be reached.
+const TIMEOUT: Duration = Duration::from_secs(2);
+const OUTAGES_SHOWN: usize = 5;
+
+/// The node's report. There is none if it sends no probes, or if its HTTP port is out of reach.
+pub fn ask(options: Options, endpoint: &str) -> Option<Value> {
+    let options = Options { endpoints: vec![endpoint.into()], timeout: TIMEOUT, ..options };
+    let answer = Session::new(options).json("GET", "/v1/availability", None, Duration::ZERO);
+    answer.ok()?.json().ok()
+}
+
+/// The windows and the newest outages. Shares are rounded down, so that no outage disappears.
+pub fn text(report: &Value) -> String {
+    let time = |ms: &Value| duration(ms.as_u64().unwrap_or_default());
+    let mut windows = Table::new(["LAST", "AVAILABILITY", "NINES", "UNAVAILABLE", "OBSERVED"]);
+    for window in list(&report["windows"]) {
+        let percent = |share: f64| format!("{} %", (share * 1e6).floor() / 1e4);
+        let nines = |nines: f64| format!("{:.1}", (nines * 10.0).floor() / 10.0);
+        windows.row([
+            word(&window["window"]),
+            window["availability"].as_f64().map_or("-".into(), percent),
+            window["nines"].as_f64().map_or("-".into(), nines),
+            time(&window["unavailable_ms"]),
+            time(&window["observed_ms"]),
+        ]);
+    }
+    let (mut outages, now) = (Table::new(["OUTAGE BEGAN", "LASTED"]), report["now_ms"].as_u64());
+    for outage in list(&report["outages"]).iter().take(OUTAGES_SHOWN) {
+        let ago =
+            now.zip(outage["start_ms"].as_u64()).map_or(0, |(now, at)| now.saturating_sub(at));
+        let end = if outage["ongoing"] == true { " so far" } else { "" };
+        outages.row([format!("{} ago", duration(ago)), time(&outage["duration_ms"]) + end]);
+    }
+    match outages.is_empty() {
+        true => windows.text(),
+        false => format!("{}\n{}", windows.text(), outages.text()),
+    }
+}

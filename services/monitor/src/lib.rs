@@ -1,0 +1,47 @@
+//! Availability, as the cluster measures it itself.
+//!
+//! Every node probes a read and a write, and notes when its probes succeeded. The cluster was
+//! available whenever any node's did. The nodes therefore merge what they have noted, and the gaps
+//! that remain are the outages, including those during which no node was running.
+//!
+//! | module | what it is about |
+//! | --- | --- |
+//! | `uptime` | the spans of time in which probes succeeded |
+//! | `file` | keeping them on the node's disk, since an outage cannot be stored in the cluster |
+//! | `prober` | the probes, and the exchange with other nodes |
+//! | `report` | the metrics and the HTTP route |
+
+mod file;
+mod prober;
+mod report;
+mod uptime;
+
+use kit::{Context, Service, Setting, SettingKind, Started, Tab};
+
+/// What this service adds to the binary.
+pub const SERVICE: Service = Service {
+    name: "monitor",
+    settings: &[Setting {
+        key: "probe_seconds",
+        kind: SettingKind::Number(0, 60),
+        default: "1",
+        dev: None,
+        about: &[
+            "The time between two probes with which this node measures the cluster's availability.",
+            "With 0 it sends none.",
+        ],
+    }],
+    tab: Some(Tab {
+        id: "availability",
+        title: "Availability",
+        files: &[("availability.js", include_str!("../page/availability.js"))],
+    }),
+    openapi: include_str!("openapi.json"),
+    start,
+    ..Service::EMPTY
+};
+
+fn start(context: &Context) -> Result<Started, String> {
+    let prober = prober::start(context);
+    Ok(Started { http: report::routes(context, prober), ..Started::default() })
+}
