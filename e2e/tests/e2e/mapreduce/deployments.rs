@@ -37,11 +37,10 @@ fn deep_a_terminal_shows_three_progress_bars() {
     Site::start(1).run(
         r#"
         : > shown
-        export WAIT='until grep -aq "$SEEN" $TMPDIR/shown; do sleep 0.1; done; cat'
-        TERM=xterm script -qefc 'stty cols 80 rows 24
-            "$BIN" job run --input s3://data/in/plain --output s3://data/out --split-size 400KB \
-                --mapper "SEEN=\"0 of 2 tasks\"; $WAIT" --reducer "SEEN=\"2 of 2 tasks\"; $WAIT" \
-                --task-timeout 60 --attempts 1' shown < /dev/null > /dev/null
+        after() { echo "until grep -aq '$1 of 2 tasks' $TMPDIR/shown; do sleep 0.1; done; cat"; }
+        MAP=$(after 0) REDUCE=$(after 2) TERM=xterm script -qefc 'stty cols 80 rows 24
+            "$BIN" job run --input s3://data/in/plain --output s3://data/out --split-size 500KB \
+                --mapper "$MAP" --reducer "$REDUCE" --attempts 1' shown < /dev/null > /dev/null
         grep -a 'map .*100 % 2 of 2 tasks' shown
         grep -a 'shuffle .* % ' shown
         grep -a 'reduce .* 0 % 0 of 1 tasks' shown
@@ -57,8 +56,8 @@ fn deep_users_with_only_the_documented_rules_run_jobs_over_tls() {
     site.nodes.servers.tell(0, &["cert", "create", "db1", "127.0.0.1"]);
     site.run(
         r#"
-        files=(%S~files:{list,read}:data/in/* %S~files:{list,read,write,delete}:data/alice/*)
-        user() { underpin user set "$1" --generate "${@:2}" "${files[@]}" > "$1.password"; }
+        rules=(+info %S~files:{list,read}:data/in/* %S~files:{list,read,write,delete}:data/alice/*)
+        user() { underpin user set "$1" --generate "${@:2}" "${rules[@]}" > "$1.password"; }
         user alice '%S~jobs:submit:data/alice/*'
         user worker '%S~jobs:work:*'
         user bob
@@ -71,8 +70,12 @@ fn deep_users_with_only_the_documented_rules_run_jobs_over_tls() {
     site.nodes.servers = tls.fold(site.nodes.servers, |servers, it| servers.set(&it)).started();
     let mut shell = site.shell(
         r#"
-        as() { UNDERPIN_USER=$1 UNDERPIN_PASSWORD=$(cat $1.password) underpin "${@:2}"; }
+        as() { UNDERPIN_USER=$1 UNDERPIN_PASSWORD=$(<$1.password) "$BIN" "${@:2}" --timeout 60s; }
         run() { as "$1" job run --input s3://data/in/ --split-size 200KB "${@:2}"; }
+        # A first login hashes the password, which can time out in a debug build.
+        for user in alice bob worker; do
+            for _ in $(seq 60); do as $user job list && break; done
+        done
         run alice sort --output s3://data/alice/sorted --reducers 2
         parts s3://data/alice/sorted | cmp - <(sort all)
 
