@@ -32,6 +32,8 @@ def connect(url: str) -> Any:
         password=unquote(parts.password or ""),
         database=parts.path[1:],
         autocommit=True,
+        # Setting up TLS takes far longer than a transfer, and XA needs a connection for each.
+        ssl_disabled=parts.hostname in ("127.0.0.1", "localhost"),
     )
 
 
