@@ -2,16 +2,18 @@
 
     transfers.py COUNT THREADS PAYER_BANK PAYEE_BANK
 
-It prints "transfers done" when the faults should stop. One transfer in ten has no payee, and one in
-ten is more than the payer has.
+It prints "progress" after every hundred transfers, and "transfers done" when the faults should
+stop. One transfer in ten has no payee, and one in ten is more than the payer has.
 """
 
 import collections
 import contextlib
 import http.client
+import itertools
 import json
 import os
 import random
+import statistics
 import sys
 import time
 import urllib.request
@@ -24,6 +26,7 @@ from underpin.transactions import Coordinator, Failure, Ongoing, Unavailable
 
 COUNT, THREADS, BANKS = int(sys.argv[1]), int(sys.argv[2]), sys.argv[3:5]
 coordinator = Coordinator(NODES, timeout=60)
+started = itertools.count(1)
 
 
 def accounts():
@@ -60,6 +63,13 @@ def pay(way, transfer):
     return True
 
 
+def timed(way, transfer):
+    if next(started) % 100 == 0:
+        os.write(1, b"progress\n")
+    began = time.monotonic()
+    return pay(way, transfer), time.monotonic() - began
+
+
 def count(variable, query):
     with contextlib.closing(connect(os.environ[variable])) as db, db.cursor() as cursor:
         cursor.execute(query)
@@ -76,7 +86,6 @@ def settled():
 def main():
     before, draw, made = retry(accounts), random.Random(1), []
     payers, payees = ([name for name in before if name.startswith(p)] for p in ["bob", "smith"])
-    print("transfers begin", flush=True)
     for way in WAYS:
         transfers = [
             Transfer(
@@ -91,14 +100,17 @@ def main():
         ]
         began = time.monotonic()
         with ThreadPoolExecutor(THREADS) as pool:
-            told = list(pool.map(lambda transfer, way=way: pay(way, transfer), transfers))
-        rate = COUNT / (time.monotonic() - began)
-        print(f"{way}: {rate:.0f} a second, told {dict(collections.Counter(told))}", flush=True)
+            results = list(pool.map(lambda transfer, way=way: timed(way, transfer), transfers))
+        rate, told = COUNT / (time.monotonic() - began), [answer for answer, _ in results]
         assert True in told
+        median_ms = statistics.median(seconds for answer, seconds in results if answer) * 1000
+        answers = dict(collections.Counter(told))
+        print(f"{way}: {rate:.0f} a second, median {median_ms:.1f} ms, told {answers}", flush=True)
         made += [(way, *pair) for pair in zip(transfers, told, strict=True)]
     print("transfers done", flush=True)
 
     until("every transfer to finish", lambda: time.sleep(0.2) or settled(), 600)
+    print(f"{way}: {COUNT / (time.monotonic() - began):.0f} a second until all had arrived")
     expected = {name: account["balance"] for name, account in before.items()}
     for way, transfer, told in made:
         happened = told if way == "outbox" else coordinator.status(transfer.id) == "succeed"

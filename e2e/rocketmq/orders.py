@@ -1,7 +1,8 @@
 """Orders as rows in PostgreSQL and as half messages. The test that runs this kills the nodes.
 
 `orders.py COUNT` keeps producers running, which kill themselves between their steps, until COUNT
-orders are committed. It then compares the topic with the table.
+orders are committed. It prints "progress" when a producer has died and got something done, and at
+the end it compares the topic with the table.
 """
 
 import itertools
@@ -79,14 +80,16 @@ def supervise(count):
 
     def keep_producing(_):
         deaths, command = 0, [sys.executable, __file__, "produce", str(min(count // 8, 100))]
-        while len(rows(True)) < count:
+        while (before := len(rows(True))) < count:
             child = subprocess.Popen(command, stderr=subprocess.DEVNULL)
             # A client whose node dies while it starts can wait for ever.
-            watchdog = threading.Timer(30, child.kill)
+            watchdog = threading.Timer(90, child.kill)
             watchdog.start()
             child.wait()
             watchdog.cancel()
             deaths += 1
+            if len(rows(True)) > before:
+                os.write(1, b"progress\n")
         return deaths
 
     deaths = sum(ThreadPoolExecutor().map(keep_producing, range(2)))

@@ -27,7 +27,7 @@ pub fn without_faults(servers: &Servers, databases: &[Database]) {
 }
 
 /// `UNDERPIN_TRANSFERS` sets the number in each way, `UNDERPIN_CLIENTS` how many run at a time, and
-/// `UNDERPIN_KILL_EVERY_MS` the pause between two kills.
+/// `UNDERPIN_KILL_EVERY` how many transfers lie between two kills.
 #[test]
 #[ignore = "deep tier"]
 fn deep_transfers_keep_every_balance_while_everything_is_killed() {
@@ -36,14 +36,16 @@ fn deep_transfers_keep_every_balance_while_everything_is_killed() {
     let mut example = Example::start(&servers, &databases);
     let count = place::number("UNDERPIN_TRANSFERS", 10_000);
     let clients = place::number("UNDERPIN_CLIENTS", 8);
-    let pause = Duration::from_millis(place::number("UNDERPIN_KILL_EVERY_MS", 3000));
+    let between_kills = place::number("UNDERPIN_KILL_EVERY", 500) as usize;
     let mut command = example.transfers(&servers, &databases, count, clients);
     let mut transfers = Process::start(&mut command, &example.folder.join("transfers"));
-    let mut over = |text| transfers.out().contains(text) || transfers.ended().is_some();
-    wait::until("the first transfer", wait::READY, || over("transfers begin").then_some(()));
-
     let mut kills = 0;
-    while wait::within(pause, || over("transfers done").then_some(())).is_none() {
+    // Kills follow the transfers and not the clock, so a slow machine gets no more of them.
+    while transfers.ended().is_none() && !transfers.out().contains("transfers done") {
+        if transfers.out().matches("progress").count() * 100 < (kills + 1) * between_kills {
+            std::thread::sleep(Duration::from_millis(200));
+            continue;
+        }
         match (kills % 3, kills / 3) {
             (0, round) => {
                 servers.kill(round % 3);
@@ -56,7 +58,7 @@ fn deep_transfers_keep_every_balance_while_everything_is_killed() {
         kills += 1;
     }
     let status = transfers.wait(Duration::from_secs(1800));
-    println!("{}{kills} kills", transfers.out());
+    println!("{}{kills} kills", transfers.out().replace("progress\n", ""));
     assert!(status.success(), "{}", transfers.log());
 }
 

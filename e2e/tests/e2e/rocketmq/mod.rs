@@ -127,17 +127,20 @@ fn orders(count: u32) {
     };
     wait::until("the topic", wait::READY * 4, || has_said(&mut orders, "ready").then_some(()));
     let mut kills = 0;
+    // Kills follow the orders and not the clock, so a slow machine gets no more of them.
     while kills < 3 || !has_said(&mut orders, "produced") {
-        std::thread::sleep(Duration::from_secs(3));
+        wait::until("more orders", wait::READY * 10, || {
+            let has_advanced = orders.out().matches("progress").count() > 2 * kills;
+            (has_advanced || has_said(&mut orders, "produced")).then_some(())
+        });
         servers.kill(kills % 3);
         Cluster::start(servers, kills % 3);
         cluster::ready(servers);
         kills += 1;
-        assert!(kills < 200 + count as usize / 10, "the orders make no progress");
     }
     orders.end_input();
     assert!(orders.wait(Duration::from_secs(900)).success(), "{}", orders.log());
-    println!("{kills} nodes killed: {}", orders.out());
+    println!("{kills} nodes killed: {}", orders.out().replace("progress\n", ""));
 }
 
 fn succeed(command: &mut Command) {
