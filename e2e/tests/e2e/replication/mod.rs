@@ -188,7 +188,8 @@ fn deep_mysqlbinlog_reads_the_same_rows_and_a_dump_seeds_a_replica() {
     assert!(theirs.len() == ours.len() && ours.len() > 500, "{} and {}", theirs.len(), ours.len());
 
     let [mut replica, mut source] = addresses.map(Client::connect);
-    replica.run("DROP DATABASE shop");
+    // The dump names this account as the definer of its view.
+    replica.run("DROP DATABASE shop;\nCREATE USER root@'%';\nGRANT ALL ON *.* TO root@'%'");
     let dump = std::thread::scope(|scope| {
         scope.spawn(|| source.book(300));
         let options = ["--single-transaction", "--hex-blob", "--databases", "shop"];

@@ -16,8 +16,10 @@ fn a_switchover_reverses_the_direction_and_a_lost_source_is_replaced() {
     let (mut one, mut two) = (first.client(0), second.client(0));
     one.run(LEDGER);
     two.follow(first.addresses[0], BY_GTID);
+    one.run("CREATE SQL SECURITY DEFINER VIEW shop.sum AS SELECT amount FROM shop.total");
     one.book(5);
     switch_over(&mut one, &mut two);
+    assert_eq!(two.rows("SHOW CREATE VIEW shop.sum"), one.rows("SHOW CREATE VIEW shop.sum"));
     one.follow(second.addresses[0], &format!("{BY_GTID}, AUTO_PROMOTE_SECONDS = 1"));
     two.book(5);
     one.catch_up(&mut two);

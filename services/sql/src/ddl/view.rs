@@ -5,6 +5,7 @@ use super::draft::check_name;
 use crate::access;
 use crate::catalog::stored::{Key, Record};
 use crate::catalog::{Object, StoredView, wrong_kind};
+use crate::replication::binlog;
 use crate::syntax::cursor::{NAME_MAX, Name};
 use crate::syntax::definition::{CreateView, ExistingView};
 use sql_query::schema::{View, same_name};
@@ -26,6 +27,10 @@ pub async fn create(op: &mut Operation<'_>, statement: &CreateView) -> Result<()
             (other.clone(), other)
         }
         _ => (user.user().to_owned(), user.account_name()),
+    };
+    let logged = match statement.definer {
+        Some(_) => op.text.to_vec(),
+        None => binlog::with_definer(op.text, op.cx.mode, &account)?,
     };
     op.lock(|_| [name.clone()].into()).await?;
     let mut edit = op.edit().await?;
@@ -55,7 +60,8 @@ pub async fn create(op: &mut Operation<'_>, statement: &CreateView) -> Result<()
         checks_writes,
     });
     edit.put(Record::View(StoredView { view, definer, created_micros: op.cx.now_micros }))?;
-    op.publish(edit).await
+    op.session.locks.fence(edit.transaction());
+    op.publish_as(edit, op.session.database.clone(), &logged).await
 }
 
 pub async fn drop(op: &mut Operation<'_>, names: &[Name], if_exists: bool) -> Result<()> {

@@ -3,12 +3,15 @@
 use super::identity;
 use crate::access;
 use crate::session::Session;
+use crate::syntax::cursor::bare_word;
+use crate::text::quote_name;
 use bytes::Bytes;
 use replication::Query;
 use replication::source::{Dump, DumpSettings, Recorder};
 use sql_query::schema::Table;
+use sql_query::syntax::{byte_range, tokenize};
 use sql_store::Transaction;
-use sql_types::{Collation, Context, Result, Value};
+use sql_types::{Collation, Context, Result, SqlMode, Value};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -59,6 +62,19 @@ pub async fn definition(
         auto_increment: (1, 1),
     };
     Recorder::definition(txn, &query)
+}
+
+/// A CREATE VIEW or ALTER VIEW that names its definer, who would otherwise be a replica's applier.
+pub fn with_definer(text: &[u8], mode: SqlMode, definer: &str) -> Result<Vec<u8>> {
+    let tokens = tokenize(text, mode)?;
+    let start_of = |words: &[&str]| {
+        let is_one = |word: &str| words.iter().any(|it| it.eq_ignore_ascii_case(word));
+        let found = tokens.iter().find(|it| bare_word(&it.token).is_some_and(is_one));
+        found.map_or(text.len(), |token| byte_range(token).start)
+    };
+    let (start, end) = (start_of(&["DEFINER", "SQL", "VIEW"]), start_of(&["SQL", "VIEW"]));
+    let clause = format!("DEFINER = {}@`%` ", quote_name(definer));
+    Ok([&text[..start], clause.as_bytes(), &text[end..]].concat())
 }
 
 /// In the applier's session, moves its position past the running statement.
