@@ -28,7 +28,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// How a node refuses a bucket number that is not in its map.
-const NO_SUCH_BUCKET: &str = "bucket: there is none";
+const NO_SUCH_BUCKET: [&str; 2] = ["bucket: there is none", "bucket: it has been dropped"];
 
 /// The node that a service runs on.
 pub trait Node: Send + Sync + 'static {
@@ -60,7 +60,9 @@ impl Link {
             Failure::Unknown => Error::Unknown("no answer came in time".into()),
             // Either the bucket was dropped, or this node's map does not have it yet. The next
             // attempt looks it up, and so finds out which.
-            Failure::Refused(Refusal::Invalid(why)) if why.starts_with(NO_SUCH_BUCKET) => {
+            Failure::Refused(Refusal::Invalid(why))
+                if NO_SUCH_BUCKET.iter().any(|text| why.starts_with(text)) =>
+            {
                 self.numbers.forget_all();
                 Error::NotDone(why.into())
             }
