@@ -121,3 +121,4 @@ UPDATE checked SET a = a + 1;
 UPDATE IGNORE checked SET a = a + 1;
 UPDATE small SET a = a + 1;
 SELECT * FROM guarded;
+SELECT CASE CAST('true' AS JSON) WHEN 'null' THEN NULL WHEN TRUE THEN 1 ELSE 0 END AS j;

@@ -4,7 +4,7 @@ use sql_types::{Aggregate, Argument, Cast, Charset, Error, Function, Result, Typ
 use sqlparser::ast;
 
 use super::Binder;
-use super::expression::{coalesce, column_path, conditional, json_as_text};
+use super::expression::{coalesce, column_path, conditional, without_json};
 use crate::expr::{Expr, Op};
 use crate::schema::ColumnDefault;
 use crate::syntax::tree::{self, arguments_of, as_call, as_text, name_of};
@@ -27,7 +27,7 @@ impl<'a> Binder<'a> {
                 self.compare(name, left, right)
             }
             ("between", _) => {
-                let args = self.expressions(&args)?.into_iter().map(json_as_text).collect();
+                let args = without_json(self.expressions(&args)?);
                 self.function(name, args)
             }
             ("in", [left, items @ ..]) => self.in_list(left, items),

@@ -96,8 +96,7 @@ impl<'a> Binder<'a> {
             let mut condition = self.expression(&branch.condition)?;
             if let Some((next, later)) = &mut operand {
                 let operand = std::mem::replace(next, later.clone());
-                condition =
-                    self.function("=", vec![json_as_text(operand), json_as_text(condition)])?;
+                condition = self.function("=", without_json(vec![operand, condition]))?;
             }
             args.extend([condition, self.expression(&branch.result)?]);
         }
@@ -121,14 +120,17 @@ pub(super) fn wrong_width(expected: usize) -> Error {
     Error::new(1241, format!("Operand should contain {expected} column(s)"))
 }
 
-/// MySQL's CASE and BETWEEN compare the text of a JSON value.
-pub(super) fn json_as_text(expr: Expr) -> Expr {
-    if expr.ty.kind != Kind::Json {
-        return expr;
-    }
-    let text = Type { collation: Collation::Utf8mb4Bin, ..Type::new(Kind::LongText) };
-    let nullable = expr.ty.nullable;
-    expr.converted(&text.with_nullable(nullable))
+/// MySQL's CASE and BETWEEN compare a JSON value with a number as a number, and otherwise as text.
+pub(super) fn without_json(operands: Vec<Expr>) -> Vec<Expr> {
+    let plain = match operands.iter().any(|operand| operand.ty.is_numeric()) {
+        true => Type::new(Kind::Double),
+        false => Type { collation: Collation::Utf8mb4Bin, ..Type::new(Kind::LongText) },
+    };
+    let convert = |operand: Expr| {
+        let ty = plain.clone().with_nullable(operand.ty.nullable);
+        if operand.ty.kind == Kind::Json { operand.converted(&ty) } else { operand }
+    };
+    operands.into_iter().map(convert).collect()
 }
 
 /// Returns an expression for the first use of `expr`, and one for later uses of the same value.

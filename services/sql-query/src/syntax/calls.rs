@@ -52,11 +52,11 @@ pub(super) fn parse(dialect: &MySql, parser: &mut Parser, name: String) -> Parse
             }
         }
         "char" => {
-            let bytes = call("char", dialect.expressions(parser)?);
+            let numbers = dialect.expressions(parser)?;
             match eat(parser, "USING") {
-                true if eat(parser, "UTF16") => call("char using utf16", vec![bytes]),
-                true => using_charset(parser, bytes)?,
-                false => bytes,
+                true if eat(parser, "UTF16") => call("char using utf16", numbers),
+                true => using_charset(parser, call("char", numbers))?,
+                false => call("char", numbers),
             }
         }
         "extract" => {

@@ -108,7 +108,13 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         },
     ),
     define("char", (1, MANY), |b| b.binary(b.arguments.len() as u64 * 4), characters).taking_null(),
-    define("char using utf16", (1, 1), |b| b.text(b.characters(0).div_ceil(2)), from_utf16),
+    define(
+        "char using utf16",
+        (1, MANY),
+        |b| Ok(b.text(b.arguments.len() as u64 * 2)?.with_nullable(true)),
+        from_utf16,
+    )
+    .taking_null(),
     define("quote", (1, 1), |b| b.string(.., b.characters(0) * 2 + 4), quote).taking_null(),
     define("soundex", (1, 1), |b| b.string(.., b.characters(0).max(4)), soundex),
     define(
@@ -319,9 +325,12 @@ fn characters(c: &Call) -> Result<Value> {
 
 /// Columns cannot have this character set, but Django makes characters with it.
 fn from_utf16(c: &Call) -> Result<Value> {
-    let bytes = c.bytes(0);
-    let unit = |pair: &[u8]| pair.iter().fold(0, |unit, byte| unit << 8 | u16::from(*byte));
-    let units: Vec<u16> = bytes.rchunks(2).rev().map(unit).collect();
+    let mut units = Vec::new();
+    for value in c.arguments.iter().filter(|value| !value.is_null()) {
+        let number = bit_pattern(value, c.cx)? as u32;
+        units.extend(Some((number >> 16) as u16).filter(|high| *high != 0));
+        units.push(number as u16);
+    }
     Ok(String::from_utf16(&units).ok().into())
 }
 
