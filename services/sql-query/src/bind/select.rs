@@ -1,6 +1,6 @@
 //! Binds one SELECT.
 
-use sql_types::{Error, Result, Type, Value};
+use sql_types::{Error, Kind, Result, Type, Value};
 use sqlparser::ast::{
     self, Distinct, GroupByExpr, GroupByWithModifier, LimitClause, LockType, NonBlock, OrderByExpr,
     OrderBySort, SelectItem, SelectItemQualifiedWildcardKind,
@@ -91,9 +91,23 @@ impl<'a> Binder<'a> {
     ) -> Result<()> {
         self.scope().clause = Clause::Where;
         if let Some(condition) = condition {
-            self.expression(condition)?.split_into(&mut from.conditions);
+            let mut conditions = Vec::new();
+            self.expression(condition)?.split_into(&mut conditions);
+            for condition in conditions {
+                from.conditions.push(self.find_zero_dates(condition)?);
+            }
         }
         Ok(())
+    }
+
+    /// In MySQL's WHERE, outside of OR, IS NULL finds the zero dates of a column that is NOT NULL.
+    fn find_zero_dates(&mut self, condition: Expr) -> Result<Expr> {
+        let Some(("isnull", [date])) = condition.as_call() else { return Ok(condition) };
+        let is_date = matches!(date.ty.kind, Kind::Date | Kind::DateTime);
+        if !is_date || date.ty.nullable || date.as_slot().is_none() {
+            return Ok(condition);
+        }
+        self.function("=", vec![date.clone(), Expr::constant(date.ty.zero(), date.ty.clone())])
     }
 
     fn item(&mut self, item: &'a SelectItem) -> Result<()> {
