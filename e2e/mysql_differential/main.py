@@ -6,6 +6,7 @@ Every query also runs on copies of Underpin's tables that have no indexes.
 
 import argparse
 import dataclasses
+import re
 import sys
 from collections import Counter
 from pathlib import Path
@@ -88,6 +89,15 @@ class Comparison:
         if refuses_zero_date and not seen.error and statement.startswith("ALTER TABLE"):
             self.explained["MySQL refuses stored zero dates when it copies a table"] += 1
             raise Diverged
+        upserts_null = re.search(r"NULL.* ON DUPLICATE KEY UPDATE", statement)
+        if upserts_null and expected == dataclasses.replace(seen, affected=seen.affected + 1):
+            return "MySQL counts a row in which an upsert replaces NULL with NULL"
+        if (expected.error, seen.error) == (1365, 0) and statement.startswith("WITH RECURSIVE"):
+            return "MySQL refuses a division by zero in a recursive query"
+        compares_rows = re.search(r" (LEFT|RIGHT) JOIN .*\(\w\.\w+, \w\.\w+\) [<>]", statement)
+        extra = [row for row in seen.rows if row not in expected.rows]
+        if compares_rows and not expected.error and extra and all(None in row for row in extra):
+            return "MySQL drops the NULL-padded rows of an outer join when it compares rows"
         text = statement.removeprefix("COM_STMT_EXECUTE ")
         if self.tables and expected.rows != seen.rows and not expected.error and not seen.error:
             run = servers.run if text == statement else prepared.run
