@@ -19,7 +19,8 @@ async fn spilling_changes_no_result() {
         "WITH c AS (SELECT DISTINCT s FROM t) SELECT s FROM c UNION ALL SELECT s FROM c",
         "SELECT id, RANK() OVER w, LAG(s, 300) OVER w, SUM(n) OVER (w RANGE 9 PRECEDING), \
          COUNT(*) OVER () FROM t WINDOW w AS (ORDER BY n DIV 3) ORDER BY id",
-        "SELECT id, NULLIF(n, 5) IN (SELECT n * 2 FROM t), (n, NULL) IN (SELECT n * 3, s FROM t) FROM t",
+        "SELECT id, NULLIF(n, 5) IN (SELECT n * 2 FROM t), \
+         (n, NULL) IN (SELECT n * 3, s FROM t) FROM t",
         "SELECT id FROM t WHERE id IN (SELECT n + 7 FROM t) OR id < 0 ORDER BY id",
         "SELECT n DIV 2 h FROM t EXCEPT ALL SELECT n + 100 FROM t ORDER BY h",
         "SELECT n DIV 2 h FROM t INTERSECT SELECT n + 100 FROM t ORDER BY h",
