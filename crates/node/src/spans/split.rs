@@ -292,6 +292,7 @@ impl Node {
             }
             if let Some(partition) = shard.partition() {
                 splits.bytes.insert(*id, partition.bounds().bytes);
+                splits.asked.insert(*id, (now, 0, 0));
                 continue;
             }
             let count = shard.asked.count();
