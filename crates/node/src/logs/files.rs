@@ -18,6 +18,8 @@ pub(crate) enum Reader {
     Peer(NodeId, Extent),
     /// Only the checksums matter.
     Scrubber,
+    /// A read for another replica has failed, and this one shows whether the file is damaged.
+    Recheck,
 }
 
 #[derive(Debug, Default)]

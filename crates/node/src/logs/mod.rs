@@ -107,12 +107,17 @@ impl Node {
             && let Some(shard) = self.shards.get(&owner.0)
             && shard.owner() == owner
             && shard.holds(*extent)
-            && self.transfers.repair(shard, *extent)
         {
-            tracing::error!(node = %self.core.me, shard = %shard.id, "{text}; the segment will be \
-                fetched again from another replica, and its batches cannot be read here until then");
-            self.core.files.damaged += 1;
-            self.transfers.request(&mut self.core, shard);
+            let core = &mut self.core;
+            if matches!(reader, Reader::Peer(..)) {
+                // A replica that is ahead may have asked before this one had applied the batches.
+                core.files.read(owner, vec![*extent], Reader::Recheck, &mut core.effects);
+            } else if self.transfers.repair(shard, *extent) {
+                tracing::error!(node = %core.me, shard = %shard.id, "{text}; the segment will be \
+                    fetched again from another replica, and cannot be read here until then");
+                core.files.damaged += 1;
+                self.transfers.request(core, shard);
+            }
         }
         match reader {
             Reader::Client(origin, plan) => {
@@ -124,6 +129,7 @@ impl Node {
                 self.core.send(node, &Message::Block(owner.0, response));
             }
             Reader::Scrubber => self.scrubber.read_ended(),
+            Reader::Recheck => {}
         }
     }
 
