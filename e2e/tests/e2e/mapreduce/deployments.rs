@@ -129,7 +129,7 @@ fn deep_the_most_parts_are_published_at_once_also_if_they_are_small() {
         r#"
         seq -f '%015.0f' 990000 > numbers
         underpin fs cp numbers s3://data/numbers
-        underpin job run grep '' --input s3://data/numbers --output s3://data/out --split-size 1KiB
+        underpin job run grep '' --input s3://data/numbers --output s3://data/out --split-size 16KB
         [ $(underpin fs ls s3://data/out/ | wc -l) -gt 990 ]
         parts s3://data/out | cmp - numbers
         "#,
