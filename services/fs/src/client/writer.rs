@@ -45,16 +45,9 @@ impl Writer {
         }
         body += "</CompleteMultipartUpload>";
         let query = format!("uploadId={}", escape(&upload));
-        match self.client.send(&Request::new(Method::POST, &self.url).query(query).body(body)) {
-            Err(error) if error.repeated && error.is_not_found() && self.is_there()? => {}
-            result => drop(result?),
-        }
+        self.client.send(&Request::new(Method::POST, &self.url).query(query).body(body))?;
         self.upload = None;
         Ok(self.written)
-    }
-
-    fn is_there(&self) -> Result<bool> {
-        Ok(self.client.head(&self.url)?.is_some_and(|object| object.size == self.written))
     }
 
     fn part_bytes(&self) -> usize {

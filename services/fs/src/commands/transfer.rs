@@ -210,7 +210,12 @@ impl Transfer {
             (Mode::Move, Place::Local(path)) => fs::remove_file(path),
             (Mode::Move, Place::Remote(url)) => {
                 if let Place::Local(path) = &self.target {
-                    File::open(path)?.sync_all()?;
+                    // The file's name and its new folders must be durable too.
+                    let path = fs::canonicalize(path)?;
+                    File::open(&path)?.sync_all()?;
+                    for folder in path.ancestors().skip(1).filter_map(|it| File::open(it).ok()) {
+                        drop(folder.sync_all());
+                    }
                 }
                 Ok(client.delete(url)?)
             }
