@@ -9,10 +9,13 @@ use super::{Api, Operations};
 use crate::error::{Code, Error, Result, ensure};
 use crate::namespace::Bucket;
 use crate::rules::policy::{Effect, Policy};
-use kit::{AccessKey, Action, Caller};
+use axum::http::StatusCode;
+use bytes::Bytes;
+use kit::{AccessKey, Action, Caller, Connection};
 use s3s::access::{S3Access, S3AccessContext};
 use s3s::auth::{S3Auth, SecretKey};
-use s3s::{S3Request, S3Result};
+use s3s::{HttpResponse, S3Request, S3Result};
+use std::cell::Cell;
 
 pub const READ: Action = action("read", "Download objects (BUCKET/KEY)", false);
 pub const WRITE: Action = action("write", "Upload and tag objects (BUCKET/KEY)", false);
@@ -37,7 +40,33 @@ pub struct Visit<'a> {
     policy: Option<Policy>,
 }
 
+tokio::task_local! {
+    /// The owner of the access key that a request names, or nobody for an unknown key. The library
+    /// does not say whose signature it has refused, but it asks for that key's secret first.
+    static CLAIMED_USER: Cell<Option<Bytes>>;
+}
+
 impl Api {
+    /// Lets the library answer a request, and tells the audit log of a wrong key or signature.
+    pub(super) async fn audit_login(
+        &self,
+        connection: &Connection,
+        answer: impl Future<Output = HttpResponse>,
+    ) -> HttpResponse {
+        let with_user = async { (answer.await, CLAIMED_USER.with(Cell::take)) };
+        let (response, user) = CLAIMED_USER.scope(Cell::new(None), with_user).await;
+        if let Some(user) = user.filter(|_| response.status() == StatusCode::FORBIDDEN) {
+            let body = response.body().bytes().unwrap_or_default();
+            let body = String::from_utf8_lossy(&body);
+            if body.contains("<Code>SignatureDoesNotMatch<")
+                || body.contains("<Code>InvalidAccessKeyId<")
+            {
+                drop(self.context.users().finish_login(connection, &user, false));
+            }
+        }
+        response
+    }
+
     /// Checks a permission, and returns the bucket.
     pub(super) async fn admit(
         &self,
@@ -143,7 +172,10 @@ pub fn unsigned() -> Error {
 #[async_trait::async_trait]
 impl S3Auth for Operations {
     async fn get_secret_key(&self, id: &str) -> S3Result<SecretKey> {
-        Ok(self.0.access_key(id).await?.secret.into())
+        let key = self.0.access_key(id).await;
+        let user = key.as_ref().map_or_else(|_| Bytes::new(), |key| key.user.clone());
+        CLAIMED_USER.with(|claimed| claimed.set(Some(user)));
+        Ok(key?.secret.into())
     }
 }
 

@@ -136,8 +136,11 @@ impl Front {
         } else if is_document {
             body = body::read_document(&head, body).await?;
         }
+        let connection = arrival.connection.clone();
         head.extensions.insert(arrival);
-        Ok(service.call(HttpRequest::from_parts(head, body)).await.unwrap_or_else(failed))
+        let request = HttpRequest::from_parts(head, body);
+        let answer = async { service.call(request).await.unwrap_or_else(failed) };
+        Ok(self.api.audit_login(&connection, answer).await)
     }
 
     async fn cors(&self, head: &Parts, bucket: &str) -> Option<HeaderMap> {
