@@ -6,6 +6,7 @@
 //! | `u` blob | the [`Row`] of a blob that is being written or awaits collection |
 //! | `r` random | blobs that have each lost a reference, which the collector has yet to count |
 //! | `h` number | a hold: nothing is collected while one exists |
+//! | `m` | the marker, which is written before the first blob |
 //!
 //! A blob has at most one of its two rows.
 
@@ -13,7 +14,7 @@ use crate::Error;
 use crate::blob::{BlobId, Redundancy};
 use base::codec::{DecodeError, Reader, Writer};
 use bytes::Bytes;
-use handle::db::{Bucket, Database, Transaction};
+use handle::db::{Bucket, Database, Transaction, Versioned};
 
 /// The system bucket of the chunk store.
 pub const CHUNKS: Bucket = Bucket::system("_chunks");
@@ -22,6 +23,7 @@ pub const REFERENCED: u8 = b'b';
 pub const UNREFERENCED: u8 = b'u';
 pub const RELEASED: u8 = b'r';
 pub const HOLD: u8 = b'h';
+pub const MARKER: &[u8] = b"m";
 const FORMAT: u8 = 1;
 /// How many rows one request reads.
 pub const BATCH: usize = 500;
@@ -33,7 +35,8 @@ pub struct Row {
     /// Zero until the blob is published.
     pub size: u64,
     pub redundancy: Redundancy,
-    /// The node of each slot, if it has one. No node appears twice.
+    /// The node of each slot, if it has one. No node appears twice. A blob that a restore has yet
+    /// to bring has no nodes at all.
     pub nodes: Vec<Option<u64>>,
     /// A slot that is being copied to a node, which keeps its fragments for that reason.
     pub moving: Option<(u8, u64)>,
@@ -48,8 +51,6 @@ pub struct BlobInfo {
     pub size: u64,
     /// Its redundancy.
     pub redundancy: Redundancy,
-    /// How many references it has.
-    pub references: u64,
 }
 
 impl BlobInfo {
@@ -58,17 +59,21 @@ impl BlobInfo {
         if key.first() != Some(&REFERENCED) {
             return Ok(None);
         }
-        let Row { size, redundancy, references, .. } = Row::decode(value)?;
-        Ok(Some(BlobInfo { id: blob_of(key)?, size, redundancy, references }))
-    }
-
-    /// Whether an entry of [`CHUNKS`] is valid in another cluster. The others name nodes.
-    pub fn is_portable_entry(key: &[u8]) -> bool {
-        key.first() == Some(&RELEASED)
+        let Row { size, redundancy, .. } = Row::decode(value)?;
+        Ok(Some(BlobInfo { id: blob_of(key)?, size, redundancy }))
     }
 }
 
 impl Row {
+    /// A row without references and nodes.
+    pub fn new(redundancy: Redundancy, size: u64) -> Row {
+        Row { references: 0, size, redundancy, nodes: vec![None; redundancy.slots()], moving: None }
+    }
+
+    pub fn is_placed(&self) -> bool {
+        self.nodes.iter().any(Option::is_some)
+    }
+
     pub fn chunks(&self) -> u32 {
         self.size.div_ceil(self.redundancy.chunk_bytes() as u64) as u32
     }
@@ -136,13 +141,29 @@ pub fn decode_released(value: Bytes) -> Result<Vec<BlobId>, DecodeError> {
 pub async fn rows(db: &Database, blobs: &[BlobId]) -> Result<Vec<Option<Row>>, Error> {
     let mut rows = Vec::with_capacity(blobs.len());
     for batch in blobs.chunks(BATCH) {
-        let keys = batch.iter().flat_map(|blob| [key(REFERENCED, *blob), key(UNREFERENCED, *blob)]);
-        for pair in db.get_many(&CHUNKS, keys).await?.chunks(2) {
-            let found = pair.iter().flatten().next();
-            rows.push(found.map(|found| Row::decode(found.value.clone())).transpose()?);
-        }
+        rows.extend(decode_pairs(&db.get_many(&CHUNKS, both_keys(batch)).await?)?);
     }
     Ok(rows)
+}
+
+/// Like [`rows`] for at most [`BATCH`] blobs, but returns `None` if the same request does not find
+/// the marker. Missing rows are then no proof that their blobs were deleted.
+pub async fn rows_if_marked(
+    db: &Database,
+    blobs: &[BlobId],
+) -> Result<Option<Vec<Option<Row>>>, Error> {
+    let mut found = db.get_many(&CHUNKS, both_keys(blobs).chain([MARKER.into()])).await?;
+    found.pop().flatten().map(|_| decode_pairs(&found)).transpose()
+}
+
+/// The referenced and the unreferenced key of each blob.
+pub fn both_keys(blobs: &[BlobId]) -> impl Iterator<Item = Bytes> {
+    blobs.iter().flat_map(|blob| [key(REFERENCED, *blob), key(UNREFERENCED, *blob)])
+}
+
+fn decode_pairs(found: &[Option<Versioned>]) -> Result<Vec<Option<Row>>, Error> {
+    let rows = found.chunks(2).map(|pair| pair.iter().flatten().next());
+    rows.map(|row| Ok(row.map(|row| Row::decode(row.value.clone())).transpose()?)).collect()
 }
 
 /// Changes the references of each blob by `change`, once for each time that it is listed. Returns

@@ -80,10 +80,11 @@ async fn repair(store: Store) {
             tracing::warn!(blobs, "some files have too few fragments on reachable nodes");
         }
         *locked(&store.0.health) = Some((outcome.health, hash));
-        if situation != checked {
+        if situation != checked || outcome.health.checking {
             retry_after = options.tick;
         }
-        retry_after = if outcome.failed { retry_after * 2 } else { FULL_PASS_INTERVAL };
+        let is_unfinished = outcome.failed || outcome.health.checking;
+        retry_after = if is_unfinished { retry_after * 2 } else { FULL_PASS_INTERVAL };
         retry_after = retry_after.min(FULL_PASS_INTERVAL);
         // Scanning takes at most a fifth of the time, however often a pass is asked for.
         (earliest, latest) = (db.now() + outcome.scan_time * 4, db.now() + retry_after);
@@ -123,10 +124,15 @@ async fn sweep_all(store: &Store, volumes: &Volumes) -> Result<(), Error> {
     Ok(())
 }
 
-/// A row is written before any of its fragments, so a fragment without a row is garbage.
+/// A row is written before any of its fragments, so a fragment without a row is garbage. If all
+/// rows are missing, even the marker, it is the metadata that is lost, and nothing is deleted.
 async fn sweep(store: &Store, volumes: &Volumes, blobs: &[BlobId]) -> Result<(), Error> {
     volumes.begin_sweep();
-    let (rows, node) = (catalog::rows(&store.0.db, blobs).await?, store.0.cluster.node());
+    let Some(rows) = catalog::rows_if_marked(&store.0.db, blobs).await? else {
+        tracing::warn!("the cluster has no record of this node's volume files, so all are kept");
+        return Ok(());
+    };
+    let node = store.0.cluster.node();
     let slots = rows.into_iter().map(|row| row?.slot_of(node));
     let skipped = volumes.finish_sweep(blobs.iter().copied().zip(slots).collect());
     locked(&store.0.to_sweep).extend(skipped);

@@ -51,6 +51,8 @@ pub struct NodeStatus {
     pub health: Option<Health>,
     /// A hash of the nodes' states at the start of the pass that found this health.
     pub(crate) checked: u64,
+    /// A hash of the members as this node knows them. It places new blobs by that knowledge.
+    pub(crate) membership: u64,
 }
 
 /// The state of all blobs, as the last repair pass left it.
@@ -178,6 +180,7 @@ fn encode_status(out: &mut Writer, status: &NodeStatus) {
     out.u64(status.live_bytes);
     out.u64(status.repair_token);
     out.u64(status.checked);
+    out.u64(status.membership);
     out.option(status.health, |out, health| {
         out.bool(health.checking);
         out.u64(health.degraded);
@@ -194,6 +197,7 @@ fn decode_status(from: &mut Reader) -> Result<NodeStatus, DecodeError> {
         live_bytes: from.u64()?,
         repair_token: from.u64()?,
         checked: from.u64()?,
+        membership: from.u64()?,
         health: from.option(|from| {
             let (checking, degraded) = (from.bool()?, from.u64()?);
             Ok(Health { checking, degraded, unavailable: from.u64()?, draining: from.u64()? })

@@ -26,9 +26,41 @@ pub fn situation(nodes: &[Node]) -> u64 {
         out.u64(node.member.id);
         out.bool(node.member.draining);
         out.bool(node.room() > 0);
-        out.option(node.status.map(|status| status.repair_token), Writer::u64);
+        out.option(node.status, |out, status| {
+            out.u64(status.repair_token);
+            out.u64(status.membership);
+        });
     }
     base::checksum::hash64(&out.finish(), 0)
+}
+
+/// A hash of who the members are, and which of them are draining.
+pub fn membership<'a>(members: impl IntoIterator<Item = &'a Member>) -> u64 {
+    let mut out = Writer::new();
+    for member in members {
+        out.u64(member.id);
+        out.bool(member.draining);
+    }
+    base::checksum::hash64(&out.finish(), 0)
+}
+
+/// Chooses a node for each slot that has none among `nodes`, as far as there are any with room.
+pub fn fill(nodes: &[Node], slots: &mut [Option<u64>], random: &mut Random) {
+    for slot in slots.iter_mut() {
+        slot.take_if(|id| !nodes.iter().any(|node| node.member.id == *id));
+    }
+    for slot in 0..slots.len() {
+        if slots[slot].is_none() {
+            let taken = Vec::from_iter(slots.iter().flatten().copied());
+            slots[slot] = choose(nodes, &taken, random).map(|node| node.member.id);
+        }
+    }
+}
+
+/// How many of these slots are on nodes that are not draining.
+pub fn staying(nodes: &[Node], slots: &[Option<u64>]) -> usize {
+    let stays = |node: &&Node| !node.member.draining && slots.contains(&Some(node.member.id));
+    nodes.iter().filter(stays).count()
 }
 
 /// A node for one more slot of a blob whose other slots are on `taken`.

@@ -39,7 +39,7 @@ impl Reader {
         let _pin = store.pin(blobs.clone());
         let rows = catalog::rows(&store.0.db, &blobs).await?;
         let span = |((extent, span), row): ((Extent, Range<u64>), Option<Row>)| {
-            let row = row.filter(|row| row.size == extent.size)?;
+            let row = row.filter(|row| row.size == extent.size && row.is_placed())?;
             (row.references > 0 || !must_be_referenced).then(|| (extent.blob, Arc::new(row), span))
         };
         let spans: Option<_> = wanted.into_iter().zip(rows).map(span).collect();

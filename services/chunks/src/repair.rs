@@ -52,6 +52,8 @@ struct Checked {
 impl Pass<'_> {
     pub async fn run(&self) -> Result<Outcome, Error> {
         let (db, mut outcome) = (&self.store.0.db, Outcome::default());
+        // Uploads come first, so that one which is published meanwhile is seen at least once.
+        outcome.health.checking = self.has_leaving_uploads().await?;
         let mut range = Range::prefix(&[catalog::REFERENCED]).limit(BATCH);
         loop {
             let began = db.now();
@@ -70,6 +72,28 @@ impl Pass<'_> {
             while let Some((blob, succeeded)) = repairs.next().await {
                 outcome.failed |= !succeeded;
                 self.count(&blob, &mut outcome.health);
+            }
+        }
+    }
+
+    /// Whether an upload in progress relies on a draining node. It can move only once it is
+    /// published, so the pass must be repeated.
+    async fn has_leaving_uploads(&self) -> Result<bool, Error> {
+        let staying = self.nodes.iter().filter(|node| !node.member.draining).count();
+        if staying == self.nodes.len() {
+            return Ok(false);
+        }
+        let mut range = Range::prefix(&[catalog::UNREFERENCED]).limit(BATCH);
+        loop {
+            let page = self.store.0.db.range(&CHUNKS, &range).await?;
+            let Some((last, _)) = page.last() else { return Ok(false) };
+            range = range.after(last);
+            for (_, value) in page {
+                let row = Row::decode(value)?;
+                let needed = row.redundancy.slots_wanted(staying).min(row.holders().count());
+                if row.size == 0 && placement::staying(&self.nodes, &row.nodes) < needed {
+                    return Ok(true);
+                }
             }
         }
     }
@@ -100,6 +124,9 @@ impl Pass<'_> {
 
     /// Returns the blob as it is afterwards, and whether all that was tried succeeded.
     async fn repair(&self, mut blob: Checked) -> (Checked, bool) {
+        if !blob.row.is_placed() {
+            return (blob, true);
+        }
         let mut succeeded = true;
         for slot in 0..blob.row.nodes.len() as u8 {
             let holder = blob.row.nodes[usize::from(slot)].and_then(|node| self.node(node));

@@ -5,7 +5,7 @@ use crate::catalog::{self, CHUNKS};
 use crate::cluster::{Cluster, Member};
 use crate::disk::Disk;
 use crate::message::{Health, NodeStatus, Request, Response};
-use crate::placement::{Node, situation};
+use crate::placement::{Node, membership, situation};
 use crate::volumes::Volumes;
 use crate::{Error, Reader, Writer, locked, maintenance, repair};
 use bytes::Bytes;
@@ -71,6 +71,8 @@ pub(crate) struct Shared {
     /// Starts at a random number.
     pub repair_token: AtomicU64,
     pub rebuilt: AtomicU64,
+    /// Whether this process has written the catalog's marker.
+    is_marked: AtomicBool,
     active: AtomicBool,
     pub stopped: AtomicBool,
 }
@@ -101,6 +103,7 @@ impl Store {
             to_sweep: Mutex::default(),
             health: Mutex::default(),
             rebuilt: 0.into(),
+            is_marked: false.into(),
             active: false.into(),
             stopped: false.into(),
         }));
@@ -114,6 +117,22 @@ impl Store {
     pub async fn writer(&self, redundancy: Redundancy) -> Result<Writer, Error> {
         self.activate();
         Writer::begin(self, self.new_id().await?, redundancy).await
+    }
+
+    /// Fails with [`Error::Full`] if most disks are down to their reserve. Call it before storing
+    /// bytes in rows instead of a blob, since those fill the same disks.
+    pub async fn ensure_room(&self) -> Result<(), Error> {
+        self.activate();
+        let lacks_room = |nodes: Vec<Node>| {
+            let with_room = nodes.iter().filter(|node| node.room() > 0).count();
+            nodes.iter().any(|node| node.status.is_some() && node.room() == 0)
+                && with_room < Redundancy::THREE_COPIES.quorum(nodes.len())
+        };
+        let is_unknown = locked(&self.0.statuses).is_empty();
+        if (is_unknown || lacks_room(self.nodes().await)) && lacks_room(self.poll().await) {
+            return Err(Error::Full);
+        }
+        Ok(())
     }
 
     /// Opens a range of the bytes of `extents`. Returns `None` if one of the blobs in it is no
@@ -163,9 +182,12 @@ impl Store {
     /// Asks every member for its status, and returns them with the health of all blobs.
     pub async fn survey(&self) -> (Vec<(Member, Option<NodeStatus>)>, Health) {
         let nodes = self.poll().await;
+        let known = membership(nodes.iter().map(|node| &node.member));
+        let disagree =
+            nodes.iter().any(|node| node.status.is_some_and(|it| it.membership != known));
         let reported = nodes.iter().find_map(|node| {
             let health = node.status?.health?;
-            let is_outdated = node.status?.checked != situation(&nodes);
+            let is_outdated = disagree || node.status?.checked != situation(&nodes);
             Some(Health { checking: health.checking || is_outdated, ..health })
         });
         // Asking another node activates it, but a single node must be active to report.
@@ -189,6 +211,15 @@ impl Store {
         if !self.0.active.swap(true, SeqCst) {
             maintenance::spawn(self);
         }
+    }
+
+    /// Call this before storing a fragment. Sweeps delete nothing without the marker.
+    pub(crate) async fn write_marker(&self) -> Result<(), Error> {
+        if !self.0.is_marked.load(SeqCst) {
+            self.0.db.set(&CHUNKS, catalog::MARKER, "").await?;
+            self.0.is_marked.store(true, SeqCst);
+        }
+        Ok(())
     }
 
     pub(crate) fn pin(&self, blobs: Vec<BlobId>) -> Pin {
@@ -310,6 +341,7 @@ impl Store {
 
     async fn status(&self) -> io::Result<NodeStatus> {
         let (volumes, (free, disk_bytes)) = (self.volumes().await?, self.0.disk.space()?);
+        let members = self.members().await;
         let (usage, health) = (volumes.usage(), *locked(&self.0.health));
         Ok(NodeStatus {
             free_bytes: free.saturating_sub(self.0.options.reserve_bytes),
@@ -319,6 +351,7 @@ impl Store {
             repair_token: self.0.repair_token.load(SeqCst).wrapping_add(volumes.damaged()),
             health: health.map(|(health, _)| health),
             checked: health.map_or(0, |(_, situation)| situation),
+            membership: membership(&members),
         })
     }
 

@@ -167,6 +167,12 @@ impl MemoryCluster {
         locked(&self.nodes).entry(node).and_modify(|node| node.member.draining = true);
     }
 
+    /// Stops a node and takes it out of the cluster.
+    pub fn remove(&self, node: u64) {
+        self.kill(node);
+        locked(&self.nodes).remove(&node);
+    }
+
     /// A node's store.
     pub fn store(&self, node: u64) -> Store {
         locked(&self.nodes)[&node].store.clone()
@@ -189,8 +195,9 @@ impl Cluster for (MemoryCluster, u64) {
     }
 
     fn call(&self, node: u64, request: Bytes, _: Duration) -> Later<Result<Bytes, String>> {
-        let store = self.0.store(node);
+        let store = locked(&self.0.nodes).get(&node).map(|node| node.store.clone());
         Box::pin(async move {
+            let store = store.ok_or("the node has been removed")?;
             let delay = Duration::from_millis(store.0.db.random() % 20);
             store.0.db.sleep(delay).await;
             let is_up = || (!store.0.stopped.load(SeqCst)).then_some(()).ok_or("the node is down");

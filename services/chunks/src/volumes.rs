@@ -49,6 +49,8 @@ struct OpenVolume {
 struct Index {
     fragments: BTreeMap<FragmentId, Location>,
     usage: BTreeMap<VolumeId, Usage>,
+    /// How many records of each volume wait for their sync. They are indexed only after it.
+    unsynced: BTreeMap<VolumeId, usize>,
     /// While a sweep reads rows: the blobs that were written or claimed since it began.
     claimed: Option<BTreeSet<BlobId>>,
 }
@@ -79,7 +81,14 @@ impl Volumes {
                 },
             };
             index.usage.insert(id, Usage { size: *size, live: 0 });
-            records.into_iter().for_each(|(id, at)| index.insert(id, at));
+            for (id, at) in records {
+                // A damaged record is still in its volume after repair has stored another.
+                let is_intact =
+                    |known: &Location| matches!(volume::read(&*disk, *known), Ok(Some(_)));
+                if !index.fragments.get(&id).is_some_and(is_intact) {
+                    index.insert(id, at);
+                }
+            }
         }
         let tail = Mutex::new(Tail { open: None, random: Random::new(seed) });
         Ok(Volumes { disk, volume_bytes, tail, index: Mutex::new(index), damaged: 0.into() })
@@ -90,17 +99,18 @@ impl Volumes {
         let (volume, at) = {
             let mut tail = locked(&self.tail);
             let (volume, at) = self.append(&mut tail, fragment)?;
-            // Indexed before the tail is unlocked, so that compaction cannot overlook the record.
-            let mut index = locked(&self.index);
-            index.insert(fragment.id, at);
-            index.claim(fragment.id.blob);
+            // Counted before the tail is unlocked, so that compaction cannot overlook the record.
+            *locked(&self.index).unsynced.entry(volume.id).or_default() += 1;
             (volume, at)
         };
         let synced = volume.sync_to(u64::from(at.offset) + at.record_bytes());
-        if synced.is_err() {
-            locked(&self.index).remove_at(fragment.id, at);
-        }
-        synced
+        let mut index = locked(&self.index);
+        *index.unsynced.entry(volume.id).or_default() -= 1;
+        index.unsynced.retain(|_, count| *count > 0);
+        synced?;
+        index.insert(fragment.id, at);
+        index.claim(fragment.id.blob);
+        Ok(())
     }
 
     /// Reads and verifies a fragment. A damaged one is forgotten, so that repair replaces it.
@@ -172,11 +182,18 @@ impl Volumes {
     }
 
     /// Removes the volume with the least live data, if a third of it is garbage, after copying
-    /// that data to the open volume. Returns whether there was one.
+    /// that data to the open volume. Returns whether it did. The copy never takes more than half of
+    /// the disk's free space, which the rest of the node needs too.
     pub fn compact(&self) -> io::Result<bool> {
-        let Some(id) = self.most_wasteful() else { return Ok(false) };
+        let Some((id, usage)) = self.most_wasteful() else { return Ok(false) };
+        if usage.live > self.disk.space()?.0 / 2 {
+            return Ok(false);
+        }
         {
             let mut tail = locked(&self.tail);
+            if locked(&self.index).unsynced.contains_key(&id) {
+                return Ok(false);
+            }
             if tail.open.as_ref().is_some_and(|(volume, _)| volume.id == id) {
                 self.seal(&mut tail);
             }
@@ -212,7 +229,7 @@ impl Volumes {
         loop {
             let index = locked(&self.index);
             let mut batch = index.fragments.range((start, Bound::Unbounded)).take(4096).peekable();
-            if batch.peek().is_none() {
+            if batch.peek().is_none() || index.usage.get(&volume).is_none_or(|it| it.live == 0) {
                 break;
             }
             for (id, at) in batch {
@@ -241,10 +258,11 @@ impl Volumes {
         locked(&self.index).fragments.get(&id).copied()
     }
 
-    fn most_wasteful(&self) -> Option<VolumeId> {
+    fn most_wasteful(&self) -> Option<(VolumeId, Usage)> {
         let index = locked(&self.index);
-        let wasteful = index.usage.iter().filter(|(_, usage)| usage.live * 3 <= usage.size * 2);
-        wasteful.min_by_key(|(_, usage)| usage.live).map(|(id, _)| *id)
+        let settled = index.usage.iter().filter(|(id, _)| !index.unsynced.contains_key(id));
+        let wasteful = settled.filter(|(_, usage)| usage.live * 3 <= usage.size * 2);
+        wasteful.min_by_key(|(_, usage)| usage.live).map(|(id, usage)| (*id, *usage))
     }
 
     fn append(

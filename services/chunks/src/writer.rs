@@ -3,7 +3,7 @@
 use crate::blob::{BlobId, Extent, Fragment, FragmentId, Redundancy};
 use crate::catalog::{self, CHUNKS, Row};
 use crate::message::{Request, Response};
-use crate::placement::{self, Node};
+use crate::placement::{self, Node, membership};
 use crate::store::{Pin, Store};
 use crate::{Error, erasure, locked};
 use base::Random;
@@ -55,10 +55,19 @@ impl Writer {
         id: BlobId,
         redundancy: Redundancy,
     ) -> Result<Writer, Error> {
-        let (row, nodes) = place(store, redundancy).await?;
-        let target = Arc::new(Target::new(store, id, row, nodes));
-        let key = catalog::key(catalog::UNREFERENCED, id);
-        store.0.db.set(&CHUNKS, key, target.row.encode()).await?;
+        store.write_marker().await?;
+        let target = loop {
+            let (nodes, mut row) = (candidates(store).await, Row::new(redundancy, 0));
+            place(&nodes, &mut row, store.0.db.random())?;
+            let target = Arc::new(Target::new(store, id, row, nodes.len()));
+            let key = catalog::key(catalog::UNREFERENCED, id);
+            store.0.db.set(&CHUNKS, key, target.row.encode()).await?;
+            // Once this node reports that another is draining, repair must find every row that was
+            // placed without that knowledge. Otherwise that node could be removed with the blob.
+            if membership(&store.members().await) == membership(nodes.iter().map(|it| &it.member)) {
+                break target;
+            }
+        };
         Ok(Writer { target, buffer: Vec::new(), size: 0, chunks: 0, in_flight: VecDeque::new() })
     }
 
@@ -139,8 +148,9 @@ impl Drop for Written {
 impl Target {
     /// Pins the blob. `nodes` is the size of the cluster.
     pub fn new(store: &Store, id: BlobId, row: Row, nodes: usize) -> Target {
-        let quorum = row.redundancy.quorum(nodes);
-        let is_short = row.nodes.iter().flatten().count() < row.redundancy.slots_wanted(nodes);
+        let placed = row.nodes.iter().flatten().count();
+        let quorum = row.redundancy.quorum(nodes.max(placed));
+        let is_short = placed < row.redundancy.slots_wanted(nodes);
         let (lagging, _pin) = (Mutex::default(), store.pin(vec![id]));
         Target { store: store.clone(), id, row, quorum, is_short, lagging, _pin }
     }
@@ -188,24 +198,28 @@ impl Target {
     }
 }
 
-/// The row of a new blob, and the size of the cluster.
-pub(crate) async fn place(store: &Store, redundancy: Redundancy) -> Result<(Row, usize), Error> {
-    let mut nodes = store.nodes().await;
+/// The members, with statuses that are fresh enough to refuse an upload by.
+pub(crate) async fn candidates(store: &Store) -> Vec<Node> {
+    let nodes = store.nodes().await;
     if nodes.iter().any(|node| node.member.alive && node.room() == 0) {
-        nodes = store.poll().await;
+        return store.poll().await;
     }
-    let (mut taken, mut random) = (Vec::new(), Random::new(store.0.db.random()));
-    while taken.len() < redundancy.slots()
-        && let Some(node) = placement::choose(&nodes, &taken, &mut random)
-    {
-        taken.push(node.member.id);
+    nodes
+}
+
+/// Gives nodes to the slots that lack one. They must make a quorum, and the blob must be readable
+/// without those that are draining, since they may be removed at any moment.
+pub(crate) fn place(nodes: &[Node], row: &mut Row, seed: u64) -> Result<(), Error> {
+    placement::fill(nodes, &mut row.nodes, &mut Random::new(seed));
+    let (redundancy, quorum) = (row.redundancy, row.redundancy.quorum(nodes.len()));
+    if row.nodes.iter().flatten().count() < quorum {
+        return Err(too_few(nodes, redundancy, quorum));
     }
-    let quorum = redundancy.quorum(nodes.len());
-    if taken.len() < quorum {
-        return Err(too_few(&nodes, redundancy, quorum));
+    let staying = Vec::from_iter(nodes.iter().filter(|node| !node.member.draining).cloned());
+    if !staying.is_empty() && placement::staying(nodes, &row.nodes) < redundancy.data() {
+        return Err(too_few(&staying, redundancy, redundancy.data()));
     }
-    let slots = (0..redundancy.slots()).map(|slot| taken.get(slot).copied()).collect();
-    Ok((Row { references: 0, size: 0, redundancy, nodes: slots, moving: None }, nodes.len()))
+    Ok(())
 }
 
 fn too_few(nodes: &[Node], redundancy: Redundancy, quorum: usize) -> Error {

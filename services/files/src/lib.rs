@@ -25,6 +25,7 @@ mod s3;
 mod settings;
 
 pub use namespace::FILES;
+pub use namespace::restore::is_counted_row;
 
 use kit::{Context, Listener, Service, Started, Tab};
 use namespace::Namespace;

@@ -27,7 +27,7 @@ impl Cluster for Links {
     }
 
     fn members(&self) -> Later<Vec<Member>> {
-        let nodes = self.0.nodes();
+        let (own, nodes) = (self.0.node(), self.0.nodes());
         let member = |Node { id, zone, alive, draining, .. }: &Node| Member {
             id: *id,
             zone: zone.clone(),
@@ -39,6 +39,8 @@ impl Cluster for Links {
                 // Until a starting node has read the cluster's map, it lists only itself, without
                 // listeners. Taking that for a cluster of one would acknowledge single copies.
                 [only] if only.listeners.is_empty() && only.tls_listeners.is_empty() => Vec::new(),
+                // A node that has just joined may still be reading a map from before its time.
+                nodes if !nodes.iter().any(|node| node.id == own) => Vec::new(),
                 nodes => nodes.iter().map(member).collect(),
             }
         })

@@ -1,7 +1,8 @@
 //! The routes on the HTTP port.
 
-use crate::error::{Code, Error, Result, ensure};
+use crate::error::{Code, Error, Result};
 use crate::namespace::objects::Download;
+use crate::namespace::restore::Restored;
 use crate::s3::access::{BACKUP, STATUS};
 use crate::s3::{self, Front};
 use axum::body::Body;
@@ -12,6 +13,8 @@ use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{any, get, put};
 use axum::{Json, Router};
+use base::codec::Reader;
+use bytes::Bytes;
 use chunks::{BlobId, BlobInfo, Extent};
 use kit::{Action, Connection, Denied};
 use serde::Deserialize;
@@ -21,6 +24,8 @@ use std::time::Duration;
 const S3_PATH: &str = "/v1/files/s3";
 /// A backup renews its hold long before this.
 const HOLD: Duration = Duration::from_secs(600);
+/// A restore sends a quarter of this, and one row more.
+const ROWS_BYTES_MAX: usize = 2 << 20;
 
 pub fn routes(front: Front) -> Router {
     Router::new()
@@ -28,6 +33,7 @@ pub fn routes(front: Front) -> Router {
         .route("/v1/files/s3/{*path}", any(s3))
         .route("/v1/files/status", get(status))
         .route("/v1/files/holds/{number}", put(hold).delete(hold))
+        .route("/v1/files/rows", put(restore_rows))
         .route("/v1/files/blobs/{id}", get(export).put(import))
         .with_state(front)
 }
@@ -115,24 +121,41 @@ struct Import {
     size: u64,
     offset: u64,
     redundancy: String,
-    references: u64,
 }
 
 async fn import(
     State(front): State<Front>,
     Path(id): Path<String>,
-    Query(Import { size, offset, redundancy, references }): Query<Import>,
+    Query(Import { size, offset, redundancy }): Query<Import>,
     request: Request,
 ) -> Result<()> {
     let (head, body) = request.into_parts();
     authorize(&front, &head, &BACKUP).await?;
-    ensure(references > 0, Code::InvalidArgument, "A blob needs a reference.")?;
     let redundancy = redundancy.parse().map_err(|why| Error::new(Code::InvalidArgument, why))?;
-    let info = BlobInfo { id: parse_id(&id)?, size, redundancy, references };
-    let incomplete = |error| Error::new(Code::IncompleteBody, format!("{error}"));
-    let piece =
-        axum::body::to_bytes(body, info.piece_bytes() as usize).await.map_err(incomplete)?;
+    let info = BlobInfo { id: parse_id(&id)?, size, redundancy };
+    let piece = read_body(body, info.piece_bytes() as usize).await?;
     Ok(front.api.namespace.chunks.import(info, offset, piece).await?)
+}
+
+/// The body is a series of keys and values, each with its length in front.
+async fn restore_rows(State(front): State<Front>, request: Request) -> Result<()> {
+    let (head, body) = request.into_parts();
+    authorize(&front, &head, &BACKUP).await?;
+    let (mut from, mut rows) = (Reader::new(read_body(body, ROWS_BYTES_MAX).await?), Vec::new());
+    while from.left() > 0 {
+        let row = from.blob().and_then(|key| Restored::decode(key, from.blob()?));
+        rows.push(row.map_err(|error| {
+            let why =
+                format!("A row is unreadable ({error}). A newer version may have written it.");
+            Error::new(Code::InvalidArgument, why)
+        })?);
+    }
+    front.api.namespace.restore(&rows).await
+}
+
+async fn read_body(body: Body, limit: usize) -> Result<Bytes> {
+    let incomplete = |error| Error::new(Code::IncompleteBody, format!("{error}"));
+    axum::body::to_bytes(body, limit).await.map_err(incomplete)
 }
 
 async fn authorize(front: &Front, head: &Parts, action: &Action) -> Result<(), Denied> {

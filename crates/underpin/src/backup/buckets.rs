@@ -116,7 +116,8 @@ pub fn put(output: &mut Output, mut buckets: Vec<Bucket>) -> Result<(), Failed> 
 /// Fails if the user may not restore these buckets, or, unless `merges`, if one has keys already.
 pub fn check_free(options: &Options, buckets: &[Bucket], merges: bool) -> Result<(), Failed> {
     let mut lister = Client::new(options.clone());
-    for bucket in buckets {
+    // A restore writes no keys into the chunk store's bucket, which keeps a marker once it is used.
+    for bucket in buckets.iter().filter(|bucket| bucket.name != chunks::CHUNKS.name()) {
         let Some(known) = existing(&mut lister, bucket)?.filter(|_| !merges) else { continue };
         let mut client = Client::new(selected(options, &known));
         if client.call(&Command::read(["RANDOMKEY"])).map_err(Failed::call)? != Value::Null {

@@ -266,7 +266,6 @@ impl Part {
                 out.u128(info.id.0);
                 out.u64(info.size);
                 info.redundancy.encode(&mut out);
-                out.u64(info.references);
                 out.u64(*offset);
                 out.blob(bytes);
             }
@@ -335,7 +334,7 @@ impl Part {
             20 => {
                 let (id, size) = (BlobId(from.u128()?), from.u64()?);
                 let redundancy = Redundancy::decode(&mut from)?;
-                let info = BlobInfo { id, size, redundancy, references: from.u64()? };
+                let info = BlobInfo { id, size, redundancy };
                 Part::Blob { info, offset: from.u64()?, bytes: from.blob()? }
             }
             seen => return Err(DecodeError::unknown("block", seen)),

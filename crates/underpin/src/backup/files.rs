@@ -2,7 +2,8 @@
 //!
 //! The snapshot has the chunk store's rows. They name nodes, so a backup leaves them out. It reads
 //! the blobs that they list through a node's HTTP port instead, while a hold keeps those from being
-//! collected. A restore places each blob on the nodes of its own cluster.
+//! collected. A restore first sends the rows of objects, whose references the node counts, and
+//! then the blobs, which the node places in its own cluster.
 
 use super::file::{Key, Output, Part, Place};
 use super::keys::Sink;
@@ -12,6 +13,7 @@ use crate::services::Session;
 use crate::terminal::Progress;
 use axum::http::{Method, Request};
 use base::Bytes;
+use base::codec::Writer;
 use chunks::{BlobInfo, CHUNKS};
 use client::{Client, Options};
 use kit::cli::Session as _;
@@ -26,6 +28,8 @@ use std::time::{Duration, Instant};
 const RENEW_AFTER: Duration = Duration::from_secs(60);
 /// For how long a request is repeated while nodes are unavailable.
 const RETRY_MAX: Duration = Duration::from_secs(60);
+/// How many bytes of rows one request carries.
+const ROWS_BYTES: usize = 512 << 10;
 const WITHOUT_FILES: &str = "--without-files leaves files out";
 
 /// Whether a bucket holds objects or the chunk store's rows.
@@ -38,9 +42,46 @@ pub fn has_chunks(client: &mut Client) -> Result<bool, Failed> {
     Ok(buckets::system(client)?.iter().flatten().any(|bucket| bucket.name == CHUNKS.name()))
 }
 
+/// Restores the keys that refer to blobs, and returns those that are stored like any other key.
+pub fn load_rows(session: &Session, bucket: &str, keys: Vec<Key>) -> Result<Vec<Key>, Failed> {
+    check_rows(bucket, &keys)?;
+    if bucket != files::FILES.name() {
+        return Ok(if bucket == CHUNKS.name() { Vec::new() } else { keys });
+    }
+    let (rows, others): (Vec<Key>, _) =
+        keys.into_iter().partition(|key| files::is_counted_row(&key.key));
+    let mut rows = rows.into_iter().peekable();
+    while rows.peek().is_some() {
+        let mut out = Writer::new();
+        while out.buffer().len() < ROWS_BYTES
+            && let Some(row) = rows.next()
+        {
+            out.blob(&row.key);
+            out.blob(&row.value);
+        }
+        send(session, Method::PUT, "/v1/files/rows", out.finish())?;
+    }
+    Ok(others)
+}
+
+/// Restores a piece of a blob.
+pub fn load_blob(
+    session: &Session,
+    info: BlobInfo,
+    offset: u64,
+    bytes: Bytes,
+) -> Result<(), Failed> {
+    let BlobInfo { id, size, redundancy } = info;
+    let redundancy = kit::cli::escape(&redundancy.to_string());
+    let target =
+        format!("/v1/files/blobs/{id}?size={size}&offset={offset}&redundancy={redundancy}");
+    send(session, Method::PUT, &target, bytes).map(drop)
+}
+
 /// Refuses the chunk store's rows from a backup that an older version wrote without the bytes.
 pub fn check_rows(bucket: &str, keys: &[Key]) -> Result<(), Failed> {
-    if bucket != CHUNKS.name() || keys.iter().all(|key| BlobInfo::is_portable_entry(&key.key)) {
+    let lists_blob = |key: &Key| BlobInfo::of_entry(&key.key, key.value.clone()) != Ok(None);
+    if bucket != CHUNKS.name() || !keys.iter().any(lists_blob) {
         return Ok(());
     }
     let what = "an older version wrote this backup: it lists files, and lacks their bytes";
@@ -83,13 +124,13 @@ impl Sink for Collecting<'_> {
         Ok(numbers)
     }
 
-    fn keys(&mut self, database: u32, mut keys: Vec<Key>) -> io::Result<()> {
+    fn keys(&mut self, database: u32, keys: Vec<Key>) -> io::Result<()> {
         if Some(database) == self.chunks {
             for Key { key, value, .. } in &keys {
                 self.blobs
                     .extend(BlobInfo::of_entry(key, value.clone()).map_err(io::Error::other)?);
             }
-            keys.retain(|key| BlobInfo::is_portable_entry(&key.key));
+            return Ok(());
         }
         self.output.put(&Part::Keys { database, keys })
     }
@@ -140,15 +181,6 @@ impl Blobs {
         }
         Ok(())
     }
-
-    /// Stores a piece of a blob.
-    pub fn load(&self, info: BlobInfo, offset: u64, bytes: Bytes) -> Result<(), Failed> {
-        let BlobInfo { id, size, redundancy, references } = info;
-        let redundancy = kit::cli::escape(&redundancy.to_string());
-        let query = format!("size={size}&offset={offset}&redundancy={redundancy}");
-        let target = format!("/v1/files/blobs/{id}?{query}&references={references}");
-        send(&self.session, Method::PUT, &target, bytes).map(drop)
-    }
 }
 
 impl Drop for Blobs {
@@ -174,7 +206,7 @@ fn send(session: &Session, method: Method, target: &str, body: Bytes) -> Result<
         };
         if !matches!(failed.exit, Exit::Unavailable | Exit::Unknown) || began.elapsed() > RETRY_MAX
         {
-            let what = format!("the bytes of files cannot be copied: {}", failed.what);
+            let what = format!("files cannot be copied: {}", failed.what);
             return Err(Failed { what, ..failed }.help(WITHOUT_FILES));
         }
         thread::sleep(Duration::from_secs(1));

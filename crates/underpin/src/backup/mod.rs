@@ -410,7 +410,7 @@ fn load<R: Read>(
     if contents.users > 0 && !args.doors.without_users {
         users::check_allowed(&mut client)?;
     }
-    let (mut users, mut held, mut skipped) = (Vec::new(), None, Vec::new());
+    let (mut users, mut skipped) = (Vec::new(), Vec::new());
     let without_files = args.doors.without_files;
     let mut writing = Writing { options, buckets: BTreeMap::new(), client: None };
     let mut rest = tree::Rest::default();
@@ -432,13 +432,13 @@ fn load<R: Read>(
             (Part::Keys { database, .. }, _) if skipped.contains(&database) => {}
             (Part::Blob { .. }, _) if without_files => {}
             (Part::Blob { info, offset, bytes }, _) => {
-                hold(&mut held, &writing.options)?.load(info, offset, bytes)?;
+                files::load_blob(&session, info, offset, bytes)?;
             }
-            (Part::Keys { database, keys }, _) => {
-                if let Some(bucket) = writing.buckets.get(&database) {
-                    files::check_rows(&bucket.name, &keys)?;
-                }
+            (Part::Keys { database, mut keys }, _) => {
                 count = keys.len() as u64;
+                if let Some(bucket) = writing.buckets.get(&database) {
+                    keys = files::load_rows(&session, &bucket.name, keys)?;
+                }
                 match writing.buckets.get(&database) {
                     Some(bucket) if topics::follows_records(&bucket.name) => {
                         deferred.push((database, keys))
@@ -455,10 +455,6 @@ fn load<R: Read>(
                     )?;
                 }
                 buckets::make(&mut client, &bucket)?;
-                if bucket.name == chunks::CHUNKS.name() {
-                    // Released references must not be counted before all blobs have theirs.
-                    hold(&mut held, &writing.options)?;
-                }
                 writing.buckets.insert(bucket.number, bucket);
             }
             (Part::Batches(_), _) if args.doors.without_records => {}

@@ -161,6 +161,85 @@ fn slots_leave_lost_and_draining_nodes_and_fill_new_ones() {
 }
 
 #[test]
+fn a_draining_node_is_not_free_to_go_while_an_upload_relies_on_it() {
+    run(1, 1, async |db, cluster| {
+        let mut writer = cluster.store(1).writer("1".parse().unwrap()).await.unwrap();
+        writer.write(b"only copy").await.unwrap();
+        let written = &writer.finish().await.unwrap();
+        cluster.start(&db, 2, MemoryDisk::default());
+        cluster.drain(1);
+        settle(&db).await;
+        let store = cluster.store(2);
+        assert!(health(&store).await.checking);
+        db.transact(|txn| async move { written.publish(&txn).await }).await.unwrap();
+        settle(&db).await;
+        assert_eq!(health(&store).await, Health::default());
+        // A new blob is refused rather than left on the draining node alone.
+        cluster.disk(2).set_capacity(0);
+        settle(&db).await;
+        assert_eq!(put(&store, "1", b"late").await, Err(Error::Full));
+        cluster.remove(1);
+        assert_eq!(get(&store, written.extent()).await.unwrap(), b"only copy");
+    });
+}
+
+#[test]
+fn an_import_brings_back_a_blob_whose_node_was_removed() {
+    run(1, 1, async |db, cluster| {
+        let extent = put(&cluster.store(1), "1", b"lost").await.unwrap();
+        cluster.start(&db, 2, MemoryDisk::default());
+        cluster.remove(1);
+        let store = cluster.store(2);
+        assert!(get(&store, extent).await.is_err());
+        let info = BlobInfo { id: extent.blob, size: 4, redundancy: "1".parse().unwrap() };
+        store.import(info, 0, "lost".into()).await.unwrap();
+        assert_eq!(get(&store, extent).await.unwrap(), b"lost");
+    });
+}
+
+#[test]
+fn volumes_are_kept_if_all_metadata_is_missing() {
+    run(1, 1, async |db, cluster| {
+        put(&cluster.store(1), "1", b"orphan").await.unwrap();
+        db.delete_range(&CHUNKS, &handle::db::Range::prefix("")).await.unwrap();
+        cluster.start(&db, 1, cluster.disk(1));
+        settle(&db).await;
+        assert!(cluster.disk(1).used() > 0);
+    });
+}
+
+#[test]
+fn a_restart_keeps_the_repaired_record_and_not_the_damaged_one() {
+    let id = FragmentId { blob: BlobId(1), slot: 0, chunk: 0 };
+    let fragment = Fragment::new(id, bytes(1, 10_000).into());
+    for seed in 0..20 {
+        let (disk, random) = (MemoryDisk::default(), &mut Random::new(seed));
+        let mut open = || Volumes::open(Arc::new(disk.clone()), 1, random.u64()).unwrap();
+        open().put(&fragment).unwrap();
+        let volumes = open();
+        let index = volumes.ids()[0].index_file();
+        let intact = disk.read(&index, 0, 1 << 10).unwrap();
+        disk.corrupt(&mut Random::new(seed));
+        disk.remove(&index).unwrap();
+        disk.append_to(&index).unwrap().append(&intact).unwrap();
+        assert_eq!(volumes.get(id).unwrap(), None);
+        volumes.put(&fragment).unwrap();
+        assert!(open().get(id).unwrap().as_ref() == Some(&fragment), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_failed_write_leaves_the_stored_record() {
+    let fragment = Fragment::new(FragmentId { blob: BlobId(1), slot: 0, chunk: 0 }, "x".into());
+    let disk = MemoryDisk::default();
+    let volumes = Volumes::open(Arc::new(disk.clone()), 1 << 20, 1).unwrap();
+    volumes.put(&fragment).unwrap();
+    disk.fail_syncs(true);
+    assert!(volumes.put(&fragment).is_err());
+    assert_eq!(volumes.get(fragment.id).unwrap(), Some(fragment));
+}
+
+#[test]
 fn full_disks_refuse_writes_until_something_is_deleted() {
     run(1, 3, async |db, cluster| {
         (1..=3).for_each(|node| cluster.disk(node).set_capacity(100_000));

@@ -16,6 +16,7 @@ mod buckets;
 pub mod listing;
 pub mod multipart;
 pub mod objects;
+pub mod restore;
 pub mod rows;
 #[cfg(test)]
 mod tests;

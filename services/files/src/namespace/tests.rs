@@ -2,11 +2,13 @@
 
 use super::listing::Query;
 use super::objects::{Condition, Source};
+use super::restore::{Restored, is_counted_row};
 use super::*;
 use crate::error::Code;
 use crate::rules::lifecycle;
 use base::Random;
 use chunks::testing::MemoryCluster;
+use chunks::{BlobInfo, Extent};
 use std::time::Duration;
 
 const DAY_MS: u64 = 86_400_000;
@@ -39,6 +41,50 @@ async fn versions(namespace: &Namespace) -> Vec<(String, Object)> {
     let query = Query { bucket: "b", limit: 1_000, ..Query::default() };
     let page = namespace.list_versions(query, None).await.unwrap();
     page.entries.into_iter().map(|(key, (object, _))| (key, object)).collect()
+}
+
+/// What a backup has of the namespace.
+#[derive(Default)]
+struct Backup {
+    rows: Vec<Restored>,
+    blobs: Vec<(BlobInfo, Bytes)>,
+}
+
+impl Backup {
+    async fn of(namespace: &Namespace) -> Backup {
+        let all = namespace.db.range(&FILES, &db::Range::prefix("")).await.unwrap();
+        let rows = all.into_iter().filter(|(key, _)| is_counted_row(key));
+        let rows = rows.map(|(key, value)| Restored::decode(key, value).unwrap()).collect();
+        let mut blobs = Vec::new();
+        for (_, object) in versions(namespace).await {
+            for Extent { blob: id, size } in object.extents().iter().copied() {
+                let info = BlobInfo { id, size, redundancy: namespace.redundancy };
+                blobs.push((info, object.etag.clone().into()));
+            }
+        }
+        Backup { rows, blobs }
+    }
+
+    async fn restore(&self, namespace: &Namespace) {
+        namespace.restore(&self.rows).await.unwrap();
+        for (info, bytes) in &self.blobs {
+            namespace.chunks.import(*info, 0, bytes.clone()).await.unwrap();
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_merge_adds_missing_versions_in_their_order() {
+    let (namespace, bucket, _) = start(Versioning::Enabled).await;
+    let first = put(&namespace, &bucket, "k", "1").await.unwrap();
+    put(&namespace, &bucket, "k", "2").await.unwrap();
+    let backup = Backup::of(&namespace).await;
+    put(&namespace, &bucket, "k", "3").await.unwrap();
+    let source = Source { bucket: &bucket, key: "k", version: Some(first.version()) };
+    namespace.delete(&bucket, &[(source, None)]).await.unwrap();
+    backup.restore(&namespace).await;
+    let etags = Vec::from_iter(versions(&namespace).await.into_iter().map(|it| it.1.etag));
+    assert_eq!(etags, ["3", "2", "1"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -76,10 +122,19 @@ async fn lifecycle_rules_follow_the_days() {
 async fn random_operations_count_references_exactly() {
     let (namespace, mut bucket, cluster) = start(Versioning::NeverEnabled).await;
     let (random, any) = (&mut Random::new(1), &Condition::default());
+    let mut backup = Backup::default();
     for step in 0..400 {
         if step >= 100 && step % 50 == 0 {
             let versioning = [Versioning::Enabled, Versioning::Suspended][step / 50 % 2];
             bucket = configure(&namespace, &|bucket| bucket.versioning = versioning).await;
+        }
+        if step % 40 == 10 {
+            backup = Backup::of(&namespace).await;
+        } else if step % 40 == 30 {
+            // Deleted blobs are collected first. A restore is interrupted, and then repeated.
+            namespace.db.sleep(Duration::from_secs(random.u64() % 10)).await;
+            namespace.restore(&backup.rows[..backup.rows.len() / 2]).await.unwrap();
+            backup.restore(&namespace).await;
         }
         let [key, other] = [0; 2].map(|_| (random.u64() % 4).to_string());
         let known = versions(&namespace).await.into_iter().filter(|(it, _)| *it == key);

@@ -82,6 +82,28 @@ impl<'a> Versions<'a> {
         Ok(object)
     }
 
+    /// Adds a version from a backup at its place in the history, instead of any with the same ID.
+    /// Its row takes over the caller's references to its blobs.
+    pub async fn insert(&mut self, mut object: Object) -> Result<()> {
+        self.remove(object.version()).await?;
+        let Some(mut head) = self.head.take() else {
+            self.write_head(Some(Head { latest: object, older: 0, null_sequence: None }));
+            return Ok(());
+        };
+        if object.sequence > head.latest.sequence {
+            std::mem::swap(&mut object, &mut head.latest);
+            object.superseded_ms = 0;
+        }
+        if object.superseded_ms == 0 {
+            object.superseded_ms = self.namespace.now_ms().await?;
+        }
+        self.write_older(&object);
+        head.older += 1;
+        head.null_sequence = head.null_sequence.or(object.is_null.then_some(object.sequence));
+        self.write_head(Some(head));
+        Ok(())
+    }
+
     /// Deletes the key as a request without a version does. Returns the delete marker, if any.
     pub async fn delete(&mut self) -> Result<Option<Object>> {
         if !self.keeps_deleted() {

@@ -133,7 +133,10 @@ impl Sink {
         algorithm: Option<Algorithm>,
     ) -> Result<Sink> {
         let chunks = &api.namespace.chunks;
-        let writer = if is_inline { None } else { Some(chunks.writer(redundancy).await?) };
+        let writer = match is_inline {
+            true => chunks.ensure_room().await.map(|()| None)?,
+            false => Some(chunks.writer(redundancy).await?),
+        };
         let checksum = algorithm.map(Algorithm::hasher);
         Ok(Sink { md5: Md5::new(), checksum, redundancy, inline: Vec::new(), writer })
     }

@@ -27,7 +27,7 @@ pub async fn put_object(
     if request.method == Method::POST {
         prepare_form(&mut input, &mut request.headers, &who)?;
     }
-    let bucket = api.admit(&who, PUT, &input.bucket, &input.key).await?;
+    let mut bucket = api.admit(&who, PUT, &input.bucket, &input.key).await?;
     let promise = Promise::of(&request, input.content_md5.as_deref(), checksum_fields!(input))?;
     let (attributes, condition) =
         (attributes_of!(input)?, attributes::condition(&request.headers)?);
@@ -35,6 +35,10 @@ pub async fn put_object(
         (api.namespace.redundancy_of(&bucket), promise.length <= INLINE_BYTES_MAX);
     let sink = Sink::new(api, redundancy, is_inline, promise.algorithm).await?;
     let received = promise.receive(api, input.body, sink).await?;
+    if !is_inline {
+        // The body may have taken long. If versioning was enabled meanwhile, the old object stays.
+        bucket = api.namespace.bucket(&bucket.name).await?.ok_or_else(Bucket::missing)?;
+    }
     let modified_ms = api.namespace.now_ms().await?;
     let object = Object { modified_ms, attributes, ..received.object() };
     let blob = received.blob.as_ref();
@@ -88,6 +92,7 @@ pub async fn copy_object(
         let algorithm = algorithm.or(had);
         let moves = matches!(original.content, Content::Blobs(from, _) if from != redundancy);
         if algorithm == had && !moves {
+            namespace.chunks.ensure_room().await?;
             let copy = Object { modified_ms, attributes, ..original.clone() };
             match namespace.copy(source, &bucket, &input.key, &copy, &condition).await? {
                 Some(stored) => break (original, stored),

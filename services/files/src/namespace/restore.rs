@@ -1,0 +1,97 @@
+//! Restores the rows of objects and parts.
+//!
+//! They cannot be stored like other keys, because each owns references to blobs, and a key's head
+//! counts its older versions. A transaction stores each with those counts, so a restore can be
+//! interrupted, repeated or merged into a cluster that is in use.
+
+use super::rows::Row;
+use super::{Bucket, FILES, Head, Namespace, Object, Part, Versions, head_key};
+use crate::error::{Error, Result};
+use base::codec::DecodeError;
+use bytes::Bytes;
+use chunks::Extent;
+use handle::db::Transaction;
+
+/// A transaction takes rows until they have this many keys and blobs together.
+const WEIGHT_MAX: usize = 500;
+
+/// A row from a backup.
+pub enum Restored {
+    Version { bucket: Box<Bucket>, key: String, object: Box<Object> },
+    Part { key: Bytes, part: Part },
+}
+
+/// Whether a key of [`FILES`] must be restored through `PUT /v1/files/rows`.
+pub fn is_counted_row(key: &[u8]) -> bool {
+    matches!(key.first(), Some(b'o' | b'v' | b'p'))
+}
+
+impl Restored {
+    pub fn decode(key: Bytes, value: Bytes) -> Result<Restored, DecodeError> {
+        let object = match key.first() {
+            Some(b'o') => Head::decode(value)?.latest,
+            Some(b'v') => Object::decode(value)?,
+            Some(b'p') => return Ok(Restored::Part { key, part: Part::decode(value)? }),
+            _ => return Err(DecodeError::Invalid("kind of row")),
+        };
+        let mut names = key[1..].split(|byte| *byte == 0);
+        let mut name = || {
+            let name = names.next().and_then(|name| str::from_utf8(name).ok());
+            name.map(str::to_owned).ok_or(DecodeError::Invalid("key of an object"))
+        };
+        let bucket = Box::new(Bucket { name: name()?, ..Bucket::default() });
+        Ok(Restored::Version { bucket, key: name()?, object: Box::new(object) })
+    }
+
+    fn extents(&self) -> &[Extent] {
+        match self {
+            Restored::Version { object, .. } => object.extents(),
+            Restored::Part { part, .. } => std::slice::from_ref(&part.extent),
+        }
+    }
+
+    /// The row that it reads.
+    fn key(&self) -> Bytes {
+        match self {
+            Restored::Version { bucket, key, .. } => head_key(&bucket.name, key),
+            Restored::Part { key, .. } => key.clone(),
+        }
+    }
+}
+
+impl Namespace {
+    /// Stores rows. Each replaces the version with its ID, or the part with its number.
+    pub async fn restore(&self, mut rows: &[Restored]) -> Result<()> {
+        while !rows.is_empty() {
+            let mut weight = 0;
+            let fitting = rows.iter().take_while(|row| {
+                weight += 1 + row.extents().len();
+                weight <= WEIGHT_MAX
+            });
+            let (now, later) = rows.split_at(fitting.count().max(1));
+            self.db.transact(|txn| async move { self.restore_in(&txn, now).await }).await?;
+            rows = later;
+        }
+        Ok(())
+    }
+
+    async fn restore_in(&self, txn: &Transaction, rows: &[Restored]) -> Result<(), Error> {
+        let extents = Vec::from_iter(rows.iter().flat_map(Restored::extents).copied());
+        self.chunks.expect(txn, &extents).await?;
+        txn.get_many(&FILES, rows.iter().map(Restored::key).collect()).await?;
+        for row in rows {
+            match row {
+                Restored::Version { bucket, key, object } => {
+                    Versions::load(self, txn, bucket, key).await?.insert(*object.clone()).await?;
+                }
+                Restored::Part { key, part } => {
+                    if let Some(replaced) = txn.get(&FILES, key).await? {
+                        self.chunks.release(txn, &[Part::decode(replaced)?.extent]).await?;
+                    }
+                    txn.set(&FILES, key, part.encode());
+                }
+            }
+        }
+        Ok(())
+    }
+}
