@@ -16,6 +16,7 @@
 //! | [`levels`] | levels of consistency, and buckets without a leader |
 //! | [`redis`] | the commands of redis-benchmark beside Redis |
 //! | [`replication`] | applying a backlog, and the delay of a commit, beside a MySQL replica |
+//! | [`files`] | S3's API beside MinIO |
 //! | [`tls`] | what TLS costs, beside Redis' own |
 //! | [`shards`] | transactions over two shards beside PostgreSQL's, many shards beside one |
 //! | [`topics`], [`sagas`] | services beside NATS and PostgreSQL, under the load of [`closed_loop`] |
@@ -33,6 +34,7 @@ mod chart;
 mod closed_loop;
 mod echo;
 mod encodings;
+mod files;
 mod floors;
 mod histogram;
 mod ids;
@@ -98,6 +100,7 @@ fn main() -> ExitCode {
             "balance" => Timed::parse("balance", 3, rest).map(|options| balance::run(&options)),
             "levels" => Timed::parse("levels", 2, rest).map(|options| levels::run(&options)),
             "replication" => Timed::parse("replication", 3, rest).map(|it| replication::run(&it)),
+            "files" => Timed::parse("files", 3, rest).map(|options| files::run(&options)),
             "tls" => Timed::parse("tls", 3, rest).map(|options| tls::run(&options)),
             "topics" => Timed::parse("topics", 3, rest).map(|options| topics::run(&options)),
             "messages" => Timed::parse("messages", 3, rest).map(|options| messages::run(&options)),

@@ -19,6 +19,7 @@ cargo xtask bench encodings [OPTIONS] Avro, Protobuf, Thrift and JSON in size an
 cargo xtask bench locks [OPTIONS]     locks in databases, Redis, ZooKeeper and Underpin: cost, and who lets two in
 cargo xtask bench balance [OPTIONS]   the load balancer beside nginx, HAProxy and nsd; a slow server
 cargo xtask bench tls [OPTIONS]       a client with a password, with TLS and without, beside Redis; options as ids
+cargo xtask bench files [OPTIONS]     PUT, GET and listings of S3 beside MinIO, both syncing; options as ids
 cargo xtask bench levels [OPTIONS]    each level of consistency, R and W of buckets without a leader, and Redis
 cargo xtask bench redis [OPTIONS]     one node beside Redis: redis-benchmark's commands, a large sorted set
 cargo xtask bench topics [OPTIONS]    producing to a topic beside NATS JetStream, both syncing; options as ids

@@ -6,6 +6,7 @@ use crate::{http, wait};
 use serde_json::Value;
 use std::cell::Cell;
 use std::fs;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -24,9 +25,15 @@ pub struct FileServers {
 impl FileServers {
     /// Starts `count` nodes. `settings` continues the section `[files]` of their configuration.
     pub fn start(count: u16, settings: &str) -> FileServers {
+        FileServers::start_prepared(count, settings, &|_| {})
+    }
+
+    /// The same, and `prepare` is called with each node's home before the node is formatted.
+    pub fn start_prepared(count: u16, settings: &str, prepare: &dyn Fn(&Path)) -> FileServers {
         let first = place::ports(count);
         let next = Cell::new(first);
         let prepare = |home: &Path| {
+            prepare(home);
             let (path, port) = (home.join("underpin.toml"), next.replace(next.get() + 1));
             let listen = format!("[listen]\ns3 = \"127.0.0.1:{port}\"");
             let config = fs::read_to_string(&path).expect("a node's configuration");
@@ -52,14 +59,19 @@ impl FileServers {
         let mut values =
             printed.lines().filter_map(|line| Some(line.split_once('=')?.1.to_owned()));
         let (id, secret) = values.next().zip(values.next()).expect("an ID and a secret");
-        for endpoint in &self.endpoints {
-            let address = endpoint.trim_start_matches("http://").parse().expect("an address");
+        for address in self.addresses() {
             let link = format!("/?AWSAccessKeyId={id}&Expires=9999999999&Signature=wrong");
             wait::until("the key to reach a node", wait::READY, || {
                 http::get(address, &link).ok()?.contains("SignatureDoesNotMatch").then_some(())
             });
         }
         (id, secret)
+    }
+
+    /// The address of each node's S3 listener.
+    pub fn addresses(&self) -> Vec<SocketAddr> {
+        let address = |url: &String| url.trim_start_matches("http://").parse().expect("an address");
+        self.endpoints.iter().map(address).collect()
     }
 
     /// The binary, with all nodes as its endpoints.
@@ -105,6 +117,19 @@ impl FileServers {
         let entries = fs::read_dir(self.servers.data(node).join("services/files"));
         entries.into_iter().flatten().flatten().map(|entry| entry.path()).collect()
     }
+}
+
+/// The `minio` binary: `UNDERPIN_MINIO`, or that of conda-forge, which the first call installs.
+pub fn minio() -> PathBuf {
+    std::env::var_os("UNDERPIN_MINIO").map(PathBuf::from).unwrap_or_else(|| {
+        let prefix = place::target().join("minio");
+        if !prefix.exists() {
+            let mut install = Command::new("micromamba");
+            install.args(["create", "-y", "-c", "conda-forge", "minio-server", "-p"]);
+            succeed(install.arg(&prefix));
+        }
+        prefix.join("bin/minio")
+    })
 }
 
 /// Runs a program that must succeed, and returns what it printed.

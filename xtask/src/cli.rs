@@ -56,6 +56,7 @@ cargo xtask COMMAND
   bench locks ARGS…  how fast the classic locks change hands, and which of them let two in
   bench balance ARGS…  the load balancer beside nginx, HAProxy and nsd, one thread each
   bench tls ARGS…     what TLS costs, beside Redis' own
+  bench files ARGS…  PUT, GET and listings of S3 beside MinIO
   bench levels ARGS…  what each level of consistency costs, and R and W of buckets without a leader
   bench replication ARGS…  a backlog and the delay of a commit, beside a MySQL replica
   bench redis ARGS…  one node beside Redis: every command of redis-benchmark, a large sorted set

@@ -1,0 +1,198 @@
+//! S3's API beside MinIO, at equal redundancy. Both sync before they acknowledge.
+
+mod s3;
+
+use crate::closed_loop::{self, Client, Speed};
+use crate::options::Timed as Options;
+use crate::servers::minio;
+use crate::spread::Spread;
+use crate::{machine, run};
+use s3::S3;
+use std::fmt::Write as _;
+use std::net::SocketAddr;
+use std::time::Duration;
+use std::{fs, io, thread};
+use underpin_e2e::files::FileServers;
+use underpin_e2e::wait;
+
+/// The number of servers, and the redundancy that MinIO has with them.
+const SETUPS: [(usize, &str); 2] = [(1, "1"), (3, "2+1")];
+const SMALL: Objects = Objects { name: "small", bytes: 4 << 10, stored: 2_000, clients: 16 };
+const LARGE: Objects = Objects { name: "large", bytes: 64 << 20, stored: 4, clients: 4 };
+const LISTERS: usize = 4;
+/// The rows of a table in the order of [`Target::measure`], with what one request counts as.
+const CASES: [(&str, f64); 5] = [
+    ("GET 4 KiB, requests/s", 1.0),
+    ("list pages of 1,000, keys/s", 1_000.0),
+    ("PUT 4 KiB, requests/s", 1.0),
+    ("GET 64 MiB, MiB/s", 64.0),
+    ("PUT 64 MiB, MiB/s", 64.0),
+];
+
+/// The objects of one bucket.
+struct Objects {
+    name: &'static str,
+    bytes: usize,
+    /// How many are stored before they are read.
+    stored: usize,
+    clients: usize,
+}
+
+/// Running servers of either kind.
+struct Target {
+    addresses: Vec<SocketAddr>,
+    key: (String, String),
+    processes: Vec<u32>,
+    time: Duration,
+}
+
+/// Measures all cases, and writes the tables.
+pub fn run(options: &Options) -> io::Result<()> {
+    let folder = run::folder(&options.out, &options.name)?;
+    let time = Duration::from_secs(options.seconds as u64);
+    let mut page = format!(
+        "# Files\n\nEach client waits for an answer before its next request: {} for small objects, \
+         {} for large ones and {LISTERS} for listings, spread over the servers. Every PUT has a new \
+         key. Requests are signed, and bodies are not. Reads come from the page cache. Cells show \
+         the median [lowest–highest] of {} rounds of {} s.\n",
+        SMALL.clients, LARGE.clients, options.rounds, options.seconds
+    );
+    for (count, redundancy) in SETUPS {
+        let mut rounds = Vec::new();
+        for round in 0..options.rounds {
+            let mut sides = [Vec::new(), Vec::new()];
+            for side in [round % 2, 1 - round % 2] {
+                sides[side] = match side {
+                    0 => measure_underpin(count, redundancy, time)?,
+                    _ => measure_minio(count, time)?,
+                };
+            }
+            rounds.push(sides);
+        }
+        let _ =
+            write!(page, "\n## Servers: {count}, redundancy: {redundancy}\n\n{}", table(&rounds));
+    }
+    page.push('\n');
+    for (name, fact) in machine::facts(&folder) {
+        let _ = writeln!(page, "- {name}: {fact}");
+    }
+    let minio = underpin_e2e::files::minio().display().to_string();
+    let _ = writeln!(page, "- MinIO: {}", machine::said(&minio, &["--version"]));
+    fs::write(folder.join("summary.md"), &page)?;
+    println!("{page}\nwritten to {}", folder.display());
+    Ok(())
+}
+
+fn table(rounds: &[[Vec<Speed>; 2]]) -> String {
+    let mut table = format!(
+        "| case | Underpin | MinIO | ratio | Underpin p99, ms | MinIO p99, ms | \
+         Underpin CPU, µs a request | MinIO CPU, µs a request |\n|{}\n",
+        " --- |".repeat(8)
+    );
+    for (case, (name, weight)) in CASES.into_iter().enumerate() {
+        let pairs = Vec::from_iter(rounds.iter().map(|[ours, theirs]| [ours[case], theirs[case]]));
+        let [ours, theirs] = [0, 1]
+            .map(|side| Spread::of(pairs.iter().map(|it| it[side].server_us)).unwrap_or_default());
+        let cells = closed_loop::cells(&pairs, weight);
+        let _ = writeln!(table, "| {name} | {cells} | {ours:.0} | {theirs:.0} |");
+    }
+    table
+}
+
+fn measure_underpin(count: usize, redundancy: &str, time: Duration) -> io::Result<Vec<Speed>> {
+    let nodes = FileServers::start(count as u16, &format!("redundancy = {redundancy:?}\n"));
+    let (addresses, key) = (nodes.addresses(), nodes.key.clone());
+    Target { addresses, key, processes: nodes.servers.ids(), time }.measure()
+}
+
+fn measure_minio(count: usize, time: Duration) -> io::Result<Vec<Speed>> {
+    let (servers, addresses) = minio::start(count);
+    let key = (minio::KEY.0.to_owned(), minio::KEY.1.to_owned());
+    Target { addresses, key, processes: servers.processes(), time }.measure()
+}
+
+impl Target {
+    fn measure(&self) -> io::Result<Vec<Speed>> {
+        let (small, large) = (content(SMALL.bytes), content(LARGE.bytes));
+        self.store(&SMALL, &small)?;
+        let mut speeds = vec![self.get(&SMALL)?, self.list()?, self.put(&SMALL, &small)?];
+        self.store(&LARGE, &large)?;
+        speeds.extend([self.get(&LARGE)?, self.put(&LARGE, &large)?]);
+        Ok(speeds)
+    }
+
+    /// Creates a bucket with the objects that are read.
+    fn store(&self, objects: &Objects, body: &[u8]) -> io::Result<()> {
+        let Objects { name, stored, clients, .. } = *objects;
+        let bucket = &format!("/{name}");
+        wait::until("a bucket", wait::READY, || {
+            self.connect(0).ok()?.call("PUT", bucket, &[]).ok()
+        });
+        for client in 0..self.addresses.len() {
+            wait::until("every server to take writes", wait::READY, || {
+                self.connect(client).ok()?.call("PUT", &format!("{bucket}/0"), &[]).ok()
+            });
+        }
+        let store = |client| {
+            let (mut s3, mut keys) = (self.connect(client)?, (client..stored).step_by(clients));
+            keys.try_for_each(|key| s3.call("PUT", &format!("{bucket}/{key}"), body).map(drop))
+        };
+        thread::scope(|scope| {
+            let threads = Vec::from_iter((0..clients).map(|it| scope.spawn(move || store(it))));
+            threads.into_iter().try_for_each(|thread| thread.join().expect("a client's thread"))
+        })
+    }
+
+    fn get(&self, objects: &Objects) -> io::Result<Speed> {
+        self.run(objects.clients, &|s3, number| {
+            let target = format!("/{}/{}", objects.name, number % objects.stored);
+            expect(s3.call("GET", &target, &[])? == objects.bytes)
+        })
+    }
+
+    fn put(&self, objects: &Objects, body: &[u8]) -> io::Result<Speed> {
+        self.run(objects.clients, &|s3, number| {
+            s3.call("PUT", &format!("/{}/new-{number}", objects.name), body).map(drop)
+        })
+    }
+
+    /// Every page begins at another key, and is full.
+    fn list(&self) -> io::Result<Speed> {
+        self.run(LISTERS, &|s3, number| {
+            let target = format!("/small?list-type=2&start-after={}", 1_000 + number % 500);
+            expect(s3.call("GET", &target, &[])? > 1_000 * 100)
+        })
+    }
+
+    /// Runs clients. Each request has a number of its own.
+    fn run(
+        &self,
+        clients: usize,
+        request: &(dyn Fn(&mut S3, usize) -> io::Result<()> + Sync),
+    ) -> io::Result<Speed> {
+        let client = |mut number| -> io::Result<Client> {
+            let mut s3 = self.connect(number)?;
+            Ok(Box::new(move || {
+                number += clients;
+                request(&mut s3, number)
+            }))
+        };
+        let clients = (0..clients).map(client).collect::<io::Result<_>>()?;
+        closed_loop::measure(clients, self.time, &self.processes)
+    }
+
+    fn connect(&self, client: usize) -> io::Result<S3> {
+        S3::connect(self.addresses[client % self.addresses.len()], &self.key)
+    }
+}
+
+/// Bytes that do not compress.
+fn content(bytes: usize) -> Vec<u8> {
+    let step = |it: &u64| Some(it.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1));
+    let numbers = std::iter::successors(Some(1), step).map(|it| (it >> 32) as u32);
+    numbers.take(bytes / 4).flat_map(u32::to_le_bytes).collect()
+}
+
+fn expect(is_complete: bool) -> io::Result<()> {
+    if is_complete { Ok(()) } else { Err(io::Error::other("an answer has the wrong length")) }
+}
