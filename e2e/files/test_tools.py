@@ -8,12 +8,13 @@ import sys
 from s3 import ENDPOINTS, KEY, MIB, content
 
 NAMES = ["plain", "with space", "plus+and%20", "ünï-文", "a&b<c>'\"", "q?x=1#y", "dot.", "-dash"]
+NAMES += ["back\\slash", "😀 e\u0301", "[*]{$}~`;|", "trailing ", "x" * 200]
 COUNT = int(os.environ.get("UNDERPIN_FILES", "40"))
 
 
 def make_tree(root):
     for number in range(COUNT):
-        path = root / NAMES[number % 5] / f"{number // 100}.d" / f"{number} {NAMES[number % 8]}"
+        path = root / NAMES[number % 11] / f"{number // 100}.d" / f"{number} {NAMES[number % 13]}"
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_bytes(content([0, 1, 4096, 20_000][number % 4], number))
     (root / "large").write_bytes(content(9 * MIB))

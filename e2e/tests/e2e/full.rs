@@ -14,7 +14,7 @@ use underpin_e2e::wait;
 
 /// A disk of this size fills in a moment.
 const DISK: &str = "size=96m";
-const SETTINGS: &str = "\n[log]\nsegment_bytes = \"10 MiB\"\nretention_bytes = \"1 MiB\"\n\
+pub const SETTINGS: &str = "\n[log]\nsegment_bytes = \"10 MiB\"\nretention_bytes = \"1 MiB\"\n\
                         [storage]\nmemtable_bytes = \"4 MiB\"\nflush_log_bytes = \"4 MiB\"\n";
 const VALUE_BYTES: usize = 64 << 10;
 /// More than fit such a disk.
@@ -25,11 +25,11 @@ const SETTLED: Duration = Duration::from_secs(3);
 const BALLAST: usize = 24 << 20;
 
 /// A small file system in memory, gone with its value.
-struct Mount(PathBuf);
+pub struct Mount(PathBuf);
 
 impl Mount {
     /// Mounts one, if we may.
-    fn new(at: &Path) -> Result<Mount, String> {
+    pub fn new(at: &Path) -> Result<Mount, String> {
         fs::create_dir_all(at).unwrap();
         let mount = ["-t", "tmpfs", "-o", DISK, "underpin-e2e"];
         let output = Command::new("mount").args(mount).arg(at).output().expect("mount runs");

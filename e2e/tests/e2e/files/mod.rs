@@ -2,11 +2,12 @@
 
 mod faults;
 mod operations;
+mod scale;
 
-use std::path::{Path, PathBuf};
 use std::process::Command;
 use underpin_e2e::files::{FileServers, succeed};
 use underpin_e2e::place::{self, Folder};
+use underpin_e2e::wait;
 
 #[test]
 fn boto3_stores_objects_through_three_nodes() {
@@ -28,11 +29,16 @@ fn boto3_stores_objects_over_tls() {
 }
 
 #[test]
-fn wrong_requests_change_nothing_and_log_nothing() {
-    let nodes = FileServers::start(1, "");
+fn wrong_requests_change_nothing_and_only_wrong_logins_are_logged() {
+    let nodes = FileServers::start(1, "[audit]\nfile = 'audit.log'\n");
     succeed(&mut nodes.pytest("test_bodies.py"));
     let log = nodes.servers.process(0).unwrap().log();
     assert!(!log.contains("ERROR"), "{log}");
+    // Starting the node has sent a wrong signature for a key of `default`.
+    wait::until("the audit log", wait::READY, || {
+        let audit = std::fs::read_to_string(nodes.servers.home(0).join("audit.log")).ok()?;
+        audit.lines().find(|it| it.contains("\"auth\"") && it.contains("\"default\"")).map(drop)
+    });
 }
 
 #[test]
@@ -46,13 +52,6 @@ fn buckets_have_versions_rules_and_permissions() {
 #[test]
 fn awscli_and_rclone_synchronize_a_tree() {
     succeed(&mut FileServers::start(1, "").pytest("test_tools.py"));
-}
-
-#[test]
-#[ignore = "deep tier"]
-fn deep_rclone_checks_ten_thousand_files() {
-    let nodes = FileServers::start(3, "");
-    succeed(nodes.pytest("test_tools.py::test_rclone").env("UNDERPIN_FILES", "10000"));
 }
 
 #[test]
@@ -71,26 +70,6 @@ fn the_tab_uploads_browses_and_downloads() {
 #[test]
 #[ignore = "deep tier"]
 fn deep_random_requests_get_the_same_answers_as_from_minio() {
-    let minio = std::env::var_os("UNDERPIN_MINIO").map(PathBuf::from).unwrap_or_else(|| {
-        let prefix = Path::new(env!("CARGO_TARGET_TMPDIR")).join("minio");
-        if !prefix.exists() {
-            let mut install = Command::new("micromamba");
-            install.args(["create", "-y", "-c", "conda-forge", "minio-server", "-p"]);
-            succeed(install.arg(&prefix));
-        }
-        prefix.join("bin/minio")
-    });
+    let minio = underpin_e2e::files::minio();
     succeed(FileServers::start(1, "").pytest("test_minio.py").env("UNDERPIN_MINIO", minio));
-}
-
-#[test]
-#[ignore = "deep tier"]
-fn deep_an_upload_of_five_gibibytes_needs_little_memory() {
-    let nodes = FileServers::start(2, "redundancy = \"2\"\n");
-    succeed(nodes.python().args(["load.py", "stream", "5120"]));
-    for node in 0..2 {
-        let peak_kb = nodes.servers.process(node).unwrap().fact("VmHWM");
-        println!("node {node} had at most {peak_kb} kB");
-        assert!(peak_kb < 300_000);
-    }
 }

@@ -38,6 +38,9 @@ fn a_backup_has_the_bytes_of_files_and_fits_a_smaller_cluster() {
     let run = |words| run(&target, &folder, words);
     // The clients' readiness checks have left keys behind.
     run("restore all --without-tree --merge");
+    // Neither an overwritten object nor one that is restored twice may keep its space.
+    run("fs cp large s3://kept/small");
+    run("restore all --without-tree --merge");
     assert_eq!(run("fs cat s3://kept/small"), "inline");
     assert!(run("fs cat s3://kept/large") == text);
     run("fs rm s3://kept/large");
@@ -62,15 +65,15 @@ fn a_removed_node_hands_over_even_single_copies() {
 }
 
 #[test]
-fn a_disk_without_room_refuses_large_uploads_and_nothing_else() {
+fn a_disk_without_room_refuses_uploads_of_any_size() {
     let folder = Folder::new("files-full");
-    fs::write(folder.join("large"), "x".repeat(20_000)).unwrap();
-    fs::write(folder.join("small"), "inline").unwrap();
     let nodes = FileServers::start(1, "reserve_bytes = 1000000000000000000\n");
     run(&nodes, &folder, "fs mb s3://full");
-    run(&nodes, &folder, "fs cp small s3://full/key");
-    let mut upload = nodes.underpin();
-    let refused = upload.args(["fs", "cp"]).arg(folder.join("large")).arg("s3://full/key").output();
-    assert!(String::from_utf8_lossy(&refused.unwrap().stderr).contains("StorageFull"));
-    assert_eq!(run(&nodes, &folder, "fs cat s3://full/key"), "inline");
+    for size in [10, 20_000] {
+        fs::write(folder.join("file"), "x".repeat(size)).unwrap();
+        let mut upload = nodes.underpin();
+        let refused = upload.args(["fs", "cp"]).arg(folder.join("file")).arg("s3://full").output();
+        assert!(String::from_utf8_lossy(&refused.unwrap().stderr).contains("StorageFull"));
+    }
+    run(&nodes, &folder, "fs rb s3://full");
 }
