@@ -4,7 +4,7 @@ mod s3;
 
 use crate::closed_loop::{self, Client, Speed};
 use crate::options::Timed as Options;
-use crate::servers::minio;
+use crate::servers::minio::{self, Minio};
 use crate::spread::Spread;
 use crate::{machine, run};
 use s3::S3;
@@ -15,7 +15,7 @@ use std::{fs, io, thread};
 use underpin_e2e::files::FileServers;
 use underpin_e2e::wait;
 
-/// The number of servers, and the redundancy that MinIO has with them.
+/// The number of Underpin's nodes and of MinIO's drives, and the redundancy that both then have.
 const SETUPS: [(usize, &str); 2] = [(1, "1"), (3, "2+1")];
 const SMALL: Objects = Objects { name: "small", bytes: 4 << 10, stored: 2_000, clients: 16 };
 const LARGE: Objects = Objects { name: "large", bytes: 64 << 20, stored: 4, clients: 4 };
@@ -52,8 +52,9 @@ pub fn run(options: &Options) -> io::Result<()> {
     let time = Duration::from_secs(options.seconds as u64);
     let mut page = format!(
         "# Files\n\nEach client waits for an answer before its next request: {} for small objects, \
-         {} for large ones and {LISTERS} for listings, spread over the servers. Every PUT has a new \
-         key. Requests are signed, and bodies are not. Reads come from the page cache. Cells show \
+         {} for large ones and {LISTERS} for listings, spread over the servers. Every PUT has a \
+         new key. Requests are signed, and bodies are not. Reads come from the page cache. MinIO \
+         is always one process, so only Underpin sends bytes between servers. Cells show \
          the median [lowest–highest] of {} rounds of {} s.\n",
         SMALL.clients, LARGE.clients, options.rounds, options.seconds
     );
@@ -69,8 +70,11 @@ pub fn run(options: &Options) -> io::Result<()> {
             }
             rounds.push(sides);
         }
-        let _ =
-            write!(page, "\n## Servers: {count}, redundancy: {redundancy}\n\n{}", table(&rounds));
+        let _ = write!(
+            page,
+            "\n## Nodes or drives: {count}, redundancy: {redundancy}\n\n{}",
+            table(&rounds)
+        );
     }
     page.push('\n');
     for (name, fact) in machine::facts(&folder) {
@@ -106,9 +110,10 @@ fn measure_underpin(count: usize, redundancy: &str, time: Duration) -> io::Resul
 }
 
 fn measure_minio(count: usize, time: Duration) -> io::Result<Vec<Speed>> {
-    let (servers, addresses) = minio::start(count);
+    let server = Minio::start(count);
     let key = (minio::KEY.0.to_owned(), minio::KEY.1.to_owned());
-    Target { addresses, key, processes: servers.processes(), time }.measure()
+    Target { addresses: vec![server.address], key, processes: vec![server.process.id()], time }
+        .measure()
 }
 
 impl Target {
