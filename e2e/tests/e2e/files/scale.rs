@@ -87,27 +87,29 @@ fn deep_a_page_among_a_million_keys_costs_what_it_does_among_a_thousand() {
             conn.repeated(&Vec::from_iter([b"MSET".to_vec()].into_iter().chain(rows)));
         }
     };
-    let median = |tag: &str, target: &dyn Fn(u64) -> String| {
-        let time = |round| {
-            let began = Instant::now();
-            let page = s3("GET", &target(round)).unwrap();
-            let took = began.elapsed();
-            assert_eq!(page.matches(tag).count(), 1_000);
-            took
-        };
-        let mut times = Vec::from_iter((0..101).map(time));
+    let time = |target: &str, tag: &str, count: usize| {
+        let began = Instant::now();
+        let page = s3("GET", target).expect("a page");
+        let took = began.elapsed();
+        assert_eq!(page.matches(tag).count(), count);
+        took
+    };
+    let median = |mut times: Vec<Duration>| {
         times.sort();
-        times[50]
+        times[times.len() / 2]
     };
     fill("thousand", 1_000);
-    let few = median("<Key>", &|_| "thousand?list-type=2".into());
+    let small = || time("thousand?list-type=2", "<Key>", 1_000);
+    let alone = median((0..41).map(|_| small()).collect());
     fill("million", 1_000_000);
-    let many =
-        median("<Key>", &|round| format!("million?list-type=2&start-after={}", key(round * 9_887)));
-    let folders = median("<CommonPrefixes>", &|_| "million?list-type=2&delimiter=/".into());
-    println!("a page takes {few:?} among a thousand keys, and {many:?} among a million");
-    println!("a page of a thousand folders with a thousand keys each takes {folders:?}");
-    assert!(many < few * 3);
+    let large = |first| time(&format!("million?list-type=2&start-after={first}"), "<Key>", 1_000);
+    let (few, many) = (0..41).map(|round| (small(), large(key(round * 24_337)))).unzip();
+    let (few, many) = (median(few), median(many));
+    let folders = time("million?list-type=2&delimiter=/&max-keys=100", "<CommonPrefixes>", 100);
+    println!("a page of a thousand keys takes {alone:?} in an empty cluster");
+    println!("then {few:?} in its bucket, and {many:?} in one with a million keys");
+    println!("a page of 100 folders with a thousand keys each takes {folders:?}");
+    assert!(many < few * 2);
 }
 
 #[test]
