@@ -50,8 +50,14 @@ fn buckets_have_versions_rules_and_permissions() {
 }
 
 #[test]
-fn awscli_and_rclone_synchronize_a_tree() {
-    succeed(&mut FileServers::start(1, "").pytest("test_tools.py"));
+fn rclone_synchronizes_a_tree() {
+    succeed(&mut FileServers::start(1, "").pytest("test_tools.py::test_rclone"));
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_awscli_synchronizes_a_tree() {
+    succeed(&mut FileServers::start(1, "").pytest("test_tools.py::test_awscli"));
 }
 
 #[test]
@@ -63,7 +69,8 @@ fn programs_use_a_mounted_bucket() {
 }
 
 #[test]
-fn the_tab_uploads_browses_and_downloads() {
+#[ignore = "deep tier"]
+fn deep_the_tab_uploads_browses_and_downloads() {
     succeed(FileServers::start(1, "").pytest("test_tab.py").env("PYTHONPATH", "../browser"));
 }
 

@@ -39,7 +39,8 @@ fn a_backup_has_the_bytes_of_files_and_fits_a_smaller_cluster() {
     // The clients' readiness checks have left keys behind.
     run("restore all --without-tree --merge");
     // Neither an overwritten object nor one that is restored twice may keep its space.
-    run("fs cp large s3://kept/small");
+    fs::write(folder.join("other"), &text[..20_000]).unwrap();
+    run("fs cp other s3://kept/small");
     run("restore all --without-tree --merge");
     assert_eq!(run("fs cat s3://kept/small"), "inline");
     assert!(run("fs cat s3://kept/large") == text);
@@ -52,7 +53,8 @@ fn a_backup_has_the_bytes_of_files_and_fits_a_smaller_cluster() {
 }
 
 #[test]
-fn a_removed_node_hands_over_even_single_copies() {
+#[ignore = "deep tier"]
+fn deep_a_removed_node_hands_over_even_single_copies() {
     let (folder, text) = (Folder::new("files-remove"), "x".repeat(20_000));
     fs::write(folder.join("file"), &text).unwrap();
     let mut nodes = FileServers::start(4, "redundancy = \"1\"\n");
