@@ -1,5 +1,5 @@
 //! One MinIO server. It syncs an object's files before it answers, and stores them with the
-//! erasure code 2+1 if it has three drives. In a container it refuses to form a cluster on loopback.
+//! erasure code 2+1 if it has three drives. In a container it forms no cluster on loopback.
 
 use std::net::SocketAddr;
 use std::process::Command;
