@@ -29,11 +29,17 @@ fn boto3_stores_objects_over_tls() {
 }
 
 #[test]
-fn wrong_requests_change_nothing_and_only_wrong_logins_are_logged() {
-    let nodes = FileServers::start(1, "[audit]\nfile = 'audit.log'\n");
+fn wrong_requests_change_nothing_and_log_nothing() {
+    let nodes = FileServers::start(1, "");
     succeed(&mut nodes.pytest("test_bodies.py"));
     let log = nodes.servers.process(0).unwrap().log();
     assert!(!log.contains("ERROR"), "{log}");
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_a_wrong_signature_is_audited() {
+    let nodes = FileServers::start(1, "[audit]\nfile = 'audit.log'\n");
     // Starting the node has sent a wrong signature for a key of `default`.
     wait::until("the audit log", wait::READY, || {
         let audit = std::fs::read_to_string(nodes.servers.home(0).join("audit.log")).ok()?;
