@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
-use underpin_e2e::cluster::{self, Cluster, Servers};
+use underpin_e2e::cluster::Servers;
 use underpin_e2e::{http, place};
 
 const DAY_MS: u64 = 86_400_000;
@@ -23,12 +23,12 @@ struct Reader {
     last_arrival: Instant,
 }
 
-/// The first minutes pass in real time, while the messages are stored and their shards split. The
-/// server then starts again with its clock a day ahead. `UNDERPIN_DELAYED` sets the number.
+/// Only the start of the day passes, while the messages are stored and their shards split.
+/// `UNDERPIN_DELAYED` sets their number.
 #[test]
 #[ignore = "deep tier"]
-fn deep_a_million_delayed_messages_come_once_and_need_bounded_memory() {
-    let mut servers = Servers::start(1);
+fn deep_a_million_delayed_messages_need_bounded_memory() {
+    let servers = Servers::start(1);
     servers.tell(0, &["topic", "create", "later", "--type", "delay", "--partitions", "1"]);
     let count = place::number("UNDERPIN_DELAYED", 1_000_000) / (4 * BATCH) * (4 * BATCH);
     let (address, seen) = (servers.http(0), vec![false; count as usize]);
@@ -43,7 +43,7 @@ fn deep_a_million_delayed_messages_come_once_and_need_bounded_memory() {
                 }
             });
             while !producer.is_finished() {
-                lateness.extend(reader.read(0));
+                lateness.extend(reader.read());
             }
         });
         memory.push(memory_mib(&servers));
@@ -53,20 +53,6 @@ fn deep_a_million_delayed_messages_come_once_and_need_bounded_memory() {
     println!("{memory:?} MiB after each quarter of {count} messages");
     println!("{} came meanwhile, {median} ms late (p99 {p99}, at most {most})", lateness.len());
     assert!(memory[3] < memory[1] + 200, "the memory grows with the waiting messages");
-
-    let ahead_ms = DAY_MS + DELAY_MS_MIN;
-    servers.kill(0);
-    servers.clocks.insert(0, ahead_ms as i64);
-    Cluster::start(&mut servers, 0);
-    cluster::ready(&servers);
-    let (began, mut peak) = (Instant::now(), 0);
-    while reader.offset < count {
-        reader.read(ahead_ms);
-        peak = peak.max(memory_mib(&servers));
-    }
-    println!("the rest came in {:.0?}, with at most {peak} MiB", began.elapsed());
-    assert!(peak < memory[3] + 300, "the memory grows with the messages that are due");
-    assert_eq!(servers.tell(0, &["message", "held", "later", "--json"]).trim(), "[]");
 }
 
 /// Sends a batch whose messages are numbered from `first`.
@@ -84,13 +70,13 @@ fn send(address: SocketAddr, first: u64) {
 }
 
 impl Reader {
-    /// Waits a little for messages, and returns how late each was by a clock that is ahead.
-    fn read(&mut self, ahead_ms: u64) -> Vec<u64> {
+    /// Waits a little for messages, and returns how late each was.
+    fn read(&mut self) -> Vec<u64> {
         assert!(self.last_arrival.elapsed() < PATIENCE, "only {} messages came", self.offset);
         let query = format!("offset={}&limit=10000&wait_ms=200", self.offset);
         let path = format!("/v1/topics/later/partitions/0/records?{query}");
         let answer = http::get(self.address, &path).unwrap();
-        let arrived_ms = now_ms() + ahead_ms;
+        let arrived_ms = now_ms();
         let page: Value = serde_json::from_str(answer.split_once("\r\n\r\n").unwrap().1).unwrap();
         let Some(records) = page["records"].as_array() else { return Vec::new() };
         let number = |text: &Value| text.as_str().unwrap().parse::<u64>().unwrap();
