@@ -94,7 +94,10 @@ fn one_of_three_nodes_goes_on_when_the_others_are_lost() {
         assert!(said.contains(part), "no {part:?} in\n{said}");
     }
     let (code, said) = recover(&cluster, 0, &["--lost", "2", "--yes"]);
-    assert!(code == Some(5) && said.contains("n3 does not respond") && said.contains("2,3"), "{said}");
+    assert!(
+        code == Some(5) && said.contains("n3 does not respond") && said.contains("2,3"),
+        "{said}"
+    );
     wait::until("n1 to know that it is alone", wait::READY, || {
         let refused = ask(&cluster, 0, &["SET", "a", "1"]).text();
         assert_ne!(refused, "OK");
