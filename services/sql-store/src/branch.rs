@@ -18,7 +18,7 @@
 use crate::buffer::Buffer;
 use crate::layout::{self, BUCKET, Field, KeyWrite, Version};
 use crate::message::{BranchStep, Target};
-use crate::{Direction, Error, Isolation, Mode, Result, Store, Transaction, View, Wait};
+use crate::{Direction, Error, Isolation, Mode, Result, Session, Store, Transaction, View, Wait};
 use base::KeyRange;
 use bytes::Bytes;
 use handle::db::Database;
@@ -71,12 +71,12 @@ impl Branch {
     /// Commits or rolls back a prepared branch. Returns false if there is none with this name
     /// whose note `accepts` approves of.
     pub async fn finish(
-        store: &Store,
+        session: &Session,
         name: Bytes,
         commit: bool,
         accepts: impl Fn(&[u8]) -> bool,
     ) -> Result<bool> {
-        let (txn, note_key) = (store.begin(Isolation::ReadCommitted), key(NOTE, &name));
+        let (txn, note_key) = (session.begin(Isolation::ReadCommitted), key(NOTE, &name));
         // The lock of a branch that is not prepared yet is not waited for.
         if txn.get(&note_key, View::Snapshot).await?.is_none() {
             return Ok(false);

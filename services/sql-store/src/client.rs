@@ -7,7 +7,9 @@
 use crate::layout::{self, TENURE, Tenure};
 use crate::message::{Heartbeat, Reply, Request};
 use crate::route::Route;
+use crate::snapshots::{Snapshots, Taken};
 use crate::{Error, Options, Result, Snapshot, locked};
+use bytes::Bytes;
 use handle::db::Database;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -19,6 +21,7 @@ pub struct Client {
     pub db: Database,
     pub options: Options,
     pub route: Arc<Route>,
+    pub snapshots: Snapshots,
     state: Mutex<State>,
     /// Asks for a heartbeat now.
     urgent: Notify,
@@ -37,6 +40,8 @@ struct State {
     heartbeats: u64,
     is_beating: bool,
     newest_timestamp: u64,
+    /// The timestamp of the last change of the catalog that was committed through this node.
+    catalog_version: u64,
 }
 
 /// Keeps the versions of a snapshot from being collected.
@@ -51,6 +56,7 @@ impl Client {
         Client {
             // Client 0 stands for the prepared branches.
             id: db.random().max(1),
+            snapshots: Snapshots::new(db.clone(), Arc::clone(&route), options.cache_bytes),
             db,
             options,
             route,
@@ -68,16 +74,22 @@ impl Client {
         Ok(reply)
     }
 
-    pub async fn newest(&self) -> Result<Snapshot> {
-        match self.route.call(Request::Snapshot).await? {
-            Reply::Snapshot(snapshot) => Ok(snapshot),
-            other => Err(other.into_error()),
-        }
+    pub async fn take_snapshot(self: &Arc<Self>) -> Result<Pin> {
+        Ok(self.pin_taken(self.snapshots.take().await?))
     }
 
-    pub async fn take_snapshot(self: &Arc<Self>) -> Result<Pin> {
-        let safe_until = self.db.now() + self.options.pin_lasts();
-        Ok(self.pin(self.newest().await?, safe_until))
+    /// The node's newest snapshot, if it is young enough and has everything up to `timestamp`.
+    pub fn reuse_snapshot(self: &Arc<Self>, age: Duration, timestamp: u64) -> Option<Pin> {
+        let taken = self.snapshots.newest()?;
+        // Half of the time for which it is safe is left for a heartbeat to report it.
+        let is_young = self.db.now() < taken.asked_at + age.min(self.options.pin_lasts() / 2);
+        let is_complete = taken.snapshot.timestamp >= timestamp.max(self.state().catalog_version);
+        (is_young && is_complete).then(|| self.pin_taken(taken))
+    }
+
+    pub fn note_catalog_change(&self, timestamp: u64) {
+        let mut state = self.state();
+        state.catalog_version = state.catalog_version.max(timestamp);
     }
 
     /// Keeps the records of all commits from now on.
@@ -110,6 +122,10 @@ impl Client {
     pub fn cancel(&self, holder: u64, request: u64) {
         self.state().cancelled.push((holder, request));
         self.urgent.notify_one();
+    }
+
+    fn pin_taken(self: &Arc<Self>, taken: Taken) -> Pin {
+        self.pin(taken.snapshot, taken.asked_at + self.options.pin_lasts())
     }
 
     fn pin(self: &Arc<Self>, snapshot: Snapshot, safe_until: Duration) -> Pin {
@@ -180,6 +196,22 @@ impl State {
 }
 
 impl Pin {
+    /// The values of keys at this snapshot, as far as the node's cache knows them.
+    pub fn fill_from_cache(&self, keys: &[Bytes], values: &mut [Option<Option<Bytes>>]) {
+        let cache = locked(&self.client.snapshots.cache);
+        for (key, value) in keys.iter().zip(values).filter(|(_, value)| value.is_none()) {
+            *value = cache.get(key, self.snapshot.timestamp);
+        }
+    }
+
+    /// Keeps values that were read at this snapshot.
+    pub fn cache(&self, keys: &[Bytes], values: &[Option<Bytes>]) {
+        let mut cache = locked(&self.client.snapshots.cache);
+        for (key, value) in keys.iter().zip(values) {
+            cache.insert(key, value.as_deref(), self.snapshot.timestamp);
+        }
+    }
+
     /// Call this after a read. It succeeds if nothing of the snapshot had been collected by then.
     pub async fn check(&self) -> Result<()> {
         let safe_until = self.client.state().pins[&self.number].1;

@@ -30,6 +30,7 @@
 //! | `store`, `session`, `transaction`, `scan` | the interface |
 //! | `branch` | prepared transactions, for XA |
 //! | `buffer` | a transaction's own writes, with savepoints |
+//! | `snapshots`, `cache` | getting snapshots, and keeping what they have read |
 //! | `versions` | reading a key as of a snapshot |
 //! | `holder` | a transaction's or a session's requests for locks |
 //! | `commit` | sending a commit, and finding out what became of it |
@@ -41,6 +42,7 @@
 
 mod branch;
 mod buffer;
+mod cache;
 mod client;
 mod commit;
 mod feed;
@@ -53,6 +55,7 @@ mod route;
 mod scan;
 mod session;
 mod signal;
+mod snapshots;
 mod store;
 mod transaction;
 mod types;

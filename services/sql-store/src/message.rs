@@ -138,7 +138,10 @@ pub struct Heartbeat {
 
 #[derive(Clone, Debug)]
 pub enum Request {
-    Snapshot,
+    /// A snapshot, and what has been written after the timestamp `since`.
+    Snapshot {
+        since: u64,
+    },
     /// A snapshot, as soon as the feed has this entry or a moment has passed.
     AwaitFeed {
         sequence: u64,
@@ -177,6 +180,11 @@ pub enum Reply {
     /// The record that would tell the outcome of a commit has been collected.
     Forgotten,
     Snapshot(Snapshot),
+    /// A snapshot with the cache slots that were written, unless the manager has forgotten some.
+    Changes {
+        applied: Snapshot,
+        written: Option<Vec<u64>>,
+    },
     Lock {
         ticket: Ticket,
         applied: Snapshot,
@@ -209,13 +217,14 @@ variants!(LockOutcome: 0 Granted { skipped }, 1 Waiting, 2 Refused, 3 Deadlock);
 variants!(CounterChange: 0 Add(count), 1 Raise(last), 2 Set(last));
 variants!(Body: 0 Inline { writes, events }, 1 Staged(staged));
 variants!(Request:
-    0 Snapshot, 1 AwaitFeed { sequence, wait_ms }, 2 Lock(request), 3 Release(claim),
+    0 Snapshot { since }, 1 AwaitFeed { sequence, wait_ms }, 2 Lock(request), 3 Release(claim),
     4 NameHolder(name), 5 ReadCounter(name), 6 ChangeCounter { claim, name, change },
     7 Commit(request), 8 Resolve { holder, since }, 9 Heartbeat(heartbeat));
 variants!(Reply:
     0 NotManager, 1 Interrupted, 2 Lost, 3 Done, 4 Waiting, 5 Forgotten, 6 Snapshot(snapshot),
     7 Lock { ticket, applied, outcome }, 8 Number(number), 9 Counter { ticket, before },
-    10 Committed(committed), 11 Heartbeat { applied, horizon }, 12 Failed(why));
+    10 Committed(committed), 11 Heartbeat { applied, horizon }, 12 Failed(why),
+    13 Changes { applied, written });
 
 impl Target {
     pub fn key(key: &[u8]) -> Target {

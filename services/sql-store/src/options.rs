@@ -20,6 +20,8 @@ pub struct Options {
     pub step_bytes: usize,
     /// How long entries stay in the change feed. Default 7 days.
     pub feed_retention: Duration,
+    /// The memory for values that snapshots have read. Default 64 MiB.
+    pub cache_bytes: usize,
 }
 
 impl Default for Options {
@@ -31,6 +33,7 @@ impl Default for Options {
             resolve_timeout: Duration::from_secs(120),
             step_bytes: 512 << 10,
             feed_retention: Duration::from_secs(7 * 86_400),
+            cache_bytes: 64 << 20,
         }
     }
 }

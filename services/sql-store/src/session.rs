@@ -5,6 +5,7 @@ use crate::holder::Holder;
 use crate::message::{Reply, Request, Target, name_point};
 use crate::{Error, Isolation, Mode, Result, Transaction, Wait};
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 /// The locks of one session never conflict with each other. Clones are the same session.
 #[derive(Clone)]
@@ -12,6 +13,8 @@ pub struct Session {
     pub(crate) client: Arc<Client>,
     number: u64,
     label: u64,
+    /// The newest timestamp that its commits and locks have shown.
+    pub(crate) seen: Arc<AtomicU64>,
 }
 
 /// A lock on a name. Dropping it releases it in the background.
@@ -22,7 +25,7 @@ pub struct NamedLock {
 
 impl Session {
     pub(crate) fn new(client: Arc<Client>) -> Session {
-        Session { number: client.new_session(), client, label: 0 }
+        Session { number: client.new_session(), client, label: 0, seen: Arc::default() }
     }
 
     /// Sets the number that [`Session::name_holder`] reports for this session's locks.

@@ -87,7 +87,7 @@ impl Store {
             }
             self.is_used.store(true, Relaxed);
         }
-        self.client.newest().await
+        Ok(self.client.snapshots.take().await?.snapshot)
     }
 
     /// The last id that a counter has given out, or 0.

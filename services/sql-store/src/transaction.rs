@@ -12,6 +12,7 @@ use base::KeyRange;
 use bytes::Bytes;
 use handle::db::Database;
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -101,6 +102,16 @@ impl Transaction {
         Ok(self.pin().await?.snapshot)
     }
 
+    /// Takes a snapshot that the node already has, if one is younger than `age`. It has all that
+    /// the session has committed, locked or read, and at least this version of the catalog.
+    pub fn reuse_snapshot(&self, age: Duration, catalog_version: u64) {
+        let Session { client, seen, .. } = &self.0.session;
+        if let Some(pin) = client.reuse_snapshot(age, seen.load(Relaxed).max(catalog_version)) {
+            // A transaction that has ended reports that at its next read.
+            let _ = self.adopt(pin);
+        }
+    }
+
     /// Its snapshot, if it has taken one.
     pub fn snapshot_taken(&self) -> Option<Snapshot> {
         self.state().pin.as_ref().map(|pin| pin.snapshot)
@@ -128,17 +139,21 @@ impl Transaction {
             self.lock(keys, Mode::Shared, self.lock_wait()).await?;
         }
         let pin = self.source(view).await?;
-        let own: Vec<_> = {
+        let mut known: Vec<_> = {
             let State { buffer, prefetched, .. } = &*self.open()?;
             let fetched = |key| prefetched.get(key).filter(|_| view == View::Newest).cloned();
             keys.iter().map(|key| buffer.get(key).or_else(|| fetched(key))).collect()
         };
-        let unwritten = keys.iter().zip(&own).filter(|(_, own)| own.is_none());
-        let unwritten: Vec<Bytes> = unwritten.map(|(key, _)| key.clone()).collect();
-        let newest = self.note(versions::newest(self.database(), &unwritten).await)?;
-        let stored = self.resolve(&unwritten, newest, pin.as_deref()).await;
-        let mut stored = self.note(stored)?.into_iter();
-        Ok(own.into_iter().map(|own| own.or_else(|| stored.next()).flatten()).collect())
+        if let Some(pin) = &pin {
+            pin.fill_from_cache(keys, &mut known);
+        }
+        let missing = keys.iter().zip(&known).filter(|(_, known)| known.is_none());
+        let missing: Vec<Bytes> = missing.map(|(key, _)| key.clone()).collect();
+        let mut stored = Vec::new().into_iter();
+        if !missing.is_empty() {
+            stored = self.note(Box::pin(self.fetch(&missing, pin.as_deref())).await)?.into_iter();
+        }
+        Ok(known.into_iter().map(|known| known.or_else(|| stored.next()).flatten()).collect())
     }
 
     /// Locks keys exclusively and keeps their newest values, so that reading them costs no request.
@@ -364,6 +379,12 @@ impl Transaction {
         result
     }
 
+    async fn fetch(&self, keys: &[Bytes], at: Option<&Pin>) -> Result<Vec<Option<Bytes>>> {
+        let values = self.resolve(keys, versions::newest(self.database(), keys).await?, at).await?;
+        at.inspect(|pin| pin.cache(keys, &values));
+        Ok(values)
+    }
+
     async fn commit_writes(
         &self,
         mut state: State,
@@ -390,14 +411,22 @@ impl Transaction {
         let State { requires, changes_catalog, branch, .. } = state;
         let (claim, destroys) = (holder.claim(), state.buffer.destroys);
         let request = CommitRequest { claim, requires, body, changes_catalog, destroys, branch };
-        commit::send(client, request).await
+        let committed = commit::send(client, request).await?;
+        self.0.session.seen.fetch_max(committed.timestamp, Relaxed);
+        if changes_catalog {
+            client.note_catalog_change(committed.timestamp);
+        }
+        Ok(committed)
     }
 
     async fn pin(&self) -> Result<Arc<Pin>> {
         if let Some(pin) = &self.open()?.pin {
             return Ok(Arc::clone(pin));
         }
-        let pin = self.0.session.client.take_snapshot().await?;
+        self.adopt(self.0.session.client.take_snapshot().await?)
+    }
+
+    fn adopt(&self, pin: Pin) -> Result<Arc<Pin>> {
         let mut state = self.open()?;
         state.catalog_version = state.catalog_version.max(pin.snapshot.catalog_version);
         Ok(Arc::clone(state.pin.get_or_insert(Arc::new(pin))))
@@ -419,6 +448,7 @@ impl Transaction {
         }
         let holder = self.holder()?;
         let reply = self.note(Box::pin(holder.lock(&targets, mode, wait)).await)?;
+        self.0.session.seen.fetch_max(reply.applied.timestamp, Relaxed);
         reply.skipped.iter().for_each(|index| granted[places[*index]] = false);
         let mut state = self.open()?;
         state.catalog_version = state.catalog_version.max(reply.applied.catalog_version);

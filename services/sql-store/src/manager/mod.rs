@@ -10,6 +10,7 @@ mod holders;
 mod locks;
 mod writer;
 
+use crate::cache::RecentWrites;
 use crate::layout::{
     self, BATCHES, BUCKET, BatchRecord, Field, HEAD, Head, HolderId, TENURE, Tenure,
 };
@@ -42,6 +43,7 @@ pub struct Manager {
 
 struct State {
     applied: Snapshot,
+    recent_writes: RecentWrites,
     /// No snapshot before this timestamp is promised any more. It is ahead of the stored one.
     horizon: u64,
     lease_until: Duration,
@@ -91,6 +93,10 @@ impl Manager {
         metrics.takeovers.add(1);
         let state = State {
             applied: head.applied,
+            // The predecessor may have written a part of a large transaction.
+            recent_writes: RecentWrites::after(
+                head.applied.timestamp + u64::from(head.pending.is_some()),
+            ),
             horizon: tenure.horizon,
             lease_until: Duration::ZERO,
             holders: Holders::new(head.epoch),
@@ -127,8 +133,8 @@ impl Manager {
         if self.confirm().await.is_err() {
             return Reply::NotManager;
         }
-        if let Request::Snapshot = request {
-            return Reply::Snapshot(self.state().applied);
+        if let Request::Snapshot { since } = request {
+            return self.changes(since);
         }
         let reply = self.stop.or(Box::pin(self.dispatch(request))).await;
         reply.map_or(Reply::Interrupted, |reply| reply.unwrap_or_else(Reply::failed))
@@ -136,7 +142,7 @@ impl Manager {
 
     async fn dispatch(&self, request: Request) -> Result<Reply> {
         Ok(match request {
-            Request::Snapshot => Reply::Snapshot(self.state().applied),
+            Request::Snapshot { since } => self.changes(since),
             Request::AwaitFeed { sequence, wait_ms } => self.await_feed(sequence, wait_ms).await,
             Request::Lock(request) => self.lock(request).await,
             Request::Release(claim) => {
@@ -183,6 +189,12 @@ impl Manager {
             self.state().lease_until = asked_at + self.options.lease;
         }
         Ok(())
+    }
+
+    fn changes(&self, since: u64) -> Reply {
+        let State { applied, recent_writes, .. } = &*self.state();
+        let written = recent_writes.between(since, applied.timestamp);
+        Reply::Changes { applied: *applied, written }
     }
 
     async fn await_feed(&self, sequence: u64, wait_ms: u64) -> Reply {

@@ -236,6 +236,10 @@ impl Writer {
         if rows.len() > 1 && bytes > STEPS_REPLACED * self.manager.options.step_bytes {
             return Err(Failure::Refused("the replaced versions are too large".into()));
         }
+        {
+            let recent_writes = &mut self.manager.state().recent_writes;
+            rows.iter().for_each(|(key, _)| recent_writes.add(key, timestamp));
+        }
         for (((key, value), data_key), stored) in rows.iter().zip(keys).zip(stored) {
             let old = stored.clone().map(Version::decode).transpose()?;
             let is_applied = old.as_ref().is_some_and(|old| old.timestamp == timestamp);

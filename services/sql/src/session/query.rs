@@ -127,6 +127,9 @@ pub async fn secure(
         if scope.txn.isolation() == Isolation::Serializable {
             scope.txn = session.store.begin(Isolation::RepeatableRead);
         }
+        if let Some(age) = session.variables.staleness_max {
+            scope.txn.reuse_snapshot(age, session.catalog.version);
+        }
         scope.txn.snapshot().await.map_err(store_error)?.catalog_version
     } else {
         let names = stored().map(|(table, _)| &table.name).collect();

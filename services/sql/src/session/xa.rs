@@ -113,7 +113,7 @@ async fn finish(session: &Session, xid: &Xid, commit: bool) -> Result<()> {
         stored::decode(note)
             .is_ok_and(|note: Note| note.format == xid.format && sees(session, &note))
     };
-    match Branch::finish(&session.engine.store, name(xid), commit, accepts).await {
+    match Branch::finish(&session.store, name(xid), commit, accepts).await {
         Ok(true) => Ok(()),
         Ok(false) => Err(unknown()),
         // This must not look like a deadlock, after which a coordinator would give the branch up.

@@ -4,6 +4,7 @@ mod builds;
 mod changefeeds;
 mod fuzz;
 mod planning;
+mod staleness;
 mod xa;
 
 use crate::engine::Engine;

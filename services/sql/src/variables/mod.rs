@@ -36,6 +36,8 @@ pub struct Variables {
     client: Collation,
     pub settings: Settings,
     pub execution_time_max: Option<Duration>,
+    /// How old the snapshot of a query outside a transaction may be.
+    pub staleness_max: Option<Duration>,
     pub slow_after: Duration,
     zone: TimeZone,
     results: Option<Collation>,
@@ -167,6 +169,8 @@ impl Variables {
         });
         let limit_ms = self.number("max_execution_time");
         self.execution_time_max = (limit_ms > 0).then(|| Duration::from_millis(limit_ms));
+        let staleness_ms = self.number("underpin_max_staleness");
+        self.staleness_max = (staleness_ms > 0).then(|| Duration::from_millis(staleness_ms));
         self.slow_after = self.seconds("long_query_time");
         self.fixed_micros = Some(self.seconds("timestamp").as_micros() as i64).filter(|it| *it > 0);
         self.packet_max = self.number("max_allowed_packet") as usize;
