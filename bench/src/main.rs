@@ -16,6 +16,7 @@
 //! | [`levels`] | levels of consistency, and buckets without a leader |
 //! | [`redis`] | the commands of redis-benchmark beside Redis |
 //! | [`replication`] | applying a backlog, and the delay of a commit, beside a MySQL replica |
+//! | [`sql`] | sysbench beside Galera and MySQL |
 //! | [`files`] | S3's API beside MinIO |
 //! | [`tls`] | what TLS costs, beside Redis' own |
 //! | [`shards`] | transactions over two shards beside PostgreSQL's, many shards beside one |
@@ -62,6 +63,7 @@ mod sagas;
 mod servers;
 mod shards;
 mod spread;
+mod sql;
 mod subject;
 mod timer;
 mod tls;
@@ -100,6 +102,7 @@ fn main() -> ExitCode {
             "balance" => Timed::parse("balance", 3, rest).map(|options| balance::run(&options)),
             "levels" => Timed::parse("levels", 2, rest).map(|options| levels::run(&options)),
             "replication" => Timed::parse("replication", 3, rest).map(|it| replication::run(&it)),
+            "sql" => Timed::parse("sql", 3, rest).map(|options| sql::run(&options)),
             "files" => Timed::parse("files", 3, rest).map(|options| files::run(&options)),
             "tls" => Timed::parse("tls", 3, rest).map(|options| tls::run(&options)),
             "topics" => Timed::parse("topics", 3, rest).map(|options| topics::run(&options)),

@@ -25,6 +25,7 @@ cargo xtask bench redis [OPTIONS]     one node beside Redis: redis-benchmark's c
 cargo xtask bench topics [OPTIONS]    producing to a topic beside NATS JetStream, both syncing; options as ids
 cargo xtask bench messages [OPTIONS]  a half message with its commit beside a plain one; options as ids
 cargo xtask bench sagas [OPTIONS]     two-step sagas beside the same commits in PostgreSQL; options as ids
+cargo xtask bench sql [OPTIONS]       sysbench beside three Galera nodes and one MySQL; options as ids
 cargo xtask million [--keys N]        a million keys: figures, and turns within their bounds
 cargo xtask unique-ids [--ids N]      ids of servers that are killed again and again: none twice
 

@@ -65,7 +65,7 @@ fn peers<'a>(words: &[&'a str]) -> Vec<&'a str> {
         Some(&"sagas") => "databases",
         Some(&"jobs") => value("--peers").unwrap_or("spark,dask"),
         Some(&"locks") => "redis,zookeeper,databases,clocks",
-        Some(&"replication") => "sysbench",
+        Some(&("sql" | "replication")) => "sysbench,databases",
         Some(&"balance") => "nginx,haproxy,nsd,load",
         _ => "",
     };
@@ -78,6 +78,7 @@ pub fn bring(peer: &str) -> Result<(), String> {
     match peer {
         "redis" | "redis-everysec" => e2e::need("redis-server", &["--version"], "redis-server"),
         "etcd" => e2e::need("etcd", &["--version"], "etcd-server"),
+        "sysbench" => e2e::need("sysbench", &["--version"], "sysbench"),
         "databases" => e2e::databases(),
         "clocks" => {
             let there = "ls /usr/lib/*/faketime/libfaketime.so.1";

@@ -58,6 +58,7 @@ cargo xtask COMMAND
   bench tls ARGS…     what TLS costs, beside Redis' own
   bench files ARGS…  PUT, GET and listings of S3 beside MinIO
   bench levels ARGS…  what each level of consistency costs, and R and W of buckets without a leader
+  bench sql ARGS…    sysbench beside three Galera nodes and one MySQL
   bench replication ARGS…  a backlog and the delay of a commit, beside a MySQL replica
   bench redis ARGS…  one node beside Redis: every command of redis-benchmark, a large sorted set
   bench kv ARGS…   throughput, latency, CPU and memory beside Redis, etcd, ZooKeeper and NATS;

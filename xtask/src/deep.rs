@@ -102,7 +102,7 @@ fn zookeeper(steps: &mut Steps) {
 
 /// The ignored tests whose names begin with `deep_`, one at a time.
 fn tests(steps: &mut Steps, filter: &str) {
-    match e2e::prepare() {
+    match test_programs().and_then(|()| e2e::prepare()) {
         Ok(clients) => {
             let mut command = ignored_tests("deep_", filter);
             clients.tell(&mut command);
@@ -110,4 +110,11 @@ fn tests(steps: &mut Steps, filter: &str) {
         }
         Err(reason) => steps.fail("deep tests", &reason),
     }
+}
+
+/// Installs what only the deep tests need.
+fn test_programs() -> Result<(), String> {
+    bench::bring("sysbench")?;
+    e2e::need("pkg-config", &["--version"], "pkg-config")?;
+    e2e::need("mariadb_config", &["--version"], "libmariadb-dev")
 }

@@ -4,6 +4,7 @@
 //! theirs outlives a run.
 
 pub mod etcd;
+pub mod galera;
 pub mod minio;
 pub mod nats;
 pub mod zookeeper;
