@@ -64,6 +64,7 @@ mod snapshot;
 mod splitting;
 mod sql;
 mod sql_differential;
+mod sql_scale;
 mod stored;
 mod sync;
 mod transactions;

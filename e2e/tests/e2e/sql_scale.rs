@@ -1,0 +1,36 @@
+//! Large tables need bounded memory.
+
+use std::time::Instant;
+use underpin_e2e::place;
+use underpin_e2e::sql::SqlServers;
+
+const ROWS_IN_INSERT: u64 = 10_000;
+const MEMORY_KIB_MAX: u64 = 1 << 20;
+
+/// `UNDERPIN_ROWS` sets the size of the table.
+#[test]
+#[ignore = "deep tier"]
+fn deep_ten_million_rows_are_loaded_indexed_and_aggregated() {
+    let (nodes, rows) = (SqlServers::start(1), place::number("UNDERPIN_ROWS", 10_000_000));
+    let step = |name: &str, statements: &str| {
+        let began = Instant::now();
+        let result = nodes.query(0, statements);
+        let peak = nodes.servers.process(0).unwrap().fact("VmHWM");
+        println!("{name}: {:.0?}, peak memory {} MiB", began.elapsed(), peak >> 10);
+        assert!(peak < MEMORY_KIB_MAX, "{name} took {peak} KiB");
+        result
+    };
+    let numbers = Vec::from_iter((0..ROWS_IN_INSERT).map(|number| format!("({number})"))).join(",");
+    let tables = "CREATE DATABASE d; CREATE TABLE d.numbers (n INT PRIMARY KEY);
+        CREATE TABLE d.t (id INT PRIMARY KEY, k INT, note VARCHAR(40))";
+    nodes.query(0, &format!("{tables}; INSERT INTO d.numbers VALUES {numbers}"));
+    let inserts = (0..rows).step_by(ROWS_IN_INSERT as usize).map(|first| {
+        format!("INSERT INTO d.t SELECT n + {first}, n % 1000, MD5(n + {first}) FROM d.numbers;")
+    });
+    step("load", &String::from_iter(inserts));
+    step("index", "ALTER TABLE d.t ADD KEY (k)");
+    let by_index = step("lookup", "SELECT COUNT(*) FROM d.t FORCE INDEX (k) WHERE k = 7");
+    assert_eq!(by_index, format!("{}\n", rows / 1000));
+    let totals = step("aggregate", "SELECT COUNT(*), SUM(id), COUNT(DISTINCT note) FROM d.t");
+    assert_eq!(totals, format!("{rows}\t{}\t{rows}\n", rows * (rows - 1) / 2));
+}
