@@ -33,7 +33,8 @@ fn the_openapi_document_has_exactly_the_routes_that_exist() {
         let documented = documented.remove(&path).unwrap_or_default();
         match served_methods(address, &path) {
             Some(served) if served == documented => {}
-            None if !documented.is_empty() => {}
+            // S3's API is documented by Amazon.
+            None if !documented.is_empty() || path.starts_with("/v1/files/s3/") => {}
             served => complaints.push(format!("{path}: served {served:?}, listed {documented:?}")),
         }
     }
