@@ -36,7 +36,7 @@ async fn cluster(options: Options) -> (Network, [Store; 3]) {
         let peers = Some(Peers::new(transport, "sql"));
         Store::new(db.clone(), peers, options.clone(), &Default::default())
     });
-    stores[0].newest().await.unwrap();
+    stores[0].begin(RepeatableRead).snapshot().await.unwrap();
     (network, stores)
 }
 
@@ -295,7 +295,7 @@ fn a_commit_whose_messages_are_lost_reports_what_happened() {
                 Err(error) => assert!(!matches!(error, Error::Unknown(_)), "{error}"),
             }
         }
-        assert!((100..200).contains(&acknowledged.len()));
+        assert!((100..200).contains(&acknowledged.len()), "{} commits", acknowledged.len());
         assert_eq!(all(&one.begin(RepeatableRead)).await, acknowledged);
     });
 }

@@ -257,7 +257,7 @@ mod tests {
         let later = UnixTime::since_unix_epoch(Duration::from_secs(now.as_secs()) + SOON);
         let said = doubt(&files, later).unwrap();
         let end = (time::OffsetDateTime::now_utc() + time::Duration::days(10)).date();
-        assert!(said.contains(&format!("holds until {end}")), "{said}");
+        assert!(said.contains(&format!("expires at {end}")), "{said}");
         let other = Authority::new("doubts-other");
         let strange = Files { client_ca: files.client_ca, ..other.certify("node", 10, &BOTH) };
         let said = doubt(&strange, now).unwrap();

@@ -157,7 +157,7 @@ fn what_can_t_be_read_is_named_with_its_line() {
 fn a_code_page_is_asked_for_and_not_guessed() {
     let (bytes, ..) = WINDOWS_1252.encode("key,value\na,1\nstadt,Köln\n");
     let refused = read_as(&bytes, None, None).unwrap_err();
-    assert_eq!(refused.to_string(), "3: the line has a byte 0xf6, which is no UTF-8");
+    assert_eq!(refused.to_string(), "3: the line has a byte 0xf6, which is not valid in UTF-8");
     assert!(refused.help.unwrap().contains("--encoding windows-1252"));
     assert_eq!(read_as(&bytes, None, Some(WINDOWS_1252)).unwrap()[1], pair("stadt", "Köln", None));
     assert!(read_as(&bytes, None, Some(UTF_8)).is_err());
