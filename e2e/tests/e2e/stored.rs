@@ -64,12 +64,45 @@
 //! ACL SETUSER alice on >secret %S~coordinator:*
 //! POST /api/dtmsvr/prepare with the gid `kept` and the type `tcc`, which creates a system bucket
 //! ```
+//!
+//! Format 9, what the first had and:
+//!
+//! ```text
+//! underpin topic create orders --partitions 1, and `topic produce orders` of tea and of milk
+//! underpin topic create payments --type transaction, and `message send payments held`
+//! underpin fs mb s3://photos, and `fs cp` of the output of `seq 20000` to s3://photos/numbers
+//! underpin schema register orders-value, of the Avro schema "string"
+//! underpin sql: shop.items (id INT AUTO_INCREMENT PRIMARY KEY, name VARCHAR(20) UNIQUE,
+//!     price DECIMAL(6, 2)) with the row (1, 'Äpfel', 1.50)
+//! ```
 
 use std::path::Path;
+use std::process::Command;
 use std::time::Duration;
 use underpin_e2e::cluster::Dev;
 use underpin_e2e::resp::{self, Conn};
-use underpin_e2e::{http, wait};
+use underpin_e2e::{http, place, wait};
+
+#[test]
+fn topics_files_schemas_and_tables_of_format_9_open_whole() {
+    let dev = opened("format-9.tar.gz", 2_004);
+    let endpoint = dev.addresses()[0].to_string();
+    let run = |words: &[&str]| {
+        wait::until(&words.join(" "), wait::READY, || {
+            let mut command = Command::new(place::underpin());
+            let output = command.args(words).env("UNDERPIN_ENDPOINT", &endpoint).output().ok()?;
+            output.status.success().then(|| String::from_utf8(output.stdout).unwrap())
+        })
+    };
+    assert_eq!(run(&["topic", "consume", "orders"]), "tea\nmilk\n");
+    assert!(run(&["message", "held", "payments"]).contains("held"));
+    let numbers = String::from_iter((1..=20_000).map(|number| format!("{number}\n")));
+    assert!(run(&["fs", "cat", "s3://photos/numbers"]) == numbers);
+    assert!(run(&["schema", "list"]).contains("orders-value"));
+    let statements = "INSERT IGNORE INTO items (name) VALUES ('pears'), ('APFEL');
+        SELECT GROUP_CONCAT(id, name, IFNULL(price, '') ORDER BY name) FROM items";
+    assert!(run(&["sql", "-D", "shop", statements]).ends_with("\n1Äpfel1.50,2pears\n"));
+}
 
 #[test]
 fn field_expiry_service_rules_and_system_buckets_of_format_8_open_whole() {
