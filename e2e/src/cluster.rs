@@ -174,7 +174,8 @@ impl Servers {
         Servers::formatted_with(count, &Setup::default())
     }
 
-    fn formatted_with(count: u16, setup: &Setup) -> Servers {
+    /// The same with a setup.
+    pub fn formatted_with(count: u16, setup: &Setup) -> Servers {
         let folder = Folder::new("servers");
         let first_port = place::ports(count * PORTS);
         let processes = (0..count).map(|_| None).collect();

@@ -3,7 +3,7 @@
 use serde_json::Value;
 use std::fs;
 use std::process::{Command, Stdio};
-use underpin_e2e::cluster::{self, Cluster, Servers};
+use underpin_e2e::cluster::{self, Cluster, Servers, Setup};
 use underpin_e2e::process::Process;
 use underpin_e2e::{http, place, resp, wait};
 
@@ -139,7 +139,11 @@ impl Brokers {
     }
 
     pub fn formatted(count: u16) -> Brokers {
-        let servers = Servers::formatted(count)
+        Brokers::formatted_with(count, &Setup::default())
+    }
+
+    pub fn formatted_with(count: u16, setup: &Setup) -> Brokers {
+        let servers = Servers::formatted_with(count, setup)
             .set("kafka.initial_rebalance_delay_ms=0")
             .set("kafka.heartbeat_interval_ms=200");
         let first = place::ports(count);

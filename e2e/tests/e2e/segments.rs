@@ -1,16 +1,18 @@
 //! The segment files of topics on real processes: catching up, repair, deletion and memory.
 
+use crate::full::{self, Mount};
 use crate::kafka::Brokers;
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::Write;
-use std::os::unix::fs::FileExt;
-use std::path::PathBuf;
+use std::os::unix::fs::{FileExt, symlink};
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
-use underpin_e2e::cluster::{self, Cluster, Servers};
+use underpin_e2e::cluster::{self, Cluster, Servers, Setup};
 use underpin_e2e::metrics::Metrics;
-use underpin_e2e::{place, resp, wait};
+use underpin_e2e::place::{self, Folder};
+use underpin_e2e::{resp, wait};
 
 const MESSAGE_BYTES: u64 = 1_000;
 const PATIENCE: Duration = Duration::from_secs(600);
@@ -20,7 +22,12 @@ fn topic(brokers: &Brokers, words: &[&str]) {
 }
 
 fn produce(brokers: &Brokers, megabytes: u64) {
+    assert!(try_to_produce(brokers, megabytes, PATIENCE));
+}
+
+fn try_to_produce(brokers: &Brokers, megabytes: u64, timeout: Duration) -> bool {
     let mut kcat = Command::new("kcat");
+    kcat.args(["-X", &format!("message.timeout.ms={}", timeout.as_millis())]);
     kcat.args(["-P", "-b", &brokers.addresses, "-t", "t", "-X", "enable.idempotence=true"]);
     let mut kcat =
         kcat.args(["-X", "sticky.partitioning.linger.ms=1"]).stdin(Stdio::piped()).spawn().unwrap();
@@ -28,7 +35,7 @@ fn produce(brokers: &Brokers, megabytes: u64) {
     let mut input = kcat.stdin.take().unwrap();
     (0..megabytes).for_each(|_| input.write_all(lines.as_bytes()).unwrap());
     drop(input);
-    assert!(kcat.wait().unwrap().success());
+    kcat.wait().unwrap().success()
 }
 
 fn consumed_megabytes(brokers: &Brokers) -> u64 {
@@ -117,6 +124,38 @@ fn a_replica_gets_only_what_it_missed_and_damaged_files_are_repaired() {
     wait::until("the files to be deleted", PATIENCE, || {
         (0..3).all(|node| files(servers, node).is_empty()).then_some(())
     });
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_full_disks_refuse_producers_and_serve_consumers() {
+    let folder = Folder::new("topics-disks");
+    let disk = |node: char| folder.join(&format!("disk{node}"));
+    let _mounts = match "123".chars().map(|node| Mount::new(&disk(node))).collect() {
+        Ok::<Vec<Mount>, _>(mounts) => mounts,
+        Err(why) => return println!("skipped: no small disk can be mounted: {why}"),
+    };
+    let link = |home: &Path| {
+        let data = disk(home.to_string_lossy().chars().last().unwrap()).join("data");
+        fs::create_dir(&data).unwrap();
+        symlink(data, home.join("data")).unwrap();
+    };
+    let setup = Setup { settings: full::SETTINGS, prepare: &link, ..Setup::default() };
+    let mut brokers = Brokers::formatted_with(3, &setup);
+    brokers.servers = brokers.servers.started();
+    for _ in 0..2 {
+        topic(&brokers, &["create", "t", "--partitions", "1"]);
+        let timeout = Duration::from_secs(15);
+        let stored = (0..100).take_while(|_| try_to_produce(&brokers, 1, timeout)).count() as u64;
+        assert!((5..100).contains(&stored), "{stored} MB were acknowledged");
+        assert!((stored..=stored + 1).contains(&consumed_megabytes(&brokers)));
+        topic(&brokers, &["delete", "t"]);
+        wait::until("writes to resume", wait::READY, || {
+            let is_empty = (0..3).all(|node| files(&brokers.servers, node).is_empty());
+            let reply = resp::ask(brokers.servers.address(0), &["SET", "key", "value"]).ok()?;
+            (is_empty && reply.text() == "OK").then_some(())
+        });
+    }
 }
 
 #[test]
