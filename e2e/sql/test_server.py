@@ -147,6 +147,10 @@ def test_load_data_reads_a_file_of_the_client(db, database, tmp_path):
 
 def test_snowflake_ids_are_unique_across_nodes(db, database):
     rows(db, "CREATE TABLE t (id BIGINT AUTO_INCREMENT SNOWFLAKE PRIMARY KEY)")
+    [(_, definition)] = rows(db, "SHOW CREATE TABLE t")
+    assert "AUTO_INCREMENT /*U! SNOWFLAKE */" in definition
+    rows(db, "DROP TABLE t")
+    rows(db, definition)
     for connection in [db, connect(-1, database=database)] * 2:
         rows(connection, "INSERT INTO t VALUES (NULL), (NULL)")
     assert rows(db, "SELECT COUNT(*), MIN(id) > 1 << 40 FROM t") == [(8, 1)]

@@ -89,6 +89,14 @@ impl Api {
             room = result.room();
         }
         let database = session.database.clone();
+        if !request.keep
+            && error.is_none()
+            && session.transactions.open().is_some_and(|it| it.has_writes())
+        {
+            let message =
+                "The statements ended inside a transaction, which was rolled back; add COMMIT";
+            error = Some(error_json(&Error::new(1196, message)));
+        }
         let name = if request.keep { self.keep(session).await } else { None };
         Ok(json!({"results": results, "error": error, "database": database, "session": name}))
     }

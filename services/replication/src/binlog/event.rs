@@ -155,8 +155,10 @@ impl Event {
     /// The start of a transaction that depends on the one before it. `bytes` is its whole length.
     pub fn gtid(uuid: Uuid, number: u64, micros: u64, bytes: u64) -> Event {
         const LOGICAL_CLOCK: u8 = 2;
+        // Without this flag, a MySQL replica assumes that no statement follows.
+        const MAY_HAVE_STATEMENTS: u8 = 1;
         Event::new(GTID, |out| {
-            out.u8(0);
+            out.u8(MAY_HAVE_STATEMENTS);
             out.raw(&uuid.0);
             out.u64(number);
             out.u8(LOGICAL_CLOCK);

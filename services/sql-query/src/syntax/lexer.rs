@@ -137,7 +137,12 @@ impl<'a> Lexer<'a> {
     }
 
     fn comment(&mut self, body: &[u8]) -> Result<()> {
-        if let [b'!', code @ ..] = body {
+        // MySQL ignores a comment of this form, so it can hold what only Underpin knows.
+        if body.starts_with(b"U!") {
+            self.in_code_comment = true;
+            self.at += 4;
+            return Ok(());
+        } else if let [b'!', code @ ..] = body {
             let digits = code.iter().take(6).take_while(|byte| byte.is_ascii_digit()).count();
             let digits = if digits < 5 { 0 } else { digits };
             let version = code[..digits].iter().fold(0, |n, byte| n * 10 + u32::from(byte - b'0'));

@@ -49,7 +49,7 @@ pub async fn definition(
     }
     let zone = cx.zone.to_string();
     let query = Query {
-        text: Bytes::copy_from_slice(text),
+        text: hide_extensions(text, cx.mode)?.into(),
         database,
         mode: cx.mode,
         foreign_key_checks: session.variables.settings.foreign_key_checks,
@@ -62,6 +62,24 @@ pub async fn definition(
         auto_increment: (1, 1),
     };
     Recorder::definition(txn, &query)
+}
+
+/// Moves the keyword SNOWFLAKE into a comment that MySQL ignores and Underpin reads.
+fn hide_extensions(text: &[u8], mode: SqlMode) -> Result<Vec<u8>> {
+    let (mut hidden, mut copied) = (Vec::new(), 0);
+    for pair in tokenize(text, mode)?.windows(2) {
+        let is = |at: usize, word| {
+            bare_word(&pair[at].token).is_some_and(|it| it.eq_ignore_ascii_case(word))
+        };
+        let (before, keyword) = (byte_range(&pair[0]), byte_range(&pair[1]));
+        let is_hidden = text[before.end..keyword.start].trim_ascii_end().ends_with(b"/*U!");
+        if is(0, "AUTO_INCREMENT") && is(1, "SNOWFLAKE") && !is_hidden {
+            hidden.extend([&text[copied..keyword.start], b"/*U! SNOWFLAKE */"].concat());
+            copied = keyword.end;
+        }
+    }
+    hidden.extend(&text[copied..]);
+    Ok(hidden)
 }
 
 /// A CREATE VIEW or ALTER VIEW that names its definer, who would otherwise be a replica's applier.
@@ -107,4 +125,13 @@ pub async fn dump(session: &mut Session, command: u8, payload: Bytes) -> Result<
         (identity(&session.engine).await?, DumpSettings { heartbeat, checksum });
     session.process.begin(Some(b"Binlog Dump"), None);
     Dump::begin(&session.engine.store, identity, (command, payload), settings).await
+}
+
+#[cfg(test)]
+#[test]
+fn only_the_bare_keyword_snowflake_is_hidden() {
+    let hide = |text: &str| hide_extensions(text.as_bytes(), SqlMode::default()).unwrap();
+    let hidden = "CREATE TABLE snowflake (id BIGINT auto_increment /*U! SNOWFLAKE */ KEY)";
+    let bare = "CREATE TABLE snowflake (id BIGINT auto_increment snowflake KEY)";
+    assert_eq!([hide(bare), hide(hidden)], [hidden.as_bytes(); 2]);
 }

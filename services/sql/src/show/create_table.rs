@@ -126,7 +126,7 @@ fn column_line(column: &Column, inherited: Collation, explicit: bool, cx: &Conte
     words.extend(column.on_update_now.then(|| format!("ON UPDATE {}", now_text(ty))));
     words.extend(column.auto_increment.map(|ids| match ids {
         AutoIncrement::Sequential => "AUTO_INCREMENT".into(),
-        AutoIncrement::Snowflake => "AUTO_INCREMENT SNOWFLAKE".into(),
+        AutoIncrement::Snowflake => "AUTO_INCREMENT /*U! SNOWFLAKE */".into(),
     }));
     words.extend(column.invisible.then(|| "/*!80023 INVISIBLE */".into()));
     words.extend(comment(&column.comment));
