@@ -32,8 +32,8 @@ const SYSTEM_AUTHORITIES: [&str; 4] = [
 
 /// Applies the allowed hosts, and refuses the cluster's own listeners.
 ///
-/// A node knows all its own listeners, and the peer and Redis addresses of the others. The HTTP and
-/// gRPC listeners of the others refuse the calls themselves, by [`kit::OUTBOUND_HEADER`].
+/// A node knows all its own listeners, and the addresses that the others advertise. Reached under
+/// another address, HTTP and gRPC listeners refuse the calls by [`kit::OUTBOUND_HEADER`].
 pub struct Guard {
     allowed: AllowedHosts,
     context: kit::Context,
@@ -103,7 +103,12 @@ impl Guard {
             return nodes.clone();
         }
         let mut nodes = Vec::new();
-        for node in self.context.node_addresses().await {
+        let mut addresses = self.context.node_addresses().await;
+        for node in self.context.nodes().await.iter() {
+            let listeners = node.listeners.values().chain(node.tls_listeners.values());
+            addresses.extend(listeners.map(ToString::to_string));
+        }
+        for node in addresses {
             nodes.extend(lookup_host(node).await.into_iter().flatten());
         }
         cached.insert((now, nodes)).1.clone()
