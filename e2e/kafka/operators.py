@@ -48,6 +48,12 @@ def test_a_topic_takes_only_records_of_its_own_schemas():
     assert underpin("topic", "consume", orders, "--count", "1") == b'{"item":"tea"}\n'
 
 
+def test_a_binary_value_is_produced_as_one_record():
+    orders, value = topic(), b"\n\x01x\r\n\xff\n"
+    assert underpin("topic", "produce", orders, "--binary", input=value) == b"produced 1 record\n"
+    assert values(read_all(orders)) == [value]
+
+
 def test_a_repeated_message_of_the_outbox_relay_is_produced_once():
     orders = topic()
     for number in (1, 1, 2, 1, 3):

@@ -69,8 +69,13 @@ pub fn run(matches: &ArgMatches, remote: &dyn Remote) -> Result<(), Failed> {
         Verb::Reset { name, topic, partition, to, to_time } => {
             let to = to.unwrap_or_else(|| json!({"time_ms": to_time}));
             let body = json!({"topic": topic, "partition": partition, "to": to});
+            let is_new = remote.http("GET", &path(&name), None)?.status == 404;
             let group = remote.http("POST", &format!("{}/offsets", path(&name)), Some(&body))?;
-            report::put(&show_text(&group.json()?))
+            let group = group.json()?;
+            if is_new {
+                report::say(&format!("there was no group {name:?}, so it has been created"));
+            }
+            report::put(&show_text(&group))
         }
         Verb::Delete { name } => {
             let group = remote.http("DELETE", &path(&name), None)?.json()?;

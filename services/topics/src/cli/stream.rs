@@ -23,6 +23,9 @@ pub struct Produce {
     name: String,
     /// The value; without it, lines are read from stdin
     value: Option<String>,
+    /// Produce all of stdin as one record, whatever bytes it has
+    #[arg(long, conflicts_with_all = ["value", "key_separator"])]
+    binary: bool,
     /// The key of all records
     #[arg(long)]
     key: Option<String>,
@@ -94,9 +97,22 @@ pub fn produce(args: &Produce, remote: &dyn Remote) -> Result<(), Failed> {
     };
     match &args.value {
         Some(value) => send(vec![args.record(value.as_bytes(), 1)?])?,
+        None if args.binary => send(vec![args.record(&read_all()?, 1)?])?,
         None => args.read_lines(&mut send)?,
     }
     report::put(&format!("produced {sent} record{}", if sent == 1 { "" } else { "s" }))
+}
+
+fn read_all() -> Result<Vec<u8>, Failed> {
+    let mut value = Vec::new();
+    match io::stdin().take(BODY_BYTES_MAX as u64).read_to_end(&mut value).map_err(unreadable)? {
+        BODY_BYTES_MAX => Err(usage("stdin is longer than a record may be (4 MiB)")),
+        _ => Ok(value),
+    }
+}
+
+fn unreadable(error: io::Error) -> Failed {
+    Failed::new(Exit::No, format!("cannot read stdin: {error}"))
 }
 
 impl Produce {
@@ -109,9 +125,7 @@ impl Produce {
         for number in 1.. {
             line.clear();
             let read = input.by_ref().take(BODY_BYTES_MAX as u64).read_until(b'\n', &mut line);
-            match read
-                .map_err(|error| Failed::new(Exit::No, format!("cannot read stdin: {error}")))?
-            {
+            match read.map_err(unreadable)? {
                 0 => break,
                 BODY_BYTES_MAX => {
                     return Err(usage(format!(
