@@ -4,7 +4,7 @@ use crate::check_back::Producers;
 use crate::error::Result;
 use crate::filter::Filter;
 use crate::message;
-use crate::proto::{Code, Message, MessageType, SendResultEntry, Status};
+use crate::proto::{Code, Message, MessageType, SendResultEntry, Status, SystemProperties};
 use crate::renewals::Renewals;
 use crate::settings::{HOUR_MS, Options};
 use handle::db::Database;
@@ -111,17 +111,10 @@ impl Broker {
     ) -> Result<SendResultEntry> {
         let system = message.system_properties.clone().unwrap_or_default();
         let (kind, now_ms) = (message::type_of(topic), self.topics.now_ms().await?);
-        if system.message_type() != kind
-            || system.message_group().is_empty() == (kind == MessageType::Fifo)
-            || system.delivery_timestamp.is_some() != (kind == MessageType::Delay)
-        {
-            return Err(Code::MessagePropertyConflictWithType.because(format!(
-                "the message has the type {}, and the topic {:?} takes only {}; a message needs a \
-                 message group exactly if it is FIFO, and a delivery time exactly if it is DELAY",
-                system.message_type().as_str_name(),
-                topic.name,
-                kind.as_str_name(),
-            )));
+        if let Some(conflict) = conflict_with_type(&system, kind) {
+            let (name, kind) = (&topic.name, kind.as_str_name());
+            let why = format!("the topic {name:?} has the type {kind}, and {conflict}");
+            return Err(Code::MessagePropertyConflictWithType.because(why));
         }
         let record = message::to_record(message, &system, now_ms)?;
         let any = || (id % u128::from(topic.partitions)) as u32;
@@ -227,4 +220,20 @@ fn invisibility(ms: u64, min: u64) -> Result<u64> {
     let why = || format!("the invisibility is {ms} ms, expected {min} to {INVISIBLE_MS_MAX}");
     let valid = Some(ms).filter(|ms| (min..=INVISIBLE_MS_MAX).contains(ms));
     valid.ok_or_else(|| Code::IllegalInvisibleTime.because(why()))
+}
+
+/// Why a topic of this type does not take a message.
+fn conflict_with_type(system: &SystemProperties, kind: MessageType) -> Option<String> {
+    let (is_fifo, is_delay) = (kind == MessageType::Fifo, kind == MessageType::Delay);
+    let has_group = !system.message_group().is_empty();
+    let (property, is_needed) = if system.message_type() != kind {
+        return Some(format!("the message has the type {}", system.message_type().as_str_name()));
+    } else if has_group != is_fifo {
+        ("message group (`--key` on the command line)", is_fifo)
+    } else if system.delivery_timestamp.is_some() != is_delay {
+        ("delivery time (`--delay-ms` on the command line)", is_delay)
+    } else {
+        return None;
+    };
+    Some(format!("its messages must {}have a {property}", if is_needed { "" } else { "not " }))
 }

@@ -44,6 +44,10 @@ const UNSUPPORTED_HEADERS: &[&str] = &[
 /// Checks a request, and turns the headers that a link carries in its query into real ones.
 /// Returns whether its body is a document, and not the bytes of an object.
 pub fn check(head: &mut Parts, arrival: &Arrival) -> Result<bool> {
+    let why = "A bucket's name has 3 to 63 lowercase letters, digits, dots and hyphens, begins and \
+               ends with a letter or a digit, and is no IP address.";
+    let is_valid = arrival.bucket.is_empty() || s3s::path::check_bucket_name(&arrival.bucket);
+    ensure(is_valid, Code::InvalidBucketName, why)?;
     let query = head.uri.query().unwrap_or_default().as_bytes();
     let query: Vec<(String, String)> = form_urlencoded::parse(query).into_owned().collect();
     check_signature_form(head, &query)?;
