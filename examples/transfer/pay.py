@@ -62,8 +62,8 @@ def main() -> None:
     parser.add_argument("way", choices=WAYS)
     parser.add_argument("amount", type=int)
     parser.add_argument("--payee", default="smith")
-    parser.add_argument("--payer-bank", default="http://127.0.0.1:9001")
-    parser.add_argument("--payee-bank", default="http://127.0.0.1:9002")
+    parser.add_argument("--payer-bank", default="http://127.0.0.1:5001")
+    parser.add_argument("--payee-bank", default="http://127.0.0.1:5002")
     parser.add_argument("--coordinator", default="http://127.0.0.1:7480")
     given = parser.parse_args()
     if given.amount <= 0:
