@@ -151,6 +151,20 @@ fn deep_mysql_is_followed_and_follows() {
     middle.catch_up(&mut source);
     end.catch_up(&mut source);
 
+    // An index build that outlasts its applier must not be sent back after the switchover.
+    source.run(
+        "CREATE TABLE wide (id INT PRIMARY KEY, n INT);\nSET cte_max_recursion_depth = 20000;\n\
+         INSERT INTO wide WITH RECURSIVE numbers (n) AS \
+         (SELECT 1 UNION ALL SELECT n + 1 FROM numbers WHERE n < 20000) SELECT n, n FROM numbers;\n\
+         CREATE INDEX late ON wide (n)",
+    );
+    let gtids = source.value("SELECT @@global.gtid_executed");
+    middle.run(&format!(
+        "SELECT WAIT_FOR_EXECUTED_GTID_SET('{gtids}');\nSTOP REPLICA;\nSTART REPLICA"
+    ));
+    let index = "SELECT COUNT(*) FROM information_schema.statistics WHERE index_name = 'late'";
+    wait::until("the index", wait::READY, || (middle.value(index) == "1").then_some(()));
+
     switch_over(&mut source, &mut middle);
     source.follow(underpin.addresses[0], BY_GTID);
     middle.book(20);

@@ -96,9 +96,9 @@ impl Claim {
         self.after.write(txn)
     }
 
-    /// Tells the binlog where the statement came from.
-    pub fn record_origin(&self, txn: &Transaction) -> Result<()> {
-        self.origin.record(txn)
+    /// Where the statement came from, for [`Recorder::origin`](crate::source::Recorder::origin).
+    pub fn origin(&self) -> Vec<u8> {
+        self.origin.to_event().encode().into()
     }
 }
 

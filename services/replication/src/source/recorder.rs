@@ -67,6 +67,11 @@ impl Recorder {
         append(txn, DEFINITION, query.to_event().encode())
     }
 
+    /// Notes that whatever the transaction records was replicated from elsewhere.
+    pub fn origin(txn: &Transaction, origin: &[u8]) -> Result<()> {
+        append(txn, ORIGIN, Bytes::copy_from_slice(origin))
+    }
+
     fn heading(&mut self, table: &Arc<Table>, kind: u8, checks: bool) -> Bytes {
         let mut known = self.headings.iter();
         if let Some(found) =
@@ -100,7 +105,7 @@ impl Origin {
         Ok(Origin { server_id: event.server_id, gtids })
     }
 
-    fn to_event(self) -> Event {
+    pub fn to_event(self) -> Event {
         let event = Event::new(event::GTID, |out| {
             out.u8(crate::FORMAT);
             out.option(self.gtids, |out, (uuid, first, last)| {

@@ -49,6 +49,11 @@ pub struct StoredTable {
 pub struct Build {
     pub statement: String,
     pub database: Option<String>,
+    /// Where it was replicated from. Without this, it would be sent back after a switchover.
+    pub origin: Option<Vec<u8>>,
+    /// Whether its session had `sql_log_bin` off.
+    #[serde(default)]
+    pub is_unlogged: bool,
 }
 
 #[derive(Clone, Serialize, Deserialize)]

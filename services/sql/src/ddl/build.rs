@@ -53,7 +53,12 @@ pub async fn start(op: &mut Operation<'_>, old: &StoredTable, mut new: StoredTab
     table.indexes.extend(replaced);
     new.implicit_indexes.clone_from(&old.implicit_indexes);
     let statement = String::from_utf8_lossy(op.text).into_owned();
-    new.build = Some(Build { statement, database: op.session.database.clone() });
+    new.build = Some(Build {
+        statement,
+        database: op.session.database.clone(),
+        origin: op.session.replication.origin.clone(),
+        is_unlogged: !op.session.variables.logs_changes,
+    });
     let owner = owner_lock(&new.table);
     let _owner = op
         .session
@@ -100,6 +105,8 @@ async fn adopt(engine: &Arc<Engine>, stored: &StoredTable) -> Result<()> {
     };
     tracing::info!(table = stored.table.name.name, "resuming an index build");
     session.database.clone_from(&build.database);
+    session.replication.origin.clone_from(&build.origin);
+    session.variables.logs_changes = !build.is_unlogged;
     let (text, mut cx) = (build.statement.as_bytes(), session.new_context());
     session.process.begin(Some(text), session.database.as_deref());
     let txn = session.store.begin(Isolation::ReadCommitted);

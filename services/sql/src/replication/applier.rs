@@ -128,9 +128,10 @@ impl replica::Session for Applier {
     fn define<'a>(&'a mut self, query: &'a Query, claim: Claim) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             let text = decode(query);
+            self.session.replication.origin = Some(claim.origin());
             self.session.replication.claim = Some((claim, false));
             let result = self.change_definition(query, &text).await;
-            self.session.replication.claim = None;
+            (self.session.replication.claim, self.session.replication.origin) = (None, None);
             result.map_err(|error| within(&text, error))
         })
     }

@@ -44,8 +44,8 @@ pub async fn definition(
     if !session.variables.logs_changes {
         return Ok(());
     }
-    if let Some((claim, _)) = &session.replication.claim {
-        claim.record_origin(txn)?;
+    if let Some(origin) = &session.replication.origin {
+        Recorder::origin(txn, origin)?;
     }
     let zone = cx.zone.to_string();
     let query = Query {

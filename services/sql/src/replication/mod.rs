@@ -51,6 +51,8 @@ pub struct State {
     pub fills_table: bool,
     /// The position that goes with the applier's running statement, and whether it is stored.
     claim: Option<(Claim, bool)>,
+    /// Where the running definition came from, if it is replicated.
+    pub origin: Option<Vec<u8>>,
     facts: variables::Facts,
 }
 
