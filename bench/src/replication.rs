@@ -62,6 +62,7 @@ fn measure(options: &Options) -> mysql::Result<String> {
     for replica in &mut replicas {
         replica.point_to(source.port)?;
         replica.catch_up(&mut source)?;
+        replica.wait_for_indexes();
     }
     let (count, mut rounds) = (BACKLOG * options.seconds, Vec::new());
     for number in 0..options.rounds {
@@ -124,6 +125,15 @@ impl Server {
             "CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1', SOURCE_PORT = {port}, \
              SOURCE_USER = 'root', SOURCE_AUTO_POSITION = 1"
         ))
+    }
+
+    /// Underpin counts a `CREATE INDEX` as applied when the build has begun.
+    fn wait_for_indexes(&mut self) {
+        let count =
+            "SELECT COUNT(*) FROM information_schema.statistics WHERE index_name LIKE 'k\\__'";
+        wait::until("the indexes", PATIENCE, || {
+            self.conn.query_first(count).ok().flatten().filter(|built: &usize| *built == TABLES)
+        });
     }
 
     /// Runs the replica until it has everything. Returns the seconds and the processor seconds.

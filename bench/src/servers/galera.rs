@@ -38,9 +38,10 @@ impl Galera {
             if port == first {
                 return serve(&folder, port, &settings);
             }
-            // The nodes are new and equal, so a joiner may claim the first state of the cluster.
-            let id = status(first, "wsrep_cluster_state_uuid").expect("the first node answers");
-            let state = format!("version: 2.1\nuuid: {id}\nseqno: 1\nsafe_to_bootstrap: 0\n");
+            // The nodes are new and equal, so a joiner may claim to have the cluster's state.
+            let [id, last] = ["wsrep_cluster_state_uuid", "wsrep_last_committed"]
+                .map(|name| status(first, name).expect("the first node answers"));
+            let state = format!("version: 2.1\nuuid: {id}\nseqno: {last}\nsafe_to_bootstrap: 0\n");
             std::fs::write(data.join("grastate.dat"), state).expect("the state of a node");
             serve(&folder, port, &settings)
         };
@@ -52,7 +53,7 @@ fn serve(folder: &Folder, port: u16, settings: &Path) -> Process {
     let mut server = Command::new("mariadbd");
     server.arg(format!("--defaults-file={}", settings.display()));
     let process = Process::start(&mut server, &folder.join(&format!("{port}.log")));
-    wait::until("a Galera node to be synced", Duration::from_secs(120), || {
+    wait::until("a Galera node to be synced", Duration::from_secs(60), || {
         status(port, "wsrep_local_state_comment").filter(|state| state == "Synced")
     });
     process
