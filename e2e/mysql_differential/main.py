@@ -90,14 +90,20 @@ class Comparison:
             self.explained["MySQL refuses stored zero dates when it copies a table"] += 1
             raise Diverged
         upserts_null = re.search(r"NULL.* ON DUPLICATE KEY UPDATE", statement)
-        if upserts_null and expected == dataclasses.replace(seen, affected=seen.affected + 1):
+        counts_nulls = 0 < expected.affected - seen.affected <= statement.count("NULL")
+        is_otherwise_equal = expected == dataclasses.replace(seen, affected=expected.affected)
+        if upserts_null and counts_nulls and is_otherwise_equal:
             return "MySQL counts a row in which an upsert replaces NULL with NULL"
         if (expected.error, seen.error) == (1365, 0) and statement.startswith("WITH RECURSIVE"):
             return "MySQL refuses a division by zero in a recursive query"
-        compares_rows = re.search(r" (LEFT|RIGHT) JOIN .*\(\w\.\w+, \w\.\w+\) [<>]", statement)
+        compares_rows = re.search(r" (LEFT|RIGHT) JOIN .*, .*\) [<>] \(", statement)
         extra = [row for row in seen.rows if row not in expected.rows]
         if compares_rows and not expected.error and extra and all(None in row for row in extra):
             return "MySQL drops the NULL-padded rows of an outer join when it compares rows"
+        if re.search(r"\(-[(A-Z]", statement) and as_integers(expected) == as_integers(seen):
+            return "MySQL makes the negation of a negative constant a DECIMAL"
+        if "JSON_ARRAY(" in statement and without_zeros(expected) == without_zeros(seen):
+            return "MySQL drops the scale of some decimals inside JSON"
         text = statement.removeprefix("COM_STMT_EXECUTE ")
         if self.tables and expected.rows != seen.rows and not expected.error and not seen.error:
             run = servers.run if text == statement else prepared.run
@@ -159,6 +165,19 @@ class Comparison:
         if answer and not answer.error:
             plain = dataclasses.replace(servers.run(self.unindexed, statement), types=answer.types)
             self.agree(statement, "Underpin without indexes", plain, answer)
+
+
+def as_integers(answer):
+    """The answer with whole decimals taken for integers."""
+    types = [kind.replace("decimal(0)", "integer") for kind in answer.types]
+    rows = sorted(re.sub(r"b'(-?\d+)'", r"\1", repr(row)) for row in answer.rows)
+    return dataclasses.replace(answer, types=types, rows=rows)
+
+
+def without_zeros(answer):
+    """The answer without the trailing zeros of the last number in each JSON array."""
+    rows = [re.sub(r"(\.\d*[1-9])0+\]|\.0+\]", r"\1]", repr(row)) for row in answer.rows]
+    return dataclasses.replace(answer, rows=sorted(rows))
 
 
 def copy_without_indexes(connection, tables):
