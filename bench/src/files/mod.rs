@@ -81,7 +81,8 @@ pub fn run(options: &Options) -> io::Result<()> {
         let _ = writeln!(page, "- {name}: {fact}");
     }
     let minio = underpin_e2e::files::minio().display().to_string();
-    let _ = writeln!(page, "- MinIO: {}", machine::said(&minio, &["--version"]));
+    let version = machine::said(&minio, &["--version"]);
+    let _ = writeln!(page, "- MinIO: {}", version.lines().next().unwrap_or_default());
     fs::write(folder.join("summary.md"), &page)?;
     println!("{page}\nwritten to {}", folder.display());
     Ok(())
