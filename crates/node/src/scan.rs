@@ -61,6 +61,8 @@ struct Scan {
     view: ViewId,
     /// What is left to visit: the space, its data id, the range of keys within it.
     left: VecDeque<(Space, u64, KeyRange)>,
+    /// How many rows its next slice takes. It grows with each slice, up to [`SLICE_ROWS`].
+    slice_rows: usize,
     /// A question to the tables is under way.
     waits: bool,
     /// What they answered, not merged yet.
@@ -169,7 +171,8 @@ impl Scans {
 
     fn start(&mut self, view: ViewId, left: Vec<(Space, u64, KeyRange)>, purpose: Purpose) -> u64 {
         self.next += 1;
-        let scan = Scan { view, left: left.into(), waits: false, arrived: None, purpose };
+        let (left, slice_rows) = (left.into(), SLICE_ROWS);
+        let scan = Scan { view, left, slice_rows, waits: false, arrived: None, purpose };
         self.scans.insert(self.next, scan);
         self.ready.push_back(self.next);
         self.next
@@ -189,10 +192,17 @@ impl Scans {
                 self.copy(core, descriptor, origin, request, view);
             }
             Wanted::Walk(request) => {
-                self.walk(core, descriptor, origin, Walker::new(request, applied))
+                let rows = first_slice_rows(&request.walk);
+                self.walk(core, descriptor, origin, Walker::new(request, applied), rows);
             }
             Wanted::Page(request, end) => {
-                self.walk(core, descriptor, origin, Walker::new(request, applied).until(end));
+                self.walk(
+                    core,
+                    descriptor,
+                    origin,
+                    Walker::new(request, applied).until(end),
+                    SLICE_ROWS,
+                );
             }
             Wanted::Read(batch) => self.read(core, descriptor, origin, batch),
             Wanted::Version => {
@@ -202,13 +212,21 @@ impl Scans {
         }
     }
 
-    fn walk(&mut self, core: &mut Core, descriptor: &Descriptor, origin: Origin, walker: Walker) {
+    fn walk(
+        &mut self,
+        core: &mut Core,
+        descriptor: &Descriptor,
+        origin: Origin,
+        walker: Walker,
+        slice_rows: usize,
+    ) {
         let Some(data) = descriptor.spaces.get(&walker.space()) else {
             return core.reply(origin, Ok(Reply::Walk(walker.of_nothing())));
         };
         let left = vec![(walker.space(), *data, walker.range())];
         self.walks += 1;
-        self.start(core.engine.open_view(), left, Purpose::Walk { origin, walker });
+        let id = self.start(core.engine.open_view(), left, Purpose::Walk { origin, walker });
+        self.scans.get_mut(&id).expect("just started").slice_rows = slice_rows;
     }
 
     fn read(&mut self, core: &mut Core, descriptor: &Descriptor, origin: Origin, batch: Batch) {
@@ -433,6 +451,14 @@ enum Next {
     Over,
 }
 
+/// A short range read looks at little more than it returns. One more row shows where it continues.
+fn first_slice_rows(walk: &Walk) -> usize {
+    match walk {
+        Walk::Range { count, .. } => (*count).min(SLICE_ROWS as u64) as usize + 1,
+        _ => SLICE_ROWS,
+    }
+}
+
 /// Every row of a replica.
 fn all(descriptor: &Descriptor) -> Vec<(Space, u64, KeyRange)> {
     descriptor.spaces.iter().map(|(space, data)| (*space, *data, KeyRange::all())).collect()
@@ -475,7 +501,7 @@ impl Scan {
                 let fetch = Fetch::Range {
                     generation: core.engine.view_generation(self.view),
                     range: full,
-                    rows_max: SLICE_ROWS,
+                    rows_max: self.slice_rows,
                     bytes_max: SLICE_BYTES,
                 };
                 core.fetch(Asked::Slice { scan: id }, fetch);
@@ -483,7 +509,8 @@ impl Scan {
                 return (0, Next::Wait);
             }
         };
-        let limit = Limit::new(SLICE_ROWS, SLICE_BYTES);
+        let limit = Limit::new(self.slice_rows, SLICE_BYTES);
+        self.slice_rows = (self.slice_rows * 4).min(SLICE_ROWS);
         let slice = core.engine.merge(self.view, &full, rows, until, limit);
         let visited = slice.rows.len();
         let strip = |key: Bytes| key.slice(DATA_ID_BYTES..);
