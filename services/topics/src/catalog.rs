@@ -23,6 +23,8 @@ const TOPICS: Bucket = Bucket::system("_topics");
 const FORMAT: u8 = 1;
 /// How long a node goes on using a topic's row without reading it again.
 const CACHE_LASTS: Duration = Duration::from_secs(2);
+/// How long a deletion is tried before it looks at the reason for its failure.
+const FIRST_TRY: Duration = Duration::from_secs(2);
 /// The longest name, as in Kafka.
 const NAME_BYTES_MAX: usize = 249;
 /// How many logs of a topic are asked at once.
@@ -247,7 +249,16 @@ impl Catalog {
             txn.set(&TOPICS, id_key("deleted", topic.id), encode_row(|row| row.u64(now_ms)));
             Ok(topic)
         };
-        let topic = self.db.transact(delete).await?;
+        let topic = match self.db.with_timeout(FIRST_TRY).transact(delete).await {
+            Err(Error::Failed(db::Error::NotDone(why))) => {
+                // A full disk refuses the row of the deleted topic, so the records must go first.
+                if why.contains(&base::NotDone::DiskFull.to_string()) {
+                    self.db.delete_logs(id.unwrap_or(self.get(name).await?.id)).await?;
+                }
+                self.db.transact(delete).await?
+            }
+            result => result?,
+        };
         self.remember(name, None);
         self.cache().all = None;
         self.db.delete_logs(topic.id).await?;
