@@ -45,15 +45,14 @@ pub fn run(options: &Options) -> io::Result<()> {
     let tune = || MySql::tool("mysql", mysql.address, &["-e", cache]).output().ok();
     wait::until("MySQL", wait::READY, || tune().filter(|it| it.status.success()));
     for subject in &subjects {
-        let mut client = Command::new("mariadb");
-        client.args(["--no-defaults", "-h127.0.0.1", "-uroot", &format!("-P{}", subject.ports[0])]);
-        output(client.args(["-e", "CREATE DATABASE sbtest"]))?;
+        query(subject.ports[0], "CREATE DATABASE sbtest")?;
         output(sysbench("oltp_read_write", &subject.ports[..1]).arg("prepare"))?;
     }
+    subjects.iter().flat_map(|subject| &subject.ports).try_for_each(|port| warm(*port))?;
     let mut page = format!(
         "# SQL\n\nsysbench with {CONNECTIONS} connections, spread over the nodes, on {TABLES} tables \
          of {ROWS} rows with uniform keys. Underpin and Galera have three nodes, and MySQL 8.4 is one \
-         server. All flush their logs at commit. Underpin and MySQL write a binlog. Galera's reads \
+         server. Each node has read every row before. All flush their logs at commit. Underpin and MySQL write a binlog. Galera's reads \
          may be stale, which is its default. Cells show transactions per second, as the median \
          [lowest–highest] of {} rounds. The last column is the servers' processor time for each \
          transaction.\n\n| workload | Underpin | Galera | MySQL | to Galera | to MySQL | µs |\n|{}\n",
@@ -76,6 +75,28 @@ pub fn run(options: &Options) -> io::Result<()> {
     fs::write(folder.join("summary.md"), &page)?;
     println!("{page}\nwritten to {}", folder.display());
     Ok(())
+}
+
+/// Reads every row by its key, which brings it into the node's caches.
+fn warm(port: u16) -> io::Result<()> {
+    for first in (1..=ROWS).step_by(1_000) {
+        let ids = Vec::from_iter((first..first + 1_000).map(|id| id.to_string())).join(",");
+        let read = |table| format!("SELECT MAX(c) FROM sbtest.sbtest{table} WHERE id IN ({ids});");
+        query(port, &String::from_iter((1..=TABLES).map(read)))?;
+    }
+    Ok(())
+}
+
+fn query(port: u16, statement: &str) -> io::Result<String> {
+    let mut client = Command::new("mariadb");
+    output(client.args([
+        "--no-defaults",
+        "-h127.0.0.1",
+        "-uroot",
+        &format!("-P{port}"),
+        "-e",
+        statement,
+    ]))
 }
 
 fn cells(rounds: &[[Speed; 3]]) -> String {
