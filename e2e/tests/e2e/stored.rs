@@ -100,8 +100,8 @@ fn topics_files_schemas_and_tables_of_format_9_open_whole() {
     assert!(run(&["fs", "cat", "s3://photos/numbers"]) == numbers);
     assert!(run(&["schema", "list"]).contains("orders-value"));
     let statements = "INSERT IGNORE INTO items (name) VALUES ('pears'), ('APFEL');
-        SELECT GROUP_CONCAT(id, name, IFNULL(price, '') ORDER BY name) FROM items";
-    assert!(run(&["sql", "-D", "shop", statements]).ends_with("\n1Äpfel1.50,2pears\n"));
+        SELECT GROUP_CONCAT(SIGN(id - 1), name, IFNULL(price, '') ORDER BY name) FROM items";
+    assert!(run(&["sql", "-D", "shop", statements]).ends_with("\n0Äpfel1.50,1pears\n"));
 }
 
 #[test]

@@ -14,10 +14,11 @@ seconds and sizes in bytes. [Monitoring](../guide/monitoring.md) says what to al
 ";
 
 pub fn markdown(dev: &Dev) -> String {
-    // This is the last metric to appear, since it needs an exchange with a peer.
+    // These appear last, since they need an exchange with a peer and a count of the keys.
+    let late = ["underpin_peer_clock_offset_seconds{", "underpin_keys{"];
     let node = wait::until("all metrics of a node", wait::READY, || {
         fetch(http_address(dev), "/metrics")
-            .filter(|page| page.contains("underpin_peer_clock_offset_seconds"))
+            .filter(|page| late.iter().all(|name| page.contains(name)))
     });
     let (node, balancer) = (families(&node), families(&of_balancer(dev)));
     format!("{INTRODUCTION}\n## Node\n{node}\n## Load balancer\n{balancer}")
