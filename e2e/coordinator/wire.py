@@ -242,13 +242,14 @@ class Refusals(unittest.TestCase):
     def test_the_clusters_own_listeners_are_refused(self):
         self.assertEqual(self.submit(steps=[{"action": f"{NODES[0]}/healthz"}])[1].status_code, 403)
         others = [
-            (f"{NODES[1]}/healthz", "403"),
+            # Until this node has learned the other's listeners, the other refuses the call itself.
+            (f"{NODES[1]}/healthz", "403|never called"),
             (f"http://{os.environ['UNDERPIN_OTHER_REDIS']}/", "never called"),
         ]
         for url, expected in others:
             name, _ = self.submit(steps=[{"action": url}], retry_interval=3600, request_timeout=60)
             error = until("an error", lambda name=name: show(name)["last_error"])
-            self.assertIn(expected, error)
+            self.assertRegex(error, expected)
             underpin("txn", "close", name, "--as", "failed")
 
     def test_a_redirect_is_not_followed(self):
