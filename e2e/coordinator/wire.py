@@ -252,6 +252,11 @@ class Refusals(unittest.TestCase):
             self.assertRegex(error, expected)
             underpin("txn", "close", name, "--as", "failed")
 
+    def test_every_node_refuses_a_request_that_a_coordinator_has_made(self):
+        for node in NODES:
+            answer = requests.get(f"{node}/healthz", headers={"underpin-outbound": "1"})
+            self.assertEqual(answer.status_code, 403)
+
     def test_a_redirect_is_not_followed(self):
         service.answers["/moved"] = lambda call: (307, "", ("Location", f"{URL}/elsewhere"))
         name, _ = self.submit(steps=[{"action": f"{URL}/moved"}], retry_limit=1)

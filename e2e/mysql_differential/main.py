@@ -100,9 +100,9 @@ class Comparison:
         extra = [row for row in seen.rows if row not in expected.rows]
         if compares_rows and not expected.error and extra and all(None in row for row in extra):
             return "MySQL drops the NULL-padded rows of an outer join when it compares rows"
-        if re.search(r"\(-[(A-Z]", statement) and as_integers(expected) == as_integers(seen):
+        if re.search(r"\(-[(A-Z]", statement) and agree_if(as_integers, statement, expected, seen):
             return "MySQL makes the negation of a negative constant a DECIMAL"
-        if "JSON_ARRAY(" in statement and without_zeros(expected) == without_zeros(seen):
+        if "JSON_ARRAY(" in statement and agree_if(without_zeros, statement, expected, seen):
             return "MySQL drops the scale of some decimals inside JSON"
         text = statement.removeprefix("COM_STMT_EXECUTE ")
         if self.tables and expected.rows != seen.rows and not expected.error and not seen.error:
@@ -167,17 +167,26 @@ class Comparison:
             self.agree(statement, "Underpin without indexes", plain, answer)
 
 
+def agree_if(normalize, statement, *answers):
+    """Whether two answers are equal once normalized. The order of ordered rows still counts."""
+    expected, seen = map(normalize, answers)
+    if not servers.is_ordered(statement):
+        expected.rows.sort()
+        seen.rows.sort()
+    return expected == seen
+
+
 def as_integers(answer):
     """The answer with whole decimals taken for integers."""
     types = [kind.replace("decimal(0)", "integer") for kind in answer.types]
-    rows = sorted(re.sub(r"b'(-?\d+)'", r"\1", repr(row)) for row in answer.rows)
+    rows = [re.sub(r"b'(-?\d+)'", r"\1", repr(row)) for row in answer.rows]
     return dataclasses.replace(answer, types=types, rows=rows)
 
 
 def without_zeros(answer):
     """The answer without the trailing zeros of the last number in each JSON array."""
     rows = [re.sub(r"(\.\d*[1-9])0+\]|\.0+\]", r"\1]", repr(row)) for row in answer.rows]
-    return dataclasses.replace(answer, rows=sorted(rows))
+    return dataclasses.replace(answer, rows=rows)
 
 
 def copy_without_indexes(connection, tables):
