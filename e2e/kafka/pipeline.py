@@ -4,6 +4,7 @@ It feeds the topic `input` and kills its own workers until stdin ends, while the
 Then every input must be in `output` exactly once, in order for each key, and nothing aborted.
 """
 
+import os
 import random
 import select
 import subprocess
@@ -17,6 +18,8 @@ from confluent_kafka.admin import AdminClient, NewTopic
 PARTITIONS, KEYS, GROUP = 3, 7, "pipeline"
 # A node that is frozen keeps its sockets open, so the clients must give up on it by themselves.
 IMPATIENT = {"socket_timeout_ms": 5000, "socket_connection_setup_timeout_ms": 3000, "log_level": 2}
+# Without a timeout, librdkafka can wait for ever for a coordinator that has left the cluster.
+OFFSETS_TIMEOUT = 20
 
 
 def work(number):
@@ -45,7 +48,7 @@ def work(number):
         writer.begin_transaction()
         for message in messages:
             writer.produce("output", message.value() + b"!", message.key())
-        writer.send_offsets_to_transaction(list(positions.values()), group)
+        writer.send_offsets_to_transaction(list(positions.values()), group, OFFSETS_TIMEOUT)
         writer.commit_transaction()
 
 
@@ -115,4 +118,12 @@ def run():
     print(f"{count} inputs, {len(everything) - count} aborted, {workers.starts} starts of workers")
 
 
-work(sys.argv[1]) if sys.argv[1:] else run()
+if not sys.argv[1:]:
+    run()
+else:
+    try:
+        work(sys.argv[1])
+    except ck.KafkaException as failure:
+        # Closing the clients could wait for the same coordinator.
+        print(failure, file=sys.stderr, flush=True)
+        os._exit(1)

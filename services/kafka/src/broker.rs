@@ -1,5 +1,6 @@
 //! What all connections of a node share.
 
+use crate::brokers::Outages;
 use crate::groups::Coordinator;
 use crate::metrics::Metrics;
 use crate::settings::Options;
@@ -25,6 +26,7 @@ pub struct Broker {
     pub queues: Queues,
     pub groups: Coordinator,
     pub transactions: Transactions,
+    pub outages: Outages,
     pub metrics: Metrics,
     pub request_memory: Arc<Semaphore>,
     /// Wakes the sweeper when a client connects.
@@ -41,6 +43,7 @@ impl Broker {
             queues: Queues::new(&topics),
             groups: Coordinator::new(topics.clone(), context.peers(), options.session_timeout),
             transactions: Transactions::new(topics.clone(), metrics.transactions.clone()),
+            outages: Outages::default(),
             request_memory: Arc::new(Semaphore::new(REQUEST_MEMORY_BYTES)),
             first_client: Notify::new(),
             cluster_id: OnceCell::new(),

@@ -74,9 +74,10 @@ pub async fn metadata(call: &Call, request: MetadataRequest) -> Result<MetadataR
     let brokers = brokers::reachable(&nodes, call.tls);
     let placements = placements(call, &found).await;
     topics.extend(found.iter().map(|topic| describe_topic(topic, &placements, &nodes, &brokers)));
+    let down = broker.outages.recent(&nodes, broker.db.now(), call.tls);
     Ok(MetadataResponse {
         controller: controller(call, &brokers),
-        brokers,
+        brokers: [brokers, down].concat(),
         cluster_id,
         topics,
         ..default()
