@@ -106,8 +106,8 @@ impl Reserve {
     fn grow(&mut self) -> io::Result<()> {
         let to = (self.held + STEP_BYTES).min(self.wanted);
         let mut random = Random::new(self.held);
-        let words = (self.held..to).step_by(8).flat_map(|_| random.u64().to_le_bytes());
-        let bytes: Vec<u8> = words.take((to - self.held) as usize).collect();
+        let mut bytes = vec![0; (to - self.held) as usize];
+        bytes.as_chunks_mut().0.fill_with(|| random.u64().to_le_bytes());
         let held = self.held;
         let file = self.file()?;
         file.write_all_at(&bytes, held)?;
