@@ -30,6 +30,8 @@ pub struct Granted {
     /// The indexes of the targets that were left out, in ascending order.
     pub skipped: Vec<usize>,
     pub applied: Snapshot,
+    /// If it was asked for, the newest version of each target that the manager had in memory.
+    pub versions: Vec<Option<Bytes>>,
 }
 
 /// Takes a request out of the manager's queue if its caller stops waiting.
@@ -49,16 +51,28 @@ impl Holder {
 
     /// Without targets, this only checks that the holder exists, or creates it.
     pub async fn lock(&self, targets: &[Target], mode: Mode, wait: Wait) -> Result<Granted> {
+        self.lock_and_read(targets, mode, wait, false).await
+    }
+
+    /// Locks targets. If it `reads`, they must be keys.
+    pub async fn lock_and_read(
+        &self,
+        targets: &[Target],
+        mode: Mode,
+        wait: Wait,
+        reads: bool,
+    ) -> Result<Granted> {
         let mut number = self.requests.lock().await;
-        let (mut skipped, mut done) = (Vec::new(), 0);
+        let (mut skipped, mut versions, mut done) = (Vec::new(), Vec::new(), 0);
         loop {
             let piece = &targets[done..targets.len().min(done + TARGETS_IN_CALL)];
             *number += 1;
-            let granted = self.request(*number, piece, mode, wait).await?;
+            let granted = self.request(*number, piece, mode, wait, reads).await?;
             skipped.extend(granted.skipped.iter().map(|index| done + index));
+            versions.extend(granted.versions);
             done += piece.len();
             if done == targets.len() {
-                return Ok(Granted { skipped, applied: granted.applied });
+                return Ok(Granted { skipped, applied: granted.applied, versions });
             }
         }
     }
@@ -98,6 +112,7 @@ impl Holder {
         targets: &[Target],
         mode: Mode,
         wait: Wait,
+        reads: bool,
     ) -> Result<Granted> {
         let (db, cancel) = (&self.client.db, CancelOnDrop(self, number));
         let began = db.now();
@@ -111,19 +126,21 @@ impl Holder {
                 Wait::Skip => OnConflict::Skip,
             };
             let (claim, targets) = (self.claim(), targets.to_vec());
-            let request = LockRequest { claim, number, targets, mode, on_conflict };
-            let (applied, outcome) = match self.client.call(Request::Lock(request)).await? {
-                Reply::Lock { ticket, applied, outcome } => {
-                    self.accept(ticket)?;
-                    (applied, outcome)
-                }
-                other => return Err(other.into_error()),
-            };
+            let request = LockRequest { claim, number, targets, mode, on_conflict, reads };
+            let (applied, outcome, versions) =
+                match self.client.call(Request::Lock(request)).await? {
+                    Reply::Lock { ticket, applied, outcome, versions } => {
+                        self.accept(ticket)?;
+                        (applied, outcome, versions)
+                    }
+                    other => return Err(other.into_error()),
+                };
             let result = match (outcome, wait) {
                 (LockOutcome::Waiting, _) => continue,
                 (LockOutcome::Granted { skipped }, _) => Ok(Granted {
                     skipped: skipped.iter().map(|it| *it as usize).collect(),
                     applied,
+                    versions,
                 }),
                 (LockOutcome::Refused, Wait::For(_)) => Err(Error::LockTimeout),
                 (LockOutcome::Refused, _) => Err(Error::WouldWait),

@@ -74,6 +74,8 @@ pub struct LockRequest {
     pub targets: Vec<Target>,
     pub mode: Mode,
     pub on_conflict: OnConflict,
+    /// Whether the reply should bring the versions of the targets, which are all keys.
+    pub reads: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -148,6 +150,8 @@ pub enum Request {
         wait_ms: u64,
     },
     Lock(LockRequest),
+    /// The newest versions that the manager has in memory, of keys that the caller has locked.
+    Versions(Vec<Bytes>),
     /// Answered with `Done` if the holder existed until now.
     Release(Claim),
     NameHolder(Bytes),
@@ -189,7 +193,10 @@ pub enum Reply {
         ticket: Ticket,
         applied: Snapshot,
         outcome: LockOutcome,
+        /// If the request reads and is granted, the targets' versions that the manager knows.
+        versions: Vec<Option<Bytes>>,
     },
+    Versions(Vec<Option<Bytes>>),
     Number(Option<u64>),
     Counter {
         ticket: Ticket,
@@ -206,7 +213,7 @@ pub enum Reply {
 
 fields!(Ticket: epoch, serial);
 fields!(Claim: holder, session, label, ticket);
-fields!(LockRequest: claim, number, targets, mode, on_conflict);
+fields!(LockRequest: claim, number, targets, mode, on_conflict, reads);
 fields!(CommitRequest: claim, requires, body, changes_catalog, destroys, branch);
 fields!(Heartbeat: client, sequence, oldest_snapshot, next_number, holders, cancelled);
 variants!(BranchStep: 0 Prepare(name), 1 Finish(name));
@@ -219,12 +226,12 @@ variants!(Body: 0 Inline { writes, events }, 1 Staged(staged));
 variants!(Request:
     0 Snapshot { since }, 1 AwaitFeed { sequence, wait_ms }, 2 Lock(request), 3 Release(claim),
     4 NameHolder(name), 5 ReadCounter(name), 6 ChangeCounter { claim, name, change },
-    7 Commit(request), 8 Resolve { holder, since }, 9 Heartbeat(heartbeat));
+    7 Commit(request), 8 Resolve { holder, since }, 9 Heartbeat(heartbeat), 10 Versions(keys));
 variants!(Reply:
     0 NotManager, 1 Interrupted, 2 Lost, 3 Done, 4 Waiting, 5 Forgotten, 6 Snapshot(snapshot),
-    7 Lock { ticket, applied, outcome }, 8 Number(number), 9 Counter { ticket, before },
+    7 Lock { ticket, applied, outcome, versions }, 8 Number(number), 9 Counter { ticket, before },
     10 Committed(committed), 11 Heartbeat { applied, horizon }, 12 Failed(why),
-    13 Changes { applied, written });
+    13 Changes { applied, written }, 14 Versions(versions));
 
 impl Target {
     pub fn key(key: &[u8]) -> Target {
@@ -237,6 +244,10 @@ impl Target {
 
     pub fn name(name: &[u8]) -> Target {
         Target::Point(name_point(name))
+    }
+
+    pub fn point(&self) -> Option<&Bytes> {
+        if let Target::Point(point) = self { Some(point) } else { None }
     }
 }
 

@@ -3,7 +3,10 @@
 use crate::buffer::{Buffer, fits, size};
 use crate::client::Pin;
 use crate::holder::Holder;
-use crate::message::{Body, BranchStep, Claim, CommitRequest, CounterChange, Target};
+use crate::layout::{self, Field};
+use crate::message::{
+    Body, BranchStep, Claim, CommitRequest, CounterChange, Reply, Request, Target,
+};
 use crate::{
     Committed, Direction, Error, Isolation, KEY_BYTES_MAX, Locked, Mode, NamedLock, Result,
     Savepoint, Scan, Session, Snapshot, View, Wait, commit, locked, versions,
@@ -18,6 +21,8 @@ use std::time::Duration;
 
 /// MySQL's default of `innodb_lock_wait_timeout`.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(50);
+/// The most keys whose versions are asked for in one call to the manager.
+const KEYS_IN_CALL: usize = 2_000;
 
 /// Turns the events of a transaction into those that are stored.
 pub type EventEncoder = fn(&[Bytes]) -> Vec<Bytes>;
@@ -53,6 +58,15 @@ struct State {
     prefetched: BTreeMap<Bytes, Option<Bytes>>,
     /// How far it has raised counters.
     raised: BTreeMap<Vec<u8>, u64>,
+}
+
+/// What a lock request has brought for one target.
+#[derive(Clone)]
+enum Grant {
+    Skipped,
+    Locked,
+    /// The lock, and the key's newest value.
+    Read(Option<Bytes>),
 }
 
 /// The locks that need not be asked for again.
@@ -161,6 +175,19 @@ impl Transaction {
         keys.sort_unstable();
         keys.dedup();
         self.lock(&keys, Mode::Exclusive, self.lock_wait()).await?;
+        for piece in keys.chunks(KEYS_IN_CALL) {
+            let request = Request::Versions(piece.iter().map(|it| layout::data_key(it)).collect());
+            // Whatever the manager does not tell is read from the bucket.
+            if let Ok(Reply::Versions(versions)) = self.0.session.client.call(request).await {
+                let mut state = self.open()?;
+                for (key, version) in piece.iter().zip(versions) {
+                    let Some(version) = version else { continue };
+                    let value = state.value_of(version)?;
+                    state.prefetched.insert(key.clone(), value);
+                }
+            }
+        }
+        keys.retain(|key| !self.state().prefetched.contains_key(key));
         let newest = self.note(versions::newest(self.database(), &keys).await)?;
         let values = self.resolve(&keys, newest, None).await?;
         self.open()?.prefetched.extend(keys.into_iter().zip(values));
@@ -175,7 +202,9 @@ impl Transaction {
     /// Locks keys in the given order, whether or not they exist. Returns for each whether it is
     /// locked, which is false only with [`Wait::Skip`].
     pub async fn lock(&self, keys: &[Bytes], mode: Mode, wait: Wait) -> Result<Vec<bool>> {
-        self.lock_targets(keys.iter().map(|key| Target::key(key)).collect(), mode, wait).await
+        let targets = keys.iter().map(|key| Target::key(key)).collect();
+        let grants = self.lock_targets(targets, mode, wait, false).await?;
+        Ok(grants.iter().map(|grant| !matches!(grant, Grant::Skipped)).collect())
     }
 
     /// Locks keys and reads their newest values.
@@ -185,21 +214,24 @@ impl Transaction {
         mode: Mode,
         wait: Wait,
     ) -> Result<Vec<Locked>> {
-        let granted = self.lock(keys, mode, wait).await?;
-        let held = keys.iter().zip(&granted).filter(|(_, granted)| **granted);
-        let held: Vec<Bytes> = held.map(|(key, _)| key.clone()).collect();
-        let mut values = self.get_many(&held, View::Newest).await?.into_iter();
-        let result = |granted| match granted {
-            true => Locked::Value(values.next().flatten()),
-            false => Locked::Skipped,
+        let targets = keys.iter().map(|key| Target::key(key)).collect();
+        let grants = self.lock_targets(targets, mode, wait, true).await?;
+        let unread = keys.iter().zip(&grants).filter(|(_, grant)| matches!(grant, Grant::Locked));
+        let unread: Vec<Bytes> = unread.map(|(key, _)| key.clone()).collect();
+        let mut values = self.get_many(&unread, View::Newest).await?.into_iter();
+        let buffer = &self.open()?.buffer;
+        let result = |(key, grant)| match grant {
+            Grant::Skipped => Locked::Skipped,
+            Grant::Locked => Locked::Value(values.next().flatten()),
+            Grant::Read(value) => Locked::Value(buffer.get(key).unwrap_or(value)),
         };
-        Ok(granted.into_iter().map(result).collect())
+        Ok(keys.iter().map(|key| &key[..]).zip(grants).map(result).collect())
     }
 
     /// Locks all keys of a range, also those that do not exist.
     pub async fn lock_range(&self, range: KeyRange, mode: Mode, wait: Wait) -> Result<()> {
         let targets = Vec::from_iter((!range.is_empty()).then(|| Target::range(&range)));
-        self.lock_targets(targets, mode, wait.without_skip()).await.map(drop)
+        self.lock_targets(targets, mode, wait.without_skip(), false).await.map(drop)
     }
 
     /// Locks a name until the transaction ends: a metadata lock.
@@ -210,7 +242,7 @@ impl Transaction {
     /// Locks several names with one request.
     pub async fn lock_names(&self, names: &[&[u8]], mode: Mode, wait: Wait) -> Result<()> {
         let targets = names.iter().map(|name| Target::name(name)).collect();
-        self.lock_targets(targets, mode, wait.without_skip()).await.map(drop)
+        self.lock_targets(targets, mode, wait.without_skip(), false).await.map(drop)
     }
 
     /// Lets the commit fail unless a lock of a session is still held.
@@ -358,7 +390,7 @@ impl Transaction {
     pub(crate) async fn resolve(
         &self,
         keys: &[Bytes],
-        newest: Vec<Option<crate::layout::Version>>,
+        newest: Vec<Option<layout::Version>>,
         at: Option<&Pin>,
     ) -> Result<Vec<Option<Bytes>>> {
         if at.is_none() {
@@ -432,14 +464,21 @@ impl Transaction {
         Ok(Arc::clone(state.pin.get_or_insert(Arc::new(pin))))
     }
 
-    async fn lock_targets(&self, all: Vec<Target>, mode: Mode, wait: Wait) -> Result<Vec<bool>> {
-        let mut granted = vec![true; all.len()];
+    /// If it `reads`, the targets are keys, and the manager sends the values that it knows.
+    async fn lock_targets(
+        &self,
+        all: Vec<Target>,
+        mode: Mode,
+        wait: Wait,
+        reads: bool,
+    ) -> Result<Vec<Grant>> {
+        let mut grants = vec![Grant::Locked; all.len()];
         let (places, targets): (Vec<usize>, Vec<Target>) = {
             let held = &self.open()?.held;
             all.into_iter().enumerate().filter(|(_, target)| !held.covers(target, mode)).unzip()
         };
         if targets.is_empty() {
-            return Ok(granted);
+            return Ok(grants);
         }
         for target in &targets {
             if let Target::Point(point) = target {
@@ -447,18 +486,24 @@ impl Transaction {
             }
         }
         let holder = self.holder()?;
-        let reply = self.note(Box::pin(holder.lock(&targets, mode, wait)).await)?;
+        let reply = self.note(Box::pin(holder.lock_and_read(&targets, mode, wait, reads)).await)?;
         self.0.session.seen.fetch_max(reply.applied.timestamp, Relaxed);
-        reply.skipped.iter().for_each(|index| granted[places[*index]] = false);
+        reply.skipped.iter().for_each(|index| grants[places[*index]] = Grant::Skipped);
         let mut state = self.open()?;
         state.catalog_version = state.catalog_version.max(reply.applied.catalog_version);
-        for (target, _) in targets.into_iter().zip(places).filter(|(_, place)| granted[*place]) {
+        for (place, version) in places.iter().zip(reply.versions) {
+            if let (Grant::Locked, Some(version)) = (&grants[*place], version) {
+                grants[*place] = Grant::Read(state.value_of(version)?);
+            }
+        }
+        for (target, place) in targets.into_iter().zip(places) {
             match target {
+                _ if matches!(grants[place], Grant::Skipped) => {}
                 Target::Point(point) => drop(state.held.points.insert(point, mode)),
                 Target::Range(range) => state.held.ranges.push((range, mode)),
             }
         }
-        Ok(granted)
+        Ok(grants)
     }
 
     async fn change_counter(&self, name: &[u8], change: CounterChange) -> Result<u64> {
@@ -486,6 +531,15 @@ impl Transaction {
 
     fn state(&self) -> MutexGuard<'_, State> {
         locked(&self.0.state)
+    }
+}
+
+impl State {
+    /// The value in a newest version that the manager has sent.
+    fn value_of(&mut self, version: Bytes) -> Result<Option<Bytes>> {
+        let version = layout::Version::decode(version)?;
+        self.newest_read = self.newest_read.max(version.timestamp);
+        Ok(version.value)
     }
 }
 

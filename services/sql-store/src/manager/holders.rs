@@ -63,7 +63,7 @@ impl Holders {
 
     /// Takes the request of an admitted holder. If it has to wait, the receiver gets its outcome.
     pub fn lock(&mut self, request: LockRequest) -> (LockOutcome, oneshot::Receiver<LockOutcome>) {
-        let LockRequest { claim, number, targets, mode, on_conflict } = request;
+        let LockRequest { claim, number, targets, mode, on_conflict, .. } = request;
         let owner = Owner { holder: claim.holder, session: claim.session };
         let outcome = self.table.acquire(owner, number, targets, mode, on_conflict);
         let (sender, receiver) = oneshot::channel();

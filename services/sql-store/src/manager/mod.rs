@@ -8,6 +8,7 @@
 pub mod collector;
 mod holders;
 mod locks;
+mod rows;
 mod writer;
 
 use crate::cache::RecentWrites;
@@ -16,6 +17,7 @@ use crate::layout::{
 };
 use crate::message::{
     Claim, CommitRequest, CounterChange, LockOutcome, LockRequest, OnConflict, Reply, Request,
+    Target,
 };
 use crate::signal::Stop;
 use crate::{Error, Options, Result, Snapshot, locked};
@@ -23,6 +25,7 @@ use bytes::Bytes;
 use handle::db::Database;
 use holders::Holders;
 use kit::metrics::{Counter, Registry};
+use rows::Rows;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -44,6 +47,7 @@ pub struct Manager {
 struct State {
     applied: Snapshot,
     recent_writes: RecentWrites,
+    rows: Rows,
     /// No snapshot before this timestamp is promised any more. It is ahead of the stored one.
     horizon: u64,
     lease_until: Duration,
@@ -97,6 +101,7 @@ impl Manager {
             recent_writes: RecentWrites::after(
                 head.applied.timestamp + u64::from(head.pending.is_some()),
             ),
+            rows: Rows::new(options.cache_bytes),
             horizon: tenure.horizon,
             lease_until: Duration::ZERO,
             holders: Holders::new(head.epoch),
@@ -145,6 +150,7 @@ impl Manager {
             Request::Snapshot { since } => self.changes(since),
             Request::AwaitFeed { sequence, wait_ms } => self.await_feed(sequence, wait_ms).await,
             Request::Lock(request) => self.lock(request).await,
+            Request::Versions(keys) => Reply::Versions(self.state().rows.for_reply(keys.iter())),
             Request::Release(claim) => {
                 let holders = &mut self.state().holders;
                 let was_valid = holders.is_valid(&claim);
@@ -207,6 +213,7 @@ impl Manager {
 
     async fn lock(&self, request: LockRequest) -> Reply {
         let LockRequest { claim, number, on_conflict, .. } = request;
+        let to_read = if request.reads { request.targets.clone() } else { Vec::new() };
         let (ticket, (mut outcome, mut ended)) = {
             let holders = &mut self.state().holders;
             let Some(ticket) = holders.admit(&claim, self.db.now()) else { return Reply::Lost };
@@ -226,7 +233,12 @@ impl Manager {
         if outcome == LockOutcome::Deadlock {
             self.metrics.deadlocks.add(1);
         }
-        Reply::Lock { ticket, applied: self.state().applied, outcome }
+        let State { applied, rows, .. } = &*self.state();
+        let versions = match outcome {
+            LockOutcome::Granted { .. } => rows.for_reply(to_read.iter().filter_map(Target::point)),
+            _ => Vec::new(),
+        };
+        Reply::Lock { ticket, applied: *applied, outcome, versions }
     }
 
     async fn load_counter(&self, name: &Bytes) -> Result<u64> {

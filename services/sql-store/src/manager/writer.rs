@@ -48,6 +48,8 @@ enum Failure {
 #[derive(Default)]
 struct Batch {
     writes: Vec<KeyWrite>,
+    /// The new versions of rows, which are among the writes.
+    rows: Vec<(Bytes, Bytes)>,
     record: BatchRecord,
     destroyed: u64,
 }
@@ -231,7 +233,7 @@ impl Writer {
     async fn add_rows(&self, batch: &mut Batch, rows: &[KeyWrite]) -> Result<(), Failure> {
         let timestamp = self.head.applied.timestamp + 1;
         let keys: Vec<Bytes> = rows.iter().map(|(key, _)| layout::data_key(key)).collect();
-        let stored = self.get(keys.clone()).await?;
+        let stored = self.newest(&keys).await?;
         let bytes: usize = stored.iter().flatten().map(Bytes::len).sum();
         if rows.len() > 1 && bytes > STEPS_REPLACED * self.manager.options.step_bytes {
             return Err(Failure::Refused("the replaced versions are too large".into()));
@@ -247,7 +249,9 @@ impl Writer {
                 continue;
             }
             let has_previous = stored.is_some();
-            batch.set(data_key, &Version { timestamp, has_previous, value: value.clone() });
+            let version = Version { timestamp, has_previous, value: value.clone() }.encode();
+            batch.rows.push((data_key.clone(), version.clone()));
+            batch.writes.push((data_key, Some(version)));
             if has_previous {
                 batch.writes.push((layout::undo_key(key, timestamp), stored));
                 batch.record.replaced.push((key.clone(), value.is_none()));
@@ -307,9 +311,24 @@ impl Writer {
             }
             db.sleep(self.manager.options.tick() / 10).await;
         }
-        self.manager.state().applied = head.applied;
+        let mut state = self.manager.state();
+        batch.rows.iter().for_each(|(key, version)| state.rows.written(key, version));
+        state.applied = head.applied;
         self.head = head;
         Ok(())
+    }
+
+    /// The stored versions of rows, from memory if they are there.
+    async fn newest(&self, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>, Failure> {
+        let known: Vec<_> = {
+            let rows = &self.manager.state().rows;
+            keys.iter().map(|key| rows.get(key)).collect()
+        };
+        let missing = keys.iter().zip(&known).filter(|(_, known)| known.is_none());
+        let missing: Vec<Bytes> = missing.map(|(key, _)| key.clone()).collect();
+        let read = if missing.is_empty() { Vec::new() } else { self.get(missing).await? };
+        let mut read = read.into_iter();
+        Ok(known.into_iter().map(|known| known.or_else(|| read.next().flatten())).collect())
     }
 
     /// Reads keys, for as long as it takes.
