@@ -160,5 +160,9 @@ impl Fragment {
 fn checksum(id: FragmentId, bytes: &[u8]) -> u32 {
     let mut name = Writer::new();
     id.encode(&mut name);
-    base::checksum::crc32c_append(base::checksum::crc32c(&name.finish()), bytes)
+    // This is CRC-32C, with vector instructions that make it faster for large inputs.
+    let mut crc = crc_fast::Digest::new(crc_fast::CrcAlgorithm::Crc32Iscsi);
+    crc.update(&name.finish());
+    crc.update(bytes);
+    crc.finalize() as u32
 }
