@@ -3,6 +3,7 @@
 
 use crate::options::Timed as Options;
 use crate::spread::Spread;
+use crate::sql::CACHE;
 use crate::{machine, run};
 use mysql::prelude::Queryable;
 use mysql::{Conn, OptsBuilder};
@@ -46,7 +47,7 @@ pub fn run(options: &Options) -> io::Result<()> {
 
 fn measure(options: &Options) -> mysql::Result<String> {
     let (first, second) = (MySql::start(1), MySql::start(2));
-    let (one, three) = (SqlServers::start(1), SqlServers::start(3));
+    let (one, three) = (SqlServers::start_with(1, CACHE), SqlServers::start_with(3, CACHE));
     let mysql = |it: &MySql| Server::connect(it.address.port(), vec![it.process.id()]);
     let ours = |it: &SqlServers| Server::connect(it.ports.start, it.servers.ids());
     let (mut source, mut replicas) = (mysql(&first), [mysql(&second), ours(&one), ours(&three)]);
@@ -78,8 +79,8 @@ fn measure(options: &Options) -> mysql::Result<String> {
     }
     let mut page = format!(
         "# Replication\n\nOne MySQL is the source of all three replicas, which run one at a time. \
-         All sync their commits and write a binlog of their own. MySQL's has its default of four \
-         workers.\n\nA backlog is {count} transactions of sysbench's `oltp_write_only` from 16 \
+         All have 512 MiB of cache, sync their commits and write a binlog of their own. MySQL's has \
+         its default of four workers.\n\nA backlog is {count} transactions of sysbench's `oltp_write_only` from 16 \
          connections, on {TABLES} tables of {ROWS} rows with uniform keys. Its time runs from \
          `START REPLICA` until all are applied. Cells show the median [lowest–highest] of {} \
          rounds.\n\nThe delay runs from the source's answer to a commit until a client of the \

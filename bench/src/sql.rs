@@ -16,6 +16,8 @@ const WORKLOADS: [&str; 4] =
 const TABLES: usize = 4;
 const ROWS: usize = 25_000;
 const CONNECTIONS: usize = 24;
+/// Gives Underpin as much cache as the benchmarks give MySQL and Galera.
+pub const CACHE: &str = "\n[storage]\nrow_cache_bytes = \"512 MiB\"\n";
 
 /// One system: where it takes clients, and its processes.
 struct Subject {
@@ -32,7 +34,8 @@ struct Speed {
 /// Measures, and writes the table.
 pub fn run(options: &Options) -> io::Result<()> {
     let folder = run::folder(&options.out, &options.name)?;
-    let (ours, galera, mysql) = (SqlServers::start(3), Galera::start(), MySql::start(1));
+    let (ours, galera, mysql) =
+        (SqlServers::start_with(3, CACHE), Galera::start(), MySql::start(1));
     let subjects = [
         Subject { ports: ours.ports.clone().collect(), processes: ours.servers.ids() },
         Subject {
@@ -52,7 +55,8 @@ pub fn run(options: &Options) -> io::Result<()> {
     let mut page = format!(
         "# SQL\n\nsysbench with {CONNECTIONS} connections, spread over the nodes, on {TABLES} tables \
          of {ROWS} rows with uniform keys. Underpin and Galera have three nodes, and MySQL 8.4 is one \
-         server. Each node has read every row before. All flush their logs at commit. Underpin and MySQL write a binlog. Galera's reads \
+         server. Each node has 512 MiB of cache and has read every row before. All flush their \
+         logs at commit. Underpin and MySQL write a binlog. Galera's reads \
          may be stale, which is its default. Cells show transactions per second, as the median \
          [lowest–highest] of {} rounds. The last column is the servers' processor time for each \
          transaction.\n\n| workload | Underpin | Galera | MySQL | to Galera | to MySQL | µs |\n|{}\n",

@@ -24,7 +24,12 @@ pub struct SqlServers {
 impl SqlServers {
     /// Starts `count` nodes.
     pub fn start(count: u16) -> SqlServers {
-        let nodes = SqlServers::start_unused(count);
+        SqlServers::start_with(count, "")
+    }
+
+    /// The same with more lines of configuration.
+    pub fn start_with(count: u16, settings: &str) -> SqlServers {
+        let nodes = SqlServers::launch(count, settings);
         for node in 0..count.into() {
             wait::until("a node to serve SQL", wait::READY, || {
                 nodes.try_query(node, "SELECT 1").ok()
@@ -35,6 +40,10 @@ impl SqlServers {
 
     /// The same without any key or SQL connection, as a restore needs it.
     pub fn start_unused(count: u16) -> SqlServers {
+        SqlServers::launch(count, "")
+    }
+
+    fn launch(count: u16, settings: &str) -> SqlServers {
         let certificates = Folder::new("sql-tls");
         let mut create = Command::new(place::underpin());
         create.args(["cert", "create", "node", "127.0.0.1"]).current_dir(certificates.path());
@@ -54,7 +63,8 @@ impl SqlServers {
             }
             fs::write(path, config).expect("a node's configuration");
         };
-        let servers = Servers::start_with(count, &Setup { prepare: &prepare, ..Setup::default() });
+        let servers =
+            Servers::start_with(count, &Setup { settings, prepare: &prepare, ..Setup::default() });
         let root = ["ACL", "SETUSER", "root", "on", "nopass", "+@all", "~*"];
         for command in [&root[..], &["FLUSHALL"]] {
             wait::until(command[0], wait::READY, || {
