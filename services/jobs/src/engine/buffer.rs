@@ -38,9 +38,11 @@ struct Position {
 }
 
 impl Buffer {
-    pub fn new(order: Order, partitions: u32) -> Buffer {
+    /// Reserves room for `capacity` bytes, because growing would leave the smaller copies behind.
+    /// Pages that are never written take no memory.
+    pub fn new(order: Order, partitions: u32, capacity: usize) -> Buffer {
         let partitions = vec![Vec::new(); partitions as usize];
-        Buffer { order, bytes: Vec::new(), partitions, lines: 0 }
+        Buffer { order, bytes: Vec::with_capacity(capacity), partitions, lines: 0 }
     }
 
     /// How much memory its lines take.

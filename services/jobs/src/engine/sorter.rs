@@ -68,7 +68,7 @@ impl<'a> Sorter<'a> {
     /// An empty sorter.
     pub fn new(order: Order, partitioner: Partitioner<'a>, environment: &'a Environment) -> Self {
         assert!(environment.memory_bytes <= 2 << 30, "entries have offsets of 32 bits");
-        let buffer = Buffer::new(order, partitioner.partitions());
+        let buffer = Buffer::new(order, partitioner.partitions(), environment.memory_bytes);
         Sorter { order, partitioner, environment, buffer, runs: Vec::new() }
     }
 
