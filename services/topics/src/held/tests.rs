@@ -119,6 +119,39 @@ async fn delayed_messages_come_on_time_also_after_a_node_has_died() {
     assert_eq!(recall, Ok(Outcome::Decided(Decision::Commit)));
 }
 
+/// Their number decides how long this takes; `UNDERPIN_DELAYED` sets it.
+#[tokio::test(start_paused = true)]
+#[ignore = "deep tier"]
+async fn deep_the_delayed_messages_of_a_day_come_once_and_on_time() {
+    const DAY_MS: u64 = 86_400_000;
+    let count = std::env::var("UNDERPIN_DELAYED").map_or(1_000_000, |it| it.parse().unwrap());
+    let cluster = kit::testing::Cluster::new(2);
+    let (held, to, _) = running(&cluster).await;
+    let first_ms = held.topics.now_ms().await.unwrap() + 1_000;
+    // Ten messages share each time.
+    let due_ms = |number: u64| first_ms + number / 10 * 10 * DAY_MS / count;
+    for number in 0..count {
+        let record = record(&number.to_string(), "v", 0);
+        held.delay(&to, number.into(), &record, due_ms(number)).await.unwrap();
+    }
+    let mut seen = vec![false; count as usize];
+    let mut offset = 0;
+    while offset < count {
+        // The database in memory polls for changes. Jumps of the clock skip most of those polls.
+        tokio::time::advance(Duration::from_millis(500)).await;
+        tokio::time::sleep(Duration::from_millis(1)).await;
+        let fetched = to.fetch(offset, usize::MAX, 0).await.unwrap();
+        let now_ms = held.topics.now_ms().await.unwrap();
+        assert!(now_ms < due_ms(offset) + 1_000, "message {offset} is late");
+        for record in fetched.records {
+            let number: u64 = str::from_utf8(&record.key.unwrap()).unwrap().parse().unwrap();
+            assert!(now_ms >= due_ms(number), "message {number} is early");
+            assert!(!std::mem::replace(&mut seen[number as usize], true), "{number} came twice");
+        }
+        offset = fetched.next;
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn messages_that_are_delivered_one_after_another_keep_their_order_whatever_their_ids() {
     let cluster = kit::testing::Cluster::new(2);
