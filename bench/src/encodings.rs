@@ -2,14 +2,14 @@
 //! and `decode` convert it.
 
 use crate::options::Timed as Options;
+use crate::run;
 use crate::spread::Spread;
-use crate::{machine, run};
 use schemas::{Converter, Encoding};
 use serde_json::{Value, json};
 use std::fmt::Write as _;
 use std::hint::black_box;
+use std::io;
 use std::time::{Duration, Instant};
-use std::{fs, io};
 
 const AVRO: &str = r#"{"type": "record", "name": "Order", "fields": [
     {"name": "id", "type": "int"}, {"name": "customer", "type": "string"},
@@ -66,12 +66,7 @@ pub fn run(options: &Options) -> io::Result<()> {
         }
     }
     page.push('\n');
-    for (name, fact) in machine::facts(&folder) {
-        let _ = writeln!(page, "- {name}: {fact}");
-    }
-    fs::write(folder.join("summary.md"), &page)?;
-    println!("{page}\nwritten to {}", folder.display());
-    Ok(())
+    run::publish(&folder, page)
 }
 
 fn order(items: u32) -> Value {

@@ -3,13 +3,13 @@
 use crate::closed_loop::{self, Client, Speed};
 use crate::options::Timed as Options;
 use crate::plain_http::Connection;
+use crate::run;
 use crate::spread::Spread;
-use crate::{machine, run};
 use serde_json::{Value, json};
 use std::fmt::Write;
+use std::io;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
-use std::{fs, io};
 use underpin_e2e::cluster::{self, Servers};
 use underpin_e2e::wait;
 
@@ -47,12 +47,7 @@ pub fn run(options: &Options) -> io::Result<()> {
     }
     let backlog_ms = backlog.as_millis();
     let _ = writeln!(page, "\nAll messages were readable at most {backlog_ms} ms after a round.\n");
-    for (name, fact) in machine::facts(&folder) {
-        let _ = writeln!(page, "- {name}: {fact}");
-    }
-    fs::write(folder.join("summary.md"), &page)?;
-    println!("{page}\nwritten to {}", folder.display());
-    Ok(())
+    run::publish(&folder, page)
 }
 
 /// The speed with a topic of this type, and how long its last message took to become readable.

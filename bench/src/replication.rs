@@ -10,7 +10,7 @@ use mysql::{Conn, OptsBuilder};
 use std::fmt::Write as _;
 use std::process::Command;
 use std::time::{Duration, Instant};
-use std::{fs, io, thread};
+use std::{io, thread};
 use underpin_e2e::files::succeed;
 use underpin_e2e::mysql::MySql;
 use underpin_e2e::sql::SqlServers;
@@ -36,13 +36,8 @@ struct Server {
 /// Measures, and writes the tables.
 pub fn run(options: &Options) -> io::Result<()> {
     let folder = run::folder(&options.out, &options.name)?;
-    let mut page = measure(options).map_err(io::Error::other)?;
-    for (name, fact) in machine::facts(&folder) {
-        let _ = writeln!(page, "- {name}: {fact}");
-    }
-    fs::write(folder.join("summary.md"), &page)?;
-    println!("{page}\nwritten to {}", folder.display());
-    Ok(())
+    let page = measure(options).map_err(io::Error::other)?;
+    run::publish(&folder, page)
 }
 
 fn measure(options: &Options) -> mysql::Result<String> {

@@ -76,6 +76,14 @@ pub fn folder(out: &str, name: &str) -> io::Result<PathBuf> {
     Ok(folder)
 }
 
+/// Ends a page with the facts of the machine, stores it as the folder's summary, and prints it.
+pub fn publish(folder: &Path, mut page: String) -> io::Result<()> {
+    page.extend(machine::facts(folder).iter().map(|(name, fact)| format!("- {name}: {fact}\n")));
+    fs::write(folder.join("summary.md"), &page)?;
+    println!("{page}\nwritten to {}", folder.display());
+    Ok(())
+}
+
 /// Takes all turns.
 pub fn measure(options: &Options, folder: &Path) -> io::Result<Results> {
     let mut results = Results { facts: facts(options, folder), ..Results::default() };

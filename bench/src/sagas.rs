@@ -13,7 +13,7 @@ use std::fmt::Write;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
-use std::{fs, io, thread};
+use std::{io, thread};
 use tokio_postgres::NoTls;
 use underpin_e2e::cluster::{self, Servers};
 use underpin_e2e::database::{Database, Kind};
@@ -73,12 +73,7 @@ pub fn run(options: &Options) -> io::Result<()> {
             peaks.join(", "),
         );
     }
-    for (name, fact) in machine::facts(&folder) {
-        let _ = writeln!(page, "- {name}: {fact}");
-    }
-    fs::write(folder.join("summary.md"), &page)?;
-    println!("{page}\nwritten to {}", folder.display());
-    Ok(())
+    run::publish(&folder, page)
 }
 
 fn table([one, other]: [&str; 2], rounds: &[[Speed; 2]]) -> String {

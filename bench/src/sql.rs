@@ -5,8 +5,8 @@ use crate::servers::galera::Galera;
 use crate::spread::Spread;
 use crate::{machine, run};
 use std::fmt::Write as _;
+use std::io;
 use std::process::Command;
-use std::{fs, io};
 use underpin_e2e::mysql::MySql;
 use underpin_e2e::sql::SqlServers;
 use underpin_e2e::wait;
@@ -73,12 +73,7 @@ pub fn run(options: &Options) -> io::Result<()> {
         let _ = writeln!(page, "| `{workload}` | {} |", cells(&rounds));
     }
     page.push('\n');
-    for (name, fact) in machine::facts(&folder) {
-        let _ = writeln!(page, "- {name}: {fact}");
-    }
-    fs::write(folder.join("summary.md"), &page)?;
-    println!("{page}\nwritten to {}", folder.display());
-    Ok(())
+    run::publish(&folder, page)
 }
 
 /// Reads every row by its key, which brings it into the node's caches.

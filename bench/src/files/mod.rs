@@ -11,7 +11,7 @@ use s3::S3;
 use std::fmt::Write as _;
 use std::net::SocketAddr;
 use std::time::Duration;
-use std::{fs, io, thread};
+use std::{io, thread};
 use underpin_e2e::files::FileServers;
 use underpin_e2e::wait;
 
@@ -77,15 +77,10 @@ pub fn run(options: &Options) -> io::Result<()> {
         );
     }
     page.push('\n');
-    for (name, fact) in machine::facts(&folder) {
-        let _ = writeln!(page, "- {name}: {fact}");
-    }
     let minio = underpin_e2e::files::minio().display().to_string();
     let version = machine::said(&minio, &["--version"]);
     let _ = writeln!(page, "- MinIO: {}", version.lines().next().unwrap_or_default());
-    fs::write(folder.join("summary.md"), &page)?;
-    println!("{page}\nwritten to {}", folder.display());
-    Ok(())
+    run::publish(&folder, page)
 }
 
 fn table(rounds: &[[Vec<Speed>; 2]]) -> String {

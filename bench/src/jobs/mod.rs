@@ -4,7 +4,7 @@ mod text;
 mod usage;
 
 use crate::options::Jobs as Options;
-use crate::{machine, run};
+use crate::run;
 use std::fmt::Write as _;
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader};
@@ -42,12 +42,7 @@ pub fn run(options: &Options) -> io::Result<()> {
         }
     }
     page += &small_jobs()?;
-    for (name, fact) in machine::facts(&folder) {
-        let _ = writeln!(page, "- {name}: {fact}");
-    }
-    fs::write(folder.join("summary.md"), &page)?;
-    println!("{page}\nwritten to {}", folder.display());
-    Ok(())
+    run::publish(&folder, page)
 }
 
 fn beside_peers(options: &Options) -> io::Result<String> {

@@ -5,10 +5,10 @@ mod producers;
 
 use crate::closed_loop::{self, Client, Speed};
 use crate::options::Timed as Options;
+use crate::run;
 use crate::servers::nats::Nats;
-use crate::{machine, run};
 use std::fmt::Write as _;
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, Write};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -56,12 +56,7 @@ pub fn run(options: &Options) -> io::Result<()> {
          {loaded:.2} ms at half the peak load of the last row.\n",
         synced_megabytes(time)?
     );
-    for (name, fact) in machine::facts(&folder) {
-        let _ = writeln!(page, "- {name}: {fact}");
-    }
-    fs::write(folder.join("summary.md"), &page)?;
-    println!("{page}\nwritten to {}", folder.display());
-    Ok(())
+    run::publish(&folder, page)
 }
 
 /// Three nodes with a topic, and the address of the broker that leads it.
