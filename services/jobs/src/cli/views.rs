@@ -74,7 +74,11 @@ pub fn show(detail: &Detail) -> Done {
 }
 
 pub fn logs(detail: &Detail) -> Done {
-    for ended in detail.ended.iter().filter(|it| !it.error.is_empty() || !it.stderr.is_empty()) {
+    let with_text = detail.ended.iter().filter(|it| !it.error.is_empty() || !it.stderr.is_empty());
+    if with_text.clone().next().is_none() {
+        report::say("no attempt that has ended has failed or written to its standard error");
+    }
+    for ended in with_text {
         let Attempt { number, phase, task, worker, .. } = &ended.attempt;
         let (phase, worker, end) = (phase.name(), plain(worker), end_name(ended.end));
         report::list(&format!("== attempt {number}, {phase} task {task} on {worker}: {end}"))?;
