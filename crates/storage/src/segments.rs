@@ -18,6 +18,9 @@ use std::io;
 pub const SEGMENTS_DIRECTORY: &str = "segments";
 /// How many files stay open.
 const OPEN_FILES_MAX: usize = 128;
+/// A file is also synced whenever it has grown by this much. Otherwise the sync before a flush
+/// would occupy the disk for long, and the write-ahead log would wait behind it.
+const WRITEBACK_BYTES: u64 = 2 << 20;
 
 /// The replica that a file belongs to.
 pub type Owner = (ShardId, ReplicaId);
@@ -175,7 +178,12 @@ impl Segments {
             file => file?,
         };
         self.dirty.insert(name);
-        self.disk.write(file, position, bytes)
+        self.disk.write(file, position, bytes)?;
+        if position / WRITEBACK_BYTES < (position + bytes.len() as u64) / WRITEBACK_BYTES {
+            // A failed sync may have dropped earlier writes, so it must not pass for a full disk.
+            self.disk.sync_data(file).map_err(|error| io::Error::other(error.to_string()))?;
+        }
+        Ok(())
     }
 
     fn create(&mut self, name: Name) -> io::Result<FileId> {
