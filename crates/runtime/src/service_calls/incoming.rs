@@ -79,6 +79,8 @@ async fn send_answers(
 ) -> io::Result<Infallible> {
     loop {
         let mut first = Some(unsent.recv().await.ok_or(io::ErrorKind::BrokenPipe)?);
+        // The handlers that are ready run first, so that their answers share one write.
+        tokio::task::yield_now().await;
         socket.send(|| Some(first.take().or_else(|| unsent.try_recv().ok())?.0)).await?;
     }
 }

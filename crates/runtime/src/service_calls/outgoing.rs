@@ -109,6 +109,8 @@ impl Outgoing {
         loop {
             socket.send(|| open.take().or_else(request)).await?;
             self.has_unsent.notified().await;
+            // The tasks that are ready run first, so that their requests share one write.
+            tokio::task::yield_now().await;
         }
     }
 

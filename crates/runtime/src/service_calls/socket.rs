@@ -8,9 +8,9 @@
 
 use super::locked;
 use crate::driver::{decrypt, push};
-use base::checksum::{crc32c, crc32c_append};
 use base::{Bytes, NodeId};
 use bytes::{Buf, BufMut, BytesMut};
+use crc_fast::{CrcAlgorithm, Digest};
 use handle::peers::MESSAGE_BYTES_MAX;
 use std::io::{self, ErrorKind, Write};
 use std::sync::Mutex;
@@ -161,7 +161,10 @@ impl Frame {
         header.put_u8(self.kind as u8);
         header.put_u64(self.call);
         header.put_u32(self.body.len() as u32);
-        header.put_u32(crc32c_append(crc32c(&header), &self.body));
+        let mut crc = Digest::new(CrcAlgorithm::Crc32Iscsi);
+        crc.update(&header);
+        crc.update(&self.body);
+        header.put_u32(crc.finalize() as u32);
         header
     }
 }
