@@ -480,6 +480,12 @@ impl Clients {
         nodes.collect()
     }
 
+    /// Whether a connection has a request that is queued or in flight.
+    pub fn has_unanswered(&self, conn: ConnId) -> bool {
+        let client = self.clients.get(&conn);
+        client.is_some_and(|client| !client.queue.is_empty() || !client.in_flight.is_empty())
+    }
+
     /// Whether an answer to this request is still wanted; with the last part it is forgotten.
     /// Whoever answered had applied the keys up to there.
     pub fn answered(&mut self, conn: ConnId, seq: u64, more: bool, at: Stamp) -> bool {

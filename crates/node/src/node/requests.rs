@@ -51,7 +51,10 @@ impl Node {
                 self.core.traces.answered(Origin::Client(conn, seq), true);
             }
             FromConn::Close(conn) => {
-                self.nobody_waits(conn, None);
+                // Every call of a service ends with a close, which must not visit all shards.
+                if self.clients.has_unanswered(conn) {
+                    self.nobody_waits(conn, None);
+                }
                 self.clients.close(conn);
                 self.core.traces.forget(|it| matches!(it, Origin::Client(of, _) if of == conn));
                 self.channels.leave(conn);
