@@ -41,6 +41,8 @@ fn try_to_produce(brokers: &Brokers, megabytes: u64, timeout: Duration) -> bool 
 fn consumed_megabytes(brokers: &Brokers) -> u64 {
     let mut kcat = Command::new("kcat");
     kcat.args(["-C", "-e", "-q", "-b", &brokers.addresses, "-t", "t", "-f", "%S\n"]);
+    // When its queue is full, kcat pauses for a second.
+    kcat.args(["-X", "queued.min.messages=2000000", "-X", "queued.max.messages.kbytes=1000000"]);
     let sizes = kcat.args(["-X", "check.crcs=true"]).output().unwrap().stdout;
     let sizes = String::from_utf8(sizes).unwrap();
     sizes.lines().map(|size| size.parse::<u64>().unwrap()).sum::<u64>() / 1_000_000
@@ -178,5 +180,9 @@ fn deep_a_node_with_a_thousand_partitions_needs_little_memory() {
     let restart = killed.elapsed();
     println!("{megabytes} MB: at most {peak} MB of memory, and a restart in {restart:.1?}");
     assert_eq!(consumed_megabytes(&brokers), megabytes);
+    let io = fs::read_to_string(format!("/proc/{}/io", brokers.servers.ids()[0])).unwrap();
+    let read = io.split_whitespace().nth(1).unwrap().parse::<u64>().unwrap() / 1_000_000;
+    println!("the node read {read} MB to serve them");
+    assert!(read < 5 * megabytes, "fetches read far more than they return");
     assert!(peak < 500, "{peak} MB");
 }

@@ -157,6 +157,10 @@ impl Fetch<'_> {
             };
             // The answer's first batch always goes, or a consumer could be stuck behind it.
             if self.bytes > 0 && body.len() > self.room(cursor) {
+                if self.bytes + body.len() > self.bytes_max {
+                    // The answer is full. Further partitions would read batches only to drop them.
+                    self.bytes_max = self.bytes;
+                }
                 break;
             }
             self.serve(cursor, &body, stored.offset, stored.end());
