@@ -24,6 +24,15 @@ const EVERY: Duration = Duration::from_secs(10);
 const PURGE_DELAY: libmimalloc_sys::mi_option_t = 15;
 /// As good as for ever; the allocator adds the time of day to it.
 const NEVER_MS: c_long = c_long::MAX / 4;
+/// The delay for commands. A job's tasks free large buffers faster than once a second.
+const SOON_MS: c_long = 50;
+
+/// Returns freed memory to the system promptly, for a command that is not a server.
+#[allow(unsafe_code)]
+pub fn give_back_soon() {
+    // SAFETY: as in `keep`.
+    unsafe { libmimalloc_sys::mi_option_set(PURGE_DELAY, SOON_MS) }
+}
 
 /// From now on memory is given back by a thread of its own only.
 pub fn look_after() -> Result<(), Failed> {

@@ -23,6 +23,7 @@ pub fn grammars() -> impl Iterator<Item = Command> {
 pub fn run(matches: &ArgMatches) -> Option<Done> {
     let (name, matches) = matches.subcommand()?;
     let command = all().find(|command| (command.grammar)().get_name() == name)?;
+    crate::memory::give_back_soon();
     let mut verb = matches;
     while let Some((_, below)) = verb.subcommand() {
         verb = below;
