@@ -39,6 +39,7 @@ use base::{Key, KeyRange};
 use bytes::Bytes;
 use lsm_tree::compaction::filter::Context;
 use lsm_tree::compaction::{CompactionFilter, Factory, ItemAccessor, Leveled, Verdict};
+use lsm_tree::config::PartitioningPolicy;
 use lsm_tree::{
     AbstractTree, AnyTree, Cache, Checksum, Config, Error, Guard, SequenceNumberCounter, Slice,
     Table,
@@ -197,6 +198,10 @@ impl LsmTables {
         let dead = Arc::new(Mutex::new(BTreeSet::new()));
         let opened = Config::new(path, next.clone(), SequenceNumberCounter::default())
             .use_cache(cache.clone())
+            // The whole filter or index of a large file can be too large for the cache. Every
+            // point read would then load it again.
+            .filter_block_partitioning_policy(PartitioningPolicy::all(true))
+            .index_block_partitioning_policy(PartitioningPolicy::all(true))
             .with_compaction_filter_factory(Some(Arc::new(DeadRows(dead.clone()))))
             .open();
         let tree = opened.map_err(|error| unopened(path, &error))?;
