@@ -525,3 +525,20 @@ fn a_run_that_was_only_prepared_is_lost_in_a_crash() {
     let generation = tables.publish(prepared).unwrap();
     assert_eq!(tables.get(&[key(1, 1)], generation).unwrap(), [Some(Bytes::from_static(b"v"))]);
 }
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_point_read_loads_little_of_a_file_whose_filter_exceeds_the_cache() {
+    let bytes_read = || {
+        let counters = std::fs::read_to_string("/proc/thread-self/io").unwrap();
+        counters.split_whitespace().nth(1).unwrap().parse::<u64>().unwrap()
+    };
+    let scratch = Scratch::new();
+    let tables = LsmTables::create(&scratch.0, options()).unwrap();
+    let rows = (0..200_000).map(|name| (key(1, name), Some(Bytes::new()))).collect();
+    let generation = ingest(&tables, &rows).unwrap();
+    let (keys, before) = (Vec::from_iter((0..100).map(|n| key(1, n * 1_999))), bytes_read());
+    assert!(tables.get(&keys, generation).unwrap().iter().all(Option::is_some));
+    let each = (bytes_read() - before) / 100;
+    assert!(each < 32 << 10, "a read loaded {each} bytes");
+}
