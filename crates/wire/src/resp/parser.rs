@@ -171,6 +171,8 @@ impl Parser {
                     *self = Parser { state: State::Broken(broken), ..Parser::default() };
                     return Step::Broken(broken);
                 }
+                // The bytes of the last step count too.
+                Err(Step::Request(_)) => return Step::Request(self.taken),
                 Err(step) => return step,
             }
         }
@@ -555,6 +557,18 @@ mod tests {
             }
         }
         seen
+    }
+
+    #[test]
+    fn a_request_costs_all_of_its_bytes_however_it_comes() {
+        for input in [&b"GET key\r\n"[..], b"*2\r\n$3\r\nGET\r\n$3\r\nkey\r\n"] {
+            for size in 1..=input.len() {
+                let mut parser = Parser::default();
+                let next = |mut piece| parser.next(&mut piece, true, &Limits::default());
+                let steps: Vec<Step> = input.chunks(size).map(next).collect();
+                assert_eq!(steps.last(), Some(&Step::Request(input.len())), "pieces of {size}");
+            }
+        }
     }
 
     /// The same in pieces of every size.
