@@ -45,6 +45,7 @@ fn options() -> LsmOptions {
         fresh_runs: 4,
         rewrite_bytes_max: 1 << 20,
         reserve_bytes: 0,
+        compresses: false,
     }
 }
 

@@ -1,4 +1,4 @@
-//! The fetch thread: rows that are not in memory.
+//! The fetch threads: rows that are not in memory. They take their work from one queue.
 //!
 //! A slice of a range takes the tables a hundred times as long as a few keys do, and dozens of walks
 //! may have asked for one each. So keys go first: whoever waits for a row waits for one slice at most.
@@ -6,6 +6,7 @@
 use super::{Post, Report};
 use node::{Fetch, FetchId, Fetched, Input};
 use std::collections::VecDeque;
+use std::sync::Mutex;
 use std::sync::mpsc::Receiver;
 use std::time::Instant;
 use storage::tables::{RangeLimit, Tables, TablesError};
@@ -15,10 +16,29 @@ const KEYS_IN_A_ROW: usize = 64;
 
 type Job = (FetchId, Fetch);
 
+/// How many threads read tables: one for each core, and at least two, since they wait for the disk.
+pub(super) fn threads() -> usize {
+    std::thread::available_parallelism().map_or(2, |cores| cores.get().clamp(2, 16))
+}
+
+/// What the threads share.
+pub(super) struct Queue(Mutex<(Line, Receiver<Job>)>);
+
+impl Queue {
+    pub(super) fn new(jobs: Receiver<Job>) -> Queue {
+        Queue(Mutex::new((Line::default(), jobs)))
+    }
+
+    /// One idle thread waits for a job, and the others wait for the lock.
+    fn next(&self) -> Option<Job> {
+        let (line, jobs) = &mut *self.0.lock().ok()?;
+        line.next(jobs)
+    }
+}
+
 /// Serves fetches until the node is gone.
-pub(super) fn run(tables: &dyn Tables, jobs: &Receiver<Job>, post: &Post) -> Result<(), String> {
-    let mut line = Line::default();
-    while let Some((id, fetch)) = line.next(jobs) {
+pub(super) fn run(tables: &dyn Tables, queue: &Queue, post: &Post) -> Result<(), String> {
+    while let Some((id, fetch)) = queue.next() {
         if post.killed() {
             return Ok(());
         }

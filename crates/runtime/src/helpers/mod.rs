@@ -1,10 +1,10 @@
 //! What waits, off the node's thread.
 //!
-//! Four threads, so that no wait stands behind a longer one: `log` writes and syncs the log,
-//! `fetch` reads rows from the tables, `upkeep` writes memtables out and merges tables, and
-//! `segments` keeps the files of topics. They take
-//! jobs from queues and answer with [`Report`]s. A thread that meets a fault reports it as fatal and
-//! ends: a node never goes on after a failed sync or a changed byte.
+//! Each kind of work has its own threads, so that no wait stands behind a longer one: `log` writes
+//! and syncs the log, the `fetch` pool reads rows from the tables, `upkeep` writes memtables out,
+//! `compact` merges tables, and `segments` keeps the files of topics. They take jobs from queues and
+//! answer with [`Report`]s. A thread that meets a fault reports it as fatal and ends: a node never
+//! goes on after a failed sync or a changed byte.
 //!
 //! # Order between log and tables
 //!
@@ -148,20 +148,22 @@ impl Helpers {
         let (fetch, fetch_jobs) = mpsc::channel();
         let (upkeep, upkeep_jobs) = mpsc::channel();
         let (segments, segment_jobs) = mpsc::channel();
-        let fetch_tables = Arc::clone(&tables);
+        let (fetch_queue, mut threads) = (Arc::new(fetch::Queue::new(fetch_jobs)), Vec::new());
+        for _ in 0..fetch::threads() {
+            let (tables, queue) = (Arc::clone(&tables), Arc::clone(&fetch_queue));
+            let serve = move |post: &Post| fetch::run(&*tables, &queue, post);
+            threads.push(post.spawn(format!("fetch-{name}"), serve)?);
+        }
         let segment_bytes = wal.segment_bytes();
-        let threads = vec![
+        threads.extend([
             post.spawn(format!("log-{name}"), move |post| log::run(wal, &log_jobs, post))?,
-            post.spawn(format!("fetch-{name}"), move |post| {
-                fetch::run(&*fetch_tables, &fetch_jobs, post)
-            })?,
             post.spawn(format!("upkeep-{name}"), move |post| {
                 upkeep::run(&*tables, &upkeep_jobs, post)
             })?,
             post.spawn(format!("segments-{name}"), move |post| {
                 segments::run(disk, &segment_jobs, post)
             })?,
-        ];
+        ]);
         let helpers = Helpers {
             log,
             fetch,

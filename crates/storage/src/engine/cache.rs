@@ -12,16 +12,46 @@ const ROW_BYTES: usize = 112;
 
 #[derive(Clone, Debug)]
 struct Slot {
-    key: Bytes,
+    key: SlotKey,
     value: Option<Bytes>,
     used: bool,
 }
 
+/// Bytes of a key that fit into its slot, where comparing it costs no further cache miss.
+const SHORT_KEY_BYTES: usize = 46;
+
+#[derive(Clone, Debug)]
+enum SlotKey {
+    Short(u8, [u8; SHORT_KEY_BYTES]),
+    Long(Box<[u8]>),
+}
+
+impl SlotKey {
+    fn new(key: &[u8]) -> SlotKey {
+        let mut bytes = [0; SHORT_KEY_BYTES];
+        let Some(short) = bytes.get_mut(..key.len()) else { return SlotKey::Long(key.into()) };
+        short.copy_from_slice(key);
+        SlotKey::Short(key.len() as u8, bytes)
+    }
+}
+
+impl std::ops::Deref for SlotKey {
+    type Target = [u8];
+
+    #[inline]
+    fn deref(&self) -> &[u8] {
+        match self {
+            SlotKey::Short(length, bytes) => &bytes[..usize::from(*length)],
+            SlotKey::Long(bytes) => bytes,
+        }
+    }
+}
+
 /// Reads a byte of each key, and of each value with the count of its owners.
-pub(super) fn touch(rows: &[(&Bytes, Option<&Bytes>)]) {
-    let first = |bytes: &Bytes| bytes.first().copied().unwrap_or_default();
+pub(super) fn touch(rows: &[(&[u8], Option<&Bytes>)]) {
+    let first = |bytes: &[u8]| bytes.first().copied().unwrap_or_default();
     let value = |value: &Bytes| first(value) ^ u8::from(value.is_unique());
-    let row = |(key, of): &(&Bytes, Option<&Bytes>)| first(key) ^ of.map_or(0, value);
+    let row = |(key, of): &(&[u8], Option<&Bytes>)| first(key) ^ of.map_or(0, value);
     std::hint::black_box(rows.iter().fold(0, |all, it| all ^ row(it)));
 }
 
@@ -64,7 +94,7 @@ impl Cache {
 
     fn slot(&mut self, hash: Hash, key: &[u8]) -> Option<&mut Slot> {
         let Segment { table, slots, .. } = &mut self.segments[hash.part()];
-        let is = |slot: u32| slots[slot as usize].as_ref().is_some_and(|slot| slot.key == key);
+        let is = |slot: u32| slots[slot as usize].as_ref().is_some_and(|slot| *slot.key == *key);
         let slot = table.find(hash, is)?;
         slots[slot as usize].as_mut()
     }
@@ -79,7 +109,7 @@ impl Cache {
         });
         let marked: Vec<_> = marked.flatten().collect();
         let slots = marked.iter().filter_map(|(segment, slot)| segment.slots[*slot].as_ref());
-        touch(&slots.map(|slot| (&slot.key, slot.value.as_ref())).collect::<Vec<_>>());
+        touch(&slots.map(|slot| (&*slot.key, slot.value.as_ref())).collect::<Vec<_>>());
     }
 
     /// What `key` is known to be; marks it as used.
@@ -100,10 +130,10 @@ impl Cache {
     }
 
     /// Notes what `key` is, whether or not it is cached.
-    pub fn insert(&mut self, hash: Hash, key: &Bytes, value: Option<Bytes>) {
+    pub fn insert(&mut self, hash: Hash, key: &[u8], value: Option<Bytes>) {
         let cost = cost(key, &value);
         if !self.update(hash, key, &value) && cost <= self.bytes_max {
-            let slot = Slot { key: key.clone(), value, used: false };
+            let slot = Slot { key: SlotKey::new(key), value, used: false };
             self.segments[hash.part()].insert(hash, slot);
             self.bytes += cost;
             self.shrink();
@@ -157,7 +187,8 @@ mod tests {
         let mut model: BTreeMap<Bytes, Option<Bytes>> = BTreeMap::new();
         let mut hits = 0;
         for step in 0..50_000u64 {
-            let key = Bytes::from(random.below(100).to_be_bytes()[6..].to_vec());
+            let number = random.below(100) as u8;
+            let key = Bytes::from(vec![number; usize::from(number)]);
             let value = random
                 .chance(3, 4)
                 .then(|| Bytes::from(vec![step as u8; random.below(9) as usize]));

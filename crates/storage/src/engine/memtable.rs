@@ -21,9 +21,13 @@ pub(super) const COPY_BYTES_MAX: usize = 4 << 10;
 struct Arena(BytesMut);
 
 impl Arena {
-    fn keep(&mut self, bytes: &Bytes) -> Bytes {
-        if bytes.is_empty() || bytes.len() > COPY_BYTES_MAX {
-            return bytes.clone();
+    fn keep(&mut self, bytes: Bytes) -> Bytes {
+        if bytes.is_empty() || bytes.len() > COPY_BYTES_MAX { bytes } else { self.copy(&bytes) }
+    }
+
+    fn copy(&mut self, bytes: &[u8]) -> Bytes {
+        if bytes.len() > COPY_BYTES_MAX {
+            return Bytes::copy_from_slice(bytes);
         }
         if self.0.capacity() < bytes.len() {
             self.0 = BytesMut::with_capacity(CHUNK_BYTES);
@@ -131,7 +135,7 @@ impl Memtable {
         let marked = hashes.iter().filter_map(|hash| self.tables[hash.part()].likely(*hash));
         let marked: Vec<u32> = marked.collect();
         let rows = marked.iter().map(|row| self.rows.get(*row));
-        touch(&rows.map(|row| (&row.key, row.latest.value.as_ref())).collect::<Vec<_>>());
+        touch(&rows.map(|row| (&row.key[..], row.latest.value.as_ref())).collect::<Vec<_>>());
     }
 
     /// Writes the next version of the row at `key`, which has this hash. `needed(from, to)` tells
@@ -141,7 +145,7 @@ impl Memtable {
         &mut self,
         seq: u64,
         hash: Hash,
-        key: Key,
+        key: &[u8],
         value: Option<Bytes>,
         needed: impl Fn(u64, u64) -> bool,
     ) {
@@ -151,10 +155,10 @@ impl Memtable {
         self.last_seq = seq;
         let key_bytes = key.len();
         self.bytes += VERSION_BYTES + value.as_ref().map_or(0, Bytes::len);
-        let Some(row) = self.find(hash, &key) else {
+        let Some(row) = self.find(hash, key) else {
             self.bytes += key_bytes;
-            let key = self.arena.keep(&key);
-            let latest = Version { seq, value: value.map(|value| self.arena.keep(&value)) };
+            let key = self.arena.copy(key);
+            let latest = Version { seq, value: value.map(|value| self.arena.keep(value)) };
             let row = self.rows.push(Row { key, latest, older: Vec::new() });
             self.tables[hash.part()].insert(hash, row);
             self.order.insert(row, |row| &self.rows.get(row).key);

@@ -49,6 +49,9 @@ use memtable::Memtable;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+/// Bytes of flushed memtables that stay for reads at most. A lookup that misses the cache visits each.
+const PUBLISHED_BYTES_MAX: usize = 256 << 20;
+
 /// How memory is spent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EngineOptions {
@@ -274,21 +277,28 @@ impl Engine {
     /// Writes rows at once: every view sees all of them or none. Of several rows with one key the
     /// last one counts. Returns the seq of the write.
     pub fn write(&mut self, rows: impl IntoIterator<Item = (Key, Option<Bytes>)>) -> u64 {
-        self.seq += 1;
-        let view_seqs = &self.view_seqs;
-        for (key, value) in rows {
-            let hash = Hash::of(&key, self.options.cache_seed);
-            self.cache.update(hash, &key, &value);
-            if !self.watched.is_empty()
-                && let Some(watched) = self.watched.get_mut(&key)
-            {
-                watched.value = Some(value.clone());
-            }
-            self.active.write(self.seq, hash, key, value, |from, to| {
-                from < to && view_seqs.range(from..to).next().is_some()
-            });
-        }
+        self.begin_write();
+        rows.into_iter().for_each(|(key, value)| self.put(&key, value));
         self.seq
+    }
+
+    /// Begins a write whose rows come by [`Engine::put`]. No view may be opened before the last.
+    pub fn begin_write(&mut self) {
+        self.seq += 1;
+    }
+
+    /// Adds a row to the write that was begun.
+    pub fn put(&mut self, key: &[u8], value: Option<Bytes>) {
+        let (hash, view_seqs) = (self.hash(key), &self.view_seqs);
+        self.cache.update(hash, key, &value);
+        if !self.watched.is_empty()
+            && let Some(watched) = self.watched.get_mut(key)
+        {
+            watched.value = Some(value.clone());
+        }
+        self.active.write(self.seq, hash, key, value, |from, to| {
+            from < to && view_seqs.range(from..to).next().is_some()
+        });
     }
 
     /// What a key is found by.
@@ -320,7 +330,7 @@ impl Engine {
         match known {
             Some(value) => {
                 let lookup = Lookup::known(&value);
-                self.cache.insert(hash, &Bytes::copy_from_slice(key), owned(value));
+                self.cache.insert(hash, key, owned(value));
                 lookup
             }
             None if self.generation == 0 => Lookup::Absent,
@@ -593,7 +603,7 @@ impl Engine {
         let published = self.frozen.iter().filter(|frozen| frozen.published.is_some());
         let mut bytes: usize = published.map(|frozen| frozen.memtable.bytes()).sum();
         while self.frozen.front().is_some_and(|first| first.published.is_some())
-            && bytes > self.options.cache_bytes / 2
+            && bytes > PUBLISHED_BYTES_MAX.min(self.options.cache_bytes / 2)
         {
             let gone = self.frozen.pop_front().expect("it is the first");
             bytes -= gone.memtable.bytes();

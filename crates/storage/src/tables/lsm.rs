@@ -39,10 +39,10 @@ use base::{Key, KeyRange};
 use bytes::Bytes;
 use lsm_tree::compaction::filter::Context;
 use lsm_tree::compaction::{CompactionFilter, Factory, ItemAccessor, Leveled, Verdict};
-use lsm_tree::config::PartitioningPolicy;
+use lsm_tree::config::{CompressionPolicy, PartitioningPolicy};
 use lsm_tree::{
-    AbstractTree, AnyTree, Cache, Checksum, Config, Error, Guard, SequenceNumberCounter, Slice,
-    Table,
+    AbstractTree, AnyTree, Cache, Checksum, CompressionType, Config, Error, Guard,
+    SequenceNumberCounter, Slice, Table,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -70,6 +70,8 @@ pub struct LsmOptions {
     /// Bytes kept for a full disk: for a memtable that must be written out, and for the log if it
     /// can't go on before that. Default 48 MiB, a memtable and a segment.
     pub reserve_bytes: u64,
+    /// Whether the blocks of new files are compressed with LZ4; default no.
+    pub compresses: bool,
 }
 
 impl Default for LsmOptions {
@@ -80,6 +82,7 @@ impl Default for LsmOptions {
             fresh_runs: 4,
             rewrite_bytes_max: 1 << 30,
             reserve_bytes: 48 << 20,
+            compresses: false,
         }
     }
 }
@@ -196,8 +199,11 @@ impl LsmTables {
         let next = SequenceNumberCounter::new(1);
         let cache = Arc::new(Cache::with_capacity_bytes(options.cache_bytes));
         let dead = Arc::new(Mutex::new(BTreeSet::new()));
+        let compression =
+            if options.compresses { CompressionType::Lz4 } else { CompressionType::None };
         let opened = Config::new(path, next.clone(), SequenceNumberCounter::default())
             .use_cache(cache.clone())
+            .data_block_compression_policy(CompressionPolicy::all(compression))
             // The whole filter or index of a large file can be too large for the cache. Every
             // point read would then load it again.
             .filter_block_partitioning_policy(PartitioningPolicy::all(true))
@@ -656,10 +662,14 @@ impl Tables for LsmTables {
     }
 
     fn compact(&self, oldest: u64, dead: &BTreeSet<u64>) -> Result<Compacted, TablesError> {
-        let _one = lock(&self.compacting);
+        let one = lock(&self.compacting);
         let first = self.tree.next_table_id();
-        self.compact_locked(oldest, dead, first).map_err(|error| {
-            self.sweep_unless_ingesting(first);
+        let compacted = self.compact_locked(oldest, dead, first);
+        // A failed ingestion waits for this lock while it holds its own.
+        drop(one);
+        compacted.map_err(|error| {
+            let _nothing_else = (lock(&self.ingesting), lock(&self.compacting));
+            self.sweep(first);
             self.explain("merging tables", error)
         })
     }

@@ -297,6 +297,24 @@ fn a_flipped_bit_names_its_file_and_the_way_out() {
     assert!(message.contains("underpin node rebuild"), "{message}");
 }
 
+#[test]
+fn compression_can_be_turned_on_and_off() {
+    let scratch = Scratch::new();
+    let rows = |id| -> Rows { (0..200).map(|n| (key(id, n), Some(vec![7; 500].into()))).collect() };
+    let mut sizes = Vec::new();
+    drop(LsmTables::create(&scratch.0, options()).unwrap());
+    for (id, compresses) in [(1, false), (2, true), (3, false)] {
+        let tables = LsmTables::open(&scratch.0, LsmOptions { compresses, ..options() }).unwrap();
+        let before = tables.stats().disk_bytes;
+        let generation = ingest(&tables, &rows(id)).unwrap();
+        sizes.push(tables.stats().disk_bytes - before);
+        let (keys, values): (Vec<_>, Vec<_>) = (1..=id).flat_map(rows).unzip();
+        assert_eq!(tables.get(&keys, generation).unwrap(), values);
+        tables.verify().unwrap();
+    }
+    assert!(sizes[1] * 4 < sizes[0] && sizes[1] * 4 < sizes[2], "{sizes:?}");
+}
+
 /// Flushes, merges and reads on threads of their own, as in a running node.
 #[test]
 fn reads_stay_right_beside_flushes_and_merges() {
@@ -541,4 +559,25 @@ fn a_point_read_loads_little_of_a_file_whose_filter_exceeds_the_cache() {
     assert!(tables.get(&keys, generation).unwrap().iter().all(Option::is_some));
     let each = (bytes_read() - before) / 100;
     assert!(each < 32 << 10, "a read loaded {each} bytes");
+}
+
+#[test]
+fn a_flush_does_not_wait_for_a_merge_that_runs_elsewhere() {
+    use super::upkeep::{Done, Upkeep};
+    use crate::engine::{Engine, EngineOptions};
+
+    let (tables, now) = (ModelTables::new(), base::Mono(0));
+    let (mut upkeep, mut engine) = (Upkeep::new(now, 0), Engine::new(EngineOptions::default(), 0));
+    upkeep.compact(0, BTreeSet::new());
+    let merge = upkeep.take_merge(now).unwrap();
+
+    engine.write([(key(1, 1), Some(Bytes::new()))]);
+    upkeep.flush(engine.freeze().unwrap());
+    upkeep.compact(0, BTreeSet::from([2]));
+    assert!(upkeep.take_merge(now).is_none(), "one merge runs at a time");
+    (0..2).for_each(|_| upkeep.work(&tables, &|| now).unwrap());
+    assert!(matches!(upkeep.done()[..], [Done::Flushed { .. }]));
+
+    upkeep.merged(merge.run(&tables, &|| now), now).unwrap();
+    assert!(upkeep.take_merge(now).is_some(), "the later wish is not lost");
 }

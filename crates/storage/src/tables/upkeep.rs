@@ -1,9 +1,9 @@
 //! What is to be done for tables, and when: memtables become tables, tables are merged, a full disk
 //! is lived through.
 //!
-//! Writing a memtable out goes first, since memory waits for it; a merge is done in pieces so that it
-//! never waits long. Whoever drives an [`Upkeep`] brings the time and lets it [work](Upkeep::work):
-//! a thread of the runtime, or the simulator.
+//! Whoever drives an [`Upkeep`] brings the time and lets it [work](Upkeep::work): a thread of the
+//! runtime, or the simulator. Writing a memtable out goes first, since memory waits for it. While the
+//! disk has room, the driver may [take a merge](Upkeep::take_merge) and run it on another thread.
 //!
 //! # A full disk
 //!
@@ -29,7 +29,7 @@
 //! there: since the log has been in its own reserve, one segment long, this node has taken up
 //! nothing but deletes and what others had under way to it, which is less than a segment.
 
-use super::{Reserved, Tables, TablesError};
+use super::{Compacted, Reserved, Tables, TablesError};
 use crate::engine::FlushJob;
 use base::Mono;
 use std::collections::{BTreeSet, VecDeque};
@@ -89,6 +89,30 @@ enum Work {
     Tend,
 }
 
+/// A piece of merging that is due.
+#[derive(Debug)]
+pub struct Merge {
+    oldest: u64,
+    dead: BTreeSet<u64>,
+}
+
+/// What came of a [`Merge`].
+#[derive(Debug)]
+pub struct Merged {
+    merge: Merge,
+    result: Result<Compacted, TablesError>,
+    took: Duration,
+}
+
+impl Merge {
+    /// Does it. The outcome is for [`Upkeep::merged`].
+    pub fn run(self, tables: &dyn Tables, clock: &dyn Fn() -> Mono) -> Merged {
+        let started = clock();
+        let result = tables.compact(self.oldest, &self.dead);
+        Merged { merge: self, result, took: Duration::from_nanos(clock().since(started)) }
+    }
+}
+
 /// What waits to be done for some tables.
 #[derive(Debug)]
 pub struct Upkeep {
@@ -96,7 +120,9 @@ pub struct Upkeep {
     table_bytes: u64,
     flushes: VecDeque<FlushJob>,
     /// The newest wish; it covers the ones before.
-    compact: Option<(u64, BTreeSet<u64>)>,
+    compact: Option<Merge>,
+    /// A merge runs on another thread.
+    is_merging: bool,
     /// What the log needs, and whether it was lent that.
     log_needs: u64,
     log_has: bool,
@@ -122,6 +148,7 @@ impl Upkeep {
             table_bytes,
             flushes: VecDeque::new(),
             compact: None,
+            is_merging: false,
             log_needs: 0,
             log_has: false,
             // Not known yet; a directory of an older version has none.
@@ -143,9 +170,39 @@ impl Upkeep {
 
     /// Tables may be merged: generations before `oldest` are read no more, rows of `dead` ids never.
     pub fn compact(&mut self, oldest: u64, dead: BTreeSet<u64>) {
-        self.compact = Some((oldest, dead));
+        self.compact = Some(Merge { oldest, dead });
         self.stuck = false;
         self.merge_at = self.merge_at.min(self.rest_until);
+    }
+
+    /// Hands out a merge that may run beside flushes. On a full disk they share the reserve, and
+    /// must take turns.
+    pub fn take_merge(&mut self, now: Mono) -> Option<Merge> {
+        let may = !self.is_merging && !self.full && self.log_needs == 0 && self.merge_at <= now;
+        let merge = self.compact.take_if(|_| may)?;
+        self.is_merging = true;
+        Some(merge)
+    }
+
+    /// A merge has ended. One that did not fit is no reason to refuse writes: it is left until the
+    /// next flush asks again. On a full disk, what merges take of the disk's time is bounded.
+    pub fn merged(&mut self, merged: Merged, now: Mono) -> Result<(), TablesError> {
+        let Merged { merge, result, took } = merged;
+        let fits = result != Err(TablesError::Full);
+        self.done.push(Done::Merged { fits, took });
+        (self.is_merging, self.stuck) = (false, !fits && self.compact.is_none());
+        let again = match result {
+            Ok(compacted) => compacted.more,
+            Err(TablesError::Full) => self.full,
+            Err(error) => return Err(error),
+        };
+        self.compact = self.compact.take().or(again.then_some(merge));
+        if self.full {
+            self.rest_until = now + took.max(MERGE_PAUSE);
+            self.merge_at = if self.stuck { now + MERGE_RETRY } else { self.rest_until };
+            self.tend_at = now;
+        }
+        Ok(())
     }
 
     /// The log is blocked until there are so many bytes for it; zero says that it goes on.
@@ -166,7 +223,8 @@ impl Upkeep {
         let flush = (!self.flushes.is_empty()).then_some((Work::Flush, self.flush_at));
         let blocked = self.log_needs > 0 && !self.log_has && self.flushes.is_empty();
         let lend = blocked.then_some((Work::Lend, self.flush_at));
-        let merge = self.compact.is_some().then_some((Work::Merge, self.merge_at));
+        let may_merge = self.compact.is_some() && !self.is_merging;
+        let merge = may_merge.then_some((Work::Merge, self.merge_at));
         let freeing = self.full && self.compact.is_some() && !self.stuck;
         let tend = self.reserved != Reserved::Whole && !self.log_has && !freeing;
         [flush, lend, merge, tend.then_some((Work::Tend, self.tend_at))]
@@ -254,34 +312,15 @@ impl AtWork<'_> {
         Ok(())
     }
 
-    /// Merges a piece. A merge needs room for its outcome before it gives its sources back. One that
-    /// does not fit is no reason to refuse writes: it is left until the next flush asks again. On a
-    /// full disk it has the reserve, and what it takes of the disk's time is bounded.
+    /// Merges a piece. A merge needs room for its outcome before it gives its sources back, so on a
+    /// full disk it has the reserve.
     fn merge(&mut self) -> Result<(), TablesError> {
-        let Some((oldest, dead)) = self.upkeep.compact.take() else { return Ok(()) };
+        let Some(merge) = self.upkeep.compact.take() else { return Ok(()) };
         if self.upkeep.full {
             self.lend(u64::MAX)?;
         }
-        let started = self.now();
-        let compacted = self.tables.compact(oldest, &dead);
-        let took = Duration::from_nanos(self.now().since(started));
-        let fits = compacted != Err(TablesError::Full);
-        self.upkeep.done.push(Done::Merged { fits, took });
-        self.upkeep.stuck = !fits;
-        let again = match compacted {
-            Ok(compacted) => compacted.more,
-            Err(TablesError::Full) => self.upkeep.full,
-            Err(error) => return Err(error),
-        };
-        self.upkeep.compact = again.then_some((oldest, dead));
-        if self.upkeep.full {
-            let now = self.now();
-            let upkeep = &mut *self.upkeep;
-            upkeep.rest_until = now + took.max(MERGE_PAUSE);
-            upkeep.merge_at = if upkeep.stuck { now + MERGE_RETRY } else { upkeep.rest_until };
-            upkeep.tend_at = now;
-        }
-        Ok(())
+        let merged = merge.run(self.tables, self.clock);
+        self.upkeep.merged(merged, self.now())
     }
 
     fn tend(&mut self) -> Result<(), TablesError> {
