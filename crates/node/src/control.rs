@@ -58,6 +58,8 @@ pub(crate) const RECEIPTS_LEVEL: u32 = 10;
 pub(crate) const REASONS_LEVEL: u32 = 10;
 /// The apply level from which on channels may travel over a multicast tree.
 pub(crate) const MULTICAST_LEVEL: u32 = 11;
+/// The apply level from which on the Raft messages of several shards may share a frame.
+pub(crate) const RAFT_FRAMES_LEVEL: u32 = 11;
 
 /// Why a node can't be removed just now.
 const MOVING: &str = "node: its replicas are still moving to other nodes; try again in a moment";

@@ -2,6 +2,7 @@
 //! a turn gathers what is to be done.
 
 use crate::channels::Cached;
+use crate::control::RAFT_FRAMES_LEVEL;
 use crate::descriptor::DataIds;
 use crate::effect::{Effect, Fetch, FetchId, Room};
 use crate::failover::Retained;
@@ -9,6 +10,7 @@ use crate::logs::{BlockMessage, Files};
 use crate::options::Options;
 use crate::outbox::Outbox;
 use crate::peer::Message;
+use crate::raft_frames::{FRAME_BYTES, RaftFrames};
 use crate::traces::Traces;
 use crate::tree::Wanted;
 use crate::work::Work;
@@ -106,6 +108,7 @@ pub(crate) struct Core {
     pub effects: Vec<Effect>,
     /// What goes to other nodes for clients.
     pub outbox: Outbox,
+    pub raft_frames: RaftFrames,
     /// Log records of this turn, and the persist tickets that they fulfil.
     pub records: Vec<Record>,
     pub owed: Vec<(ShardId, u64)>,
@@ -144,9 +147,9 @@ pub(crate) struct Core {
     /// Percent of its usual work that a turn may do.
     pub share: usize,
     pub stopping: bool,
-    /// Kept for their memory: what entries are encoded in, and rows on their way to the engine.
+    /// Kept for their memory: what entries are encoded in, and the key of a row that is written.
     pub scratch: Writer,
-    pub rows: Vec<(Bytes, Option<Bytes>)>,
+    pub engine_key: Vec<u8>,
 }
 
 impl Core {
@@ -180,6 +183,26 @@ impl Core {
         assert_ne!(to, self.me, "{to} has nothing to say to itself");
         self.outbox.note(to, bulk, body.len());
         self.effects.push(Effect::Peer { to, bulk, body });
+    }
+
+    /// Sends a Raft message of about `bytes`, in one frame with the others for that node.
+    pub fn send_raft(&mut self, to: NodeId, message: &Message, bytes: usize) {
+        let is_alone = self.apply_level < RAFT_FRAMES_LEVEL || bytes > FRAME_BYTES;
+        let frame = match is_alone {
+            true => self.raft_frames.take(to),
+            false => self.raft_frames.add(to, message, bytes),
+        };
+        frame.into_iter().for_each(|body| self.send_body(to, false, body));
+        if is_alone {
+            self.send(to, message);
+        }
+    }
+
+    /// Sends the Raft messages that have gathered.
+    pub fn send_raft_frames(&mut self) {
+        while let Some((to, body)) = self.raft_frames.take_any() {
+            self.send_body(to, false, body);
+        }
     }
 
     /// Answers whoever waits.

@@ -101,9 +101,15 @@ pub(crate) fn no_row(shard: ShardId) -> (Bytes, Option<Bytes>) {
 /// `data`, big-endian, then the key.
 pub(crate) fn engine_key(data: u64, key: &[u8]) -> Bytes {
     let mut out = Vec::with_capacity(8 + key.len());
+    write_engine_key(data, key, &mut out);
+    Bytes::from(out)
+}
+
+/// The same, in place of what `out` holds.
+pub(crate) fn write_engine_key(data: u64, key: &[u8], out: &mut Vec<u8>) {
+    out.clear();
     out.extend_from_slice(&data.to_be_bytes());
     out.extend_from_slice(key);
-    Bytes::from(out)
 }
 
 /// Hands out data ids and remembers which are dead.

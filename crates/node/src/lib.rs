@@ -53,6 +53,7 @@ mod options;
 mod outbox;
 mod peer;
 mod placement;
+mod raft_frames;
 mod recover;
 mod room;
 mod roster;

@@ -34,7 +34,7 @@ pub struct Options {
     /// Walks of clients that go on at a time; others wait for their turn. Default 64: each asks the
     /// tables for one slice at a time, which takes them some milliseconds.
     pub walks_max: usize,
-    /// Commands that share one log entry, which is applied in one go. Default 128; fewer only cost
+    /// Commands that share one log entry, which is applied in one go. Default 256; fewer only cost
     /// per-entry overhead.
     pub entry_commands_max: usize,
     /// Bytes of commands that share one log entry; a larger command has its own. Default 128 KiB,
@@ -92,7 +92,7 @@ impl Default for Options {
             turn_rows: 2_000,
             turn_answer_bytes: 4 << 20,
             walks_max: 64,
-            entry_commands_max: 128,
+            entry_commands_max: 256,
             entry_bytes_max: 128 << 10,
             entry_whole_bytes_max: (4 << 20) + (256 << 10),
             entry_part_bytes: 512 << 10,

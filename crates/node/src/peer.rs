@@ -74,6 +74,8 @@ pub(crate) enum Message {
     Block(ShardId, BlockMessage),
     /// About the multicast tree of channels. Only said to nodes that know it: apply level 11.
     Multicast(multicast::Message),
+    /// Several [`Message::Raft`]. Only said to nodes that know it: apply level 11.
+    Batch(Vec<Message>),
 }
 
 /// Answers larger than this travel in parts of this size, in bytes: votes never wait behind them,
@@ -100,6 +102,8 @@ pub(crate) struct Forwarded {
 
 /// How the messages begin by which nodes know of each other that they live.
 const HEARTBEAT: u8 = 1;
+const RAFT: u8 = 2;
+const BATCH: u8 = 20;
 
 /// Whether a message says that a node lives. It goes before all others.
 pub fn is_heartbeat(body: &[u8]) -> bool {
@@ -140,22 +144,33 @@ impl Message {
             Message::Forward { request: Forwarded { call: Call::Kv(batch), .. }, .. } => {
                 batch.bytes()
             }
+            Message::Raft { message, .. } => message.cost(),
             Message::Block(_, BlockMessage::Response(extent, Some(_))) => extent.length as usize,
             _ => 0,
         };
         let mut out = Writer::with_capacity(128 + more);
+        self.encode_to(&mut out);
+        out.finish()
+    }
+
+    /// Begins a [`Message::Batch`]. Its messages follow, each with its length.
+    pub fn begin_batch(out: &mut Writer) {
+        out.u8(BATCH);
+    }
+
+    pub fn encode_to(&self, out: &mut Writer) {
         match self {
             Message::Liveness(message) => {
                 out.u8(HEARTBEAT);
-                message.encode(&mut out);
+                message.encode(out);
             }
             Message::Raft { shard, kind, from, to, message } => {
-                out.u8(2);
+                out.u8(RAFT);
                 out.u64(shard.0);
                 out.u8(kind_byte(*kind));
                 out.u64(from.0);
                 out.u64(to.0);
-                message.encode(&mut out);
+                message.encode(out);
             }
             Message::Forward { shard, term, request } => {
                 out.u8(3);
@@ -165,9 +180,9 @@ impl Message {
                 out.u64(request.seq);
                 out.u64(request.wait_ms);
                 out.bool(request.consistency == Consistency::Eventual);
-                encode_call(&request.call, &mut out);
+                encode_call(&request.call, out);
                 if let Some(context) = &request.trace {
-                    context.encode(&mut out);
+                    context.encode(out);
                 }
             }
             Message::Answered(answer, at) => {
@@ -175,7 +190,7 @@ impl Message {
                 out.u64(answer.conn.0);
                 out.u64(answer.seq);
                 out.bool(answer.more);
-                encode_result(&answer.result, &mut out);
+                encode_result(&answer.result, out);
                 if *at > Stamp(0) {
                     out.u64(at.0);
                 }
@@ -207,7 +222,7 @@ impl Message {
             Message::Directory { index, map } => {
                 out.u8(9);
                 out.u64(index.0);
-                map.encode(&mut out);
+                map.encode(out);
             }
             Message::Sessions(sessions) => {
                 out.u8(10);
@@ -222,15 +237,15 @@ impl Message {
             Message::Ask { number, ask } => {
                 out.u8(12);
                 out.u64(*number);
-                channels::encode_ask(ask, &mut out);
+                channels::encode_ask(ask, out);
             }
             Message::Sizes(sizes) => {
                 out.u8(15);
-                encode_sizes(sizes, &mut out);
+                encode_sizes(sizes, out);
             }
             Message::Leads(leads) => {
                 out.u8(14);
-                encode_leads(leads, &mut out);
+                encode_leads(leads, out);
             }
             Message::Piece(Piece { conn, at, of, data }) => {
                 out.u8(16);
@@ -245,19 +260,22 @@ impl Message {
             Message::Block(shard, message) => {
                 out.u8(18);
                 out.u64(shard.0);
-                message.encode(&mut out);
+                message.encode(out);
             }
             Message::Multicast(message) => {
                 out.u8(19);
-                message.encode(&mut out);
+                message.encode(out);
+            }
+            Message::Batch(messages) => {
+                Message::begin_batch(out);
+                messages.iter().for_each(|message| out.nested(|out| message.encode_to(out)));
             }
             Message::Heard { number, heard } => {
                 out.u8(13);
                 out.u64(*number);
-                channels::encode_heard(heard, &mut out);
+                channels::encode_heard(heard, out);
             }
         }
-        out.finish()
     }
 
     /// The inverse of [`Message::encode`].
@@ -265,7 +283,7 @@ impl Message {
         let mut r = Reader::new(body);
         let message = match r.u8()? {
             HEARTBEAT => Message::Liveness(liveness::Message::decode(&mut r)?),
-            2 => Message::Raft {
+            RAFT => Message::Raft {
                 shard: ShardId(r.u64()?),
                 kind: kind_of(r.u8()?)?,
                 from: ReplicaId(r.u64()?),
@@ -341,11 +359,24 @@ impl Message {
             },
             18 => Message::Block(ShardId(r.u64()?), BlockMessage::decode(&mut r)?),
             19 => Message::Multicast(multicast::Message::decode(&mut r)?),
+            BATCH => Message::Batch(decode_batch(&mut r)?),
             seen => return Err(DecodeError::unknown("peer message", seen)),
         };
         r.end()?;
         Ok(message)
     }
+}
+
+fn decode_batch(r: &mut Reader) -> Result<Vec<Message>, DecodeError> {
+    let mut messages = Vec::new();
+    while r.left() > 0 {
+        let body = r.bytes()?;
+        if body.first() != Some(&RAFT) {
+            return Err(DecodeError::Invalid("batch: it may hold only Raft messages"));
+        }
+        messages.push(Message::decode(body)?);
+    }
+    Ok(messages)
 }
 
 fn encode_call(call: &Call, out: &mut Writer) {

@@ -19,7 +19,6 @@
 use crate::{Change, Changes, RowKey, Rows, Space, progress};
 use base::Bytes;
 use base::codec::{DecodeError, Reader, Writer};
-use std::collections::BTreeMap;
 
 /// Bytes at the beginning of a row that are always sent whole: format, flags, stamp and expiry.
 const HEAD: usize = 18;
@@ -52,6 +51,8 @@ pub struct Edit {
     new: Bytes,
     /// So many bytes stay at the end.
     tail: usize,
+    /// The whole new row. Only the leader has it, and need not rebuild the row from the difference.
+    after: Option<Bytes>,
 }
 
 impl Edit {
@@ -71,6 +72,7 @@ impl Edit {
             same,
             new: after.slice(changed),
             tail,
+            after: Some(after.clone()),
         })
     }
 
@@ -117,15 +119,25 @@ pub fn of_changes(changes: &Changes, before: impl Fn(&RowKey) -> Option<Bytes>) 
         return changes.iter().map(whole).collect();
     }
     // Of a row that was written several times, the last word counts.
-    let last: BTreeMap<&RowKey, Option<&Bytes>> = changes
+    let mut last: Vec<(&RowKey, Option<&Bytes>)> = changes
         .iter()
-        .inspect(|_| progress::note())
         .filter_map(|change| match change {
             Change::Put(key, row) => Some((key, Some(row))),
             Change::Delete(key) => Some((key, None)),
             Change::Reset(_) => None,
         })
         .collect();
+    last.sort_by(|(a, _), (b, _)| {
+        progress::note();
+        a.cmp(b)
+    });
+    last.dedup_by(|later, earlier| {
+        let is_same_row = later.0 == earlier.0;
+        if is_same_row {
+            earlier.1 = later.1;
+        }
+        is_same_row
+    });
     let logged = last.into_iter().inspect(|_| progress::note()).map(|(key, row)| match row {
         None => RowChange::Delete(key.clone()),
         Some(row) => {
@@ -142,7 +154,7 @@ pub fn of_changes(changes: &Changes, before: impl Fn(&RowKey) -> Option<Bytes>) 
 /// The rows that must be known before these changes can take place.
 pub(crate) fn reads(changes: &[RowChange]) -> Vec<RowKey> {
     let edited = changes.iter().filter_map(|change| match change {
-        RowChange::Edit(key, _) => Some(key.clone()),
+        RowChange::Edit(key, Edit { after: None, .. }) => Some(key.clone()),
         _ => None,
     });
     edited.collect()
@@ -156,6 +168,9 @@ pub(crate) fn apply(logged: &[RowChange], rows: &dyn Rows, changes: &mut Changes
             RowChange::Put(key, row) => Change::Put(key.clone(), row.clone()),
             RowChange::Delete(key) => Change::Delete(key.clone()),
             RowChange::Reset(space) => Change::Reset(*space),
+            RowChange::Edit(key, Edit { after: Some(row), .. }) => {
+                Change::Put(key.clone(), row.clone())
+            }
             RowChange::Edit(key, edit) => {
                 let Some(before) = rows.get(key) else {
                     // Whoever asks in vain for a row that is still to come throws this away.
@@ -269,7 +284,7 @@ pub(crate) fn decode(reader: &mut Reader) -> Result<Vec<RowChange>, DecodeError>
                 if head.len() != HEAD || HEAD + same + tail > before {
                     return Err(DecodeError::Invalid("difference of a row"));
                 }
-                RowChange::Edit(at, Edit { before, head, same, new, tail })
+                RowChange::Edit(at, Edit { before, head, same, new, tail, after: None })
             }
             2 => RowChange::Delete(key(reader)?),
             3 => RowChange::Reset(space(reader)?),
@@ -283,6 +298,7 @@ pub(crate) fn decode(reader: &mut Reader) -> Result<Vec<RowChange>, DecodeError>
 mod tests {
     use super::*;
     use base::Random;
+    use std::collections::BTreeMap;
 
     struct Table(BTreeMap<RowKey, Bytes>);
 
@@ -350,9 +366,11 @@ mod tests {
             let mut out = Writer::new();
             encode(&logged, &mut out);
             let read = decode(&mut Reader::new(out.finish())).unwrap();
-            assert_eq!(read, logged);
-            let mut computed = Changes::new();
+            let (mut computed, mut at_leader) = (Changes::new(), Changes::new());
             apply(&read, &replica, &mut computed);
+            assert_eq!(reads(&logged), [], "the leader needs no row to apply its own changes");
+            apply(&logged, &Table(BTreeMap::new()), &mut at_leader);
+            assert_eq!(computed, at_leader);
             replica.change(computed);
             leader.change(changes);
             assert_eq!(leader.0, replica.0);

@@ -59,7 +59,7 @@ impl Node {
         until: Mono,
         call: Call,
     ) {
-        if grows(&call) && !self.has_room(id) {
+        if !self.has_room(id) && grows(&call) {
             return self.core.reply(origin, Err(Failure::NotDone(NotDone::DiskFull)));
         }
         if self.memtables_refuse(&call) || self.comes_too_late(id, until, &call) {
@@ -177,7 +177,7 @@ impl Node {
     /// the same, and sent again by their clients, there would never be an end of them.
     fn comes_too_late(&self, id: ShardId, until: Mono, call: &Call) -> bool {
         let now = self.core.now.mono;
-        fills(call) && 2 * self.shards[&id].delay_ns(now) > until.since(now)
+        2 * self.shards[&id].delay_ns(now) > until.since(now) && fills(call)
     }
 
     fn transfer(&mut self, id: ShardId, origin: Origin, to: Option<NodeId>) {

@@ -29,6 +29,7 @@ use crate::logs::{Files, Scrubber, Transfers};
 use crate::options::Options;
 use crate::outbox::Outbox;
 use crate::peer::Message;
+use crate::raft_frames::RaftFrames;
 use crate::room::Rooms;
 use crate::roster::Roster;
 use crate::scan::{Found, Scans};
@@ -150,6 +151,7 @@ impl Node {
             files: Files::default(),
             effects: Vec::new(),
             outbox: Outbox::default(),
+            raft_frames: RaftFrames::default(),
             records: Vec::new(),
             owed: Vec::new(),
             replies: Vec::new(),
@@ -174,7 +176,7 @@ impl Node {
             shards_here: 0,
             stopping: false,
             scratch: Writer::new(),
-            rows: Vec::new(),
+            engine_key: Vec::new(),
             options,
         };
         let mut node = Node {
@@ -282,6 +284,7 @@ impl Node {
             Input::Segments(done) => self.segments_done(done),
             Input::Stop => self.stop(),
         }
+        self.core.send_raft_frames();
         effects.append(&mut self.core.effects);
     }
 
@@ -306,6 +309,7 @@ impl Node {
         self.drop_garbage();
         self.write_log();
         self.shards.rest(&self.core);
+        self.core.send_raft_frames();
         self.core.outbox.go_on(&mut self.core.effects);
         effects.append(&mut self.core.effects);
         self.core.outbox.handed_over();

@@ -62,6 +62,7 @@ impl Node {
             Message::Raft { shard, kind, from: sender, to, message } => {
                 self.raft_message(from, (shard, kind), sender, to, message);
             }
+            Message::Batch(messages) => messages.into_iter().for_each(|it| self.message(from, it)),
             Message::Forward { shard, term, request } => {
                 self.forwarded(from, shard, term, request);
             }

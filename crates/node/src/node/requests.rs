@@ -155,6 +155,7 @@ impl Node {
             cached.reads(request.conn, request.seq, batch, effects);
         }
         let level = match &request.call {
+            Call::Kv(_) if self.map.apply_level >= COMPUTED_LEVEL => 0,
             Call::Id(_) => IDS_LEVEL,
             Call::Kv(batch) | Call::Once { batch, .. } if batch.computed() => COMPUTED_LEVEL,
             Call::Members(command) if command.is_of_logs() => LOGS_LEVEL,

@@ -13,6 +13,7 @@
 //! Nothing here is ever written anywhere. If the log loses its end, all of it is forgotten and worked
 //! out anew.
 
+use super::row_map::RowMap;
 use base::{Bytes, Index};
 use state::kv::guarded::Guarded;
 use state::{Change, Changes, RowKey, Space, row};
@@ -22,7 +23,7 @@ use std::collections::{BTreeMap, VecDeque};
 #[derive(Debug, Default)]
 pub(super) struct Ahead {
     /// Each with the entry that changes it last; `None`: it will be gone.
-    rows: BTreeMap<RowKey, (Index, Option<Bytes>)>,
+    rows: RowMap<(Index, Option<Bytes>)>,
     /// Spaces that will be emptied, and by which entry last.
     emptied: BTreeMap<Space, Index>,
     /// What each entry changes, oldest first.
@@ -63,8 +64,7 @@ impl Ahead {
 
     /// The rows of a space that the log changes.
     pub fn rows_of(&self, space: Space) -> impl Iterator<Item = &RowKey> {
-        let rows = self.rows.range(RowKey { space, key: Bytes::new() }..).map(|(place, _)| place);
-        rows.take_while(move |place| place.space == space)
+        self.rows.keys().filter(move |place| place.space == space)
     }
 
     /// The command at `place` of `entry` changes these rows.
@@ -100,9 +100,7 @@ impl Ahead {
         }
         while let Some((_, keys)) = self.by_entry.pop_front_if(|(index, _)| *index <= entry) {
             for key in keys {
-                if self.rows.get(&key).is_some_and(|(last, _)| *last <= entry) {
-                    self.rows.remove(&key);
-                }
+                self.rows.remove_if(&key, |(last, _)| *last <= entry);
             }
         }
         self.emptied.retain(|_, last| *last > entry);

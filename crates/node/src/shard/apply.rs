@@ -6,7 +6,7 @@ use super::large::{self, Half};
 use super::rows::Loaded;
 use super::write::Pending;
 use crate::core::{Core, Wish};
-use crate::descriptor::engine_key;
+use crate::descriptor::write_engine_key;
 use crate::failover::{Receipt, decode_receipts};
 use crate::options::Options;
 use api::trace::Step;
@@ -75,7 +75,8 @@ impl Shard {
         }
         // Also while the next entry waits: a cold catch-up must not pin every row that it has used.
         let moved_on = !self.fetches.blocked || self.reached() > start;
-        if moved_on && !self.reads_miss_rows() && self.writes.halt.is_none() {
+        let writes_wait = self.writes.halt.is_some() || !self.writes.deferred.is_empty();
+        if moved_on && !self.reads_miss_rows() && !writes_wait {
             self.end_fetches(core);
         }
         let reached = self.reached();
@@ -178,6 +179,7 @@ impl Shard {
             _ => None,
         });
         self.warm(&core.engine, batches, true);
+        self.warm_computed(core, commands);
         let mut loaded = match self.all_in_memory(core, commands) {
             Ok(loaded) => loaded,
             Err(missing) => {
@@ -262,27 +264,23 @@ impl Shard {
         if changes.is_empty() {
             return;
         }
-        let mut rows = std::mem::take(&mut core.rows);
+        core.engine.begin_write();
         for change in changes.drain(..) {
-            match change {
-                Change::Put(key, row) => {
-                    let data = self.data_id(core, key.space);
-                    rows.push((engine_key(data, &key.key), Some(row)));
-                }
-                Change::Delete(key) => {
-                    if let Some(full) = self.descriptor.engine_key(&key) {
-                        rows.push((full, None));
-                    }
-                }
+            let (data, key, row) = match change {
+                Change::Put(key, row) => (Some(self.data_id(core, key.space)), key, Some(row)),
+                Change::Delete(key) => (self.descriptor.spaces.get(&key.space).copied(), key, None),
                 Change::Reset(space) => {
                     if let Some(old) = self.descriptor.spaces.remove(&space) {
                         core.ids.bury(old);
                     }
+                    continue;
                 }
+            };
+            if let Some(data) = data {
+                write_engine_key(data, &key.key, &mut core.engine_key);
+                core.engine.put(&core.engine_key, row);
             }
         }
-        core.engine.write(rows.drain(..));
-        core.rows = rows;
     }
 
     fn data_id(&mut self, core: &mut Core, space: state::Space) -> u64 {

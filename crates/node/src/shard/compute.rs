@@ -9,16 +9,18 @@
 //! LPUSH q x          -> rows, logged; answered when the entry is applied
 //! LLEN in a script   -> nothing changed; answered when what it has seen is committed
 //! BLPOP q            -> nothing there: sleeps until a row that it named is written
-//! a row not here     -> the queue halts, the tables are asked, the command runs again from its start
+//! a row not here     -> the tables are asked, and the command runs again from its start
 //! ```
 
 use super::Shard;
+use super::deferred::Attempts;
 use super::history::History;
 use super::holds::Admission;
 use super::legs;
 use super::read::{Told, Waiter};
 use super::rows::{Lead, View};
 use super::sleep::Sleeper;
+use super::together::Group;
 use super::write::{Draft, Halt, Proposal};
 use crate::core::{Core, Origin, Wish};
 use crate::descriptor::Descriptor;
@@ -75,7 +77,7 @@ impl Shard {
                 Admission::GiveWay => return core.reply(next.origin, Ok(legs::refused())),
             }
         }
-        let first_run = self.writes.first_run(next.origin);
+        let first_run = self.writes.first_run(next.origin).or(next.attempts.map(|it| it.first_run));
         let has_waited = next.slept.is_some();
         core.work.runs += usize::from(!matches!(next.command, Command::Leg(_)));
         let ran = self.look_ahead(core, (entry, first), &draft.commands).and_then(|()| {
@@ -99,6 +101,11 @@ impl Shard {
                 return core.reply(next.origin, Err(Failure::NotDone(NotDone::Deadline)));
             }
             Err(missing) => {
+                if Group::joins(&next)
+                    && let Some(attempts) = Attempts::after(next.attempts, stamp)
+                {
+                    return self.defer(core, [next], attempts, missing);
+                }
                 self.writes.lacked = Some((next.origin, first_run.unwrap_or(stamp)));
                 self.ask_for_queue(core, missing);
                 return self.halt(next, Halt::Rows);
@@ -238,7 +245,7 @@ impl Shard {
     // ---- those who sleep ---------------------------------------------------------------------
 
     fn sleep(&mut self, core: &mut Core, draft: &mut Draft, next: Proposal, wait: Wait) {
-        let Proposal { origin, mut command, slept } = next;
+        let Proposal { origin, mut command, slept, .. } = next;
         let mut line = None;
         if let Command::Kv(batch) = &mut command {
             batch.go_on_as(&wait);
@@ -334,6 +341,7 @@ impl Shard {
             next.slept.is_some() || matches!(&next.command, Command::Kv(batch) if batch.blocks())
         };
         self.writes.queue.retain(|next| !(gone(next.origin) && waits(next)));
+        self.writes.deferred.retain(|next| !(gone(next.origin) && waits(next)));
         self.writes.holds.take_aside_if(|next| gone(next.origin) && waits(next));
     }
 
@@ -366,9 +374,9 @@ pub(super) struct Ran {
     /// Among them a key that has ended.
     pub met_ended: bool,
     /// Among them a key that is about to change, by a transaction over several shards.
-    met_held: bool,
+    pub met_held: bool,
     /// Among them a key that another shard has.
-    met_foreign: bool,
+    pub met_foreign: bool,
 }
 
 /// Carries out a command on the rows as they will be; the error has the engine's keys of those that are

@@ -461,7 +461,7 @@ mod tests {
         hold(&mut holds, 1, true, &[key("a")]);
         for seq in 1..3 {
             let origin = Origin::Client(ConnId(4), seq);
-            holds.put_aside(Proposal { origin, command: Command::Stamp, slept: None });
+            holds.put_aside(Proposal::new(origin, Command::Stamp));
         }
         assert!(holds.follows(NodeId(1), Origin::Client(ConnId(4), 9)));
         assert!(!holds.follows(NodeId(1), Origin::Client(ConnId(5), 9)));

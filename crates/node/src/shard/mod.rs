@@ -15,12 +15,13 @@
 //! | `log` | queries of a `log` shard, and reads that wait for the next batch |
 //! | `inquiry` | questions about forwarded writes whose answer was lost |
 //! | `listings` | the keys that `SCAN` and `KEYS` find inside a script |
-//! | `rows`, `cold_reads` | rows in memory, and those that must be fetched |
+//! | `rows`, `cold_reads`, `deferred` | rows in memory, and the requests that wait for others |
 
 mod ahead;
 mod apply;
 mod cold_reads;
 mod compute;
+mod deferred;
 mod history;
 mod holds;
 mod inquiry;
@@ -31,6 +32,7 @@ mod log;
 mod moment;
 mod parts;
 mod read;
+mod row_map;
 mod rows;
 mod sleep;
 mod sweep;
@@ -231,7 +233,8 @@ impl Shard {
         let Some(node) = self.node_of(to) else { return };
         if node != core.me {
             let (from, kind) = (self.descriptor.replica, self.descriptor.kind);
-            core.send(node, &Message::Raft { shard: self.id, kind, from, to, message });
+            let bytes = message.cost();
+            core.send_raft(node, &Message::Raft { shard: self.id, kind, from, to, message }, bytes);
         }
     }
 
@@ -289,6 +292,7 @@ impl Shard {
         (self.writes.halt, self.writes.large) = (None, None);
         let last = self.raft.last_index();
         self.writes.last_of.values_mut().for_each(|index| *index = last.min(*index));
+        self.resume_all_deferred();
         self.end_holds();
         self.void_parting(core);
         if self.leads() {
@@ -377,6 +381,7 @@ impl Shard {
         for origin in self.writes.pending.drain(..).flat_map(|pending| pending.origins) {
             core.reply(origin, Err(Failure::Unknown));
         }
+        self.resume_all_deferred();
         self.end_holds();
         self.end_parting(core, &Failure::NotDone(NotDone::LeaderChanged));
         for proposal in self.writes.queue.drain(..) {

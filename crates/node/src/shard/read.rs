@@ -216,7 +216,12 @@ impl Shard {
             let opens = |(waiter, _): &mut (Waiter, Consistency)| waiter.opens();
             self.reads.turn.extend(waiters.extract_if(.., opens));
         }
-        if parted || !self.writes.queue.is_empty() || !self.writes.holds.are_none() {
+        let writes = &self.writes;
+        if parted
+            || !writes.queue.is_empty()
+            || !writes.holds.are_none()
+            || !writes.deferred.is_empty()
+        {
             self.wait_for_own_writes(core, &mut waiters);
         }
         let reads = waiters.iter().filter_map(|(waiter, _)| match waiter {
@@ -255,6 +260,7 @@ impl Shard {
         let streams = self.writes.queue.iter().filter_map(|write| write.origin.stream(core.me));
         let parted = self.writes.parted().iter().filter_map(|origin| origin.stream(core.me));
         let streams = streams.chain(self.writes.holds.streams(core.me)).chain(parted);
+        let streams = streams.chain(self.writes.deferred.streams());
         let streams: BTreeSet<(NodeId, ConnId)> = streams.collect();
         let waits = |(waiter, _): &mut (Waiter, Consistency)| {
             waiter.origin().stream(core.me).is_some_and(|stream| streams.contains(&stream))

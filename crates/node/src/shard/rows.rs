@@ -9,12 +9,14 @@ use super::ahead::Ahead;
 use super::history::History;
 use super::holds::Holds;
 use super::listings;
+use super::row_map::RowMap;
 use super::sleep::Sleepers;
 use super::write::{Halt, Proposal};
 use crate::core::{Asked, Core, Origin};
-use crate::descriptor::Descriptor;
+use crate::descriptor::{Descriptor, write_engine_key};
 use crate::effect::Fetch;
 use base::{Bytes, Stamp};
+use state::computed::RowChange;
 use state::events::Events;
 use state::kv::listing::{ListRequest, Listed};
 use state::kv::{self, Batch};
@@ -74,16 +76,15 @@ impl Shard {
 
     /// Looks the rows up in memory; the engine's keys of those that must be fetched otherwise.
     pub(super) fn resolve(&self, core: &mut Core, keys: Vec<RowKey>) -> Result<Loaded, Vec<Bytes>> {
-        let mut loaded = Vec::with_capacity(keys.len());
-        let mut missing = Vec::new();
+        let (mut loaded, mut missing) = (Loaded::default(), Vec::new());
         for key in keys {
             match self.descriptor.look_up(&mut core.engine, &key) {
-                Lookup::Found(row) => loaded.push((key, Some(row))),
-                Lookup::Absent => loaded.push((key, None)),
+                Lookup::Found(row) => loaded.rows.insert(key, Some(row)),
+                Lookup::Absent => loaded.rows.insert(key, None),
                 Lookup::Unknown => missing.extend(self.descriptor.engine_key(&key)),
             }
         }
-        if missing.is_empty() { Ok(Loaded::new(loaded)) } else { Err(missing) }
+        if missing.is_empty() { Ok(loaded) } else { Err(missing) }
     }
 
     /// Has the rows that are read or written next brought from memory together.
@@ -93,7 +94,7 @@ impl Shard {
         batches: impl Iterator<Item = &'a Batch>,
         to_write: bool,
     ) {
-        let (mut full, mut hashes) = (Vec::with_capacity(64), Vec::with_capacity(64));
+        let (mut full, mut hashes) = (Vec::new(), Vec::new());
         for (bucket, op) in batches.flat_map(|batch| &batch.ops).take(WARM_KEYS) {
             let Some(data) = self.descriptor.spaces.get(&row::space(*bucket)) else { continue };
             op.keys().take(WARM_KEYS - hashes.len()).for_each(|key| {
@@ -105,6 +106,25 @@ impl Shard {
         }
         if hashes.len() > 1 {
             engine.warm(&hashes, to_write);
+        }
+    }
+
+    /// The same for the rows that a leader has computed, which are written next.
+    pub(super) fn warm_computed(&self, core: &mut Core, commands: &[Command]) {
+        let mut hashes = Vec::new();
+        for command in commands {
+            let Command::Rows(rows) = command else { continue };
+            for row in rows.iter().take(WARM_KEYS - hashes.len()) {
+                if let RowChange::Put(at, _) | RowChange::Edit(at, _) = row
+                    && let Some(data) = self.descriptor.spaces.get(&at.space)
+                {
+                    write_engine_key(*data, &at.key, &mut core.engine_key);
+                    hashes.push(core.engine.hash(&core.engine_key));
+                }
+            }
+        }
+        if hashes.len() > 1 {
+            core.engine.warm(&hashes, true);
         }
     }
 
@@ -178,29 +198,20 @@ impl Shard {
         if self.writes.halt == Some(Halt::Rows) && next_awaited(asked, for_queue).is_none() {
             self.writes.halt = None;
         }
+        self.resume_deferred();
         self.read_again(core, keys);
     }
 }
 
-/// Rows that commands declared, as they are before the first of them; in order of their keys.
+/// Rows that commands declared, as they are before the first of them.
 #[derive(Default)]
 pub(super) struct Loaded {
-    rows: Vec<(RowKey, Option<Bytes>)>,
+    rows: RowMap<Option<Bytes>>,
     /// Which events are to be said.
     pub events: Events,
 }
 
 impl Loaded {
-    fn new(mut rows: Vec<(RowKey, Option<Bytes>)>) -> Loaded {
-        rows.sort_by(|(a, _), (b, _)| a.cmp(b));
-        rows.dedup_by(|(a, _), (b, _)| a == b);
-        Loaded { rows, events: Events::default() }
-    }
-
-    fn find(&self, key: &RowKey) -> Option<usize> {
-        self.rows.binary_search_by(|(known, _)| known.cmp(key)).ok()
-    }
-
     /// A command changed rows that later commands of the same entry may have declared.
     pub fn note(&mut self, changes: &Changes) {
         if self.rows.is_empty() {
@@ -210,25 +221,25 @@ impl Loaded {
             match change {
                 Change::Put(key, row) => self.set(key, Some(row)),
                 Change::Delete(key) => self.set(key, None),
-                Change::Reset(space) => {
-                    let gone = self.rows.iter_mut().filter(|(known, _)| known.space == *space);
-                    gone.for_each(|(_, row)| *row = None);
-                }
+                Change::Reset(space) => self.rows.retain(|key, row| {
+                    row.take_if(|_| key.space == *space);
+                    true
+                }),
             }
         }
     }
 
     fn set(&mut self, key: &RowKey, row: Option<&Bytes>) {
-        if let Some(at) = self.find(key) {
-            self.rows[at].1 = row.cloned();
+        if let Some(known) = self.rows.get_mut(key) {
+            *known = row.cloned();
         }
     }
 }
 
 impl Rows for Loaded {
     fn get(&self, key: &RowKey) -> Option<Bytes> {
-        match self.find(key) {
-            Some(at) => self.rows[at].1.clone(),
+        match self.rows.get(key) {
+            Some(row) => row.clone(),
             None => panic!("a service asked for a row that it did not declare: {key:?}"),
         }
     }

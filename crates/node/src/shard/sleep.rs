@@ -43,7 +43,10 @@ pub(super) struct Slept {
 impl Sleeper {
     pub fn woken(self) -> Proposal {
         let Sleeper { ticket, origin, command, rows, until, .. } = self;
-        Proposal { origin, command, slept: Some(Box::new(Slept { ticket, rows, until })) }
+        Proposal {
+            slept: Some(Box::new(Slept { ticket, rows, until })),
+            ..Proposal::new(origin, command)
+        }
     }
 
     fn wakes_at(&self) -> Option<Mono> {

@@ -30,7 +30,7 @@ impl Shard {
             }
             Err(halt) => {
                 let command = Command::Sweep { index };
-                self.halt(Proposal { origin: Origin::Own, command, slept: None }, halt);
+                self.halt(Proposal::new(Origin::Own, command), halt);
             }
         }
     }

@@ -8,11 +8,12 @@
 //! LPUSH q a | LPUSH q b | ZADD z 1 c     3 commands in the entry: nothing, nothing, what changed of q and z
 //! ```
 //!
-//! Nobody can tell this from one after the other, as long as nobody has to hear of each: who waits for an
-//! element, or for keyspace events, or holds keys, has them carried out singly.
+//! No client can tell this from running them one after the other, unless it must hear of each. So a
+//! command runs alone if a client is blocked on its key, or if keyspace events are enabled.
 
 use super::Shard;
 use super::compute::{Ran, run};
+use super::deferred::Attempts;
 use super::read::{Told, Waiter};
 use super::rows::Lead;
 use super::write::{Draft, Halt, Proposal};
@@ -20,11 +21,11 @@ use crate::core::{Core, Origin};
 use api::Consistency;
 use base::Stamp;
 use state::command::Command;
-use state::kv::{Answer, Batch, Op, Outcome};
+use state::kv::{self, Answer, Batch, Op, Outcome};
 use state::{Reply, redis};
 
 /// So many at most, so that one that goes wrong has few to do again.
-const TOGETHER_MAX: usize = 64;
+const TOGETHER_MAX: usize = 256;
 
 /// Commands, each with who proposed it.
 #[derive(Debug, Default)]
@@ -32,11 +33,16 @@ pub(super) struct Group {
     origins: Vec<Origin>,
     /// An operation of each.
     batch: Batch,
+    attempts: Option<Attempts>,
 }
 
 impl Group {
-    fn joins(next: &Proposal) -> bool {
+    /// Whether it is one command of a client on the elements of one key.
+    pub fn joins(next: &Proposal) -> bool {
         let Command::Kv(batch) = &next.command else { return false };
+        if next.origin == Origin::Own {
+            return false;
+        }
         match (&batch.conditions[..], &batch.ops[..]) {
             ([], [(_, Op::Command(args))]) => next.slept.is_none() && redis::changes_elements(args),
             _ => false,
@@ -47,7 +53,16 @@ impl Group {
         if let Command::Kv(batch) = next.command {
             self.batch.ops.extend(batch.ops);
             self.origins.push(next.origin);
+            self.attempts = Attempts::most(self.attempts, next.attempts);
         }
+    }
+
+    fn into_proposals(self) -> impl DoubleEndedIterator<Item = Proposal> {
+        let attempts = self.attempts;
+        self.origins.into_iter().zip(self.batch.ops).map(move |(origin, (bucket, op))| Proposal {
+            attempts,
+            ..Proposal::new(origin, Command::Kv(Batch::one(bucket, op)))
+        })
     }
 }
 
@@ -67,19 +82,13 @@ impl Shard {
         let fits = |next: &&Proposal| {
             bytes += next.command.bytes_about();
             Group::joins(next)
-                && !writes.fenced.contains(next.origin)
+                && self.is_free(core, next)
                 && bytes <= options.entry_bytes_max.min(options.entry_whole_bytes_max)
         };
         let count = writes.queue.iter().take(most).take_while(fits).count();
-        let plain = || {
-            writes.sleepers.is_empty()
-                && writes.holds.are_none()
-                && !core.events.any()
-                && self.raft.takes_proposals()
-                && self.bounds().is_none()
-                && self.awaited().is_none()
-        };
-        if count < 2 || !plain() {
+        let may_run =
+            || !core.events.any() && self.raft.takes_proposals() && self.awaited().is_none();
+        if count < 2 || !may_run() {
             return None;
         }
         let mut group = Group::default();
@@ -87,13 +96,19 @@ impl Shard {
         Some(group)
     }
 
+    /// Whether a command has nothing to wait for, and nobody to wake.
+    fn is_free(&self, core: &Core, next: &Proposal) -> bool {
+        let (writes, Command::Kv(batch)) = (&self.writes, &next.command) else { return false };
+        !writes.fenced.contains(next.origin)
+            && !writes.deferred.holds_up(core.me, next.origin)
+            && (writes.holds.are_none() || !self.is_held_up(core.me, next))
+            && (writes.sleepers.is_empty()
+                || !kv::rows(batch).any(|it| writes.sleepers.awaits(&it)))
+    }
+
     /// They come one by one now, as they did.
     fn give_back(&mut self, group: Group) {
-        for (origin, op) in group.origins.into_iter().zip(group.batch.ops).rev() {
-            let batch = Batch { conditions: Vec::new(), ops: vec![op] };
-            let next = Proposal { origin, command: Command::Kv(batch), slept: None };
-            self.writes.queue.push_front(next);
-        }
+        group.into_proposals().rev().for_each(|next| self.writes.queue.push_front(next));
     }
 
     /// Carries them out for the entry that is being put together.
@@ -108,20 +123,26 @@ impl Shard {
         let first = self.raft.next_stamp(core.context());
         let last = place + group.origins.len() - 1;
         let command = Command::Kv(std::mem::take(&mut group.batch));
-        let (origin, first_run) = (group.origins[0], self.writes.first_run(group.origins[0]));
+        let origin = group.origins[0];
+        let first_run = self.writes.first_run(origin).or(group.attempts.map(|it| it.first_run));
         let stamp = Stamp(first.0 + last as u64);
         core.work.runs += 1;
         let ran = self.look_ahead(core, (entry, first), &draft.commands).and_then(|()| {
-            let lead = Lead { first_run, ..self.writes.lead(core.events, core.apply_level) };
+            let bounds = self.bounds();
+            let lead =
+                Lead { bounds, first_run, ..self.writes.lead(core.events, core.apply_level) };
             let rows = (&self.descriptor, &self.history, &mut core.engine);
             run(&mut self.machine, lead, rows, stamp, &command)
         });
         if let Command::Kv(batch) = command {
             group.batch = batch;
         }
-        let Ran { reply, changes, logged, looked, met_ended, .. } = match ran {
+        let Ran { reply, changes, logged, looked, met_ended, met_held, met_foreign } = match ran {
             Ok(ran) => ran,
             Err(missing) => {
+                if let Some(attempts) = Attempts::after(group.attempts, stamp) {
+                    return self.defer(core, group.into_proposals(), attempts, missing);
+                }
                 self.writes.lacked = Some((origin, first_run.unwrap_or(stamp)));
                 self.ask_for_queue(core, missing);
                 self.give_back(group);
@@ -132,10 +153,15 @@ impl Shard {
         *budget = budget.saturating_sub(group.origins.len() + looked);
         let logged = Command::Rows(logged);
         let fits = draft.bytes() + logged.bytes_about() <= core.options.entry_whole_bytes_max;
+        let has_keys = !met_held && !met_foreign && !self.would_write_held(&changes);
         // Something is wrong with one of them, or too much for all: which, it will say by itself.
         let wrong = |answer: &Answer| matches!(answer, Answer::Refused(_)) || answer.is_broken();
         let answers = match reply {
-            Reply::Kv(Outcome::Answers(answers)) if fits && !answers.iter().any(wrong) => answers,
+            Reply::Kv(Outcome::Answers(answers))
+                if fits && has_keys && !answers.iter().any(wrong) =>
+            {
+                answers
+            }
             _ => {
                 self.writes.singly = group.origins.len();
                 return self.give_back(group);

@@ -8,9 +8,10 @@
 //! (a snapshot skipped the entry) the outcome is unknown.
 //!
 //! Most commands go into the log as they came. One that must be carried out first (`compute`) leaves
-//! its place to the rows that it changed; nothing overtakes it meanwhile.
+//! its place to the rows that it changed; nothing of its connection overtakes it meanwhile.
 
 use super::ahead::Ahead;
+use super::deferred::{Attempts, Deferred};
 use super::holds::Holds;
 use super::inquiry::Fenced;
 use super::large;
@@ -61,6 +62,7 @@ pub(super) struct Writes {
     pub halt: Option<Halt>,
     /// Whose command lacked rows when it ran last, and when it ran first.
     pub lacked: Option<(Origin, Stamp)>,
+    pub deferred: Deferred,
     pub sleepers: Sleepers,
     /// When this leadership began, by the shard's time.
     pub led_since: Stamp,
@@ -109,6 +111,14 @@ pub(super) struct Proposal {
     pub origin: Origin,
     pub command: Command,
     pub slept: Option<Box<Slept>>,
+    /// If it has been deferred.
+    pub attempts: Option<Attempts>,
+}
+
+impl Proposal {
+    pub fn new(origin: Origin, command: Command) -> Proposal {
+        Proposal { origin, command, slept: None, attempts: None }
+    }
 }
 
 /// An entry of ours whose fate is not known yet.
@@ -182,7 +192,7 @@ impl Shard {
     /// Takes a command for the log; it goes there with the turn's others.
     pub fn propose(&mut self, origin: Origin, command: Command) {
         self.writes.queued_bytes += command.bytes_about();
-        self.writes.queue.push_back(Proposal { origin, command, slept: None });
+        self.writes.queue.push_back(Proposal::new(origin, command));
     }
 
     /// For how many nanoseconds the oldest of what this leader has in its log has been waiting to be
@@ -277,6 +287,7 @@ impl Shard {
             if self.writes.fenced.contains(next.origin) {
                 continue;
             }
+            let Some(next) = self.writes.deferred.line_up(core.me, next) else { continue };
             if !self.writes.holds.are_none() && self.is_held_up(core.me, &next) {
                 self.writes.holds.put_aside(next);
                 continue;

@@ -9,6 +9,7 @@ mod computed;
 mod copies;
 mod costs;
 mod failover;
+mod groups;
 mod legs;
 mod levels;
 mod members;

@@ -181,10 +181,8 @@ impl Op {
             Op::SetMany { pairs, .. } => (None, None, none, &pairs[..]),
             Op::Flush | Op::FlushAll | Op::Say(_) | Op::Command(_) => (None, None, none, &[][..]),
         };
-        let command = match self {
-            Op::Command(args) => redis::keys(args).collect(),
-            _ => Vec::new(),
-        };
+        let command = if let Op::Command(args) = self { Some(redis::keys(args)) } else { None };
+        let command = command.into_iter().flatten();
         let pairs = pairs.iter().map(|(key, _)| key);
         one.into_iter().chain(two).chain(many).chain(pairs).chain(command)
     }

@@ -561,29 +561,10 @@ const OPEN_MAX: usize = 16;
 
 /// Whether a command looks at nothing but the elements of its one key, and changes them.
 pub(super) fn changes_elements(name: &str) -> bool {
-    const NAMES: [&str; 20] = [
-        "hdel",
-        "hincrby",
-        "hincrbyfloat",
-        "hmset",
-        "hset",
-        "hsetnx",
-        "lpop",
-        "lpush",
-        "lpushx",
-        "rpop",
-        "rpush",
-        "rpushx",
-        "sadd",
-        "spop",
-        "srem",
-        "zadd",
-        "zincrby",
-        "zpopmax",
-        "zpopmin",
-        "zrem",
-    ];
-    NAMES.binary_search(&name).is_ok()
+    matches!(name, "hdel" | "hincrby" | "hincrbyfloat" | "hmset" | "hset" | "hsetnx")
+        || matches!(name, "lpop" | "lpush" | "lpushx" | "rpop" | "rpush" | "rpushx")
+        || matches!(name, "sadd" | "spop" | "srem" | "xadd")
+        || matches!(name, "zadd" | "zincrby" | "zpopmax" | "zpopmin" | "zrem")
 }
 
 impl Shelf {

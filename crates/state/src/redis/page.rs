@@ -30,11 +30,18 @@ struct Places<'a> {
 }
 
 impl Places<'_> {
+    #[inline(always)]
     fn varint(&mut self) -> Result<u64, DecodeError> {
-        if let Some(short) = self.bytes.get(self.at).filter(|byte| **byte < 128) {
-            self.at += 1;
-            return Ok(u64::from(*short));
-        }
+        let (value, bytes) = match self.bytes[self.at..] {
+            [low @ ..128, ..] => (u64::from(low), 1),
+            [low, high @ ..128, ..] => (u64::from(low & 127) | u64::from(high) << 7, 2),
+            _ => return self.long_varint(),
+        };
+        self.at += bytes;
+        Ok(value)
+    }
+
+    fn long_varint(&mut self) -> Result<u64, DecodeError> {
         let (mut value, mut shift) = (0, 0);
         loop {
             let byte = *self.bytes.get(self.at).ok_or(DecodeError::Short { wanted: 1, left: 0 })?;
@@ -51,6 +58,7 @@ impl Places<'_> {
     }
 
     /// Where the next byte string lies.
+    #[inline(always)]
     fn blob(&mut self) -> Result<(u32, u32), DecodeError> {
         let length = self.varint()? as usize;
         let (start, left) = (self.at, self.bytes.len() - self.at);
@@ -219,6 +227,9 @@ impl Leaf {
 pub(super) struct Child {
     pub(super) page: u32,
     pub(super) count: u64,
+    /// Where it begins in the page's bytes, and its count there.
+    start: u32,
+    stored_count: u64,
     from: (u32, u32),
     new: Option<Box<[u8]>>,
 }
@@ -226,7 +237,7 @@ pub(super) struct Child {
 impl Child {
     /// No name below it is less than `from`, and all before it are; the first child's does not count.
     pub(super) fn new(page: u32, count: u64, from: &[u8]) -> Child {
-        Child { page, count, from: (0, 0), new: Some(from.into()) }
+        Child { page, count, start: 0, stored_count: 0, from: (0, 0), new: Some(from.into()) }
     }
 }
 
@@ -247,20 +258,29 @@ impl Inner {
     fn read(height: u8, raw: Bytes) -> Result<Inner, DecodeError> {
         let (mut places, mut children) = (Places { bytes: &raw, at: 1 }, room_for(&raw));
         while places.at < raw.len() {
-            let page = places.varint()?;
+            let (start, page) = (places.at as u32, places.varint()?);
             let page = u32::try_from(page).map_err(|_| DecodeError::Invalid("number of a page"))?;
             let (count, from) = (places.varint()?, places.blob()?);
-            children.push(Child { page, count, from, new: None });
+            children.push(Child { page, count, start, stored_count: count, from, new: None });
         }
         Ok(Inner { height, raw, children })
     }
 
     fn write(&self, out: &mut Writer) {
+        let mut unchanged = 0..0;
         for (at, child) in self.children.iter().enumerate() {
+            let is_stored = child.new.is_none() && child.count == child.stored_count;
+            if is_stored && child.start as usize == unchanged.end {
+                unchanged.end = child.from.1 as usize;
+                continue;
+            }
+            out.raw(&self.raw[unchanged]);
+            unchanged = child.from.1 as usize..child.from.1 as usize;
             out.varint(u64::from(child.page));
             out.varint(child.count);
             out.blob(self.from(at));
         }
+        out.raw(&self.raw[unchanged]);
     }
 
     pub(super) fn from(&self, at: usize) -> &[u8] {

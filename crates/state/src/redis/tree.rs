@@ -342,7 +342,8 @@ impl Tree {
     ) -> Result<Option<Child>, Wrong> {
         let nameless = self.form == Form::Values;
         let page = self.load(pages, number)?;
-        page.changed = true;
+        // Replacing an entry changes no count above it.
+        page.changed |= new || page.node.height() == 0;
         let (child, inside) = match &mut page.node {
             Node::Leaf(leaf) => {
                 let at = at as usize;
@@ -381,7 +382,7 @@ impl Tree {
         if let Some(right) = right {
             inner.children[child].count -= right.count;
             inner.children.insert(child + 1, right);
-            page.bytes += inner.size(child + 1);
+            (page.bytes, page.changed) = (page.bytes + inner.size(child + 1), true);
             let cut = match (first, last) {
                 (_, true) => Cut::Last,
                 (true, _) => Cut::First,
