@@ -455,6 +455,11 @@ pub trait Gateway {
     /// The connection is gone; its unanswered requests go on, and their answers are dropped.
     fn close(&mut self, conn: ConnId, out: &mut Vec<FromConn>);
 
+    /// How many commands were sent as part of another command's request since this was last asked.
+    fn take_joined(&mut self) -> u64 {
+        0
+    }
+
     /// How many connections are open.
     fn connections(&self) -> usize;
 

@@ -11,6 +11,7 @@ use super::multi::{Multi, Watch};
 use super::once;
 use super::output::Output;
 use super::revocation::{self, Running};
+use super::runs;
 use super::slot::{Body, Order, Rest, Slot, Want};
 use super::table::Context;
 use super::table::{self, Run, Spec};
@@ -111,6 +112,8 @@ pub(super) struct Conn {
     /// Requests without an answer.
     waiting: usize,
     seq_next: u64,
+    /// The number of the last request, if more reads may join it.
+    run: Option<u64>,
     bytes_in_flight: usize,
     /// Requests without an answer that look at rows, and those that have a place in the log.
     reads_waiting: usize,
@@ -213,6 +216,7 @@ impl Conn {
             slots: VecDeque::new(),
             waiting: 0,
             seq_next: 1,
+            run: None,
             bytes_in_flight: 0,
             reads_waiting: 0,
             logged_waiting: 0,
@@ -240,7 +244,7 @@ impl Conn {
         if self.closing {
             return bytes.len();
         }
-        self.used = now.mono;
+        (self.used, self.run) = (now.mono, None);
         self.write_answered(resp);
         let mut rest = bytes;
         if !self.arrival.begun {
@@ -518,10 +522,7 @@ impl Conn {
                 Ok((op, _)) if self.must_wait(op.writes(), || op.keys().count()) => {
                     self.stall(args, cost);
                 }
-                Ok((op, shape)) => {
-                    let call = Call::Kv(Batch::one(context.db, op));
-                    self.send(resp, now, spec, call, Want::Kv(shape), cost, out);
-                }
+                Ok((op, shape)) => drop(self.send_op(resp, &context, (op, shape), cost, out)),
                 Err(wrong) => self.error(wrong),
             },
             // Whoever hears it must see what this client wrote before.
@@ -536,10 +537,9 @@ impl Conn {
                 self.stall(args, cost)
             }
             Run::Data => {
-                let command = access::command(&self.state, resp, spec, args);
-                let call = Call::Kv(Batch::one(context.db, Op::Command(command)));
-                let seq = self.send(resp, now, spec, call, Want::Kv(Shape::Plain), cost, out);
-                if state::redis::patience_ms(args).is_some() {
+                let op = Op::Command(access::command(&self.state, resp, spec, args));
+                let seq = self.send_op(resp, &context, (op, Shape::Plain), cost, out);
+                if spec.has(table::BLOCKING) && state::redis::patience_ms(args).is_some() {
                     self.wait_for(seq); // As Redis does: what follows comes after it.
                 }
             }
@@ -584,6 +584,36 @@ impl Conn {
         self.reads_waiting > 0
     }
 
+    /// Sends one operation, as part of the connection's last request if it can [join](runs) that.
+    fn send_op(
+        &mut self,
+        resp: &mut Resp,
+        context: &Context,
+        (op, shape): (Op, Shape),
+        cost: usize,
+        out: &mut Vec<FromConn>,
+    ) -> u64 {
+        let Context { now, db, spec } = *context;
+        let (mut batch, seq) = (Batch::one(db, op), self.seq_next);
+        let may_join = self.logged_waiting == 0
+            && self.answer_bytes < runs::ANSWER_BYTES_MAX
+            && self.tracking.is_none()
+            && !self.may_trace(resp)
+            && runs::may_join(spec, &batch, cost);
+        if let Some(first) = self.run.filter(|_| may_join)
+            && let Some(open) = runs::open_batch(out, (self.id, first), seq)
+            && let Some(at) = self.slot_of(first)
+        {
+            open.ops.append(&mut batch.ops);
+            self.slots[at].joined += 1;
+            resp.joined += 1;
+            self.await_answer(spec, cost, Order::Reads, Want::Kv(shape));
+            return seq;
+        }
+        self.run = may_join.then_some(seq);
+        self.send(resp, now, spec, Call::Kv(batch), Want::Kv(shape), cost, out)
+    }
+
     /// Sends a request to the node and takes a slot for its reply.
     #[allow(clippy::too_many_arguments)]
     pub(super) fn send(
@@ -618,21 +648,25 @@ impl Conn {
             batch.add_salt(resp.random.u64());
         }
         let order = Order::of(&call);
-        match order {
-            Order::Reads => self.reads_waiting += 1,
-            Order::Logged => self.logged_waiting += 1,
-            Order::None => {}
-        }
         let (conn, seq) = (self.id, self.seq_next);
         let deadline = deadline(resp, now, spec, &call);
         if self.may_trace(resp) {
             self.trace(resp, now, spec, seq, out);
         }
         out.push(FromConn::Request(Request { conn, seq, deadline, consistency, call }));
+        self.await_answer(spec, cost, order, want);
+        seq
+    }
+
+    fn await_answer(&mut self, spec: &'static Spec, cost: usize, order: Order, want: Want) {
+        match order {
+            Order::Reads => self.reads_waiting += 1,
+            Order::Logged => self.logged_waiting += 1,
+            Order::None => {}
+        }
         self.bytes_in_flight += cost;
         self.waiting += 1;
         self.push(spec, cost, order, Body::Waiting(want));
-        seq
     }
 
     /// Nothing more is consumed before the answer to `seq`.
@@ -645,7 +679,7 @@ impl Conn {
         let seq = self.seq_next;
         self.seq_next += 1;
         let three = self.state.three;
-        let slot = Slot { seq, spec, three, silent, cost, order, body, timed: None };
+        let slot = Slot { seq, spec, three, silent, cost, order, joined: 0, body, timed: None };
         self.answered_bytes += slot.weight();
         self.slots.push_back(slot);
     }
@@ -726,6 +760,27 @@ impl Conn {
     // ---- answers
 
     pub(super) fn answer(
+        &mut self,
+        resp: &mut Resp,
+        now: Time,
+        answer: Answer,
+        out: &mut Vec<FromConn>,
+    ) {
+        let Some(at) = self.slot_of(answer.seq) else { return };
+        let Answer { conn, seq, more, .. } = answer;
+        match std::mem::take(&mut self.slots[at].joined) {
+            0 => self.answer_command(resp, now, answer, out),
+            joined => {
+                for (seq, result) in
+                    (seq..).zip(runs::split(answer.result, 1 + usize::from(joined)))
+                {
+                    self.answer_command(resp, now, Answer { conn, seq, more, result }, out);
+                }
+            }
+        }
+    }
+
+    fn answer_command(
         &mut self,
         resp: &mut Resp,
         now: Time,

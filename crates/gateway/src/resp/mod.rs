@@ -11,7 +11,8 @@
 //!    replies keep the order of requests, in whatever order answers come.
 //!
 //! Commands about the connection itself (HELLO, CLIENT, SELECT ...) are answered here; if slots
-//! before them still wait, they take a slot as well.
+//! before them still wait, they take a slot as well. Consecutive small reads of a pipeline share
+//! one request (`runs`).
 //!
 //! **Order.** A connection's requests take effect in the order in which they came: each sees what
 //! those before it did, and nothing of those behind it. The node keeps the order of what it logs;
@@ -93,6 +94,7 @@ mod recover;
 mod refusals;
 mod revocation;
 mod rows;
+mod runs;
 mod server;
 mod shards;
 mod slot;
@@ -231,6 +233,8 @@ pub struct Resp {
     unreviewed: revocation::Unreviewed,
     refusals: refusals::Refusals,
     sampler: Sampler,
+    /// See [`Gateway::take_joined`].
+    joined: u64,
 }
 
 /// Numbers for INFO.
@@ -288,6 +292,7 @@ impl Resp {
             users_ticket: 0,
             unreviewed: BTreeMap::new(),
             refusals: refusals::Refusals::default(),
+            joined: 0,
         }
     }
 
@@ -427,6 +432,10 @@ impl Gateway for Resp {
             }
             out.push(FromConn::Close(conn));
         }
+    }
+
+    fn take_joined(&mut self) -> u64 {
+        std::mem::take(&mut self.joined)
     }
 
     fn connections(&self) -> usize {

@@ -29,6 +29,8 @@ pub(super) struct Slot {
     pub(super) cost: usize,
     /// What it means for the order of the connection's requests.
     pub(super) order: Order,
+    /// How many of the next slots are answered by this one's request, as a run.
+    pub(super) joined: u8,
     /// What is known of the reply.
     pub(super) body: Body,
     /// When it went to the node, and its words, while it is being timed.

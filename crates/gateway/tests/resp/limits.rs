@@ -144,7 +144,7 @@ fn a_pipeline_of_reads_and_writes_by_turns_waits_once() {
 fn credits_bound_what_is_in_flight() {
     let mut host = seasoned_host();
     host.send(CONN, "GET k\r\n".repeat(5000).as_bytes());
-    assert_eq!(host.waiting.len(), REQUESTS_IN_FLIGHT_MAX);
+    assert_eq!(host.waiting.len(), REQUESTS_IN_FLIGHT_MAX / 16, "runs of sixteen commands");
     assert_eq!(host.unread[&CONN].len(), (5000 - REQUESTS_IN_FLIGHT_MAX) * 7);
     host.work();
     assert_eq!(host.received(CONN), b"$-1\r\n".repeat(5000));

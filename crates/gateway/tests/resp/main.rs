@@ -21,6 +21,7 @@
 mod current;
 mod host;
 mod limits;
+mod runs;
 
 use api::Gateway;
 use base::{ConnId, Failure, NotDone, Random, Refusal};

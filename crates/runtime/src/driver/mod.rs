@@ -422,6 +422,9 @@ impl Shared {
                 self.serve(core, now, conn);
             }
         }
+        let joined = core.gateways.iter_mut().map(|gateway| gateway.take_joined()).sum();
+        self.world.metrics.requests.add(joined);
+        self.world.metrics.answers.add(joined);
         if !core.inputs.is_empty() {
             self.wake.notify_one();
         }
@@ -556,7 +559,15 @@ impl Core {
         tally.over(Part::Peers);
         let clients = Instant::now() + pace::CLIENTS;
         inputs.waiting.extend(inputs.clients.drain(..));
-        some(&mut inputs.waiting, clients, |from| node.step(now, Input::Client(from), effects));
+        // Queueing a request takes about as long as reading the clock.
+        while !inputs.waiting.is_empty() {
+            for from in inputs.waiting.drain(..inputs.waiting.len().min(pace::CLIENTS_AT_ONCE)) {
+                node.step(now, Input::Client(from), effects);
+            }
+            if Instant::now() >= clients {
+                break;
+            }
+        }
         tally.over(Part::Clients);
     }
 

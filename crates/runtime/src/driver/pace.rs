@@ -25,6 +25,8 @@ pub(super) const PEERS: Duration = Duration::from_millis(1);
 pub(super) const PEERS_MAX: Duration = Duration::from_millis(20);
 /// For what clients want, as far as it is only put in line.
 pub(super) const CLIENTS: Duration = Duration::from_micros(500);
+/// Inputs of clients between two looks at the clock.
+pub(super) const CLIENTS_AT_ONCE: usize = 16;
 
 /// A turn that takes longer than this of the processor's time has too much to do.
 const TOO_LONG: Duration = Duration::from_micros(2_500);

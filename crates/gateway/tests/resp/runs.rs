@@ -1,0 +1,68 @@
+//! Which commands of a pipeline share a request, and that each still gets its own reply.
+
+use crate::host::Host;
+use api::{Call, Gateway};
+use base::{ConnId, Failure, NotDone};
+use underpin_gateway::resp::Options;
+
+const CONN: ConnId = ConnId(1);
+
+/// Sends the commands in one piece, on a connection that is known for small answers.
+fn sent(commands: &str) -> Host {
+    let mut host = Host::new(Options::default());
+    host.open(CONN);
+    host.send(CONN, "GET none\r\n".repeat(100).as_bytes());
+    host.work();
+    host.received(CONN);
+    host.resp.take_joined();
+    host.send(CONN, format!("{}\r\n", commands.replace("; ", "\r\n")).as_bytes());
+    host
+}
+
+/// The number of operations in each request that waits.
+fn lengths(host: &Host) -> Vec<usize> {
+    let length = |call: &Call| if let Call::Kv(batch) = call { batch.ops.len() } else { 0 };
+    host.waiting.iter().map(|request| length(&request.call)).collect()
+}
+
+fn replies(mut host: Host) -> String {
+    host.work();
+    String::from_utf8_lossy(&host.received(CONN)).replace("\r\n", "|")
+}
+
+#[test]
+fn small_reads_share_a_request() {
+    for (commands, expected) in [
+        ("GET a; HGET h f; TTL a; GET a", &[4][..]),
+        (&["GET a"; 20].join("; "), &[16, 4]),
+        ("SET a 1; SET b 1; INCR c", &[1, 1, 1]),
+        ("GET a; SELECT 1; GET a; GET b", &[1, 2]),
+        ("GET a; LRANGE l 0 -1; GET b", &[1, 1, 1]),
+        (&format!("GET a; GET {}; GET c", "x".repeat(3_000)), &[1, 1, 1]),
+    ] {
+        let mut host = sent(commands);
+        assert_eq!(lengths(&host), expected, "{commands}");
+        let joined = expected.iter().sum::<usize>() - expected.len();
+        assert_eq!(host.resp.take_joined(), joined as u64);
+    }
+}
+
+#[test]
+fn an_error_concerns_only_its_own_command() {
+    let mut host = sent("SET a x; HSET h f y");
+    host.work();
+    host.send(CONN, b"GET a\r\nGET h\r\nHGET h f\r\nPING\r\nHGET a f\r\nGET b\r\n");
+    assert_eq!(lengths(&host), [3, 2]);
+    let error = "-WRONGTYPE Operation against a key holding the wrong kind of value";
+    assert_eq!(replies(host), format!("+OK|:1|$1|x|{error}|$1|y|+PONG|{error}|$-1|"));
+}
+
+#[test]
+fn every_command_of_a_failed_run_is_told() {
+    let mut host = sent("GET a; GET b; GET c; PING");
+    host.failure = Some(Failure::NotDone(NotDone::NoQuorum));
+    let replies = replies(host);
+    let replies: Vec<&str> = replies.split_terminator('|').collect();
+    assert!(replies[0].starts_with('-'), "{replies:?}");
+    assert_eq!(replies[1..], [replies[0], replies[0], "+PONG"]);
+}
