@@ -56,7 +56,11 @@ pub struct Running(Option<Runtime>);
 impl Running {
     /// Starts every service, and serves the ports.
     pub fn start(start: Start) -> Result<Running, Failed> {
-        let runtime = Builder::new_multi_thread().thread_name("services").enable_all().build();
+        let runtime = Builder::new_multi_thread()
+            .thread_name("services")
+            .on_thread_start(crate::memory::reuse_on_this_thread)
+            .enable_all()
+            .build();
         let runtime =
             runtime.map_err(|error| failed("cannot start the services' threads", error))?;
         let entered = runtime.enter();

@@ -10,12 +10,16 @@
 //! its own gives back what is free. That is not often: what a node frees it soon needs again, and
 //! pages that were given back are cleared by the system when they are touched next, in a turn.
 
+mod reuse;
+
+pub use reuse::reuse_on_this_thread;
+
 use crate::report::{Exit, Failed};
 use std::ffi::c_long;
 use std::time::Duration;
 
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: reuse::Reusing = reuse::Reusing;
 
 /// How often memory is given back.
 const EVERY: Duration = Duration::from_secs(10);
