@@ -10,6 +10,7 @@ use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 /// Some nodes, counted from 0, that clients can talk to and that a test can hurt.
@@ -119,6 +120,14 @@ pub fn registered(cluster: &dyn Cluster) {
         let known = |node: &Value| node["incarnation"] != "0000000000000000";
         status["nodes"].as_array()?.iter().all(known).then_some(())
     });
+}
+
+static USES_ALL_MEMORY: AtomicBool = AtomicBool::new(false);
+
+/// Lets servers size their caches from the machine's memory, as those of users do. Otherwise they
+/// assume 512 MiB, so that a test is the same on every machine.
+pub fn use_all_memory() {
+    USES_ALL_MEMORY.store(true, Ordering::Relaxed);
 }
 
 /// How servers are to be.
@@ -383,6 +392,9 @@ impl Servers {
         let binary = self.binaries.get(&node).map_or_else(|| place::underpin(), PathBuf::as_path);
         let mut command = Command::new(binary);
         command.args([verb, "--config", "underpin.toml"]).current_dir(self.home(node));
+        if !self.binaries.contains_key(&node) && !USES_ALL_MEMORY.load(Ordering::Relaxed) {
+            command.env("UNDERPIN_STORAGE__MEMORY_BYTES", "512 MiB");
+        }
         for setting in &self.settings {
             command.args(["--set", setting]);
         }

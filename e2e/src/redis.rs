@@ -54,6 +54,19 @@ impl Redis {
     }
 }
 
+/// A version of `redis-server` or `valkey-server` from conda-forge, which is installed on first use.
+pub fn from_conda(program: &str, version: &str) -> PathBuf {
+    let folder = place::target().join(format!("deep-{program}-{version}"));
+    let path = folder.join("bin").join(program);
+    if !path.exists() {
+        let words = ["create", "-y", "-c", "conda-forge", &format!("{program}={version}"), "-p"];
+        let output = Command::new("micromamba").args(words).arg(&folder).output();
+        let output = output.unwrap_or_else(|error| panic!("{program} needs micromamba: {error}"));
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    }
+    path
+}
+
 fn spawn(
     program: &Path,
     address: SocketAddr,

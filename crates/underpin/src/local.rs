@@ -2,8 +2,10 @@
 
 use crate::config::Config;
 use crate::descriptors;
+use crate::memory;
 use crate::report::{Exit, Failed};
 use crate::services::{self, Access, Running, Sockets};
+use crate::sizing::{self, Sizes};
 use crate::tls;
 use crate::users::{self, keeper, keeper::Keeper};
 use api::trace::Span;
@@ -145,6 +147,8 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
     let ports = plain.iter().map(|(name, at)| (*name, at.port()));
     let mut other_ports: Vec<_> = ports.chain(https.map(|at| ("tls_http", at.port()))).collect();
     let gateways = move |facts: runtime::GatewaySetup| -> Vec<Box<dyn api::Gateway>> {
+        // This runs on the node's thread.
+        memory::reuse_on_this_thread();
         let port = |place: usize| facts.clients[place].port();
         other_ports.insert(0, ("zookeeper", port(1)));
         let metrics = Arc::clone(&facts.metrics);
@@ -230,21 +234,34 @@ impl Tuning {
         *timeout = Duration::from_secs(config.number("limits.timeout_s"));
         disk.wal.segment_bytes = config.number("log.segment_bytes");
         node.raft.retain_bytes_max = size("log.retention_bytes");
-        node.engine.memtable_bytes = size("storage.memtable_bytes");
-        // One that gathers rows, and three that wait for the disk.
-        node.memtables_bytes_max = node.engine.memtable_bytes.saturating_mul(4);
-        node.engine.cache_bytes = size("storage.row_cache_bytes");
         node.flush_log_bytes = config.number("storage.flush_log_bytes");
-        disk.tables.cache_bytes = config.number("storage.block_cache_bytes");
-        // What a full disk must still take: the memtable that frees the log, and a segment if the
-        // log can't go on before that.
-        let memtable_bytes = config.number("storage.memtable_bytes");
-        disk.tables.reserve_bytes = memtable_bytes.saturating_add(disk.wal.segment_bytes);
+        disk.tables.compresses = config.compresses_tables;
         node.liveness.support_ns = ns("raft.support_ms");
         node.raft.lease_reads = config.lease_reads;
         node.raft.election_ns_min = ns("raft.election_ms");
         node.raft.election_ns_max = node.raft.election_ns_min * 5 / 2;
-        tuning
+        let set = |name| config.numbers.get(name).copied();
+        let usual = Sizes::of(set("storage.memory_bytes").unwrap_or_else(sizing::available_bytes));
+        tuning.sized(Sizes {
+            row_cache: set("storage.row_cache_bytes").unwrap_or(usual.row_cache),
+            block_cache: set("storage.block_cache_bytes").unwrap_or(usual.block_cache),
+            memtable: set("storage.memtable_bytes").unwrap_or(usual.memtable),
+        })
+    }
+
+    /// This, with caches and memtables of these sizes.
+    pub fn sized(mut self, sizes: Sizes) -> Tuning {
+        let size = |bytes| usize::try_from(bytes).unwrap_or(usize::MAX);
+        let Tuning { node, disk, .. } = &mut self;
+        node.engine.cache_bytes = size(sizes.row_cache);
+        node.engine.memtable_bytes = size(sizes.memtable);
+        // One that gathers rows, and three that wait for the disk.
+        node.memtables_bytes_max = node.engine.memtable_bytes.saturating_mul(4);
+        disk.tables.cache_bytes = sizes.block_cache;
+        // What a full disk must still take: the memtable that frees the log, and a segment if the
+        // log can't go on before that.
+        disk.tables.reserve_bytes = sizes.memtable.saturating_add(disk.wal.segment_bytes);
+        self
     }
 
     /// This, as far as the file descriptors reach that `nodes` nodes share.

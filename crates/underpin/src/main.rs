@@ -45,6 +45,7 @@ mod server;
 mod services;
 mod shard;
 mod signals;
+mod sizing;
 mod status;
 mod terminal;
 mod text;

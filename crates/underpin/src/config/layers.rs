@@ -238,7 +238,7 @@ impl Loaded {
         for (setting, value) in self.settings() {
             let optional =
                 matches!(setting.section, "auth" | "tls" | "peer_tls" | "audit" | "traces")
-                    || setting.section == "listen"
+                    || matches!(setting.section, "listen" | "storage")
                     || matches!(setting.kind, Kind::List(_));
             if value.is_none() && !optional {
                 problems.push(self.missing(setting));
@@ -306,6 +306,7 @@ impl Loaded {
                 Some((Value::Secret(digest), _)) => Some(digest.clone()),
                 _ => None,
             },
+            compresses_tables: self.text("storage.compression") == "lz4",
             lease_reads: self.text("raft.reads") == "lease",
             multicast_channels: match self.values.get("pubsub.multicast_channels") {
                 Some((Value::List(patterns), _)) => patterns.clone(),

@@ -98,6 +98,8 @@ pub struct Config {
     pub zookeeper_super: Option<String>,
     /// Whether strong reads may rest on a leader's lease.
     pub lease_reads: bool,
+    /// Whether new tables are compressed.
+    pub compresses_tables: bool,
     /// Patterns of the channels that are published over a multicast tree.
     pub multicast_channels: Vec<String>,
     /// Settings without a field of their own here: limits and tuning, by their full name.

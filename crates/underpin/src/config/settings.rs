@@ -551,14 +551,26 @@ const BUILT_IN: &[Setting] = &[
         ],
     },
     Setting {
+        full_name: "storage.memory_bytes",
+        section: "storage",
+        key: "memory_bytes",
+        kind: Kind::Bytes(64 * KIB * KIB, 1 << 50),
+        default: "",
+        about: &[
+            "The memory from which the sizes of the caches and the memtable are derived. It is not",
+            "a limit. If unset, it is the machine's memory, or the container's limit if lower.",
+        ],
+    },
+    Setting {
         full_name: "storage.memtable_bytes",
         section: "storage",
         key: "memtable_bytes",
         kind: Kind::Bytes(256 * KIB, 1 << 32),
-        default: "32 MiB",
+        default: "",
         about: &[
             "Recent writes are flushed from memory to a table when they reach this size. If a",
-            "slow disk lets four times as much build up, writes get TRYAGAIN.",
+            "slow disk lets four times as much build up, writes get TRYAGAIN. If unset, it is",
+            "1/128 of `memory_bytes`, but between 32 and 128 MiB.",
         ],
     },
     Setting {
@@ -577,17 +589,32 @@ const BUILT_IN: &[Setting] = &[
         section: "storage",
         key: "row_cache_bytes",
         kind: Kind::Bytes(0, 1 << 40),
-        default: "64 MiB",
-        about: &["The size of the cache of recently read and written rows."],
+        default: "",
+        about: &[
+            "The size of the cache of recently read and written rows. If unset, it is 1/8 of",
+            "`memory_bytes`.",
+        ],
     },
     Setting {
         full_name: "storage.block_cache_bytes",
         section: "storage",
         key: "block_cache_bytes",
         kind: Kind::Bytes(0, 1 << 40),
-        default: "32 MiB",
+        default: "",
         about: &[
-            "The size of the cache of table blocks. Frequently used rows are in the row cache.",
+            "The size of the cache of table blocks. Frequently used rows are in the row cache. If",
+            "unset, it is 1/16 of `memory_bytes`, but at most 512 MiB.",
+        ],
+    },
+    Setting {
+        full_name: "storage.compression",
+        section: "storage",
+        key: "compression",
+        kind: Kind::Choice(&["none", "lz4"]),
+        default: "none",
+        about: &[
+            "With `lz4`, tables take less disk space and more processor time. A change applies to",
+            "the tables that are written from then on.",
         ],
     },
     Setting {

@@ -8,6 +8,7 @@ use super::ports::{self, Bound};
 use crate::descriptors;
 use crate::local::{self, Local, Setup, Tuning};
 use crate::report::{Exit, Failed};
+use crate::sizing::{self, Sizes};
 use api::Status;
 use base::NodeId;
 use gateway::zookeeper;
@@ -51,12 +52,13 @@ impl Cluster {
             known.iter().take(nodes as usize).map(|(id, at)| (*id, at.to_string())).collect()
         })?;
         let nodes = place.ids().count() as u64;
+        let sizes = Sizes::of(sizing::available_bytes() / nodes);
         let mut cluster = Cluster {
             members: BTreeMap::new(),
             password: args.password.clone(),
             notes: Vec::new(),
             watch: Watch::default(),
-            tuning: Tuning::default().within(descriptors::raise(), nodes),
+            tuning: Tuning::default().sized(sizes).within(descriptors::raise(), nodes),
             place,
         };
         let mut listeners = Vec::new();

@@ -3,10 +3,9 @@
 use super::{NO_DELAY, Target, run};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::process::Command;
-use underpin_e2e::redis::Redis;
+use underpin_e2e::redis::{Redis, from_conda};
 use underpin_e2e::resp::{self, Reply};
-use underpin_e2e::{place, wait};
+use underpin_e2e::wait;
 
 /// Writes that all three servers have. `#` stands for a prefix of the keys. The import gives a
 /// lease to whatever expires within 30 s, such as the fields of `#soon`.
@@ -33,15 +32,8 @@ const REDIS_8: &str = "HSETEX #fields FIELDS 1 c 1 EX 7000; HEXPIRE #fields 8000
     XACKDEL #stream g IDS 1 1-1";
 
 fn start(program: &str, version: &str) -> Redis {
-    let folder = place::target().join(format!("deep-{program}-{version}"));
-    let path = folder.join("bin").join(program);
-    if !path.exists() {
-        let words = ["create", "-y", "-c", "conda-forge", &format!("{program}={version}"), "-p"];
-        let output = Command::new("micromamba").args(words).arg(&folder).output().unwrap();
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    }
     let options = [&NO_DELAY[..], &["--hash-max-listpack-value", "16"]].concat();
-    Redis::start_program(path, &options, BTreeMap::new())
+    Redis::start_program(from_conda(program, version), &options, BTreeMap::new())
 }
 
 /// When the fields `a` to `e` expire: -1 for never, -2 for a field that does not exist.
