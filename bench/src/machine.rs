@@ -59,7 +59,7 @@ fn stages_of(stat: &str) -> Option<[(usize, u64); 2]> {
     let (own, system) = match head.split_once('(')?.1.split('-').next()? {
         "node" => (0, 1),
         "log" => (2, 2),
-        "fetch" | "upkeep" => (3, 3),
+        "fetch" | "upkeep" | "compact" => (3, 3),
         _ => (4, 4),
     };
     Some([(own, user), (system, kernel)])

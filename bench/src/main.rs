@@ -14,7 +14,8 @@
 //! | [`locks`] | locks in every kind of server, and which of them let two in |
 //! | [`balance`] | the load balancer beside nginx, HAProxy and nsd |
 //! | [`levels`] | levels of consistency, and buckets without a leader |
-//! | [`redis`] | the commands of redis-benchmark beside Redis |
+//! | [`redis`] | the commands of redis-benchmark beside Redis and Valkey |
+//! | [`cold`] | a node whose data exceeds its caches |
 //! | [`replication`] | applying a backlog, and the delay of a commit, beside a MySQL replica |
 //! | [`sql`] | sysbench beside Galera and MySQL |
 //! | [`files`] | S3's API beside MinIO |
@@ -33,6 +34,7 @@ mod balance;
 mod case;
 mod chart;
 mod closed_loop;
+mod cold;
 mod echo;
 mod encodings;
 mod files;
@@ -102,6 +104,7 @@ fn main() -> ExitCode {
             "balance" => Timed::parse("balance", 3, rest).map(|options| balance::run(&options)),
             "levels" => Timed::parse("levels", 2, rest).map(|options| levels::run(&options)),
             "replication" => Timed::parse("replication", 3, rest).map(|it| replication::run(&it)),
+            "cold" => Timed::parse("cold", 2, rest).map(|options| cold::run(&options)),
             "sql" => Timed::parse("sql", 3, rest).map(|options| sql::run(&options)),
             "files" => Timed::parse("files", 3, rest).map(|options| files::run(&options)),
             "tls" => Timed::parse("tls", 3, rest).map(|options| tls::run(&options)),

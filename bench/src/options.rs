@@ -3,6 +3,7 @@
 use crate::case::{At, Case, Distribution, Pace, Workload};
 use crate::locks::Kind;
 use crate::plan::{self, Part};
+use crate::redis::cases;
 use crate::subject::Subject;
 use std::env;
 use std::time::Duration;
@@ -21,7 +22,8 @@ cargo xtask bench balance [OPTIONS]   the load balancer beside nginx, HAProxy an
 cargo xtask bench tls [OPTIONS]       a client with a password, with TLS and without, beside Redis; options as ids
 cargo xtask bench files [OPTIONS]     PUT, GET and listings of S3 beside MinIO, both syncing; options as ids
 cargo xtask bench levels [OPTIONS]    each level of consistency, R and W of buckets without a leader, and Redis
-cargo xtask bench redis [OPTIONS]     one node beside Redis: redis-benchmark's commands, a large sorted set
+cargo xtask bench redis [OPTIONS]     one node beside Redis and Valkey: redis-benchmark's commands, a large sorted set
+cargo xtask bench cold [OPTIONS]      a node with ten times as much data as cache; options as ids
 cargo xtask bench topics [OPTIONS]    producing to a topic beside NATS JetStream, both syncing; options as ids
 cargo xtask bench messages [OPTIONS]  a half message with its commit beside a plain one; options as ids
 cargo xtask bench sagas [OPTIONS]     two-step sagas beside the same commits in PostgreSQL; options as ids
@@ -91,7 +93,8 @@ jobs runs each job once on each system, and checks that all outputs are the same
 
 redis has redis-benchmark send every command by 64 connections, plain and in pipelines of 16.
 
-  --requests N        of most commands; four times as many in pipelines [50000]
+  --cases LIST        commands; a wrong name lists all                  [the ten usual ones]
+  --seconds N         the least time for each                           [2]
   --members N         of the large sorted set                           [1000000]
   --rounds N          turns                                             [3]
   --name, --out       as above                                          [redis]
@@ -449,8 +452,10 @@ impl Locks {
 /// What is measured beside Redis by its own program.
 #[derive(Clone, Debug)]
 pub struct Redis {
-    /// Requests of most kinds, without pipelines.
-    pub requests: usize,
+    /// The commands.
+    pub cases: Vec<cases::Case>,
+    /// The least time for which each is measured.
+    pub time: Duration,
     /// Members of the large sorted set.
     pub members: usize,
     /// Turns.
@@ -465,10 +470,12 @@ impl Redis {
     /// Reads the words after `redis`.
     pub fn parse(words: &[String]) -> Result<Redis, String> {
         let (name, out) = ("redis".into(), OUT.into());
-        let mut redis = Redis { requests: 50_000, members: 1_000_000, rounds: 3, name, out };
+        let (cases, time) = (cases::named(cases::USUAL)?, Duration::from_secs(2));
+        let mut redis = Redis { cases, time, members: 1_000_000, rounds: 3, name, out };
         for (flag, value) in pairs(words)? {
             match flag {
-                "--requests" => redis.requests = number(flag, value)?,
+                "--cases" => redis.cases = cases::named(value)?,
+                "--seconds" => redis.time = Duration::from_secs(number(flag, value)? as u64),
                 "--members" => redis.members = number(flag, value)?,
                 "--rounds" => redis.rounds = number(flag, value)?,
                 "--name" => redis.name = value.into(),

@@ -60,7 +60,8 @@ cargo xtask COMMAND
   bench levels ARGS…  what each level of consistency costs, and R and W of buckets without a leader
   bench sql ARGS…    sysbench beside three Galera nodes and one MySQL
   bench replication ARGS…  a backlog and the delay of a commit, beside a MySQL replica
-  bench redis ARGS…  one node beside Redis: every command of redis-benchmark, a large sorted set
+  bench redis ARGS…  one node beside Redis and Valkey: redis-benchmark's commands, a large sorted set
+  bench cold ARGS…   a node with ten times as much data as cache, with and without compression
   bench kv ARGS…   throughput, latency, CPU and memory beside Redis, etcd, ZooKeeper and NATS;
                    `cargo xtask bench kv --help` for its own options. --suite goals measures
                    everything that has a goal, and says which are met

@@ -1,88 +1,105 @@
-//! One node beside a Redis that syncs before it acknowledges: the commands of redis-benchmark's own list, sent
-//! by redis-benchmark; a script; and a sorted set of a million members.
+//! One node beside Redis and Valkey, which sync before they acknowledge: the commands of
+//! redis-benchmark's own list, a stream, a script, and a sorted set of a million members.
 //!
-//! Both take turns, A B B A, each with a fresh server, since machines drift: ratios are taken within a round.
+//! The servers take turns at each command, each time freshly started, since machines drift: ratios
+//! are taken within a round.
 
 pub mod cases;
 mod large;
 mod page;
 
-use crate::machine;
 use crate::options::Redis as Options;
 use crate::progress::Progress;
 use crate::run;
-use cases::CASES;
+use cases::Case;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::{fs, io};
-use underpin_e2e::cluster::{Cluster, Servers};
-use underpin_e2e::redis::Redis;
+use underpin_e2e::cluster::{self, Cluster, Servers};
+use underpin_e2e::redis::{Redis, from_conda};
 
 /// Connections of redis-benchmark.
-const CONNECTIONS: usize = 64;
+pub const CONNECTIONS: usize = 64;
 /// Requests in flight on each.
 const PIPELINES: [usize; 2] = [1, 16];
-/// Ours first.
-const SUBJECTS: [&str; 2] = ["underpin", "redis"];
+/// Requests of the single client whose latency is measured.
+const SINGLE_REQUESTS: usize = 2_000;
+/// The commands that are also sent to the leader of three nodes.
+const ON_THREE_NODES: [&str; 2] = ["SET", "GET"];
 
-/// What a turn showed, by what was measured, in the order of the page.
-type Figures = BTreeMap<Row, f64>;
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Subject {
+    Underpin,
+    Redis,
+    Valkey,
+    ThreeNodes,
+}
 
-/// A line of the page.
+/// The figures of all rounds.
+type Figures = BTreeMap<(Row, Subject), Vec<f64>>;
+
+/// What is measured, by the name of a case and the length of its pipelines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Row {
-    /// Requests a second, in pipelines of this length, of the case of this number.
-    Rate(usize, usize),
-    /// Microseconds of the server's processor time for each.
-    Cpu(usize, usize),
+    /// Requests a second.
+    Rate(&'static str, usize),
+    /// Microseconds of the servers' processor time for each.
+    Cpu(&'static str, usize),
+    /// A percentile of one client's latency, in milliseconds.
+    Latency(&'static str, u8),
     /// Something about the large sorted set.
     Large(large::Fact),
 }
 
 /// Measures everything in turn, and writes the tables.
 pub fn run(options: &Options) -> io::Result<()> {
+    cluster::use_all_memory();
     let folder = run::folder(&options.out, &options.name)?;
-    let progress = Progress::new((options.rounds * SUBJECTS.len()) as u64);
-    let mut turns: [Vec<Figures>; 2] = Default::default();
-    for round in 0..options.rounds {
-        for subject in if round % 2 == 0 { [0, 1] } else { [1, 0] } {
-            let name = format!("round {} {}", round + 1, SUBJECTS[subject]);
-            turns[subject].push(turn(subject, options, |what| {
-                progress.say(&format!("{name}: {what}"));
-            })?);
-            progress.step(&name);
+    let progress = Progress::new((options.rounds * (options.cases.len() + 1)) as u64);
+    let mut subjects = [Subject::Underpin, Subject::Redis, Subject::Valkey];
+    let mut figures = Figures::new();
+    let mut note = |subject, found: Vec<(Row, f64)>| {
+        for (row, value) in found {
+            figures.entry((row, subject)).or_default().push(value);
         }
+    };
+    for round in 1..=options.rounds {
+        for case in &options.cases {
+            let cluster = ON_THREE_NODES.contains(&case.name).then_some(Subject::ThreeNodes);
+            for subject in subjects.into_iter().chain(cluster) {
+                note(subject, measure(&Server::start(subject), case, options)?);
+            }
+            progress.step(&format!("round {round}: {}", case.name));
+        }
+        for subject in subjects {
+            let server = Server::start(subject);
+            let facts = large::measure(server.address(), server.processes()[0], options.members)?;
+            note(subject, facts.into_iter().map(|(fact, it)| (Row::Large(fact), it)).collect());
+        }
+        progress.step(&format!("round {round}: a large sorted set"));
+        subjects.reverse();
     }
     progress.end();
-    fs::write(folder.join("turns.jsonl"), page::raw(&turns))?;
-    let page = page::write(&options.name, &machine::facts(&folder), &turns);
-    fs::write(folder.join("summary.md"), &page)?;
-    println!("{page}\nwritten to {}", folder.display());
-    Ok(())
+    fs::write(folder.join("turns.jsonl"), page::raw(&figures))?;
+    let names: Vec<&str> = options.cases.iter().map(|case| case.name).collect();
+    run::publish(&folder, page::write(&names, &figures))
 }
 
-/// A fresh server, and everything that it is asked for.
-fn turn(subject: usize, options: &Options, say: impl Fn(&str)) -> io::Result<Figures> {
-    let server = Server::start(subject);
-    cases::fill(server.address())?;
-    let mut figures = Figures::new();
+fn measure(server: &Server, case: &Case, options: &Options) -> io::Result<Vec<(Row, f64)>> {
+    let (address, mut found) = (server.address(), Vec::new());
+    case.fill(address, 0)?;
     for pipeline in PIPELINES {
-        for (number, case) in CASES.iter().enumerate() {
-            say(case.name);
-            let count = case.share(options.requests * if pipeline > 1 { 4 } else { 1 });
-            let before = machine::cpu_seconds(&[server.process()]);
-            let rate = case.run(server.address(), pipeline, count)?;
-            let cpu = machine::cpu_seconds(&[server.process()]) - before;
-            figures.insert(Row::Rate(pipeline, number), rate);
-            figures.insert(Row::Cpu(pipeline, number), cpu * 1e6 / count as f64);
-        }
+        let (measured, cpu_us) =
+            case.run_for(options.time, address, pipeline, &server.processes())?;
+        found.push((Row::Rate(case.name, pipeline), measured.rate));
+        found.push((Row::Cpu(case.name, pipeline), cpu_us));
     }
-    drop(server);
-    say("a large sorted set");
-    let server = Server::start(subject);
-    let facts = large::measure(server.address(), server.process(), options.members)?;
-    figures.extend(facts.into_iter().map(|(fact, value)| (Row::Large(fact), value)));
-    Ok(figures)
+    // This comes last, because a new node is busy with writing its disk reserve at first.
+    case.fill(address, SINGLE_REQUESTS)?;
+    let alone = case.run_in(address, 0, [1, 1, SINGLE_REQUESTS])?;
+    found.push((Row::Latency(case.name, 50), alone.p50_ms));
+    found.push((Row::Latency(case.name, 99), alone.p99_ms));
+    Ok(found)
 }
 
 /// One that runs; dropping it stops it.
@@ -92,24 +109,30 @@ enum Server {
 }
 
 impl Server {
-    fn start(subject: usize) -> Server {
+    fn start(subject: Subject) -> Server {
+        let syncing = ["--appendonly", "yes", "--appendfsync", "always"];
         match subject {
-            0 => Server::Underpin(Servers::start(1)),
-            _ => Server::Redis(Redis::start(&["--appendonly", "yes", "--appendfsync", "always"])),
+            Subject::Underpin => Server::Underpin(Servers::start(1)),
+            Subject::ThreeNodes => Server::Underpin(Servers::start(3)),
+            Subject::Redis => Server::Redis(Redis::start(&syncing)),
+            Subject::Valkey => {
+                let program = from_conda("valkey-server", "9.1");
+                Server::Redis(Redis::start_program(program, &syncing, BTreeMap::new()))
+            }
         }
     }
 
     fn address(&self) -> SocketAddr {
         match self {
-            Server::Underpin(servers) => servers.addresses()[0],
+            Server::Underpin(servers) => servers.addresses()[cluster::leader(servers)],
             Server::Redis(redis) => redis.address,
         }
     }
 
-    fn process(&self) -> u32 {
+    fn processes(&self) -> Vec<u32> {
         match self {
-            Server::Underpin(servers) => servers.process(0).expect("it runs").id(),
-            Server::Redis(redis) => redis.process.id(),
+            Server::Underpin(servers) => servers.ids(),
+            Server::Redis(redis) => vec![redis.process.id()],
         }
     }
 }

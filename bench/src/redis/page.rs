@@ -1,71 +1,101 @@
 //! The tables.
 
-use super::cases::CASES;
-use super::{CONNECTIONS, Figures, PIPELINES, Row, SUBJECTS};
+use super::Subject::{self, Redis, ThreeNodes, Underpin, Valkey};
+use super::{CONNECTIONS, Figures, ON_THREE_NODES, PIPELINES, Row};
 use crate::spread::Spread;
 use serde_json::json;
 use std::fmt::Write;
 
-/// Rates with their ratio for each command, and the large sorted set.
-pub fn write(name: &str, facts: &[(&'static str, String)], turns: &[Vec<Figures>; 2]) -> String {
-    let mut page = format!("# bench {name}\n\n");
-    let mut line = |text: String| writeln!(page, "{text}").expect("a String takes everything");
-    line(
-        "- underpin: 1 server, default settings: a write is synced before it is acknowledged"
-            .into(),
-    );
-    line("- redis: 1 server, `appendonly yes`, `appendfsync always`, `save \"\"`: the same".into());
-    facts.iter().for_each(|(name, value)| line(format!("- {name}: {value}")));
-    line("\nMedian of the turns; ratios, ours over theirs, with lowest and highest round.".into());
-    let of = |subject: usize, row: Row| turns[subject].iter().map(move |turn| turn[&row]);
-    let middle = |subject, row| Spread::of(of(subject, row)).unwrap_or_default().median;
-    let ratio = |row| {
-        let rounds = of(0, row).zip(of(1, row)).map(|(ours, theirs)| ours / theirs);
-        Spread::of(rounds).unwrap_or_default()
-    };
-    for pipeline in PIPELINES {
-        line(format!("\n## {CONNECTIONS} connections, {pipeline} in flight on each\n"));
-        line("| | Underpin, a second | Redis | ratio | Underpin, CPU µs | Redis |".into());
-        line("| --- | --- | --- | --- | --- | --- |".into());
-        for (number, case) in CASES.iter().enumerate() {
-            let (rate, cpu) = (Row::Rate(pipeline, number), Row::Cpu(pipeline, number));
-            let [ours, theirs] = [0, 1].map(|subject| middle(subject, rate));
-            let [our_cpu, their_cpu] = [0, 1].map(|subject| middle(subject, cpu));
-            let (name, ratio) = (case.name, ratio(rate));
-            line(format!(
-                "| {name} | {ours:.0} | {theirs:.0} | {ratio:.2} | {our_cpu:.1} | {their_cpu:.1} |"
-            ));
-        }
-    }
-    line("\n## A large sorted set, one client\n".into());
-    line("| | Underpin | Redis | ratio |\n| --- | --- | --- | --- |".into());
-    for row in turns[0].first().into_iter().flat_map(Figures::keys) {
-        if let Row::Large(fact) = row {
-            let [ours, theirs] = [0, 1].map(|subject| middle(subject, *row));
-            line(format!("| {} | {ours:.2} | {theirs:.2} | {:.2} |", fact.name(), ratio(*row)));
-        }
-    }
-    page
+const HEAD: &str = "# Redis commands
+
+Every server syncs a write before it acknowledges it: Underpin with its default settings, and Redis \
+and Valkey with `appendfsync always`. Values have 100 bytes, and there are 100,000 keys or members. \
+Cells show the median of the rounds, and ratios also the lowest and highest.";
+
+struct Page<'a> {
+    text: String,
+    figures: &'a Figures,
 }
 
-/// The same as raw data, a line for each turn.
-pub fn raw(turns: &[Vec<Figures>; 2]) -> String {
-    let name = |row: &Row| match row {
-        Row::Rate(pipeline, number) => {
-            format!("{}, {pipeline} in flight, a second", CASES[*number].name)
+impl Page<'_> {
+    fn table(&mut self, title: &str, columns: &[&str]) {
+        let (names, rule) = (columns.join(" | "), " --- |".repeat(columns.len() + 1));
+        let _ = write!(self.text, "\n\n## {title}\n\n| | {names} |\n|{rule}");
+    }
+
+    fn line(&mut self, name: &str, cells: &[String]) {
+        let _ = write!(self.text, "\n| {name} | {} |", cells.join(" | "));
+    }
+
+    fn medians<const N: usize>(&self, row: Row, of: [Subject; N], digits: usize) -> Vec<String> {
+        let spread = |subject| Spread::of(self.figures[&(row, subject)].iter().copied());
+        of.map(|subject| format!("{:.digits$}", spread(subject).unwrap_or_default().median)).into()
+    }
+
+    fn ratio(&self, row: Row, ours: Subject, theirs: Subject) -> Spread {
+        let rounds = self.figures[&(row, ours)].iter().zip(&self.figures[&(row, theirs)]);
+        Spread::of(rounds.map(|(ours, theirs)| ours / theirs)).unwrap_or_default()
+    }
+
+    fn ratios(&self, row: Row, ours: Subject) -> Vec<String> {
+        [Redis, Valkey].map(|peer| format!("{:.2}", self.ratio(row, ours, peer))).into()
+    }
+}
+
+/// Rates with their ratios for each command, latencies, and the large sorted set.
+pub fn write(cases: &[&'static str], figures: &Figures) -> String {
+    let (mut page, single) = (Page { text: HEAD.into(), figures }, [Underpin, Redis, Valkey]);
+    let rates = ["Underpin, a second", "Redis", "Valkey", "ratio to Redis", "ratio to Valkey"];
+    for pipeline in PIPELINES {
+        let title = format!("{CONNECTIONS} connections, {pipeline} in flight on each");
+        page.table(&title, &[&rates[..], &["Underpin, CPU µs", "Redis", "Valkey"]].concat());
+        for case in cases {
+            let (rate, cpu) = (Row::Rate(case, pipeline), Row::Cpu(case, pipeline));
+            let cells = [page.medians(rate, single, 0), page.ratios(rate, Underpin)].concat();
+            page.line(case, &[cells, page.medians(cpu, single, 1)].concat());
         }
-        Row::Cpu(pipeline, number) => {
-            format!("{}, {pipeline} in flight, CPU µs", CASES[*number].name)
+    }
+    let [redis, valkey] = [Redis, Valkey].map(|peer| {
+        let rows = cases.iter().flat_map(|case| PIPELINES.map(|it| Row::Rate(case, it)));
+        let logs: Vec<f64> = rows.map(|row| page.ratio(row, Underpin, peer).median.ln()).collect();
+        (logs.iter().sum::<f64>() / logs.len() as f64).exp()
+    });
+    let _ = write!(
+        page.text,
+        "\n\nThe geometric mean of both tables is {redis:.2} of Redis and {valkey:.2} of Valkey."
+    );
+    page.table("The leader of three nodes", &[&rates[..], &["three nodes, CPU µs"]].concat());
+    for case in cases.iter().filter(|case| ON_THREE_NODES.contains(case)) {
+        for pipeline in PIPELINES {
+            let (rate, cpu) = (Row::Rate(case, pipeline), Row::Cpu(case, pipeline));
+            let rates = page.medians(rate, [ThreeNodes, Redis, Valkey], 0);
+            let cells = [rates, page.ratios(rate, ThreeNodes), page.medians(cpu, [ThreeNodes], 1)];
+            page.line(&format!("{case}, {pipeline} in flight"), &cells.concat());
         }
-        Row::Large(fact) => format!("a large sorted set: {}", fact.name()),
+    }
+    let latencies = ["Underpin, p50 ms", "Redis", "Valkey", "Underpin, p99 ms", "Redis", "Valkey"];
+    page.table("One client", &latencies);
+    for case in cases {
+        let cells = [50, 99].map(|percent| page.medians(Row::Latency(case, percent), single, 2));
+        page.line(case, &cells.concat());
+    }
+    page.table("A large sorted set, one client", &[&["Underpin"], &rates[1..]].concat());
+    for (row, subject) in figures.keys() {
+        if let (Row::Large(fact), Underpin) = (row, subject) {
+            let cells = [page.medians(*row, single, 2), page.ratios(*row, Underpin)];
+            page.line(&fact.name(), &cells.concat());
+        }
+    }
+    page.text + "\n\n"
+}
+
+/// The same as raw data, a line for each figure.
+pub fn raw(figures: &Figures) -> String {
+    let line = |((row, subject), rounds): (&(Row, Subject), &Vec<f64>)| {
+        let (figure, subject) = (format!("{row:?}"), format!("{subject:?}"));
+        format!("{}\n", json!({ "figure": figure, "subject": subject, "rounds": rounds }))
     };
-    let line = |subject: usize, turn: &Figures| {
-        let figures: serde_json::Map<_, _> =
-            turn.iter().map(|(row, value)| (name(row), json!(value))).collect();
-        format!("{}\n", json!({ "subject": SUBJECTS[subject], "figures": figures }))
-    };
-    let of = |subject: usize| turns[subject].iter().map(move |turn| line(subject, turn));
-    of(0).chain(of(1)).collect()
+    figures.iter().map(line).collect()
 }
 
 #[cfg(test)]
@@ -75,18 +105,17 @@ mod tests {
 
     #[test]
     fn ratios_are_of_a_round() {
-        let turn = |rate: f64| -> Figures {
-            let of = |pipeline| {
-                (0..CASES.len())
-                    .flat_map(move |case| [Row::Rate(pipeline, case), Row::Cpu(pipeline, case)])
-            };
-            let large = Row::Large(Fact::Took("ZRANK", 50));
-            PIPELINES.into_iter().flat_map(of).chain([large]).map(|row| (row, rate)).collect()
-        };
-        let turns = [vec![turn(10.0), turn(30.0)], vec![turn(20.0), turn(40.0)]];
-        let page = write("redis", &[], &turns);
-        assert!(page.contains("| SPOP | 20 | 30 | 0.62 [0.50–0.75] | 20.0 | 30.0 |"), "{page}");
-        assert!(page.contains("| ZRANK, p50, ms | 20.00 | 30.00 | 0.62 [0.50–0.75] |"), "{page}");
-        assert_eq!(raw(&turns).lines().count(), 4);
+        let of = |pipeline| [Row::Rate("SPOP", pipeline), Row::Cpu("SPOP", pipeline)];
+        let others = [50, 99].map(|percent| Row::Latency("SPOP", percent));
+        let rows = PIPELINES.into_iter().flat_map(of).chain(others);
+        let rounds = [(Underpin, [10.0, 30.0]), (Redis, [20.0, 40.0]), (Valkey, [5.0, 15.0])];
+        let figures: Figures = (rows.chain([Row::Large(Fact::Took("ZRANK", 50))]))
+            .flat_map(|row| rounds.map(|(subject, rounds)| ((row, subject), rounds.into())))
+            .collect();
+        let page = write(&["SPOP"], &figures);
+        let line = "| SPOP | 20 | 30 | 10 | 0.62 [0.50–0.75] | 2.00 [2.00–2.00] | 20.0 |";
+        assert!(page.contains(line), "{page}");
+        assert!(page.contains(" of Redis and 2.00 of Valkey"), "{page}");
+        assert!(page.contains("| ZRANK, p50, ms | 20.00 | 30.00 | 10.00 | 0.62 "), "{page}");
     }
 }

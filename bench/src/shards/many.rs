@@ -58,6 +58,6 @@ fn ask(case: &Case, addresses: &[SocketAddr], requests: usize) -> io::Result<f64
             .iter()
             .map(|address| scope.spawn(move || case.run_in(*address, BUCKET, numbers)))
             .collect();
-        threads.into_iter().map(|thread| thread.join().expect("a benchmark")).sum()
+        threads.into_iter().map(|thread| Ok(thread.join().expect("a benchmark")?.rate)).sum()
     })
 }

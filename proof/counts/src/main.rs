@@ -23,10 +23,10 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 const HELP: &str = "\
 cargo xtask counts [OPTIONS]
 
-Instructions for each request on its way through three nodes, beside those that are kept in
+Instructions and allocations for each request on its way through three nodes, beside those that are kept in
 proof/counts/kept.tsv. More than 30 % above them is a failure. Needs valgrind.
 
-  --case NAME       only this one: set, set-16, get, get-16 (pipelines of 16)
+  --case NAME       only this one; a wrong name lists all. Those with -16 use pipelines of 16
   --functions N     for each case the N functions that take most by themselves
   --keep            these counts are right: keep them
   --run NAME        a case by itself, without callgrind: for a profiler
@@ -94,7 +94,9 @@ fn count(options: &Options) -> Result<ExitCode, String> {
 }
 
 fn tell(case: Case, profile: &Profile, functions: usize) {
-    println!("{}: {} instructions a request", case.name, profile.total / REQUESTS);
+    let (name, instructions) = (case.name, profile.total / REQUESTS);
+    let allocations = profile.allocations as f64 / REQUESTS as f64;
+    println!("{name}: {instructions} instructions and {allocations:.1} allocations a request");
     for (function, what) in stage::STAGES {
         println!("{:>9}  {what}", profile.inside(&format!("stage::{function}")) / REQUESTS);
     }
