@@ -13,8 +13,6 @@ use std::process::{Command, Stdio};
 pub struct Profile {
     /// All of them.
     pub total: u64,
-    /// Calls of the allocator that ask for memory.
-    pub allocations: u64,
     own: BTreeMap<String, u64>,
     /// With what they called, by callee.
     inside: BTreeMap<String, u64>,
@@ -50,10 +48,6 @@ fn read(path: &Path) -> Result<Profile, String> {
     }
 }
 
-fn allocates(function: &str) -> bool {
-    ["mi_malloc", "mi_zalloc", "mi_realloc"].iter().any(|name| function.starts_with(name))
-}
-
 impl Profile {
     fn parse(text: &str) -> Profile {
         let mut profile = Profile::default();
@@ -64,12 +58,8 @@ impl Profile {
                 function = name.into();
             } else if let Some(name) = line.strip_prefix("cfn=") {
                 callee = Some(name.into());
-            } else if let Some(calls) = line.strip_prefix("calls=") {
+            } else if line.starts_with("calls=") {
                 in_call = true;
-                if callee.as_deref().is_some_and(allocates) && !function.contains("mi_") {
-                    let count = calls.split(' ').next().and_then(|count| count.parse().ok());
-                    profile.allocations += count.unwrap_or(0);
-                }
             } else if line.starts_with(|first: char| first.is_ascii_digit()) {
                 let cost = line.split_whitespace().nth(1).and_then(|cost| cost.parse().ok());
                 let cost: u64 = cost.unwrap_or(0);
@@ -108,6 +98,5 @@ mod tests {
         let profile = Profile::parse(text);
         assert_eq!((profile.total, profile.inside("b"), profile.inside("a")), (76, 60, 0));
         assert_eq!(profile.most(1), [("b", 60)]);
-        assert_eq!(Profile::parse(&text.replace('b', "mi_malloc_aligned")).allocations, 2);
     }
 }

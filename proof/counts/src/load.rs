@@ -1,5 +1,6 @@
 //! What clients do in each case.
 
+use crate::allocations;
 use crate::cluster::Cluster;
 use base::Random;
 
@@ -50,8 +51,8 @@ pub const CASES: [Case; 11] = [
     Case { shards: Some(100), ..case("shards-16", SET, 16) },
 ];
 
-/// Runs a case; only what happens in [`counted`] is of interest.
-pub fn run(case: Case) {
+/// Runs a case; only what happens in [`counted`] is of interest. Returns its allocations.
+pub fn run(case: Case) -> u64 {
     let mut cluster = Cluster::start();
     (0..CONNECTIONS).for_each(|conn| cluster.open(conn));
     if let Some(shards) = case.shards {
@@ -71,7 +72,9 @@ pub fn run(case: Case) {
     };
     serve(&mut cluster, case.pipeline, &some(REQUESTS / 4));
     let requests = some(REQUESTS);
+    let before = allocations::so_far();
     counted(&mut cluster, case, &requests);
+    allocations::so_far() - before
 }
 
 /// What callgrind counts.

@@ -6,6 +6,7 @@
 
 #![allow(clippy::print_stdout, clippy::print_stderr)]
 
+mod allocations;
 mod callgrind;
 mod cluster;
 mod kept;
@@ -15,10 +16,6 @@ mod stage;
 use callgrind::Profile;
 use load::{CASES, Case, REQUESTS};
 use std::process::ExitCode;
-
-/// The shipped binary's.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const HELP: &str = "\
 cargo xtask counts [OPTIONS]
@@ -95,7 +92,7 @@ fn count(options: &Options) -> Result<ExitCode, String> {
 
 fn tell(case: Case, profile: &Profile, functions: usize) {
     let (name, instructions) = (case.name, profile.total / REQUESTS);
-    let allocations = profile.allocations as f64 / REQUESTS as f64;
+    let allocations = load::run(case) as f64 / REQUESTS as f64;
     println!("{name}: {instructions} instructions and {allocations:.1} allocations a request");
     for (function, what) in stage::STAGES {
         println!("{:>9}  {what}", profile.inside(&format!("stage::{function}")) / REQUESTS);
