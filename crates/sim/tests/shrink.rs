@@ -24,8 +24,8 @@ fn shrunk(script: &Script, violation: &Violation, watched: bool, runs: u64) -> S
 }
 
 /// A whole run of nodes that fails under a bug, after at least so many deeds.
-fn of_nodes(mutant: Mutant, deeds: usize) -> (Script, Violation) {
-    let failing = (10..70).find_map(|seed| {
+fn of_nodes(mutant: Mutant, first_seed: u64, deeds: usize) -> (Script, Violation) {
+    let failing = (first_seed..first_seed + 60).find_map(|seed| {
         let report = run(Run { seconds: 6, mutant: Some(mutant), ..Run::of(seed) }, None);
         let large = report.script.planned.len() >= deeds;
         report.finding().filter(|_| large).map(|violation| (report.script, violation))
@@ -45,7 +45,7 @@ fn of_raft(mutant: Mutant) -> (Script, Violation) {
 
 #[test]
 fn time_that_jumps_comes_down_to_one_clock_and_one_key() {
-    let (script, violation) = of_nodes(Mutant::JumpsToClocks, 16);
+    let (script, violation) = of_nodes(Mutant::JumpsToClocks, 10, 16);
     assert!(script.clients.len() > 12, "{script}");
     let small = shrunk(&script, &violation, true, 100).script;
     assert!(small.planned.len() <= 5 && small.clients.len() <= 5, "{small}");
@@ -55,11 +55,9 @@ fn time_that_jumps_comes_down_to_one_clock_and_one_key() {
 
 #[test]
 fn a_log_that_acknowledges_too_early_comes_down_to_power_failures() {
-    let (script, violation) = of_nodes(Mutant::AcksBeforeDurable, 9);
+    let (script, violation) = of_nodes(Mutant::AcksBeforeDurable, 63, 9);
     let small = shrunk(&script, &violation, true, 200).script;
-    // A write must be in flight when the power fails, so how many clients it takes is luck.
-    let has_few_clients = 2 * small.clients.len() <= script.clients.len();
-    assert!(small.planned.len() <= 2 && has_few_clients, "{small}");
+    assert!(small.planned.len() <= 2 && small.clients.len() <= 3, "{small}");
     let power = |words: &str| words.to_lowercase().contains("power");
     assert!(small.planned.iter().all(|planned| power(&planned.words)), "{small}");
 }
