@@ -12,6 +12,7 @@
 
 pub mod channel;
 pub mod copies;
+pub mod description;
 pub mod failover;
 pub mod log;
 pub mod recover;

@@ -22,12 +22,13 @@
 //! decision there will never be one, since the home lets go of what it held.
 
 use crate::computed::{self, RowChange};
+use crate::kv::Bucket;
 use crate::kv::guarded::Guarded;
 use crate::kv::scan::Cursor;
 use crate::kv::sharded::{is_ordered, is_sharded};
-use crate::kv::{Answer, Bucket, Outcome};
 use crate::pack::{decode_range, encode_range};
 use crate::row;
+use crate::vote::Vote;
 use crate::{Change, Changes, Reply, RowKey, Rows, Space};
 use base::codec::{DecodeError, Reader, Writer};
 use base::{Bytes, Key, KeyRange, ShardId, Stamp};
@@ -60,8 +61,8 @@ pub enum Step {
         /// The rows. One with an empty key stands for its whole space.
         rows: Vec<RowKey>,
     },
-    /// Keeps others from writing, making or deleting keys with a prefix. Answers the shard's time, 1 if any
-    /// of them may have changed, and the row of the shard's [`Bounds`]. Apply level 8.
+    /// Keeps others from writing, making or deleting keys with a prefix. The answer is
+    /// [`Vote::Guarded`]. Apply level 8.
     Guard {
         /// The transaction.
         name: Name,
@@ -72,7 +73,7 @@ pub enum Step {
         /// Changes after this count.
         after: Stamp,
     },
-    /// Keeps others from writing any key of a range, since it is to go to another shard. Answers 1.
+    /// Keeps others from writing any key of a range, since it is to go to another shard.
     HoldRange {
         /// The transaction.
         name: Name,
@@ -81,21 +82,21 @@ pub enum Step {
         /// The keys.
         range: KeyRange,
     },
-    /// Writes parts of large values, which nobody sees before their keys are there. Answers 1.
+    /// Writes parts of large values, which nobody sees before their keys are there.
     Fill {
         /// The transaction.
         name: Name,
         /// The rows.
         changes: Vec<RowChange>,
     },
-    /// Answers 1 if it still holds what it held.
+    /// Votes yes if it still holds what it held.
     Check {
         /// The transaction.
         name: Name,
         /// The keys that it has read here.
         reads: Vec<RowKey>,
     },
-    /// Pledges changes. Answers 1, or 0 if it no longer holds the keys.
+    /// Pledges changes. Votes no if it no longer holds the keys.
     Prepare {
         /// The transaction.
         name: Name,
@@ -108,7 +109,7 @@ pub enum Step {
         /// Keys that are this shard's from then on.
         takes: Option<KeyRange>,
     },
-    /// Makes changes and decides. Answers 1, or 0 if it no longer holds the keys.
+    /// Makes changes and decides. Votes no if it no longer holds the keys.
     Commit {
         /// The transaction.
         name: Name,
@@ -128,7 +129,7 @@ pub enum Step {
         /// Whether it was decided.
         done: bool,
     },
-    /// Answers 1 if it was decided, and 0 if it will never be.
+    /// Votes yes if it was decided, and no if it will never be.
     Ask {
         /// The transaction.
         name: Name,
@@ -197,21 +198,15 @@ impl Step {
 
 /// Carries out a step for a transaction that holds what it needs.
 pub(crate) fn apply(stamp: Stamp, step: &Step, rows: &dyn Rows, changes: &mut Changes) -> Reply {
-    let mut answers = vec![Answer::Integer(1)];
+    let mut vote = Vote::Yes;
     match step {
         Step::Hold { rows: wanted, .. } => {
-            answers = vec![Answer::Integer(stamp.0 as i64)];
-            let row = |at: &RowKey| match rows.get(at) {
-                Some(row) if !row::has_ended(at, &row, stamp) => Answer::Bytes(row),
-                _ => Answer::Nil,
-            };
-            answers.extend(wanted.iter().map(row));
+            let live = |at: &RowKey| rows.get(at).filter(|row| !row::has_ended(at, row, stamp));
+            vote = Vote::Locked { at: stamp, rows: wanted.iter().map(live).collect() };
         }
         Step::Guard { prefix, after, .. } => {
-            let changed = rows.changed(row::space(prefix.bucket), &prefix.start, *after);
-            let bounds = rows.get(&Bounds::at()).map_or(Answer::Nil, Answer::Bytes);
-            answers =
-                vec![Answer::Integer(stamp.0 as i64), Answer::Integer(changed.into()), bounds];
+            let has_changed = rows.changed(row::space(prefix.bucket), &prefix.start, *after);
+            vote = Vote::Guarded { at: stamp, has_changed, bounds: rows.get(&Bounds::at()) };
         }
         Step::Prepare { name, home, reads, changes: pledged, takes } => {
             let mut out = Writer::new();
@@ -255,8 +250,7 @@ pub(crate) fn apply(stamp: Stamp, step: &Step, rows: &dyn Rows, changes: &mut Ch
             }
         }
         Step::Ask { name } => {
-            let decided = rows.get(&place(TAG_DECISION, *name)).is_some();
-            answers = vec![Answer::Integer(i64::from(decided))];
+            vote = rows.get(&place(TAG_DECISION, *name)).map_or(Vote::No, |_| Vote::Yes);
         }
         Step::Forget { name } => {
             let at = place(TAG_DECISION, *name);
@@ -266,7 +260,7 @@ pub(crate) fn apply(stamp: Stamp, step: &Step, rows: &dyn Rows, changes: &mut Ch
         }
         Step::HoldRange { .. } | Step::Check { .. } | Step::Release { .. } => {}
     }
-    Reply::Kv(Outcome::Answers(answers))
+    Reply::Kv(vote.into())
 }
 
 fn place(tag: u8, Name(life, number): Name) -> RowKey {

@@ -48,6 +48,7 @@ pub mod session;
 mod sweep;
 pub mod tree;
 pub mod users;
+pub mod vote;
 
 pub use command::Command;
 pub use meta::ShardKind;

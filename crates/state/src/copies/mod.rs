@@ -29,6 +29,7 @@ mod value;
 pub use parts::{Join, Parts};
 pub use value::Holds;
 
+use crate::kv::BucketKind;
 use crate::kv::{Answer, Batch, Bucket, Op, Outcome};
 use crate::redis::Wrong;
 use crate::redis::errors::too_large;
@@ -53,12 +54,12 @@ pub const BYTES_MAX: usize = 1 << 20;
 
 /// Whether a bucket has no leader.
 pub fn is_leaderless(bucket: Bucket) -> bool {
-    (FIRST..END).contains(&bucket.0) || agrees(bucket)
+    matches!(bucket.kind(), BucketKind::Leaderless | BucketKind::Paxos)
 }
 
 /// Whether the copies of a bucket's keys agree on every change.
 pub fn agrees(bucket: Bucket) -> bool {
-    (REGISTERS..REGISTERS_END).contains(&bucket.0)
+    bucket.kind() == BucketKind::Paxos
 }
 
 /// What is done to one copy.

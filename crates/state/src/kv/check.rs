@@ -1,7 +1,7 @@
 //! What a batch touches, and whether it is small enough for the log.
 
 use super::sharded::is_sharded;
-use super::{Answer, BUCKETS, Batch, Bucket, Expiry, Op, When};
+use super::{Answer, Batch, Bucket, Expiry, Op, When};
 use crate::{RowKey, pack, redis, row};
 use base::key::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 use base::{Key, Refusal};
@@ -85,7 +85,7 @@ fn check_op(bucket: Bucket, op: &Op, limits: &Limits) -> Result<(), Refusal> {
 }
 
 fn check_bucket(bucket: Bucket) -> Result<(), Refusal> {
-    match bucket.0 < BUCKETS || is_sharded(bucket) {
+    match bucket.is_database() || is_sharded(bucket) {
         true => Ok(()),
         false => Err(Refusal::OutOfRange("bucket")),
     }

@@ -553,7 +553,7 @@ impl Turn<'_> {
 
     /// Remembers that something happened to a key, if that is to be told.
     fn touch(&mut self, bucket: Bucket, key: &[u8], there: bool) {
-        if !self.events.any() || bucket.0 >= BUCKETS {
+        if !self.events.any() || !bucket.is_database() {
             return;
         }
         match self.touched.iter_mut().find(|(of, known, _)| *of == bucket && known == key) {

@@ -11,6 +11,7 @@
 //! stamp, and asks again. So a key is gone for everybody at one place in the log, and no later
 //! leader, whatever its clock, can show it again.
 
+mod bucket_kind;
 mod check;
 pub(crate) mod exec;
 pub mod glob;
@@ -24,6 +25,7 @@ pub mod scan;
 pub mod sharded;
 mod walk;
 
+pub use bucket_kind::BucketKind;
 pub(crate) use check::ARGS_OF_COST;
 pub use check::{BATCH_BYTES_MAX, COST_MAX, COST_MAX_BEFORE, Limits, WHOLE_BYTES_MAX};
 pub use check::{check, keys, reads, rows};

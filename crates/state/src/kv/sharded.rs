@@ -7,8 +7,8 @@
 //! they have a range of numbers of their own, so they never shift the numbers that users' buckets get.
 //! Clients cannot create, list, select or drop them.
 
-use super::Bucket;
 use super::scan::{Cursor, slot};
+use super::{Bucket, BucketKind};
 use base::{Bytes, KeyRange};
 
 /// The first bucket that is spread by a hash of its keys.
@@ -22,17 +22,17 @@ pub const END: u16 = 16_000;
 
 /// Whether a bucket has shards of its own.
 pub fn is_sharded(bucket: Bucket) -> bool {
-    (HASHED..END).contains(&bucket.0)
+    matches!(bucket.kind(), BucketKind::Hashed | BucketKind::Ordered | BucketKind::System)
 }
 
 /// Whether a bucket's keys lie in their own order.
 pub fn is_ordered(bucket: Bucket) -> bool {
-    (ORDERED..END).contains(&bucket.0)
+    matches!(bucket.kind(), BucketKind::Ordered | BucketKind::System)
 }
 
 /// Whether a bucket holds the state of a service.
 pub fn is_system(bucket: Bucket) -> bool {
-    (SYSTEM..END).contains(&bucket.0)
+    bucket.kind() == BucketKind::System
 }
 
 /// Calls `with` with a key's position among all of its bucket: positions are compared as bytes.

@@ -3,9 +3,9 @@
 use super::args::{integer, is};
 use super::errors::SYNTAX;
 use super::{Call, Said, Wrong};
+use crate::kv::Answer;
 use crate::kv::listing::{ListRequest, Listed, Listing};
 use crate::kv::scan::Cursor;
-use crate::kv::{Answer, BUCKETS};
 use crate::row;
 use base::{Bytes, Key};
 
@@ -78,7 +78,7 @@ impl Scanner {
     /// Gets a listing, and has the rows of its keys brought together.
     fn list(&mut self, on: &mut Call, request: ListRequest) -> Result<Listing, Wrong> {
         let listed =
-            if request.bucket.0 < BUCKETS { on.turn.list(&request) } else { Listed::Unavailable };
+            if request.bucket.is_database() { on.turn.list(&request) } else { Listed::Unavailable };
         match listed {
             Listed::Unavailable => Err(UNAVAILABLE.into()),
             Listed::Pending => {
