@@ -14,73 +14,44 @@
 //! Waiting happens at three seams: peer messages, log syncs ([`Effect::Log`] →
 //! [`Input::Logged`]) and rows that are not in memory ([`Effect::Fetch`] → [`Input::Fetched`]).
 //!
-//! # Where things are
+//! # The parts
 //!
-//! | topic | files |
+//! Each folder uses only the folders above it, and `cargo xtask tidy` checks that. A part owns its
+//! state and is called with a context of the parts above it. Only `node/` sees them all.
+//!
+//! | folder | what it is about |
 //! | --- | --- |
-//! | the inputs and effects of a node | `effect.rs` |
-//! | the node's parts, and what it knows about other nodes | `node/`, `roster.rs` |
-//! | a replica: writes, computed commands, key locks, change history | `shard/` |
-//! | idle shards and their deadlines | `shards.rs`, `timed.rs` |
-//! | requests across shards: routing, transactions, ranges, watches, snapshots | `across/` |
-//! | splitting and placing shards | `spans/` |
-//! | leaderless and Paxos buckets | `copies/` |
-//! | the segment files of topics: syncs, catching up and repair | `logs/` |
-//! | the coordination tree's clients | `tree/` |
-//! | pub/sub and client-side caching | `channels/` |
-//! | reads at weaker consistency levels, and long scans | `levels.rs`, `scan.rs` |
-//! | which replicas vote, and disaster recovery | `placement.rs`, `recover.rs` |
-//! | sending snapshots, flushing memtables, full disks | `snapshot.rs`, `flush.rs`, `room.rs` |
-//! | the node's supply of IDs, and request traces | `ids.rs`, `traces.rs` |
+//! | `core/` | what all parts share: time, the storage engine, peers, and a turn's output |
+//! | `machine/` | what each kind of shard does besides changing rows |
+//! | `replica/` | Raft, the log, reads, snapshots and flushes |
+//! | `cluster/` | what this node knows about the other nodes and their shards |
+//! | `router/` | requests in flight: routing, forwarding and retries |
+//! | `tasks/` | work with several steps: transactions, scans, watches, splits, leaderless buckets |
+//! | `control/` | membership, placement and shutdown |
+//! | `node/` | [`Node`], which connects the parts |
 
-mod across;
-mod channels;
-mod clients;
+mod cluster;
 mod control;
-mod copies;
 mod core;
-mod descriptor;
-mod directory;
-mod effect;
-mod failover;
-mod flush;
-mod heartbeats;
-mod ids;
-mod levels;
-mod logs;
+mod machine;
 mod node;
-mod options;
-mod outbox;
-mod peer;
-mod placement;
-mod raft_frames;
-mod recover;
-mod room;
-mod roster;
-mod scan;
-mod shard;
-mod shards;
-mod snapshot;
-mod spans;
-mod status;
-mod timed;
-mod traces;
-mod tree;
-mod work;
+mod replica;
+mod router;
+mod tasks;
 
-pub use channels::Channels;
-pub use copies::is_own;
-pub use effect::{Boot, Effect, Fetch, FetchId, Fetched, Input, Room};
-pub use heartbeats::Heartbeats;
-pub use node::{KV, META, Node, TREE};
-pub use options::Options;
-pub use peer::{describe_message, is_heartbeat, rewrite_message, step_in_message};
+pub use crate::core::effect::{Boot, Effect, Fetch, FetchId, Fetched, Input, Room};
+pub use crate::core::heartbeats::Heartbeats;
+pub use crate::core::options::Options;
+pub use crate::core::peer::{describe_message, is_heartbeat, rewrite_message, step_in_message};
+pub use crate::core::shard_ids::{KV, META, TREE, is_local};
+pub use crate::core::work::Work;
+pub use node::Node;
 /// Which machines hold which shards, for whoever shows it.
 pub use protocols::placement as planning;
 /// How ids are made, for whoever lets clients choose.
 pub use protocols::{ring, snowflake};
-pub use room::RoomCounts;
-pub use snapshot::rewrite_chunk;
-pub use status::{Observed, ReadCounts};
+pub use replica::disk_space::RoomCounts;
+pub use replica::snapshot::rewrite_chunk;
+pub use replica::{Observed, ReadCounts};
 pub use storage::directory::Identity;
-pub use work::Work;
+pub use tasks::pubsub::Channels;

@@ -12,6 +12,7 @@ pub mod links;
 pub mod machine;
 pub mod manifest;
 pub mod markdown;
+pub mod node_parts;
 pub mod purity;
 pub mod sizes;
 
@@ -142,6 +143,7 @@ pub fn run(repository: &Repository) -> Vec<Problem> {
     problems.extend(links::check(sources, &repository.paths));
     problems.extend(leftovers::check(sources));
     problems.extend(machine::check(sources));
+    problems.extend(node_parts::check(sources));
     problems.extend(purity::check(sources));
     problems
 }

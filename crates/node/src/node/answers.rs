@@ -1,74 +1,124 @@
-//! From an answer to whoever asked.
+//! Hands an answer to the client or the task that waits for it, or has its request sent again.
 
-use super::{KV, Node};
-use crate::across::{self};
-use crate::control::{MEMBERS_LEVEL, PARTS_LEVEL, REASONS_LEVEL};
-use crate::copies::{self};
-use crate::core::Origin;
-use crate::failover::Attempt;
-use crate::ids::{self};
+use super::Node;
+use crate::cluster::StartIndex;
+use crate::core::levels::{MEMBERS_LEVEL, PARTS_LEVEL, REASONS_LEVEL};
+use crate::core::receipts::Attempt;
+use crate::core::shard_ids::KV;
+use crate::core::{Caller, Origin};
+use crate::tasks::Purpose;
+use crate::tasks::failover::Verdict;
 use api::failover::Notice;
 use api::{Answer, Reply};
-use base::Stamp;
-use base::{Failure, NotDone};
+use base::{ConnId, Failure, NotDone, Stamp};
 
 impl Node {
     /// Another node answers a request that was sent there.
     pub(super) fn answered(&mut self, answer: Answer, at: Stamp) {
         let Answer { conn, seq, more, result } = answer;
-        if conn == copies::CONN {
-            return self.leg_answered(seq, result);
+        if Caller::of(conn) == Caller::NodeRequest {
+            return self.with_tasks(|tasks, cx| tasks.leaderless.answered(cx, seq, result));
         }
         let seq = match Attempt::from_wire(seq) {
-            Some(attempt) if !self.clients.awaits(conn, attempt) => return,
+            Some(attempt) if !self.router.clients.awaits(conn, attempt) => return,
             Some(attempt) => attempt.seq,
             None => seq,
         };
         if let Ok(Reply::Notice(Notice::Blocked(args))) = result {
-            return self.clients.rewrite(conn, seq, args);
+            return self.router.clients.rewrite(conn, seq, args);
         }
         if self.core.traces.any() {
             self.core.takes_step(Origin::Client(conn, seq), None);
         }
-        let leader = if result.is_ok() { self.clients.went_to_leader(conn, seq) } else { None };
+        let leader =
+            if result.is_ok() { self.router.clients.went_to_leader(conn, seq) } else { None };
         let asked = leader.and_then(|(shard, asked)| (shard == KV).then_some(asked));
         if let Some(asked) = asked {
-            self.levels.heard_from_leader(asked, at);
+            self.router.levels.heard_from_leader(asked, at);
         }
-        self.clients.learn(conn, seq, at, asked.is_some());
+        self.router.clients.learn(conn, seq, at, asked.is_some());
         match result {
             Err(failure @ Failure::NotDone(NotDone::LeaderChanged)) => {
                 self.redo_or_fail(conn, seq, failure);
             }
             Err(Failure::Unknown) if self.doubt(conn, seq) => {}
-            result => self.answer_client_as_of(Origin::Client(conn, seq), more, result, at),
+            result => self.answer_as_of(Origin::Client(conn, seq), more, result, at),
         }
     }
 
-    pub(super) fn answer(&mut self, conn: base::ConnId, seq: u64, result: Result<Reply, Failure>) {
-        if conn == ids::CONN {
-            return self.ids_answered(seq, result);
+    /// Shards have new leaders, and the old ones may never answer what was sent to them.
+    pub(super) fn fail_outlived(&mut self) {
+        let lost = self.with_router(|router, cx| router.outlived(cx));
+        self.fail_sent(lost);
+    }
+
+    /// The node that these requests were sent to cannot be heard any more.
+    pub(super) fn fail_sent(&mut self, lost: Vec<(ConnId, u64, Failure)>) {
+        for (conn, seq, failure) in lost {
+            match failure {
+                Failure::NotDone(_) => self.redo_or_fail(conn, seq, failure),
+                Failure::Unknown if self.doubt(conn, seq) => {}
+                failure => self.answer(Origin::Client(conn, seq), Err(failure)),
+            }
         }
-        self.core.answer(Answer { conn, seq, more: false, result });
+    }
+
+    /// Another node did not execute a request.
+    fn redo_or_fail(&mut self, conn: ConnId, seq: u64, failure: Failure) {
+        if !self.with_router(|router, cx| router.resend_alone(cx, conn, seq)) {
+            self.answer(Origin::Client(conn, seq), Err(failure));
+        }
+    }
+
+    /// Starts to find out the outcome of a forwarded write. Returns false if it has no receipt.
+    fn doubt(&mut self, conn: ConnId, seq: u64) -> bool {
+        self.with_tasks(|tasks, cx| tasks.doubts.begin(cx, conn, seq))
+    }
+
+    pub(super) fn deliver_verdict(&mut self, verdict: Verdict) {
+        if self.with_tasks(|tasks, cx| tasks.doubts.close(cx, &verdict)) {
+            self.answer(Origin::Client(verdict.conn, verdict.attempt.seq), verdict.result);
+            self.router.parked.stir();
+        }
+    }
+
+    /// Answers the writes whose receipts the local replicas have applied, and sends those again that
+    /// turn out to have none.
+    fn deliver_receipts(&mut self) {
+        let mut receipts = std::mem::take(&mut self.core.receipts);
+        for (conn, seq, result) in receipts.drain(..) {
+            let conn = self.core.aliased(conn);
+            // An answer that is too large for a receipt is on its way from the leader.
+            if result == Err(Failure::Unknown) && self.router.clients.executed(conn, seq) {
+                continue;
+            }
+            if self.router.clients.forwarding(conn, seq).is_some() {
+                self.answer(Origin::Client(conn, seq), result);
+            }
+        }
+        self.core.receipts = receipts;
+        for verdict in self.with_tasks(|tasks, cx| tasks.doubts.verdicts(cx)) {
+            self.deliver_verdict(verdict);
+        }
     }
 
     pub(super) fn deliver_replies(&mut self) {
-        self.trade_tokens();
+        self.router.levels.trade_tokens(&mut self.core, &mut self.router.clients);
         self.core.answered_bytes = 0;
-        let keys = self.shards.get(&KV);
+        let keys = self.store.replicas.get(&KV);
         self.core.position = keys.map_or(Stamp(0), |shard| shard.descriptor.applied.stamp);
         // Nodes of versions before could not read it.
-        self.core.says_position = self.map.apply_level >= MEMBERS_LEVEL;
-        self.core.says_reasons = self.map.apply_level >= REASONS_LEVEL;
-        self.core.shards_here = self.shards.len();
-        self.core.apply_level = self.map.apply_level;
-        self.core.parts_entries = self.map.apply_level >= PARTS_LEVEL;
+        self.core.says_position = self.cluster.map.apply_level >= MEMBERS_LEVEL;
+        self.core.says_reasons = self.cluster.map.apply_level >= REASONS_LEVEL;
+        self.core.shards_here = self.store.replicas.len();
+        self.core.apply_level = self.cluster.map.apply_level;
+        self.core.parts_entries = self.cluster.map.apply_level >= PARTS_LEVEL;
         self.deliver_receipts();
         let mut replies = std::mem::take(&mut self.core.replies);
         self.core.work.answers += replies.len();
         while !replies.is_empty() {
             for (origin, more, result) in replies.drain(..) {
-                self.answer_client(origin, more, result);
+                self.answer_as_of(origin, more, result, self.core.position);
             }
             // What a client hears may let its next call go on, which may fail at once.
             std::mem::swap(&mut replies, &mut self.core.replies);
@@ -76,55 +126,97 @@ impl Node {
         self.core.replies = replies;
     }
 
-    pub(crate) fn answer_client(
-        &mut self,
-        origin: Origin,
-        more: bool,
-        result: Result<Reply, Failure>,
-    ) {
-        self.answer_client_as_of(origin, more, result, self.core.position);
+    pub(super) fn answer(&mut self, origin: Origin, result: Result<Reply, Failure>) {
+        self.answer_as_of(origin, false, result, self.core.position);
     }
 
-    /// The same, and whoever answered had applied the keys up to there.
-    pub(crate) fn answer_client_as_of(
+    /// Delivers an answer, or a part of it, from a node that had applied the databases up to `at`.
+    pub(super) fn answer_as_of(
         &mut self,
         origin: Origin,
         more: bool,
         result: Result<Reply, Failure>,
         at: Stamp,
     ) {
-        if let (Origin::Client(conn, seq), Ok(Reply::Notice(Notice::Blocked(args)))) =
-            (origin, &result)
-        {
-            return self.clients.rewrite(conn, seq, args.clone());
+        let (conn, seq) = match origin {
+            Origin::Client(conn, seq) => (conn, seq),
+            Origin::Peer(node, conn, seq) => {
+                return self.core.answer_peer(node, Answer { conn, seq, more, result });
+            }
+            Origin::Own => return,
+        };
+        if let Ok(Reply::Notice(Notice::Blocked(args))) = result {
+            return self.router.clients.rewrite(conn, seq, args);
         }
-        match origin {
-            Origin::Client(copies::CONN, seq) => self.leg_answered(seq, result),
-            Origin::Client(conn, seq) if self.is_word(conn, &result) => {
-                self.word(conn, seq, result);
+        let caller = Caller::of(conn);
+        if caller == Caller::NodeRequest {
+            return self.with_tasks(|tasks, cx| tasks.leaderless.answered(cx, seq, result));
+        }
+        if self.with_tasks(|tasks, cx| tasks.tree.is_for_host(cx, conn, &result)) {
+            return self.with_tasks(|tasks, cx| tasks.tree.leader_answered(cx, conn, seq, result));
+        }
+        let is_resent = match result {
+            Err(Failure::NotDone(NotDone::Moved)) => {
+                self.with_router(|router, cx| router.follow_move(cx, conn, seq))
             }
-            Origin::Client(conn, seq)
-                if result == Err(Failure::NotDone(NotDone::Moved)) && self.has_moved(conn, seq) => {
+            Err(Failure::NotDone(NotDone::LeaderChanged)) => {
+                self.router.clients.undo(conn, seq, self.core.now.mono)
             }
-            // It goes again, in its order.
-            Origin::Client(conn, seq)
-                if result == Err(Failure::NotDone(NotDone::LeaderChanged))
-                    && self.clients.undo(conn, seq, self.core.now.mono) => {}
-            Origin::Client(conn, seq) => {
-                let wanted = self.clients.answered(conn, seq, more, at);
-                if wanted && conn == ids::CONN {
-                    self.ids_answered(seq, result);
-                } else if wanted && across::is_leg(conn) {
-                    self.leg_over(conn, result, at);
-                } else if wanted {
-                    let answer = Answer { conn, seq, more, result };
-                    self.core.answer(answer);
+            _ => false,
+        };
+        if is_resent || !self.router.clients.answered(conn, seq, more, at) {
+            return;
+        }
+        match caller {
+            Caller::Client(_) => self.core.answer(Answer { conn, seq, more, result }),
+            Caller::Subrequest(_) => self.subrequest_answered(conn, result, at),
+            Caller::Ids => self.with_ids(|ids, cx| ids.supply_answered(cx, seq, result)),
+            Caller::NodeRequest | Caller::Nobody => {}
+        }
+    }
+
+    fn subrequest_answered(&mut self, conn: ConnId, result: Result<Reply, Failure>, at: Stamp) {
+        if self.core.traces.any() {
+            self.core.traces.answered(Origin::Client(conn, 1), result.is_err());
+        }
+        let (tasks, control, mut cx) = self.parts();
+        let cx = &mut cx;
+        let Some((shard, purpose)) = cx.end_subrequest(conn) else { return };
+        match purpose {
+            Purpose::Transaction(id, phase) => {
+                tasks.transactions.answered(cx, id, phase, shard, result)
+            }
+            Purpose::Settle(name) => cx.settled(name, shard, result.is_ok()),
+            Purpose::Outcome(name, of) => tasks.recovery.told_outcome(cx, name, of, result),
+            Purpose::Count(id) => tasks.counts.answered(cx, id, result),
+            Purpose::Watch(id) => tasks.watches.answered(cx, id, shard, result),
+            Purpose::Scan(id) => tasks.scans.answered(cx, id, result),
+            Purpose::SnapshotRead(id, name) => {
+                tasks.snapshot_reads.answered(cx, (id, name), shard, result)
+            }
+            Purpose::Split(to, name, step) => {
+                tasks.splits.answered(cx, (to, name), step, result);
+                tasks.splits.shrunk.drain(..).for_each(|shard| tasks.split_points.remeasure(shard));
+            }
+            Purpose::Measure => tasks.split_points.measured(cx, shard, result),
+            Purpose::StartIndex => match result {
+                Ok(Reply::Index(index)) => {
+                    cx.cluster.start_index = StartIndex::Known(index);
+                    control.hosting.check(cx);
+                }
+                // The next caller asks again.
+                _ => cx.cluster.start_index = StartIndex::Unknown,
+            },
+            Purpose::Catalog(id) => tasks.catalog.newest_map_told(cx, id, result),
+            Purpose::Bulky(conn, seq, bytes) => self.bulky_answered((conn, seq), bytes, result, at),
+            Purpose::Inquiry(inquiry) => {
+                // The client's later reads must see the write, also on a replica that lags.
+                cx.router.clients.has_seen(cx.core.aliased(inquiry.conn), at);
+                if let Some(verdict) = tasks.doubts.inquiry_answered(cx, inquiry, result) {
+                    self.deliver_verdict(verdict);
                 }
             }
-            Origin::Peer(node, conn, seq) => {
-                self.core.answer_peer(node, Answer { conn, seq, more, result });
-            }
-            Origin::Own => {}
+            Purpose::Nothing => {}
         }
     }
 }

@@ -533,7 +533,7 @@ impl World<'_> {
         let mut wrong = None;
         for seen in node.observe() {
             // A node's own shard has its node's clock, and begins anew with its disk.
-            if node::is_own(seen.shard) || self.watch.is_as_before(number, &seen) {
+            if node::is_local(seen.shard) || self.watch.is_as_before(number, &seen) {
                 continue;
             }
             let watched = self.watch.observe(number, &seen);

@@ -1,6 +1,6 @@
 //! One shard's log, memtables and tables, kept by the node's own rules.
 //!
-//! As in `node/flush.rs`, `node/snapshot.rs` and `Node::restore`: an entry is durable in the log
+//! As in `node/replica/flush.rs`, `node/replica/snapshot` and `Store::restore`: an entry is durable in the log
 //! before it is applied; a flush writes the descriptor (applied index, data id) into the memtable
 //! before freezing it, and the log is compacted only when the tables have the run; a snapshot's rows
 //! go under a fresh data id, and descriptor and applied index flip in one run; FLUSHALL is an entry

@@ -1,0 +1,57 @@
+//! Which node leads a shard, for the nodes that have no replica of it.
+//!
+//! A leader tells every node when it begins to lead, when the shard's members change, and when a
+//! link comes up. Of two that claim to lead, the one with the higher term does.
+
+use super::View;
+use crate::core::peer::Leadership;
+use crate::replica::Replica;
+use base::{NodeId, ReplicaId, ShardId, Term};
+use std::collections::BTreeMap;
+
+/// The newest announcement of each shard's leader.
+#[derive(Debug, Default)]
+pub(crate) struct Leaders(BTreeMap<ShardId, (NodeId, Leadership)>);
+
+impl Leaders {
+    pub fn hear(&mut self, from: NodeId, leaderships: Vec<Leadership>) {
+        for new in leaderships {
+            if self.0.get(&new.shard).is_none_or(|(_, known)| known.term <= new.term) {
+                self.0.insert(new.shard, (from, new));
+            }
+        }
+    }
+
+    /// Whether the shard's leader no longer counts this replica among its members. A leader of an
+    /// earlier term than the replica's may simply not have known it yet.
+    pub fn has_removed(&self, shard: ShardId, term: Term, replica: ReplicaId) -> bool {
+        let lead = self.0.get(&shard);
+        lead.is_some_and(|(_, lead)| lead.term >= term && !lead.members.contains(&replica))
+    }
+}
+
+impl View<'_> {
+    /// What a shard's leader has announced.
+    pub fn lead_of(&self, id: ShardId) -> Option<Leadership> {
+        match self.store.replicas.get(&id).is_some_and(Replica::leads) {
+            true => self.lead_here(id),
+            false => self.cluster.leaders.0.get(&id).map(|(_, lead)| lead.clone()),
+        }
+    }
+
+    /// Who leads a shard, and in which term.
+    pub fn leader_of(&self, id: ShardId) -> Option<(NodeId, Term)> {
+        match self.store.replicas.get(&id) {
+            Some(shard) => shard.leader.map(|node| (node, shard.raft.term())),
+            None => self.cluster.leaders.0.get(&id).map(|(node, lead)| (*node, lead.term)),
+        }
+    }
+
+    /// What this node has to announce about a shard, if it leads it.
+    pub fn lead_here(&self, id: ShardId) -> Option<Leadership> {
+        let shard =
+            self.store.replicas.get(&id).filter(|shard| shard.leads() && shard.is_settled())?;
+        let (term, members) = (shard.raft.term(), shard.settled_members());
+        Some(Leadership { shard: id, term, members, voters: shard.settled_voters() })
+    }
+}

@@ -1,0 +1,92 @@
+//! What this node knows about the cluster: the map, the shards' leaders and sizes, and where the
+//! replicas of leaderless buckets are.
+//!
+//! [`Cluster`] holds that knowledge. A [`View`] combines it with the replicas on this node, which
+//! know more about their own shards, and answers questions without changing anything.
+//!
+//! | file | what it is about |
+//! | --- | --- |
+//! | `leaders` | which node leads a shard |
+//! | `planning` | what the placement algorithm is shown |
+//! | `members` | whether a node or a shard may change now |
+//! | `rings` | the nodes of a key in a leaderless bucket |
+
+mod leaders;
+mod members;
+mod planning;
+mod rings;
+
+pub(crate) use members::first_map;
+pub(crate) use rings::GONE;
+
+use crate::core::Core;
+use crate::core::peer::Size;
+use crate::core::shard_ids::is_dynamic;
+use crate::replica::Store;
+use base::{Index, NodeId, ShardId};
+use leaders::Leaders;
+use rings::Rings;
+use state::kv::Bucket;
+use state::meta::ClusterMap;
+use std::collections::BTreeMap;
+
+/// See the [module](self).
+#[derive(Debug, Default)]
+pub(crate) struct Cluster {
+    pub map: ClusterMap,
+    /// The index of the `meta` shard's log that the map reflects.
+    pub map_at: Index,
+    pub start_index: StartIndex,
+    pub leaders: Leaders,
+    pub sizes: BTreeMap<ShardId, Size>,
+    /// For each leaderless bucket that was counted since the ring last changed: the parts that are
+    /// still being handed over, and the nodes that may hold keys of each.
+    pub holders: BTreeMap<Bucket, BTreeMap<u16, Vec<NodeId>>>,
+    rings: Rings,
+}
+
+/// An index that the `meta` shard's log reached after this process began. A map that is older may
+/// predate what an earlier process of this node knew.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum StartIndex {
+    #[default]
+    Unknown,
+    Asked,
+    Known(Index),
+}
+
+/// See the [module](self).
+#[derive(Clone, Copy)]
+pub(crate) struct View<'a> {
+    pub core: &'a Core,
+    pub store: &'a Store,
+    pub map: &'a ClusterMap,
+    cluster: &'a Cluster,
+}
+
+impl View<'_> {
+    pub fn size_of(&self, shard: ShardId) -> Size {
+        self.cluster.size_of(shard)
+    }
+}
+
+impl Cluster {
+    pub fn view<'a>(&'a self, core: &'a Core, store: &'a Store) -> View<'a> {
+        View { core, store, map: &self.map, cluster: self }
+    }
+
+    /// What the shard's leader last reported.
+    pub fn size_of(&self, shard: ShardId) -> Size {
+        self.sizes.get(&shard).copied().unwrap_or_default()
+    }
+
+    /// Whether a shard belongs to a sharded bucket or a topic.
+    pub fn has_shard(&self, id: ShardId) -> bool {
+        self.map.spans.contains_key(&id)
+    }
+
+    /// Whether a shard has been dropped with its bucket or topic.
+    pub fn was_dropped(&self, id: ShardId) -> bool {
+        is_dynamic(id) && id.0 <= self.map.given && !self.has_shard(id)
+    }
+}

@@ -1,0 +1,139 @@
+//! Shows the cluster to [`protocols::placement`], which decides where replicas and leaders go.
+
+use super::View;
+use crate::core::peer::Size;
+use base::{Incarnation, Mono, NodeId, ShardId};
+use protocols::placement::{self, Machine, Move, Piece, Planned, Planner};
+use state::meta::{self, SpanRecord};
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// Nobody has told how large disks are; so all count the same.
+const CAPACITY: u64 = 1 << 40;
+
+/// What the planner is planner_input.
+pub(crate) struct Input {
+    machines: BTreeMap<NodeId, Machine>,
+    pieces: BTreeMap<ShardId, Piece>,
+    under_way: Vec<Move>,
+    copies: usize,
+    now: Mono,
+}
+
+impl Input {
+    pub fn view(&self) -> placement::View<'_> {
+        let Input { machines, pieces, under_way, copies, now } = self;
+        placement::View { machines, pieces, under_way, copies: *copies, now: *now }
+    }
+}
+
+impl View<'_> {
+    /// Fills in where new shards are to be.
+    pub fn place_new(&self, command: &mut meta::Command) {
+        let (copies, nodes) = match command {
+            meta::Command::CreateSharded { copies, nodes, .. } => (*copies, &mut nodes[..]),
+            meta::Command::CreateLogs { set, nodes } => {
+                let known = self.map.logs(Some(*set)).count().min(nodes.len());
+                (meta::LOG_REPLICAS, &mut nodes[known..])
+            }
+            meta::Command::SplitSpan { shard, nodes, .. } => {
+                let bucket = self.map.spans.get(shard).map(|span| span.bucket);
+                let bucket = bucket.and_then(|bucket| self.map.sharded.get(&bucket));
+                (bucket.map_or(1, |bucket| bucket.copies), std::slice::from_mut(nodes))
+            }
+            _ => return,
+        };
+        let open: Vec<&mut Vec<NodeId>> = nodes.iter_mut().filter(|it| it.is_empty()).collect();
+        let placed = placement::place(&self.planner_input(copies).view(), open.len());
+        // Rather a copy on a node that is silent just now than too few votes: of two copies only one has one.
+        let known = self.map.active().filter(|record| record.incarnation.0 != 0);
+        let mut spare: Vec<NodeId> = known.map(|record| record.node).collect();
+        spare.sort_by_key(|node| self.core.roster.silent_since(*node).map(Reverse));
+        for (nodes, placed) in open.into_iter().zip(placed) {
+            let more = spare.iter().filter(|node| !placed.contains(node));
+            *nodes = placed.iter().chain(more).take(copies.into()).copied().collect();
+        }
+    }
+
+    pub fn planner_input(&self, copies: u8) -> Input {
+        let now = self.core.now.mono;
+        let patience = Duration::from_nanos(self.core.options.lost_ns * 3);
+        let machine = |record: &meta::NodeRecord| {
+            let (node, silent) = (record.node, self.core.roster.silent_since(record.node));
+            let draining = self.map.draining.contains(&node);
+            let known = record.incarnation.0 != 0;
+            Machine {
+                node,
+                capacity: CAPACITY,
+                zone: self.map.zone_of(node).to_owned(),
+                takes: known && silent.is_none() && !draining,
+                leaving: draining || silent.is_some_and(|since| since + patience <= now),
+            }
+        };
+        let alike = |span: &&SpanRecord| self.map.replicas_wanted(span) == Some(copies);
+        let alike: Vec<&SpanRecord> = self.map.spans.values().filter(alike).collect();
+        Input {
+            machines: self.map.nodes.values().map(|it| (it.node, machine(it))).collect(),
+            pieces: alike.iter().map(|span| (span.shard, self.piece(span))).collect(),
+            under_way: alike.iter().filter_map(|span| self.under_way(span)).collect(),
+            copies: usize::from(copies),
+            now,
+        }
+    }
+
+    /// The numbers of replicas that shards have. Each number has its own planner.
+    pub fn replica_counts(&self) -> BTreeSet<u8> {
+        let logs = self.map.logs(None).next().map(|_| meta::LOG_REPLICAS);
+        self.map.sharded.values().map(|bucket| bucket.copies).chain(logs).collect()
+    }
+
+    pub fn piece(&self, span: &SpanRecord) -> Piece {
+        let Size { bytes, load, .. } = self.cluster.size_of(span.shard);
+        // One whose node has lost its disk is none any more.
+        let homes = span.copies.values().filter(|(node, life)| self.map.is_pinned(*node, *life));
+        let leader = self.leader_of(span.shard).map(|(node, _)| node);
+        let copies = homes.map(|(node, _)| *node).collect();
+        Piece { shard: span.shard, bytes, load, copies, leader, moved_at: None }
+    }
+
+    /// The move that a shard's leader has not finished yet.
+    pub fn under_way(&self, span: &SpanRecord) -> Option<Move> {
+        let lead = self.lead_of(span.shard)?;
+        let (shard, from) = (span.shard, None);
+        let lives = |(node, life): &(NodeId, Incarnation)| self.map.is_pinned(*node, *life);
+        let mut alive = span.copies.iter().filter(|(_, home)| lives(home));
+        let new = alive.find(|(replica, _)| !lead.members.contains(replica));
+        new.map(|(_, (node, _))| Move::Copy { shard, from, to: Some(*node) })
+    }
+
+    /// What should move, with the reasons, as it looks from this node.
+    pub fn plan(&self) -> Vec<Planned> {
+        let copies = self.replica_counts();
+        let plans = copies.into_iter().flat_map(|copies| {
+            let mut random = base::Random::new(u64::from(copies));
+            Planner::default().plan(&self.planner_input(copies).view(), &mut random)
+        });
+        plans.filter(|planned| self.can_be(&planned.step)).collect()
+    }
+
+    /// Whether a planned step is possible now. A new leader must be a voter; a new replica is not
+    /// one yet, and the second of two never is.
+    pub fn can_be(&self, step: &Move) -> bool {
+        // A node that is only silent keeps a copy that nobody can take over: it may come back.
+        if let Move::Copy { shard, from: Some(from), to: None } = step
+            && let Some(span) = self.map.spans.get(shard)
+            && let Some(wanted) = self.map.replicas_wanted(span)
+            && span.copies.len() <= wanted.into()
+            && !self.map.draining.contains(from)
+        {
+            return false;
+        }
+        let Move::Lead { shard, to, .. } = step else {
+            return !self.is_being_founded(step.shard());
+        };
+        let replica = self.map.spans.get(shard).and_then(|span| span.replica_on(*to));
+        let lead = self.lead_of(*shard);
+        replica.zip(lead).is_some_and(|((replica, _), lead)| lead.voters.contains(&replica))
+    }
+}

@@ -1,0 +1,79 @@
+//! The controller: the leader of `meta` plans where replicas and leaders go.
+//!
+//! A planned move becomes a record in the map, which the shard's leader makes true. A planned change
+//! of leader is requested at once.
+
+use super::reports::REPORT_PERIOD;
+use crate::core::Origin;
+use crate::core::shard_ids::META;
+use crate::tasks::Context;
+use api::Call;
+use base::Mono;
+use protocols::placement::{Move, Planner};
+use state::{Command, meta};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// How often the controller plans.
+const PERIOD: Duration = Duration::from_secs(1);
+/// How long a request to transfer a leadership may take.
+const TRANSFER: Duration = Duration::from_secs(2);
+
+/// See the [module](self).
+#[derive(Debug, Default)]
+pub(crate) struct Controller {
+    plans_at: Mono,
+    /// One for each number of replicas that shards have.
+    planners: BTreeMap<u8, Planner>,
+}
+
+impl Controller {
+    /// Plans, and orders what is planned, if this node is the controller.
+    pub fn tend(&mut self, cx: &mut Context) {
+        let now = cx.core.now.mono;
+        let leads =
+            cx.store.replicas.get(&META).is_some_and(|meta| meta.leads() && meta.is_settled());
+        if !leads {
+            self.planners.clear();
+            // Whoever begins to lead hears of all shards first.
+            self.plans_at = now + REPORT_PERIOD;
+            return;
+        }
+        if cx.cluster.map.spans.is_empty() || now < self.plans_at {
+            return;
+        }
+        self.plans_at = now + PERIOD;
+        let copies = cx.view().replica_counts();
+        for copies in copies {
+            let shown = cx.view().planner_input(copies);
+            let planner = self.planners.entry(copies).or_default();
+            let plan = planner.plan(&shown.view(), &mut cx.core.random);
+            for planned in plan {
+                if cx.view().can_be(&planned.step) {
+                    tracing::info!(node = %cx.core.me, "{planned}");
+                    self.order(cx, planned.step);
+                } else if let Some(planner) = self.planners.get_mut(&copies) {
+                    planner.take_back(planned.step.shard());
+                }
+            }
+        }
+    }
+
+    fn order(&mut self, cx: &mut Context, step: Move) {
+        match step {
+            Move::Copy { shard, from, to } => {
+                let Some(span) = cx.cluster.map.spans.get(&shard) else { return };
+                let homes = cx.view().piece(span).copies.into_iter();
+                let stays = homes.filter(|node| Some(*node) != from && Some(*node) != to);
+                let command = meta::Command::PlaceSpan { shard, nodes: stays.chain(to).collect() };
+                if let Some(meta) = cx.store.replicas.get_mut(&META) {
+                    meta.propose(Origin::Own, Command::Meta(Box::new(command)));
+                }
+            }
+            Move::Lead { shard, to, .. } => {
+                let until = cx.core.now.mono + TRANSFER;
+                cx.send_and_forget(shard, until, Call::Transfer { shard, to: Some(to) });
+            }
+        }
+    }
+}

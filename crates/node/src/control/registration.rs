@@ -1,0 +1,60 @@
+//! Keeps this node's record in the cluster map true.
+
+use crate::cluster::first_map;
+use crate::core::levels::{APPLY_LEVEL, PROTOCOL};
+use crate::core::peer::{Forwarded, Message};
+use crate::core::shard_ids::META;
+use crate::core::{Caller, Core};
+use crate::tasks::Context;
+use api::{Call, Consistency};
+use state::Command;
+use state::meta::{self, NodeRecord};
+
+/// The leader of `meta` writes the first map. Every node writes its own record whenever the map
+/// has it wrong. Nobody waits for the outcome, since the next round checks again.
+pub(crate) fn tend(cx: &mut Context) {
+    let Some(meta) = cx.store.replicas.get(&META) else { return };
+    if meta.loading.is_some() || cx.core.stopping {
+        return;
+    }
+    let (nodes, own) = (&cx.cluster.map.nodes, own_record(cx.core));
+    if nodes.is_empty() {
+        if meta.leads() {
+            cx.store.propose(META, Command::Meta(Box::new(first_map(&cx.core.identity))));
+        }
+    } else if nodes.get(&cx.core.me).is_none_or(|known| differs(known, &own)) {
+        if meta.leads() {
+            cx.store.propose(META, Command::Meta(Box::new(meta::Command::Register(own))));
+        } else if let Some(leader) = meta.leader.filter(|leader| *leader != cx.core.me) {
+            let request = Forwarded {
+                conn: Caller::Nobody.conn(),
+                seq: 0,
+                wait_ms: 0,
+                consistency: Consistency::Strong,
+                call: Call::Register(Box::new(own)),
+                trace: None,
+            };
+            cx.core
+                .send(leader, &Message::Forward { shard: META, term: meta.raft.term(), request });
+        }
+    }
+}
+
+fn own_record(core: &Core) -> NodeRecord {
+    NodeRecord {
+        node: core.me,
+        incarnation: core.identity.incarnation,
+        peer_address: core.identity.members.get(&core.me).cloned().unwrap_or_default(),
+        client_address: core.boot.client_address.clone(),
+        protocol_min: PROTOCOL.0,
+        protocol_max: PROTOCOL.1,
+        apply_level: APPLY_LEVEL,
+        ..NodeRecord::default()
+    }
+}
+
+fn differs(known: &NodeRecord, own: &NodeRecord) -> bool {
+    known.incarnation != own.incarnation
+        || known.client_address != own.client_address
+        || known.apply_level != own.apply_level
+}

@@ -1,0 +1,98 @@
+//! How the node is, for those who ask.
+
+use super::Node;
+use crate::replica::Observed;
+use crate::replica::disk_space::RoomCounts;
+use api::{NodeStatus, Status};
+use base::{NodeId, Time};
+
+impl Node {
+    /// How this node and its shards are.
+    pub fn status(&self, now: Time) -> Status {
+        Status {
+            cluster: self.core.identity.cluster,
+            node: self.core.me,
+            incarnation: self.core.identity.incarnation,
+            version: self.core.boot.version.clone(),
+            uptime_ms: now.mono.since(self.core.boot.started) / base::time::MILLISECOND,
+            nodes: self.node_statuses(now),
+            shards: self.store.shared().map(|shard| shard.status(self.core.me)).collect(),
+            disk_full: self.core.disk_full(),
+            damaged_segments: self.damaged_segments(),
+            requests_waiting: self.router.clients.waiting() as u64,
+            memory_bytes: self.core.engine.memory_bytes() as u64,
+            unflushed_bytes: self.core.engine.unflushed_bytes() as u64,
+            memtables_full: self.core.memtables_full(),
+            ids: self.tasks.ids.counts,
+        }
+    }
+
+    /// How many damaged segment files this node has found since it started.
+    pub fn damaged_segments(&self) -> u64 {
+        self.core.files.damaged
+    }
+
+    /// Whether this node takes no more requests, and is about to end.
+    pub fn is_stopping(&self) -> bool {
+        self.core.stopping
+    }
+
+    /// What was done here for want of room.
+    pub fn room_counts(&self) -> RoomCounts {
+        self.store.room_counts()
+    }
+
+    /// Its replicas, in order of their shards.
+    pub fn observe(&self) -> impl Iterator<Item = Observed> {
+        self.store.replicas.values().map(|shard| shard.observe())
+    }
+
+    /// Whether all copies of buckets without a leader are where they are to be, as far as this node knows.
+    pub fn copies_rest(&self) -> bool {
+        let members = self.cluster.map.members();
+        let mut buckets =
+            self.cluster.map.buckets.values().filter(|it| it.agrees && !it.name.is_empty());
+        buckets.all(|it| it.next.is_empty() && it.members == members)
+    }
+
+    fn node_statuses(&self, now: Time) -> Vec<NodeStatus> {
+        let founders = self.core.identity.members.iter().map(|(node, address)| NodeStatus {
+            node: *node,
+            address: address.clone(),
+            ..NodeStatus::default()
+        });
+        let mut nodes: Vec<NodeStatus> =
+            founders.filter(|status| self.is_unknown(status.node)).collect();
+        nodes.extend(self.cluster.map.nodes.values().map(|record| NodeStatus {
+            node: record.node,
+            incarnation: record.incarnation,
+            address: record.peer_address.clone(),
+            client_address: record.client_address.clone(),
+            draining: self.cluster.map.draining.contains(&record.node),
+            shards_left: self.view().spans_left(record.node) as u64
+                + u64::from(self.view().hands_over(record.node)),
+            zone: self.cluster.map.zone_of(record.node).to_owned(),
+            ..NodeStatus::default()
+        }));
+        for status in &mut nodes {
+            status.live = self.is_live(status.node, now);
+            status.clock_offset_ms = self.clock_offset_ms(status.node, now);
+        }
+        nodes.sort_by_key(|status| status.node);
+        nodes
+    }
+
+    /// Whether a founder is in no map yet.
+    fn is_unknown(&self, node: NodeId) -> bool {
+        !self.cluster.map.nodes.contains_key(&node) && !self.cluster.map.is_removed(node)
+    }
+
+    fn is_live(&self, node: NodeId, now: Time) -> bool {
+        node == self.core.me || self.core.liveness.supported_by(node, now.mono).is_some()
+    }
+
+    fn clock_offset_ms(&self, node: NodeId, now: Time) -> Option<i64> {
+        let theirs = self.core.liveness.clock_of(node, now.mono)?.0 as i128;
+        Some(((theirs - i128::from(now.wall.0)) / 1_000_000) as i64)
+    }
+}

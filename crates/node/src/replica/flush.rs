@@ -1,0 +1,191 @@
+//! When memtables become tables, and what that allows.
+//!
+//! Descriptors are written into the memtable, it is frozen, and the frozen one goes to the helper
+//! thread once the log is durable past everything that it contains: entries are applied as soon as a
+//! quorum has them, which this node's own disk may not be part of yet. The segment files that its rows
+//! refer to must be durable too.
+//!
+//! One flush is under way at a time. If it takes long, full memtables behind it are frozen as well
+//! and wait their turn, so that no table becomes larger than one memtable: for so much a full disk
+//! keeps room in reserve.
+
+use super::scan::Scans;
+use super::{Replica, Replicas};
+use crate::core::Core;
+use crate::core::descriptor;
+use crate::core::effect::Effect;
+use base::{Index, Mono, ShardId};
+use state::ShardKind;
+use std::collections::{BTreeSet, VecDeque};
+use std::time::Duration;
+use storage::engine::FlushJob;
+use storage::segments::Job;
+
+/// How many bytes of their Raft logs all `log` shards together keep for slow followers. A follower
+/// that needs more gets a snapshot, which carries only the batches that it lacks.
+const LOGS_RETAIN_BYTES: usize = 64 << 20;
+
+/// Segment files that are no longer needed wait at most this long for a flush to begin.
+const REMOVAL_DELAY: Duration = Duration::from_secs(5);
+
+/// Frozen memtables that are no tables yet.
+#[derive(Debug, Default)]
+pub(crate) struct Flush {
+    /// The first of them is, or will be, with the helper thread.
+    frozen: VecDeque<Frozen>,
+    /// The newest log ticket that went out, and the newest that is durable.
+    emitted: u64,
+    durable: u64,
+    frozen_at: Mono,
+    /// Freeze at the next chance, however little there is.
+    pub forced: bool,
+    /// Data ids that died before any descriptor referred to them. Unlike others their rows may go
+    /// at once.
+    pub unused: BTreeSet<u64>,
+    /// Dropped replicas whose descriptors may still be in the tables.
+    pub dropped: BTreeSet<ShardId>,
+    /// Data ids that nothing in the tables refers to, as of the last flush.
+    dead: BTreeSet<u64>,
+}
+
+#[derive(Debug)]
+struct Frozen {
+    id: u64,
+    /// Not handed out before this ticket is durable.
+    job: Option<(u64, FlushJob)>,
+    /// Nor before this sync of the segment files has ended.
+    sync: u64,
+    /// Segment files that nothing in it refers to.
+    removals: Vec<Job>,
+    applied: Vec<(ShardId, Index)>,
+    /// Data ids that nothing in it refers to. Those that died since then are still referred to by
+    /// what is on the disk: after a crash their rows would be needed again.
+    dead: BTreeSet<u64>,
+    /// Shards whose installed snapshot becomes durable with this.
+    installing: Vec<ShardId>,
+}
+
+impl Flush {
+    pub fn logged_through(&mut self, ticket: u64) {
+        self.emitted = ticket;
+    }
+
+    pub fn durable_through(&mut self, core: &mut Core, ticket: u64) {
+        self.durable = ticket;
+        self.hand_out(core);
+    }
+
+    /// Sees to it that unneeded segment files get deleted. On a full disk a flush may need their
+    /// space, so they go at once. After a crash, replay then deletes their batches again.
+    pub fn hasten_removals(&mut self, core: &mut Core) {
+        if core.disk_full() {
+            let frozen = self.frozen.iter_mut().flat_map(|it| std::mem::take(&mut it.removals));
+            core.effects.extend(frozen.chain(core.files.take_removals()).map(Effect::Segments));
+        }
+        self.forced |= core.files.has_removals() && self.frozen_at + REMOVAL_DELAY <= core.now.mono;
+    }
+
+    pub fn hand_out(&mut self, core: &mut Core) {
+        let Some(first) = self.frozen.front_mut().filter(|it| core.files.is_synced(it.sync)) else {
+            return;
+        };
+        if let Some((_, job)) = first.job.take_if(|(ticket, _)| *ticket <= self.durable) {
+            core.effects.push(Effect::Flush(job));
+        }
+    }
+
+    /// Freezes the memtable when it is full or holds the log back.
+    pub fn freeze_if_due(&mut self, core: &mut Core, shards: &mut Replicas) {
+        let waited_for =
+            self.frozen.is_empty() && (self.forced || Flush::log_is_held(core, shards));
+        // A table must not have half of what an entry does.
+        let half = shards.awake().any(|shard| shard.is_half_way());
+        if half || !(waited_for || core.engine.should_freeze()) {
+            return;
+        }
+        self.forced = false;
+        let descriptors = shards.values().map(|shard| shard.descriptor.row());
+        let dropped = std::mem::take(&mut self.dropped);
+        let dropped = dropped.into_iter().map(descriptor::no_row);
+        let rows: Vec<_> = descriptors.chain(dropped).chain([core.ids.row()]).collect();
+        core.engine.write(rows);
+        let Some(job) = core.engine.freeze() else { return };
+        let id = job.id;
+        core.work.frozen += 1;
+        shards.values_quietly().for_each(|shard| shard.applied_bytes = 0);
+        let applied = shards.iter().map(|(id, shard)| (*id, shard.applied())).collect();
+        // What this turn has gathered for the log goes out with the next ticket.
+        let gathered = !core.records.is_empty() || !core.owed.is_empty();
+        let ticket = self.emitted + u64::from(gathered);
+        let (dead, mut installing) = (core.ids.dead().clone(), installing(shards));
+        installing.retain(|shard| !self.frozen.iter().any(|f| f.installing.contains(shard)));
+        let job = Some((ticket, job));
+        let sync = core.files.sync(&mut core.effects);
+        let removals = core.files.take_removals();
+        self.frozen_at = core.now.mono;
+        self.frozen.push_back(Frozen { id, job, sync, removals, applied, dead, installing });
+        self.hand_out(core);
+    }
+
+    /// Whether a flush would let go of much of some shard's log. What waits to be applied, and what
+    /// is kept for a node that is away, stays all the same.
+    fn log_is_held(core: &Core, shards: &Replicas) -> bool {
+        let log_bytes = core.options.flush_log_bytes;
+        let unsynced_max = log_bytes.min(core.options.memtables_bytes_max as u64 / 2);
+        core.files.unsynced_bytes() > unsynced_max
+            || shards.awake().any(|shard| shard.applied_bytes as u64 > log_bytes)
+    }
+
+    /// A replica was dropped: flushes under way say nothing of the next one that its shard has here.
+    pub fn forget(&mut self, id: ShardId) {
+        for frozen in &mut self.frozen {
+            frozen.applied.retain(|(shard, _)| *shard != id);
+        }
+    }
+
+    /// A memtable is a table now. `installs_durable` hears of the snapshots that it contains.
+    pub fn flushed(
+        &mut self,
+        core: &mut Core,
+        (shards, scans): (&mut Replicas, &Scans),
+        (id, generation): (u64, u64),
+        installs_durable: impl FnOnce(&mut Core, &mut Replicas, Vec<ShardId>),
+    ) {
+        let flushed = self.frozen.pop_front().expect("a flush was under way");
+        assert_eq!(flushed.id, id, "flushes end in order");
+        core.engine.flushed(id, generation);
+        core.effects.extend(flushed.removals.into_iter().map(Effect::Segments));
+        let is_log = |shard: &Replica| shard.descriptor.kind == ShardKind::Log;
+        let logs = shards.values().filter(|it| is_log(it) && it.raft.log_bytes() > 0).count();
+        for (shard, applied) in flushed.applied {
+            let Some(shard) = shards.get_mut(&shard) else { continue };
+            shard.flushed = shard.flushed.max(applied);
+            let to = shard.flushed;
+            let before = shard.raft.log_bytes();
+            let budget = if is_log(shard) { LOGS_RETAIN_BYTES / logs.max(1) } else { usize::MAX };
+            shard.drive(core, |raft, _, effects| raft.compact_within(to, budget, effects));
+            core.work.dropped += before - shard.raft.log_bytes();
+        }
+        installs_durable(core, shards, flushed.installing);
+        self.unused.retain(|id| !flushed.dead.contains(id));
+        self.dead = flushed.dead;
+        self.merge_unused(core, scans);
+        self.hand_out(core);
+    }
+
+    /// Has tables merged, without the rows that nothing on the disk refers to, and no scan: one that
+    /// began before its rows died reads them to the end.
+    pub fn merge_unused(&self, core: &mut Core, scans: &Scans) {
+        let oldest = core.engine.oldest_generation();
+        let read = scans.data_ids();
+        let dead = self.dead.union(&self.unused);
+        let dead = dead.copied().filter(|id| !read.contains(id)).collect();
+        core.effects.push(Effect::Compact { oldest, dead });
+    }
+}
+
+/// The replicas whose snapshot becomes durable with the memtable that is about to be frozen.
+fn installing(shards: &Replicas) -> Vec<ShardId> {
+    let installing = shards.values().filter(|shard| shard.installing.is_some());
+    installing.map(|shard| shard.id).collect()
+}

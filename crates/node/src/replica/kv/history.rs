@@ -1,0 +1,387 @@
+//! The newest changes of keys, as this replica applied them, and who waits for the next.
+//!
+//! Every replica remembers them for itself, since all apply the same log: a watcher may come to any of
+//! them, with the version at which it stopped at another.
+
+use super::listings::Listings;
+use crate::core::{Core, Origin};
+use crate::replica::Replica;
+use api::watch::{KeyChange, Seen, Version, Watch, Watched};
+use api::{BYTES_IN_FLIGHT_MAX, Reply};
+use base::{Bytes, Key, Mono, ShardId, Stamp};
+use state::kv::guarded::Guarded;
+use state::kv::sharded::is_sharded;
+use state::{Change, Changes, Space, row};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+/// Bytes of keys and rows that are remembered, with [`CHANGE_BYTES`] for each change.
+const HISTORY_BYTES_MAX: usize = 16 << 20;
+/// The same for all shards of a node together that are of buckets with their own.
+const SHARED_BYTES: usize = 64 << 20;
+/// What a change takes besides its key and its row.
+const CHANGE_BYTES: usize = 96;
+/// Bytes that one answer tells; what is left comes with the next.
+const ANSWER_BYTES_MAX: usize = BYTES_IN_FLIGHT_MAX / 16;
+
+/// Bytes that a shard may remember, on a node with so many.
+pub(in crate::replica) fn share(shard: ShardId, shards: usize) -> usize {
+    match crate::core::shard_ids::is_dynamic(shard) {
+        true => (SHARED_BYTES / shards.max(1)).min(HISTORY_BYTES_MAX),
+        false => HISTORY_BYTES_MAX,
+    }
+}
+
+#[derive(Debug)]
+struct Changed {
+    at: Stamp,
+    space: Space,
+    /// `None`: the whole space was emptied.
+    key: Option<(Key, Option<Bytes>)>,
+}
+
+impl Changed {
+    fn bytes(&self) -> usize {
+        let row = |row: &Option<Bytes>| row.as_ref().map_or(0, Bytes::len);
+        CHANGE_BYTES + self.key.as_ref().map_or(0, |(key, it)| key.len() + row(it))
+    }
+}
+
+/// What changed lately.
+#[derive(Debug, Default)]
+pub(in crate::replica) struct History {
+    changes: VecDeque<Changed>,
+    bytes: usize,
+    /// Changes up to here may be forgotten.
+    forgotten: Stamp,
+    watchers: Watchers,
+    pub listings: Listings,
+}
+
+impl History {
+    /// A replica that has applied everything up to `applied` begins to remember.
+    pub fn from(applied: Stamp) -> History {
+        History { forgotten: applied, ..History::default() }
+    }
+
+    /// A command with this stamp changed these rows.
+    pub fn note(&mut self, at: Stamp, changes: &Changes) {
+        self.listings.note(changes);
+        for change in changes {
+            let (space, key) = match change {
+                Change::Put(place, row) => (place.space, key_of(&place.key, Some(row.clone()))),
+                Change::Delete(place) => (place.space, key_of(&place.key, None)),
+                Change::Reset(space) => (*space, None),
+            };
+            // Only buckets can be watched, not what lies beside them; but nodes must hear of users.
+            let watched = row::bucket_of(space).is_some_and(|bucket| {
+                bucket.is_database() || is_sharded(bucket) || bucket == state::users::BUCKET
+            });
+            if !watched || key.is_none() && !matches!(change, Change::Reset(_)) {
+                continue;
+            }
+            self.watchers.wake(space, key.as_ref().map(|(key, _)| key));
+            let changed = Changed { at, space, key };
+            self.bytes += changed.bytes();
+            self.changes.push_back(changed);
+        }
+    }
+
+    /// Nothing is known any more of what happened up to here.
+    pub fn forget(&mut self, until: Stamp) {
+        let mut watchers = std::mem::take(&mut self.watchers);
+        watchers.woken.extend(watchers.all.keys());
+        *self = History { watchers, ..History::from(until) };
+    }
+
+    /// Forgets the oldest changes beyond so many bytes.
+    pub fn trim(&mut self, bytes: usize) {
+        while self.bytes > bytes
+            && let Some(oldest) = self.changes.pop_front()
+        {
+            self.bytes -= oldest.bytes();
+            self.forgotten = oldest.at;
+        }
+    }
+
+    /// Whether a key that begins with `prefix` changed after `since`, or may have: what is forgotten is
+    /// not known, as after a start.
+    pub fn changed(&self, space: Space, prefix: &[u8], since: Stamp) -> bool {
+        let keys = Guarded::decode(prefix);
+        let from = self.changes.partition_point(|changed| changed.at <= since);
+        since < self.forgotten
+            || self.changes.range(from..).any(|changed| {
+                let key = changed.key.as_ref();
+                changed.space == space && key.is_none_or(|(key, _)| keys.contains(key))
+            })
+    }
+
+    /// What a watcher of `after` has to be told, everything up to `applied` being here.
+    fn tell(&self, watch: &Watch, after: Stamp, applied: Stamp) -> Seen {
+        let again = |version: Stamp| Seen {
+            read_again: true,
+            ..Seen::nothing(Version::One(version.max(after).0))
+        };
+        if after < self.forgotten {
+            return again(applied);
+        }
+        let space = row::space(watch.bucket);
+        let from = self.changes.partition_point(|changed| changed.at <= after);
+        let (mut changes, mut bytes, mut version) = (Vec::new(), 0, applied);
+        for changed in self.changes.range(from..).filter(|changed| changed.space == space) {
+            // All that one command did is told together, so nothing of one that is half applied.
+            if changed.at.0 > version.0 {
+                break;
+            }
+            let Some((key, row)) = &changed.key else { return again(changed.at) };
+            if watch.keys.has(key) {
+                bytes += changed.bytes();
+                changes.push(KeyChange {
+                    key: key.clone(),
+                    version: changed.at.0,
+                    row: row.clone(),
+                });
+            }
+            if bytes > ANSWER_BYTES_MAX {
+                version = changed.at;
+            }
+        }
+        Seen { changes, version: Version::One(version.max(after).0), read_again: false }
+    }
+}
+
+/// The key whose row lies there, if that is where keys lie.
+fn key_of(place: &Bytes, row: Option<Bytes>) -> Option<(Key, Option<Bytes>)> {
+    row::key_in(place).map(|key| (Bytes::copy_from_slice(key), row))
+}
+
+#[derive(Debug)]
+struct Watcher {
+    origin: Origin,
+    watch: Watch,
+    after: Stamp,
+    until: Mono,
+}
+
+/// Those who wait, and by what they are found: a change looks at as many places as there are lengths of
+/// prefixes, not at every watcher.
+#[derive(Debug, Default)]
+struct Watchers {
+    next: u64,
+    all: BTreeMap<u64, Watcher>,
+    keys: BTreeMap<(Space, Key), BTreeSet<u64>>,
+    prefixes: BTreeMap<(Space, Bytes), BTreeSet<u64>>,
+    /// How many prefixes there are of each length.
+    lengths: BTreeMap<usize, usize>,
+    by_time: BTreeSet<(Mono, u64)>,
+    woken: BTreeSet<u64>,
+    /// Whoever was woken by changes up to here has been told.
+    told: Stamp,
+}
+
+impl Watchers {
+    fn add(&mut self, watcher: Watcher) {
+        self.next += 1;
+        let (id, space) = (self.next, row::space(watcher.watch.bucket));
+        match &watcher.watch.keys {
+            Watched::Key(key) => {
+                self.keys.entry((space, key.clone())).or_default().insert(id);
+            }
+            Watched::Prefix(prefix) => {
+                self.prefixes.entry((space, prefix.clone())).or_default().insert(id);
+                *self.lengths.entry(prefix.len()).or_default() += 1;
+            }
+        }
+        self.by_time.insert((watcher.until, id));
+        self.all.insert(id, watcher);
+    }
+
+    fn take(&mut self, id: u64) -> Option<Watcher> {
+        let watcher = self.all.remove(&id)?;
+        let space = row::space(watcher.watch.bucket);
+        let (places, at) = match &watcher.watch.keys {
+            Watched::Key(key) => (&mut self.keys, (space, key.clone())),
+            Watched::Prefix(prefix) => {
+                if let Some(count) = self.lengths.get_mut(&prefix.len()) {
+                    *count -= 1;
+                    if *count == 0 {
+                        self.lengths.remove(&prefix.len());
+                    }
+                }
+                (&mut self.prefixes, (space, prefix.clone()))
+            }
+        };
+        if let Some(ids) = places.get_mut(&at) {
+            ids.remove(&id);
+            if ids.is_empty() {
+                places.remove(&at);
+            }
+        }
+        self.by_time.remove(&(watcher.until, id));
+        self.woken.remove(&id);
+        Some(watcher)
+    }
+
+    fn wake(&mut self, space: Space, key: Option<&Key>) {
+        if self.all.is_empty() {
+            return;
+        }
+        let Some(key) = key else {
+            return self.woken.extend(self.all.keys());
+        };
+        if let Some(ids) = self.keys.get(&(space, key.clone())) {
+            self.woken.extend(ids);
+        }
+        for length in self.lengths.keys().take_while(|length| **length <= key.len()) {
+            if let Some(ids) = self.prefixes.get(&(space, key.slice(..*length))) {
+                self.woken.extend(ids);
+            }
+        }
+    }
+}
+
+impl Replica {
+    /// Answers a watcher, or lets it wait.
+    pub fn watch(&mut self, core: &mut Core, origin: Origin, watch: Watch) {
+        let applied = self.descriptor.applied.stamp;
+        // A version that this replica has not reached comes from one that is ahead of it.
+        let after = watch.after.as_ref().map_or(applied, |after| Stamp(after.number()));
+        let seen = self.history.tell(&watch, after, applied);
+        if !seen.changes.is_empty() || seen.read_again || watch.wait_ms == 0 {
+            return core.reply(origin, Ok(Reply::Watch(Box::new(seen))));
+        }
+        let until = core.now.mono + Duration::from_millis(watch.wait_ms);
+        let after = after.max(applied);
+        self.history.watchers.add(Watcher { origin, watch, after, until });
+        if self.is_half_way() {
+            // What concerns it may be among the changes that it was not told.
+            self.history.watchers.woken.insert(self.history.watchers.next);
+        }
+    }
+
+    /// Tells watchers what was applied since they came, and those whose time is up that it is.
+    pub fn tell_watchers(&mut self, core: &mut Core) {
+        if self.is_half_way() {
+            return;
+        }
+        let (now, watchers) = (core.now.mono, &mut self.history.watchers);
+        let applied = self.descriptor.applied.stamp;
+        let told = std::mem::replace(&mut watchers.told, applied);
+        let due = watchers.by_time.iter().take_while(|(at, _)| *at <= now).map(|(_, id)| *id);
+        let woken = std::mem::take(&mut watchers.woken);
+        let due: Vec<u64> = due.chain(woken.iter().copied()).collect();
+        for id in due {
+            let Some(watcher) = self.history.watchers.take(id) else { continue };
+            let Watcher { origin, mut watch, after, until } = watcher;
+            // Nothing concerned it before it was woken, however much of that is forgotten by now.
+            let after = after.max(if woken.contains(&id) { told } else { applied });
+            watch.after = Some(Version::One(after.0));
+            watch.wait_ms = until.since(now) / base::time::MILLISECOND;
+            self.watch(core, origin, watch);
+        }
+    }
+
+    /// Rows changed that nobody saw change: a snapshot took their place.
+    pub fn forget_history(&mut self) {
+        self.history.forget(self.descriptor.applied.stamp);
+    }
+
+    /// When the next watcher's time is up.
+    pub fn watches_until(&self) -> Option<Mono> {
+        self.history.watchers.by_time.first().map(|(at, _)| *at)
+    }
+
+    /// Nobody waits for the answers to these any more.
+    pub(in crate::replica) fn forget_watchers(&mut self, gone: impl Fn(Origin) -> bool) {
+        let watchers = &mut self.history.watchers;
+        if !watchers.all.is_empty() {
+            let gone = watchers.all.iter().filter(|(_, watcher)| gone(watcher.origin));
+            let gone: Vec<u64> = gone.map(|(id, _)| *id).collect();
+            gone.into_iter().for_each(|id| drop(watchers.take(id)));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use state::RowKey;
+    use state::kv::Bucket;
+
+    fn place(key: &'static str) -> RowKey {
+        row::place(Bucket(0), key.as_bytes())
+    }
+    fn put(key: &'static str, bytes: usize) -> Change {
+        Change::Put(place(key), Bytes::from(vec![b'v'; bytes]))
+    }
+    fn watch(keys: Watched) -> Watch {
+        Watch { bucket: Bucket(0), keys, after: None, wait_ms: 0 }
+    }
+    fn prefix(prefix: &'static str) -> Watch {
+        watch(Watched::Prefix(Bytes::from_static(prefix.as_bytes())))
+    }
+    fn told(seen: &Seen) -> Vec<(&[u8], u64)> {
+        seen.changes.iter().map(|change| (&change.key[..], change.version)).collect()
+    }
+
+    #[test]
+    fn a_watcher_is_told_what_came_after_its_version_and_no_more() {
+        let mut history = History::from(Stamp(10));
+        history.note(Stamp(11), &vec![put("a1", 1), put("b", 1)]);
+        history.note(Stamp(12), &vec![Change::Delete(place("a1"))]);
+        history.note(Stamp(13), &vec![put("a2", 1)]);
+        let seen = history.tell(&prefix("a"), Stamp(11), Stamp(20));
+        assert_eq!(told(&seen), [(&b"a1"[..], 12), (b"a2", 13)]);
+        assert_eq!((seen.version.number(), seen.read_again), (20, false));
+        assert!(history.tell(&prefix("a"), Stamp(9), Stamp(20)).read_again);
+        let one = watch(Watched::Key(Bytes::from_static(b"b")));
+        assert_eq!(told(&history.tell(&one, Stamp(10), Stamp(20))), [(&b"b"[..], 11)]);
+    }
+
+    #[test]
+    fn a_range_has_changed_if_any_key_in_it_has_or_nobody_knows() {
+        let mut history = History::from(Stamp(10));
+        let changed = |history: &History, prefix: &str, since| {
+            history.changed(row::space(Bucket(0)), prefix.as_bytes(), Stamp(since))
+        };
+        history.note(Stamp(11), &vec![put("a1", 1), put("b", 1)]);
+        history.note(Stamp(12), &vec![Change::Delete(place("a1"))]);
+        assert!(changed(&history, "a", 11) && changed(&history, "b", 10));
+        assert!(!changed(&history, "a", 12) && !changed(&history, "b", 11));
+        assert!(changed(&history, "c", 9), "that is before it began to remember");
+        assert!(!history.changed(row::space(Bucket(1)), b"a", Stamp(10)));
+        history.note(Stamp(13), &vec![Change::Reset(row::space(Bucket(0)))]);
+        assert!(changed(&history, "c", 12) && !changed(&history, "c", 13));
+    }
+
+    #[test]
+    fn what_is_too_much_for_one_answer_comes_with_the_next() {
+        let mut history = History::from(Stamp(0));
+        for at in 1..=8 {
+            history.note(Stamp(at), &vec![put("a", ANSWER_BYTES_MAX / 3), put("b", 10)]);
+        }
+        let (mut after, mut all) = (Stamp(0), Vec::new());
+        while after < Stamp(8) {
+            let seen = history.tell(&prefix(""), after, Stamp(8));
+            assert!(seen.version.number() > after.0 && !seen.read_again);
+            all.extend(seen.changes.iter().map(|change| (change.version, change.key.clone())));
+            after = Stamp(seen.version.number());
+        }
+        assert_eq!(all.len(), 16);
+        assert!(all.is_sorted());
+    }
+
+    #[test]
+    fn who_comes_from_too_far_back_or_meets_an_emptied_bucket_reads_again() {
+        let mut history = History::from(Stamp(0));
+        for at in 1..=40 {
+            history.note(Stamp(at), &vec![put("a", 1 << 20)]);
+        }
+        history.trim(HISTORY_BYTES_MAX);
+        assert!(history.bytes <= HISTORY_BYTES_MAX);
+        assert!(history.tell(&prefix("a"), Stamp(1), Stamp(40)).read_again);
+        history.note(Stamp(41), &vec![Change::Reset(row::space(Bucket(0))), put("a", 1)]);
+        let seen = history.tell(&prefix("a"), Stamp(40), Stamp(41));
+        assert!(seen.read_again && seen.version.number() == 41);
+    }
+}

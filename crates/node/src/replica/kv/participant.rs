@@ -1,0 +1,270 @@
+//! This shard's part in transactions over several: which of their steps its leader takes.
+//!
+//! What a step does to rows is `state::legs`'; here is who may take it, and what is held afterwards.
+
+use crate::core::{Core, Origin};
+use crate::machine::Proposal;
+use crate::machine::kv::locks::Admission;
+use crate::replica::Replica;
+use api::Reply;
+use base::{Bytes, Index, KeyRange, Mono, NodeId, Stamp};
+use state::computed::RowChange;
+use state::kv::sharded::is_sharded;
+use state::kv::{self, BUCKETS, Batch, Bucket, Op};
+use state::legs::{self, Bounds, Ledger, Name, Step, changed_key, position};
+use state::vote::Vote;
+use state::{Change, Changes, Command, RowKey, row};
+use std::sync::Arc;
+
+/// The answer to a step that can't be taken: the transaction has to begin anew.
+pub(in crate::replica) fn refused() -> Reply {
+    Reply::Kv(Vote::No.into())
+}
+
+impl Replica {
+    /// A new leader knows what is held once it has applied what it found in its log: until then this is the
+    /// last entry of that.
+    pub(in crate::replica) fn begin_locks(&mut self, now: Mono) -> Option<Index> {
+        let ledger = self.machine.ledger()?;
+        if !self.leads() || self.writes.locks_of == Some(self.raft.term()) {
+            return None;
+        }
+        if let Some((last, _)) = self.writes.inherited.filter(|(last, _)| self.applied() < *last) {
+            return Some(last);
+        }
+        self.writes.holds.begin(ledger, now);
+        self.writes.locks_of = Some(self.raft.term());
+        None
+    }
+
+    /// Another leadership begins, here or elsewhere. Who was aside is told so, or goes on.
+    pub(in crate::replica) fn end_locks(&mut self) {
+        let mut waited = self.writes.holds.leave();
+        waited.append(&mut self.writes.queue);
+        self.writes.queue = waited;
+        self.writes.locks_of = None;
+    }
+
+    /// Which keys the shard has, unless it has all that it can be asked for.
+    pub(in crate::replica) fn bounds(&self) -> Option<Arc<Bounds>> {
+        let bounds = self.machine.ledger().and_then(|ledger| ledger.bounds().cloned());
+        bounds.or_else(|| self.begins_empty.unwrap_or(true).then(Arc::default))
+    }
+
+    /// Whether this replica leads, has all of these keys, and is about to be given no others.
+    pub fn has_for_sure(&self, keys: &KeyRange) -> bool {
+        let is_quiet = self.machine.ledger().is_some_and(|ledger| ledger.coming().next().is_none());
+        let knows = self.leads() && self.is_settled() && self.loading.is_none();
+        knows && is_quiet && self.bounds().is_none_or(|bounds| bounds.cover(keys))
+    }
+
+    /// Whether a batch is about a key that the shard has given to another one, or not been given yet; or about
+    /// all keys, of which it has some.
+    pub(in crate::replica) fn is_foreign(&self, batch: &Batch) -> bool {
+        let empties = |(bucket, op): &(Bucket, Op)| is_sharded(*bucket) && matches!(op, Op::Flush);
+        self.bounds().is_some_and(|bounds| {
+            kv::rows(batch)
+                .filter_map(|row| position(&row))
+                .any(|key| bounds.around(&key).is_none())
+                || !bounds.are_all() && batch.ops.iter().any(empties)
+        })
+    }
+
+    /// The same of a step's rows.
+    pub(in crate::replica) fn is_foreign_step(&self, step: &Step) -> bool {
+        let (Some(bounds), Step::Hold { rows, .. }) = (self.bounds(), step) else {
+            return false;
+        };
+        rows.iter().filter_map(position).any(|key| bounds.around(&key).is_none())
+    }
+
+    /// The shard's bounds have changed.
+    pub(in crate::replica) fn note_bounds(&mut self, stamp: Stamp, changes: &Changes) {
+        let bounds = |change: &Change| matches!(change, Change::Put(at, _) if legs::is_bounds(at));
+        if changes.iter().any(bounds)
+            && let Some(ledger) = self.machine.ledger()
+        {
+            self.writes.holds.bounds_changed(ledger);
+            // What became of the keys that came or went is in another shard's history.
+            self.history.forget(stamp);
+            // Who waits for a key that has gone is sent after it.
+            for sleeper in self.writes.sleepers.leave().into_iter().rev() {
+                self.writes.queue.push_front(sleeper.woken());
+            }
+        }
+    }
+
+    /// Whether a command waits for a transaction over several shards: it would write what that holds, or it
+    /// follows one of its connection that waits.
+    pub(in crate::replica) fn is_held_up(&self, me: NodeId, next: &Proposal) -> bool {
+        let holds = &self.writes.holds;
+        let whole = |bucket| RowKey { space: row::space(bucket), key: Bytes::new() };
+        match &next.command {
+            Command::Leg(_) => false,
+            command if holds.are_in_moment() => !matches!(command, Command::Stamp),
+            command if holds.follows(me, next.origin) => !matches!(command, Command::Stamp),
+            Command::Kv(batch) | Command::Once { batch, .. } if !next.command.is_computed() => {
+                let emptied = batch.ops.iter().flat_map(|(bucket, op)| match op {
+                    Op::Flush => vec![whole(*bucket)],
+                    Op::FlushAll => (0..BUCKETS).map(|bucket| whole(Bucket(bucket))).collect(),
+                    _ => Vec::new(),
+                });
+                kv::rows(batch).chain(emptied).any(|key| holds.keep(&key))
+            }
+            _ => false,
+        }
+    }
+
+    /// Whether a command that was carried out changes what a transaction holds, so that it is to wait.
+    pub(in crate::replica) fn would_write_held(&self, changes: &Changes) -> bool {
+        let holds = &self.writes.holds;
+        !holds.are_none()
+            && changes.iter().any(|change| match change {
+                Change::Put(key, _) | Change::Delete(key) => row::is_key(key) && holds.keep(key),
+                Change::Reset(space) => holds.keep(&RowKey { space: *space, key: Bytes::new() }),
+            })
+    }
+
+    /// Whether a transaction may take a step at `stamp`.
+    pub(in crate::replica) fn admit(&mut self, stamp: Stamp, step: &Step) -> Admission {
+        let bounds = self.bounds();
+        let holds = &mut self.writes.holds;
+        if holds.are_in_moment() {
+            match step {
+                Step::Hold { .. } | Step::Guard { .. } => return Admission::Wait,
+                // Others may have pledged something for it, and a moment waits for that to be settled.
+                Step::HoldRange { .. } | Step::Prepare { .. } | Step::Commit { .. } => {
+                    return Admission::GiveWay;
+                }
+                _ => {}
+            }
+        }
+        let may = match step {
+            Step::HoldRange { name, range, .. } => return holds.admit_range(*name, range),
+            // One that is late must not put old pages into a value that another one has brought.
+            Step::Fill { name, changes } => {
+                let lacks = |range| bounds.is_some_and(|bounds| !bounds.meet(range));
+                holds.range_of(*name).is_some_and(lacks)
+                    && !changes.iter().any(|change| changed_key(change).is_some())
+            }
+            // What a shard is given nobody has asked it for yet.
+            Step::Prepare { takes: Some(_), changes, .. } => {
+                changes.iter().all(|it| is_past(it, stamp))
+            }
+            Step::Commit { name, gives: Some(range), .. } => holds.has_range(*name, range),
+            Step::Hold { name, since, alone, rows } => {
+                return holds.admit(*name, *since, *alone, &keys(rows));
+            }
+            Step::Guard { name, since, prefix, .. } => {
+                return holds.admit(*name, *since, false, &[prefix.place()]);
+            }
+            Step::Check { name, reads } => holds.has(*name, stamp, reads),
+            Step::Prepare { name, reads, changes, .. }
+            | Step::Commit { name, reads, changes, .. } => {
+                holds.has(*name, stamp, reads)
+                    && holds.has_alone(*name, changes.iter().filter_map(changed_key))
+                    && changes.iter().all(|change| is_past(change, stamp))
+            }
+            Step::Settle { .. } | Step::Ask { .. } | Step::Forget { .. } => true,
+            Step::Release { name } => {
+                holds.let_go(*name);
+                holds.drop_range(*name);
+                true
+            }
+        };
+        if may { Admission::Free } else { Admission::GiveWay }
+    }
+
+    /// A transaction has taken a step.
+    pub(in crate::replica) fn took_step(
+        &mut self,
+        origin: Origin,
+        now: Mono,
+        step: &Step,
+        reply: &state::Reply,
+    ) {
+        let holds = &mut self.writes.holds;
+        let state::Reply::Kv(outcome) = reply else { return };
+        let Some(vote) = Vote::of(outcome) else { return };
+        match step {
+            Step::Hold { name, since, alone, rows } => {
+                let Vote::Locked { rows: found, .. } = vote else { return };
+                let ends = rows.iter().zip(found).filter_map(|(at, row)| row::ends_ms(at, &row?));
+                let ends_ms = ends.min().unwrap_or(u64::MAX);
+                holds.take((*name, *since, *alone), origin, now, keys(rows).into_iter(), ends_ms);
+            }
+            Step::Guard { name, since, prefix, .. } => {
+                let keys = std::iter::once(prefix.place());
+                holds.take((*name, *since, false), origin, now, keys, u64::MAX);
+            }
+            Step::HoldRange { name, range, .. } => {
+                let keys = std::iter::empty();
+                holds.take((*name, 0, true), origin, now, keys, u64::MAX);
+                holds.take_range(*name, range.clone());
+            }
+            Step::Prepare { name, takes: Some(range), .. } => {
+                let keys = std::iter::empty();
+                holds.take((*name, 0, true), origin, now, keys, u64::MAX);
+                holds.pledge(*name, now);
+                holds.take_range(*name, range.clone());
+            }
+            Step::Check { name, .. } | Step::Fill { name, .. } => holds.keep_on(*name, now),
+            Step::Prepare { name, .. } => holds.pledge(*name, now),
+            Step::Settle { name, done: false } => holds.abandon(*name),
+            Step::Commit { name, gives: Some(_), .. } => holds.give_range(*name),
+            Step::Commit { name, .. } | Step::Settle { name, .. } => holds.release(*name),
+            // It will never be decided, since this is where it would be.
+            Step::Ask { name } if vote == Vote::No => holds.abandon(*name),
+            _ => {}
+        }
+    }
+
+    /// Whether transactions over several shards have anything here.
+    pub fn has_transactions(&self) -> bool {
+        let idle = |ledger: &Ledger| ledger.has_no_pledges() && ledger.decisions().next().is_none();
+        !self.writes.holds.are_none() || !self.machine.ledger().is_none_or(idle)
+    }
+
+    /// Lets go of what transactions hold that nobody works for any more. A new leader learns here what was
+    /// pledged, for nobody may write at first, and reads wait until that is settled.
+    pub fn release_overdue(&mut self, now: Mono, before: Mono, gone: impl Fn(NodeId) -> bool) {
+        if self.loading.is_none() {
+            self.begin_locks(now);
+        }
+        if !self.writes.holds.are_none() {
+            let overdue = self.writes.holds.overdue(before, gone);
+            for name in overdue {
+                self.writes.holds.abandon(name);
+            }
+        }
+    }
+
+    /// Transactions of a node that wait to hold keys do so no longer.
+    pub fn refuse_lock_waiters_of(&mut self, core: &mut Core, node: NodeId) {
+        let is_it = |waits: &Proposal| matches!((waits.origin, &waits.command), (Origin::Peer(from, ..), Command::Leg(_)) if from == node);
+        for waits in self.writes.holds.take_aside_if(is_it) {
+            core.reply(waits.origin, Ok(refused()));
+        }
+    }
+
+    /// Transactions that pledged something here before `before` and were not heard of since.
+    pub fn unsettled(&self, before: Mono) -> Vec<Name> {
+        if self.leads() { self.writes.holds.unsettled(before) } else { Vec::new() }
+    }
+}
+
+/// Versions grow: a row must not tell a time that this shard has yet to come to.
+fn is_past(change: &RowChange, stamp: Stamp) -> bool {
+    match change {
+        RowChange::Put(at, row) if row::is_key(at) => {
+            row::version_of(row).is_some_and(|version| version <= stamp)
+        }
+        _ => true,
+    }
+}
+
+/// The keys among rows: what else a transaction reads belongs to one of them. A row without a key stands
+/// for its space.
+fn keys(rows: &[RowKey]) -> Vec<RowKey> {
+    rows.iter().filter(|at| at.key.is_empty() || row::is_key(at)).cloned().collect()
+}

@@ -1,0 +1,185 @@
+//! The replicas of a node, and which of them have something to do.
+//!
+//! A node may have thousands, most of which rest. A turn looks at those that are *awake*: that somebody touched
+//! since they last rested, or whose time has come. One rests again at the end of a turn that leaves it nothing
+//! to do, and says when it wants to be woken.
+//!
+//! What hangs on the support between nodes is not among that, since heartbeats extend it all the time: when some
+//! ends, all are woken. So they are when something brings their moments nearer, which is rare (another life of a
+//! node, other members).
+//!
+//! What is seen to now and then, and not by deadlines, is seen to in *rounds*: of those that rest only some are
+//! in each.
+
+use crate::core::Core;
+use crate::core::shard_ids::FOUNDING;
+use crate::replica::Replica;
+use base::{Mono, ShardId};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Deref;
+
+/// See the [module](self).
+#[derive(Debug, Default)]
+pub(crate) struct Replicas {
+    all: BTreeMap<ShardId, Replica>,
+    awake: Vec<ShardId>,
+    /// When those that rest want to be woken.
+    due: BTreeSet<(Mono, ShardId)>,
+    /// Those that have walks for which there was no place.
+    walking: BTreeSet<ShardId>,
+    /// Those that rest and take part in transactions.
+    transacting: BTreeSet<ShardId>,
+    /// Those without a leader that is known here.
+    headless: BTreeSet<ShardId>,
+    /// Those that were woken since the last round.
+    woken: BTreeSet<ShardId>,
+    /// Where the next round goes on among those that rest.
+    next: ShardId,
+}
+
+/// Of those that rest each is in one of so many rounds, unless they are few.
+const ROUNDS: usize = 16;
+const FEW: usize = 32;
+
+/// Whoever only looks wakes nobody.
+impl Deref for Replicas {
+    type Target = BTreeMap<ShardId, Replica>;
+
+    fn deref(&self) -> &BTreeMap<ShardId, Replica> {
+        &self.all
+    }
+}
+
+impl Replicas {
+    /// One that something is about to happen to.
+    pub fn get_mut(&mut self, id: &ShardId) -> Option<&mut Replica> {
+        let shard = self.all.get_mut(id)?;
+        if !shard.awake {
+            shard.awake = true;
+            self.awake.push(*id);
+            self.woken.insert(*id);
+        }
+        Some(shard)
+    }
+
+    pub fn insert(&mut self, id: ShardId, shard: Replica) {
+        self.all.insert(id, shard);
+        self.get_mut(&id);
+    }
+
+    pub fn remove(&mut self, id: &ShardId) -> Option<Replica> {
+        let shard = self.all.remove(id)?;
+        self.awake.retain(|awake| awake != id);
+        self.due.retain(|(_, due)| due != id);
+        self.walking.remove(id);
+        self.transacting.remove(id);
+        self.woken.remove(id);
+        self.headless.remove(id);
+        Some(shard)
+    }
+
+    /// All of them, for what concerns none of their deadlines.
+    pub fn values_quietly(&mut self) -> impl Iterator<Item = &mut Replica> {
+        self.all.values_mut()
+    }
+
+    /// Wakes all.
+    pub fn wake_all(&mut self) {
+        for id in self.all.keys().copied().collect::<Vec<_>>() {
+            self.get_mut(&id);
+        }
+    }
+
+    /// Wakes those whose time has come, and those whose walks have a place now.
+    pub fn wake(&mut self, now: Mono, takes_walks: bool) {
+        while let Some((at, id)) = self.due.first().copied()
+            && at <= now
+        {
+            self.due.pop_first();
+            self.get_mut(&id);
+        }
+        if takes_walks {
+            for id in std::mem::take(&mut self.walking) {
+                self.get_mut(&id);
+            }
+        }
+        self.awake.sort_unstable();
+    }
+
+    /// Whom to see to now: whoever had something to do since the last round, and some of the others.
+    pub fn round(&mut self) -> BTreeSet<ShardId> {
+        let count = (self.all.len() / ROUNDS).max(FEW);
+        let mut round = std::mem::take(&mut self.woken);
+        round.extend(self.awake.iter().copied());
+        round.extend(FOUNDING.map(|(id, _)| id).iter().filter(|id| self.all.contains_key(id)));
+        let rest = self.all.range(self.next..).map(|(id, _)| *id).take(count);
+        let rest: Vec<ShardId> = rest.collect();
+        let last = rest.last().filter(|_| rest.len() == count);
+        self.next = last.map_or(ShardId(0), |last| ShardId(last.0 + 1));
+        round.extend(rest);
+        round
+    }
+
+    /// How many have no leader that is known here.
+    pub fn headless(&self) -> usize {
+        self.headless.len()
+    }
+
+    /// Those that take part in transactions.
+    pub fn transacting(&self) -> BTreeSet<ShardId> {
+        let awake = self.awake().filter(|shard| shard.has_transactions()).map(|shard| shard.id);
+        awake.chain(self.transacting.iter().copied()).collect()
+    }
+
+    /// Those that are awake, in order.
+    pub fn awake(&self) -> impl Iterator<Item = &Replica> {
+        self.awake.iter().filter_map(|id| self.all.get(id))
+    }
+
+    /// Calls `each` with those that are awake, in order.
+    pub fn each_awake(&mut self, mut each: impl FnMut(&mut Replica)) {
+        // None falls asleep meanwhile, and none is woken.
+        for at in 0..self.awake.len() {
+            if let Some(shard) = self.all.get_mut(&self.awake[at]) {
+                each(shard);
+            }
+        }
+    }
+
+    /// Those that have nothing more to do rest.
+    pub fn rest(&mut self, core: &Core) {
+        let Replicas { all, awake, due, walking, transacting, headless, .. } = self;
+        awake.retain(|id| {
+            let Some(shard) = all.get_mut(id) else { return false };
+            match shard.leader {
+                None => drop(headless.insert(*id)),
+                Some(_) => drop(headless.remove(id)),
+            }
+            if shard.busy(&core.options) {
+                return true;
+            }
+            let at = shard.wants_at(core);
+            if shard.wakes_at != at {
+                if let Some(before) = shard.wakes_at {
+                    due.remove(&(before, *id));
+                }
+                shard.wakes_at = at;
+            }
+            due.extend(at.map(|at| (at, *id)));
+            if shard.has_walks() {
+                walking.insert(*id);
+            }
+            match shard.has_transactions() {
+                true => drop(transacting.insert(*id)),
+                false => drop(transacting.remove(id)),
+            }
+            shard.awake = false;
+            false
+        });
+    }
+
+    /// When the next one wants to be called, or now.
+    pub fn deadline(&self, now: Mono) -> Option<Mono> {
+        if self.awake.is_empty() { self.due.first().map(|(at, _)| *at) } else { Some(now) }
+    }
+}

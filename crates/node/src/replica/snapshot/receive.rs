@@ -1,0 +1,330 @@
+//! The follower's side of a snapshot.
+
+use super::REFUSED;
+use super::chunk::{Chunk, Row};
+use crate::core::Core;
+use crate::core::descriptor::engine_key;
+use crate::core::peer::Message;
+use crate::replica::Replicas;
+use crate::replica::flush::Flush;
+use crate::replica::scan::Scans;
+use crate::replica::segments::{Outcome, Transfers};
+use base::log::LogStart;
+use base::{Bytes, Mono, NodeId, ReplicaId, ShardId};
+use partition::Partition;
+use state::hash::StateHash;
+use state::{ShardKind, Space};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// A full disk that got too much of a snapshot takes none for so long.
+const FULL_REST: Duration = Duration::from_secs(5);
+
+/// What receiving a snapshot changes.
+pub(crate) struct Context<'a> {
+    pub core: &'a mut Core,
+    pub replicas: &'a mut Replicas,
+    pub scans: &'a mut Scans,
+    pub flush: &'a mut Flush,
+    pub transfers: &'a mut Transfers,
+}
+
+/// The snapshots that this node receives.
+#[derive(Debug, Default)]
+pub(crate) struct Receiver {
+    incoming: BTreeMap<ShardId, Incoming>,
+    /// Snapshots that begin before that are refused.
+    rest_until: Mono,
+    /// Acknowledgements that wait until memtables have been flushed.
+    owed: Vec<(NodeId, Message)>,
+    /// How many were refused because the disk was full.
+    pub refused_for_space: u64,
+}
+
+#[derive(Debug)]
+struct Incoming {
+    stream: u64,
+    next: u64,
+    log_start: LogStart,
+    hash: StateHash,
+    spaces: BTreeMap<Space, u64>,
+    /// What all its rows so far take of memtables.
+    bytes: usize,
+    /// Rows of which none is in a memtable yet, since the disk is full.
+    held: Vec<Row>,
+    /// All rows are here and the descriptor points at them; once that is durable, the answer to
+    /// this node is due.
+    flipped: Option<NodeId>,
+    /// Of a `log` shard: the state that its rows so far describe.
+    partition: Option<Box<Partition>>,
+    /// All rows are here, and blocks are being fetched from this node.
+    fetches_from: Option<NodeId>,
+}
+
+/// What a row takes of a memtable.
+fn memtable_bytes(key: &Bytes, row: &Bytes) -> usize {
+    storage::engine::version_bytes(size_of::<u64>() + key.len(), row.len())
+}
+
+impl Receiver {
+    /// A chunk arrived.
+    pub fn chunk(&mut self, cx: &mut Context, from: NodeId, message: ChunkMessage) {
+        let ChunkMessage { shard: id, to, stream, number, data } = message;
+        let Some(shard) = cx.replicas.get(&id) else { return };
+        if shard.descriptor.replica != to {
+            return;
+        }
+        let next = match Chunk::decode(data) {
+            Ok(chunk) => self.take_chunk(cx, from, id, stream, number, chunk),
+            Err(error) => {
+                tracing::error!(node = %cx.core.me, shard = %id, "snapshot chunk {number}: {error}");
+                Some(REFUSED)
+            }
+        };
+        if let Some(next) = next {
+            self.acknowledge(cx, from, Message::ChunkAck { shard: id, to, stream, next });
+        }
+    }
+
+    /// While the memtables are behind, the sender has to wait.
+    fn acknowledge(&mut self, cx: &mut Context, to: NodeId, message: Message) {
+        let stats = cx.core.engine.stats();
+        if stats.unflushed > 0 && cx.core.engine.should_freeze() {
+            self.owed.push((to, message));
+        } else {
+            cx.core.send(to, &message);
+        }
+    }
+
+    /// Writes a chunk's rows; which chunk is wanted next, unless that can't be said yet.
+    fn take_chunk(
+        &mut self,
+        cx: &mut Context,
+        from: NodeId,
+        id: ShardId,
+        stream: u64,
+        number: u64,
+        chunk: Chunk,
+    ) -> Option<u64> {
+        if let Some(log_start) = chunk.log_start.clone()
+            && self.incoming.get(&id).is_none_or(|incoming| incoming.stream != stream)
+            && !self.begin_incoming(cx, id, stream, log_start)
+        {
+            return Some(REFUSED);
+        }
+        let Some(incoming) = self.incoming.get_mut(&id) else { return Some(REFUSED) };
+        if incoming.stream != stream || number > incoming.next {
+            return Some(REFUSED);
+        }
+        if number < incoming.next {
+            return incoming.flipped.or(incoming.fetches_from).is_none().then_some(incoming.next);
+        }
+        let rows = chunk.rows.iter();
+        incoming.bytes += rows.map(|(_, key, row)| memtable_bytes(key, row)).sum::<usize>();
+        let (bytes, next) = (incoming.bytes, number + 1);
+        if cx.core.disk_full() && !self.fits_memtable(cx, bytes) {
+            self.refuse_for_room(cx, id);
+            return Some(REFUSED);
+        }
+        let incoming = self.incoming.get_mut(&id).expect("just seen");
+        incoming.next = next;
+        chunk.rows.iter().for_each(|(space, key, row)| incoming.hash.add(*space, key, row));
+        let is_readable = incoming.partition.as_mut().is_none_or(|partition| {
+            chunk.rows.iter().all(|(_, key, row)| partition.load(key, row.clone()).is_ok())
+        });
+        incoming.held.extend(chunk.rows);
+        if !is_readable || chunk.last && incoming.hash.finish() != chunk.hash {
+            tracing::error!(node = %cx.core.me, shard = %id, "snapshot: its rows are damaged");
+            self.drop_incoming(cx, id);
+            return Some(REFUSED);
+        }
+        if chunk.last || !cx.core.disk_full() {
+            self.write_held(cx, id);
+        }
+        if !chunk.last {
+            return Some(next);
+        }
+        if !self.fetch_blocks(cx, from, id) {
+            self.flip(cx, from, id);
+        }
+        None
+    }
+
+    /// Begins to fetch the blocks that a log's snapshot refers to. Returns false if none is lacking.
+    fn fetch_blocks(&mut self, cx: &mut Context, from: NodeId, id: ShardId) -> bool {
+        let incoming = self.incoming.get_mut(&id).expect("the caller has it");
+        let Some(partition) = incoming.partition.take() else { return false };
+        let bytes = cx.transfers.begin_snapshot(&cx.replicas[&id], from, &partition);
+        let stored = partition.bounds().bytes;
+        tracing::info!(node = %cx.core.me, shard = %id, "fetching {bytes} of the log's {stored} bytes");
+        incoming.fetches_from = (bytes > 0).then_some(from);
+        cx.transfers.request_all(cx.core, cx.replicas);
+        bytes > 0
+    }
+
+    /// The blocks of a log's snapshot are here, or cannot be had.
+    pub fn blocks_fetched(&mut self, cx: &mut Context, id: ShardId, outcome: &Outcome) {
+        let Some(incoming) = self.incoming.get_mut(&id) else { return };
+        let Some(from) = incoming.fetches_from.take() else { return };
+        let (stream, shard) = (incoming.stream, &cx.replicas[&id]);
+        if *outcome == Outcome::Complete && !shard.leads() {
+            return self.flip(cx, from, id);
+        }
+        let to = shard.descriptor.replica;
+        self.drop_incoming(cx, id);
+        cx.core.send(from, &Message::ChunkAck { shard: id, to, stream, next: REFUSED });
+    }
+
+    /// Puts rows that came into the memtable.
+    fn write_held(&mut self, cx: &mut Context, id: ShardId) {
+        let incoming = self.incoming.get_mut(&id).expect("the caller has it");
+        let mut rows = Vec::with_capacity(incoming.held.len());
+        for (space, key, row) in std::mem::take(&mut incoming.held) {
+            let data = *incoming.spaces.entry(space).or_insert_with(|| cx.core.ids.fresh());
+            // A copy, so that the memtable does not keep the whole chunk.
+            rows.push((engine_key(data, &key), Some(Bytes::copy_from_slice(&row))));
+        }
+        cx.core.engine.write(rows);
+    }
+
+    /// Whether rows of so many bytes fit the memtable, with what is in it.
+    fn fits_memtable(&self, cx: &Context, bytes: usize) -> bool {
+        let taken = cx.core.engine.stats().active_bytes;
+        taken + bytes <= cx.core.options.engine.memtable_bytes
+    }
+
+    /// The disk has no room for the snapshot that comes. What is there of it goes at once, since
+    /// the next flush may need that room; and the memtable is emptied for the next one.
+    fn refuse_for_room(&mut self, cx: &mut Context, id: ShardId) {
+        tracing::warn!(node = %cx.core.me, shard = %id, "the disk has no room for a snapshot");
+        self.rest_until = cx.core.now.mono + FULL_REST;
+        self.refused_for_space += 1;
+        let incoming = self.incoming.get(&id);
+        let garbage = incoming.is_some_and(|incoming| !incoming.spaces.is_empty());
+        self.drop_incoming(cx, id);
+        if garbage {
+            cx.flush.merge_unused(cx.core, cx.scans);
+        }
+        cx.flush.forced |= cx.core.engine.stats().active_rows > 0;
+    }
+
+    fn begin_incoming(
+        &mut self,
+        cx: &mut Context,
+        id: ShardId,
+        stream: u64,
+        log_start: LogStart,
+    ) -> bool {
+        let shard = &cx.replicas[&id];
+        if shard.installing.is_some() || log_start.index <= shard.applied() || shard.leads() {
+            return false;
+        }
+        let partition = (shard.descriptor.kind == ShardKind::Log).then(Box::default);
+        // A log that is being loaded does not know yet which blocks it has.
+        let is_early = partition.is_some() && shard.loading.is_some();
+        if is_early || cx.core.now.mono < self.rest_until {
+            return false;
+        }
+        self.drop_incoming(cx, id);
+        let (hash, spaces) = (StateHash::new(), BTreeMap::new());
+        let (bytes, held) = (0, Vec::new());
+        let incoming = Incoming {
+            stream,
+            next: 0,
+            log_start,
+            hash,
+            spaces,
+            bytes,
+            held,
+            flipped: None,
+            partition,
+            fetches_from: None,
+        };
+        self.incoming.insert(id, incoming);
+        true
+    }
+
+    /// Discards a snapshot that has not been installed.
+    pub fn drop_incoming(&mut self, cx: &mut Context, id: ShardId) {
+        if let Some(shard) = cx.replicas.get(&id) {
+            cx.transfers.abandon_snapshot(shard);
+        }
+        if let Some(incoming) = self.incoming.remove(&id) {
+            cx.flush.unused.extend(incoming.spaces.values());
+            incoming.spaces.into_values().for_each(|data| cx.core.ids.bury(data));
+        }
+    }
+
+    /// From now on the replica's rows are the snapshot's.
+    fn flip(&mut self, cx: &mut Context, from: NodeId, id: ShardId) {
+        let incoming = self.incoming.get_mut(&id).expect("the caller has it");
+        incoming.flipped = Some(from);
+        let shard = cx.replicas.get_mut(&id).expect("the caller has it");
+        if incoming.log_start.index <= shard.applied() {
+            // The log caught up by itself meanwhile.
+            return self.finish_install(cx.core, cx.replicas, id);
+        }
+        let spaces = std::mem::take(&mut incoming.spaces);
+        for old in std::mem::replace(&mut shard.descriptor.spaces, spaces).into_values() {
+            cx.core.ids.bury(old);
+        }
+        shard.descriptor.applied = incoming.log_start.clone();
+        shard.forget_history();
+        cx.core.cached.all_gone(&mut cx.core.effects);
+        shard.forget_half(cx.core);
+        shard.installing = Some(incoming.log_start.clone());
+        if !shard.machine.memory_spans().is_empty() {
+            shard.loading = Some(cx.scans.load(cx.core, &shard.descriptor, &shard.machine));
+            let stamp = shard.descriptor.applied.stamp;
+            shard.with_driver(cx.core, |driver, cx| driver.rows_replaced(cx, stamp));
+        }
+        cx.flush.forced = true;
+    }
+
+    /// A flush made flips durable, and memtables have room again.
+    pub fn installs_flushed(
+        &mut self,
+        core: &mut Core,
+        shards: &mut Replicas,
+        installed: Vec<ShardId>,
+    ) {
+        for id in installed {
+            let shard = shards.get_mut(&id).expect("a shard that installs stays");
+            shard.installed(core);
+            self.finish_install(core, shards, id);
+        }
+        for (to, message) in std::mem::take(&mut self.owed) {
+            core.send(to, &message);
+        }
+    }
+
+    fn finish_install(&mut self, core: &mut Core, shards: &Replicas, id: ShardId) {
+        let Some(incoming) = self.incoming.remove(&id) else { return };
+        incoming.spaces.into_values().for_each(|data| core.ids.bury(data));
+        let to = shards[&id].descriptor.replica;
+        if let Some(node) = incoming.flipped {
+            let (stream, next) = (incoming.stream, incoming.next);
+            core.send(node, &Message::ChunkAck { shard: id, to, stream, next });
+        }
+    }
+
+    /// Keeps the senders waiting whose snapshots lack only blocks.
+    pub fn repeat_acknowledgements(&self, core: &mut Core, shards: &Replicas) {
+        for (id, incoming) in &self.incoming {
+            if let Some(from) = incoming.fetches_from.filter(|_| !core.disk_full()) {
+                let (to, stream) = (shards[id].descriptor.replica, incoming.stream);
+                let next = incoming.next - 1;
+                core.send(from, &Message::ChunkAck { shard: *id, to, stream, next });
+            }
+        }
+    }
+}
+
+/// What a [`Message::Chunk`] says, without its sender.
+pub(crate) struct ChunkMessage {
+    pub shard: ShardId,
+    pub to: ReplicaId,
+    pub stream: u64,
+    pub number: u64,
+    pub data: Bytes,
+}

@@ -1,0 +1,432 @@
+//! All replicas of a node, with the write-ahead log, tables and files that they share.
+
+use super::disk_space::{self, DiskSpace, RoomCounts};
+use super::flush::Flush;
+use super::journal::Journal;
+use super::scan::{Found, Scans};
+use super::segments::{self, Scrubber, Transfers};
+use super::snapshot::{self, ChunkMessage};
+use super::{Replica, Replicas};
+use crate::core::effect::{Effect, FetchId, Fetched};
+use crate::core::peer::{BlockMessage, Message};
+use crate::core::segment_files::Reader;
+use crate::core::shard_ids::{META, TREE, is_local};
+use crate::core::{Core, FetchPurpose, Origin};
+use crate::machine::Driver;
+use api::Reply;
+use base::codec::DecodeError;
+use base::{Failure, NodeId, ReplicaId, ShardId};
+use partition::Write;
+use protocols::raft;
+use state::{Command, Machine, ShardKind};
+use std::collections::BTreeSet;
+use storage::segments::{Done, Job};
+use storage::wal::Record;
+
+/// So many shards can elect their leaders at once within the usual timeout, on a slow machine too.
+const ELECTIONS_AT_ONCE: usize = 200;
+
+/// See the [module](self).
+#[derive(Debug)]
+pub(crate) struct Store {
+    pub replicas: Replicas,
+    pub scans: Scans,
+    pub disk_space: DiskSpace,
+    /// Dropped leaderless buckets whose keys have been deleted here. They accept no more writes.
+    pub emptied_buckets: BTreeSet<u16>,
+    pub(super) flush: Flush,
+    journal: Journal,
+    sender: snapshot::Sender,
+    receiver: snapshot::Receiver,
+    transfers: Transfers,
+    scrubber: Scrubber,
+}
+
+impl Store {
+    pub fn new(core: &Core) -> Store {
+        Store {
+            replicas: Replicas::default(),
+            scans: Scans::default(),
+            disk_space: DiskSpace::default(),
+            emptied_buckets: BTreeSet::new(),
+            flush: Flush::default(),
+            journal: Journal::default(),
+            sender: snapshot::Sender::default(),
+            receiver: snapshot::Receiver::default(),
+            transfers: Transfers::default(),
+            scrubber: Scrubber::new(core),
+        }
+    }
+
+    /// The replicas of shards that other nodes may have too.
+    pub fn shared(&self) -> impl Iterator<Item = &Replica> {
+        self.replicas.values().filter(|replica| !is_local(replica.id))
+    }
+
+    pub fn leads(&self, id: ShardId) -> bool {
+        self.replicas.get(&id).is_some_and(Replica::leads)
+    }
+
+    /// Proposes a command whose outcome nobody waits for, if the shard has a replica here.
+    pub fn propose(&mut self, id: ShardId, command: Command) {
+        if let Some(replica) = self.replicas.get_mut(&id) {
+            replica.propose(Origin::Own, command);
+        }
+    }
+
+    /// Forgets the blocked requests and watchers whose callers are gone.
+    pub fn forget_waiters(&mut self, is_gone: impl Fn(Origin) -> bool) {
+        self.replicas.values_quietly().for_each(|replica| replica.forget(&is_gone));
+    }
+
+    pub fn room_counts(&self) -> RoomCounts {
+        RoomCounts { left: self.disk_space.transfers, refused: self.receiver.refused_for_space }
+    }
+
+    /// Removes a replica with all its data. Returns false if it is busy and must be dropped later.
+    pub fn drop_replica(&mut self, core: &mut Core, id: ShardId) -> bool {
+        if self.replicas[&id].installing.is_some() || self.replicas[&id].is_half_way() {
+            return false;
+        }
+        let mut replica = self.replicas.remove(&id).expect("just seen");
+        tracing::info!(node = %core.me, shard = %id, "dropping replica {}", replica.descriptor.replica);
+        replica.abandon(core);
+        let (receiver, mut cx) = self.receiver(core);
+        receiver.drop_incoming(&mut cx, id);
+        self.sender.forget(core, &mut self.scans, id);
+        if replica.descriptor.kind == ShardKind::Log {
+            self.transfers.forget(id);
+            core.files.remove_later(Job::Retain(replica.owner(), u64::MAX, BTreeSet::new()));
+        }
+        replica.descriptor.spaces.into_values().for_each(|data| core.ids.bury(data));
+        core.records.push(Record::Drop { shard: id });
+        self.journal.forget(core, id);
+        self.flush.forget(id);
+        self.flush.dropped.insert(id);
+        true
+    }
+
+    /// At the start, deletes the files of replicas that were dropped just before a crash.
+    pub fn remove_orphaned_segments(&self, core: &mut Core) {
+        let owners = self.replicas.values().map(Replica::owner).collect();
+        core.effects.push(Effect::Segments(Job::RetainOwners(owners)));
+    }
+
+    // ---- a turn
+
+    /// Wakes the replicas whose time has come, and runs their Raft timers.
+    pub fn tick(&mut self, core: &mut Core) {
+        let now = core.now.mono;
+        if std::mem::take(&mut core.upset) {
+            self.replicas.wake_all();
+        }
+        self.replicas.wake(now, self.scans.takes_walks(core));
+        let patience = 1 + (self.replicas.headless() / ELECTIONS_AT_ONCE) as u32;
+        self.replicas.each_awake(|replica| {
+            let waits = core.behind && !replica.leads();
+            if !waits && replica.raft.deadline(core).is_some_and(|at| at <= now) {
+                replica.drive(core, |raft, context, effects| {
+                    raft.set_patience(patience);
+                    raft.step(context, raft::Input::Tick, effects);
+                });
+            }
+        });
+    }
+
+    /// Lets each replica that is awake propose, apply and answer, up to the turn's budget.
+    pub fn run_replicas(&mut self, core: &mut Core) {
+        let budget = core.share_of(core.options.turn_commands);
+        let scans = &mut self.scans;
+        self.replicas.each_awake(|replica| {
+            replica.flush_proposals(core);
+            replica.run_late(core);
+            replica.start_waiters(core);
+            replica.flush(core);
+            let left = replica.apply(core, budget);
+            core.work.full |= left == 0;
+            replica.run_waiting(core);
+            replica.tell_watchers(core);
+            replica.with_driver(core, Driver::end_turn);
+            start_scans(core, scans, replica);
+        });
+    }
+
+    /// Runs a slice of the scans. What they have found is to be passed to [`Store::deliver`].
+    pub fn run_scans(&mut self, core: &mut Core) -> Vec<Found> {
+        let mut found = Vec::new();
+        let budget = core.share_of(core.options.turn_rows);
+        self.scans.run(core, budget, &mut found);
+        found
+    }
+
+    /// Hands a scan's result to whoever wanted it. Returns whether the cluster map was loaded.
+    pub fn deliver(&mut self, core: &mut Core, found: Found) -> bool {
+        match found {
+            Found::Walk { origin, more, reply } => {
+                core.replies.push((origin, more, Ok(Reply::Walk(reply))));
+            }
+            Found::Read { origin, outcome } => core.reply(origin, Ok(Reply::Kv(outcome))),
+            Found::Hash { shard, index, hash } => {
+                if let Some(replica) = self.replicas.get_mut(&shard) {
+                    replica.hash = Some((index, hash));
+                }
+            }
+            Found::Load { shard, scan, machine } => {
+                return self.load_machine(core, shard, scan, *machine) && shard == META;
+            }
+            Found::List(shard, listing) => {
+                if let Some(replica) = self.replicas.get_mut(&shard) {
+                    replica.listed(core, *listing);
+                }
+            }
+            Found::Sweep { shard, found } => {
+                if let Some(replica) = self.replicas.get_mut(&shard)
+                    && replica.leads()
+                    && let Some(command) = replica.machine.sweep_command(found)
+                {
+                    replica.propose(Origin::Own, command);
+                }
+            }
+            Found::Snapshot { shard, to, scan, rows, last } => {
+                self.sender.send_rows(core, &mut self.scans, (shard, to), scan, rows, last);
+            }
+        }
+        false
+    }
+
+    /// Returns whether the replica has its state machine now.
+    fn load_machine(
+        &mut self,
+        core: &mut Core,
+        id: ShardId,
+        scan: u64,
+        machine: Result<Machine, DecodeError>,
+    ) -> bool {
+        // A snapshot may have replaced the rows that were being read.
+        let replica = self.replicas.get_mut(&id).filter(|replica| replica.loading == Some(scan));
+        let Some(replica) = replica else { return false };
+        match machine {
+            Ok(machine) => replica.machine = machine,
+            Err(error) => {
+                let text = format!("rows of {id}: {error}; run \"underpin node rebuild\"");
+                core.effects.push(Effect::Fatal(text));
+                return false;
+            }
+        }
+        replica.loading = None;
+        let stamp = replica.descriptor.applied.stamp;
+        replica.with_driver(core, |driver, cx| driver.loaded(cx, stamp));
+        self.transfers.forget(id);
+        true
+    }
+
+    pub fn start_snapshot(&mut self, core: &mut Core, id: ShardId, to: ReplicaId) {
+        self.sender.start(core, &mut self.replicas, &mut self.scans, id, to);
+    }
+
+    pub fn flush_if_due(&mut self, core: &mut Core) {
+        self.flush.freeze_if_due(core, &mut self.replicas);
+    }
+
+    /// Sends what this turn must make durable to the write-ahead log, and lets idle replicas rest.
+    pub fn end_turn(&mut self, core: &mut Core) {
+        let garbage = core.engine.take_garbage();
+        if !garbage.is_empty() {
+            core.effects.push(Effect::Garbage(garbage));
+        }
+        if let Some(ticket) = self.journal.write(core) {
+            self.flush.logged_through(ticket);
+        }
+        self.replicas.rest(core);
+    }
+
+    // ---- periodic work
+
+    /// Repeats the chunks and acknowledgements that may have been lost.
+    pub fn tend_snapshots(&mut self, core: &mut Core) {
+        self.sender.repeat_unanswered(core);
+        self.receiver.repeat_acknowledgements(core, &self.replicas);
+        self.sender.end_stalled(core, &mut self.replicas, &mut self.scans);
+    }
+
+    /// Looks after a full disk, and after the expired keys and batches of the shards in `round`.
+    pub fn tend_disk(&mut self, core: &mut Core, round: &BTreeSet<ShardId>) {
+        self.disk_space.transfer_leaderships(core, &mut self.replicas);
+        self.flush.forced |= self.disk_space.wants_flush(core, &self.replicas);
+        for replica in round.iter().filter_map(|id| self.replicas.get(id)) {
+            if replica.leads() && replica.loading.is_none() {
+                let due = replica.machine.due_spans(replica.raft.shard_time(core));
+                self.scans.sweep(core, &replica.descriptor, due);
+            }
+        }
+        for id in round {
+            if self.replicas.get(id).is_some_and(|replica| replica.has_expired_batches(core)) {
+                self.propose(*id, Command::Log(Box::new(Write::Expire)));
+            }
+        }
+        self.flush.hasten_removals(core);
+        self.transfers.request_all(core, &self.replicas);
+        self.scrubber.step(core, &self.replicas);
+    }
+
+    // ---- the disk's completions
+
+    /// The write-ahead log is durable up to a ticket.
+    pub fn logged(&mut self, core: &mut Core, ticket: u64) {
+        for (id, ticket) in self.journal.durable(ticket) {
+            if let Some(replica) = self.replicas.get_mut(&id) {
+                step_raft(core, replica, raft::Input::Persisted { ticket });
+            }
+        }
+        self.flush.durable_through(core, ticket);
+    }
+
+    /// Rows have been read from the tables.
+    pub fn fetched(&mut self, core: &mut Core, id: FetchId, fetched: Fetched) {
+        let Some(purpose) = core.fetches.remove(&id) else { return };
+        match (purpose, fetched) {
+            (_, Fetched::Damaged(message)) => core.effects.push(Effect::Fatal(message)),
+            (FetchPurpose::Rows { shard, rows: fetch, keys }, Fetched::Keys(rows)) => {
+                if let Some(replica) = self.replicas.get_mut(&shard) {
+                    replica.fetched(core, fetch, keys, rows);
+                }
+            }
+            (FetchPurpose::Slice { scan }, Fetched::Range(rows, until)) => {
+                self.scans.sliced(core, scan, rows, until);
+            }
+            (FetchPurpose::Slice { scan }, Fetched::Keys(rows)) => {
+                self.scans.found(core, scan, rows)
+            }
+            (purpose, fetched) => panic!("asked {purpose:?}, answered {fetched:?}"),
+        }
+    }
+
+    /// A memtable has become a table.
+    pub fn flushed(&mut self, core: &mut Core, id: u64, generation: u64) {
+        let Store { flush, replicas, scans, receiver, .. } = self;
+        flush.flushed(core, (replicas, scans), (id, generation), |core, replicas, installed| {
+            receiver.installs_flushed(core, replicas, installed);
+        });
+    }
+
+    /// The helper thread has finished a job on segment files.
+    pub fn segments_done(&mut self, core: &mut Core, done: Done) {
+        match done {
+            Done::Synced(number) => {
+                core.files.note_synced(number);
+                self.flush.hand_out(core);
+                self.transfers.request_all(core, &self.replicas);
+            }
+            Done::Read(number, result) => {
+                let repairers = (&mut self.transfers, &mut self.scrubber);
+                segments::batches_read(core, &self.replicas, repairers, number, result);
+            }
+        }
+    }
+
+    // ---- peers
+
+    pub fn link_up(&mut self, core: &mut Core, node: NodeId) {
+        self.sender.link_up(core, node);
+        core.send(node, &Message::DiskFull(core.disk_full()));
+    }
+
+    /// Passes a Raft message from a replica on `node` to the replica `to`, if that is here.
+    pub fn raft_message(
+        &mut self,
+        core: &mut Core,
+        id: ShardId,
+        (from, node): (ReplicaId, NodeId),
+        to: ReplicaId,
+        message: raft::Message,
+    ) {
+        let Some(replica) = self.replicas.get_mut(&id) else { return };
+        if replica.descriptor.replica != to {
+            tracing::debug!(%node, shard = %id, "message for {to}, here is {}", replica.descriptor.replica);
+            return;
+        }
+        replica.heard(from, node);
+        replica.note_leader_commit(&message);
+        if !disk_space::is_too_much(core, &message) {
+            step_raft(core, replica, raft::Input::Message { from, message });
+        } else if id == TREE {
+            self.disk_space.tree_stuck_at = Some(replica.raft.last_index());
+        }
+    }
+
+    pub fn chunk(&mut self, core: &mut Core, from: NodeId, message: ChunkMessage) {
+        let (receiver, mut cx) = self.receiver(core);
+        receiver.chunk(&mut cx, from, message);
+    }
+
+    /// A follower has all chunks of a snapshot before `next`.
+    pub fn chunks_acknowledged(
+        &mut self,
+        core: &mut Core,
+        follower: (ShardId, ReplicaId),
+        stream: u64,
+        next: u64,
+    ) {
+        self.sender.acknowledged(core, &mut self.replicas, &mut self.scans, follower, stream, next);
+    }
+
+    /// Another replica of a log asks for a block, or sends one.
+    pub fn block_message(
+        &mut self,
+        core: &mut Core,
+        from: NodeId,
+        id: ShardId,
+        message: BlockMessage,
+    ) {
+        match (message, self.replicas.get(&id)) {
+            (BlockMessage::Request(extent), Some(replica)) => {
+                let reader = Reader::Peer(from, extent);
+                core.files.read(replica.owner(), vec![extent], reader, &mut core.effects);
+            }
+            (BlockMessage::Request(extent), None) => {
+                core.send(from, &Message::Block(id, BlockMessage::Response(extent, None)));
+            }
+            (BlockMessage::Response(extent, batches), Some(replica)) => {
+                if let Some(outcome) = self.transfers.receive(core, replica, extent, batches) {
+                    let (receiver, mut cx) = self.receiver(core);
+                    receiver.blocks_fetched(&mut cx, id, &outcome);
+                }
+                self.transfers.request_all(core, &self.replicas);
+            }
+            (BlockMessage::Response(..), None) => {}
+        }
+    }
+
+    fn receiver<'a>(
+        &'a mut self,
+        core: &'a mut Core,
+    ) -> (&'a mut snapshot::Receiver, snapshot::Context<'a>) {
+        let Store { receiver, replicas, scans, flush, transfers, .. } = self;
+        (receiver, snapshot::Context { core, replicas, scans, flush, transfers })
+    }
+}
+
+fn step_raft(core: &mut Core, replica: &mut Replica, input: raft::Input) {
+    replica.drive(core, |raft, context, effects| raft.step(context, input, effects));
+    if core.traces.writes() {
+        core.traces.stored(&replica.raft.status(), core.now.mono);
+    }
+}
+
+/// Starts the scans that a replica has ready, as far as there is room for them.
+fn start_scans(core: &mut Core, scans: &mut Scans, replica: &mut Replica) {
+    while let Some(walk) = replica.next_walk(scans.takes_walks(core)) {
+        if core.now.mono >= walk.until {
+            continue;
+        }
+        if let Some(name) = walk.opens() {
+            replica.open_moment(core, scans, &walk, name);
+            continue;
+        }
+        let Some(mut walk) = replica.unless_open(walk) else { continue };
+        match replica.bound_walk(&mut walk) {
+            Ok(()) => scans.begin(core, &replica.descriptor, walk.origin, walk.request),
+            Err(moved) => core.reply(walk.origin, Err(Failure::NotDone(moved))),
+        }
+    }
+}

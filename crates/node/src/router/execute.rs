@@ -1,0 +1,207 @@
+//! A request has arrived at the replica that is to execute it.
+
+use super::{Context, local};
+use crate::cluster::first_map;
+use crate::core::peer::Forwarded;
+use crate::core::shard_ids::{META, is_dynamic, local_shard};
+use crate::core::{BUSY, Origin, TRY_AGAIN};
+use crate::machine::log::LogQuery;
+use crate::replica::scan::Wanted;
+use crate::replica::{Read, Waiter, Walk};
+use api::trace::Step;
+use api::{Call, Consistency, Reply, log, tree};
+use base::ShardId;
+use base::{Failure, Mono, NodeId, NotDone};
+use partition::Query;
+use state::command::Command;
+use state::kv::scan::{Moment, Walk as Sought, WalkRequest};
+use state::kv::{self};
+use std::time::Duration;
+
+/// Executes a request that another node has forwarded to the leader of `term`.
+pub(crate) fn forwarded(
+    cx: &mut Context,
+    from: NodeId,
+    id: ShardId,
+    term: base::Term,
+    request: Forwarded,
+) {
+    cx.core.work.forwarded += 1;
+    let origin = Origin::Peer(from, request.conn, request.seq);
+    if let Some(context) = request.trace {
+        cx.core.traces.join(origin, context);
+    }
+    if id == local_shard(cx.core.me) {
+        let until = cx.core.now.mono + Duration::from_millis(request.wait_ms);
+        return local::execute(cx, origin, until, term.0, request.call);
+    }
+    let open = cx
+        .store
+        .replicas
+        .get(&id)
+        .is_some_and(|replica| replica.raft.takes_proposals() && replica.raft.term() == term);
+    if !open {
+        // Never taken up under another leadership: a later request of the same connection may
+        // have overtaken this one.
+        return cx.core.reply(origin, Err(Failure::NotDone(NotDone::LeaderChanged)));
+    }
+    let until = cx.core.now.mono + Duration::from_millis(request.wait_ms);
+    execute(cx, id, origin, request.consistency, until, request.call);
+}
+
+/// Executes a request on a replica of this node; a write only at the leader. Nobody waits for the
+/// answer after `until`.
+pub(crate) fn execute(
+    cx: &mut Context,
+    id: ShardId,
+    origin: Origin,
+    consistency: Consistency,
+    until: Mono,
+    call: Call,
+) {
+    if let Some(why) = overload(cx, id, until, &call) {
+        return cx.core.reply(origin, Err(why));
+    }
+    if matches!(call, Call::NodeReplace { .. }) && cx.cluster.map.nodes.is_empty() {
+        // An operator may be faster than the first map, without which no node is known.
+        cx.store.propose(META, Command::Meta(Box::new(first_map(&cx.core.identity))));
+    }
+    if let Call::Members(command) = &call
+        && let Some(refusal) = cx.view().objection(command)
+    {
+        return cx.core.reply(origin, Err(Failure::Refused(refusal)));
+    }
+    let mut call = call;
+    if let Call::Members(command) = &mut call {
+        cx.view().place_new(command);
+    }
+    if cx.core.traces.any() {
+        let step = if !call.describe().writes() { Step::Read } else { Step::Queue };
+        cx.core.takes_step(origin, Some(step));
+    }
+    let replica = cx.store.replicas.get_mut(&id).expect("the caller found it");
+    if let Call::Kv(batch) = &call
+        && is_dynamic(id)
+        && let Some((_, key)) = kv::keys(batch).next()
+    {
+        replica.samples.note(key);
+    }
+    match call {
+        Call::Kv(batch) if batch.writes() => replica.propose(origin, Command::Kv(batch)),
+        Call::Kv(batch) if batch.is_large() => {
+            if consistency == Consistency::Strong {
+                // It reads as of a stamp, by which all has ended that has by now. That is a write of
+                // the same connection, so it comes first; its answer is for nobody.
+                replica.propose(origin.beside(), Command::Stamp);
+            }
+            let request = Wanted::Read(batch);
+            replica.wait(Waiter::Walk(Walk { origin, request, until }), consistency);
+        }
+        Call::Kv(batch) => {
+            let read = Read { origin, batch, consistency, first_run: None, ticket: None };
+            replica.wait(Waiter::Read(read), consistency);
+        }
+        Call::Walk(WalkRequest { walk: Sought::Moment { view, step }, bucket }) => match step {
+            Moment::Hold { ms } => {
+                let walk = Sought::Moment { view, step };
+                let request = Wanted::Walk(WalkRequest { bucket, walk });
+                replica.begin_moment(cx.core, Walk { origin, request, until }, ms);
+            }
+            _ => replica.end_moment(cx.core, origin, view),
+        },
+        Call::Walk(request) => {
+            let request = Wanted::Walk(request);
+            replica.wait(Waiter::Walk(Walk { origin, request, until }), consistency);
+        }
+        Call::Watch(watch) if watch.after.is_some() => replica.watch(cx.core, origin, *watch),
+        Call::Watch(_) => {
+            let request = Wanted::Version;
+            replica.wait(Waiter::Walk(Walk { origin, request, until }), consistency);
+        }
+        Call::Once { session, number, batch } => {
+            replica.propose(origin, Command::Once { session, number, batch });
+        }
+        Call::SessionOpen { ttl_ms } => {
+            replica.propose(origin, Command::SessionOpen { ttl_ms });
+        }
+        Call::SessionClose { session } => {
+            replica.propose(origin, Command::SessionClose { session });
+        }
+        Call::Id(command) => replica.propose(origin, Command::Id(command)),
+        Call::HashMark => replica.propose(origin, Command::HashMark),
+        Call::Mark { .. } => replica.propose(origin, Command::Stamp),
+        Call::NodeReplace { node, incarnation } => {
+            let command = state::meta::Command::Replace { node, incarnation };
+            replica.propose(origin, Command::Meta(Box::new(command)));
+        }
+        Call::Register(record) => {
+            let command = state::meta::Command::Register(*record);
+            replica.propose(origin, Command::Meta(Box::new(command)));
+        }
+        Call::Members(command) => replica.propose(origin, Command::Meta(command)),
+        Call::Tree(call) => match *call {
+            tree::Call::Command(command) => {
+                replica.propose(origin, Command::Tree(Box::new(command)))
+            }
+            tree::Call::Sync => replica.wait(Waiter::Sync(origin), Consistency::Strong),
+            _ => {
+                let why = "the tree is read where its client is connected";
+                cx.core.reply(origin, Err(Failure::Refused(base::Refusal::Invalid(why))));
+            }
+        },
+        Call::Leg { step, .. } => replica.propose(origin, Command::Leg(step)),
+        Call::Inquiry(inquiry) => replica.inquire(cx.core, origin, *inquiry),
+        Call::Log(call) => {
+            let (log, query) = match *call {
+                log::Call::Write(_, write) if id != META => {
+                    return replica.propose(origin, Command::Log(Box::new(write)));
+                }
+                // At `meta`, any request only asks whether its log exists.
+                log::Call::Write(log, _) => (log, Query::Bounds),
+                log::Call::Query(log, query) => (log, query),
+                log::Call::List(_) => return cx.core.reply(origin, Err(TRY_AGAIN)),
+            };
+            replica.wait(Waiter::Log(LogQuery { origin, log, query }), Consistency::Strong);
+        }
+        Call::Transfer { to, .. } => transfer(cx, id, origin, to),
+        Call::Status
+        | Call::Ids { .. }
+        | Call::Channel(_)
+        | Call::Copies(_)
+        | Call::Copy(_)
+        | Call::Token(_) => {
+            cx.core.reply(origin, Err(Failure::NotDone(NotDone::LeaderChanged)));
+        }
+    }
+}
+
+/// Why a replica cannot take a call now: its disk or its memtables are full, or its log is slow.
+fn overload(cx: &Context, id: ShardId, until: Mono, call: &Call) -> Option<Failure> {
+    let (replica, call, now) = (&cx.store.replicas[&id], call.describe(), cx.core.now.mono);
+    if !cx.store.disk_space.has_room(cx.core, replica) && call.grows() {
+        return Some(Failure::NotDone(NotDone::DiskFull));
+    }
+    // On a full disk, deletes pass although the memtables are full.
+    let must_wait = cx.core.memtables_full() && (call.grows() || !cx.core.disk_full());
+    // Earlier writes have waited for half of the time that this one has, so it would be answered
+    // too late. If it were taken all the same, its client's retries would keep the log overloaded.
+    let is_too_late = 2 * replica.delay_ns(now) > until.since(now);
+    ((must_wait || is_too_late) && call.fills_memtables()).then_some(BUSY)
+}
+
+fn transfer(cx: &mut Context, id: ShardId, origin: Origin, to: Option<NodeId>) {
+    let replica = cx.store.replicas.get_mut(&id).expect("the caller found it");
+    let membership = replica.raft.membership().clone();
+    let target = to.map(|node| {
+        membership.voters.iter().find(|(_, home)| **home == node).map(|(replica, _)| *replica)
+    });
+    let result = match target {
+        Some(None) => Err(Failure::Refused(base::Refusal::Invalid(
+            "that node has no voting replica of the shard",
+        ))),
+        Some(Some(_)) if to == Some(cx.core.me) => Ok(()),
+        Some(Some(voter)) => replica.transfer(cx.core, Some(voter)),
+        None => replica.transfer(cx.core, None),
+    };
+    cx.core.reply(origin, result.map(|()| Reply::Done));
+}

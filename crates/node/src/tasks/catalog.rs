@@ -1,0 +1,275 @@
+//! A client asks which buckets and shards there are.
+//!
+//! A change of them is acknowledged by the leader of the cluster's own log, a moment before other nodes have
+//! applied it. So these ask how far that log is, and wait for their map. One that is cut off says what it knows.
+
+use super::leaderless::NO_BUCKET;
+use super::{Context, Purpose};
+use crate::cluster::View;
+use crate::core::Origin;
+use crate::core::levels::RANGES_LEVEL;
+use crate::core::shard_ids::META;
+use api::log::Location;
+use api::watch::{Watch, Watched};
+use api::{Call, Reply, Request};
+use base::{Bytes, ConnId, Failure, Mono, NotDone, ShardId, Stamp};
+use state::copies::FIRST;
+use state::kv::number::parse_integer;
+use state::kv::sharded::{is_ordered, is_system};
+use state::kv::{Answer, Bucket, Outcome};
+use state::meta::{BucketRecord, ShardedRecord, SpanRecord};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// How long a client waits for the map here to be the newest.
+const BEHIND: Duration = Duration::from_secs(3);
+/// The same if nobody can tell which that is.
+const UNTOLD: Duration = Duration::from_millis(500);
+
+/// What a list of shards shows as the bucket of a log.
+const LOGS_NAME: &str = "_logs";
+
+/// What is asked.
+#[derive(Debug)]
+pub(crate) enum About {
+    /// The one of this name or number.
+    Bucket(Bytes),
+    Buckets,
+    Shards,
+    Plan,
+}
+
+/// The questions that wait for the map.
+#[derive(Debug, Default)]
+pub(crate) struct Catalog {
+    open: BTreeMap<u64, Question>,
+}
+
+/// A question that waits for the map.
+#[derive(Debug)]
+struct Question {
+    conn: ConnId,
+    seq: u64,
+    about: About,
+    newest: Newest,
+    until: Mono,
+}
+
+/// How far the cluster's own log is.
+#[derive(Debug, PartialEq, Eq)]
+enum Newest {
+    /// To be asked once the connection has its earlier answers.
+    Unasked,
+    Untold,
+    At(Stamp),
+}
+
+impl Catalog {
+    pub fn ask(&mut self, cx: &mut Context, request: &Request, about: About) {
+        let led = cx.view().leader_of(META).is_some_and(|(leader, _)| cx.core.is_reachable(leader));
+        let (newest, patience) = match led && cx.cluster.map.apply_level >= RANGES_LEVEL {
+            true => (Newest::Unasked, BEHIND),
+            false => (Newest::Untold, UNTOLD),
+        };
+        let (id, until) = (cx.next_node_request_id(), cx.core.now.mono + patience);
+        self.look_up(
+            cx,
+            id,
+            Question { conn: request.conn, seq: request.seq, about, newest, until },
+        );
+    }
+
+    /// The cluster's own log has gone on, or time has passed.
+    pub fn retry(&mut self, cx: &mut Context) {
+        for (id, question) in std::mem::take(&mut self.open) {
+            self.look_up(cx, id, question);
+        }
+    }
+
+    /// Its leader says how far it is, or can't.
+    pub fn newest_map_told(&mut self, cx: &mut Context, id: u64, result: Result<Reply, Failure>) {
+        let Some(question) = self.open.remove(&id) else { return };
+        let newest = match result {
+            Ok(Reply::Watch(seen)) => Stamp(seen.version.number()),
+            _ => Stamp(0),
+        };
+        self.look_up(cx, id, Question { newest: Newest::At(newest), ..question });
+    }
+
+    fn look_up(&mut self, cx: &mut Context, id: u64, mut question: Question) {
+        if self.can_tell(cx, &question) {
+            if self.is_unconfirmed_system_bucket(cx, &question) {
+                let failure = Failure::NotDone(NotDone::NoQuorum);
+                return cx.core.reply(Origin::Client(question.conn, question.seq), Err(failure));
+            }
+            let reply = Reply::Kv(Outcome::Answers(vec![self.told_of(cx, &question.about)]));
+            return cx.core.reply(Origin::Client(question.conn, question.seq), Ok(reply));
+        }
+        if question.newest == Newest::Unasked
+            && !cx.router.clients.waits_before(question.conn, question.seq)
+        {
+            question.newest = Newest::Untold;
+            // A watch that begins is told the shard's newest version, without a write to its log.
+            let keys = Watched::Prefix(Bytes::new());
+            let watch = Watch { bucket: Bucket(0), keys, after: None, wait_ms: 0 };
+            cx.send(META, question.until, Call::Watch(Box::new(watch)), Purpose::Catalog(id));
+        }
+        self.open.insert(id, question);
+    }
+
+    fn has_map_of(&self, cx: &Context, stamp: Stamp) -> bool {
+        let meta = cx.store.replicas.get(&META).filter(|meta| meta.applied() <= cx.cluster.map_at);
+        meta.is_some_and(|meta| meta.descriptor.applied.stamp >= stamp)
+    }
+
+    /// Whether a system bucket is missing from a map that may be stale. A service reads "no such
+    /// bucket" as "empty", so it must not be told that.
+    fn is_unconfirmed_system_bucket(&self, cx: &Context, question: &Question) -> bool {
+        let is_current = matches!(question.newest, Newest::At(stamp) if stamp > Stamp(0) && self.has_map_of(cx, stamp));
+        let is_missing = |name: &Bytes| name.starts_with(b"_") && self.named(cx, name).is_none();
+        !is_current && matches!(&question.about, About::Bucket(name) if is_missing(name))
+    }
+
+    /// Whether a user has ever created a bucket.
+    fn has_user_buckets(&self, cx: &Context) -> bool {
+        let is_users = |record: &ShardedRecord| !is_system(Bucket(record.number));
+        !cx.cluster.map.buckets.is_empty() || cx.cluster.map.sharded.values().any(is_users)
+    }
+
+    fn can_tell(&self, cx: &Context, question: &Question) -> bool {
+        let never = |name| parse_integer(name).is_some_and(|number| number < i64::from(FIRST));
+        question.until <= cx.core.now.mono
+            || matches!(question.newest, Newest::At(stamp) if self.has_map_of(cx, stamp))
+            || matches!(&question.about, About::Bucket(it) if never(it) || self.named(cx, it).is_some())
+    }
+
+    fn named(&self, cx: &Context, name: &[u8]) -> Option<(u16, String)> {
+        let leaderless = cx.cluster.map.bucket(name).map(|it| (it.number, it.name.clone()));
+        leaderless
+            .or_else(|| cx.cluster.map.sharded_bucket(name).map(|it| (it.number, it.name.clone())))
+    }
+
+    fn told_of(&self, cx: &Context, about: &About) -> Answer {
+        match about {
+            About::Bucket(name) => match self.named(cx, name) {
+                Some((number, name)) => Answer::List(vec![
+                    Answer::Integer(i64::from(number)),
+                    Answer::Bytes(name.into()),
+                ]),
+                // Who has made none is told what a Redis says.
+                None if !self.has_user_buckets(cx) => Answer::Nil,
+                None => Answer::Error(NO_BUCKET.into()),
+            },
+            About::Buckets => {
+                let kept = cx.cluster.map.buckets.values().filter(|record| !record.name.is_empty());
+                let sharded =
+                    cx.cluster.map.sharded.values().filter(|record| !record.name.is_empty());
+                let sharded = sharded.map(|record| {
+                    described_shards(record, cx.cluster.map.spans_of(record.number).count())
+                });
+                Answer::List(kept.map(described).chain(sharded).collect())
+            }
+            About::Shards => Answer::List(
+                cx.cluster
+                    .map
+                    .spans
+                    .keys()
+                    .filter_map(|id| described_span(cx.view(), *id))
+                    .collect(),
+            ),
+            About::Plan => {
+                let plan = cx.view().plan().into_iter();
+                Answer::List(plan.map(|it| Answer::Bytes(it.to_string().into())).collect())
+            }
+        }
+    }
+}
+
+fn number(name: &'static str, value: u64) -> [Answer; 2] {
+    [Answer::Bytes(Bytes::from_static(name.as_bytes())), Answer::Integer(value as i64)]
+}
+
+fn described_shards(record: &ShardedRecord, shards: usize) -> Answer {
+    let ordered = is_ordered(Bucket(record.number));
+    let kind = if ordered { "ordered" } else { "sharded" };
+    let texts = [("name", record.name.clone()), ("kind", kind.to_owned())];
+    let texts = texts.map(|(name, text)| [Answer::Bytes(name.into()), Answer::Bytes(text.into())]);
+    let numbers = [
+        number("number", record.number.into()),
+        number("copies", record.copies.into()),
+        number("shards", shards as u64),
+    ];
+    let split = [number("split", record.split_bytes)];
+    Answer::Map(texts.into_iter().chain(numbers).chain(split).flatten().collect())
+}
+
+fn described(record: &BucketRecord) -> Answer {
+    let name = [Answer::Bytes("name".into()), Answer::Bytes(record.name.clone().into())];
+    let numbers = [
+        number("number", record.number.into()),
+        number("copies", record.copies.into()),
+        number("read", record.read.into()),
+        number("write", record.write.into()),
+    ];
+    let kind = if record.agrees { "paxos" } else { "leaderless" };
+    let kind = [Answer::Bytes("kind".into()), Answer::Bytes(kind.into())];
+    let all = name.into_iter().chain(numbers.into_iter().flatten()).chain(kind);
+    Answer::Map(all.collect())
+}
+
+/// Answers a request for the list of logs.
+pub(crate) fn list_logs(cx: &mut Context, request: &Request, set: Option<u128>) {
+    let locate = |span: &SpanRecord| {
+        let leader = cx.view().leader_of(span.shard).map(|(node, _)| node);
+        let nodes = span.copies.values().map(|(node, _)| *node).collect();
+        Some(Location { log: span.log()?, leader, nodes })
+    };
+    let logs = cx.cluster.map.logs(set).filter_map(locate).collect();
+    cx.core.reply(Origin::Client(request.conn, request.seq), Ok(Reply::Logs(logs)));
+}
+
+/// A shard for people: what it has, where it is, and who leads it as far as is known here.
+fn described_span(view: View, id: ShardId) -> Option<Answer> {
+    let span = view.map.spans.get(&id)?;
+    let bucket = match span.log() {
+        Some(_) => LOGS_NAME,
+        None => &view.map.sharded.get(&span.bucket)?.name,
+    };
+    let text = |text: &str| Answer::Bytes(Bytes::copy_from_slice(text.as_bytes()));
+    let leader = view.leader_of(id).map_or(0, |(node, _)| node.0 as i64);
+    let nodes = span.copies.values().map(|(node, _)| Answer::Integer(node.0 as i64));
+    let start = match is_ordered(Bucket(span.bucket)) {
+        true => Answer::Bytes(span.start.clone()),
+        false => span.log().map_or(Answer::Nil, |log| text(&log.to_string())),
+    };
+    let size = view.size_of(id);
+    let from = span.from.map_or(Answer::Nil, |from| Answer::Integer(from.0 as i64));
+    Some(Answer::Map(vec![
+        text("shard"),
+        Answer::Integer(id.0 as i64),
+        text("bucket"),
+        text(bucket),
+        text("from"),
+        start,
+        text("nodes"),
+        Answer::List(nodes.collect()),
+        text("leader"),
+        Answer::Integer(leader),
+        text("split-from"),
+        from,
+        text("bytes"),
+        Answer::Integer(size.bytes as i64),
+        text("requests"),
+        Answer::Integer(size.load as i64),
+        text("moving"),
+        Answer::Integer(is_moving(view, span).into()),
+    ]))
+}
+
+/// Whether a shard's leader says that it has other members than it is to have.
+fn is_moving(view: View, span: &SpanRecord) -> bool {
+    view.lead_of(span.shard).is_none_or(|lead| {
+        lead.members.len() != span.copies.len()
+            || lead.members.iter().any(|replica| !span.copies.contains_key(replica))
+    })
+}

@@ -1,0 +1,103 @@
+//! Work that takes several steps: requests that span shards, splits, leaderless buckets, IDs and more.
+//!
+//! A task is a struct that owns its state. The node gives it events, each with a [`Context`] through
+//! which it sends requests and answers clients. No task knows the node or calls another task.
+//!
+//! | file | what it is about |
+//! | --- | --- |
+//! | `context`, `purpose` | what a task can do, and how an answer finds its task |
+//! | `transaction` | requests that read or write keys of several shards |
+//! | `count`, `scan`, `watch` | `DBSIZE`, scans and watches of a sharded bucket |
+//! | `snapshot_read` | a consistent snapshot of all shards |
+//! | `split`, `split_points` | splitting a shard, and deciding when and where |
+//! | `failover` | the outcome of a forwarded write whose answer was lost |
+//! | `leaderless` | buckets without a leader |
+//! | `catalog` | which buckets, shards and logs exist |
+//! | `tree`, `pubsub`, `ids` | the coordination tree, channels and unique IDs |
+//! | `disaster_recovery` | going on after a majority is lost |
+
+pub mod catalog;
+mod context;
+mod count;
+pub mod disaster_recovery;
+pub mod failover;
+pub mod ids;
+pub mod leaderless;
+pub mod pubsub;
+mod purpose;
+mod scan;
+mod snapshot_read;
+mod split;
+mod split_points;
+pub mod transaction;
+pub mod tree;
+mod watch;
+
+pub(crate) use context::{Context, Pending};
+pub(crate) use purpose::Purpose;
+
+use crate::core::Core;
+use base::{Failure, Mono, NotDone, Refusal};
+
+/// All tasks of a node.
+#[derive(Debug)]
+pub(crate) struct Tasks {
+    pub transactions: transaction::Transactions,
+    pub recovery: transaction::Recovery,
+    pub counts: count::Counts,
+    pub scans: scan::Scans,
+    pub watches: watch::Watches,
+    pub snapshot_reads: snapshot_read::SnapshotReads,
+    pub splits: split::Splits,
+    pub split_points: split_points::SplitPoints,
+    pub doubts: failover::Doubts,
+    pub leaderless: leaderless::Leaderless,
+    pub catalog: catalog::Catalog,
+    pub tree: tree::TreeClients,
+    pub pubsub: pubsub::PubSub,
+    pub ids: ids::Ids,
+}
+
+impl Tasks {
+    pub fn new(core: &Core) -> Tasks {
+        Tasks {
+            transactions: Default::default(),
+            recovery: Default::default(),
+            counts: Default::default(),
+            scans: Default::default(),
+            watches: Default::default(),
+            snapshot_reads: Default::default(),
+            splits: Default::default(),
+            split_points: Default::default(),
+            doubts: Default::default(),
+            leaderless: Default::default(),
+            catalog: Default::default(),
+            tree: tree::TreeClients::new(core.now.mono),
+            pubsub: pubsub::PubSub::new(core),
+            ids: Default::default(),
+        }
+    }
+
+    /// When a task next needs a turn, apart from housekeeping and the tree's host.
+    pub fn deadline(&self) -> Option<Mono> {
+        let deadlines = [
+            self.transactions.deadline(),
+            self.scans.deadline(),
+            self.snapshot_reads.deadline(),
+            self.leaderless.deadline(),
+            self.pubsub.deadline(),
+            self.ids.deadline(),
+        ];
+        deadlines.into_iter().flatten().min()
+    }
+}
+
+/// The failure when a shard cannot be found because its bucket was dropped.
+fn gone() -> Failure {
+    Failure::Refused(Refusal::Invalid("bucket: it has been dropped"))
+}
+
+/// The failure when no time is left.
+fn late() -> Failure {
+    Failure::NotDone(NotDone::Deadline)
+}

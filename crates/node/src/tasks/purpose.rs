@@ -1,0 +1,35 @@
+//! What a task's request is for. The node uses it to hand the answer back.
+
+use super::{split, transaction};
+use api::failover::Inquiry;
+use base::{ConnId, ShardId};
+use state::legs::Name;
+
+/// The purpose of a request to a shard's leader. The numbers identify a job within its task.
+#[derive(Debug)]
+pub(crate) enum Purpose {
+    Transaction(u64, transaction::Phase),
+    /// A participant is told that a transaction has committed.
+    Settle(Name),
+    /// The coordinator is asked for the outcome of a transaction that this participant has prepared.
+    Outcome(Name, ShardId),
+    Count(u64),
+    Watch(u64),
+    Scan(u64),
+    /// The second number is the name of the attempt.
+    SnapshotRead(u64, u64),
+    /// A step in moving one batch of keys to this shard.
+    Split(ShardId, Name, split::SplitStep),
+    /// The size of a shard.
+    Measure,
+    /// An index of the `meta` shard's log that is newer than this process.
+    StartIndex,
+    /// The newest version of the map, for a client's question.
+    Catalog(u64),
+    /// A client's bulky request, with its size in bytes.
+    Bulky(ConnId, u64, usize),
+    /// The outcome of a forwarded write.
+    Inquiry(Inquiry),
+    /// Nobody waits for the answer.
+    Nothing,
+}

@@ -1,0 +1,322 @@
+//! Splitting a shard: it gives the upper part of its keys to a new shard, in batches.
+//!
+//! The node that leads the old shard sees to it. Each batch is a transaction over the two shards, so at any
+//! moment a key has one owner, whoever dies:
+//!
+//! ```text
+//! old has a..z, new was made for m..z and has nothing
+//!   Look       what lies from m on, about 256 KiB: it ends before p
+//!   HoldRange  old: nobody writes m..p
+//!   Read       the rows as they are now
+//!   HoldRange  new, if there are large values: nobody else brings pages for m..p
+//!   Fill       new: pages of large values, which nobody sees yet
+//!   Prepare    new prepares the rows, and that m..p is its own
+//!   Commit     old deletes them, and m..p is not its own any more
+//! old has a..m and p..z, new has m..p                          ... and so on, until new has m..z
+//! ```
+//!
+//! Whoever asks the old shard for a key that it has given away is told so, and asks the new one. Once that has
+//! all, the cluster's map says where its keys are.
+
+use super::context::SHORT;
+use super::{Context, Purpose};
+use crate::core::shard_ids::META;
+use api::{Call, Reply};
+use base::{Bytes, Failure, Key, KeyRange, Mono, ShardId};
+use state::computed::RowChange;
+use state::kv::Bucket;
+use state::kv::scan::{Cursor, Found, Walk, WalkReply, WalkRequest};
+use state::kv::sharded::{boundary, is_ordered};
+use state::legs::{Name, Step};
+use state::row::{self, Home};
+use state::vote::Vote;
+use state::{RowKey, meta};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// About so many bytes go at a time: few enough that nobody waits long to write them.
+const BATCH_BYTES: u64 = 256 << 10;
+/// And so many of pages of large values.
+const FILL_BYTES: u64 = 1 << 20;
+/// A batch that did not go is tried again after so long, from the first step.
+const REST: Duration = Duration::from_millis(100);
+/// How long a step may take.
+const STEP: Duration = Duration::from_secs(8);
+
+/// The splits of the shards that this node leads.
+#[derive(Debug, Default)]
+pub(crate) struct Splits {
+    /// By the new shard.
+    moves: BTreeMap<ShardId, KeyBatch>,
+    /// How often a batch could not be locked because one of its keys was. Smaller batches are tried
+    /// then.
+    tight: BTreeMap<ShardId, u32>,
+    /// Shards that have finished giving keys away, and should be measured again.
+    pub shrunk: Vec<ShardId>,
+}
+
+/// One batch on its way.
+#[derive(Debug)]
+struct KeyBatch {
+    from: ShardId,
+    bucket: Bucket,
+    name: Name,
+    range: KeyRange,
+    rows: Vec<RowChange>,
+    /// What the old shard deletes.
+    gone: Vec<RowChange>,
+    /// Large values whose pages are still to go, and from which page on.
+    values: Vec<(Home, KeyRange)>,
+    rest_until: Mono,
+}
+
+/// What a step of a split is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SplitStep {
+    Look,
+    Hold,
+    Read,
+    Await,
+    Pages,
+    Fill,
+    Prepare,
+    Commit,
+    End,
+}
+
+impl Splits {
+    /// Starts or resumes the splits that the map lists.
+    pub fn tend(&mut self, cx: &mut Context) {
+        let now = cx.core.now.mono;
+        let moving = cx
+            .cluster
+            .map
+            .moving
+            .iter()
+            .filter_map(|to| Some((*to, cx.cluster.map.spans[to].from?)));
+        let led = |from: &ShardId| cx.store.replicas.get(from).is_some_and(|shard| shard.leads());
+        let mine: Vec<(ShardId, ShardId)> = moving.filter(|(_, from)| led(from)).collect();
+        self.moves.retain(|to, _| mine.iter().any(|(mine, _)| mine == to));
+        self.tight.retain(|to, _| cx.cluster.map.moving.contains(to));
+        for (to, from) in mine {
+            let rests = self.moves.get(&to).map(|it| it.rest_until);
+            let is_due = rests.is_none_or(|until| until > Mono(0) && until <= now);
+            // Keys that have yet to arrive from an earlier split would seem to have gone.
+            let [start, end] = [from, to].map(|id| cx.cluster.map.spans[&id].start.clone());
+            if is_due && cx.store.replicas[&from].has_for_sure(&KeyRange { start, end: Some(end) })
+            {
+                self.move_next(cx, to, from);
+            }
+        }
+    }
+
+    /// The next batch goes, or all have gone.
+    fn move_next(&mut self, cx: &mut Context, to: ShardId, from: ShardId) {
+        let Some(span) = cx.cluster.map.spans.get(&to) else { return };
+        let (bucket, start, end) =
+            (Bucket(span.bucket), span.start.clone(), cx.cluster.map.end_of(from));
+        let ledger = cx.store.replicas.get(&from).and_then(|shard| shard.machine.ledger());
+        let next = match ledger.and_then(|ledger| ledger.bounds()) {
+            Some(bounds) => bounds.next(&start),
+            None => Some(start.clone()),
+        };
+        let next = next.filter(|next| end.as_ref().is_none_or(|end| next < end));
+        let name = cx.new_name();
+        let range = KeyRange { start: next.clone().unwrap_or(start), end };
+        let (rows, gone, values, rest_until) = (Vec::new(), Vec::new(), Vec::new(), Mono(0));
+        let batch =
+            KeyBatch { from, bucket, name, range: range.clone(), rows, gone, values, rest_until };
+        self.moves.insert(to, batch);
+        if next.is_none() {
+            self.shrunk.push(from); // It has less now, and may still have too much.
+            let command = Box::new(meta::Command::EndSplit { shard: to });
+            return self.send(cx, to, META, Call::Members(command), SplitStep::End);
+        }
+        let tight = self.tight.get(&to).copied().unwrap_or_default();
+        let bytes = BATCH_BYTES >> tight.min(8);
+        self.send_rows_of(
+            cx,
+            to,
+            from,
+            bucket,
+            row::places(bucket, &range),
+            bytes,
+            SplitStep::Look,
+        );
+    }
+
+    fn send_rows_of(
+        &mut self,
+        cx: &mut Context,
+        to: ShardId,
+        from: ShardId,
+        bucket: Bucket,
+        range: KeyRange,
+        bytes: u64,
+        phase: SplitStep,
+    ) {
+        let call = Call::Walk(WalkRequest { bucket, walk: Walk::Rows { range, bytes } });
+        self.send(cx, to, from, call, phase);
+    }
+
+    fn send(&mut self, cx: &mut Context, of: ShardId, to: ShardId, call: Call, phase: SplitStep) {
+        let name = self.moves.get(&of).map(|batch| batch.name).unwrap_or_default();
+        cx.send(to, cx.core.now.mono + STEP, call, Purpose::Split(of, name, phase));
+    }
+
+    /// Handles the answer to a step.
+    pub fn answered(
+        &mut self,
+        cx: &mut Context,
+        (to, of): (ShardId, Name),
+        phase: SplitStep,
+        result: Result<Reply, Failure>,
+    ) {
+        // What was asked for another batch says nothing about this one.
+        let batch = self.moves.get_mut(&to).filter(|batch| batch.name == of);
+        let Some(batch) = batch else { return };
+        let (from, bucket, name) = (batch.from, batch.bucket, batch.name);
+        let (next, found) = match (phase, result) {
+            (SplitStep::End, _) => return self.pause(cx, to),
+            (_, Ok(Reply::Walk(WalkReply::Range { next, found }))) => (next, found),
+            (_, Ok(Reply::Kv(outcome))) if Vote::of(&outcome) != Some(Vote::No) => {
+                (None, Vec::new())
+            }
+            (SplitStep::Commit, Err(Failure::Unknown)) => return self.pause(cx, to),
+            (SplitStep::Hold, _) => {
+                *self.tight.entry(to).or_default() += 1;
+                return self.abort_batch(cx, to);
+            }
+            _ => return self.abort_batch(cx, to),
+        };
+        match phase {
+            SplitStep::Look => {
+                if let Some(next) = next.and_then(|place| row::key_of_place(&place).ok()) {
+                    batch.end_before(&next.1);
+                }
+                let range = batch.range.clone();
+                self.send_step(
+                    cx,
+                    to,
+                    from,
+                    Step::HoldRange { name, bucket, range },
+                    SplitStep::Hold,
+                );
+            }
+            SplitStep::Hold => {
+                let range = row::places(bucket, &batch.range);
+                self.send_rows_of(cx, to, from, bucket, range, u64::MAX, SplitStep::Read);
+            }
+            SplitStep::Read => {
+                batch.take_rows(found);
+                let step = Step::HoldRange { name, bucket, range: batch.range.clone() };
+                match batch.values.is_empty() {
+                    true => self.move_pages(cx, to),
+                    false => self.send_step(cx, to, to, step, SplitStep::Await),
+                }
+            }
+            SplitStep::Pages => {
+                let changes = batch.take_pages(next, found);
+                self.send_step(cx, to, to, Step::Fill { name, changes }, SplitStep::Fill);
+                // A value may take longer than keys are held for who is not heard of.
+                let step = Box::new(Step::Check { name, reads: Vec::new() });
+                cx.send_and_forget(from, cx.core.now.mono + SHORT, Call::Leg { shard: from, step });
+            }
+            SplitStep::Await | SplitStep::Fill => self.move_pages(cx, to),
+            SplitStep::Prepare => {
+                let (changes, gives) = (std::mem::take(&mut batch.gone), Some(batch.range.clone()));
+                let step =
+                    Step::Commit { name, reads: Vec::new(), changes, others: vec![to], gives };
+                self.send_step(cx, to, from, step, SplitStep::Commit);
+            }
+            SplitStep::Commit => {
+                if let Some(tight) = self.tight.get_mut(&to) {
+                    *tight = tight.saturating_sub(1);
+                }
+                cx.finish_commit(name, from, [to].into());
+                self.move_next(cx, to, from);
+            }
+            SplitStep::End => {}
+        }
+    }
+
+    fn send_step(
+        &mut self,
+        cx: &mut Context,
+        of: ShardId,
+        shard: ShardId,
+        step: Step,
+        phase: SplitStep,
+    ) {
+        self.send(cx, of, shard, Call::Leg { shard, step: Box::new(step) }, phase);
+    }
+
+    /// The next pages of large values go; then the rows that tell of them.
+    fn move_pages(&mut self, cx: &mut Context, to: ShardId) {
+        let Some(batch) = self.moves.get_mut(&to) else { return };
+        let (from, bucket, name) = (batch.from, batch.bucket, batch.name);
+        if let Some((_, range)) = batch.values.last().cloned() {
+            return self.send_rows_of(cx, to, from, bucket, range, FILL_BYTES, SplitStep::Pages);
+        }
+        let (changes, takes) = (std::mem::take(&mut batch.rows), Some(batch.range.clone()));
+        let step = Step::Prepare { name, home: from, reads: Vec::new(), changes, takes };
+        self.send_step(cx, to, to, step, SplitStep::Prepare);
+    }
+
+    /// Aborts this batch, which is retried after a pause.
+    fn abort_batch(&mut self, cx: &mut Context, to: ShardId) {
+        if let Some(batch) = self.moves.get(&to) {
+            let (from, name) = (batch.from, batch.name);
+            let until = cx.core.now.mono + STEP;
+            cx.send_step(from, until, Step::Release { name }, Purpose::Nothing);
+            cx.send_step(to, until, Step::Settle { name, done: false }, Purpose::Nothing);
+        }
+        self.pause(cx, to);
+    }
+
+    fn pause(&mut self, cx: &mut Context, to: ShardId) {
+        let until = cx.core.now.mono + REST;
+        if let Some(batch) = self.moves.get_mut(&to) {
+            batch.rest_until = until;
+        }
+    }
+}
+
+impl KeyBatch {
+    /// The batch ends before this key, as far as it can: keys of one step of a hashed bucket stay together.
+    fn end_before(&mut self, key: &Key) {
+        let end = boundary(self.bucket, key);
+        let is_empty = !is_ordered(self.bucket) && end == self.range.start;
+        self.range.end =
+            Some(if is_empty { Cursor::of_position(&end).next().position() } else { end });
+    }
+
+    fn take_rows(&mut self, found: Vec<Found>) {
+        let space = row::space(self.bucket);
+        for Found { key, value, .. } in found {
+            let (at, row) = (RowKey { space, key }, value.unwrap_or_default());
+            let beside = row::beside(&at, &row).into_iter();
+            self.rows.extend(beside.map(|at| RowChange::Put(at, Bytes::new())));
+            if let Some(home) = row::home_of_key(&at, &row) {
+                let (pages, tombstones) = row::pages(self.bucket, home);
+                self.gone
+                    .extend(tombstones.map(|tombstone| RowChange::Put(tombstone, Bytes::new())));
+                self.values.push((home, pages));
+            }
+            self.gone.push(RowChange::Delete(at.clone()));
+            self.rows.push(RowChange::Put(at, row));
+        }
+    }
+
+    fn take_pages(&mut self, next: Option<Bytes>, found: Vec<Found>) -> Vec<RowChange> {
+        match (next, self.values.last_mut()) {
+            (Some(next), Some((_, range))) => range.start = next,
+            _ => drop(self.values.pop()),
+        }
+        let space = row::space(self.bucket);
+        let put = |Found { key, value, .. }| {
+            RowChange::Put(RowKey { space, key }, value.unwrap_or_default())
+        };
+        found.into_iter().map(put).collect()
+    }
+}

@@ -1,0 +1,138 @@
+//! Decides when and where a shard is split.
+//!
+//! A shard is split in the middle of its bytes when it is larger than its bucket allows. A shard of an
+//! ordered bucket is also split when it gets many requests for different keys, in the middle of those.
+
+use super::{Context, Purpose};
+use crate::core::peer::Size;
+use crate::core::shard_ids::is_dynamic;
+use crate::replica::{Replica, Replicas};
+use api::{Call, Reply};
+use base::{Failure, Key, Mono, ShardId};
+use state::kv::Bucket;
+use state::kv::scan::{Walk, WalkReply, WalkRequest};
+use state::kv::sharded::is_ordered;
+use state::{meta, row};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// Requests a second from which on a shard is split for its load.
+const BUSY: u64 = 5_000;
+/// Over so long.
+const BUSY_FOR: Duration = Duration::from_secs(5);
+/// Shards with less need not be measured again and again.
+const MEASURED: u64 = 4 << 20;
+/// Shards that a node reads through at a time, to measure them.
+const MEASURED_AT_ONCE: usize = 4;
+/// How long measuring a shard may take.
+const MEASURE: Duration = Duration::from_secs(8);
+
+/// The sizes and request rates of the shards that this node leads.
+#[derive(Debug, Default)]
+pub(crate) struct SplitPoints {
+    /// Shards that are being measured, and how much was written to each when it was last.
+    measuring: BTreeSet<ShardId>,
+    measured: BTreeMap<ShardId, u64>,
+    bytes: BTreeMap<ShardId, u64>,
+    /// For each shard: a time, its count of requests then, and its request rate before that.
+    asked: BTreeMap<ShardId, (Mono, u64, u64)>,
+}
+
+impl SplitPoints {
+    /// The sizes of the shards that this node leads.
+    pub fn sizes(&self, shards: &Replicas) -> Vec<Size> {
+        let led = self.asked.iter().filter(|(id, _)| shards.get(id).is_some_and(Replica::leads));
+        let size = |(id, (.., load)): (&ShardId, &(Mono, u64, u64))| {
+            // Small changes are not worth telling.
+            Some(Size { shard: *id, bytes: *self.bytes.get(id)?, load: load / 10 * 10 })
+        };
+        led.filter_map(size).collect()
+    }
+
+    /// Has a shard measured again, although nothing was written to it.
+    pub fn remeasure(&mut self, shard: ShardId) {
+        self.measured.remove(&shard);
+    }
+
+    /// Measures the shards that were written to, and splits those that get too many requests.
+    pub fn tend(&mut self, cx: &mut Context, round: &BTreeSet<ShardId>) {
+        let now = cx.core.now.mono;
+        let mut busy = Vec::new();
+        let mut grown = Vec::new();
+        let given = round.iter().filter(|id| is_dynamic(**id));
+        for (id, shard) in given.filter_map(|id| Some((id, cx.store.replicas.get(id)?))) {
+            let Some(span) = cx.cluster.map.spans.get(id) else { continue };
+            if !shard.leads() || cx.cluster.map.moving.contains(id) {
+                self.asked.remove(id);
+                self.measured.remove(id);
+                continue;
+            }
+            if let Some(partition) = shard.partition() {
+                self.bytes.insert(*id, partition.bounds().bytes);
+                self.asked.insert(*id, (now, 0, 0));
+                continue;
+            }
+            let count = shard.samples.count();
+            let (since, before, _) = *self.asked.entry(*id).or_insert((now, count, 0));
+            let is_ordered = is_ordered(Bucket(span.bucket));
+            if since + BUSY_FOR <= now {
+                // A replica that left and came back counts anew.
+                let rate = count.saturating_sub(before) * 1_000_000_000 / now.since(since).max(1);
+                self.asked.insert(*id, (now, count, rate));
+                let middle = shard.samples.middle().filter(|_| is_ordered && rate > BUSY);
+                busy.extend(middle.map(|key| (*id, key)));
+            }
+            let split_bytes =
+                cx.cluster.map.sharded.get(&span.bucket).map_or(0, |it| it.split_bytes);
+            let has = self.bytes.get(id).copied().unwrap_or_default();
+            let more = has.max(MEASURED).min(split_bytes) / 4;
+            let is_due = match self.measured.get(id) {
+                Some(measured) => shard.written > measured + more,
+                // What it had when this node began to lead it, nobody here has counted.
+                None => shard.descriptor.spaces.contains_key(&row::space(Bucket(span.bucket))),
+            };
+            let gives =
+                cx.cluster.map.moving.iter().any(|to| cx.cluster.map.spans[to].from == Some(*id));
+            if is_due
+                && !gives
+                && self.measuring.len() < MEASURED_AT_ONCE
+                && self.measuring.insert(*id)
+            {
+                self.measured.insert(*id, shard.written);
+                grown.push((*id, Bucket(span.bucket)));
+            }
+        }
+        for (shard, bucket) in grown {
+            let call = Call::Walk(WalkRequest { bucket, walk: Walk::Measure });
+            cx.send(shard, now + MEASURE, call, Purpose::Measure);
+        }
+        for (shard, at) in busy {
+            self.split(cx, shard, at);
+        }
+    }
+
+    /// A shard was measured.
+    pub fn measured(&mut self, cx: &mut Context, shard: ShardId, result: Result<Reply, Failure>) {
+        self.measuring.remove(&shard);
+        let Ok(Reply::Walk(WalkReply::Measured { bytes, middle, .. })) = result else {
+            self.measured.remove(&shard);
+            return;
+        };
+        self.bytes.insert(shard, bytes);
+        let Some(at) = middle else { return };
+        let bucket = cx
+            .cluster
+            .map
+            .spans
+            .get(&shard)
+            .and_then(|span| cx.cluster.map.sharded.get(&span.bucket));
+        if bucket.is_some_and(|bucket| bytes > bucket.split_bytes) {
+            self.split(cx, shard, at);
+        }
+    }
+
+    fn split(&mut self, cx: &mut Context, shard: ShardId, at: Key) {
+        let command = meta::Command::SplitSpan { shard, at, nodes: Vec::new() };
+        cx.tell_meta(command);
+    }
+}

@@ -1,0 +1,59 @@
+//! The rows on which a transaction is executed.
+
+use base::{Bytes, Stamp};
+use state::events::Events;
+use state::{RowKey, Rows};
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The rows that shards have returned, and those that the execution has missed.
+pub(super) struct Known<'a> {
+    pub rows: &'a BTreeMap<RowKey, Option<Bytes>>,
+    pub times: &'a BTreeMap<RowKey, Stamp>,
+    pub missing: RefCell<BTreeSet<RowKey>>,
+    pub events: Events,
+    pub apply_level: u32,
+    pub now: Stamp,
+    pub has_waited: bool,
+}
+
+impl Rows for Known<'_> {
+    fn get(&self, key: &RowKey) -> Option<Bytes> {
+        match self.rows.get(key) {
+            Some(row) => row.clone(),
+            None => {
+                self.missing.borrow_mut().insert(key.clone());
+                None
+            }
+        }
+    }
+
+    fn ask(&self, keys: &[RowKey]) {
+        keys.iter().for_each(|key| drop(self.get(key)));
+    }
+
+    fn lacks_rows(&self) -> bool {
+        !self.missing.borrow().is_empty()
+    }
+
+    /// Always a first run: a transaction fetches rows only after it has missed them.
+    fn first_run(&self) -> Option<Stamp> {
+        Some(self.now)
+    }
+
+    fn has_waited(&self) -> bool {
+        self.has_waited
+    }
+
+    fn time_of(&self, key: &RowKey) -> Option<Stamp> {
+        self.times.get(key).copied()
+    }
+
+    fn events(&self) -> Events {
+        self.events
+    }
+
+    fn apply_level(&self) -> u32 {
+        self.apply_level
+    }
+}
