@@ -11,9 +11,9 @@
 use crate::core::Origin;
 use crate::machine::Proposal;
 use base::{Bytes, ConnId, KeyRange, Mono, NodeId, Stamp};
-use state::kv::Bucket;
-use state::legs::{Ledger, Name, Prefix, position};
-use state::{RowKey, row};
+use state::kv::{self, Bucket};
+use state::legs::{Ledger, Name, Prefix, Step, position};
+use state::{Command, RowKey, row};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// What one transaction holds.
@@ -201,7 +201,14 @@ impl KeyLocks {
         let mut admission = Admission::Free;
         for key in keys {
             for (other, other_alone) in self.holders(key) {
-                if other == name || !alone && !other_alone {
+                if other == name {
+                    continue;
+                }
+                if !alone && !other_alone {
+                    // Readers whose locks overlap would otherwise keep a writer waiting forever.
+                    if self.has_waiting_writer(key) {
+                        return Admission::GiveWay;
+                    }
                     continue;
                 }
                 // One that brings or takes a range asks for nothing more.
@@ -218,6 +225,18 @@ impl KeyLocks {
             }
         }
         admission
+    }
+
+    fn has_waiting_writer(&self, key: &RowKey) -> bool {
+        self.aside.iter().any(|waiting| match &waiting.command {
+            Command::Kv(batch) | Command::Once { batch, .. } => {
+                kv::rows(batch).any(|it| it == *key)
+            }
+            Command::Leg(step) => {
+                matches!(&**step, Step::Hold { alone: true, rows, .. } if rows.contains(key))
+            }
+            _ => false,
+        })
     }
 
     /// It holds them from now on.
@@ -372,7 +391,6 @@ fn lies_in(key: &RowKey, range: &KeyRange) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use state::Command;
 
     const NOW: Mono = Mono(1);
 
@@ -421,6 +439,16 @@ mod tests {
         hold(&mut holds, 1, true, &[whole()]);
         assert!(holds.keep_alone(&key("anything")));
         assert!(holds.has_alone(Name(0, 1), [key("b")].into_iter()));
+    }
+
+    #[test]
+    fn a_new_reader_does_not_overtake_a_waiting_writer() {
+        let mut holds = KeyLocks::default();
+        hold(&mut holds, 1, false, &[key("a"), key("b")]);
+        let write = kv::Batch::one(Bucket(0), kv::Op::Add("a".into(), 1));
+        holds.put_aside(Proposal::new(Origin::Own, Command::Kv(write)));
+        assert_eq!(holds.admit(Name(0, 2), 2, false, &[key("a")]), Admission::GiveWay);
+        assert_eq!(holds.admit(Name(0, 2), 2, false, &[key("b")]), Admission::Free);
     }
 
     #[test]

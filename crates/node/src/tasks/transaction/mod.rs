@@ -11,6 +11,9 @@
 //!
 //! The shard that gets the commit record is the *coordinator*; the others are *participants*.
 //!
+//! A key that the request only reads is locked shared, so transactions that check the same fence do
+//! not wait for each other.
+//!
 //! If the request turns out to need more rows, these are locked too and it is executed again. If a
 //! shard has lost a lock, because its leader changed or an older transaction wants the key, all
 //! locks are released and the transaction is retried after a pause, until the client's time is up.
@@ -60,6 +63,8 @@ pub(super) struct Transaction {
     /// When nobody waits for it any more.
     until: Mono,
     batch: Batch,
+    /// The keys that the batch names only to read them. Other transactions may read them too.
+    read_only: BTreeSet<RowKey>,
     name: Name,
     /// When it first began. In a conflict, the older transaction wins.
     since: u64,
@@ -170,6 +175,7 @@ impl Transactions {
         let transaction = Transaction {
             origin,
             until: request.deadline,
+            read_only: read_only_keys(&batch),
             batch,
             name: Name::default(),
             since: now.wall.0,
@@ -276,7 +282,7 @@ impl Transactions {
             let Some(shards) = shards else { return self.end(cx, id, Err(gone())) };
             // What belongs to no client, such as scripts, is hardly ever written.
             let ours = matches!(row::owner(&at), Owner::Key(bucket, _) if is_internal(bucket));
-            let exclusive = change || writes && !ours;
+            let exclusive = change || writes && !ours && !transaction.read_only.contains(&at);
             // Keys may have gone to a shard that is not known here yet.
             let moves = at.key.is_empty() && row::bucket_of(at.space).is_some_and(is_sharded);
             for shard in shards {
@@ -687,6 +693,20 @@ impl Transaction {
             self.rows.insert(at, row);
         }
     }
+}
+
+/// The keys in a batch's conditions and reads that none of its writes names.
+fn read_only_keys(batch: &Batch) -> BTreeSet<RowKey> {
+    let keys_of = |writes: bool| {
+        let ops = batch.ops.iter().filter(move |(_, op)| op.writes() == writes);
+        ops.flat_map(|(bucket, op)| op.keys().map(|key| row::place(*bucket, key)))
+    };
+    let conditions = batch.conditions.iter().map(|it| row::place(it.bucket, &it.key));
+    let mut keys: BTreeSet<RowKey> = conditions.chain(keys_of(false)).collect();
+    if !keys.is_empty() {
+        keys_of(true).for_each(|written| drop(keys.remove(&written)));
+    }
+    keys
 }
 
 /// The locked keys that do not change.
