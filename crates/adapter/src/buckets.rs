@@ -10,15 +10,13 @@ use base::Bytes;
 use handle::db::{Bucket, Error};
 use state::kv::sharded::{is_sharded, is_system};
 use state::kv::{self, Answer, BUCKETS, Outcome};
-use state::meta::Command;
+use state::meta::{Command, SPLIT_BYTES};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// Replicas of each shard of a system bucket. A smaller cluster has one on each node.
 const REPLICAS: u8 = 3;
-/// A shard of a system bucket is split when it has more bytes than this.
-const SPLIT_BYTES: u64 = 64 << 20;
 
 /// The numbers of the buckets that were found before. A number is never used for another bucket.
 #[derive(Default)]

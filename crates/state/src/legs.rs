@@ -311,6 +311,11 @@ impl Bounds {
         Ok(Bounds(ranges))
     }
 
+    /// Whether nothing is left.
+    pub fn are_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Whether nothing is missing.
     pub fn are_all(&self) -> bool {
         self.0 == [KeyRange::all()]
@@ -423,6 +428,11 @@ impl Ledger {
     /// Whether nothing is pledged.
     pub fn has_no_pledges(&self) -> bool {
         self.pledges.is_empty()
+    }
+
+    /// Whether there is neither a prepare record nor a commit record.
+    pub fn is_idle(&self) -> bool {
+        self.pledges.is_empty() && self.decisions.is_empty()
     }
 
     /// What is pledged.

@@ -309,6 +309,23 @@ pub fn pages(bucket: Bucket, home: Home) -> (KeyRange, [RowKey; 2]) {
     (KeyRange::of_prefix(&first[..first.len() - 4]), [0, 1].map(|root| grave(bucket, home, root)))
 }
 
+/// Gives a key's large value a home that no shard has seen, derived from `salt`. Returns the new row.
+pub fn rehome(row: Bytes, salt: u64) -> Bytes {
+    let Ok(decoded) = Row::decode(row.clone()) else { return row };
+    match Large::of(&decoded) {
+        Some(large) => Large::moved_to(&decoded, large.home.salted(salt)).encode(),
+        None => row,
+    }
+}
+
+/// The place of a page after [`rehome`].
+pub fn rehome_page(at: RowKey, salt: u64) -> RowKey {
+    let (Owner::Value(bucket, home), Some(number)) = (owner(&at), at.key.last_chunk()) else {
+        return at;
+    };
+    page(bucket, home.salted(salt), u32::from_be_bytes(*number))
+}
+
 /// The large value that the row at `at` tells of, if it is a key's that has one.
 pub fn home_of_key(at: &RowKey, row: &Bytes) -> Option<Home> {
     let row = if is_key(at) { Row::decode(row.clone()).ok()? } else { return None };
@@ -378,6 +395,12 @@ pub struct Home {
     pub(crate) slot: u64,
     /// Its own number; no other value of that slot has it.
     pub(crate) id: u64,
+}
+
+impl Home {
+    fn salted(self, salt: u64) -> Home {
+        Home { id: base::checksum::hash64(&self.id.to_le_bytes(), salt), ..self }
+    }
 }
 
 /// Where the page of a large value lies.

@@ -9,9 +9,9 @@ use client::{Client, Command, Value};
 use indicatif::{ProgressBar, ProgressStyle};
 use std::time::Duration;
 
-/// List, split and move the shards of hashed and ordered buckets
+/// List, split, merge and move the shards of hashed and ordered buckets
 ///
-/// The cluster splits and moves shards automatically. `underpin rebalance --dry-run` shows what it
+/// The cluster splits, merges and moves shards automatically. `underpin rebalance --dry-run` shows what it
 /// plans next.
 #[derive(Debug, clap::Subcommand)]
 pub enum Verb {
@@ -20,9 +20,11 @@ pub enum Verb {
     List(List),
     /// Split a shard: its keys from a given key on, or half of its hash range, move to a new shard
     Split(Split),
+    /// Merge a shard into the one before it
+    Merge(Merge),
     /// Move a shard's replicas to these nodes
     Move(Move),
-    /// Show progress until no shard is moving, being split or planned to move
+    /// Show progress until no shard is moving, being split or merged, or planned to move
     Wait(List),
 }
 
@@ -39,6 +41,15 @@ pub struct Split {
     shard: u64,
     /// The first key of the new shard, in an ordered bucket
     key: Option<String>,
+    #[command(flatten)]
+    connect: Connect,
+}
+
+#[derive(Debug, clap::Args)]
+pub struct Merge {
+    /// The shard's number, with or without an s
+    #[arg(value_parser = number)]
+    shard: u64,
     #[command(flatten)]
     connect: Connect,
 }
@@ -77,6 +88,11 @@ pub fn run(verb: &Verb) -> Done {
                 ),
             })
         }
+        Verb::Merge(args) => {
+            let words = ["UNDERPIN.SHARD", "MERGE", &args.shard.to_string()];
+            args.connect.client(0)?.call(&Command::repeatable(words)).map_err(Failed::call)?;
+            put(&format!("s{} is merging: its keys move to the shard before it", args.shard))
+        }
         Verb::Wait(args) => wait(&mut args.connect.client(0)?),
         Verb::Move(args) => {
             let mut words = vec!["UNDERPIN.SHARD".into(), "MOVE".into(), args.shard.to_string()];
@@ -102,6 +118,7 @@ fn list(client: &mut Client) -> Done {
         let nodes: Vec<String> = nodes.into_iter().map(|node| format!("n{node}")).collect();
         let leader = number("leader").filter(|leader| *leader > 0);
         let coming = number("split-from").map(|from| format!("its keys come from s{from}"));
+        let leaving = number("merging-into").map(|into| format!("merging into s{into}"));
         table.row([
             format!("s{}", number("shard").unwrap_or_default()),
             text("bucket"),
@@ -110,7 +127,10 @@ fn list(client: &mut Client) -> Done {
             leader.map_or_else(|| "none".into(), |leader| format!("n{leader}")),
             size(number("bytes").unwrap_or_default() as u64),
             number("requests").unwrap_or_default().to_string(),
-            coming.or((number("moving") == Some(1)).then(|| "moving".into())).unwrap_or_default(),
+            coming
+                .or(leaving)
+                .or((number("moving") == Some(1)).then(|| "moving".into()))
+                .unwrap_or_default(),
         ]);
     }
     put(table.text().trim_end())
@@ -128,7 +148,7 @@ fn wait(client: &mut Client) -> Done {
         let Value::Array(shards) = &answer else { return Ok(()) };
         let rests = |shard: &&Value| {
             let number = |name| field(shard, name).and_then(Value::integer);
-            number("split-from").is_none() && number("moving") != Some(1)
+            number("split-from").or(number("merging-into")).is_none() && number("moving") != Some(1)
         };
         let placed = shards.iter().filter(rests).count();
         if placed == shards.len() && planned.is_empty() {

@@ -68,7 +68,7 @@ function one(name) {
     const shards = (await api.redis(["UNDERPIN.SHARD", "LIST"])).map(api.named).filter((it) => it.bucket === name);
     const ordered = bucket.kind === "ordered";
     const rows = shards.map((it) => [
-      `s${it.shard}${it["split-from"] ? `, being split from s${it["split-from"]}` : ""}`,
+      `s${it.shard}${it["split-from"] ? `, being split from s${it["split-from"]}` : ""}${it["merging-into"] ? `, merging into s${it["merging-into"]}` : ""}`,
       ...(ordered ? [it.from ? { data: it.from } : "the first"] : []),
       it.nodes.map((node) => `n${node}`).join(" "),
       it.leader > 0 ? `n${it.leader}` : h("span", { class: "bad" }, "✖ none"),

@@ -10,15 +10,13 @@ use api::copies::Ask;
 use base::key::KEY_BYTES_MAX;
 use base::{Bytes, KeyRange, NodeId, ShardId};
 use state::kv::scan::{Walk, WalkReply, WalkRequest};
+use state::meta::SPLIT_BYTES;
 use state::meta::{COPIES_MAX, Command, SHARDS_MAX};
 use state::redis::Shape;
 use state::redis::args::{is, natural};
 use wire::resp::Out;
 
 pub(super) type Plan = Result<(Call, Want), Wrong>;
-
-/// A shard is split from so many bytes on, unless the bucket says otherwise.
-const SPLIT_BYTES: u64 = 64 << 20;
 
 /// Whether a bucket is to have shards of its own.
 pub(super) fn are_wanted(options: &[Bytes]) -> bool {
@@ -125,7 +123,7 @@ pub(super) fn write_range(reply: WalkReply, values: bool, out: &mut Out) {
     }
 }
 
-/// UNDERPIN.SHARD LIST | PLAN | SPLIT shard [key] | MOVE shard node [node ...]
+/// UNDERPIN.SHARD LIST | PLAN | SPLIT shard [key] | MERGE shard | MOVE shard node [node ...]
 pub(super) fn shard(_: &mut Conn, _: &mut Resp, _: &Context, args: &[Bytes]) -> Plan {
     let done = |command| Ok((Call::Members(Box::new(command)), Want::Done));
     match &args[1..] {
@@ -141,6 +139,9 @@ pub(super) fn shard(_: &mut Conn, _: &mut Resp, _: &Context, args: &[Bytes]) -> 
                 return Err(too_large("key", at.len() as u64, KEY_BYTES_MAX as u64));
             }
             done(Command::SplitSpan { shard, at, nodes: Vec::new() })
+        }
+        [word, shard] if is(word, "merge") => {
+            done(Command::Merge { shard: ShardId(natural(shard)?) })
         }
         [word, shard, nodes @ ..] if is(word, "move") && !nodes.is_empty() => {
             let shard = ShardId(natural(shard)?);

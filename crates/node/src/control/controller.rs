@@ -3,6 +3,7 @@
 //! A planned move becomes a record in the map, which the shard's leader makes true. A planned change
 //! of leader is requested at once.
 
+use super::merges::MergePlanner;
 use super::reports::REPORT_PERIOD;
 use crate::core::Origin;
 use crate::core::shard_ids::META;
@@ -25,6 +26,7 @@ pub(crate) struct Controller {
     plans_at: Mono,
     /// One for each number of replicas that shards have.
     planners: BTreeMap<u8, Planner>,
+    merges: MergePlanner,
 }
 
 impl Controller {
@@ -35,6 +37,7 @@ impl Controller {
             cx.store.replicas.get(&META).is_some_and(|meta| meta.leads() && meta.is_settled());
         if !leads {
             self.planners.clear();
+            self.merges = MergePlanner::default();
             // Whoever begins to lead hears of all shards first.
             self.plans_at = now + REPORT_PERIOD;
             return;
@@ -43,6 +46,7 @@ impl Controller {
             return;
         }
         self.plans_at = now + PERIOD;
+        self.merge(cx);
         let copies = cx.view().replica_counts();
         for copies in copies {
             let shown = cx.view().planner_input(copies);
@@ -56,6 +60,14 @@ impl Controller {
                     planner.take_back(planned.step.shard());
                 }
             }
+        }
+    }
+
+    fn merge(&mut self, cx: &mut Context) {
+        let Some(merge_after) = cx.core.options.merge_after else { return };
+        for shard in self.merges.plan(cx.cluster, cx.core.now.mono, merge_after) {
+            tracing::info!(node = %cx.core.me, %shard, "merging the shard into the one before it");
+            cx.store.propose(META, Command::Meta(Box::new(meta::Command::Merge { shard })));
         }
     }
 

@@ -86,6 +86,9 @@ pub(crate) fn follow_spans(cx: &mut Context, before: &BTreeMap<ShardId, SpanReco
             shard.begins_empty.get_or_insert(span.from.is_some());
         }
     }
+    if before.keys().any(|id| !cx.cluster.has_shard(*id)) {
+        cx.router.clients.keys_moved();
+    }
 }
 
 /// Creates a replica that a shard's leader has contacted, if this node is to have it.

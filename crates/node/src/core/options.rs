@@ -2,6 +2,7 @@
 
 use base::time::MILLISECOND;
 use protocols::{liveness, raft};
+use std::time::Duration;
 
 /// Settings of a node. Every field says its default and why.
 #[derive(Clone, Debug)]
@@ -64,6 +65,9 @@ pub struct Options {
     pub snapshot_chunks: usize,
     /// The pause between two passes that check all segment files. Six hours.
     pub scrub_ns: u64,
+    /// Small neighboring shards are merged when both have had few requests for so long. Default one
+    /// hour, so that shards which were split ahead of a load are still there when it comes.
+    pub merge_after: Option<Duration>,
     /// Globs of the channels whose messages this node publishes over a multicast tree. None: in a
     /// small cluster, sending directly is faster.
     pub multicast_channels: Vec<base::Bytes>,
@@ -101,6 +105,7 @@ impl Default for Options {
             flush_log_bytes: 32 << 20,
             memtables_bytes_max: 128 << 20,
             snapshot_chunks: 4,
+            merge_after: Some(Duration::from_secs(3_600)),
             multicast_channels: Vec::new(),
             scrub_ns: 6 * 3_600_000 * MILLISECOND,
         }

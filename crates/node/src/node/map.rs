@@ -22,7 +22,7 @@
 use super::Node;
 use crate::control::hosting;
 use crate::core::effect::Effect;
-use crate::core::peer::Message;
+use crate::core::peer::{Message, Size};
 use crate::core::shard_ids::META;
 use base::{Incarnation, Index, NodeId};
 use protocols::liveness;
@@ -66,6 +66,17 @@ impl Node {
         }
         self.tell_peers();
         let (tasks, control, mut cx) = self.parts();
+        // Until its leader reports anew, a merged shard counts with the bytes of both.
+        for (from, into) in
+            before.merges.iter().filter(|(from, _)| !cx.cluster.map.spans.contains_key(from))
+        {
+            let bytes = cx.cluster.sizes.remove(from).map_or(0, |size| size.bytes);
+            cx.cluster
+                .sizes
+                .entry(*into)
+                .or_insert(Size { shard: *into, ..Size::default() })
+                .bytes += bytes;
+        }
         hosting::follow_spans(&mut cx, &before.spans);
         control.hosting.check(&mut cx);
         tasks.leaderless.map_changed(&mut cx);

@@ -95,7 +95,10 @@ impl Node {
         membership::place_replicas(cx, &round);
         membership::forget_gone_replicas(cx, &round);
         tasks.recovery.tend(cx);
-        control.reports.tend(cx, |cx| tasks.split_points.sizes(&cx.store.replicas));
+        control.reports.tend(cx, |cx| {
+            tasks.split_points.forget_dropped(&cx.store.replicas);
+            tasks.split_points.sizes(&cx.store.replicas)
+        });
         control.controller.tend(cx);
         if control.hosting.needs_check {
             control.hosting.check(cx);

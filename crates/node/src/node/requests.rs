@@ -17,7 +17,7 @@ use api::{Answer, Call, FromConn, Reply, Request, log};
 use base::{Failure, Index, NotDone, Refusal, ShardId, Stamp};
 use state::kv::sharded::is_sharded;
 use state::kv::{COST_MAX_BEFORE, WHOLE_BYTES_MAX};
-use state::meta::LOGS_LEVEL;
+use state::meta::{LOGS_LEVEL, MERGES_LEVEL};
 
 /// Requests that were taken from their connections, and have gone nowhere yet.
 #[derive(Debug, Default)]
@@ -193,6 +193,7 @@ impl Node {
             Call::Kv(_) if self.cluster.map.apply_level >= COMPUTED_LEVEL => 0,
             Call::Id(_) => IDS_LEVEL,
             Call::Kv(batch) | Call::Once { batch, .. } if batch.computed() => COMPUTED_LEVEL,
+            Call::Members(command) if command.is_of_merges() => MERGES_LEVEL,
             Call::Members(command) if command.is_of_logs() => LOGS_LEVEL,
             Call::Members(command) if command.is_of_shards() => SHARDS_LEVEL,
             Call::Members(command) if command.is_of_buckets() => COPIES_LEVEL,

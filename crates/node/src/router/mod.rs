@@ -74,9 +74,15 @@ impl Router {
     /// Sends a request to a shard's leader, behind those that already wait for one.
     pub fn send_to(&mut self, cx: &mut Context, id: ShardId, request: Request) {
         if !cx.store.replicas.contains_key(&id) && !cx.cluster.has_shard(id) {
-            // Only a node that is just joining lacks one of the first shards.
             let origin = Origin::Client(request.conn, request.seq);
-            return cx.core.reply(origin, Err(Failure::NotDone(NotDone::NoQuorum)));
+            let why = match (cx.cluster.was_dropped(id), &request.call) {
+                // The shard was merged away, or dropped with its bucket.
+                (true, _) if Caller::of(request.conn).is_subrequest() => NotDone::Moved,
+                (true, Call::Kv(_)) => return self.route_anew(request),
+                // A node that is just joining lacks the first shards.
+                _ => NotDone::NoQuorum,
+            };
+            return cx.core.reply(origin, Err(Failure::NotDone(why)));
         }
         match self.parked.has(id) {
             true => self.parked.push(id, request),

@@ -22,11 +22,11 @@ pub(crate) enum Route {
 
 const DROPPED: Refusal = Refusal::Invalid("bucket: it has been dropped");
 
-/// Routes by the cluster map, corrected by what shards have said about splits in progress.
+/// Routes by the cluster map, corrected by what shards have said about splits and merges in progress.
 #[derive(Debug, Default)]
 pub(crate) struct Routes {
-    /// For each shard that is being given keys: the first position that is not known to have moved.
-    moved_before: BTreeMap<ShardId, Bytes>,
+    /// For each shard that gives keys, with its heir: the first position not known to have moved.
+    moved_before: BTreeMap<(ShardId, ShardId), Bytes>,
 }
 
 impl Routes {
@@ -169,11 +169,12 @@ impl Routes {
 
     /// The same for one position.
     pub fn learn_moved_at(&mut self, map: &ClusterMap, bucket: Bucket, position: &[u8]) -> bool {
-        let heir = map.shard_at(bucket, position).and_then(|from| heir_of(map, from, position));
-        let Some(heir) = heir else { return false };
-        self.moved_before.retain(|shard, _| map.moving.contains(shard));
+        let Some(from) = map.shard_at(bucket, position) else { return false };
+        let Some(heir) = heir_of(map, from, position) else { return false };
+        self.moved_before
+            .retain(|(from, heir), _| map.moving.contains(heir) || map.merges.contains_key(from));
         let next = Bytes::from([position, &[0]].concat());
-        let known = self.moved_before.entry(heir).or_default();
+        let known = self.moved_before.entry((from, heir)).or_default();
         let is_new = *known < next;
         *known = next.max(known.clone());
         is_new
@@ -182,12 +183,15 @@ impl Routes {
     /// The shard to which a position is known to have moved.
     fn now_at(&self, map: &ClusterMap, from: ShardId, position: &[u8]) -> Option<ShardId> {
         let heir = heir_of(map, from, position)?;
-        self.moved_before.get(&heir).filter(|known| position < &known[..]).map(|_| heir)
+        self.moved_before.get(&(from, heir)).filter(|known| position < &known[..]).map(|_| heir)
     }
 }
 
 /// The shard to which `from` is giving a position, or is going to.
 fn heir_of(map: &ClusterMap, from: ShardId, position: &[u8]) -> Option<ShardId> {
+    if let Some(heir) = map.merges.get(&from) {
+        return Some(*heir);
+    }
     let heir = map.moving.iter().find(|shard| map.spans[shard].from == Some(from))?;
     (map.spans[heir].start <= position).then_some(*heir)
 }

@@ -263,6 +263,8 @@ fn described_span(view: View, id: ShardId) -> Option<Answer> {
         Answer::Integer(size.load as i64),
         text("moving"),
         Answer::Integer(is_moving(view, span).into()),
+        text("merging-into"),
+        view.map.merges.get(&id).map_or(Answer::Nil, |into| Answer::Integer(into.0 as i64)),
     ]))
 }
 

@@ -3,7 +3,7 @@
 use super::{Context, Purpose, gone};
 use crate::core::Origin;
 use api::{Call, Reply};
-use base::{Failure, Mono, ShardId};
+use base::{Failure, Mono, NotDone, ShardId};
 use state::kv::Bucket;
 use state::kv::scan::{Walk, WalkReply, WalkRequest};
 use std::collections::BTreeMap;
@@ -61,6 +61,12 @@ impl Counts {
                     return self.count_next(cx, id);
                 }
                 Ok(Reply::Walk(WalkReply::Count(count.counted)))
+            }
+            // The shard has been merged into one that may have been counted already.
+            Err(Failure::NotDone(NotDone::Moved)) => {
+                let (client, bucket) = ((count.origin, count.until), count.bucket);
+                self.open.remove(&id);
+                return self.begin(cx, client, bucket);
             }
             Ok(_) => Err(Failure::Unknown),
             Err(failure) => Err(failure),

@@ -9,7 +9,7 @@
 //! | `transaction` | requests that read or write keys of several shards |
 //! | `count`, `scan`, `watch` | `DBSIZE`, scans and watches of a sharded bucket |
 //! | `snapshot_read` | a consistent snapshot of all shards |
-//! | `split`, `split_points` | splitting a shard, and deciding when and where |
+//! | `split`, `split_points` | moving keys in a split or a merge, and when and where to split |
 //! | `failover` | the outcome of a forwarded write whose answer was lost |
 //! | `leaderless` | buckets without a leader |
 //! | `catalog` | which buckets, shards and logs exist |
@@ -28,7 +28,7 @@ mod purpose;
 mod scan;
 mod snapshot_read;
 mod split;
-mod split_points;
+pub mod split_points;
 pub mod transaction;
 pub mod tree;
 mod watch;

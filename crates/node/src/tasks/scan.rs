@@ -12,7 +12,7 @@ use crate::core::Origin;
 use crate::core::levels::RANGES_LEVEL;
 use api::{Call, Reply};
 use base::{Bytes, Failure, Key, KeyRange, Mono, NotDone, Refusal, Stamp};
-use state::kv::scan::{Cursor, Found, Walk, WalkReply, WalkRequest};
+use state::kv::scan::{Cursor, Found, Walk, WalkReply, WalkRequest, slot};
 use state::kv::sharded::{is_ordered, of_prefix};
 use state::kv::{Bucket, Walker, glob};
 use std::collections::{BTreeMap, VecDeque};
@@ -168,7 +168,9 @@ impl Scans {
             Err(refusal) => return self.end(cx, id, Err(Failure::Refused(refusal))),
         };
         let scan = self.open.get_mut(&id).expect("just seen");
-        (scan.again_at, scan.shard_end) = (None, cx.cluster.map.end_of(shard));
+        let map = &cx.cluster.map;
+        scan.again_at = None;
+        scan.shard_end = map.spans.get(&shard).and_then(|span| map.positions_of(span).end);
         cx.send(shard, until, Call::Walk(WalkRequest { bucket, walk }), Purpose::Scan(id));
     }
 
@@ -178,11 +180,9 @@ impl Scans {
         let Some(scan) = self.open.get_mut(&id) else { return };
         let (next, mut found) = match result {
             Ok(Reply::Walk(WalkReply::Range { next, found })) => (next, found),
-            // One that began with a part of the slots does not know where it ends.
-            Ok(Reply::Walk(WalkReply::Page { next: Cursor(0), found })) => {
-                (scan.shard_end.take(), found)
+            Ok(Reply::Walk(WalkReply::Page { next, found })) => {
+                cut_page(next, found, scan.shard_end.take())
             }
-            Ok(Reply::Walk(WalkReply::Page { next, found })) => (Some(next.position()), found),
             Err(Failure::NotDone(NotDone::Moved)) if now < scan.until => {
                 scan.again_at = Some(now + AGAIN);
                 let (bucket, start) = (scan.bucket, scan.left.start.clone());
@@ -241,4 +241,13 @@ impl Scans {
             cx.finish(scan.origin, result);
         }
     }
+}
+
+/// Ends a page of a hashed bucket where the map says that its shard ends. A shard that the bucket was
+/// created with does not know its end, and a merge may have given it keys beyond the end known here.
+fn cut_page(next: Cursor, mut found: Vec<Found>, end: Option<Key>) -> (Option<Key>, Vec<Found>) {
+    let next = (next != Cursor(0)).then(|| next.position());
+    let Some(end) = end else { return (next, found) };
+    found.retain(|found| slot(&found.key) < Cursor::of_position(&end).0);
+    (Some(next.filter(|next| *next < end).unwrap_or(end)), found)
 }

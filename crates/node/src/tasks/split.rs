@@ -1,4 +1,5 @@
-//! Splitting a shard: it gives the upper part of its keys to a new shard, in batches.
+//! Splitting a shard: it gives the upper part of its keys to a new shard, in batches. A merge is the
+//! same with all keys, which go to the shard before.
 //!
 //! The node that leads the old shard sees to it. Each batch is a transaction over the two shards, so at any
 //! moment a key has one owner, whoever dies:
@@ -17,6 +18,10 @@
 //!
 //! Whoever asks the old shard for a key that it has given away is told so, and asks the new one. Once that has
 //! all, the cluster's map says where its keys are.
+//!
+//! A merged shard holds the commit records of its batches, so it is removed only when these are gone.
+//! Its large values get new homes: the receiver may have had them before a split, and may still be
+//! deleting their pages.
 
 use super::context::SHORT;
 use super::{Context, Purpose};
@@ -27,7 +32,7 @@ use state::computed::RowChange;
 use state::kv::Bucket;
 use state::kv::scan::{Cursor, Found, Walk, WalkReply, WalkRequest};
 use state::kv::sharded::{boundary, is_ordered};
-use state::legs::{Name, Step};
+use state::legs::{Ledger, Name, Step};
 use state::row::{self, Home};
 use state::vote::Vote;
 use state::{RowKey, meta};
@@ -59,6 +64,7 @@ pub(crate) struct Splits {
 #[derive(Debug)]
 struct KeyBatch {
     from: ShardId,
+    is_merge: bool,
     bucket: Bucket,
     name: Name,
     range: KeyRange,
@@ -85,26 +91,25 @@ pub(crate) enum SplitStep {
 }
 
 impl Splits {
-    /// Starts or resumes the splits that the map lists.
+    /// Starts or resumes the splits and merges that the map lists.
     pub fn tend(&mut self, cx: &mut Context) {
-        let now = cx.core.now.mono;
-        let moving = cx
-            .cluster
-            .map
-            .moving
-            .iter()
-            .filter_map(|to| Some((*to, cx.cluster.map.spans[to].from?)));
-        let led = |from: &ShardId| cx.store.replicas.get(from).is_some_and(|shard| shard.leads());
-        let mine: Vec<(ShardId, ShardId)> = moving.filter(|(_, from)| led(from)).collect();
-        self.moves.retain(|to, _| mine.iter().any(|(mine, _)| mine == to));
-        self.tight.retain(|to, _| cx.cluster.map.moving.contains(to));
+        let (now, map) = (cx.core.now.mono, &cx.cluster.map);
+        let splits = map.moving.iter().filter_map(|to| Some((*to, map.spans[to].from?)));
+        let merges = map.merges.iter().map(|(from, to)| (*to, *from));
+        let mine: BTreeMap<ShardId, ShardId> =
+            splits.chain(merges).filter(|(_, from)| cx.store.leads(*from)).collect();
+        self.moves.retain(|to, batch| mine.get(to) == Some(&batch.from));
+        self.tight.retain(|to, _| mine.contains_key(to));
         for (to, from) in mine {
             let rests = self.moves.get(&to).map(|it| it.rest_until);
             let is_due = rests.is_none_or(|until| until > Mono(0) && until <= now);
             // Keys that have yet to arrive from an earlier split would seem to have gone.
             let [start, end] = [from, to].map(|id| cx.cluster.map.spans[&id].start.clone());
-            if is_due && cx.store.replicas[&from].has_for_sure(&KeyRange { start, end: Some(end) })
-            {
+            let is_ready = match cx.cluster.map.merges.contains_key(&from) {
+                true => cx.store.replicas[&from].knows_bounds(),
+                false => cx.store.replicas[&from].has_for_sure(&KeyRange { start, end: Some(end) }),
+            };
+            if is_due && is_ready {
                 self.move_next(cx, to, from);
             }
         }
@@ -112,25 +117,44 @@ impl Splits {
 
     /// The next batch goes, or all have gone.
     fn move_next(&mut self, cx: &mut Context, to: ShardId, from: ShardId) {
-        let Some(span) = cx.cluster.map.spans.get(&to) else { return };
-        let (bucket, start, end) =
-            (Bucket(span.bucket), span.start.clone(), cx.cluster.map.end_of(from));
+        let map = &cx.cluster.map;
+        let is_merge = map.merges.get(&from) == Some(&to);
+        let span = match is_merge {
+            true => map.spans.get(&from),
+            false => map.spans.get(&to).filter(|span| span.from == Some(from)),
+        };
+        let Some(span) = span else { return };
+        let (bucket, start, end) = (Bucket(span.bucket), span.start.clone(), map.end_of(from));
         let ledger = cx.store.replicas.get(&from).and_then(|shard| shard.machine.ledger());
         let next = match ledger.and_then(|ledger| ledger.bounds()) {
             Some(bounds) => bounds.next(&start),
             None => Some(start.clone()),
         };
         let next = next.filter(|next| end.as_ref().is_none_or(|end| next < end));
+        let is_idle = ledger.is_some_and(Ledger::is_idle);
         let name = cx.new_name();
         let range = KeyRange { start: next.clone().unwrap_or(start), end };
         let (rows, gone, values, rest_until) = (Vec::new(), Vec::new(), Vec::new(), Mono(0));
-        let batch =
-            KeyBatch { from, bucket, name, range: range.clone(), rows, gone, values, rest_until };
+        let batch = KeyBatch {
+            from,
+            is_merge,
+            bucket,
+            name,
+            range: range.clone(),
+            rows,
+            gone,
+            values,
+            rest_until,
+        };
         self.moves.insert(to, batch);
         if next.is_none() {
+            let command = match is_merge {
+                true if !is_idle => return self.pause(cx, to),
+                true => meta::Command::EndMerge { shard: from },
+                false => meta::Command::EndSplit { shard: to },
+            };
             self.shrunk.push(from); // It has less now, and may still have too much.
-            let command = Box::new(meta::Command::EndSplit { shard: to });
-            return self.send(cx, to, META, Call::Members(command), SplitStep::End);
+            return self.send(cx, to, META, Call::Members(Box::new(command)), SplitStep::End);
         }
         let tight = self.tight.get(&to).copied().unwrap_or_default();
         let bytes = BATCH_BYTES >> tight.min(8);
@@ -295,8 +319,6 @@ impl KeyBatch {
         let space = row::space(self.bucket);
         for Found { key, value, .. } in found {
             let (at, row) = (RowKey { space, key }, value.unwrap_or_default());
-            let beside = row::beside(&at, &row).into_iter();
-            self.rows.extend(beside.map(|at| RowChange::Put(at, Bytes::new())));
             if let Some(home) = row::home_of_key(&at, &row) {
                 let (pages, tombstones) = row::pages(self.bucket, home);
                 self.gone
@@ -304,6 +326,10 @@ impl KeyBatch {
                 self.values.push((home, pages));
             }
             self.gone.push(RowChange::Delete(at.clone()));
+            let row =
+                if self.is_merge && row::is_key(&at) { row::rehome(row, self.from.0) } else { row };
+            let beside = row::beside(&at, &row).into_iter();
+            self.rows.extend(beside.map(|at| RowChange::Put(at, Bytes::new())));
             self.rows.push(RowChange::Put(at, row));
         }
     }
@@ -315,7 +341,9 @@ impl KeyBatch {
         }
         let space = row::space(self.bucket);
         let put = |Found { key, value, .. }| {
-            RowChange::Put(RowKey { space, key }, value.unwrap_or_default())
+            let at = RowKey { space, key };
+            let at = if self.is_merge { row::rehome_page(at, self.from.0) } else { at };
+            RowChange::Put(at, value.unwrap_or_default())
         };
         found.into_iter().map(put).collect()
     }

@@ -18,7 +18,9 @@ use std::time::Duration;
 
 /// Requests a second from which on a shard is split for its load.
 const BUSY: u64 = 5_000;
-/// Over so long.
+/// Requests a second below which a shard may be merged.
+pub(crate) const QUIET: u64 = BUSY / 20;
+/// Requests are counted over so long.
 const BUSY_FOR: Duration = Duration::from_secs(5);
 /// Shards with less need not be measured again and again.
 const MEASURED: u64 = 4 << 20;
@@ -30,9 +32,9 @@ const MEASURE: Duration = Duration::from_secs(8);
 /// The sizes and request rates of the shards that this node leads.
 #[derive(Debug, Default)]
 pub(crate) struct SplitPoints {
-    /// Shards that are being measured, and how much was written to each when it was last.
+    /// Shards that are being measured, and how much had been written to each when it last was, and when.
     measuring: BTreeSet<ShardId>,
-    measured: BTreeMap<ShardId, u64>,
+    measured: BTreeMap<ShardId, (u64, Mono)>,
     bytes: BTreeMap<ShardId, u64>,
     /// For each shard: a time, its count of requests then, and its request rate before that.
     asked: BTreeMap<ShardId, (Mono, u64, u64)>,
@@ -47,6 +49,13 @@ impl SplitPoints {
             Some(Size { shard: *id, bytes: *self.bytes.get(id)?, load: load / 10 * 10 })
         };
         led.filter_map(size).collect()
+    }
+
+    /// Forgets the shards that are no longer here.
+    pub fn forget_dropped(&mut self, replicas: &Replicas) {
+        self.measured.retain(|id, _| replicas.contains_key(id));
+        self.bytes.retain(|id, _| replicas.contains_key(id));
+        self.asked.retain(|id, _| replicas.contains_key(id));
     }
 
     /// Has a shard measured again, although nothing was written to it.
@@ -73,7 +82,7 @@ impl SplitPoints {
                 continue;
             }
             let count = shard.samples.count();
-            let (since, before, _) = *self.asked.entry(*id).or_insert((now, count, 0));
+            let (since, before, load) = *self.asked.entry(*id).or_insert((now, count, 0));
             let is_ordered = is_ordered(Bucket(span.bucket));
             if since + BUSY_FOR <= now {
                 // A replica that left and came back counts anew.
@@ -87,18 +96,24 @@ impl SplitPoints {
             let has = self.bytes.get(id).copied().unwrap_or_default();
             let more = has.max(MEASURED).min(split_bytes) / 4;
             let is_due = match self.measured.get(id) {
-                Some(measured) => shard.written > measured + more,
+                Some((written, _)) if shard.written > written + more => true,
+                // Deletes write little, so a shard that has shrunk is found only by looking again.
+                Some((written, at)) => {
+                    let is_old = cx.core.options.merge_after.is_some_and(|it| *at + it / 2 <= now);
+                    shard.written > *written && load < QUIET && is_old
+                }
                 // What it had when this node began to lead it, nobody here has counted.
-                None => shard.descriptor.spaces.contains_key(&row::space(Bucket(span.bucket))),
+                None => {
+                    has > 0
+                        || shard.descriptor.spaces.contains_key(&row::space(Bucket(span.bucket)))
+                }
             };
-            let gives =
-                cx.cluster.map.moving.iter().any(|to| cx.cluster.map.spans[to].from == Some(*id));
             if is_due
-                && !gives
+                && !cx.cluster.map.is_resizing(*id)
                 && self.measuring.len() < MEASURED_AT_ONCE
                 && self.measuring.insert(*id)
             {
-                self.measured.insert(*id, shard.written);
+                self.measured.insert(*id, (shard.written, now));
                 grown.push((*id, Bucket(span.bucket)));
             }
         }

@@ -16,7 +16,7 @@ use crate::core::Origin;
 use api::watch::{KeyChange, Seen, Version, Watch, Watched};
 use api::{BYTES_IN_FLIGHT_MAX, Call, Reply};
 use base::time::MILLISECOND;
-use base::{Bytes, ConnId, Failure, KeyRange, Mono, Refusal, ShardId};
+use base::{Bytes, ConnId, Failure, KeyRange, Mono, NotDone, Refusal, ShardId};
 use state::kv::sharded::{at_position, of_prefix};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -140,6 +140,10 @@ impl Watches {
             // Its replica may have gone elsewhere meanwhile.
             Err(Failure::NotDone(_)) if it.round == Round::Waits => {
                 return self.ask_round(cx, id, Round::Looks);
+            }
+            Err(Failure::NotDone(NotDone::Moved)) => {
+                it.read_again |= it.round == Round::Looks;
+                return self.ask_round(cx, id, Round::Begins);
             }
             Err(failure) => return self.end(cx, id, Err(failure)),
             Ok(_) => return self.end(cx, id, Err(Failure::Unknown)),

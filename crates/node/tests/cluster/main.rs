@@ -13,6 +13,7 @@ mod groups;
 mod legs;
 mod levels;
 mod members;
+mod merges;
 mod moments;
 mod moves;
 mod parts;

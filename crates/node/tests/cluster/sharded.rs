@@ -405,7 +405,7 @@ pub fn split(cluster: &mut Cluster, at: &str) {
 }
 
 /// What a whole SCAN finds, in order.
-fn scan(cluster: &mut Cluster, bucket: Bucket, kind: Option<state::row::Kind>) -> Vec<Bytes> {
+pub fn scan(cluster: &mut Cluster, bucket: Bucket, kind: Option<state::row::Kind>) -> Vec<Bytes> {
     let (mut cursor, mut seen) = (Cursor(0), Vec::new());
     loop {
         let walk = Walk::Page { cursor, matching: None, count: 40, values: false, kind };

@@ -35,9 +35,12 @@ enum Asked {
 }
 
 impl Mover {
-    /// One copy of some shard goes to a node that has none.
+    /// Some shard is merged into the one before it, or one of its replicas goes to a node that has none.
     fn move_one(&mut self, random: &mut Random) -> Option<Vec<Bytes>> {
         let (shard, mut nodes) = random.pick(&std::mem::take(&mut self.shards))?.clone();
+        if random.chance(1, 2) {
+            return Some(command(&["UNDERPIN.SHARD", "MERGE", &shard.to_string()]));
+        }
         let free: Vec<i64> = (1..=NODES as i64).filter(|node| !nodes.contains(node)).collect();
         let leaves = random.below(nodes.len() as u64) as usize;
         nodes[leaves] = *random.pick(&free)?;

@@ -19,12 +19,14 @@
 mod buckets;
 mod logs;
 mod members;
+mod merges;
 mod pack;
 mod sharded;
 
 pub use buckets::{BucketRecord, COPIES_MAX, Members};
 pub use logs::{LOG_REPLICAS, LOGS_LEVEL};
-pub use sharded::{GIVEN_FIRST, SHARDS_MAX, ShardedRecord, SpanRecord};
+pub use merges::MERGES_LEVEL;
+pub use sharded::{GIVEN_FIRST, SHARDS_MAX, SPLIT_BYTES, ShardedRecord, SpanRecord};
 
 use crate::{Change, Changes, RowKey, Space};
 use base::codec::{DecodeError, Reader, Writer};
@@ -46,6 +48,7 @@ const TAG_SHARDED: u8 = 7;
 const TAG_SPAN: u8 = 8;
 const TAG_GIVEN: u8 = 9;
 const TAG_ZONE: u8 = 10;
+const TAG_MERGE: u8 = 11;
 
 /// Longest address or name.
 const TEXT_BYTES_MAX: usize = 1 << 10;
@@ -192,6 +195,16 @@ pub enum Command {
         /// The new shard.
         shard: ShardId,
     },
+    /// A shard gives all its keys to the one before it.
+    Merge {
+        /// The shard.
+        shard: ShardId,
+    },
+    /// That is done, and the shard is removed.
+    EndMerge {
+        /// The shard that has given its keys away.
+        shard: ShardId,
+    },
     /// A shard is to have its replicas on these nodes.
     PlaceSpan {
         /// The shard.
@@ -232,6 +245,11 @@ impl Command {
             self,
             Command::CreateBucket(_) | Command::DropBucket { .. } | Command::MoveBucket { .. }
         )
+    }
+
+    /// Whether it is about a merge.
+    pub fn is_of_merges(&self) -> bool {
+        matches!(self, Command::Merge { .. } | Command::EndMerge { .. })
     }
 
     /// Whether it is about logs.
@@ -327,6 +345,8 @@ pub struct ClusterMap {
     pub starts: BTreeMap<(u16, Bytes), ShardId>,
     /// Those among them that are being given what they are to have.
     pub moving: BTreeSet<ShardId>,
+    /// The shards that are being merged, each with the shard that gets its keys.
+    pub merges: BTreeMap<ShardId, ShardId>,
     /// The last number that was given to a shard or a replica.
     pub given: u64,
 }
@@ -379,6 +399,9 @@ impl ClusterMap {
                 self.sharded.insert(sharded.number, sharded);
             }
             TAG_SPAN => self.learn_span(SpanRecord::decode(&mut row)?),
+            TAG_MERGE => {
+                self.merges.insert(ShardId(crate::row::big_endian(&mut key)?), ShardId(row.u64()?));
+            }
             TAG_GIVEN => self.given = row.u64()?,
             seen => return Err(DecodeError::unknown("cluster record", seen)),
         }
@@ -426,6 +449,11 @@ impl ClusterMap {
             }
             Command::SplitSpan { shard, at, nodes } => self.split_span(*shard, at, nodes, changes),
             Command::EndSplit { shard } => self.end_split(*shard, changes),
+            Command::Merge { shard } => self.begin_merge(*shard, changes),
+            Command::EndMerge { shard } => {
+                self.end_merge(*shard, changes);
+                Ok(())
+            }
             Command::CreateSharded { name, ordered, copies, split_bytes, nodes } => {
                 let about = (&name[..], *ordered, *copies, *split_bytes);
                 let made = self.create_sharded(about, nodes, changes);

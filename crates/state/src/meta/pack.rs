@@ -29,6 +29,7 @@ impl ClusterMap {
             !self.buckets.is_empty(),
             self.given > 0,
             !self.zones.is_empty(),
+            !self.merges.is_empty(),
         ];
         if more.contains(&true) {
             out.u32(self.draining.len() as u32);
@@ -45,11 +46,18 @@ impl ClusterMap {
             out.u32(self.spans.len() as u32);
             self.spans.values().for_each(|span| span.encode(out));
         }
-        if !self.zones.is_empty() {
+        if more[3..].contains(&true) {
             out.u32(self.zones.len() as u32);
             for (node, zone) in &self.zones {
                 out.u64(node.0);
                 out.blob(zone.as_bytes());
+            }
+        }
+        if !self.merges.is_empty() {
+            out.u32(self.merges.len() as u32);
+            for (from, into) in &self.merges {
+                out.u64(from.0);
+                out.u64(into.0);
             }
         }
     }
@@ -95,6 +103,11 @@ impl ClusterMap {
         if r.left() > 0 {
             for _ in 0..r.count(9)? {
                 map.zones.insert(NodeId(r.u64()?), text(r)?);
+            }
+        }
+        if r.left() > 0 {
+            for _ in 0..r.count(16)? {
+                map.merges.insert(ShardId(r.u64()?), ShardId(r.u64()?));
             }
         }
         Ok(map)
@@ -364,6 +377,14 @@ impl Command {
                 out.u32(nodes.len() as u32);
                 nodes.iter().for_each(|nodes| encode_nodes(nodes, out));
             }
+            Command::Merge { shard } => {
+                out.u8(17);
+                out.u64(shard.0);
+            }
+            Command::EndMerge { shard } => {
+                out.u8(18);
+                out.u64(shard.0);
+            }
             Command::DropLogs { set } => {
                 out.u8(16);
                 out.u128(*set);
@@ -436,6 +457,8 @@ impl Command {
                 Command::CreateLogs { set, nodes: nodes.collect::<Result<_, _>>()? }
             }
             16 => Command::DropLogs { set: reader.u128()? },
+            17 => Command::Merge { shard: ShardId(reader.u64()?) },
+            18 => Command::EndMerge { shard: ShardId(reader.u64()?) },
             seen => return Err(DecodeError::unknown("cluster command", seen)),
         })
     }

@@ -22,6 +22,8 @@ use std::ops::Bound;
 
 /// The most shards that a bucket is made with.
 pub const SHARDS_MAX: usize = 4_096;
+/// A shard is split when it has more bytes than this, unless its bucket says otherwise.
+pub const SPLIT_BYTES: u64 = 256 << 20;
 /// Numbers up to here are those of the shards and replicas that a cluster begins with.
 pub const GIVEN_FIRST: u64 = 1 << 16;
 /// The apply level from which on shards of hashed buckets are split.
@@ -127,11 +129,12 @@ impl ClusterMap {
 
     /// What a shard has, is being given, or has not finished giving away.
     pub fn positions_of(&self, span: &SpanRecord) -> KeyRange {
-        KeyRange { start: span.start.clone(), end: self.end_of(span.shard) }
+        let last = self.merging_into(span.shard).unwrap_or(span.shard);
+        KeyRange { start: span.start.clone(), end: self.end_of(last) }
     }
 
     /// How many shards a hashed bucket had before any was split: its second began where no split cuts.
-    fn made_with(&self, bucket: u16) -> usize {
+    pub(super) fn made_with(&self, bucket: u16) -> usize {
         let most = self.spans_of(bucket).count().min(SHARDS_MAX) as u16;
         let began =
             |shards: &u16| self.starts.contains_key(&(bucket, even_start(1, *shards).position()));
@@ -242,6 +245,9 @@ impl ClusterMap {
             || self.moving.iter().any(|shard| self.spans[shard].from == Some(from))
         {
             return Err(Answer::Invalid("shard: it is being split already"));
+        }
+        if self.is_resizing(from) {
+            return Err(Answer::Invalid("shard: it is being merged; try again afterwards"));
         }
         if *at <= known.start || self.end_of(from).is_some_and(|end| *at >= end) {
             return Err(Answer::Invalid(
@@ -357,6 +363,7 @@ impl ClusterMap {
 
     pub(super) fn remove_span(&mut self, span: SpanRecord, changes: &mut Changes) {
         self.moving.remove(&span.shard);
+        self.forget_merge(span.shard, changes);
         changes.push(Change::Delete(place(TAG_SPAN, &[span.shard.0])));
         self.starts.remove(&(span.bucket, span.start));
         self.spans.remove(&span.shard);

@@ -427,6 +427,14 @@ impl Large {
         Large::read(&mut Reader::new(row.value.slice(1..))).ok()
     }
 
+    /// The same value with its pages at another home.
+    pub(crate) fn moved_to(row: &Row, home: Home) -> Row {
+        let mut value = row.value.to_vec();
+        value[9..17].copy_from_slice(&home.slot.to_le_bytes());
+        value[17..25].copy_from_slice(&home.id.to_le_bytes());
+        Row { value: value.into(), ..row.clone() }
+    }
+
     /// The same value, to be looked at again at this time.
     pub(crate) fn look_at(row: &Row, look_ms: u64) -> Row {
         let mut value = row.value.to_vec();

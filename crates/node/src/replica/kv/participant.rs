@@ -51,11 +51,21 @@ impl Replica {
         bounds.or_else(|| self.begins_empty.unwrap_or(true).then(Arc::default))
     }
 
-    /// Whether this replica leads, has all of these keys, and is about to be given no others.
-    pub fn has_for_sure(&self, keys: &KeyRange) -> bool {
+    /// Whether this replica leads, knows which keys it has, and is about to be given no others.
+    pub fn knows_bounds(&self) -> bool {
         let is_quiet = self.machine.ledger().is_some_and(|ledger| ledger.coming().next().is_none());
-        let knows = self.leads() && self.is_settled() && self.loading.is_none();
-        knows && is_quiet && self.bounds().is_none_or(|bounds| bounds.cover(keys))
+        self.leads() && self.is_settled() && self.loading.is_none() && is_quiet
+    }
+
+    /// The same, and it has all of these keys.
+    pub fn has_for_sure(&self, keys: &KeyRange) -> bool {
+        self.knows_bounds() && self.bounds().is_none_or(|bounds| bounds.cover(keys))
+    }
+
+    /// Whether a merge has taken all its keys. It then joins no further transaction, so that it can be
+    /// removed once its present ones are over.
+    fn is_retired(&self) -> bool {
+        self.machine.ledger().and_then(Ledger::bounds).is_some_and(|bounds| bounds.are_empty())
     }
 
     /// Whether a batch is about a key that the shard has given to another one, or not been given yet; or about
@@ -72,6 +82,13 @@ impl Replica {
 
     /// The same of a step's rows.
     pub(in crate::replica) fn is_foreign_step(&self, step: &Step) -> bool {
+        let joins = matches!(
+            step,
+            Step::Hold { .. } | Step::Guard { .. } | Step::HoldRange { .. } | Step::Prepare { .. }
+        );
+        if joins && self.is_retired() {
+            return true;
+        }
         let (Some(bounds), Step::Hold { rows, .. }) = (self.bounds(), step) else {
             return false;
         };
@@ -221,8 +238,7 @@ impl Replica {
 
     /// Whether transactions over several shards have anything here.
     pub fn has_transactions(&self) -> bool {
-        let idle = |ledger: &Ledger| ledger.has_no_pledges() && ledger.decisions().next().is_none();
-        !self.writes.holds.are_none() || !self.machine.ledger().is_none_or(idle)
+        !self.writes.holds.are_none() || !self.machine.ledger().is_none_or(Ledger::is_idle)
     }
 
     /// Lets go of what transactions hold that nobody works for any more. A new leader learns here what was

@@ -379,6 +379,7 @@ impl Transactions {
                 let keys: Vec<_> = keys.collect();
                 cx.learn_moved(keys.iter().map(|(bucket, key)| (*bucket, key)));
             }
+            (Err(Failure::NotDone(NotDone::Moved)), _) => transaction.ends = Some(End::Retry),
             (Err(failure), _) => transaction.ends = Some(End::Fails(failure)),
         }
         if self.open.get(&id).is_some_and(|it| it.unanswered == 0) {
