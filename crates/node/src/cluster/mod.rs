@@ -20,7 +20,7 @@ pub(crate) use members::first_map;
 pub(crate) use rings::GONE;
 
 use crate::core::Core;
-use crate::core::peer::Size;
+use crate::core::peer::{NodeLoad, Size};
 use crate::core::shard_ids::is_dynamic;
 use crate::replica::Store;
 use base::{Index, NodeId, ShardId};
@@ -39,6 +39,8 @@ pub(crate) struct Cluster {
     pub start_index: StartIndex,
     pub leaders: Leaders,
     pub sizes: BTreeMap<ShardId, Size>,
+    /// What each node last reported about its machine.
+    pub loads: BTreeMap<NodeId, NodeLoad>,
     /// For each leaderless bucket that was counted since the ring last changed: the parts that are
     /// still being handed over, and the nodes that may hold keys of each.
     pub holders: BTreeMap<Bucket, BTreeMap<u16, Vec<NodeId>>>,

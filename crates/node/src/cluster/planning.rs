@@ -3,13 +3,14 @@
 use super::View;
 use crate::core::peer::Size;
 use base::{Incarnation, Mono, NodeId, ShardId};
+use protocols::placement::load::FULL_SHARE;
 use protocols::placement::{self, Machine, Move, Piece, Planned, Planner};
 use state::meta::{self, SpanRecord};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// Nobody has told how large disks are; so all count the same.
+/// The size that all disks are taken to have until every live node has reported its own.
 const CAPACITY: u64 = 1 << 40;
 
 /// What the planner is planner_input.
@@ -59,13 +60,21 @@ impl View<'_> {
     pub fn planner_input(&self, copies: u8) -> Input {
         let now = self.core.now.mono;
         let patience = Duration::from_nanos(self.core.options.lost_ns * 3);
+        let loads = &self.cluster.loads;
+        let live = || self.map.active().map(|it| it.node).filter(|it| self.core.hears(*it));
+        let knows_disks = live().all(|node| loads.contains_key(&node));
+        let is_strained = |node: NodeId| loads.get(&node).is_some_and(|it| it.usage.is_strained());
+        let can_spare = live().filter(|node| !is_strained(*node)).count() >= usize::from(copies);
         let machine = |record: &meta::NodeRecord| {
             let (node, silent) = (record.node, self.core.roster.silent_since(record.node));
             let draining = self.map.draining.contains(&node);
             let known = record.incarnation.0 != 0;
+            let load = loads.get(&node);
             Machine {
                 node,
-                capacity: CAPACITY,
+                capacity: load.filter(|_| knows_disks).map_or(CAPACITY, |it| it.usage.disk_bytes),
+                lead_share: load.map_or(FULL_SHARE, |it| it.lead_share),
+                is_strained: can_spare && is_strained(node),
                 zone: self.map.zone_of(node).to_owned(),
                 takes: known && silent.is_none() && !draining,
                 leaving: draining || silent.is_some_and(|since| since + patience <= now),

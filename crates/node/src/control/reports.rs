@@ -1,10 +1,11 @@
-//! What the leader of a dynamic shard tells the other nodes: that it leads, and the shard's size.
+//! What a node tells the others: which dynamic shards it leads, their sizes, and its own load.
 
-use crate::core::levels::SHARDS_LEVEL;
-use crate::core::peer::{Leadership, Message, Size};
+use crate::core::levels::{SHARDS_LEVEL, USAGE_LEVEL};
+use crate::core::peer::{Leadership, Message, NodeLoad, Size};
 use crate::core::shard_ids::is_dynamic;
 use crate::tasks::Context;
 use base::{Mono, NodeId, ShardId};
+use protocols::placement::load::{FULL_SHARE, Usage};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -33,6 +34,19 @@ impl Reports {
         }
         let spans = &cx.cluster.map.spans;
         cx.cluster.sizes.retain(|shard, _| spans.contains_key(shard));
+    }
+}
+
+/// Tells the other nodes how much of its machine this node uses.
+pub(crate) fn report_usage(cx: &mut Context, usage: Usage) {
+    let (loads, nodes) = (&mut cx.cluster.loads, &cx.cluster.map.nodes);
+    loads.retain(|node, _| nodes.contains_key(node));
+    let share = loads.remove(&cx.core.me).map_or(FULL_SHARE, |load| load.lead_share);
+    let others = loads.iter().filter(|(node, _)| cx.core.hears(**node)).map(|(_, it)| &it.usage);
+    let load = NodeLoad { usage, lead_share: usage.next_share(share, others) };
+    loads.insert(cx.core.me, load);
+    if cx.cluster.map.apply_level >= USAGE_LEVEL {
+        cx.core.broadcast(&Message::Load(load));
     }
 }
 

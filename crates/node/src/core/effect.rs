@@ -73,6 +73,8 @@ pub enum Input {
     },
     /// How much room the disk has now.
     Room(Room),
+    /// How much of its machine the node uses; told every few seconds.
+    Usage(protocols::placement::load::Usage),
     /// An answer of the tables.
     Fetched(FetchId, Fetched),
     /// A memtable is a table now, durable and visible from this generation on.

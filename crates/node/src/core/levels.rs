@@ -39,6 +39,8 @@ pub(crate) const REASONS_LEVEL: u32 = 10;
 pub(crate) const MULTICAST_LEVEL: u32 = 11;
 /// The apply level from which on the Raft messages of several shards may share a frame.
 pub(crate) const RAFT_FRAMES_LEVEL: u32 = 11;
+/// The apply level from which on nodes report how much of their machines they use.
+pub(crate) const USAGE_LEVEL: u32 = 12;
 
 /// The peer protocol's and the log's versions that this build speaks.
 pub(crate) const PROTOCOL: (u32, u32) = (1, 1);

@@ -124,6 +124,7 @@ impl Node {
             },
             Input::Logged { ticket } => self.store.logged(core, ticket),
             Input::Room(room) => self.store.disk_space.changed(core, room),
+            Input::Usage(usage) => self.with_control(|_, cx| reports::report_usage(cx, usage)),
             Input::Fetched(id, fetched) => self.store.fetched(core, id, fetched),
             Input::Flushed { id, generation } => self.store.flushed(core, id, generation),
             Input::Segments(done) => self.store.segments_done(core, done),

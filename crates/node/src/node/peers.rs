@@ -122,6 +122,7 @@ impl Node {
             Message::Sizes(sizes) => {
                 self.cluster.sizes.extend(sizes.into_iter().map(|size| (size.shard, size)))
             }
+            Message::Load(load) => drop(self.cluster.loads.insert(from, load)),
             Message::Forget { conn, seq } => {
                 let gone = |origin| matches!(origin, Origin::Peer(node, of, it) if node == from && of == conn && seq.is_none_or(|seq| seq == Attempt::seq_of(it)));
                 self.core.traces.forget(gone);

@@ -36,6 +36,8 @@ pub(super) struct Home {
     /// The zone's number.
     area: usize,
     capacity: u64,
+    pub lead_share: u64,
+    pub is_strained: bool,
     pub takes: bool,
     pub leaving: bool,
     /// Copies on their way to it.
@@ -75,6 +77,8 @@ impl<'a> Books<'a> {
                 area: *areas.entry(&machine.zone).or_insert(next),
                 zone: machine.zone.clone(),
                 capacity: machine.capacity.min(CAPACITY_MAX),
+                lead_share: machine.lead_share.max(1),
+                is_strained: machine.is_strained,
                 takes: machine.takes && !machine.leaving && machine.capacity > 0,
                 leaving: machine.leaving,
                 ..Home::lost(machine.node)
@@ -160,7 +164,7 @@ impl<'a> Books<'a> {
         fair
     }
 
-    /// All machines that take are equal, and those that leave should lead nothing.
+    /// The machines that take lead by their shares, and those that leave should lead nothing.
     fn weigh_leads(&self, limits: &Limits, new: u64) -> Scale {
         let mut held = vec![0; self.homes.len()];
         for shard in &self.shards {
@@ -169,8 +173,9 @@ impl<'a> Books<'a> {
         let some = |home: &Home| home.takes || home.leaving;
         let loads = self.homes.iter().zip(&held).filter(|(home, _)| some(home));
         let load: u64 = loads.map(|(_, load)| load).sum::<u64>() + new;
-        let each = load / (self.takers(&[]).count() as u64).max(1);
-        let fair = |home: &Home| some(home).then_some(if home.takes { each } else { 0 });
+        let shares: u64 = self.takers(&[]).map(|(home, _)| self.homes[home].lead_share).sum();
+        let share = |home: &Home| load * home.lead_share / shares.max(1);
+        let fair = |home: &Home| some(home).then(|| if home.takes { share(home) } else { 0 });
         let fair = self.homes.iter().map(fair).collect();
         Scale::new(held, fair, limits.band_percent, load / (2 * self.shards.len() as u64).max(1))
     }
@@ -265,6 +270,8 @@ impl Home {
             zone: String::new(),
             area: usize::MAX,
             capacity: 0,
+            lead_share: 0,
+            is_strained: false,
             takes: false,
             leaving: true,
             receiving: 0,

@@ -159,6 +159,7 @@ impl Evening<'_, '_> {
         };
         !shard.busy
             && !copies.contains(&taker)
+            && !books.homes[taker].is_strained
             && books.homes[taker].receiving < self.options.copies.at_once
             && shard.leader.is_some_and(sender)
             && (choice == Choice::Any || rested())

@@ -68,7 +68,10 @@ fn hand_on(
     }
     let others = books.copies(place).iter().copied();
     let may = others.filter(|home| *home != leader && books.homes[*home].takes && free(*home));
-    let Some(to) = may.min_by_key(|home| leads.held(*home)) else { return false };
+    let Some(to) = may.min_by_key(|home| leads.held(*home) * 100 / books.homes[*home].lead_share)
+    else {
+        return false;
+    };
     // One that leads enough may hand something else on, but copies on their way may serve better.
     let helps = leads.lack(to) > 0 || books.moving == 0;
     let fair = shard.load <= leads.gap(leader, to)

@@ -4,7 +4,8 @@
 //! costs the machines their work. Three things count, in this order:
 //!
 //! 1. Every shard has its copies, on machines that stay, in different zones as far as there are enough.
-//! 2. Each machine leads an equal share of the load. A node is one thread, whatever its disk.
+//! 2. Each machine leads its share of the load. A node is one thread, whatever its disk, so the shares
+//!    are equal unless one is overloaded ([`load`]).
 //! 3. Each machine holds bytes in proportion to its capacity.
 //!
 //! The last two follow one rule, *drain the excess, never cross the mean*: a step goes from a machine above its
@@ -30,6 +31,7 @@
 mod books;
 mod bytes;
 mod leads;
+pub mod load;
 mod planner;
 mod repair;
 mod scale;
@@ -50,6 +52,10 @@ pub struct Machine {
     pub node: NodeId,
     /// Bytes that its disk has for shards. It is filled to nine tenths at most.
     pub capacity: u64,
+    /// Its share of the leaders' load, relative to the others. It is 100 unless the machine is overloaded.
+    pub lead_share: u64,
+    /// Whether it is short of a resource. It then gets a replica only if no other machine can.
+    pub is_strained: bool,
     /// What fails together has one zone; machines without a name for it share one.
     pub zone: String,
     /// Whether it may be given something: it is live and not being drained.
@@ -202,7 +208,7 @@ pub fn place(view: &View, new: usize) -> Vec<Vec<NodeId>> {
         while chosen.len() < view.copies {
             let rank = |home: usize, shared: usize| {
                 let full = !books.has_room(home, options.copies.floor);
-                (full, shared, books.bytes.fullness(home), home)
+                (full, shared, books.homes[home].is_strained, books.bytes.fullness(home), home)
             };
             let takers = books.takers(&chosen);
             let best = takers.map(|(home, shared)| rank(home, shared)).min();

@@ -129,7 +129,7 @@ fn target(books: &Books, place: usize, need: &Need, options: &Options) -> Target
     };
     let lack = |home| (Reverse(books.bytes.lack(home)), books.bytes.fullness(home));
     let rank = |(home, beside): (usize, usize)| {
-        (beside, busy(books.homes[home].receiving), lack(home), home)
+        (beside, busy(books.homes[home].receiving), books.homes[home].is_strained, lack(home), home)
     };
     match books.takers(&stays).filter(fits).map(rank).min() {
         None => Target::Nowhere,

@@ -110,6 +110,8 @@ impl World {
         let capacity = 4 * COPIES as u64 * sizes.iter().sum::<u64>() / machines;
         let zones = machines.min(ZONES);
         let machine = |number: u64| Machine {
+            lead_share: 100,
+            is_strained: false,
             node: NodeId(number),
             capacity: if number.is_multiple_of(4) { 2 * capacity } else { capacity },
             zone: format!("z{}", number % zones),

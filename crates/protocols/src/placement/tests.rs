@@ -39,7 +39,18 @@ impl Cluster {
     fn join(&mut self, zone: char) {
         let node = NodeId(self.machines.len() as u64 + 1);
         let (capacity, zone) = (1_000 * GB, zone.to_string());
-        self.machines.insert(node, Machine { node, capacity, zone, takes: true, leaving: false });
+        self.machines.insert(
+            node,
+            Machine {
+                node,
+                capacity,
+                lead_share: 100,
+                is_strained: false,
+                zone,
+                takes: true,
+                leaving: false,
+            },
+        );
     }
 
     fn add(&mut self, copies: Vec<NodeId>) {

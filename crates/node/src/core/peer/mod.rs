@@ -9,7 +9,7 @@ mod channels;
 mod reports;
 
 pub(crate) use blocks::BlockMessage;
-pub(crate) use reports::{Leadership, Size};
+pub(crate) use reports::{Leadership, NodeLoad, Size};
 
 use api::channel::{Ask, Heard};
 use api::failover::{Inquiry, Notice};
@@ -80,6 +80,8 @@ pub(crate) enum Message {
     Multicast(multicast::Message),
     /// Several [`Message::Raft`]. Only said to nodes that know it: apply level 11.
     Batch(Vec<Message>),
+    /// The load of the sender. Only said to nodes that know it: apply level 12.
+    Load(NodeLoad),
 }
 
 /// Answers larger than this travel in parts of this size, in bytes: votes never wait behind them,
@@ -282,6 +284,10 @@ impl Message {
                 out.u8(19);
                 message.encode(out);
             }
+            Message::Load(load) => {
+                out.u8(21);
+                load.encode(out);
+            }
             Message::Batch(messages) => {
                 Message::begin_batch(out);
                 messages.iter().for_each(|message| out.nested(|out| message.encode_to(out)));
@@ -375,6 +381,7 @@ impl Message {
             },
             18 => Message::Block(ShardId(r.u64()?), BlockMessage::decode(&mut r)?),
             19 => Message::Multicast(multicast::Message::decode(&mut r)?),
+            21 => Message::Load(NodeLoad::decode(&mut r)?),
             BATCH => Message::Batch(decode_batch(&mut r)?),
             seen => return Err(DecodeError::unknown("peer message", seen)),
         };

@@ -1,7 +1,8 @@
-//! What the leader of a shard tells the other nodes about it.
+//! What a node tells the others about its machine and about the shards that it leads.
 
 use base::codec::{DecodeError, Reader, Writer};
 use base::{ReplicaId, ShardId, Term};
+use protocols::placement::load::{FULL_SHARE, Usage};
 
 /// The sender leads a shard.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -61,4 +62,33 @@ pub(crate) fn decode_sizes(r: &mut Reader) -> Result<Vec<Size>, DecodeError> {
     let count = r.count(10)?;
     let size = |_| Ok(Size { shard: ShardId(r.u64()?), bytes: r.varint()?, load: r.varint()? });
     (0..count).map(size).collect()
+}
+
+/// How much of its machine the sender uses, and the share of the leaders' load that it asks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct NodeLoad {
+    pub usage: Usage,
+    pub lead_share: u64,
+}
+
+impl NodeLoad {
+    pub(super) fn encode(&self, out: &mut Writer) {
+        let Usage { cpu_percent, memory_percent, disk_bytes, disk_free_bytes } = self.usage;
+        for number in [cpu_percent, memory_percent, disk_bytes, disk_free_bytes, self.lead_share] {
+            out.varint(number);
+        }
+    }
+
+    pub(super) fn decode(r: &mut Reader) -> Result<NodeLoad, DecodeError> {
+        let usage = Usage {
+            cpu_percent: r.varint()?,
+            memory_percent: r.varint()?,
+            disk_bytes: r.varint()?,
+            disk_free_bytes: r.varint()?,
+        };
+        match r.varint()? {
+            lead_share @ 1..=FULL_SHARE => Ok(NodeLoad { usage, lead_share }),
+            _ => Err(DecodeError::Invalid("share of the leaders' load")),
+        }
+    }
 }

@@ -705,7 +705,7 @@ fn read_only_keys(batch: &Batch) -> BTreeSet<RowKey> {
     let conditions = batch.conditions.iter().map(|it| row::place(it.bucket, &it.key));
     let mut keys: BTreeSet<RowKey> = conditions.chain(keys_of(false)).collect();
     if !keys.is_empty() {
-        keys_of(true).for_each(|written| drop(keys.remove(&written)));
+        keys_of(true).for_each(|written| _ = keys.remove(&written));
     }
     keys
 }
