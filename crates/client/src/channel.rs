@@ -19,7 +19,7 @@ impl Channel {
     pub fn open(options: &Options, name: &str) -> Result<Channel, Error> {
         let mut tried = Vec::new();
         for endpoint in &options.endpoints {
-            let deadline = Instant::now() + options.connect_timeout;
+            let deadline = Instant::now() + options.login_timeout();
             match Connection::open(endpoint, options, 0, Level::Strong, deadline) {
                 Ok(connection) => {
                     let mut channel = Channel { connection, endpoint: endpoint.clone() };

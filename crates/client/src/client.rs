@@ -226,7 +226,7 @@ impl Client {
     /// The connection in use, or a new one to the next endpoint.
     fn connect(&mut self, deadline: Instant) -> Result<&mut Connection, Failure> {
         if self.connection.is_none() {
-            let deadline = deadline.min(Instant::now() + self.options.connect_timeout);
+            let deadline = deadline.min(Instant::now() + self.options.login_timeout());
             let endpoint = self.endpoint().to_owned();
             let Options { bucket, level, .. } = self.options;
             match Connection::open(&endpoint, &self.options, bucket, level, deadline) {

@@ -46,7 +46,8 @@ impl Connection {
         level: Level,
         deadline: Instant,
     ) -> Result<Connection, Unusable> {
-        let stream = reach(endpoint, options, deadline).map_err(Unusable::Unreachable)?;
+        let connected_by = deadline.min(Instant::now() + options.connect_timeout);
+        let stream = reach(endpoint, options, connected_by).map_err(Unusable::Unreachable)?;
         let mut connection = Connection { stream, received: Replies::default() };
         if let Some(login) = &options.login() {
             match connection.greet(login, deadline) {

@@ -32,7 +32,8 @@ pub struct Options {
     /// How long a call may take, retries included. Default: 5 seconds, several elections long.
     pub timeout: Duration,
     /// How long one connection may take to come up. Default: 1 second, so that an endpoint that
-    /// swallows packets leaves time for the others.
+    /// swallows packets leaves time for the others. The login may take longer: each endpoint has
+    /// an equal share of `timeout` for it.
     pub connect_timeout: Duration,
     /// A call gives up before its timeout when every endpoint was unreachable this many times in a
     /// row. Default: 2, so that a mistyped address is reported at once. A program that would rather
@@ -61,6 +62,13 @@ impl Options {
     /// The TLS configuration for another port of the node `host`, and the name to expect there.
     pub fn tls_for(&self, host: &str) -> Result<(Arc<ClientConfig>, ServerName<'static>), String> {
         crate::stream::terms(host, self.ca_file.as_deref(), self.certificate.as_ref())
+    }
+
+    /// How long one endpoint may take to connect and log in. A busy node can need seconds to hash a
+    /// password, but a node that hangs must leave time for the others.
+    pub(crate) fn login_timeout(&self) -> Duration {
+        let endpoints = u32::try_from(self.endpoints.len()).unwrap_or(u32::MAX).max(1);
+        (self.timeout / endpoints).max(self.connect_timeout)
     }
 
     /// The command with which a connection logs in, if it has to. A named user without a password

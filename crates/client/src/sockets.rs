@@ -30,7 +30,8 @@ pub fn connect(options: Options) -> Cluster {
         login: options.login(),
         bucket: options.made.clone().or(number),
         timeout: options.timeout,
-        connect_timeout: options.connect_timeout,
+        // The handle's limit includes the login. `Sockets::connect` limits the connection itself.
+        connect_timeout: options.login_timeout(),
     };
     Cluster::new(Arc::new(Sockets { options: Arc::new(options), began: Instant::now() }), settings)
 }
@@ -64,7 +65,12 @@ impl World for Sockets {
     fn connect(&self, endpoint: usize) -> Later<Result<Box<dyn Line>, String>> {
         let (options, endpoint) =
             (Arc::clone(&self.options), self.options.endpoints[endpoint].clone());
-        Box::pin(async move { reach(options, &endpoint).await.map_err(|error| describe(&error)) })
+        Box::pin(async move {
+            match tokio::time::timeout(options.connect_timeout, reach(options, &endpoint)).await {
+                Ok(line) => line.map_err(|error| describe(&error)),
+                Err(_) => Err("no connection in time".into()),
+            }
+        })
     }
 }
 

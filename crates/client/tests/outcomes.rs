@@ -12,6 +12,8 @@ use underpin_client::{Client, Command, Error, Ids, Options, Value};
 enum Act {
     /// Reads it and sends this.
     Reply(&'static str),
+    /// Reads it and sends this after [`LATE`].
+    Late(&'static str),
     /// Reads it and closes.
     Close,
     /// Reads it, sends this much of a reply, and closes.
@@ -19,7 +21,9 @@ enum Act {
     /// Reads it and never answers.
     Silence,
 }
-use Act::{Close, Part, Reply, Silence};
+use Act::{Close, Late, Part, Reply, Silence};
+
+const LATE: Duration = Duration::from_millis(1_200);
 
 /// A server whose connections follow a script each; past the last script it closes at once. What it
 /// was asked is kept as one line per request.
@@ -64,6 +68,10 @@ fn follow(mut stream: TcpStream, script: &[Act], seen: &Mutex<Vec<String>>) {
         seen.lock().unwrap().push(request);
         match act {
             Reply(reply) => stream.write_all(reply.as_bytes()).unwrap(),
+            Late(reply) => {
+                sleep(LATE);
+                drop(stream.write_all(reply.as_bytes()));
+            }
             Part(reply) => return stream.write_all(reply.as_bytes()).unwrap(),
             Close => return,
             Silence => sleep(Duration::from_secs(2)),
@@ -289,4 +297,36 @@ fn where_the_clusters_order_counts_each_number_is_asked_for() {
     let mut ids = Ids::new(options([server.address.clone()]), "orders");
     assert_eq!((ids.next_id(), ids.batch(3)), (Ok(7), Ok(vec![9, 10, 11])));
     assert_eq!(server.asked()[1..], ["ID.RANGE orders 1", "ID.RANGE orders 3"]);
+}
+
+/// A password, the default connect timeout, and a timeout that no test reaches.
+fn patient(server: &Server) -> Options {
+    let options = Options::new([server.address.clone()]);
+    assert!(options.connect_timeout < LATE);
+    Options { password: Some("secret".into()), timeout: Duration::from_secs(60), ..options }
+}
+
+#[test]
+fn a_login_may_take_longer_than_the_connect_timeout() {
+    let server = Server::start(&[&[Late("+OK\r\n"), Reply(":1\r\n")]]);
+    assert_eq!(Client::new(patient(&server)).call(&incr()), Ok(Value::Integer(1)));
+    assert_eq!(server.asked(), ["AUTH secret", "INCR visits"]);
+}
+
+#[test]
+fn the_async_client_waits_for_a_slow_login_too() {
+    let server = Server::start(&[&[Late("+OK\r\n"), Reply(":1\r\n")]]);
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let call = async { underpin_client::connect(patient(&server)).call(&incr()).await };
+    assert_eq!(runtime.block_on(call), Ok(Value::Integer(1)));
+}
+
+#[test]
+fn an_endpoint_that_hangs_in_the_login_leaves_time_for_the_next() {
+    // The system completes connections to it, but nothing reads them.
+    let hanging = TcpListener::bind("127.0.0.1:0").unwrap();
+    let server = Server::start(&[&[Reply("+OK\r\n"), Reply(":1\r\n")]]);
+    let endpoints = vec![hanging.local_addr().unwrap().to_string(), server.address.clone()];
+    let options = Options { endpoints, timeout: Duration::from_secs(10), ..patient(&server) };
+    assert_eq!(Client::new(options).call(&incr()), Ok(Value::Integer(1)));
 }
