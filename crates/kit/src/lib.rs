@@ -9,17 +9,19 @@
 //!
 //! | module | what it is about |
 //! | --- | --- |
-//! | `service` | the declaration: settings, listeners, permissions, page tab, commands |
+//! | `service` | the declaration: settings, listeners, permissions, page tab, commands, hooks |
 //! | `context` | what a running service can ask of its node |
 //! | `caller` | who is at the other end of a connection |
 //! | `users` | logins by a challenge or an access key, and changes of users |
 //! | `verifier` | the checks of SCRAM and of MySQL's two password methods |
 //! | [`metrics`] | counters, gauges and histograms for `/metrics` |
+//! | [`backup`] | what a service adds to backups besides its system buckets |
 //! | [`cli`] | commands of the `underpin` binary: errors, exit codes, tables, HTTP requests |
 //! | [`testing`] | nodes in memory, for a service's own tests |
 //!
 //! `docs/writing-a-service.md` walks through a complete example.
 
+pub mod backup;
 mod caller;
 pub mod cli;
 mod context;
@@ -34,7 +36,7 @@ pub use context::{Context, Host, Settings};
 pub use handle;
 pub use handle::peers::{Address, CallError, Node, Peers};
 pub use service::{
-    Action, GRPC, Listener, Preamble, Service, Setting, SettingKind, Started, Stream,
+    Action, Drain, GRPC, Listener, Preamble, Service, Setting, SettingKind, Started, Stream,
     StreamHandler, Tab,
 };
 pub use users::{AccessKey, User, UserChange, UserError, Users};

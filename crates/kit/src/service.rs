@@ -1,7 +1,9 @@
 //! The declaration of a service.
 
+use crate::backup::Backup;
 use crate::caller::Connection;
-use crate::cli;
+use crate::cli::report::Failed;
+use crate::cli::{self, Remote};
 use crate::context::Context;
 use axum::Router;
 use handle::Later;
@@ -28,6 +30,10 @@ pub struct Service {
     pub descriptors: &'static [u8],
     /// Its commands of the `underpin` binary.
     pub commands: &'static [cli::Command],
+    /// What it adds to backups besides its system buckets.
+    pub backup: Option<&'static Backup>,
+    /// What `underpin node remove` waits for, if the service keeps data on the nodes' disks.
+    pub drain: Option<Drain>,
     /// Starts it on a node, inside the services' runtime. The cluster may have no quorum yet, so this
     /// must not wait: spawn a task for that. An error stops the node from starting.
     pub start: fn(&Context) -> Result<Started, String>,
@@ -44,9 +50,16 @@ impl Service {
         openapi: "",
         descriptors: &[],
         commands: &[],
+        backup: None,
+        drain: None,
         start: |_| Ok(Started::default()),
     };
 }
+
+/// Waits until a service no longer needs the node with this number. It runs in the process of
+/// `underpin node remove`, after the node has been marked as [draining](crate::Node) and before it
+/// leaves the cluster. An error keeps the node in the cluster.
+pub type Drain = fn(&dyn Remote, u64) -> Result<(), Failed>;
 
 /// What a started service serves.
 #[derive(Default)]

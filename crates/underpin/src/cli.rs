@@ -2,6 +2,7 @@
 
 use crate::grammar::{grammar, in_order};
 use crate::report::{Exit, Failed};
+use crate::services::hooks::WithBackupHooks;
 use crate::{
     backup, balance, bench, bucket, completions, config_command, dev, format, health, id, init, kv,
     levels, lock, manual, node_command, rebalance, recover, redis, report, ring, server, shard,
@@ -33,8 +34,8 @@ enum Noun {
     Trace(traces::Args),
     Health(health::Args),
     Bench(bench::Args),
-    Backup(backup::Args),
-    Restore(backup::Restore),
+    Backup(WithBackupHooks<backup::Args>),
+    Restore(WithBackupHooks<backup::Restore>),
     Import(redis::Import),
     Export(redis::Export),
     #[command(subcommand)]
@@ -123,8 +124,8 @@ fn run(noun: Noun) -> Done {
         Noun::Trace(args) => traces::run(&args),
         Noun::Health(args) => health::run(&args),
         Noun::Bench(args) => bench::run(&args),
-        Noun::Backup(args) => backup::run(&args),
-        Noun::Restore(args) => backup::restore(&args),
+        Noun::Backup(WithBackupHooks { args, hooks }) => backup::run(&args, &hooks),
+        Noun::Restore(WithBackupHooks { args, hooks }) => backup::restore(&args, &hooks),
         Noun::Import(args) => redis::import(&args),
         Noun::Export(args) => redis::export(&args),
         Noun::Node(verb) => node_command::run(&verb),

@@ -13,8 +13,11 @@
 //! | `checksum` | S3's checksum algorithms |
 //! | `routes` | the HTTP port: S3 with the cluster's login, the status, and blobs for backups |
 //! | `peers` | connects the chunk store to the other nodes |
+//! | `backup`, `drain` | its parts of `underpin backup` and `underpin node remove` |
 
+mod backup;
 mod checksum;
+mod drain;
 mod error;
 mod metrics;
 mod namespace;
@@ -23,9 +26,6 @@ mod routes;
 mod rules;
 mod s3;
 mod settings;
-
-pub use namespace::FILES;
-pub use namespace::restore::is_counted_row;
 
 use kit::{Context, Listener, Service, Started, Tab};
 use namespace::Namespace;
@@ -44,6 +44,8 @@ pub const SERVICE: Service = Service {
         files: &[("files.js", include_str!("../page/files.js"))],
     }),
     openapi: include_str!("openapi.json"),
+    backup: Some(&backup::BACKUP),
+    drain: Some(drain::wait_until_moved),
     start,
     ..Service::EMPTY
 };

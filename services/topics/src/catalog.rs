@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-const TOPICS: Bucket = Bucket::system("_topics");
+pub(crate) const TOPICS: Bucket = Bucket::system("_topics");
 const FORMAT: u8 = 1;
 /// How long a node goes on using a topic's row without reading it again.
 const CACHE_LASTS: Duration = Duration::from_secs(2);

@@ -18,7 +18,9 @@
 //! | `janitor` | what runs in the background: compaction, the metrics of lag, unfinished changes |
 //! | [`permissions`] | what users can be allowed |
 //! | `http`, `cli` | the HTTP API, and the commands that use it |
+//! | `backup` | the records in `underpin backup` and `underpin restore` |
 
+mod backup;
 mod catalog;
 mod cli;
 mod compaction;
@@ -59,6 +61,7 @@ pub const SERVICE: Service = Service {
     }),
     openapi: include_str!("http/openapi.json"),
     commands: cli::COMMANDS,
+    backup: Some(&backup::BACKUP),
     start,
     ..Service::EMPTY
 };

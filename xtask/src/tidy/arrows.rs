@@ -110,7 +110,6 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
             "topics",
             "kafka",
             "rocketmq",
-            "chunks",
             "files",
             "fs",
             "jobs",

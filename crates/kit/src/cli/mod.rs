@@ -37,6 +37,10 @@ pub trait Remote {
     /// HTTP connections for a command that sends many requests, or bodies that are not JSON.
     fn session(&self) -> Result<Arc<dyn Session>, Failed>;
 
+    /// Whether a system bucket has been created, which tells whether its service is in use. It needs
+    /// no HTTP port. A user without `+@all ~*` sees no system bucket.
+    fn has_bucket(&self, bucket: &handle::db::Bucket) -> Result<bool, Failed>;
+
     /// An async Redis client with the user's login. Use it inside a tokio runtime.
     fn redis(&self) -> Result<handle::Cluster, Failed>;
 }

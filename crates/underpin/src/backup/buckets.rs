@@ -4,27 +4,25 @@
 //! versions are kept, all that have not seen each other.
 
 use super::file::{Bucket, DUMP, Key, Output, Part, VERSIONS};
-use super::files::Collecting;
+use super::hooks::Hooks;
 use super::{keys, moment, written};
 use crate::report::{Exit, Failed, say};
+use crate::services::remote::system_buckets;
 use crate::terminal::Progress;
 use client::{Client, Command, Error, Options, Value};
+use kit::backup::Rows;
 
 const SETTINGS: [&str; 5] = ["copies", "read", "write", "shards", "split"];
 
 /// The buckets that users have created.
 pub fn all(client: &mut Client) -> Result<Vec<Bucket>, Failed> {
-    list(client, &["UNDERPIN.BUCKET", "LIST"]).map_err(Failed::call)
+    let answer = client.call(&Command::read(["UNDERPIN.BUCKET", "LIST"])).map_err(Failed::call)?;
+    Ok(parse(&answer))
 }
 
 /// The system buckets, which hold the state of services. `None` if the user may not see them.
 pub fn system(client: &mut Client) -> Result<Option<Vec<Bucket>>, Failed> {
-    match list(client, &["UNDERPIN.BUCKET", "SYSTEM", "LIST"]) {
-        Err(Error::Denied { .. }) => Ok(None),
-        // The node is of a version without them.
-        Err(Error::Refused { message, .. }) if message == "syntax error" => Ok(Some(Vec::new())),
-        listed => listed.map(Some).map_err(Failed::call),
-    }
+    Ok(system_buckets(client)?.as_ref().map(parse))
 }
 
 /// The buckets of users and of services.
@@ -50,8 +48,7 @@ fn existing(client: &mut Client, bucket: &Bucket) -> Result<Option<Bucket>, Fail
     Ok(known.into_iter().find(|known| known.name == bucket.name))
 }
 
-fn list(client: &mut Client, words: &[&'static str]) -> Result<Vec<Bucket>, Error> {
-    let answer = client.call(&Command::read(words.iter().copied()))?;
+fn parse(answer: &Value) -> Vec<Bucket> {
     let bucket = |facts: &Value| {
         let text = |name| facts.get(name).and_then(Value::text).map(str::to_owned);
         let number = |name: &str| facts.get(name).and_then(Value::integer);
@@ -63,7 +60,7 @@ fn list(client: &mut Client, words: &[&'static str]) -> Result<Vec<Bucket>, Erro
             settings: SETTINGS.iter().filter_map(setting).collect(),
         })
     };
-    Ok(answer.items().unwrap_or_default().iter().filter_map(bucket).collect())
+    answer.items().unwrap_or_default().iter().filter_map(bucket).collect()
 }
 
 /// The options of a client that has this bucket selected.
@@ -96,7 +93,7 @@ pub fn save(
                 found.iter_mut().filter(|key| key.kind == DUMP).for_each(versions);
             }
             progress.add(found.len() as u64, 0);
-            keys::put(&mut Collecting::new(output, false), bucket.number, found)?;
+            keys::put(output, bucket.number, found)?;
             cursor = next.to_owned();
             if cursor == "0" {
                 break;
@@ -114,10 +111,16 @@ pub fn put(output: &mut Output, mut buckets: Vec<Bucket>) -> Result<(), Failed> 
 }
 
 /// Fails if the user may not restore these buckets, or, unless `merges`, if one has keys already.
-pub fn check_free(options: &Options, buckets: &[Bucket], merges: bool) -> Result<(), Failed> {
+pub fn check_free(
+    options: &Options,
+    hooks: &Hooks,
+    buckets: &[Bucket],
+    merges: bool,
+) -> Result<(), Failed> {
     let mut lister = Client::new(options.clone());
-    // A restore writes no keys into the chunk store's bucket, which keeps a marker once it is used.
-    for bucket in buckets.iter().filter(|bucket| bucket.name != chunks::CHUNKS.name()) {
+    // A restore writes no keys into an index, which may keep a marker once it has been used.
+    let is_index = |bucket: &Bucket| matches!(hooks.rows(&bucket.name), Some(Rows::Index { .. }));
+    for bucket in buckets.iter().filter(|bucket| !is_index(bucket)) {
         let Some(known) = existing(&mut lister, bucket)?.filter(|_| !merges) else { continue };
         let mut client = Client::new(selected(options, &known));
         if client.call(&Command::read(["RANDOMKEY"])).map_err(Failed::call)? != Value::Null {

@@ -13,12 +13,11 @@
 //! The number in the first line is the format's. A newer version reads all older ones; an older one says
 //! that it is too old.
 
-use super::topics::Page;
 use base::Bytes;
 use base::checksum::{crc32c, crc32c_append};
 use base::codec::{DecodeError, Reader, Writer};
-use chunks::{BlobId, BlobInfo, Redundancy};
 use client::tree::Acl;
+use kit::backup::BLOCK_KINDS;
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
 
@@ -52,8 +51,6 @@ pub enum Part {
         /// Some of them.
         keys: Vec<Key>,
     },
-    /// Records of a topic's partition.
-    Batches(Page),
     /// The source of a library of functions.
     Library(Bytes),
     /// A namespace of ids.
@@ -62,14 +59,12 @@ pub enum Part {
     Nodes(Vec<Node>),
     /// Users, each as its line of ACL rules with the hashes of its passwords.
     Users(Vec<Bytes>),
-    /// A piece of the bytes of files. The pieces of a blob are in order.
-    Blob {
-        /// The blob.
-        info: BlobInfo,
-        /// Where in it the piece begins.
-        offset: u64,
-        /// The piece.
-        bytes: Bytes,
+    /// A block of a service, which only that service can decode.
+    Service {
+        /// One of [`BLOCK_KINDS`].
+        kind: u8,
+        /// What the service wrote.
+        content: Bytes,
     },
     /// How much there was of everything. The last block.
     End(Totals),
@@ -175,13 +170,12 @@ impl Totals {
         match part {
             Part::Bucket(_) => self.buckets += 1,
             Part::Keys { keys, .. } => self.keys += keys.len() as u64,
-            Part::Batches(_) => {}
             Part::Namespace(_) => self.namespaces += 1,
             Part::Nodes(nodes) => self.nodes += nodes.len() as u64,
             Part::Head { .. }
             | Part::Library(_)
             | Part::Users(_)
-            | Part::Blob { .. }
+            | Part::Service { .. }
             | Part::End(_) => {}
         }
     }
@@ -248,10 +242,6 @@ impl Part {
                 out.varint(nodes.len() as u64);
                 nodes.iter().for_each(|node| node.encode(&mut out));
             }
-            Part::Batches(page) => {
-                out.u8(21);
-                page.encode(&mut out);
-            }
             Part::Library(source) => {
                 out.u8(6);
                 out.blob(source);
@@ -261,13 +251,9 @@ impl Part {
                 out.varint(lines.len() as u64);
                 lines.iter().for_each(|line| out.blob(line));
             }
-            Part::Blob { info, offset, bytes } => {
-                out.u8(20);
-                out.u128(info.id.0);
-                out.u64(info.size);
-                info.redundancy.encode(&mut out);
-                out.u64(*offset);
-                out.blob(bytes);
+            Part::Service { kind, content } => {
+                out.u8(*kind);
+                out.raw(content);
             }
             Part::End(totals) => {
                 out.u8(4);
@@ -315,7 +301,6 @@ impl Part {
                 };
                 Part::Namespace(Namespace { name, ids })
             }
-            21 => Part::Batches(Page::decode(&mut from)?),
             3 => Part::Nodes(many(&mut from, Node::decode)?),
             4 => {
                 let (keys, namespaces, nodes) = (from.u64()?, from.u64()?, from.u64()?);
@@ -331,12 +316,7 @@ impl Part {
             }),
             6 => Part::Library(from.blob()?),
             7 => Part::Users(many(&mut from, Reader::blob)?),
-            20 => {
-                let (id, size) = (BlobId(from.u128()?), from.u64()?);
-                let redundancy = Redundancy::decode(&mut from)?;
-                let info = BlobInfo { id, size, redundancy };
-                Part::Blob { info, offset: from.u64()?, bytes: from.blob()? }
-            }
+            kind if BLOCK_KINDS.contains(&kind) => Part::Service { kind, content: from.rest() },
             seen => return Err(DecodeError::unknown("block", seen)),
         };
         from.end()?;
@@ -464,6 +444,8 @@ pub struct Input<R> {
     from: BufReader<R>,
     blocks: u64,
     bytes: u64,
+    /// Where the last part began.
+    last_place: String,
     totals: Totals,
     ended: bool,
 }
@@ -486,7 +468,14 @@ impl<R: Read> Input<R> {
             None => return Err("is not an Underpin backup".into()),
         }
         let bytes = line.len() as u64;
-        Ok(Input { from, blocks: 0, bytes, totals: Totals::default(), ended: false })
+        Ok(Input {
+            from,
+            blocks: 0,
+            bytes,
+            last_place: String::new(),
+            totals: Totals::default(),
+            ended: false,
+        })
     }
 
     /// Bytes so far.
@@ -499,10 +488,9 @@ impl<R: Read> Input<R> {
         if self.ended {
             return Ok(None);
         }
-        let at = self.place();
+        self.last_place = self.place();
         let body = self.body()?;
-        let part =
-            Part::decode(body.into()).map_err(|why| format!("can't be understood {at}: {why}"))?;
+        let part = Part::decode(body.into()).map_err(|why| self.malformed(&why))?;
         self.totals.count(&part);
         if let Part::End(totals) = part {
             self.ended = true;
@@ -511,6 +499,11 @@ impl<R: Read> Input<R> {
             }
         }
         Ok(Some(part))
+    }
+
+    /// The error for the last part, if it cannot be decoded.
+    pub fn malformed(&self, why: &DecodeError) -> String {
+        format!("can't be understood {}: {why}", self.last_place)
     }
 
     fn place(&self) -> String {

@@ -2,16 +2,17 @@
 //!
 //! The file has every key of every database and bucket, functions, namespaces of ids, users, and the
 //! tree. All that lies on shards with a leader is in it as of one [`moment`]; [`buckets`] without one, and the tree, are read
-//! afterwards. [`file`] says how it is written.
+//! afterwards. Services add what they keep outside of buckets through their [`Hooks`]. [`file`] says how it is
+//! written.
 
 mod buckets;
 mod file;
-mod files;
 mod functions;
+mod hooks;
 mod ids;
 mod keys;
 mod moment;
-mod topics;
+mod snapshot;
 mod tree;
 mod users;
 
@@ -24,9 +25,10 @@ use client::tree::TreeClient;
 use client::{Client, Command, Options};
 use file::{Bucket, Input, Output, Part, Totals};
 pub use file::{Key, STRING};
-pub use files::has_chunks;
 pub use functions::libraries;
+pub use hooks::Hooks;
 pub use keys::{DATABASES, Sink, any as has_keys};
+use kit::backup::Rows;
 use std::collections::BTreeMap;
 use std::fs::{File, Permissions};
 use std::io::{self, IsTerminal, Read};
@@ -72,15 +74,9 @@ struct Doors {
     /// Leave the coordination tree out
     #[arg(long)]
     without_tree: bool,
-    /// Leave files out
-    #[arg(long)]
-    without_files: bool,
     /// Leave users out
     #[arg(long)]
     without_users: bool,
-    /// Leave the records of topics out
-    #[arg(long)]
-    without_records: bool,
     #[command(flatten)]
     connect: Connect,
     /// A node's address for ZooKeeper's clients; several may be split by commas [default:
@@ -140,7 +136,7 @@ fn written(error: io::Error) -> Failed {
 }
 
 /// Writes a backup.
-pub fn run(args: &Args) -> Done {
+pub fn run(args: &Args, hooks: &Hooks) -> Done {
     let options = args.doors.options()?;
     let mut client = Client::new(options.clone());
     let head = head(&mut client)?;
@@ -161,7 +157,7 @@ pub fn run(args: &Args) -> Done {
             say(&format!("warning: others may be able to read the backup: {error}"));
         }
         let output = Output::begin(stdout, false, &head).map_err(written)?;
-        let (totals, _, saved) = save(args, &options, &mut client, output)?;
+        let (totals, _, saved) = save(args, hooks, &options, &mut client, output)?;
         say(&told(totals));
         return saved.whole();
     }
@@ -178,7 +174,7 @@ pub fn run(args: &Args) -> Done {
         .open(&partial.0)
         .map_err(|error| Failed::file("write", &partial.0, &error))?;
     let output = Output::begin(file, true, &head).map_err(written)?;
-    let (totals, bytes, saved) = save(args, &options, &mut client, output)?;
+    let (totals, bytes, saved) = save(args, hooks, &options, &mut client, output)?;
     std::fs::rename(&partial.0, &args.file)
         .map_err(|error| Failed::file("write", &args.file, &error))?;
     put(&format!("{}: {}, {} bytes", args.file.display(), told(totals), bytes))?;
@@ -227,6 +223,7 @@ fn head(client: &mut Client) -> Result<Part, Failed> {
 
 fn save(
     args: &Args,
+    hooks: &Hooks,
     options: &Options,
     client: &mut Client,
     mut output: Output,
@@ -236,22 +233,10 @@ fn save(
         door.open()?; // Nobody waits for the keys to be told that it can't be reached.
     }
     let mut progress = Progress::new("saved", None);
-    let with_files = !args.doors.without_files;
-    // The hold must be older than the snapshot.
-    let holds = with_files && files::has_chunks(client)?;
-    let mut held = holds.then(|| files::Blobs::hold(options)).transpose()?;
-    let mut collecting = files::Collecting::new(&mut output, with_files);
-    let saved = keys::save(options, &mut collecting, &mut progress)?;
-    for blob in collecting.blobs {
-        hold(&mut held, options)?.save(blob, &mut output, &mut progress)?;
-    }
-    drop(held);
+    let saved = snapshot::save(options, hooks, &mut output, &mut progress)?;
     let mut made = buckets::all(client)?;
     made.retain(|bucket| saved.buckets.contains(&bucket.number));
     buckets::save(options, &made, &mut output, &mut progress)?;
-    if !args.doors.without_records {
-        topics::save(options, client, &mut output, &mut progress)?;
-    }
     progress.finish();
     functions::save(client, &mut output)?;
     // Later than the moment, so that no key has an id that would be given out again.
@@ -264,17 +249,6 @@ fn save(
     }
     let bytes = output.bytes();
     Ok((output.finish().map_err(written)?, bytes, saved))
-}
-
-/// The cluster's blobs, with a hold from the first call on.
-fn hold<'a>(
-    held: &'a mut Option<files::Blobs>,
-    options: &Options,
-) -> Result<&'a files::Blobs, Failed> {
-    Ok(match held {
-        Some(blobs) => blobs,
-        None => held.insert(files::Blobs::hold(options)?),
-    })
 }
 
 /// Copies the keys of all databases, as of one moment.
@@ -310,19 +284,19 @@ pub struct Writing {
 }
 
 /// Reads a backup over and stores it.
-pub fn restore(args: &Restore) -> Done {
+pub fn restore(args: &Restore, hooks: &Hooks) -> Done {
     let path = &args.file;
     if path == Path::new("-") {
         let mut input = open(path, io::stdin())?;
         if args.check {
-            return check(args, &mut input, None).map(drop);
+            return check(args, hooks, &mut input, None).map(drop);
         }
-        return load(args, &mut input, None, &Contents::default());
+        return load(args, hooks, &mut input, None, &Contents::default());
     }
     let file = || File::open(path).map_err(|error| Failed::file("read", path, &error));
     let size = file()?.metadata().ok().map(|facts| facts.len());
-    let contents = check(args, &mut open(path, file()?)?, size)?;
-    if args.check { Ok(()) } else { load(args, &mut open(path, file()?)?, size, &contents) }
+    let contents = check(args, hooks, &mut open(path, file()?)?, size)?;
+    if args.check { Ok(()) } else { load(args, hooks, &mut open(path, file()?)?, size, &contents) }
 }
 
 fn wrong(path: &Path, why: String) -> Failed {
@@ -342,37 +316,45 @@ struct Contents {
     users: usize,
 }
 
+/// The next part. With a service's block come the bytes of users' data in it.
+fn next_part<R: Read>(input: &mut Input<R>, hooks: &Hooks) -> Result<Option<(Part, u64)>, String> {
+    let Some(part) = input.next()? else { return Ok(None) };
+    let bytes = hooks.check_block(&part).map_err(|why| input.malformed(&why))?;
+    Ok(Some((part, bytes)))
+}
+
 /// Reads and verifies the whole backup.
 fn check<R: Read>(
     args: &Restore,
+    hooks: &Hooks,
     input: &mut Input<R>,
     size: Option<u64>,
 ) -> Result<Contents, Failed> {
-    let (path, mut contents, mut blob_bytes) = (&args.file, Contents::default(), 0);
+    let (path, mut contents) = (&args.file, Contents::default());
+    let mut service_bytes = BTreeMap::<u8, u64>::new();
     let mut progress = Progress::new("checked", size);
     let (mut totals, mut from) = (Totals::default(), String::new());
     let mut read = 0;
-    while let Some(part) = input.next().map_err(|why| wrong(path, why))? {
+    while let Some((part, bytes)) = next_part(input, hooks).map_err(|why| wrong(path, why))? {
         match part {
             Part::Keys { database, keys } => {
                 if let Some(bucket) = contents.buckets.iter().find(|it| it.number == database) {
-                    files::check_rows(&bucket.name, &keys)?;
+                    hooks.check_keys(&bucket.name, &keys)?;
                 }
                 progress.add(keys.len() as u64, input.bytes() - read)
             }
-            Part::Blob { bytes, .. } => {
-                blob_bytes += bytes.len() as u64;
+            Part::Service { kind, .. } => {
+                *service_bytes.entry(kind).or_default() += bytes;
                 progress.add(0, input.bytes() - read)
             }
-            Part::Bucket(bucket)
-                if args.doors.without_files && files::is_of_files(&bucket.name) => {}
+            Part::Bucket(bucket) if hooks.leaves_out(&bucket.name) => {}
             Part::Head { cluster, version, .. } => {
                 from = format!("cluster {cluster}, version {version}")
             }
             Part::End(seen) => totals = seen,
             Part::Bucket(bucket) => contents.buckets.push(bucket),
             Part::Users(lines) => contents.users += lines.len(),
-            Part::Batches(_) | Part::Library(_) | Part::Namespace(_) | Part::Nodes(_) => {
+            Part::Library(_) | Part::Namespace(_) | Part::Nodes(_) => {
                 progress.add(0, input.bytes() - read)
             }
         }
@@ -384,16 +366,18 @@ fn check<R: Read>(
         1 => ", 1 user".to_owned(),
         count => format!(", {count} users"),
     };
-    let files = match blob_bytes {
-        0 => String::new(),
-        bytes => format!(", {} in large files", kit::cli::units::size(bytes)),
+    let size_of = |(kind, bytes): (u8, u64)| {
+        let label = hooks.size_label(kind).filter(|_| bytes > 0)?;
+        Some(format!(", {} {label}", kit::cli::units::size(bytes)))
     };
-    put(&format!("{} is whole: {}{users}{files}; of {from}", path.display(), told(totals)))?;
+    let sizes: String = service_bytes.into_iter().filter_map(size_of).collect();
+    put(&format!("{} is whole: {}{users}{sizes}; of {from}", path.display(), told(totals)))?;
     Ok(contents)
 }
 
 fn load<R: Read>(
     args: &Restore,
+    hooks: &Hooks,
     input: &mut Input<R>,
     size: Option<u64>,
     contents: &Contents,
@@ -406,18 +390,17 @@ fn load<R: Read>(
     if !args.merge {
         check_empty(&options, tree.as_mut())?;
     }
-    buckets::check_free(&options, buckets, args.merge)?;
+    buckets::check_free(&options, hooks, buckets, args.merge)?;
     if contents.users > 0 && !args.doors.without_users {
         users::check_allowed(&mut client)?;
     }
     let (mut users, mut skipped) = (Vec::new(), Vec::new());
-    let without_files = args.doors.without_files;
     let mut writing = Writing { options, buckets: BTreeMap::new(), client: None };
     let mut rest = tree::Rest::default();
     let (session, mut deferred) = (Session::new(writing.options.clone()), Vec::new());
     let mut progress = Progress::new("restored", size);
     let mut read = 0;
-    while let Some(part) = input.next().map_err(|why| {
+    while let Some((part, _)) = next_part(input, hooks).map_err(|why| {
         wrong(&args.file, why).help("everything before that position was restored")
     })? {
         // The first session may have ended while the keys were stored.
@@ -426,23 +409,18 @@ fn load<R: Read>(
         }
         let mut count = 0;
         match (part, &mut tree) {
-            (Part::Bucket(bucket), _) if without_files && files::is_of_files(&bucket.name) => {
+            (Part::Bucket(bucket), _) if hooks.leaves_out(&bucket.name) => {
                 skipped.push(bucket.number);
             }
             (Part::Keys { database, .. }, _) if skipped.contains(&database) => {}
-            (Part::Blob { .. }, _) if without_files => {}
-            (Part::Blob { info, offset, bytes }, _) => {
-                files::load_blob(&session, info, offset, bytes)?;
-            }
+            (Part::Service { kind, content }, _) => hooks.restore_block(&session, kind, content)?,
             (Part::Keys { database, mut keys }, _) => {
                 count = keys.len() as u64;
                 if let Some(bucket) = writing.buckets.get(&database) {
-                    keys = files::load_rows(&session, &bucket.name, keys)?;
+                    keys = hooks.restore_keys(&session, &bucket.name, keys)?;
                 }
-                match writing.buckets.get(&database) {
-                    Some(bucket) if topics::follows_records(&bucket.name) => {
-                        deferred.push((database, keys))
-                    }
+                match writing.buckets.get(&database).and_then(|bucket| hooks.rows(&bucket.name)) {
+                    Some(Rows::AfterBlocks) => deferred.push((database, keys)),
                     _ => keys::load(&mut writing, database, keys)?,
                 }
             }
@@ -450,6 +428,7 @@ fn load<R: Read>(
                 if buckets.is_empty() {
                     buckets::check_free(
                         &writing.options,
+                        hooks,
                         std::slice::from_ref(&bucket),
                         args.merge,
                     )?;
@@ -457,8 +436,6 @@ fn load<R: Read>(
                 buckets::make(&mut client, &bucket)?;
                 writing.buckets.insert(bucket.number, bucket);
             }
-            (Part::Batches(_), _) if args.doors.without_records => {}
-            (Part::Batches(page), _) => topics::load(&session, &page)?,
             (Part::Users(lines), _) => users.extend(lines),
             (Part::Library(source), _) => functions::load(&mut client, source)?,
             (Part::Namespace(namespace), _) => ids::load(&mut client, namespace)?,

@@ -160,7 +160,7 @@ pub fn remove(args: &OneArgs) -> Done {
             .help("`underpin node list` shows those that it has"));
     }
     empty(&mut client, node)?;
-    super::files::wait_until_moved(&args.connect, node)?;
+    crate::services::hooks::wait_until_drained(&args.connect, node)?;
     while let Err(error) = send(&mut client, "REMOVE", node) {
         let moves = matches!(&error, Error::Refused { message, .. } 
             if MOVES.iter().any(|why| message.contains(why)));

@@ -1,7 +1,6 @@
 //! `underpin node`: machines that come and go, and those that return with another disk.
 
 mod bootstrap;
-mod files;
 mod join;
 mod members;
 mod replace;

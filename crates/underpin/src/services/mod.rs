@@ -7,9 +7,11 @@
 //! | `users` | verifiers, access keys and changes of users |
 //! | `running` | their runtime, and the listeners that it serves |
 //! | `commands` | their commands on the command line |
+//! | `hooks` | their parts of `backup`, `restore` and `node remove` |
 //! | `remote`, `session` | how those commands reach a node's HTTP port |
 
 pub mod commands;
+pub mod hooks;
 mod host;
 mod nodes;
 pub mod remote;

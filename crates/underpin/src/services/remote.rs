@@ -3,24 +3,41 @@
 use super::session::Session;
 use crate::connect::Connect;
 use crate::report::Failed;
-use client::Options;
+use client::{Client, Command, Error, Options, Value};
+use handle::db::Bucket;
 use std::cell::OnceCell;
 use std::sync::Arc;
 
 /// The cluster that a command's connection flags name.
 pub struct Remote {
-    /// `None` for a command that takes no connection flags.
-    connect: Option<Connect>,
+    target: Target,
     session: OnceCell<Arc<dyn kit::cli::Session>>,
 }
 
+enum Target {
+    /// They are read when the cluster is first needed. `None` for a command that takes none.
+    Flags(Option<Connect>),
+    Options(Options),
+}
+
 impl Remote {
+    /// The cluster that these flags name; `None` for a command that does not connect.
     pub fn new(connect: Option<Connect>) -> Remote {
-        Remote { connect, session: OnceCell::new() }
+        Remote { target: Target::Flags(connect), session: OnceCell::new() }
+    }
+
+    /// The cluster that a client with these options reaches.
+    pub fn with_options(options: Options) -> Remote {
+        Remote { target: Target::Options(options), session: OnceCell::new() }
     }
 
     fn options(&self) -> Result<Options, Failed> {
-        self.connect.as_ref().expect("the command declares that it connects").options(0)
+        match &self.target {
+            Target::Flags(flags) => {
+                flags.as_ref().expect("the command declares that it connects").options(0)
+            }
+            Target::Options(options) => Ok(options.clone()),
+        }
     }
 }
 
@@ -33,7 +50,25 @@ impl kit::cli::Remote for Remote {
         Ok(Arc::clone(self.session.get_or_init(|| session)))
     }
 
+    fn has_bucket(&self, bucket: &Bucket) -> Result<bool, Failed> {
+        let listed = system_buckets(&mut Client::new(self.options()?))?;
+        let mut all = listed.as_ref().and_then(Value::items).unwrap_or_default().iter();
+        Ok(all.any(|facts| facts.get("name").and_then(Value::text) == Some(bucket.name())))
+    }
+
     fn redis(&self) -> Result<handle::Cluster, Failed> {
         Ok(client::connect(self.options()?))
+    }
+}
+
+/// The list of system buckets, or `None` if the user may not see them.
+pub fn system_buckets(client: &mut Client) -> Result<Option<Value>, Failed> {
+    match client.call(&Command::read(["UNDERPIN.BUCKET", "SYSTEM", "LIST"])) {
+        Err(Error::Denied { .. }) => Ok(None),
+        // The node is of a version without them.
+        Err(Error::Refused { message, .. }) if message == "syntax error" => {
+            Ok(Some(Value::Array(Vec::new())))
+        }
+        listed => listed.map(Some).map_err(Failed::call),
     }
 }

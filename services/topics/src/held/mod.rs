@@ -32,12 +32,13 @@ mod tests;
 mod timers;
 
 pub use checks::{CheckPolicy, Checker};
+pub(crate) use rows::BUCKET;
 
 use crate::records::{Batch, BatchError, Compression, Record};
 use crate::{Error, Partition, Result, Topic, Topics, validation};
 use handle::db::{self, Database, Range, Transaction, Version};
 use recent::Recent;
-use rows::{BUCKET, Clock, Timer};
+use rows::{Clock, Timer};
 use std::time::Duration;
 use xxhash_rust::xxh3::xxh3_128;
 

@@ -51,6 +51,7 @@ fn more_parts() -> Vec<Part> {
     let (name, kind) = ("orders".into(), "sharded".into());
     let mut parts = parts();
     parts.insert(1, Part::Bucket(Bucket { number: 5_000, name, kind, settings }));
+    parts.push(Part::Service { kind: 21, content: Bytes::from_static(b"\x00records") });
     parts
 }
 

@@ -1,19 +1,16 @@
 //! Keeps `underpin node remove` from taking out a node that files still depend on.
 
-use crate::backup::has_chunks;
-use crate::cli::Done;
-use crate::connect::Connect;
-use crate::report::say;
-use crate::services::Session;
-use kit::cli::Session as _;
+use chunks::CHUNKS;
+use kit::cli::Remote;
+use kit::cli::report::{Failed, say};
 use std::time::Duration;
 
 /// Waits until the files of a draining node have their redundancy on the other nodes.
-pub fn wait_until_moved(connect: &Connect, node: u64) -> Done {
-    if !has_chunks(&mut connect.client(0)?)? {
+pub fn wait_until_moved(cluster: &dyn Remote, node: u64) -> Result<(), Failed> {
+    if !cluster.has_bucket(&CHUNKS)? {
         return Ok(());
     }
-    let (session, mut told) = (Session::new(connect.options(0)?), (false, false));
+    let (session, mut told) = (cluster.session()?, (false, false));
     loop {
         let status =
             session.json("GET", "/v1/files/status", None, Duration::from_secs(10))?.json()?;

@@ -1,26 +1,38 @@
-//! The records of topics, which are not in any bucket.
+//! Backups of the records of topics, which are not in any bucket.
 //!
 //! The snapshot has the catalog and the groups' offsets. The records are read afterwards through a
 //! node's HTTP port, so no offset in a backup lies beyond its records.
 
-use super::file::{Output, Part};
-use super::{buckets, written};
-use crate::report::{Exit, Failed};
-use crate::services::Session;
-use crate::terminal::Progress;
+use crate::{catalog, held};
 use base::codec::{DecodeError, Reader, Writer};
 use base::{Bytes, base64};
-use client::{Client, Options};
-use kit::cli::{Session as _, escape};
+use kit::backup::{Backup, Blocks, Rows, Saver};
+use kit::cli::report::{Exit, Failed};
+use kit::cli::{Remote, Session, escape};
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
 /// For how long a request is repeated while nodes are unavailable.
 const RETRY_MAX: Duration = Duration::from_secs(60);
 
-/// Some consecutive batches of a partition.
+pub const BACKUP: Backup = Backup {
+    flag: "without-records",
+    flag_help: "Leave the records of topics out",
+    block_kind: 21,
+    // A delayed message that is due would otherwise be released into the offsets that the records
+    // need.
+    buckets: &[(held::BUCKET, Rows::AfterBlocks)],
+    begin: |_| Ok(Box::new(Records)),
+    check_block: |block| {
+        Ok(Page::decode(block)?.batches.iter().map(|(_, bytes)| bytes.len() as u64).sum())
+    },
+    size_label: None,
+    restore_block,
+};
+
+/// A block: some consecutive batches of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Page {
+struct Page {
     topic: String,
     /// The topic's id, in hexadecimal.
     id: String,
@@ -33,24 +45,20 @@ pub struct Page {
     batches: Vec<(u64, Bytes)>,
 }
 
-/// Whether a bucket's keys must be restored after the records. A delayed message that is due would
-/// otherwise be released into the offsets that the records need.
-pub fn follows_records(bucket: &str) -> bool {
-    bucket == "_held"
+struct Records;
+
+impl Saver for Records {
+    fn save(&mut self, cluster: &dyn Remote, blocks: &mut dyn Blocks) -> Result<(), Failed> {
+        match cluster.has_bucket(&catalog::TOPICS)? {
+            true => save(&*cluster.session()?, blocks),
+            false => Ok(()),
+        }
+    }
 }
 
 /// Writes the committed records of all topics.
-pub fn save(
-    options: &Options,
-    client: &mut Client,
-    output: &mut Output,
-    progress: &mut Progress,
-) -> Result<(), Failed> {
-    if !buckets::system(client)?.iter().flatten().any(|bucket| bucket.name == "_topics") {
-        return Ok(());
-    }
-    let session = Session::new(options.clone());
-    let listed = send(&session, "GET", "/v1/topics", None)?.unwrap_or_default();
+fn save(session: &dyn Session, blocks: &mut dyn Blocks) -> Result<(), Failed> {
+    let listed = send(session, "GET", "/v1/topics", None)?.unwrap_or_default();
     for topic in listed["topics"].as_array().into_iter().flatten() {
         let name = topic["name"].as_str().unwrap_or_default();
         for partition in 0..topic["partitions"].as_u64().unwrap_or(0) as u32 {
@@ -58,13 +66,12 @@ pub fn save(
             let (mut offset, mut end) = (0, None);
             while end.is_none_or(|end| offset < end) {
                 let target = format!("{}?offset={offset}", path(name, partition));
-                let Some(answer) = send(&session, "GET", &target, None)? else { break };
+                let Some(answer) = send(session, "GET", &target, None)? else { break };
                 let malformed = || Failed::new(Exit::No, "a node sent malformed batches");
                 let page = Page::of(name, partition, &answer).ok_or_else(malformed)?;
                 end = end.or(answer["end"].as_u64()).or(Some(0));
-                progress.add(0, page.batches.iter().map(|(_, bytes)| bytes.len() as u64).sum());
                 if std::mem::replace(&mut offset, page.next) < page.next {
-                    output.put(&Part::Batches(page)).map_err(written)?;
+                    blocks.put(page.encode())?;
                 }
             }
         }
@@ -73,7 +80,9 @@ pub fn save(
 }
 
 /// Stores batches at their offsets. Those of a topic that is younger than the snapshot are skipped.
-pub fn load(session: &Session, page: &Page) -> Result<(), Failed> {
+fn restore_block(session: &dyn Session, block: Bytes) -> Result<(), Failed> {
+    let malformed = |why| Failed::new(Exit::No, format!("a block of records is malformed: {why}"));
+    let page = Page::decode(block).map_err(malformed)?;
     let batches = page.batches.iter().map(|(offset, bytes)| json!([offset, base64::encode(bytes)]));
     let batches = Value::from_iter(batches);
     let body = json!({"id": page.id, "start": page.start, "next": page.next, "batches": batches});
@@ -81,7 +90,8 @@ pub fn load(session: &Session, page: &Page) -> Result<(), Failed> {
 }
 
 impl Page {
-    pub fn encode(&self, out: &mut Writer) {
+    fn encode(&self) -> Bytes {
+        let mut out = Writer::new();
         out.blob(self.topic.as_bytes());
         out.blob(self.id.as_bytes());
         out.u32(self.partition);
@@ -91,9 +101,11 @@ impl Page {
             out.u64(*offset);
             out.blob(bytes);
         }
+        out.finish()
     }
 
-    pub fn decode(from: &mut Reader) -> Result<Page, DecodeError> {
+    fn decode(block: Bytes) -> Result<Page, DecodeError> {
+        let mut from = Reader::new(block);
         let mut text = || from.blob().map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
         let (topic, id) = (text()?, text()?);
         let (partition, start, next) = (from.u32()?, from.u64()?, from.u64()?);
@@ -124,7 +136,7 @@ fn path(topic: &str, partition: u32) -> String {
 
 /// The answer, or `None` if the topic or the partition does not exist.
 fn send(
-    session: &Session,
+    session: &dyn Session,
     method: &str,
     target: &str,
     body: Option<&Value>,

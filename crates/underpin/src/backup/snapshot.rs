@@ -1,0 +1,106 @@
+//! Writes the snapshot of all buckets into a backup, and then the services' blocks.
+
+use super::file::{Key, Output, Part, Place};
+use super::hooks::{Hooks, rows};
+use super::keys::{self, Saved, Sink};
+use super::{buckets, written};
+use crate::report::Failed;
+use crate::services::remote::Remote;
+use crate::terminal::Progress;
+use base::Bytes;
+use client::{Client, Options};
+use kit::backup::{Backup, Blocks, Rows, Saver};
+use std::collections::BTreeMap;
+use std::io;
+
+/// Copies the snapshot, and lets each service add its blocks.
+pub fn save(
+    options: &Options,
+    hooks: &Hooks,
+    output: &mut Output,
+    progress: &mut Progress,
+) -> Result<Saved, Failed> {
+    let cluster = Remote::with_options(options.clone());
+    let begin = |backup: &'static Backup| Ok((backup, (backup.begin)(&cluster)?));
+    let savers = hooks.wanted().map(begin).collect::<Result<_, Failed>>()?;
+    let mut snapshot = Snapshot { output, hooks, savers, indexes: BTreeMap::new() };
+    let saved = keys::save(options, &mut snapshot, progress)?;
+    let Snapshot { output, savers, .. } = snapshot;
+    for (backup, mut saver) in savers {
+        saver.save(&cluster, &mut ServiceBlocks { kind: backup.block_kind, output, progress })?;
+    }
+    Ok(saved)
+}
+
+/// Passes keys on to the backup, and the rows of an index to its service.
+struct Snapshot<'a> {
+    output: &'a mut Output,
+    hooks: &'a Hooks,
+    savers: Vec<(&'static Backup, Box<dyn Saver>)>,
+    /// For each bucket that is an index, by its number: the position of its saver.
+    indexes: BTreeMap<u32, usize>,
+}
+
+impl Sink for Snapshot<'_> {
+    type Place = Place;
+
+    fn place(&self) -> Place {
+        self.output.place()
+    }
+
+    fn go_back(&mut self, place: Place) -> io::Result<bool> {
+        self.savers.iter_mut().for_each(|(_, saver)| saver.restart());
+        self.output.go_back(place)
+    }
+
+    fn buckets(&mut self, client: &mut Client) -> Result<Vec<u32>, Failed> {
+        let mut all = buckets::with_system(client)?;
+        all.retain(|bucket| !self.hooks.leaves_out(&bucket.name));
+        let saver_of = |name: &str| {
+            let mut backups = self.savers.iter().map(|(backup, _)| backup);
+            backups.position(|backup| matches!(rows(backup, name), Some(Rows::Index { .. })))
+        };
+        self.indexes = all.iter().filter_map(|it| Some((it.number, saver_of(&it.name)?))).collect();
+        let numbers = all.iter().map(|bucket| bucket.number).collect();
+        buckets::put(self.output, all)?;
+        Ok(numbers)
+    }
+
+    fn keys(&mut self, database: u32, keys: Vec<Key>) -> io::Result<()> {
+        let Some(&at) = self.indexes.get(&database) else {
+            return self.output.keys(database, keys);
+        };
+        let (_, saver) = &mut self.savers[at];
+        let taken = keys.into_iter().try_for_each(|key| saver.index_row(&key.key, key.value));
+        taken.map_err(io::Error::other)
+    }
+}
+
+impl Sink for Output {
+    type Place = Place;
+
+    fn place(&self) -> Place {
+        Output::place(self)
+    }
+
+    fn go_back(&mut self, place: Place) -> io::Result<bool> {
+        Output::go_back(self, place)
+    }
+
+    fn keys(&mut self, database: u32, keys: Vec<Key>) -> io::Result<()> {
+        self.put(&Part::Keys { database, keys })
+    }
+}
+
+struct ServiceBlocks<'a> {
+    kind: u8,
+    output: &'a mut Output,
+    progress: &'a mut Progress,
+}
+
+impl Blocks for ServiceBlocks<'_> {
+    fn put(&mut self, content: Bytes) -> Result<(), Failed> {
+        self.progress.add(0, content.len() as u64);
+        self.output.put(&Part::Service { kind: self.kind, content }).map_err(written)
+    }
+}
