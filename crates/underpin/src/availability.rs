@@ -1,9 +1,9 @@
 //! The part of `underpin status` that shows the cluster's availability.
 
-use crate::services::Session;
 use crate::status::{duration, list, word};
 use crate::table::Table;
 use client::Options;
+use cmdline::session::Session;
 use kit::cli::Session as _;
 use serde_json::Value;
 use std::time::Duration;

@@ -2,8 +2,8 @@
 
 use crate::cli::Done;
 use crate::connect::Connect;
-use crate::services::Session;
 use crate::signals::{self, Hangups};
+use cmdline::session::Session;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, mpsc};
 

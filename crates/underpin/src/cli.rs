@@ -1,7 +1,7 @@
 //! The grammar: `underpin <noun> <verb>`.
 
 use crate::grammar::{grammar, in_order};
-use crate::report::{Exit, Failed};
+use crate::report::Exit;
 use crate::services::hooks::WithBackupHooks;
 use crate::{
     backup, balance, bench, bucket, completions, config_command, dev, format, health, id, init, kv,
@@ -11,8 +11,7 @@ use crate::{
 use clap::{FromArgMatches, Parser, Subcommand};
 use std::process::ExitCode;
 
-/// What a command ends with.
-pub type Done = Result<(), Failed>;
+pub use cmdline::Done;
 
 /// The distributed foundation of a backend, in one binary.
 #[derive(Debug, Parser)]

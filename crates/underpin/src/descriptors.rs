@@ -5,28 +5,10 @@
 //! is too little for the connections it may have, it takes fewer: a client that is told so is better
 //! off than one that waits in the system's queue, and files and peers need descriptors too.
 
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+pub use cmdline::descriptors::raise;
 
 /// What each node keeps for its files, its peers and HTTP.
 const KEPT: u64 = 512;
-
-/// Raises the soft limit to the hard one; how many descriptors this process may have then.
-pub fn raise() -> u64 {
-    let limit = getrlimit(Resource::Nofile);
-    let raised = Rlimit { current: limit.maximum, maximum: limit.maximum };
-    match setrlimit(Resource::Nofile, raised) {
-        Ok(()) => count(limit.maximum),
-        Err(error) => {
-            // Some systems have a smaller limit of their own beside an unlimited hard one.
-            tracing::debug!(%error, "the limit on file descriptors could not be raised");
-            count(limit.current)
-        }
-    }
-}
-
-fn count(limit: Option<u64>) -> u64 {
-    limit.unwrap_or(u64::MAX)
-}
 
 /// How many of `wanted` client connections a node can have, if `nodes` of them share `descriptors`.
 pub fn connections(wanted: usize, descriptors: u64, nodes: u64) -> usize {

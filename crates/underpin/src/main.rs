@@ -20,7 +20,6 @@ mod cli;
 mod completions;
 mod config;
 mod config_command;
-mod connect;
 mod descriptors;
 mod dev;
 mod format;
@@ -33,7 +32,6 @@ mod levels;
 mod local;
 mod lock;
 mod lockout;
-mod logs;
 mod manual;
 mod memory;
 mod node_command;
@@ -44,16 +42,14 @@ mod ring;
 mod server;
 mod services;
 mod shard;
-mod signals;
 mod sizing;
 mod status;
-mod terminal;
-mod text;
 mod tls;
 mod traces;
 mod tree;
 mod users;
 
+use cmdline::{connect, logs, signals, text};
 use kit::cli::{report, table};
 
 fn main() -> std::process::ExitCode {

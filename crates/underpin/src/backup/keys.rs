@@ -7,9 +7,9 @@ use super::{Writing, written};
 use crate::redis::ordered::{Complaints, Ordered};
 use crate::redis::pieces::commands;
 use crate::report::{Exit, Failed, say};
-use crate::terminal::Progress;
 use base::Bytes;
 use client::{Client, Command, Error, Options, Value};
+use cmdline::progress::Progress;
 use state::redis::rdb;
 use std::io;
 

@@ -10,8 +10,8 @@
 use super::file::{Node, Output, Part};
 use super::written;
 use crate::report::{Exit, Failed, say};
-use crate::terminal::Progress;
 use client::tree::{Acl, TreeClient, TreeError, code, four_letters};
+use cmdline::progress::Progress;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 

@@ -9,7 +9,7 @@ use super::input::Input;
 use super::store::{SLICE_BYTES, Store};
 use crate::cli::Done;
 use crate::report::{Exit, Failed, say};
-use crate::terminal::Progress;
+use cmdline::progress::Progress;
 use state::redis::rdb::file::File as RdbFile;
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read};

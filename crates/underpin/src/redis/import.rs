@@ -1,6 +1,5 @@
 //! `underpin import`: copies a running Redis ([`live`]) or its [`files`] into the cluster.
 
-use super::address::Address;
 use super::ordered::Complaints;
 use super::source::Source;
 use super::{files, live};
@@ -8,9 +7,10 @@ use crate::backup;
 use crate::cli::Done;
 use crate::connect::Connect;
 use crate::report::{Exit, Failed};
-use crate::services::remote::Remote;
 use crate::signals::{self, Hangups};
 use client::Options;
+use cmdline::address::Address;
+use cmdline::remote::Remote;
 use std::cell::Cell;
 use std::path::PathBuf;
 use std::sync::Mutex;

@@ -1,6 +1,5 @@
 //! `underpin import` and `underpin export`: from Redis, and back.
 
-mod address;
 mod changes;
 mod expiries;
 mod export;
@@ -16,6 +15,5 @@ mod spool;
 mod store;
 mod translate;
 
-pub use address::Address;
 pub use export::{Export, run as export};
 pub use import::{Import, run as import};

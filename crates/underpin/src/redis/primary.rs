@@ -9,11 +9,11 @@
 //! > PSYNC id offset+1                 < +CONTINUE, and the changes go on
 //! ```
 
-use super::address::Address;
 use super::source::Source;
 use super::spool::Spool;
 use crate::report::{Exit, Failed, say};
 use client::Stream;
+use cmdline::address::Address;
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::sync::Arc;

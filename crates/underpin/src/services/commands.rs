@@ -1,11 +1,11 @@
 //! The services' commands on the command line.
 
 use super::ALL;
-use super::remote::Remote;
 use crate::cli::Done;
 use crate::connect::Connect;
 use crate::report::{Exit, Failed};
 use clap::{ArgMatches, Args, Command, FromArgMatches};
+use cmdline::remote::Remote;
 
 fn all() -> impl Iterator<Item = &'static kit::cli::Command> {
     ALL.iter().flat_map(|service| service.commands)

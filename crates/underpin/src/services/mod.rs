@@ -8,21 +8,17 @@
 //! | `running` | their runtime, and the listeners that it serves |
 //! | `commands` | their commands on the command line |
 //! | `hooks` | their parts of `backup`, `restore` and `node remove` |
-//! | `remote`, `session` | how those commands reach a node's HTTP port |
 
 pub mod commands;
 pub mod hooks;
 mod host;
 mod nodes;
-pub mod remote;
 mod running;
-mod session;
 mod users;
 
 pub use host::Access;
 pub use nodes::Advertised;
 pub use running::{Running, Sockets, Start};
-pub use session::Session;
 pub use users::DEV_KEY;
 
 use kit::{Listener, Service};

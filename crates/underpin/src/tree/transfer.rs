@@ -15,11 +15,11 @@
 //! What can't be copied is named at the end, and keeps nothing else from being copied. Copying again does
 //! no harm.
 
-use super::{Connect, below, failed, proofs};
 use crate::cli::Done;
 use crate::report::{Exit, Failed, say};
-use crate::terminal::Progress;
 use client::tree::{Acl, Mode, Stat, TreeClient, TreeError, code};
+use cmdline::progress::Progress;
+use cmdline::tree::{Connect, below, failed, proofs};
 use std::time::Duration;
 use uuid::Uuid;
 

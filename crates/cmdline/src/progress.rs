@@ -1,7 +1,7 @@
-//! What goes to a person rather than a program: a progress bar, and whether anyone is looking.
+//! A progress bar, for a person who watches a long command.
 
-use crate::report::say;
 use indicatif::{HumanBytes, ProgressBar, ProgressDrawTarget, ProgressStyle};
+use kit::cli::report::say;
 use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 

@@ -1,10 +1,10 @@
 //! How a service's command reaches a node's HTTP port, given only the endpoints for Redis clients.
 
-use super::session::Session;
 use crate::connect::Connect;
-use crate::report::Failed;
+use crate::session::Session;
 use client::{Client, Command, Error, Options, Value};
-use handle::db::Bucket;
+use kit::cli::report::Failed;
+use kit::handle::db::Bucket;
 use std::cell::OnceCell;
 use std::sync::Arc;
 
@@ -56,7 +56,7 @@ impl kit::cli::Remote for Remote {
         Ok(all.any(|facts| facts.get("name").and_then(Value::text) == Some(bucket.name())))
     }
 
-    fn redis(&self) -> Result<handle::Cluster, Failed> {
+    fn redis(&self) -> Result<kit::handle::Cluster, Failed> {
         Ok(client::connect(self.options()?))
     }
 }

@@ -1,6 +1,6 @@
 //! Redis URLs: `redis://[user:password@]host[:port][/database]`, or `rediss://…` for TLS.
 
-use crate::report::{Exit, Failed};
+use kit::cli::report::{Exit, Failed};
 
 /// A Redis, and what to say to it.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -2,7 +2,6 @@
 //! endpoint after a failure.
 
 use crate::connect::listener_port;
-use crate::report::{Exit, Failed};
 use axum::body::{Body, Bytes};
 use axum::http::{self, HeaderValue, header};
 use client::{Client, Options};
@@ -10,6 +9,7 @@ use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;
 use kit::Stream;
 use kit::cli::HttpAccess;
+use kit::cli::report::{Exit, Failed};
 use std::error::Error;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -48,6 +48,7 @@ struct Connection {
 }
 
 impl Session {
+    /// A session with the cluster that these options name. Nothing is contacted yet.
     pub fn new(options: Options) -> Session {
         Session { options, state: Mutex::default() }
     }

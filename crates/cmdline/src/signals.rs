@@ -1,6 +1,6 @@
 //! SIGTERM, SIGINT and, at a terminal, SIGHUP as events: asked to stop, and asked again by someone who can't wait.
 
-use crate::report::{Exit, Failed};
+use kit::cli::report::{Exit, Failed};
 use std::sync::mpsc::Sender;
 use tokio::signal::unix::{SignalKind, signal};
 

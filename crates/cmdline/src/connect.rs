@@ -1,8 +1,8 @@
 //! Flags of the commands that talk to a cluster.
 
-use crate::redis::Address;
-use crate::report::{Exit, Failed, shell_word};
+use crate::address::Address;
 use client::{Client, Command, Options};
+use kit::cli::report::{Exit, Failed, shell_word};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -136,7 +136,7 @@ fn address(text: &str) -> Result<Address, Failed> {
         if text.contains('@') {
             return Err(wrong("an endpoint with a password must begin with redis://".into()));
         }
-        crate::config::Address::parse(text).map_err(wrong)?;
+        check_host_and_port(text).map_err(wrong)?;
         return Address::parse(&format!("redis://{text}"));
     }
     let address = Address::parse(text)?;
@@ -147,6 +147,17 @@ fn address(text: &str) -> Result<Address, Failed> {
                 .help("remove it from the URL; commands on keys select one with --bucket"))
         }
     }
+}
+
+/// Accepts `host:port`, `1.2.3.4:5` and `[::1]:5`.
+fn check_host_and_port(text: &str) -> Result<(), String> {
+    let wrong = || format!("`{text}` is not an address of the form host:port");
+    let (host, port) = text.rsplit_once(':').ok_or_else(wrong)?;
+    let bracketed = host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
+    if bracketed.map_or(host.is_empty() || host.contains(':'), str::is_empty) {
+        return Err(wrong());
+    }
+    port.parse::<u16>().map(drop).map_err(|_| format!("`{port}` is not a port (0 to 65535)"))
 }
 
 /// Reads `250ms`, `10s`, `5m`, `2h`, `7d`.
