@@ -4,12 +4,13 @@ use crate::grammar::{grammar, in_order};
 use crate::report::Exit;
 use crate::services::hooks::WithBackupHooks;
 use crate::{
-    backup, balance, bench, bucket, completions, config_command, dev, format, health, id, init, kv,
-    levels, lock, manual, node_command, rebalance, recover, redis, report, ring, server, shard,
-    status, tls, traces, tree, users,
+    balance, bench, bucket, completions, config_command, dev, format, health, id, import, init, kv,
+    levels, lock, manual, node_command, rebalance, recover, report, ring, server, shard, status,
+    tls, traces, tree, users,
 };
 use clap::{FromArgMatches, Parser, Subcommand};
 use std::process::ExitCode;
+use tools::{backup, redis};
 
 pub use cmdline::Done;
 
@@ -125,7 +126,7 @@ fn run(noun: Noun) -> Done {
         Noun::Bench(args) => bench::run(&args),
         Noun::Backup(WithBackupHooks { args, hooks }) => backup::run(&args, &hooks),
         Noun::Restore(WithBackupHooks { args, hooks }) => backup::restore(&args, &hooks),
-        Noun::Import(args) => redis::import(&args),
+        Noun::Import(args) => import::run(&args),
         Noun::Export(args) => redis::export(&args),
         Noun::Node(verb) => node_command::run(&verb),
         Noun::Recover(args) => recover::run(&args),

@@ -12,7 +12,6 @@
 //! | a balancer's link to a cluster | `balance/cluster.rs` |
 
 mod availability;
-mod backup;
 mod balance;
 mod bench;
 mod bucket;
@@ -26,6 +25,7 @@ mod format;
 mod grammar;
 mod health;
 mod id;
+mod import;
 mod init;
 mod kv;
 mod levels;
@@ -37,7 +37,6 @@ mod memory;
 mod node_command;
 mod rebalance;
 mod recover;
-mod redis;
 mod ring;
 mod server;
 mod services;

@@ -1,16 +1,14 @@
 //! `underpin kv`: the key-value store from a shell.
 
-mod file;
-mod transfer;
 mod watch;
 
 use crate::cli::Done;
-use crate::connect::{Connect, duration};
+use crate::connect::duration;
 use crate::report::{Exit, Failed, put, say};
 use client::{Client, Command, Value};
-use file::{Pair, key_object};
 use std::io::{IsTerminal, Read, Write};
 use std::time::Duration;
+use tools::kv::{Common, Pair, key_object, walk};
 
 /// Read and write keys
 #[derive(Debug, clap::Subcommand)]
@@ -31,39 +29,18 @@ pub enum Verb {
     Scan(Scan),
     Watch(watch::Watch),
     /// Import keys from a file
-    Import(transfer::Import),
+    Import(tools::kv::Import),
     /// Export keys with their values
-    Export(transfer::Export),
+    Export(tools::kv::Export),
 }
 
-/// What all verbs take.
-#[derive(Debug, clap::Args)]
-struct Common {
-    /// The bucket, by name or number; 0 to 15 are Redis' databases
-    #[arg(long, default_value = "0")]
-    bucket: String,
-    #[command(flatten)]
-    connect: Connect,
-}
-
-impl Common {
-    fn client(&self) -> Result<Client, Failed> {
-        self.options().map(Client::new)
+/// A client whose writes are carried out once, if that is wanted.
+fn writer(common: &Common, once: bool) -> Result<Client, Failed> {
+    let mut client = common.client()?;
+    if once {
+        client.open_session(SESSION).map_err(Failed::call)?;
     }
-
-    fn options(&self) -> Result<client::Options, Failed> {
-        let made = Some(self.bucket.clone()).filter(|bucket| bucket != "0");
-        Ok(client::Options { made, ..self.connect.options(0)? })
-    }
-
-    /// A client whose writes are carried out once, if that is wanted.
-    fn writer(&self, once: bool) -> Result<Client, Failed> {
-        let mut client = self.client()?;
-        if once {
-            client.open_session(SESSION).map_err(Failed::call)?;
-        }
-        Ok(client)
-    }
+    Ok(client)
 }
 
 /// How long a session of ours is kept without use: longer than any request may take.
@@ -174,8 +151,8 @@ pub fn run(verb: &Verb) -> Done {
         Verb::Cas(args) => compare_and_set(args),
         Verb::Scan(args) => scan(args),
         Verb::Watch(args) => watch::run(args),
-        Verb::Import(args) => transfer::import(args),
-        Verb::Export(args) => transfer::export(args),
+        Verb::Import(args) => tools::kv::import(args),
+        Verb::Export(args) => tools::kv::export(args),
     }
 }
 
@@ -220,7 +197,7 @@ fn store(args: &Put) -> Done {
         _ => {}
     }
     let answer =
-        args.common.writer(args.once)?.call(&Command::write(words)).map_err(Failed::call)?;
+        writer(&args.common, args.once)?.call(&Command::write(words)).map_err(Failed::call)?;
     if answer == Value::Null {
         let why = if args.if_absent { "exists already" } else { "does not exist" };
         return Err(Failed::new(Exit::Conflict, format!("key `{}` {why}", args.key)));
@@ -234,7 +211,7 @@ fn store(args: &Put) -> Done {
 fn delete(args: &Del) -> Done {
     let words = std::iter::once("DEL".to_owned()).chain(args.keys.iter().cloned());
     let answer =
-        args.common.writer(args.once)?.call(&Command::write(words)).map_err(Failed::call)?;
+        writer(&args.common, args.once)?.call(&Command::write(words)).map_err(Failed::call)?;
     let deleted = answer.integer().unwrap_or_default();
     put(&deleted.to_string())?;
     if deleted == 0 { Err(Failed::silent(Exit::No)) } else { Ok(()) }
@@ -251,7 +228,7 @@ fn compare_and_set(args: &Cas) -> Done {
         None => words.push("DEL".into()),
     }
     let answer =
-        args.common.writer(args.once)?.call(&Command::write(words)).map_err(Failed::call)?;
+        writer(&args.common, args.once)?.call(&Command::write(words)).map_err(Failed::call)?;
     put(&answer.integer().unwrap_or_default().to_string())
 }
 
@@ -288,29 +265,6 @@ fn scan(args: &Scan) -> Done {
         }
         Ok(left > 0)
     })
-}
-
-/// Walks over the keys that match, some at a time, until `each` answers false or there are no more.
-/// As with Redis, a key may come twice if the set changes meanwhile; one that stays always comes.
-fn walk(
-    client: &mut Client,
-    pattern: &str,
-    mut each: impl FnMut(&mut Client, &[Vec<u8>]) -> Result<bool, Failed>,
-) -> Done {
-    let mut cursor = "0".to_owned();
-    loop {
-        let words = ["SCAN", &cursor, "MATCH", pattern, "COUNT", "1000"].map(str::to_owned);
-        let answer = client.call(&Command::read(words)).map_err(Failed::call)?;
-        let (next, keys) = match answer.items() {
-            Some([next, Value::Array(keys)]) => (next.text().unwrap_or("0").to_owned(), keys),
-            _ => return Err(Failed::new(Exit::Usage, "SCAN was not answered with keys")),
-        };
-        let keys: Vec<_> = keys.iter().filter_map(Value::bytes).map(<[u8]>::to_vec).collect();
-        if !each(client, &keys)? || next == "0" {
-            return Ok(());
-        }
-        cursor = next;
-    }
 }
 
 /// A key on one line: what is not printable text as `\x..`, so that a terminal stays safe.

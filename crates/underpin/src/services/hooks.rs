@@ -1,11 +1,11 @@
 //! The services' hooks in the binary's own commands: `backup`, `restore` and `node remove`.
 
 use super::ALL;
-use crate::backup::Hooks;
 use crate::cli::Done;
 use crate::connect::Connect;
 use clap::{ArgMatches, Args, Command, FromArgMatches};
 use cmdline::remote::Remote;
+use tools::backup::Hooks;
 
 /// Waits until no service needs a draining node any more.
 pub fn wait_until_drained(connect: &Connect, node: u64) -> Done {

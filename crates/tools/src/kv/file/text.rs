@@ -5,7 +5,7 @@
 //! from another, and a wrong guess would store garbage.
 
 use super::Wrong;
-use crate::text::without_mark;
+use cmdline::text::without_mark;
 use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8};
 use std::io::Read;
 

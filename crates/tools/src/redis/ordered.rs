@@ -7,9 +7,9 @@
 
 use super::pieces::Words;
 use super::store::shown;
-use crate::report::{Exit, Failed, say};
 use base::Bytes;
 use client::{Client, Command, Error, Options, Value};
+use kit::cli::report::{Exit, Failed, say};
 use state::redis::table::{self, NO_SCRIPT};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

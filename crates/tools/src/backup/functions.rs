@@ -2,9 +2,9 @@
 
 use super::file::{Output, Part};
 use super::written;
-use crate::report::{Failed, say};
 use base::Bytes;
 use client::{Client, Command, Error, Value};
+use kit::cli::report::{Failed, say};
 
 /// The sources of all.
 pub fn libraries(client: &mut Client) -> Result<Vec<Bytes>, Error> {

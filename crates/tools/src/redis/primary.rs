@@ -11,9 +11,9 @@
 
 use super::source::Source;
 use super::spool::Spool;
-use crate::report::{Exit, Failed, say};
 use client::Stream;
 use cmdline::address::Address;
+use kit::cli::report::{Exit, Failed, say};
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::sync::Arc;

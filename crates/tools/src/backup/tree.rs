@@ -9,9 +9,9 @@
 
 use super::file::{Node, Output, Part};
 use super::written;
-use crate::report::{Exit, Failed, say};
 use client::tree::{Acl, TreeClient, TreeError, code, four_letters};
 use cmdline::progress::Progress;
+use kit::cli::report::{Exit, Failed, say};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 

@@ -6,10 +6,10 @@
 
 use super::file::{Ids, Namespace, Output, Part};
 use super::written;
-use crate::report::{Exit, Failed, say};
 use base::Bytes;
 use client::snowflake::{Layout, Policy, Recipe};
 use client::{Client, Command, Error, Value};
+use kit::cli::report::{Exit, Failed, say};
 
 /// Copies all namespaces.
 pub fn save(client: &mut Client, output: &mut Output) -> Result<u64, Failed> {

@@ -4,11 +4,11 @@
 
 use super::pieces::{Words, commands};
 use crate::backup::{self, Key, STRING, Sink};
-use crate::cli::Done;
-use crate::connect::Connect;
-use crate::report::{Exit, Failed, say};
 use base::Bytes;
 use client::{Client, Options};
+use cmdline::Done;
+use cmdline::connect::Connect;
+use kit::cli::report::{Exit, Failed, say};
 use state::redis::rdb::Value;
 use state::redis::rdb::file::Writer;
 use std::fs::File;

@@ -15,14 +15,15 @@
 //! What can't be copied is named at the end, and keeps nothing else from being copied. Copying again does
 //! no harm.
 
-use crate::cli::Done;
-use crate::report::{Exit, Failed, say};
 use client::tree::{Acl, Mode, Stat, TreeClient, TreeError, code};
+use cmdline::Done;
 use cmdline::progress::Progress;
 use cmdline::tree::{Connect, below, failed, proofs};
+use kit::cli::report::{Exit, Failed, say};
 use std::time::Duration;
 use uuid::Uuid;
 
+/// The arguments of `underpin tree import`.
 #[derive(Debug, clap::Args)]
 pub struct Import {
     /// The ZooKeeper's address; use commas for several
@@ -32,6 +33,7 @@ pub struct Import {
     what: What,
 }
 
+/// The arguments of `underpin tree export`.
 #[derive(Debug, clap::Args)]
 pub struct Export {
     /// The ZooKeeper's address; use commas for several

@@ -2,7 +2,7 @@
 
 use super::pieces::Words;
 use super::store::Store;
-use crate::report::{Exit, Failed};
+use kit::cli::report::{Exit, Failed};
 use state::redis::args::{is, natural};
 use wire::resp::{Limits, Parser, Step};
 

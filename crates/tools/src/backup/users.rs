@@ -2,9 +2,9 @@
 
 use super::file::{Output, Part};
 use super::written;
-use crate::report::{Failed, say};
 use base::Bytes;
 use client::{Client, Command, Error};
+use kit::cli::report::{Failed, say};
 use state::users::{DEFAULT, Users, decode, words};
 
 /// Reads all users that were created or changed.

@@ -3,9 +3,9 @@
 //! Nodes keep the moment for whoever goes on asking. If one is lost, all must be read anew, as of a later one.
 
 use super::file::{DUMP, Key, STRING};
-use crate::report::{Exit, Failed};
 use base::Bytes;
 use client::{Client, Command, Error, Value};
+use kit::cli::report::{Exit, Failed};
 use state::redis::rdb;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};

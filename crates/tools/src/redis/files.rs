@@ -7,9 +7,9 @@ use super::changes::Changes;
 use super::import::{Job, check_complete};
 use super::input::Input;
 use super::store::{SLICE_BYTES, Store};
-use crate::cli::Done;
-use crate::report::{Exit, Failed, say};
+use cmdline::Done;
 use cmdline::progress::Progress;
+use kit::cli::report::{Exit, Failed, say};
 use state::redis::rdb::file::File as RdbFile;
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
@@ -61,7 +61,7 @@ fn manifest(path: &Path) -> Result<Option<PathBuf>, Failed> {
 
 /// The base file and the increments, from lines such as `file x.1.incr.aof seq 1 type i`.
 fn listed_files(manifest: &Path) -> Result<Vec<PathBuf>, Failed> {
-    let text = crate::text::read(manifest).map_err(|why| Failed::file("read", manifest, &why))?;
+    let text = cmdline::text::read(manifest).map_err(|why| Failed::file("read", manifest, &why))?;
     let wrong = |why: String| Failed::new(Exit::No, format!("{} {why}", manifest.display()));
     let mut files = Vec::new();
     for (line, number) in text.lines().map(str::trim).zip(1..) {

@@ -7,15 +7,16 @@
 
 use super::file::{Format, NAMES, Pair, Pairs, Wrong, encoding};
 use super::{Common, walk};
-use crate::cli::Done;
-use crate::report::{Exit, Failed, say};
 use client::{Client, Command, Error, Value};
+use cmdline::Done;
 use cmdline::progress::Progress;
 use encoding_rs::Encoding;
+use kit::cli::report::{Exit, Failed, say};
 use std::fs::File;
 use std::io::{BufWriter, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 
+/// The arguments of `underpin kv import`.
 #[derive(Debug, clap::Args)]
 pub struct Import {
     /// The file; - is stdin
@@ -31,6 +32,7 @@ pub struct Import {
     common: Common,
 }
 
+/// The arguments of `underpin kv export`.
 #[derive(Debug, clap::Args)]
 pub struct Export {
     /// A pattern: * matches anything, ? one character, and [abc] one of these

@@ -4,14 +4,12 @@ use super::ordered::Complaints;
 use super::source::Source;
 use super::{files, live};
 use crate::backup;
-use crate::cli::Done;
-use crate::connect::Connect;
-use crate::report::{Exit, Failed};
-use crate::signals::{self, Hangups};
 use client::Options;
+use cmdline::Done;
 use cmdline::address::Address;
-use cmdline::remote::Remote;
-use std::cell::Cell;
+use cmdline::connect::Connect;
+use cmdline::signals::{self, Hangups};
+use kit::cli::report::{Exit, Failed};
 use std::path::PathBuf;
 use std::sync::Mutex;
 use std::sync::mpsc::{Receiver, channel};
@@ -35,22 +33,23 @@ pub struct Import {
     /// redis://[user:password@]host[:port][/database], rediss://… for TLS, a file, the directory
     /// of an append-only file, or - for stdin
     #[arg(value_name = "REDIS|FILE")]
-    from: String,
+    pub from: String,
     /// Keep copying every change until Ctrl-C
     #[arg(long)]
-    follow: bool,
+    pub follow: bool,
     /// Import even if the cluster has keys, and overwrite those with the same name
     #[arg(long)]
-    merge: bool,
+    pub merge: bool,
     /// For rediss://: the certificate authority of the Redis [default: --ca-file if the cluster is
     /// reached without TLS, or the system's authorities]
     #[arg(long, value_name = "FILE")]
-    source_ca_file: Option<PathBuf>,
+    pub source_ca_file: Option<PathBuf>,
     /// For rediss://: a client certificate for the Redis; its key lies beside it as *.key
     #[arg(long, value_name = "FILE")]
-    source_certificate: Option<PathBuf>,
+    pub source_certificate: Option<PathBuf>,
+    /// How the cluster is reached.
     #[command(flatten)]
-    connect: Connect,
+    pub connect: Connect,
 }
 
 /// What all parts of an import share.
@@ -83,11 +82,8 @@ impl Job {
     }
 }
 
-/// Runs the command.
+/// Imports from a Redis or from its files.
 pub fn run(args: &Import) -> Done {
-    if args.from.starts_with("mysql://") {
-        return import_mysql(args);
-    }
     let options = args.connect.options(0)?;
     let source = match args.from.contains("://") {
         true => Some(source(args, &options)?),
@@ -115,25 +111,6 @@ pub fn run(args: &Import) -> Done {
         Some(source) => live::import(&job, &source),
         None => files::import(&job, &args.from),
     }
-}
-
-fn import_mysql(args: &Import) -> Done {
-    if args.merge || args.source_certificate.is_some() {
-        return Err(Failed::new(
-            Exit::Usage,
-            "--merge and --source-certificate are only for Redis",
-        ));
-    }
-    let (sender, receiver) = channel::<()>();
-    signals::watch(sender, Hangups::StopUnlessIgnored, || ())?;
-    let interrupted = Cell::new(false);
-    let is_interrupted = &|| {
-        interrupted.set(interrupted.get() || receiver.try_recv().is_ok());
-        interrupted.get()
-    };
-    let ca_file = args.source_ca_file.as_deref().and_then(|file| file.to_str());
-    let import = sql::Import { url: &args.from, ca_file, follows: args.follow, is_interrupted };
-    import.run(&Remote::new(Some(args.connect.clone())))
 }
 
 fn source(args: &Import, cluster: &Options) -> Result<Source, Failed> {

@@ -4,12 +4,12 @@ use super::file::{Key, Output, Part, Place};
 use super::hooks::{Hooks, rows};
 use super::keys::{self, Saved, Sink};
 use super::{buckets, written};
-use crate::report::Failed;
 use base::Bytes;
 use client::{Client, Options};
 use cmdline::progress::Progress;
 use cmdline::remote::Remote;
 use kit::backup::{Backup, Blocks, Rows, Saver};
+use kit::cli::report::Failed;
 use std::collections::BTreeMap;
 use std::io;
 

@@ -6,11 +6,11 @@
 use super::file::{Bucket, DUMP, Key, Output, Part, VERSIONS};
 use super::hooks::Hooks;
 use super::{keys, moment, written};
-use crate::report::{Exit, Failed, say};
 use client::{Client, Command, Error, Options, Value};
 use cmdline::progress::Progress;
 use cmdline::remote::system_buckets;
 use kit::backup::Rows;
+use kit::cli::report::{Exit, Failed, say};
 
 const SETTINGS: [&str; 5] = ["copies", "read", "write", "shards", "split"];
 

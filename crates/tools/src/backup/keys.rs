@@ -6,10 +6,10 @@ use super::moment::Moment;
 use super::{Writing, written};
 use crate::redis::ordered::{Complaints, Ordered};
 use crate::redis::pieces::commands;
-use crate::report::{Exit, Failed, say};
 use base::Bytes;
 use client::{Client, Command, Error, Options, Value};
 use cmdline::progress::Progress;
+use kit::cli::report::{Exit, Failed, say};
 use state::redis::rdb;
 use std::io;
 
@@ -145,7 +145,7 @@ pub fn any(options: &Options) -> Result<bool, Failed> {
 }
 
 /// Stores keys where they were.
-pub fn load(writing: &mut Writing, database: u32, keys: Vec<Key>) -> Result<(), Failed> {
+pub(super) fn load(writing: &mut Writing, database: u32, keys: Vec<Key>) -> Result<(), Failed> {
     if writing.client.as_ref().is_none_or(|(open, _)| *open != database) {
         let options = match u8::try_from(database).ok().filter(|database| *database < DATABASES) {
             Some(bucket) => Options { bucket, ..writing.options.clone() },

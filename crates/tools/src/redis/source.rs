@@ -1,8 +1,8 @@
 //! What a running Redis consists of: its primaries, and what an import leaves out.
 
 use super::primary::Wire;
-use crate::report::{Exit, Failed};
 use cmdline::address::Address;
+use kit::cli::report::{Exit, Failed};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 

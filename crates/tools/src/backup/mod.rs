@@ -16,19 +16,19 @@ mod snapshot;
 mod tree;
 mod users;
 
-use crate::cli::Done;
-use crate::connect::{Connect, listener_port};
-use crate::report::{Exit, Failed, put, say};
 use client::tree::TreeClient;
 use client::{Client, Command, Options};
+use cmdline::Done;
+use cmdline::connect::{Connect, listener_port};
 use cmdline::progress::Progress;
 use cmdline::session::Session;
 use file::{Bucket, Input, Output, Part, Totals};
-pub use file::{Key, STRING};
-pub use functions::libraries;
+pub(crate) use file::{Key, STRING};
+pub(crate) use functions::libraries;
 pub use hooks::Hooks;
-pub use keys::{DATABASES, Sink, any as has_keys};
+pub(crate) use keys::{DATABASES, Sink, any as has_keys};
 use kit::backup::Rows;
+use kit::cli::report::{Exit, Failed, put, say};
 use std::collections::BTreeMap;
 use std::fs::{File, Permissions};
 use std::io::{self, IsTerminal, Read};
@@ -252,7 +252,7 @@ fn save(
 }
 
 /// Copies the keys of all databases, as of one moment.
-pub fn save_keys<S: Sink>(options: &Options, output: &mut S) -> Result<keys::Saved, Failed> {
+pub(crate) fn save_keys<S: Sink>(options: &Options, output: &mut S) -> Result<keys::Saved, Failed> {
     let mut progress = Progress::new("saved", None);
     let saved = keys::save(options, output, &mut progress)?;
     progress.finish();
@@ -275,7 +275,7 @@ fn told(totals: Totals) -> String {
 }
 
 /// What a restore writes with.
-pub struct Writing {
+struct Writing {
     options: Options,
     /// Buckets that were made, by their numbers in the backup.
     buckets: BTreeMap<u32, Bucket>,

@@ -1,7 +1,5 @@
 //! `underpin tree`: the coordination tree from a shell.
 
-mod transfer;
-
 use crate::cli::Done;
 use crate::report::{self, Exit, Failed, put, say};
 use crate::table::Table;
@@ -35,9 +33,9 @@ pub enum Verb {
     /// The servers must allow all four-letter words: [zookeeper] words = "all".
     Watches(Connect),
     /// Copy znodes from a ZooKeeper into the cluster
-    Import(transfer::Import),
+    Import(tools::tree::Import),
     /// Copy znodes from the cluster into a ZooKeeper
-    Export(transfer::Export),
+    Export(tools::tree::Export),
 }
 
 #[derive(Debug, clap::Args)]
@@ -128,8 +126,8 @@ pub fn run(verb: &Verb) -> Done {
         Verb::Stat(args) => stat(args),
         Verb::Sessions(connect) => put(connect.word("dump")?.trim_end()),
         Verb::Watches(connect) => put(connect.word("wchc")?.trim_end()),
-        Verb::Import(args) => transfer::import(args),
-        Verb::Export(args) => transfer::export(args),
+        Verb::Import(args) => tools::tree::import(args),
+        Verb::Export(args) => tools::tree::export(args),
     }
 }
 
