@@ -16,7 +16,6 @@ const unchecked = [
   "crates/web/page/login.js",
   "crates/web/page/main.js",
   "crates/web/page/overview.js",
-  "crates/web/page/services.js",
   "crates/web/page/slow.js",
   "crates/web/page/tree.js",
   "crates/web/page/users.js",
@@ -25,6 +24,7 @@ const unchecked = [
   "e2e/jobs/bullmq.js",
   "e2e/node/numbers.js",
   "e2e/sessions/express_app.js",
+  "services/balance/page/services.js",
 ];
 
 module.exports = [

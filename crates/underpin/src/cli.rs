@@ -4,9 +4,9 @@ use crate::grammar::{grammar, in_order};
 use crate::report::Exit;
 use crate::services::hooks::WithBackupHooks;
 use crate::{
-    balance, bench, bucket, completions, config_command, dev, format, health, id, import, init, kv,
-    levels, lock, manual, node_command, rebalance, recover, report, ring, server, shard, status,
-    tls, traces, tree, users,
+    bench, bucket, completions, config_command, dev, format, health, id, import, init, kv, levels,
+    lock, manual, node_command, rebalance, recover, report, ring, server, shard, status, tls,
+    traces, tree, users,
 };
 use clap::{FromArgMatches, Parser, Subcommand};
 use std::process::ExitCode;
@@ -59,9 +59,6 @@ enum Noun {
     Ring(ring::Args),
     Rebalance(rebalance::Args),
     Levels(levels::Args),
-    Balance(balance::Args),
-    #[command(subcommand)]
-    Service(balance::service::Verb),
     Completions(completions::Args),
     #[command(hide = true)]
     Manual(manual::Args),
@@ -141,8 +138,6 @@ fn run(noun: Noun) -> Done {
         Noun::Ring(args) => ring::run(&args),
         Noun::Rebalance(args) => rebalance::run(&args),
         Noun::Levels(args) => levels::run(&args),
-        Noun::Balance(args) => balance::run(&args),
-        Noun::Service(verb) => balance::service::run(&verb),
         Noun::Completions(args) => completions::run(&args),
         Noun::Manual(args) => manual::run(&args),
     }

@@ -9,10 +9,8 @@
 //! | users and TLS in a running node | `users/`, `tls/` |
 //! | adding, removing and replacing nodes | `node_command/`, `recover.rs` |
 //! | sending traces to a collector | `traces/export.rs` |
-//! | a balancer's link to a cluster | `balance/cluster.rs` |
 
 mod availability;
-mod balance;
 mod bench;
 mod bucket;
 mod cli;

@@ -15,14 +15,13 @@ import keys, { forget } from "./keys.js";
 import locks from "./locks.js";
 import login, { who } from "./login.js";
 import overview from "./overview.js";
-import services from "./services.js";
 import slow from "./slow.js";
 import * as tabs from "./tabs.js";
 import tree from "./tree.js";
 import users from "./users.js";
 import { trouble } from "./view.js";
 
-const PARTS = { "": overview, buckets, keys, tree, locks, ids, services, slow, users, console: console_, ...tabs };
+const PARTS = { "": overview, buckets, keys, tree, locks, ids, slow, users, console: console_, ...tabs };
 const EVERY_MS = 2000;
 
 const page = document.getElementById("page");

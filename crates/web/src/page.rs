@@ -20,7 +20,7 @@ use std::sync::Arc;
 const INDEX: &str = include_str!("../page/index.html");
 
 /// The files that the page loads, by name.
-const FILES: [(&str, &str); 19] = [
+const FILES: [(&str, &str); 18] = [
     ("style.css", include_str!("../page/style.css")),
     ("main.js", include_str!("../page/main.js")),
     ("api.js", include_str!("../page/api.js")),
@@ -37,7 +37,6 @@ const FILES: [(&str, &str); 19] = [
     ("view.js", include_str!("../page/view.js")),
     ("login.js", include_str!("../page/login.js")),
     ("buckets.js", include_str!("../page/buckets.js")),
-    ("services.js", include_str!("../page/services.js")),
     ("slow.js", include_str!("../page/slow.js")),
     ("users.js", include_str!("../page/users.js")),
 ];

@@ -1,5 +1,5 @@
-//! What balancers that stand side by side ask of the cluster that they share. Whoever runs them brings
-//! it: this crate knows no client.
+//! What balancers that stand side by side ask of the cluster that they share. `underpin balance` uses
+//! the Rust client for it, and tests use a table in memory.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

@@ -22,9 +22,11 @@
 //! | WebSockets, and TLS to servers | `http/upgrade.rs`, `net/dial.rs` |
 //! | the floating IP, and state shared between balancers | `address/`, `shared.rs` |
 //! | DNS, nftables rules and Consul's API | `dns.rs`, `packets/plan.rs`, `api/consul.rs` |
+//! | `underpin balance` and `underpin service`, and the link to a cluster | `cli/`, `cli/cluster.rs` |
 
 mod address;
 mod api;
+mod cli;
 pub mod client;
 pub mod cluster;
 pub mod config;
@@ -43,3 +45,16 @@ pub use address::plan as address_plan;
 pub use packets::{Accepting, rules as packet_rules};
 pub use protocols::balance as algorithms;
 pub use run::{Balance, check};
+
+/// What the balancer adds to the binary. It runs in a process of its own, so a node only serves its
+/// tab, which shows what balancers share through the cluster.
+pub const SERVICE: kit::Service = kit::Service {
+    name: "balance",
+    tab: Some(kit::Tab {
+        id: "services",
+        title: "Services",
+        files: &[("services.js", include_str!("../page/services.js"))],
+    }),
+    commands: cli::COMMANDS,
+    ..kit::Service::EMPTY
+};

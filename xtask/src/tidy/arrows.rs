@@ -65,7 +65,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
         "replication",
         &["base", "handle", "kit", "sql-types", "sql-store", "sql-query", "topics", "sim"],
     ),
-    ("balance", &["base", "protocols"]),
+    ("balance", &["base", "protocols", "client", "kit", "cmdline"]),
     ("lab", &["base", "protocols", "kit"]),
     (
         "sim",

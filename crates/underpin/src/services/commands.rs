@@ -23,7 +23,10 @@ pub fn grammars() -> impl Iterator<Item = Command> {
 pub fn run(matches: &ArgMatches) -> Option<Done> {
     let (name, matches) = matches.subcommand()?;
     let command = all().find(|command| (command.grammar)().get_name() == name)?;
-    crate::memory::give_back_soon();
+    // The others include the balancer, which is a server and keeps the allocator's default.
+    if command.connects {
+        crate::memory::give_back_soon();
+    }
     let mut verb = matches;
     while let Some((_, below)) = verb.subcommand() {
         verb = below;

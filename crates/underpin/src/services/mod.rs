@@ -25,6 +25,7 @@ use kit::{Listener, Service};
 
 /// Every service. A new one is added here and to this crate's dependencies.
 pub const ALL: &[Service] = &[
+    balance::SERVICE,
     rpc::SERVICE,
     lab::SERVICE,
     coordinator::SERVICE,

@@ -1,10 +1,10 @@
 //! `underpin balance spread`: the algorithms side by side.
 
-use crate::cli::Done;
-use crate::report::{Exit, Failed, put};
-use crate::table::Table;
-use balance::algorithms::Algorithm;
-use balance::algorithms::spread::{Simulated, spread};
+use crate::algorithms::Algorithm;
+use crate::algorithms::spread::{Simulated, spread};
+use cmdline::Done;
+use kit::cli::report::{Exit, Failed, put};
+use kit::cli::table::Table;
 
 /// How many times slower a slow server is.
 const SLOW: u32 = 10;

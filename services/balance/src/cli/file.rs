@@ -1,6 +1,6 @@
 //! A configuration in a file.
 
-use balance::source::Source;
+use crate::source::Source;
 use std::path::PathBuf;
 
 /// The file at a path, in any encoding of Unicode.
@@ -13,6 +13,7 @@ impl Source for File {
 
     async fn read(&self) -> Result<String, String> {
         // The file is small and was read a second ago, so this does not wait for a disk.
-        crate::text::read(&self.0).map_err(|error| format!("cannot read {}: {error}", self.name()))
+        cmdline::text::read(&self.0)
+            .map_err(|error| format!("cannot read {}: {error}", self.name()))
     }
 }

@@ -1,9 +1,9 @@
 //! A configuration that a cluster holds, in a key or in its tree, so that all balancers have the same.
 
-use crate::report::{Exit, Failed};
-use balance::source::Source;
+use crate::source::Source;
 use client::{Client, Command};
 use cmdline::tree;
+use kit::cli::report::{Exit, Failed};
 use std::sync::{Arc, Mutex, PoisonError};
 
 /// Asks the cluster for the text, and waits for it.

@@ -1,16 +1,17 @@
 //! `underpin service`: the registry of a running balancer.
 
-use crate::cli::Done;
-use crate::connect::duration;
-use crate::report::{Exit, Failed, put};
-use crate::table::Table;
-use balance::client::{Answer, ask};
+use crate::client::{Answer, ask};
+use cmdline::Done;
+use cmdline::connect::duration;
+use kit::cli::report::{Exit, Failed, put};
+use kit::cli::table::Table;
 use serde_json::{Map, Value};
 use std::path::PathBuf;
 use std::time::Duration;
 
 /// See and change the services of a balancer (`underpin balance`)
-#[derive(Debug, clap::Subcommand)]
+#[derive(Debug, clap::Parser)]
+#[command(name = "service")]
 pub enum Verb {
     /// Print all servers and how they are
     List(List),
@@ -89,8 +90,8 @@ struct Api {
 }
 
 /// Runs it.
-pub fn run(verb: &Verb) -> Done {
-    match verb {
+pub fn run(matches: &clap::ArgMatches, _: &dyn kit::cli::Remote) -> Done {
+    match super::parse(matches)? {
         Verb::List(list) => list.run(),
         Verb::Add(add) => add.run(),
         Verb::Remove(one) => one.run("DELETE", ""),

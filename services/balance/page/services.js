@@ -1,6 +1,6 @@
 // What load balancers keep in the cluster: servers that registered or are drained, and who has an address.
 //
-// Balancers with `share = "NAME"` keep the hash balance:NAME, whose form `balance/shared.rs` gives, and take
+// Balancers with `share = "NAME"` keep the hash balance:NAME, whose form `src/shared.rs` gives, and take
 // over what is written there. What their own checks find, each of them knows alone.
 
 import { button, quoted } from "./action.js";

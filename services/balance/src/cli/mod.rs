@@ -2,24 +2,26 @@
 
 mod cluster;
 mod file;
-pub mod service;
+mod service;
 mod spread;
 mod stored;
 
-use crate::cli::Done;
-use crate::connect::Connect;
-use crate::descriptors;
-use crate::logs::Tape;
-use crate::report::{Exit, Failed, put};
-use crate::signals::{self, Hangups};
-use balance::cluster::Cluster;
-use balance::config::Config;
-use balance::registry::Registry;
-use balance::source::Source;
-use balance::{Accepting, Balance};
+use crate::cluster::Cluster;
+use crate::config::Config;
+use crate::registry::Registry;
+use crate::source::Source;
+use crate::{Accepting, Balance};
+use clap::{ArgMatches, CommandFactory, FromArgMatches};
 use cluster::Shared;
+use cmdline::Done;
+use cmdline::connect::Connect;
+use cmdline::descriptors;
+use cmdline::logs::Tape;
+use cmdline::signals::{self, Hangups};
 use cmdline::tree;
 use file::File;
+use kit::cli::report::{Exit, Failed, put};
+use kit::cli::{Command, Remote};
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -30,6 +32,13 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Notify;
 use tracing::Level;
 
+/// The balancer's commands. `balance` needs a cluster only for some configurations, so it has the
+/// connection flags among its own.
+pub const COMMANDS: &[Command] = &[
+    Command { grammar: Args::command, connects: false, run },
+    Command { grammar: service::Verb::command, connects: false, run: service::run },
+];
+
 /// Connections that are open when we are asked to stop have so long to end.
 const PATIENCE: Duration = Duration::from_secs(10);
 
@@ -38,9 +47,9 @@ const PATIENCE: Duration = Duration::from_secs(10);
 /// It runs from a file, without a cluster. Changes of the file apply at once and close no connection.
 /// SIGHUP reloads the configuration and reopens the access log.
 /// `underpin balance spread` compares the algorithms.
-#[derive(Debug, clap::Args)]
-#[command(args_conflicts_with_subcommands = true)]
-pub struct Args {
+#[derive(Debug, clap::Parser)]
+#[command(name = "balance", args_conflicts_with_subcommands = true)]
+struct Args {
     #[command(subcommand)]
     verb: Option<Verb>,
     #[command(flatten)]
@@ -91,8 +100,12 @@ struct Run {
     connect: Connect,
 }
 
-/// Runs it.
-pub fn run(args: &Args) -> Done {
+fn parse<T: FromArgMatches>(matches: &ArgMatches) -> Result<T, Failed> {
+    T::from_arg_matches(matches).map_err(|error| Failed::new(Exit::Usage, error.to_string()))
+}
+
+fn run(matches: &ArgMatches, _: &dyn Remote) -> Done {
+    let args: Args = parse(matches)?;
     let run = &args.run;
     match (&args.verb, &run.config, &run.key, &run.path) {
         (Some(Verb::Spread(spread)), ..) => spread::run(spread),
@@ -138,14 +151,14 @@ impl Run {
         let wrong = |why: String| Failed::new(Exit::Usage, format!("{}: {why}", source.name()));
         let config = Config::parse(&text).map_err(wrong)?;
         if self.check {
-            balance::check(&config).map_err(wrong)?;
+            crate::check(&config).map_err(wrong)?;
             return put("the configuration is right");
         }
         if self.dry_run {
             let registry = Registry::default();
             registry.define(&config.service);
-            let rules = balance::packet_rules(&config.packets, &registry).map_err(wrong)?;
-            let addresses = config.address.iter().map(balance::address_plan);
+            let rules = crate::packet_rules(&config.packets, &registry).map_err(wrong)?;
+            let addresses = config.address.iter().map(crate::address_plan);
             let all: Vec<String> =
                 std::iter::once(rules.trim_end().to_owned()).chain(addresses).collect();
             return put(all.join("\n").trim());

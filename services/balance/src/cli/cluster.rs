@@ -1,6 +1,6 @@
 //! The cluster that balancers share, by the SDK.
 
-use balance::cluster::{Claim, Cluster};
+use crate::cluster::{Claim, Cluster};
 use client::{Client, Command, Error, Options, Value};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
