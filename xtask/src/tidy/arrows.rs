@@ -120,6 +120,8 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
             "sql",
         ],
     ),
+    // The example of docs/writing-a-service.md.
+    ("seats", &["kit", "sim"]),
     // Bodies that feed bytes to every parser.
     ("fuzz", &["base", "storage", "wire", "state", "api", "node", "gateway"]),
     // The same under libFuzzer; a workspace of its own.
