@@ -1,17 +1,18 @@
 //! The grammar: `underpin <noun> <verb>`.
 
 use crate::grammar::{grammar, in_order};
-use crate::report::{Exit, Failed};
+use crate::report::Exit;
+use crate::services::hooks::WithBackupHooks;
 use crate::{
-    backup, balance, bench, bucket, completions, config_command, dev, format, health, id, init, kv,
-    levels, lock, manual, node_command, rebalance, recover, redis, report, ring, server, shard,
-    status, tls, traces, tree, users,
+    bench, bucket, completions, config_command, dev, format, health, id, import, init, kv, levels,
+    lock, manual, node_command, rebalance, recover, report, ring, server, shard, status, tls,
+    traces, tree, users,
 };
 use clap::{FromArgMatches, Parser, Subcommand};
 use std::process::ExitCode;
+use tools::{backup, redis};
 
-/// What a command ends with.
-pub type Done = Result<(), Failed>;
+pub use cmdline::Done;
 
 /// The distributed foundation of a backend, in one binary.
 #[derive(Debug, Parser)]
@@ -33,8 +34,8 @@ enum Noun {
     Trace(traces::Args),
     Health(health::Args),
     Bench(bench::Args),
-    Backup(backup::Args),
-    Restore(backup::Restore),
+    Backup(WithBackupHooks<backup::Args>),
+    Restore(WithBackupHooks<backup::Restore>),
     Import(redis::Import),
     Export(redis::Export),
     #[command(subcommand)]
@@ -58,9 +59,6 @@ enum Noun {
     Ring(ring::Args),
     Rebalance(rebalance::Args),
     Levels(levels::Args),
-    Balance(balance::Args),
-    #[command(subcommand)]
-    Service(balance::service::Verb),
     Completions(completions::Args),
     #[command(hide = true)]
     Manual(manual::Args),
@@ -123,9 +121,9 @@ fn run(noun: Noun) -> Done {
         Noun::Trace(args) => traces::run(&args),
         Noun::Health(args) => health::run(&args),
         Noun::Bench(args) => bench::run(&args),
-        Noun::Backup(args) => backup::run(&args),
-        Noun::Restore(args) => backup::restore(&args),
-        Noun::Import(args) => redis::import(&args),
+        Noun::Backup(WithBackupHooks { args, hooks }) => backup::run(&args, &hooks),
+        Noun::Restore(WithBackupHooks { args, hooks }) => backup::restore(&args, &hooks),
+        Noun::Import(args) => import::run(&args),
         Noun::Export(args) => redis::export(&args),
         Noun::Node(verb) => node_command::run(&verb),
         Noun::Recover(args) => recover::run(&args),
@@ -140,8 +138,6 @@ fn run(noun: Noun) -> Done {
         Noun::Ring(args) => ring::run(&args),
         Noun::Rebalance(args) => rebalance::run(&args),
         Noun::Levels(args) => levels::run(&args),
-        Noun::Balance(args) => balance::run(&args),
-        Noun::Service(verb) => balance::service::run(&verb),
         Noun::Completions(args) => completions::run(&args),
         Noun::Manual(args) => manual::run(&args),
     }

@@ -9,51 +9,44 @@
 //! | users and TLS in a running node | `users/`, `tls/` |
 //! | adding, removing and replacing nodes | `node_command/`, `recover.rs` |
 //! | sending traces to a collector | `traces/export.rs` |
-//! | a balancer's link to a cluster | `balance/cluster.rs` |
 
 mod availability;
-mod backup;
-mod balance;
 mod bench;
 mod bucket;
 mod cli;
 mod completions;
 mod config;
 mod config_command;
-mod connect;
 mod descriptors;
 mod dev;
 mod format;
 mod grammar;
 mod health;
 mod id;
+mod import;
 mod init;
 mod kv;
 mod levels;
 mod local;
 mod lock;
 mod lockout;
-mod logs;
 mod manual;
 mod memory;
 mod node_command;
 mod rebalance;
 mod recover;
-mod redis;
 mod ring;
 mod server;
 mod services;
 mod shard;
-mod signals;
 mod sizing;
 mod status;
-mod terminal;
-mod text;
 mod tls;
 mod traces;
 mod tree;
 mod users;
 
+use cmdline::{connect, logs, signals, text};
 use kit::cli::{report, table};
 
 fn main() -> std::process::ExitCode {

@@ -26,6 +26,8 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     ("runtime", &["base", "storage", "wire", "handle", "state", "api", "node"]),
     ("web", &["base", "wire", "state", "api", "node", "runtime", "kit"]),
     ("client", &["base", "protocols", "wire", "handle"]),
+    ("cmdline", &["base", "client", "kit"]),
+    ("tools", &["base", "wire", "state", "client", "kit", "cmdline"]),
     ("lock", &["client"]),
     ("participant", &["base", "client"]),
     ("coordinator", &["base", "handle", "kit", "sim"]),
@@ -63,7 +65,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
         "replication",
         &["base", "handle", "kit", "sql-types", "sql-store", "sql-query", "topics", "sim"],
     ),
-    ("balance", &["base", "protocols"]),
+    ("balance", &["base", "protocols", "client", "kit", "cmdline"]),
     ("lab", &["base", "protocols", "kit"]),
     (
         "sim",
@@ -94,6 +96,8 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
             "runtime",
             "web",
             "client",
+            "cmdline",
+            "tools",
             "sim",
             "balance",
             "layer",
@@ -110,13 +114,14 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
             "topics",
             "kafka",
             "rocketmq",
-            "chunks",
             "files",
             "fs",
             "jobs",
             "sql",
         ],
     ),
+    // The example of docs/writing-a-service.md.
+    ("seats", &["kit", "sim"]),
     // Bodies that feed bytes to every parser.
     ("fuzz", &["base", "storage", "wire", "state", "api", "node", "gateway"]),
     // The same under libFuzzer; a workspace of its own.

@@ -7,26 +7,25 @@
 //! | `users` | verifiers, access keys and changes of users |
 //! | `running` | their runtime, and the listeners that it serves |
 //! | `commands` | their commands on the command line |
-//! | `remote`, `session` | how those commands reach a node's HTTP port |
+//! | `hooks` | their parts of `backup`, `restore` and `node remove` |
 
 pub mod commands;
+pub mod hooks;
 mod host;
 mod nodes;
-pub mod remote;
 mod running;
-mod session;
 mod users;
 
 pub use host::Access;
 pub use nodes::Advertised;
 pub use running::{Running, Sockets, Start};
-pub use session::Session;
 pub use users::DEV_KEY;
 
 use kit::{Listener, Service};
 
 /// Every service. A new one is added here and to this crate's dependencies.
 pub const ALL: &[Service] = &[
+    balance::SERVICE,
     rpc::SERVICE,
     lab::SERVICE,
     coordinator::SERVICE,

@@ -1,0 +1,469 @@
+//! `underpin backup` and `underpin restore`: a whole cluster in one file, while it goes on working.
+//!
+//! The file has every key of every database and bucket, functions, namespaces of ids, users, and the
+//! tree. All that lies on shards with a leader is in it as of one [`moment`]; [`buckets`] without one, and the tree, are read
+//! afterwards. Services add what they keep outside of buckets through their [`Hooks`]. [`file`] says how it is
+//! written.
+
+mod buckets;
+mod file;
+mod functions;
+mod hooks;
+mod ids;
+mod keys;
+mod moment;
+mod snapshot;
+mod tree;
+mod users;
+
+use client::tree::TreeClient;
+use client::{Client, Command, Options};
+use cmdline::Done;
+use cmdline::connect::{Connect, listener_port};
+use cmdline::progress::Progress;
+use cmdline::session::Session;
+use file::{Bucket, Input, Output, Part, Totals};
+pub(crate) use file::{Key, STRING};
+pub(crate) use functions::libraries;
+pub use hooks::Hooks;
+pub(crate) use keys::{DATABASES, Sink, any as has_keys};
+use kit::backup::Rows;
+use kit::cli::report::{Exit, Failed, put, say};
+use std::collections::BTreeMap;
+use std::fs::{File, Permissions};
+use std::io::{self, IsTerminal, Read};
+use std::os::fd::AsFd;
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+/// Save the whole cluster to a file: databases, buckets, services, ids, users and the tree
+///
+/// The cluster keeps serving. An older backup of the same name stays until the new one is whole.
+/// `underpin restore FILE --check` reads a backup over. The file holds the hashes of all passwords,
+/// so only its owner may read it.
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// Where to write; - is stdout
+    file: PathBuf,
+    #[command(flatten)]
+    doors: Doors,
+}
+
+/// Store a backup's content in a cluster that has none yet
+///
+/// The whole file is read over before anything is stored.
+#[derive(Debug, clap::Args)]
+pub struct Restore {
+    /// The backup; - is stdin
+    file: PathBuf,
+    /// Only read it over, and say what is in it; no cluster is needed
+    #[arg(long)]
+    check: bool,
+    /// Also if there is something: what is in the backup takes the place of what has the same name, and
+    /// the rest stays
+    #[arg(long)]
+    merge: bool,
+    #[command(flatten)]
+    doors: Doors,
+}
+
+/// How a cluster's content is reached.
+#[derive(Debug, clap::Args)]
+struct Doors {
+    /// Leave the coordination tree out
+    #[arg(long)]
+    without_tree: bool,
+    /// Leave users out
+    #[arg(long)]
+    without_users: bool,
+    #[command(flatten)]
+    connect: Connect,
+    /// A node's address for ZooKeeper's clients; several may be split by commas [default:
+    /// UNDERPIN_ZOOKEEPER, or the port that the endpoint reports]
+    #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
+    zookeeper: Vec<String>,
+    /// Prove to the tree to be somebody who may read and write it all: digest:super:PASSWORD
+    #[arg(long, value_name = "PROOF")]
+    auth: Vec<String>,
+}
+
+impl Doors {
+    fn options(&self) -> Result<Options, Failed> {
+        let options = self.connect.options(0)?;
+        // An election may take its time; a backup need not end for it.
+        Ok(Options { timeout: options.timeout.max(Duration::from_secs(30)), ..options })
+    }
+
+    fn tree(&self, options: &Options) -> Result<Option<tree::Door>, Failed> {
+        if self.without_tree {
+            return Ok(None);
+        }
+        let cluster = cluster_id(&mut Client::new(options.clone()))?;
+        let mut endpoints = self.zookeeper.clone();
+        if endpoints.is_empty() {
+            let variable = std::env::var("UNDERPIN_ZOOKEEPER").unwrap_or_default();
+            let named = variable.split(',').map(str::trim).filter(|name| !name.is_empty());
+            endpoints = named.map(str::to_owned).collect();
+        }
+        if endpoints.is_empty() {
+            let at = |endpoint: &str, port: u16| {
+                let endpoint = endpoint.trim_start_matches("rediss://");
+                format!("{}:{port}", endpoint.rsplit_once(':').map_or(endpoint, |(host, _)| host))
+            };
+            let ask = |endpoint: &String| {
+                let (endpoints, timeout) = (vec![endpoint.clone()], self.connect.timeout());
+                let mut client = Client::new(Options { endpoints, timeout, ..options.clone() });
+                match listener_port(&mut client, "zookeeper") {
+                    Err(Failed { exit: Exit::Unavailable, .. }) => None,
+                    port => Some(at(endpoint, port.ok().flatten().unwrap_or(2181))),
+                }
+            };
+            endpoints = options.endpoints.iter().filter_map(ask).collect();
+            endpoints.dedup();
+        }
+        let door = tree::Door { endpoints, proofs: self.auth.clone(), timeout: options.timeout };
+        door.check_cluster(&cluster)?;
+        Ok(Some(door))
+    }
+}
+
+fn written(error: io::Error) -> Failed {
+    match error.kind() {
+        io::ErrorKind::BrokenPipe => Failed::silent(Exit::No),
+        _ => Failed::new(Exit::No, format!("cannot write the backup: {error}")),
+    }
+}
+
+/// Writes a backup.
+pub fn run(args: &Args, hooks: &Hooks) -> Done {
+    let options = args.doors.options()?;
+    let mut client = Client::new(options.clone());
+    let head = head(&mut client)?;
+    if args.file == Path::new("-") {
+        if io::stdout().is_terminal() {
+            return Err(Failed::new(
+                Exit::Usage,
+                "a backup is binary, and is not written to a terminal",
+            )
+            .help("name a file, or use a pipe: underpin backup - | zstd > FILE"));
+        }
+        let stdout = io::stdout().as_fd().try_clone_to_owned().map_err(written)?;
+        let stdout = File::from(stdout);
+        // The shell creates the file of `backup - > FILE` with its own permissions.
+        if stdout.metadata().is_ok_and(|facts| facts.is_file())
+            && let Err(error) = stdout.set_permissions(Permissions::from_mode(0o600))
+        {
+            say(&format!("warning: others may be able to read the backup: {error}"));
+        }
+        let output = Output::begin(stdout, false, &head).map_err(written)?;
+        let (totals, _, saved) = save(args, hooks, &options, &mut client, output)?;
+        say(&told(totals));
+        return saved.whole();
+    }
+    replaceable(&args.file)?;
+    let mut partial = args.file.clone().into_os_string();
+    partial.push(format!(".partial-{}", std::process::id()));
+    let partial = Partial(PathBuf::from(partial));
+    // A file that is left over would keep its permissions.
+    drop(std::fs::remove_file(&partial.0));
+    let file = std::fs::OpenOptions::new()
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(&partial.0)
+        .map_err(|error| Failed::file("write", &partial.0, &error))?;
+    let output = Output::begin(file, true, &head).map_err(written)?;
+    let (totals, bytes, saved) = save(args, hooks, &options, &mut client, output)?;
+    std::fs::rename(&partial.0, &args.file)
+        .map_err(|error| Failed::file("write", &args.file, &error))?;
+    put(&format!("{}: {}, {} bytes", args.file.display(), told(totals), bytes))?;
+    saved.whole()
+}
+
+/// A file that is not whole yet; it goes if it never is.
+struct Partial(PathBuf);
+
+impl Drop for Partial {
+    fn drop(&mut self) {
+        // Once it was renamed there is none.
+        drop(std::fs::remove_file(&self.0));
+    }
+}
+
+/// A backup may take an older one's place, and nothing else's.
+fn replaceable(path: &Path) -> Done {
+    let Ok(file) = File::open(path) else { return Ok(()) };
+    match Input::open(file) {
+        Ok(_) => Ok(()),
+        Err(why) => {
+            Err(Failed::new(Exit::Conflict, format!("{} is there and {why}", path.display()))
+                .help("choose another name"))
+        }
+    }
+}
+
+fn cluster_id(client: &mut Client) -> Result<String, Failed> {
+    let answer = client.call(&Command::read(["UNDERPIN.STATUS", "JSON"])).map_err(Failed::call)?;
+    let status: Option<serde_json::Value> =
+        answer.text().and_then(|text| serde_json::from_str(text).ok());
+    let cluster = status.as_ref().and_then(|status| status["cluster"].as_str());
+    Ok(cluster.unwrap_or_default().to_owned())
+}
+
+fn head(client: &mut Client) -> Result<Part, Failed> {
+    let unix_ms =
+        SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
+    Ok(Part::Head {
+        cluster: cluster_id(client)?,
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        unix_ms,
+    })
+}
+
+fn save(
+    args: &Args,
+    hooks: &Hooks,
+    options: &Options,
+    client: &mut Client,
+    mut output: Output,
+) -> Result<(Totals, u64, keys::Saved), Failed> {
+    let tree = args.doors.tree(options)?;
+    if let Some(door) = &tree {
+        door.open()?; // Nobody waits for the keys to be told that it can't be reached.
+    }
+    let mut progress = Progress::new("saved", None);
+    let saved = snapshot::save(options, hooks, &mut output, &mut progress)?;
+    let mut made = buckets::all(client)?;
+    made.retain(|bucket| saved.buckets.contains(&bucket.number));
+    buckets::save(options, &made, &mut output, &mut progress)?;
+    progress.finish();
+    functions::save(client, &mut output)?;
+    // Later than the moment, so that no key has an id that would be given out again.
+    ids::save(client, &mut output)?;
+    if let Some(door) = &tree {
+        tree::save(door, &mut output)?;
+    }
+    if !args.doors.without_users {
+        users::save(client, &mut output)?;
+    }
+    let bytes = output.bytes();
+    Ok((output.finish().map_err(written)?, bytes, saved))
+}
+
+/// Copies the keys of all databases, as of one moment.
+pub(crate) fn save_keys<S: Sink>(options: &Options, output: &mut S) -> Result<keys::Saved, Failed> {
+    let mut progress = Progress::new("saved", None);
+    let saved = keys::save(options, output, &mut progress)?;
+    progress.finish();
+    Ok(saved)
+}
+
+fn told(totals: Totals) -> String {
+    let Totals { buckets, keys, namespaces, nodes } = totals;
+    let more = |count: u64| if count == 1 { "" } else { "s" };
+    let made = match buckets {
+        0 => String::new(),
+        _ => format!("{buckets} bucket{}, ", more(buckets)),
+    };
+    format!(
+        "{made}{keys} key{}, {namespaces} namespace{} of ids, {nodes} node{} of the tree",
+        more(keys),
+        more(namespaces),
+        more(nodes),
+    )
+}
+
+/// What a restore writes with.
+struct Writing {
+    options: Options,
+    /// Buckets that were made, by their numbers in the backup.
+    buckets: BTreeMap<u32, Bucket>,
+    /// The database or bucket that was written last, and its client.
+    client: Option<(u32, Client)>,
+}
+
+/// Reads a backup over and stores it.
+pub fn restore(args: &Restore, hooks: &Hooks) -> Done {
+    let path = &args.file;
+    if path == Path::new("-") {
+        let mut input = open(path, io::stdin())?;
+        if args.check {
+            return check(args, hooks, &mut input, None).map(drop);
+        }
+        return load(args, hooks, &mut input, None, &Contents::default());
+    }
+    let file = || File::open(path).map_err(|error| Failed::file("read", path, &error));
+    let size = file()?.metadata().ok().map(|facts| facts.len());
+    let contents = check(args, hooks, &mut open(path, file()?)?, size)?;
+    if args.check { Ok(()) } else { load(args, hooks, &mut open(path, file()?)?, size, &contents) }
+}
+
+fn wrong(path: &Path, why: String) -> Failed {
+    Failed::new(Exit::No, format!("{} {why}", path.display()))
+}
+
+fn open<R: Read>(path: &Path, from: R) -> Result<Input<R>, Failed> {
+    Input::open(from).map_err(|why| {
+        wrong(path, why).help("keys from `kv export` are stored by `underpin kv import`")
+    })
+}
+
+/// What must be known about a backup before anything is stored.
+#[derive(Default)]
+struct Contents {
+    buckets: Vec<Bucket>,
+    users: usize,
+}
+
+/// The next part. With a service's block come the bytes of users' data in it.
+fn next_part<R: Read>(input: &mut Input<R>, hooks: &Hooks) -> Result<Option<(Part, u64)>, String> {
+    let Some(part) = input.next()? else { return Ok(None) };
+    let bytes = hooks.check_block(&part).map_err(|why| input.malformed(&why))?;
+    Ok(Some((part, bytes)))
+}
+
+/// Reads and verifies the whole backup.
+fn check<R: Read>(
+    args: &Restore,
+    hooks: &Hooks,
+    input: &mut Input<R>,
+    size: Option<u64>,
+) -> Result<Contents, Failed> {
+    let (path, mut contents) = (&args.file, Contents::default());
+    let mut service_bytes = BTreeMap::<u8, u64>::new();
+    let mut progress = Progress::new("checked", size);
+    let (mut totals, mut from) = (Totals::default(), String::new());
+    let mut read = 0;
+    while let Some((part, bytes)) = next_part(input, hooks).map_err(|why| wrong(path, why))? {
+        match part {
+            Part::Keys { database, keys } => {
+                if let Some(bucket) = contents.buckets.iter().find(|it| it.number == database) {
+                    hooks.check_keys(&bucket.name, &keys)?;
+                }
+                progress.add(keys.len() as u64, input.bytes() - read)
+            }
+            Part::Service { kind, .. } => {
+                *service_bytes.entry(kind).or_default() += bytes;
+                progress.add(0, input.bytes() - read)
+            }
+            Part::Bucket(bucket) if hooks.leaves_out(&bucket.name) => {}
+            Part::Head { cluster, version, .. } => {
+                from = format!("cluster {cluster}, version {version}")
+            }
+            Part::End(seen) => totals = seen,
+            Part::Bucket(bucket) => contents.buckets.push(bucket),
+            Part::Users(lines) => contents.users += lines.len(),
+            Part::Library(_) | Part::Namespace(_) | Part::Nodes(_) => {
+                progress.add(0, input.bytes() - read)
+            }
+        }
+        read = input.bytes();
+    }
+    progress.clear();
+    let users = match contents.users {
+        0 => String::new(),
+        1 => ", 1 user".to_owned(),
+        count => format!(", {count} users"),
+    };
+    let size_of = |(kind, bytes): (u8, u64)| {
+        let label = hooks.size_label(kind).filter(|_| bytes > 0)?;
+        Some(format!(", {} {label}", kit::cli::units::size(bytes)))
+    };
+    let sizes: String = service_bytes.into_iter().filter_map(size_of).collect();
+    put(&format!("{} is whole: {}{users}{sizes}; of {from}", path.display(), told(totals)))?;
+    Ok(contents)
+}
+
+fn load<R: Read>(
+    args: &Restore,
+    hooks: &Hooks,
+    input: &mut Input<R>,
+    size: Option<u64>,
+    contents: &Contents,
+) -> Done {
+    let buckets = &contents.buckets;
+    let options = args.doors.options()?;
+    let mut client = Client::new(options.clone());
+    let mut door = args.doors.tree(&options)?;
+    let mut tree = door.as_ref().map(tree::Door::open).transpose()?;
+    if !args.merge {
+        check_empty(&options, tree.as_mut())?;
+    }
+    buckets::check_free(&options, hooks, buckets, args.merge)?;
+    if contents.users > 0 && !args.doors.without_users {
+        users::check_allowed(&mut client)?;
+    }
+    let (mut users, mut skipped) = (Vec::new(), Vec::new());
+    let mut writing = Writing { options, buckets: BTreeMap::new(), client: None };
+    let mut rest = tree::Rest::default();
+    let (session, mut deferred) = (Session::new(writing.options.clone()), Vec::new());
+    let mut progress = Progress::new("restored", size);
+    let mut read = 0;
+    while let Some((part, _)) = next_part(input, hooks).map_err(|why| {
+        wrong(&args.file, why).help("everything before that position was restored")
+    })? {
+        // The first session may have ended while the keys were stored.
+        if let Some(door) = door.take_if(|_| matches!(part, Part::Nodes(_))) {
+            tree = Some(door.open()?);
+        }
+        let mut count = 0;
+        match (part, &mut tree) {
+            (Part::Bucket(bucket), _) if hooks.leaves_out(&bucket.name) => {
+                skipped.push(bucket.number);
+            }
+            (Part::Keys { database, .. }, _) if skipped.contains(&database) => {}
+            (Part::Service { kind, content }, _) => hooks.restore_block(&session, kind, content)?,
+            (Part::Keys { database, mut keys }, _) => {
+                count = keys.len() as u64;
+                if let Some(bucket) = writing.buckets.get(&database) {
+                    keys = hooks.restore_keys(&session, &bucket.name, keys)?;
+                }
+                match writing.buckets.get(&database).and_then(|bucket| hooks.rows(&bucket.name)) {
+                    Some(Rows::AfterBlocks) => deferred.push((database, keys)),
+                    _ => keys::load(&mut writing, database, keys)?,
+                }
+            }
+            (Part::Bucket(bucket), _) => {
+                if buckets.is_empty() {
+                    buckets::check_free(
+                        &writing.options,
+                        hooks,
+                        std::slice::from_ref(&bucket),
+                        args.merge,
+                    )?;
+                }
+                buckets::make(&mut client, &bucket)?;
+                writing.buckets.insert(bucket.number, bucket);
+            }
+            (Part::Users(lines), _) => users.extend(lines),
+            (Part::Library(source), _) => functions::load(&mut client, source)?,
+            (Part::Namespace(namespace), _) => ids::load(&mut client, namespace)?,
+            (Part::Nodes(nodes), Some(tree)) => rest.load(tree, nodes)?,
+            (Part::Nodes(_) | Part::Head { .. } | Part::End(_), _) => {}
+        }
+        progress.add(count, input.bytes() - read);
+        read = input.bytes();
+    }
+    for (database, keys) in deferred {
+        keys::load(&mut writing, database, keys)?;
+    }
+    if let Some(tree) = &mut tree {
+        rest.finish(tree)?;
+    }
+    if !users.is_empty() && !args.doors.without_users {
+        users::load(&mut client, &users, writing.options.user.as_deref(), args.merge)?;
+    }
+    progress.finish();
+    Ok(())
+}
+
+fn check_empty(options: &Options, tree: Option<&mut TreeClient>) -> Done {
+    let nodes = tree.map(tree::any).transpose()?.unwrap_or_default();
+    if !nodes && !keys::any(options)? {
+        return Ok(());
+    }
+    let what = if nodes { "the tree has nodes already" } else { "the cluster has keys already" };
+    Err(Failed::new(Exit::Conflict, what)
+        .help("restore into a new cluster, or over the existing data with --merge"))
+}

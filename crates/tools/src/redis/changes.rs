@@ -1,0 +1,138 @@
+//! The changes that a Redis tells its replicas, carried out here.
+
+use super::pieces::Words;
+use super::store::Store;
+use kit::cli::report::{Exit, Failed};
+use state::redis::args::{is, natural};
+use wire::resp::{Limits, Parser, Step};
+
+/// A Redis sends its replicas whatever it took itself.
+const LIMITS: Limits = Limits {
+    args_max: 1 << 30,
+    arg_bytes_max: 512 << 20,
+    request_bytes_max: 2 << 30,
+    announced_bytes_max: 512 << 20,
+    stranger: (0, 0),
+};
+
+/// Where one is in the changes.
+#[derive(Debug, Default)]
+pub struct Changes {
+    parser: Parser,
+    /// The database that was selected there.
+    pub database: u64,
+    /// The commands of a transaction whose EXEC has not come yet.
+    transaction: Option<Vec<Words>>,
+    /// Bytes that came, and those of them that are whole commands.
+    came: u64,
+    whole: u64,
+    /// Commands so far.
+    pub count: u64,
+    /// The cluster has other keys too: what empties the Redis must not empty it.
+    pub merges: bool,
+}
+
+impl Changes {
+    /// These bytes came next.
+    pub fn take(&mut self, bytes: &[u8], store: &mut Store) -> Result<(), Failed> {
+        let mut rest = bytes;
+        loop {
+            match self.parser.next(&mut rest, true, &LIMITS) {
+                Step::More => break,
+                Step::Request(_) => {
+                    let words = std::mem::take(self.parser.args());
+                    self.change(words, store)?;
+                }
+                Step::TooLarge { .. } | Step::GivenUp => {
+                    store.complaints.add("a command of more than 2 GiB");
+                }
+                Step::Broken(why) => {
+                    let what =
+                        format!("the source has something that is no command: {}", why.text());
+                    return Err(Failed::new(Exit::No, what));
+                }
+            }
+            self.whole = self.came + (bytes.len() - rest.len()) as u64;
+        }
+        self.came += bytes.len() as u64;
+        Ok(())
+    }
+
+    /// Sends what was put, if it is whole; answers up to which byte everything is stored then.
+    pub fn flush(&mut self, store: &mut Store) -> Result<Option<u64>, Failed> {
+        store.flush()?;
+        Ok(self.transaction.is_none().then_some(self.whole))
+    }
+
+    /// Whether the bytes so far end in the middle of a command or a transaction.
+    pub fn is_incomplete(&self) -> bool {
+        self.whole < self.came || self.transaction.is_some()
+    }
+
+    fn change(&mut self, words: Words, store: &mut Store) -> Result<(), Failed> {
+        let Some(name) = words.first() else { return Ok(()) };
+        let says = |word: &str| is(name, word);
+        if says("exec") {
+            let commands = self.transaction.take().unwrap_or_default();
+            return commands.into_iter().try_for_each(|words| self.change(words, store));
+        } else if says("multi") {
+            self.transaction = Some(Vec::new());
+        } else if let Some(commands) = &mut self.transaction {
+            commands.push(words);
+        } else if says("select") {
+            self.database = words.get(1).and_then(|word| natural(word).ok()).unwrap_or(u64::MAX);
+        } else if says("ping") || says("replconf") || name.starts_with(b"#") {
+            // A heartbeat, or a timestamp in an append-only file.
+        } else {
+            self.count += 1;
+            return self.put(words, store);
+        }
+        Ok(())
+    }
+
+    fn put(&mut self, mut words: Words, store: &mut Store) -> Result<(), Failed> {
+        let says = |word: &str| is(&words[0], word);
+        let empties = says("flushall") || says("flushdb");
+        let of_all = says("flushall") || says("function") || says("script");
+        if empties && self.merges {
+            let what = "the source was flushed, but the cluster also has keys from elsewhere";
+            return Err(Failed::new(Exit::Conflict, what).help("import again into a new cluster"));
+        }
+        if let Some(only) = store.only
+            && let Some([from, to]) = databases(&words, self.database)
+            && from != to
+        {
+            if to == only || from == only && says("swapdb") {
+                let name = words[0].escape_ascii();
+                store
+                    .complaints
+                    .add(format!("{name}: keys came from a database that is not copied"));
+            } else if says("move") {
+                return self.put(vec!["DEL".into(), words[1].clone()], store);
+            }
+            return Ok(());
+        }
+        let database = match (of_all, store.only) {
+            (true, only) => only.unwrap_or(0),
+            _ => self.database,
+        };
+        if says("flushall") && store.only.is_some() {
+            words = vec!["FLUSHDB".into()];
+        }
+        let Some(place) = store.place(database, "a command") else { return Ok(()) };
+        store.apply(place, words)
+    }
+}
+
+/// From which database to which a command brings keys, if it is one that can.
+fn databases(words: &Words, selected: u64) -> Option<[u64; 2]> {
+    let number = |at: usize| natural(words.get(at)?).ok();
+    match &words[0].to_ascii_lowercase()[..] {
+        b"move" => Some([selected, number(2)?]),
+        b"copy" => {
+            Some([selected, number((3..words.len()).find(|at| is(&words[*at], "db"))? + 1)?])
+        }
+        b"swapdb" => Some([number(1)?, number(2)?]),
+        _ => None,
+    }
+}

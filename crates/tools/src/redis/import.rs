@@ -1,0 +1,140 @@
+//! `underpin import`: copies a running Redis ([`live`]) or its [`files`] into the cluster.
+
+use super::ordered::Complaints;
+use super::source::Source;
+use super::{files, live};
+use crate::backup;
+use client::Options;
+use cmdline::Done;
+use cmdline::address::Address;
+use cmdline::connect::Connect;
+use cmdline::signals::{self, Hangups};
+use kit::cli::report::{Exit, Failed};
+use std::path::PathBuf;
+use std::sync::Mutex;
+use std::sync::mpsc::{Receiver, channel};
+use std::time::Duration;
+
+/// Copy a running Redis or Valkey, or its RDB or append-only files, into the cluster
+///
+/// Copies all databases, or the one that the URL names, with expiry times and functions. Users and
+/// cached scripts are not copied. Of a Redis Cluster, all primaries are copied. A key of a type that
+/// Underpin lacks is named and skipped, and the exit code is then 1.
+///
+/// A running Redis keeps serving; it must accept this program as a replica. The import ends when
+/// it has caught up. With --follow it continues: stop the programs that write to the Redis, press
+/// Ctrl-C here, and start them again with the cluster's address.
+///
+/// With mysql://user:password@host:port, the cluster copies all databases of a MySQL or MariaDB.
+/// With --follow it becomes a replica, and Ctrl-C compares the tables. --source-ca-file then names
+/// a file on the cluster's nodes, and turns TLS on.
+#[derive(Debug, clap::Args)]
+pub struct Import {
+    /// redis://[user:password@]host[:port][/database], rediss://… for TLS, a file, the directory
+    /// of an append-only file, or - for stdin
+    #[arg(value_name = "REDIS|FILE")]
+    pub from: String,
+    /// Keep copying every change until Ctrl-C
+    #[arg(long)]
+    pub follow: bool,
+    /// Import even if the cluster has keys, and overwrite those with the same name
+    #[arg(long)]
+    pub merge: bool,
+    /// For rediss://: the certificate authority of the Redis [default: --ca-file if the cluster is
+    /// reached without TLS, or the system's authorities]
+    #[arg(long, value_name = "FILE")]
+    pub source_ca_file: Option<PathBuf>,
+    /// For rediss://: a client certificate for the Redis; its key lies beside it as *.key
+    #[arg(long, value_name = "FILE")]
+    pub source_certificate: Option<PathBuf>,
+    /// How the cluster is reached.
+    #[command(flatten)]
+    pub connect: Connect,
+}
+
+/// What all parts of an import share.
+pub struct Job {
+    /// How the cluster is reached.
+    pub options: Options,
+    /// See `--follow`.
+    pub follows: bool,
+    /// See `--merge`.
+    pub merges: bool,
+    /// Signals as they come, and how many have come.
+    signals: Mutex<(Receiver<()>, usize)>,
+}
+
+impl Job {
+    /// How many signals have asked the import to stop.
+    pub fn signals(&self) -> usize {
+        let (receiver, count) = &mut *self.signals.lock().expect("nobody panics with it");
+        *count += receiver.try_iter().count();
+        *count
+    }
+
+    /// Fails if the user wants to stop at once. With `--follow`, the first signal only asks the
+    /// import to end when it has caught up.
+    pub fn check_interrupt(&self) -> Done {
+        match self.signals() > usize::from(self.follows) {
+            true => Err(Failed::new(Exit::No, "the import was interrupted, and is incomplete")),
+            false => Ok(()),
+        }
+    }
+}
+
+/// Imports from a Redis or from its files.
+pub fn run(args: &Import) -> Done {
+    let options = args.connect.options(0)?;
+    let source = match args.from.contains("://") {
+        true => Some(source(args, &options)?),
+        false if args.follow => {
+            return Err(Failed::new(Exit::Usage, "only a running Redis can be followed")
+                .help("name it by redis://host:port"));
+        }
+        false => None,
+    };
+    if !args.merge && backup::has_keys(&options)? {
+        return Err(Failed::new(Exit::Conflict, "the cluster has keys already")
+            .help("import into a new cluster, or add --merge to overwrite keys of the same name"));
+    }
+    let (sender, receiver) = channel();
+    signals::watch(sender, Hangups::StopUnlessIgnored, || ())?;
+    // An election may take its time; a copy need not end for it.
+    let timeout = options.timeout.max(Duration::from_secs(30));
+    let job = Job {
+        options: Options { timeout, rounds_max: u32::MAX >> 8, ..options },
+        follows: args.follow,
+        merges: args.merge,
+        signals: Mutex::new((receiver, 0)),
+    };
+    match source {
+        Some(source) => live::import(&job, &source),
+        None => files::import(&job, &args.from),
+    }
+}
+
+fn source(args: &Import, cluster: &Options) -> Result<Source, Failed> {
+    let address = Address::parse(&args.from)?;
+    let uses_tls = cluster.endpoints.iter().any(|endpoint| endpoint.starts_with("rediss://"));
+    let ca_file = args.source_ca_file.clone();
+    let ca_file = ca_file.or_else(|| cluster.ca_file.clone().filter(|_| !uses_tls));
+    let with_key = |path: &PathBuf| (path.clone(), path.with_extension("key"));
+    Ok(Source {
+        address,
+        ca_file: ca_file.or_else(|| openssl_probe::probe().cert_file),
+        certificate: args.source_certificate.as_ref().map(with_key),
+    })
+}
+
+/// Fails if anything was skipped.
+pub fn check_complete(complaints: &Complaints) -> Done {
+    let what = match complaints.count {
+        0 => return Ok(()),
+        1 => "1 key or command could not be imported; all others were".to_owned(),
+        count => format!("{count} keys or commands could not be imported; all others were"),
+    };
+    let lines = complaints.first.iter().enumerate();
+    Err(lines.fold(Failed::new(Exit::No, what), |failed, (at, line)| {
+        failed.line(if at == 0 { "first" } else { "" }, line.clone())
+    }))
+}

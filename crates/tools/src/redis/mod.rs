@@ -1,0 +1,19 @@
+//! `underpin import` and `underpin export`: from Redis, and back.
+
+mod changes;
+mod expiries;
+mod export;
+mod files;
+mod import;
+mod input;
+mod live;
+pub(crate) mod ordered;
+pub(crate) mod pieces;
+mod primary;
+mod source;
+mod spool;
+mod store;
+mod translate;
+
+pub use export::{Export, run as export};
+pub use import::{Import, run as import};
