@@ -125,6 +125,16 @@ enum State {
     Broken(Broken),
 }
 
+/// The outcome of one step of the slow path.
+enum Progress {
+    /// Another step may follow.
+    Continue,
+    /// The input is used up.
+    NeedsInput,
+    /// The last byte of a request was taken.
+    Complete,
+}
+
 /// Reads the requests of one connection.
 #[derive(Clone, Debug, Default)]
 pub struct Parser {
@@ -165,15 +175,17 @@ impl Parser {
             let step = self.advance(input, trusted, limits);
             self.taken += offered - input.len();
             match step {
-                Ok(true) => {}
-                Ok(false) => return Step::More,
-                Err(Step::Broken(broken)) => {
+                Ok(Progress::Continue) => {}
+                Ok(Progress::NeedsInput) => return Step::More,
+                Ok(Progress::Complete) => {
+                    if let Some(step) = self.finish() {
+                        return step;
+                    }
+                }
+                Err(broken) => {
                     *self = Parser { state: State::Broken(broken), ..Parser::default() };
                     return Step::Broken(broken);
                 }
-                // The bytes of the last step count too.
-                Err(Step::Request(_)) => return Step::Request(self.taken),
-                Err(step) => return step,
             }
         }
     }
@@ -231,63 +243,61 @@ impl Parser {
         Some(at)
     }
 
-    /// One step of the slow path: whether there may be another one.
-    fn advance(&mut self, input: &mut &[u8], trusted: bool, limits: &Limits) -> Result<bool, Step> {
+    /// One step of the slow path.
+    fn advance(
+        &mut self,
+        input: &mut &[u8],
+        trusted: bool,
+        limits: &Limits,
+    ) -> Result<Progress, Broken> {
         match self.state {
             State::Broken(broken) => {
                 *input = &[];
-                Err(Step::Broken(broken))
+                Err(broken)
             }
             State::Start => {
-                let Some(&first) = input.first() else { return Ok(false) };
+                let Some(&first) = input.first() else { return Ok(Progress::NeedsInput) };
                 (self.bytes, self.kept, self.taken, self.past) = (0, 0, 0, None);
                 self.state = if first == b'*' { State::Count } else { State::Inline };
-                Ok(true)
+                Ok(Progress::Continue)
             }
             State::Inline => {
                 if !self.take_inline(input)? {
-                    return Ok(false);
+                    return Ok(Progress::NeedsInput);
                 }
-                self.state = State::Start;
                 let split = split_words(&self.line, &mut self.args);
                 self.clear_line();
-                split.map_err(Step::Broken)?;
-                self.finish()
+                split.map(|()| Progress::Complete)
             }
             State::Count => {
                 if !self.take_line(input, Broken::ArrayLine)? {
-                    return Ok(false);
+                    return Ok(Progress::NeedsInput);
                 }
                 let count = integer(self.line.get(1..).unwrap_or_default())
                     .filter(|&count| count <= limits.args_max as i64)
-                    .ok_or(Step::Broken(Broken::ArrayLength))?;
+                    .ok_or(Broken::ArrayLength)?;
                 if !trusted && count > limits.stranger.0 as i64 {
-                    return Err(Step::Broken(Broken::StrangerArray));
+                    return Err(Broken::StrangerArray);
                 }
                 self.clear_line();
-                self.after_argument(count.max(0) as usize)
+                Ok(self.after_argument(count.max(0) as usize))
             }
             State::Length { missing } => {
                 if !self.take_line(input, Broken::ArgumentLine)? {
-                    return Ok(false);
+                    return Ok(Progress::NeedsInput);
                 }
                 let length = self.announced(trusted, limits)?;
                 self.clear_line();
                 self.allow(length, limits);
                 self.state = State::Argument { missing, left: length + 2 };
-                Ok(true)
+                Ok(Progress::Continue)
             }
-            State::Argument { missing, left } => self.take_argument(input, missing, left),
+            State::Argument { missing, left } => Ok(self.take_argument(input, missing, left)),
         }
     }
 
     /// Takes bytes of an argument and of the line end after it, which is not looked at.
-    fn take_argument(
-        &mut self,
-        input: &mut &[u8],
-        missing: usize,
-        left: usize,
-    ) -> Result<bool, Step> {
+    fn take_argument(&mut self, input: &mut &[u8], missing: usize, left: usize) -> Progress {
         let taken = left.min(input.len());
         if self.past.is_none() {
             let wanted = taken.min(left.saturating_sub(2));
@@ -304,7 +314,7 @@ impl Parser {
         *input = &input[taken..];
         if taken < left {
             self.state = State::Argument { missing, left: left - taken };
-            return Ok(false);
+            return Progress::NeedsInput;
         }
         self.after_argument(missing - 1)
     }
@@ -314,36 +324,32 @@ impl Parser {
         self.args.push(argument);
     }
 
-    fn after_argument(&mut self, missing: usize) -> Result<bool, Step> {
-        if missing > 0 {
-            self.state = State::Length { missing };
-            return Ok(true);
+    fn after_argument(&mut self, missing: usize) -> Progress {
+        if missing == 0 {
+            return Progress::Complete;
         }
-        self.state = State::Start;
-        self.finish()
+        self.state = State::Length { missing };
+        Progress::Continue
     }
 
-    /// A request is whole. One without arguments asks for nothing.
-    fn finish(&mut self) -> Result<bool, Step> {
-        match self.past.take() {
-            Some(past) => Err(past),
-            None if self.args.is_empty() => Ok(true),
-            None => Err(Step::Request(self.taken)),
-        }
+    /// Ends a request whose bytes have all been counted. One without arguments asks for nothing.
+    fn finish(&mut self) -> Option<Step> {
+        self.state = State::Start;
+        self.past.take().or((!self.args.is_empty()).then_some(Step::Request(self.taken)))
     }
 
     /// The length in the line.
-    fn announced(&self, trusted: bool, limits: &Limits) -> Result<usize, Step> {
+    fn announced(&self, trusted: bool, limits: &Limits) -> Result<usize, Broken> {
         match self.line.first() {
             Some(b'$') => {}
             // The carriage return that ended the line is then what stands in the length's place.
-            other => return Err(Step::Broken(Broken::Expected(*other.unwrap_or(&b'\r')))),
+            other => return Err(Broken::Expected(*other.unwrap_or(&b'\r'))),
         }
         let length = integer(&self.line[1..])
             .filter(|&length| (0..=limits.announced_bytes_max).contains(&length))
-            .ok_or(Step::Broken(Broken::ArgumentLength))?;
+            .ok_or(Broken::ArgumentLength)?;
         if !trusted && length > limits.stranger.1 as i64 {
-            return Err(Step::Broken(Broken::StrangerArgument));
+            return Err(Broken::StrangerArgument);
         }
         Ok(length as usize)
     }
@@ -375,7 +381,7 @@ impl Parser {
 
     /// Takes bytes up to a carriage return and the one byte after it, whatever that is, as Redis
     /// does. Whether the line is whole.
-    fn take_line(&mut self, input: &mut &[u8], too_long: Broken) -> Result<bool, Step> {
+    fn take_line(&mut self, input: &mut &[u8], too_long: Broken) -> Result<bool, Broken> {
         if !self.ending {
             self.ending = self.take_until(b'\r', input, too_long)?;
         }
@@ -387,7 +393,7 @@ impl Parser {
     }
 
     /// Takes bytes up to a line feed, and drops a carriage return before it.
-    fn take_inline(&mut self, input: &mut &[u8]) -> Result<bool, Step> {
+    fn take_inline(&mut self, input: &mut &[u8]) -> Result<bool, Broken> {
         if !self.take_until(b'\n', input, Broken::InlineLine)? {
             return Ok(false);
         }
@@ -398,13 +404,13 @@ impl Parser {
     }
 
     /// Moves bytes up to `end` into the line, and takes `end`. Whether `end` was there.
-    fn take_until(&mut self, end: u8, input: &mut &[u8], too_long: Broken) -> Result<bool, Step> {
+    fn take_until(&mut self, end: u8, input: &mut &[u8], too_long: Broken) -> Result<bool, Broken> {
         // One byte more than fits is enough to know that the line is too long.
         let seen = &input[..input.len().min(LINE_BYTES_MAX + 2 - self.line.len())];
         let place = seen.iter().position(|&byte| byte == end);
         self.line.extend_from_slice(&seen[..place.unwrap_or(seen.len())]);
         if self.line.len() > LINE_BYTES_MAX {
-            return Err(Step::Broken(too_long));
+            return Err(too_long);
         }
         *input = &input[place.map_or(seen.len(), |place| place + 1)..];
         Ok(place.is_some())
