@@ -155,15 +155,8 @@ impl Helpers {
             threads.push(post.spawn(format!("fetch-{name}"), serve)?);
         }
         let segment_bytes = wal.segment_bytes();
-        threads.extend([
-            post.spawn(format!("log-{name}"), move |post| log::run(wal, &log_jobs, post))?,
-            post.spawn(format!("upkeep-{name}"), move |post| {
-                upkeep::run(&*tables, &upkeep_jobs, post)
-            })?,
-            post.spawn(format!("segments-{name}"), move |post| {
-                segments::run(disk, &segment_jobs, post)
-            })?,
-        ]);
+        let upkeep_queue = upkeep.clone();
+        // If a thread cannot be started, dropping this ends the others.
         let helpers = Helpers {
             log,
             fetch,
@@ -177,6 +170,15 @@ impl Helpers {
             tables_full: false,
             segments_full: false,
         };
+        threads.extend([
+            post.spawn(format!("log-{name}"), move |post| log::run(wal, &log_jobs, post))?,
+            post.spawn(format!("upkeep-{name}"), move |post| {
+                upkeep::run(&*tables, (&upkeep_queue, &upkeep_jobs), post)
+            })?,
+            post.spawn(format!("segments-{name}"), move |post| {
+                segments::run(disk, &segment_jobs, post)
+            })?,
+        ]);
         Ok((helpers, threads))
     }
 
@@ -252,6 +254,15 @@ impl Helpers {
     }
 }
 
+impl Drop for Helpers {
+    fn drop(&mut self) {
+        // The upkeep thread holds a sender of its own queue, which therefore never closes.
+        let _ = self.upkeep.send(upkeep::Job::Stop);
+    }
+}
+
+#[cfg(test)]
+mod concurrency;
 #[cfg(test)]
 mod full;
 #[cfg(test)]

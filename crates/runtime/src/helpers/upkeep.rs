@@ -4,10 +4,11 @@
 use super::{Elapsed, Post, Report, panic_text};
 use node::Input;
 use std::collections::BTreeSet;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, TryRecvError};
-use std::thread::{self, Scope, ScopedJoinHandle};
+use std::sync::mpsc::{Receiver, Sender};
+use std::thread::{self, Scope};
 use std::time::Duration;
 use storage::engine::{FlushJob, FrozenMemtable};
 use storage::tables::Tables;
@@ -15,10 +16,8 @@ use storage::tables::upkeep::{Done, Merged, TABLE_BYTES, Upkeep};
 
 /// With nothing to do, a look at the queue is due after this; a job ends it sooner.
 const IDLE: Duration = Duration::from_secs(60);
-/// How often a running compaction is checked for its end.
-const COMPACTION_POLL: Duration = Duration::from_millis(5);
 /// With this many uncompacted runs, flushes wait for the compaction: each run slows reads down.
-const FRESH_RUNS_MAX: usize = 16;
+pub(super) const FRESH_RUNS_MAX: usize = 16;
 
 /// What there is to do.
 pub(super) enum Job {
@@ -30,64 +29,68 @@ pub(super) enum Job {
     Discard(Vec<Arc<FrozenMemtable>>),
     /// The log is blocked until there are so many bytes for it; zero says that it goes on.
     LogNeeds(u64),
+    /// The compaction thread has ended, or has panicked with this message.
+    Merged(Result<Merged, String>),
+    /// The node is gone. What was not done yet is in the log.
+    Stop,
 }
 
-/// Looks after the tables until the node is gone.
-pub(super) fn run(tables: &dyn Tables, jobs: &Receiver<Job>, post: &Post) -> Result<(), String> {
+/// Looks after the tables until the node is gone. Compaction threads report to `jobs` through `queue`.
+pub(super) fn run(
+    tables: &dyn Tables,
+    (queue, jobs): (&Sender<Job>, &Receiver<Job>),
+    post: &Post,
+) -> Result<(), String> {
     let clock = Elapsed::start();
-    thread::scope(|scope| serve(scope, tables, &clock, jobs, post))
+    thread::scope(|scope| serve(scope, tables, &clock, (queue, jobs), post))
 }
 
 fn serve<'scope>(
     scope: &'scope Scope<'scope, '_>,
     tables: &'scope dyn Tables,
     clock: &'scope Elapsed,
-    jobs: &Receiver<Job>,
+    (queue, jobs): (&'scope Sender<Job>, &Receiver<Job>),
     post: &Post,
 ) -> Result<(), String> {
     let mut upkeep = Upkeep::new(clock.now(), TABLE_BYTES);
-    let mut compaction: Option<ScopedJoinHandle<Merged>> = None;
+    let (mut is_compacting, mut is_behind) = (false, false);
     let name = thread::current().name().unwrap_or_default().replace("upkeep", "compact");
     loop {
-        let idle = if compaction.is_some() { COMPACTION_POLL } else { IDLE };
-        match jobs.recv_timeout(upkeep.due().map_or(idle, |at| idle.min(clock.until(at)))) {
-            Ok(job) => take(&mut upkeep, job),
-            Err(RecvTimeoutError::Timeout) => {}
-            // The node is gone: what was not done yet is in the log.
-            Err(RecvTimeoutError::Disconnected) => return Ok(()),
-        }
-        loop {
-            match jobs.try_recv() {
-                Ok(job) => take(&mut upkeep, job),
-                Err(TryRecvError::Empty) => break,
-                Err(TryRecvError::Disconnected) => return Ok(()),
+        let due = upkeep.due().filter(|_| !is_behind);
+        let first = jobs.recv_timeout(due.map_or(IDLE, |at| IDLE.min(clock.until(at))));
+        for job in first.into_iter().chain(jobs.try_iter()) {
+            match job {
+                Job::Flush(job) => upkeep.flush(job),
+                Job::Compact { oldest, dead } => upkeep.compact(oldest, dead),
+                Job::Discard(tables) => drop(tables),
+                Job::LogNeeds(bytes) => upkeep.log_needs(bytes),
+                Job::Merged(merged) => {
+                    is_compacting = false;
+                    upkeep.merged(merged?, clock.now()).map_err(|error| error.to_string())?;
+                }
+                Job::Stop => return Ok(()),
             }
         }
         if post.killed() {
             return Ok(());
         }
-        let is_behind = || tables.stats().fresh_runs >= FRESH_RUNS_MAX;
-        if let Some(thread) = compaction.take_if(|it| it.is_finished() || is_behind()) {
-            let merged = thread.join().map_err(|panic| panic_text(&*panic))?;
-            upkeep.merged(merged, clock.now()).map_err(|error| error.to_string())?;
+        is_behind = is_compacting && tables.stats().fresh_runs >= FRESH_RUNS_MAX;
+        if is_behind {
+            continue;
         }
         if let Some(merge) = upkeep.take_merge(clock.now()) {
-            let thread = thread::Builder::new().name(name.clone());
-            let thread = thread.spawn_scoped(scope, move || merge.run(tables, &|| clock.now()));
-            compaction = Some(thread.map_err(|error| format!("starting a thread: {error}"))?);
+            let compact = move || {
+                let merged = catch_unwind(AssertUnwindSafe(|| merge.run(tables, &|| clock.now())));
+                // If the upkeep thread has stopped, nobody needs the outcome.
+                let _ = queue.send(Job::Merged(merged.map_err(|panic| panic_text(&*panic))));
+            };
+            let thread = thread::Builder::new().name(name.clone()).spawn_scoped(scope, compact);
+            thread.map_err(|error| format!("starting a thread: {error}"))?;
+            is_compacting = true;
         }
         let worked = upkeep.work(tables, &|| clock.now());
         upkeep.done().into_iter().for_each(|done| tell(done, post));
         worked.map_err(|error| error.to_string())?;
-    }
-}
-
-fn take(upkeep: &mut Upkeep, job: Job) {
-    match job {
-        Job::Flush(job) => upkeep.flush(job),
-        Job::Compact { oldest, dead } => upkeep.compact(oldest, dead),
-        Job::Discard(tables) => drop(tables),
-        Job::LogNeeds(bytes) => upkeep.log_needs(bytes),
     }
 }
 
