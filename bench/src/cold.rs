@@ -4,7 +4,7 @@
 //! and not the disk's latency.
 
 use crate::options::Timed as Options;
-use crate::redis::cases::{Case, Needs};
+use crate::redis::cases::{Case, Length, Needs};
 use crate::spread::Spread;
 use crate::{machine, run};
 use std::fmt::Write;
@@ -53,7 +53,7 @@ pub fn run(options: &Options) -> io::Result<()> {
             sizes.sum::<u64>() / 1_000_000,
         );
         for case in CASES {
-            let round = |_| case.run_for(time, address, 1, &servers.ids());
+            let round = |_| case.run_for(Length::AtLeast(time), address, 1, &servers.ids());
             let rounds = (0..options.rounds).map(round).collect::<io::Result<Vec<_>>>()?;
             let figures = rounds.iter().map(|(it, cpu_us)| [it.rate, it.p99_ms, *cpu_us]);
             let [rate, p99, cpu] = [0, 1, 2]

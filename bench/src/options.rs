@@ -92,9 +92,11 @@ jobs runs each job once on each system, and checks that all outputs are the same
   --name, --out       as above                                          [jobs]
 
 redis has redis-benchmark send every command by 64 connections, plain and in pipelines of 16.
+Valkey is installed with micromamba; without that, Underpin runs beside Redis alone.
 
   --cases LIST        commands; a wrong name lists all                  [the ten usual ones]
   --seconds N         the least time for each                           [2]
+  --requests N        send so many of each instead, and four times as many in pipelines
   --members N         of the large sorted set                           [1000000]
   --rounds N          turns                                             [3]
   --name, --out       as above                                          [redis]
@@ -454,8 +456,8 @@ impl Locks {
 pub struct Redis {
     /// The commands.
     pub cases: Vec<cases::Case>,
-    /// The least time for which each is measured.
-    pub time: Duration,
+    /// For how long each is measured.
+    pub length: cases::Length,
     /// Members of the large sorted set.
     pub members: usize,
     /// Turns.
@@ -470,12 +472,17 @@ impl Redis {
     /// Reads the words after `redis`.
     pub fn parse(words: &[String]) -> Result<Redis, String> {
         let (name, out) = ("redis".into(), OUT.into());
-        let (cases, time) = (cases::named(cases::USUAL)?, Duration::from_secs(2));
-        let mut redis = Redis { cases, time, members: 1_000_000, rounds: 3, name, out };
+        let cases = cases::named(cases::USUAL)?;
+        let length = cases::Length::AtLeast(Duration::from_secs(2));
+        let mut redis = Redis { cases, length, members: 1_000_000, rounds: 3, name, out };
         for (flag, value) in pairs(words)? {
             match flag {
                 "--cases" => redis.cases = cases::named(value)?,
-                "--seconds" => redis.time = Duration::from_secs(number(flag, value)? as u64),
+                "--seconds" => {
+                    let time = Duration::from_secs(number(flag, value)? as u64);
+                    redis.length = cases::Length::AtLeast(time);
+                }
+                "--requests" => redis.length = cases::Length::Requests(number(flag, value)?),
                 "--members" => redis.members = number(flag, value)?,
                 "--rounds" => redis.rounds = number(flag, value)?,
                 "--name" => redis.name = value.into(),
@@ -611,6 +618,13 @@ mod tests {
         let recovery = Recovery::parse(&words("--peers etcd --times 3")).unwrap();
         assert_eq!((recovery.peers, recovery.times), (vec![Subject::Etcd], 3));
         assert!(Recovery::parse(&words("--peers redis")).is_err());
+    }
+
+    #[test]
+    fn redis_is_measured_for_a_time_or_a_number_of_requests() {
+        let length = |line| Redis::parse(&words(line)).unwrap().length;
+        assert_eq!(length("--rounds 1"), cases::Length::AtLeast(Duration::from_secs(2)));
+        assert_eq!(length("--requests 500"), cases::Length::Requests(500));
     }
 
     #[test]

@@ -56,8 +56,7 @@ impl Redis {
 
 /// A version of `redis-server` or `valkey-server` from conda-forge, which is installed on first use.
 pub fn from_conda(program: &str, version: &str) -> PathBuf {
-    let folder = place::target().join(format!("deep-{program}-{version}"));
-    let path = folder.join("bin").join(program);
+    let (folder, path) = (conda_folder(program, version), conda_path(program, version));
     if !path.exists() {
         let words = ["create", "-y", "-c", "conda-forge", &format!("{program}={version}"), "-p"];
         let output = Command::new("micromamba").args(words).arg(&folder).output();
@@ -65,6 +64,15 @@ pub fn from_conda(program: &str, version: &str) -> PathBuf {
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     }
     path
+}
+
+/// Where [`from_conda`] puts the program.
+pub fn conda_path(program: &str, version: &str) -> PathBuf {
+    conda_folder(program, version).join("bin").join(program)
+}
+
+fn conda_folder(program: &str, version: &str) -> PathBuf {
+    place::target().join(format!("deep-{program}-{version}"))
 }
 
 fn spawn(

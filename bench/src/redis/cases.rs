@@ -32,6 +32,14 @@ pub enum Needs {
     Each(&'static str, &'static str),
 }
 
+/// For how long a case is measured.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Length {
+    AtLeast(Duration),
+    /// So many requests, and four times as many in pipelines.
+    Requests(usize),
+}
+
 /// What redis-benchmark has measured.
 #[derive(Clone, Copy, Debug)]
 pub struct Measured {
@@ -127,16 +135,20 @@ impl Case {
         Ok(())
     }
 
-    /// Sends requests for at least `time`. Also returns the microseconds of processor time that
+    /// Sends requests for that long. Also returns the microseconds of processor time that
     /// `servers` used for each.
     pub fn run_for(
         &self,
-        time: Duration,
+        length: Length,
         at: SocketAddr,
         pipeline: usize,
         servers: &[u32],
     ) -> io::Result<(Measured, f64)> {
-        let mut count = TRIAL_REQUESTS * pipeline.isqrt();
+        let (requests, time) = match length {
+            Length::AtLeast(time) => (TRIAL_REQUESTS, time),
+            Length::Requests(requests) => (requests.max(CONNECTIONS), Duration::ZERO),
+        };
+        let mut count = requests * pipeline.isqrt();
         loop {
             if matches!(self.needs, Needs::Each(..)) {
                 self.fill(at, count)?;

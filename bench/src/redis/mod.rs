@@ -14,9 +14,13 @@ use crate::run;
 use cases::Case;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::{fs, io};
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::Duration;
+use std::{fs, io, thread};
 use underpin_e2e::cluster::{self, Cluster, Servers};
-use underpin_e2e::redis::{Redis, from_conda};
+use underpin_e2e::redis::{Redis, conda_path, from_conda};
+use underpin_e2e::wait;
 
 /// Connections of redis-benchmark.
 pub const CONNECTIONS: usize = 64;
@@ -24,6 +28,10 @@ pub const CONNECTIONS: usize = 64;
 const PIPELINES: [usize; 2] = [1, 16];
 /// Requests of the single client whose latency is measured.
 const SINGLE_REQUESTS: usize = 2_000;
+/// The program and the version of Valkey.
+const VALKEY: (&str, &str) = ("valkey-server", "9.1");
+/// A node's disk reserve is complete when it has not grown for this long; it grows every 20 ms.
+const RESERVE_QUIET: Duration = Duration::from_millis(500);
 /// The commands that are also sent to the leader of three nodes.
 const ON_THREE_NODES: [&str; 2] = ["SET", "GET"];
 
@@ -56,7 +64,11 @@ pub fn run(options: &Options) -> io::Result<()> {
     cluster::use_all_memory();
     let folder = run::folder(&options.out, &options.name)?;
     let progress = Progress::new((options.rounds * (options.cases.len() + 1)) as u64);
-    let mut subjects = [Subject::Underpin, Subject::Redis, Subject::Valkey];
+    let mut subjects = vec![Subject::Underpin, Subject::Redis];
+    match has_valkey() {
+        true => subjects.push(Subject::Valkey),
+        false => eprintln!("{}", page::WITHOUT_VALKEY),
+    }
     let mut figures = Figures::new();
     let mut note = |subject, found: Vec<(Row, f64)>| {
         for (row, value) in found {
@@ -66,12 +78,12 @@ pub fn run(options: &Options) -> io::Result<()> {
     for round in 1..=options.rounds {
         for case in &options.cases {
             let cluster = ON_THREE_NODES.contains(&case.name).then_some(Subject::ThreeNodes);
-            for subject in subjects.into_iter().chain(cluster) {
+            for subject in subjects.iter().copied().chain(cluster) {
                 note(subject, measure(&Server::start(subject), case, options)?);
             }
             progress.step(&format!("round {round}: {}", case.name));
         }
-        for subject in subjects {
+        for &subject in &subjects {
             let server = Server::start(subject);
             let facts = large::measure(server.address(), server.processes()[0], options.members)?;
             note(subject, facts.into_iter().map(|(fact, it)| (Row::Large(fact), it)).collect());
@@ -90,16 +102,36 @@ fn measure(server: &Server, case: &Case, options: &Options) -> io::Result<Vec<(R
     case.fill(address, 0)?;
     for pipeline in PIPELINES {
         let (measured, cpu_us) =
-            case.run_for(options.time, address, pipeline, &server.processes())?;
+            case.run_for(options.length, address, pipeline, &server.processes())?;
         found.push((Row::Rate(case.name, pipeline), measured.rate));
         found.push((Row::Cpu(case.name, pipeline), cpu_us));
     }
-    // This comes last, because a new node is busy with writing its disk reserve at first.
     case.fill(address, SINGLE_REQUESTS)?;
     let alone = case.run_in(address, 0, [1, 1, SINGLE_REQUESTS])?;
     found.push((Row::Latency(case.name, 50), alone.p50_ms));
     found.push((Row::Latency(case.name, 99), alone.p99_ms));
     Ok(found)
+}
+
+/// Whether Valkey is installed, or can be.
+fn has_valkey() -> bool {
+    let has_micromamba = || Command::new("micromamba").arg("--version").output().is_ok();
+    conda_path(VALKEY.0, VALKEY.1).exists() || has_micromamba()
+}
+
+/// New nodes that have finished writing their disk reserves, which would compete with the log's syncs.
+fn settled(count: u16) -> Servers {
+    let servers = Servers::start(count);
+    let file = |node| servers.data(node).join("tables/reserve");
+    let files: Vec<PathBuf> = (0..usize::from(count)).map(file).collect();
+    let size = |file: &PathBuf| Some(file.metadata().ok()?.len()).filter(|bytes| *bytes > 0);
+    let sizes = || files.iter().map(size).collect::<Option<Vec<u64>>>();
+    wait::until("the nodes' disk reserves", wait::READY, || {
+        let before = sizes()?;
+        thread::sleep(RESERVE_QUIET);
+        (sizes()? == before).then_some(())
+    });
+    servers
 }
 
 /// One that runs; dropping it stops it.
@@ -112,11 +144,11 @@ impl Server {
     fn start(subject: Subject) -> Server {
         let syncing = ["--appendonly", "yes", "--appendfsync", "always"];
         match subject {
-            Subject::Underpin => Server::Underpin(Servers::start(1)),
-            Subject::ThreeNodes => Server::Underpin(Servers::start(3)),
+            Subject::Underpin => Server::Underpin(settled(1)),
+            Subject::ThreeNodes => Server::Underpin(settled(3)),
             Subject::Redis => Server::Redis(Redis::start(&syncing)),
             Subject::Valkey => {
-                let program = from_conda("valkey-server", "9.1");
+                let program = from_conda(VALKEY.0, VALKEY.1);
                 Server::Redis(Redis::start_program(program, &syncing, BTreeMap::new()))
             }
         }

@@ -10,7 +10,14 @@ const HEAD: &str = "# Redis commands
 
 Every server syncs a write before it acknowledges it: Underpin with its default settings, and Redis \
 and Valkey with `appendfsync always`. Values have 100 bytes, and there are 100,000 keys or members. \
+Once a set has them all, a SADD finds its member and writes nothing, which is true of most SADDs. \
 Cells show the median of the rounds, and ratios also the lowest and highest.";
+
+/// What is said when Valkey cannot be installed.
+pub const WITHOUT_VALKEY: &str =
+    "Valkey is not measured, because micromamba, which installs it, was not found.";
+/// A cell of a server that was not measured.
+const NOT_MEASURED: &str = "–";
 
 struct Page<'a> {
     text: String,
@@ -28,17 +35,21 @@ impl Page<'_> {
     }
 
     fn medians<const N: usize>(&self, row: Row, of: [Subject; N], digits: usize) -> Vec<String> {
-        let spread = |subject| Spread::of(self.figures[&(row, subject)].iter().copied());
-        of.map(|subject| format!("{:.digits$}", spread(subject).unwrap_or_default().median)).into()
+        let spread = |subject| Spread::of(self.figures.get(&(row, subject))?.iter().copied());
+        let cell = |spread: Spread| format!("{:.digits$}", spread.median);
+        of.map(|subject| spread(subject).map_or(NOT_MEASURED.into(), cell)).into()
     }
 
-    fn ratio(&self, row: Row, ours: Subject, theirs: Subject) -> Spread {
-        let rounds = self.figures[&(row, ours)].iter().zip(&self.figures[&(row, theirs)]);
-        Spread::of(rounds.map(|(ours, theirs)| ours / theirs)).unwrap_or_default()
+    fn ratio(&self, row: Row, ours: Subject, theirs: Subject) -> Option<Spread> {
+        let rounds = self.figures[&(row, ours)].iter().zip(self.figures.get(&(row, theirs))?);
+        Spread::of(rounds.map(|(ours, theirs)| ours / theirs))
     }
 
     fn ratios(&self, row: Row, ours: Subject) -> Vec<String> {
-        [Redis, Valkey].map(|peer| format!("{:.2}", self.ratio(row, ours, peer))).into()
+        let cell = |ratio: Spread| format!("{ratio:.2}");
+        [Redis, Valkey]
+            .map(|peer| self.ratio(row, ours, peer).map_or(NOT_MEASURED.into(), cell))
+            .into()
     }
 }
 
@@ -57,13 +68,15 @@ pub fn write(cases: &[&'static str], figures: &Figures) -> String {
     }
     let [redis, valkey] = [Redis, Valkey].map(|peer| {
         let rows = cases.iter().flat_map(|case| PIPELINES.map(|it| Row::Rate(case, it)));
-        let logs: Vec<f64> = rows.map(|row| page.ratio(row, Underpin, peer).median.ln()).collect();
-        (logs.iter().sum::<f64>() / logs.len() as f64).exp()
+        let log = |row| Some(page.ratio(row, Underpin, peer)?.median.ln());
+        let logs: Vec<f64> = rows.map(log).collect::<Option<_>>()?;
+        Some((logs.iter().sum::<f64>() / logs.len() as f64).exp())
     });
-    let _ = write!(
-        page.text,
-        "\n\nThe geometric mean of both tables is {redis:.2} of Redis and {valkey:.2} of Valkey."
-    );
+    let redis = redis.expect("Redis is always measured");
+    let valkey =
+        valkey.map_or(format!(". {WITHOUT_VALKEY}"), |it| format!(" and {it:.2} of Valkey."));
+    let _ =
+        write!(page.text, "\n\nThe geometric mean of both tables is {redis:.2} of Redis{valkey}");
     page.table("The leader of three nodes", &[&rates[..], &["three nodes, CPU µs"]].concat());
     for case in cases.iter().filter(|case| ON_THREE_NODES.contains(case)) {
         for pipeline in PIPELINES {
@@ -109,7 +122,7 @@ mod tests {
         let others = [50, 99].map(|percent| Row::Latency("SPOP", percent));
         let rows = PIPELINES.into_iter().flat_map(of).chain(others);
         let rounds = [(Underpin, [10.0, 30.0]), (Redis, [20.0, 40.0]), (Valkey, [5.0, 15.0])];
-        let figures: Figures = (rows.chain([Row::Large(Fact::Took("ZRANK", 50))]))
+        let mut figures: Figures = (rows.chain([Row::Large(Fact::Took("ZRANK", 50))]))
             .flat_map(|row| rounds.map(|(subject, rounds)| ((row, subject), rounds.into())))
             .collect();
         let page = write(&["SPOP"], &figures);
@@ -117,5 +130,10 @@ mod tests {
         assert!(page.contains(line), "{page}");
         assert!(page.contains(" of Redis and 2.00 of Valkey"), "{page}");
         assert!(page.contains("| ZRANK, p50, ms | 20.00 | 30.00 | 10.00 | 0.62 "), "{page}");
+
+        figures.retain(|(_, subject), _| *subject != Valkey);
+        let page = write(&["SPOP"], &figures);
+        assert!(page.contains("| SPOP | 20 | 30 | – | 0.62 [0.50–0.75] | – | 20.0 |"), "{page}");
+        assert!(page.contains(&format!(" of Redis. {WITHOUT_VALKEY}")), "{page}");
     }
 }
