@@ -8,6 +8,7 @@
 use crate::driver::Answered;
 use crate::metrics::Metrics;
 use crate::service_calls::Detached;
+use crate::streams::Accepted;
 use api::trace::{Context, Span};
 use api::{Call, Consistency, Reply, Status};
 use base::{Bytes, ConnId, Failure, NodeId, NotDone};
@@ -35,6 +36,8 @@ pub(crate) enum Command {
     Open { gateway: usize, hears: mpsc::UnboundedSender<Bytes>, opened: oneshot::Sender<ConnId> },
     /// More is said in it.
     Say { conn: ConnId, said: Bytes },
+    /// A client whose socket another thread serves.
+    Accept(Box<Accepted>),
     /// A step of a trace, taken before anything came here.
     Span(Span),
     /// How are you?

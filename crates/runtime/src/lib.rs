@@ -27,6 +27,7 @@
 //! | TLS between nodes | `driver/links/line.rs` |
 //! | heartbeats that continue while a long script runs | `driver/links/pulse.rs` |
 //! | how HTTP requests reach a gateway | `driver/talks.rs` |
+//! | how clients with TLS reach a gateway | `streams.rs`, `pipe.rs` |
 //! | the handle inside a node's process | `inside.rs` |
 //! | calls between the services of different nodes | `service_calls/mod.rs` |
 //! | supported file systems | `filesystem.rs` |
@@ -41,10 +42,12 @@ pub mod metrics;
 mod open;
 mod options;
 mod peer_tls;
+mod pipe;
 mod queue;
 mod server;
 mod service_calls;
 mod socket;
+mod streams;
 pub mod usage;
 
 pub use clock::ClockTest;
@@ -53,7 +56,7 @@ pub use metrics::Metrics;
 pub use open::{DiskOptions, Opened, format};
 pub use options::{Bind, Limits, ServerOptions};
 pub use peer_tls::{PeerKeys, PeerTls};
-pub use server::{Exit, GatewaySetup, Server, StartError, start, start_opened};
+pub use server::{Exit, Gateway, GatewaySetup, Server, StartError, start, start_opened};
 pub use service_calls::ServiceCalls;
 pub use socket::prepare_socket;
 pub use wire::peer::{LinkKind, Secret};

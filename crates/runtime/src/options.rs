@@ -57,6 +57,7 @@ pub struct ServerOptions {
 /// ```text
 /// client_bytes_max * 5/4                       what clients hold together, and a margin
 /// + connections * input_bytes                  read ahead; a few kilobytes of state each
+/// + connections with TLS * 128 KiB             two pipes, while they are full
 /// + input_bytes_all                            frames that a gateway leaves to the driver; RESP: none
 /// + (n - 1) * (link_bytes + link_bulk_bytes + 96 MiB)   what waits for other nodes
 /// + handshakes_max * 100 KiB                   strangers on the peer port; without TLS 4 KiB each

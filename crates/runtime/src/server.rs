@@ -7,7 +7,7 @@ use crate::helpers::{Helpers, panic_text};
 use crate::metrics::Metrics;
 use crate::open::{self, Opened};
 use crate::options::{Bind, ServerOptions};
-use api::{Gateway, Status};
+use api::Status;
 use base::{ClusterId, Incarnation, NodeId};
 use node::{Boot, Node};
 use std::fmt;
@@ -19,6 +19,7 @@ use std::sync::{Arc, Condvar, Mutex, mpsc as std_mpsc};
 use std::thread::JoinHandle;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
+use wire::visitor::Introduce;
 
 /// How a node ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -126,6 +127,11 @@ impl End {
         exit.clone()
     }
 }
+
+/// A client protocol, which is also told who each client is.
+pub trait Gateway: api::Gateway + Introduce {}
+
+impl<G: api::Gateway + Introduce> Gateway for G {}
 
 /// Makes the gateways of a node on its thread: one for each address where clients connect, in their
 /// order, and at most eight.

@@ -146,7 +146,7 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
     let audit = audit.transpose()?;
     let ports = plain.iter().map(|(name, at)| (*name, at.port()));
     let mut other_ports: Vec<_> = ports.chain(https.map(|at| ("tls_http", at.port()))).collect();
-    let gateways = move |facts: runtime::GatewaySetup| -> Vec<Box<dyn api::Gateway>> {
+    let gateways = move |facts: runtime::GatewaySetup| -> Vec<Box<dyn runtime::Gateway>> {
         // This runs on the node's thread.
         memory::reuse_on_this_thread();
         let port = |place: usize| facts.clients[place].port();

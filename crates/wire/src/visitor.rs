@@ -1,15 +1,18 @@
-//! What one part of a process says of a client whose bytes it hands to another part.
+//! What a listener knows about a client whose connection it hands to a gateway.
 //!
-//! The doors with TLS and HTTP know where a client is and what its certificate says; the gateways behind
-//! them decide what it may do. So such a connection begins with an introduction:
+//! The TLS listeners and HTTP know a client's address and the name in its certificate, and the
+//! gateways decide what the client may do. For a connection with a socket, the runtime passes a
+//! [`Visitor`] to [`Introduce::introduce`], and every byte of the connection is the client's own.
+//!
+//! The conversations that HTTP and the services have with a gateway begin with the same in bytes:
 //!
 //! ```text
-//! mark (4)  length (2)  pass (32)  strangers  http  preface  rehearsal  address  [0  user]
+//! mark (4)  length (2)  pass (32)  strangers  http  preface  rehearsal  background  address  [0  user]
 //! ```
 //!
 //! It counts only with the [`Pass`], which a process draws when it starts and tells no client.
 
-use base::Bytes;
+use base::{Bytes, ConnId, Time};
 use std::net::SocketAddr;
 
 /// How an introduction begins, and no request of any client protocol.
@@ -56,6 +59,14 @@ pub struct Visitor {
     pub preface: u8,
     /// Those behind them are allowed or refused, and not carried out.
     pub rehearsal: bool,
+    /// Its requests are the web page's own, and stay out of the slow log.
+    pub background: bool,
+}
+
+/// A gateway that can be told who a client is.
+pub trait Introduce {
+    /// Says who is at the other end of `conn`, which is open and has not sent anything yet.
+    fn introduce(&mut self, now: Time, conn: ConnId, visitor: Visitor);
 }
 
 /// What a connection begins with.
@@ -76,13 +87,22 @@ impl Visitor {
     pub fn at(address: SocketAddr) -> Visitor {
         let address = SocketAddr::new(address.ip().to_canonical(), address.port());
         let strangers = Strangers::Usual;
-        Visitor { address, user: None, strangers, http: false, preface: 0, rehearsal: false }
+        Visitor {
+            address,
+            user: None,
+            strangers,
+            http: false,
+            preface: 0,
+            rehearsal: false,
+            background: false,
+        }
     }
 
     /// Its introduction.
     pub fn write(&self, pass: &Pass) -> Vec<u8> {
         let mut body = pass.0.to_vec();
         body.extend([self.strangers as u8, self.http.into(), self.preface, self.rehearsal.into()]);
+        body.push(self.background.into());
         body.extend_from_slice(self.address.to_string().as_bytes());
         if let Some(user) = &self.user {
             body.push(0);
@@ -116,7 +136,8 @@ impl Visitor {
         if std::hint::black_box(differs) != 0 {
             return None;
         }
-        let (&[strangers, http, preface, rehearsal], rest) = rest.split_first_chunk()?;
+        let (&[strangers, http, preface, rehearsal, background], rest) =
+            rest.split_first_chunk()?;
         let mut texts = rest.splitn(2, |byte| *byte == 0);
         let kinds = [Strangers::Usual, Strangers::Welcome, Strangers::Barred];
         Some(Visitor {
@@ -126,6 +147,7 @@ impl Visitor {
             http: http != 0,
             preface,
             rehearsal: rehearsal != 0,
+            background: background != 0,
         })
     }
 }

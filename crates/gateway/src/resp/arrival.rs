@@ -1,10 +1,10 @@
-//! How a connection came: by itself, or [introduced](wire::visitor) by a door with TLS or by HTTP.
+//! How a connection came: by itself, or [introduced](wire::visitor) by a TLS listener or by HTTP.
 
 use super::conn::Conn;
 use super::{Resp, access, audit};
 use base::{Bytes, Time};
 use state::users::DEFAULT;
-use wire::visitor::{Beginning, Strangers};
+use wire::visitor::{Beginning, Strangers, Visitor};
 
 /// What its introduction said; all is off for a connection without one.
 #[derive(Debug, Default)]
@@ -20,6 +20,8 @@ pub(super) struct Arrival {
     /// One of these is under way, so no other is read.
     pub(super) awaited: bool,
     rehearsal: bool,
+    /// Its requests stay out of the slow log.
+    pub(super) background: bool,
 }
 
 impl Arrival {
@@ -45,21 +47,29 @@ impl Arrival {
 
 /// Takes the introduction, if there is one. How many bytes it has; `None`: more must come first.
 pub(super) fn begin(conn: &mut Conn, resp: &Resp, now: Time, bytes: &[u8]) -> Option<usize> {
-    let (visitor, length) = match resp.guard.beginning(bytes) {
+    match resp.guard.beginning(bytes) {
         Beginning::Needs(_) => return None,
         Beginning::Plain => {
             conn.arrival.begun = true;
             return Some(0);
         }
-        Beginning::Of(visitor, length) if visitor.user.is_none() || resp.guard.knows() => {
-            (visitor, length)
+        Beginning::Of(visitor, length) => {
+            introduce(conn, resp, now, visitor);
+            if conn.arrival.begun {
+                return Some(length);
+            }
         }
+        Beginning::Forged => conn.kill(),
+    }
+    Some(bytes.len())
+}
+
+/// Notes who the client is, and logs it in if its certificate names a user.
+pub(super) fn introduce(conn: &mut Conn, resp: &Resp, now: Time, visitor: Visitor) {
+    if visitor.user.is_some() && !resp.guard.knows() {
         // A client that is here before the users are known comes again, which it would not after NOAUTH.
-        Beginning::Of(..) | Beginning::Forged => {
-            conn.kill();
-            return Some(bytes.len());
-        }
-    };
+        return conn.kill();
+    }
     conn.address = visitor.address.to_string();
     conn.arrival = Arrival {
         begun: true,
@@ -69,12 +79,12 @@ pub(super) fn begin(conn: &mut Conn, resp: &Resp, now: Time, bytes: &[u8]) -> Op
         preface: visitor.preface,
         awaited: false,
         rehearsal: visitor.rehearsal,
+        background: visitor.background,
     };
     let_in(conn, resp);
     if let Some(name) = &conn.arrival.certified {
         audit::login(conn, resp, now, name, conn.state.proven);
     }
-    Some(length)
 }
 
 /// Makes a connection who it is before it has said anything.

@@ -121,6 +121,7 @@ use pause::Pause;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use wire::resp::Limits;
+use wire::visitor::{Introduce, Visitor};
 
 /// What can be set about RESP on a node.
 #[derive(Clone, Debug)]
@@ -326,6 +327,12 @@ impl Resp {
             conn.touched = true;
             self.touched.push(id);
         }
+    }
+}
+
+impl Introduce for Resp {
+    fn introduce(&mut self, now: Time, conn: ConnId, visitor: Visitor) {
+        self.with(conn, |resp, conn| arrival::introduce(conn, resp, now, visitor));
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! A request takes from the moment that it goes to the node until its answer is here, so disks and other nodes
 //! count: a client waits for them too. What is answered at once takes no time, and neither does what waits on
-//! purpose (BLPOP). A transaction is timed as its EXEC.
+//! purpose (BLPOP). A transaction is timed as its EXEC. What the web page asks by itself is left out.
 //!
 //! Nobody knows beforehand what will be slow, so a request's slot keeps its words. They are not copied: the
 //! parser's list goes to the slot, and the parser gets one that an earlier request has left.
@@ -75,7 +75,8 @@ impl Slowlog {
         mut words: Vec<Bytes>,
         took_us: u64,
     ) {
-        if u64::try_from(self.slower_than_us).is_ok_and(|least| took_us >= least) {
+        let is_slow = u64::try_from(self.slower_than_us).is_ok_and(|least| took_us >= least);
+        if is_slow && !conn.arrival.background {
             words = self.log(conn, now, spec, words, took_us);
         }
         if self.spares.len() < SPARES_MAX && words.capacity() <= WORDS_MAX {

@@ -30,6 +30,7 @@ use base::{Bytes, ConnId, Failure, Random, Time, Wall};
 use bytes::BytesMut;
 use conn::Conn;
 use std::collections::BTreeMap;
+use wire::visitor::{Introduce, Visitor};
 pub use words::WORDS;
 
 /// Bytes of ids that a connection may prove to have. Each change it asks for is logged with all of them.
@@ -192,6 +193,12 @@ impl ZooKeeper {
             self.touched.push(id);
         }
         Some(result)
+    }
+}
+
+impl Introduce for ZooKeeper {
+    fn introduce(&mut self, _: Time, conn: ConnId, visitor: Visitor) {
+        self.with(conn, |conn, _| conn.introduce(visitor));
     }
 }
 

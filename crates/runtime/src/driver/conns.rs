@@ -7,8 +7,10 @@
 //! kept must be an unfinished frame, and more of it may be read.
 
 use super::accept::Trouble;
+use super::stream::{ReadHalf, WriteHalf};
 use super::{Core, READ_BYTES, Shared, gateway_of};
 use crate::prepare_socket;
+use crate::streams::Accepted;
 use api::{Answer, FromConn, Reply};
 use base::{ConnId, Mono, Time};
 use bytes::{Buf, BytesMut};
@@ -17,13 +19,12 @@ use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io::{self, Read, Write};
 use std::net::SocketAddr;
-use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
-use tokio::io::{AsyncRead, ReadBuf};
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::io::ReadBuf;
 use tokio::net::{TcpListener, TcpStream};
+use wire::visitor::Visitor;
 
 /// Bytes of output that a connection writes before others have their turn.
 const WRITE_BYTES: u64 = 256 << 10;
@@ -31,7 +32,7 @@ const WRITE_BYTES: u64 = 256 << 10;
 /// One client's connection.
 pub(super) struct Conn {
     id: ConnId,
-    write: OwnedWriteHalf,
+    write: WriteHalf,
     /// Bytes that the gateway did not take yet.
     kept: RefCell<BytesMut>,
     /// Unanswered requests, with when they came.
@@ -52,7 +53,7 @@ pub(super) struct Conn {
 }
 
 impl Conn {
-    fn new(id: ConnId, write: OwnedWriteHalf, now: Time) -> Conn {
+    fn new(id: ConnId, write: WriteHalf, now: Time) -> Conn {
         Conn {
             id,
             write,
@@ -124,20 +125,48 @@ impl Shared {
                 return;
             }
         };
-        let now = self.now();
-        let id = core.conn_id(gateway);
         let (read, write) = stream.into_split();
+        let halves = (ReadHalf::Socket(read), WriteHalf::Socket(write));
+        self.open_conn(core, gateway, Visitor { address, ..Visitor::at(address) }, local, halves);
+    }
+
+    /// Takes a connection that another thread has accepted. Without such a gateway it is closed.
+    pub(super) fn adopt(self: &Rc<Self>, accepted: Accepted) {
+        let Accepted { gateway, visitor, local, read, write, open } = accepted;
+        let core = &mut *self.core.borrow_mut();
+        let Some(refusal) = core.gateways.get(gateway).map(|it| it.full()) else { return };
+        if core.conns.len() >= self.world.limits.connections_max {
+            self.world.metrics.connections_refused.one();
+            // An empty pipe has room for it, so this fails only if the client has left.
+            let _ = write.try_write(refusal);
+            return;
+        }
+        let halves = (ReadHalf::Pipe { reader: read, _open: open }, WriteHalf::Pipe(write));
+        self.open_conn(core, gateway, visitor, local, halves);
+        self.wake.notify_one(); // The gateway may have refused the client.
+    }
+
+    fn open_conn(
+        self: &Rc<Self>,
+        core: &mut Core,
+        gateway: usize,
+        visitor: Visitor,
+        local: SocketAddr,
+        (read, write): (ReadHalf, WriteHalf),
+    ) {
+        let (now, id, metrics) = (self.now(), core.conn_id(gateway), &self.world.metrics);
         let conn = Rc::new(Conn::new(id, write, now));
         core.conns.insert(id, Rc::clone(&conn));
-        core.gateways[gateway].open(now, id, address.to_string());
+        core.gateways[gateway].open(now, id, visitor.address.to_string());
         core.gateways[gateway].connected_to(id, local.to_string());
+        core.gateways[gateway].introduce(now, id, visitor);
         metrics.connections_accepted.one();
         metrics.connections.set(core.conns.len() as u64);
         tokio::task::spawn_local(Rc::clone(self).attend(conn, read));
     }
 
     /// Moves a connection's bytes until it is over.
-    async fn attend(self: Rc<Self>, conn: Rc<Conn>, mut read: OwnedReadHalf) {
+    async fn attend(self: Rc<Self>, conn: Rc<Conn>, mut read: ReadHalf) {
         poll_fn(|cx| self.poll_conn(cx, &conn, &mut read)).await;
         let core = &mut *self.core.borrow_mut();
         self.change_kept(core, &conn, |_, kept| *kept = BytesMut::new());
@@ -148,18 +177,13 @@ impl Shared {
     }
 
     /// Ready once the connection is over.
-    fn poll_conn(
-        &self,
-        cx: &mut Context<'_>,
-        conn: &Rc<Conn>,
-        read: &mut OwnedReadHalf,
-    ) -> Poll<()> {
+    fn poll_conn(&self, cx: &mut Context<'_>, conn: &Rc<Conn>, read: &mut ReadHalf) -> Poll<()> {
         let core = &mut *self.core.borrow_mut();
         while conn.over.get() || self.may_go_on(cx) {
             if conn.over.get() {
                 return Poll::Ready(());
             }
-            if conn.blocked.get() && conn.write.as_ref().poll_write_ready(cx).is_ready() {
+            if conn.blocked.get() && conn.write.is_ready(cx) {
                 self.pace.working();
                 self.serve_conn(core, self.now(), conn);
                 if conn.blocked.get() && !conn.over.get() {
@@ -172,7 +196,7 @@ impl Shared {
                 break;
             }
             let mut buffer = ReadBuf::new(&mut core.scratch);
-            match Pin::new(&mut *read).poll_read(cx, &mut buffer) {
+            match read.poll_read(cx, &mut buffer) {
                 Poll::Pending => break,
                 Poll::Ready(Err(error)) => {
                     tracing::debug!(conn = %conn.id, %error, "a client's connection broke");

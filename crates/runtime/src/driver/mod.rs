@@ -42,6 +42,7 @@ mod conns;
 mod links;
 mod pace;
 mod seldom;
+mod stream;
 mod talks;
 mod tally;
 
@@ -51,9 +52,9 @@ use crate::helpers::{Helpers, Report};
 use crate::metrics::Metrics;
 use crate::options::Limits;
 use crate::peer_tls::PeerTls;
-use crate::server::Exit;
+use crate::server::{Exit, Gateway};
+use api::FromConn;
 use api::trace::Span;
-use api::{FromConn, Gateway};
 use base::{Bytes, ClusterId, ConnId, Incarnation, Mono, NodeId, ShardId, Term, Time};
 use calls::Calls;
 use conns::Conn;
@@ -487,6 +488,7 @@ impl Shared {
                 self.talk(gateway, (from, trace), said, reply);
             }
             Command::Open { gateway, hears, opened } => self.open_talk(gateway, hears, opened),
+            Command::Accept(accepted) => self.adopt(*accepted),
             Command::Say { conn, said } => self.say_more(conn, said),
             Command::Span(span) => {
                 self.core.borrow_mut().node.note_span(span);

@@ -15,6 +15,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use storage::wal::WalOptions;
 use underpin_runtime::{Bind, DiskOptions, Limits, Secret, Server, ServerOptions, format, start};
+use wire::visitor::{Introduce, Visitor};
 
 /// Output beyond which the double stops taking input.
 const OUTPUT_MAX: usize = 256 << 10;
@@ -37,8 +38,18 @@ struct Line {
     early: BTreeMap<u64, Vec<u8>>,
 }
 
-pub fn gateways() -> Vec<Box<dyn Gateway>> {
+pub fn gateways() -> Vec<Box<dyn underpin_runtime::Gateway>> {
     vec![Box::new(Lines::default())]
+}
+
+impl Introduce for Lines {
+    /// A client with a certificate is greeted with its name and address.
+    fn introduce(&mut self, _: Time, conn: ConnId, visitor: Visitor) {
+        let Some(user) = visitor.user else { return };
+        let greeting = format!("{} at {}\n", user.escape_ascii(), visitor.address);
+        self.conns.get_mut(&conn).expect("it is open").output.put_slice(greeting.as_bytes());
+        self.touched.push(conn);
+    }
 }
 
 impl Gateway for Lines {

@@ -326,8 +326,7 @@ impl Loaded {
         self.login_required() || self.text("listen.zookeeper_open_to") == "anyone"
     }
 
-    /// The doors with TLS. Each leads to a plain one that may be for this machine alone, so what guards that
-    /// one must be asked for here.
+    /// The listeners with TLS. Outside loopback they need the same protection as the plain ones.
     fn tls(&self, password: bool, problems: &mut Vec<Problem>) -> Option<Tls> {
         let names = ["tls.resp", "tls.zookeeper", "tls.http"];
         let doors = names.map(|name| match self.values.get(name) {

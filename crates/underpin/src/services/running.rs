@@ -88,7 +88,6 @@ fn serve(start: Start) -> Result<(), Failed> {
         tls: tls.as_ref().map(|tls| tls.listeners.clone()).unwrap_or_default(),
         advertised,
     };
-    let pass = access.pass;
     let host = Arc::new(NodeHost::new(server, access, &listeners, directory, dev));
 
     let (mut http, mut grpc, mut handlers) = (Router::new(), Router::new(), BTreeMap::new());
@@ -117,7 +116,7 @@ fn serve(start: Start) -> Result<(), Failed> {
     }
     let Some(tls) = tls else { return Ok(()) };
     let door = |(name, listen): (&&str, &SocketAddr)| {
-        let gateway = |place: usize| Behind::Gateway(server.client_addresses()[place], pass);
+        let gateway = |place: usize| Behind::Gateway(server.cluster(), place);
         let service = || match preambles.get(name) {
             Some(preamble) => Behind::Preamble(Arc::clone(preamble)),
             None => Behind::Service(Arc::clone(&handlers[name])),

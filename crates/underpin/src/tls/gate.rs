@@ -1,4 +1,4 @@
-//! One listener with TLS: does the handshake, and hands the client to a service or relays it to a gateway.
+//! One listener with TLS: does the handshake, and hands the decrypted stream to a service or a gateway.
 
 use super::files::Acceptors;
 use super::lobby::{Lobby, Place};
@@ -7,20 +7,19 @@ use super::{Behind, Door, HANDSHAKE_MAX, HANDSHAKES_MAX, Options, Speaks};
 use base::Bytes;
 use kit::{Connection, StreamHandler};
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr};
-use std::pin::pin;
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use tokio::io::{AsyncWriteExt, copy, sink, split};
+use tokio::io::{AsyncWriteExt, copy, sink};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::server::TlsStream;
-use wire::visitor::{Pass, Strangers, Visitor};
+use wire::visitor::{Strangers, Visitor};
 
 /// What the first byte of every TLS connection is.
 const HANDSHAKE: u8 = 22;
-/// How long one direction may go on when the other is over. A socket that closes with bytes unread is reset,
+/// How long a refused client has to take its refusal. A socket that closes with bytes unread is reset,
 /// and its client may never see the last answer.
 const LINGER: Duration = Duration::from_secs(2);
 
@@ -35,7 +34,7 @@ pub(super) struct Gate {
 
 /// Who serves one client after its handshake.
 enum Next {
-    Gateway(SocketAddr, Pass),
+    Gateway(runtime::Cluster, usize),
     Service(StreamHandler),
 }
 
@@ -61,7 +60,7 @@ impl Gate {
     }
 
     async fn attend(&self, stream: TcpStream, from: SocketAddr, place: Place) -> io::Result<()> {
-        runtime::prepare_socket(&stream, self.options.keepalive_s)?;
+        let local = runtime::prepare_socket(&stream, self.options.keepalive_s)?;
         let (mut outside, behind) = tokio::select! {
             greeted = timeout(HANDSHAKE_MAX, self.greet(stream)) => greeted??,
             () = place.lost() => return Err(io::Error::other("too many TLS handshakes are in progress")),
@@ -70,27 +69,24 @@ impl Gate {
             return timeout(LINGER, outside.write_all(self.door.speaks.full())).await?;
         };
         let visitor = self.visitor(&outside, from);
-        let (to, pass) = match behind {
-            Next::Gateway(to, pass) => (to, pass),
+        match behind {
+            Next::Gateway(node, gateway) => {
+                node.serve_stream(gateway, visitor, local, outside).await
+            }
             Next::Service(handler) => {
                 let exposed = !self.door.listen.ip().is_loopback();
                 let Visitor { address, user: certified_user, .. } = visitor;
                 let connection = Connection { address, certified_user, exposed, tls: true };
                 handler(Box::new(outside), connection).await;
-                return Ok(());
+                Ok(())
             }
-        };
-        let ip = if to.ip().is_unspecified() { Ipv4Addr::LOCALHOST.into() } else { to.ip() };
-        let mut inside = TcpStream::connect((ip, to.port())).await?;
-        inside.set_nodelay(true)?;
-        inside.write_all(&visitor.write(&pass)).await?;
-        relay(outside, inside).await
+        }
     }
 
     /// Shakes hands, or says what is expected here.
     async fn greet(&self, mut stream: TcpStream) -> io::Result<(TlsStream<TcpStream>, Next)> {
         let next = match &self.door.behind {
-            Behind::Gateway(to, pass) => Next::Gateway(*to, *pass),
+            Behind::Gateway(node, gateway) => Next::Gateway(node.clone(), *gateway),
             Behind::Service(handler) => Next::Service(Arc::clone(handler)),
             Behind::Preamble(preamble) => Next::Service(preamble.exchange(&mut stream).await?),
         };
@@ -119,26 +115,5 @@ impl Gate {
         // Or it could leave its rules behind by saying to be a user who has no password.
         let strangers = Strangers::Barred;
         Visitor { user: Some(Bytes::copy_from_slice(name)), strangers, ..Visitor::at(from) }
-    }
-}
-
-/// Moves bytes both ways until the plain door has finished, or the client is gone.
-async fn relay(outside: TlsStream<TcpStream>, mut inside: TcpStream) -> io::Result<()> {
-    let ((mut asked, mut to_client), (mut answered, mut to_door)) =
-        (split(outside), inside.split());
-    let mut inwards = pin!(async {
-        let copied = copy(&mut asked, &mut to_door).await;
-        copied.and(to_door.shutdown().await)
-    });
-    let mut outwards = pin!(async {
-        copy(&mut answered, &mut to_client).await?;
-        to_client.shutdown().await
-    });
-    tokio::select! {
-        ended = &mut inwards => match ended {
-            Ok(()) => outwards.await,
-            Err(_) => timeout(LINGER, outwards).await?,
-        },
-        _ = &mut outwards => timeout(LINGER, inwards).await?,
     }
 }

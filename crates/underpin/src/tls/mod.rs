@@ -2,13 +2,9 @@
 //!
 //! Each protocol has an address of its own for TLS. HTTP and the services get the decrypted stream
 //! directly. Redis and ZooKeeper are served on the node's thread, which must not spend time on
-//! encryption: their bytes go on to the plain port, which is [told](wire::visitor) where the client is
-//! and whom its certificate names.
-//!
-//! ```text
-//! https://db1:7443  ── TLS ──▶ [tls] http
-//! rediss://db1:6380 ── TLS ──▶ [tls] resp ── loopback ──▶ [listen] resp
-//! ```
+//! encryption. Their streams are decrypted on the services' threads, and
+//! [`runtime::Cluster::serve_stream`] passes the bytes to the node in memory, together with the client's
+//! address and the name in its certificate.
 //!
 //! Nodes among themselves encrypt their links where they make them, which is faster: [`peers`] has their
 //! certificates.
@@ -35,7 +31,6 @@ use std::time::Duration;
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::Semaphore;
 use tokio::time::sleep;
-use wire::visitor::Pass;
 
 /// How long a client may take until it has shown that it speaks TLS.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(5);
@@ -80,8 +75,8 @@ pub struct Door {
 
 /// Who serves a client after the handshake.
 pub enum Behind {
-    /// The gateway at this plain port, which trusts an introduction that shows the pass.
-    Gateway(SocketAddr, Pass),
+    /// The node's gateway with this number.
+    Gateway(runtime::Cluster, usize),
     /// HTTP or a service.
     Service(StreamHandler),
     /// A service that talks to its client before the handshake, and then names the handler.

@@ -48,7 +48,7 @@ impl Alone {
             traces: None,
             version: "test".into(),
         };
-        let gateways = |_| -> Vec<Box<dyn api::Gateway>> {
+        let gateways = |_| -> Vec<Box<dyn runtime::Gateway>> {
             let password = Some(PASSWORD.into());
             vec![Box::new(Resp::new(resp::Options { password, ..Default::default() }))]
         };
