@@ -7,7 +7,6 @@ const unchecked = [
   "crates/web/page/action.js",
   "crates/web/page/api.js",
   "crates/web/page/buckets.js",
-  "crates/web/page/charts.js",
   "crates/web/page/console.js",
   "crates/web/page/dom.js",
   "crates/web/page/ids.js",

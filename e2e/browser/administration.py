@@ -87,6 +87,13 @@ def slow(browser):
     redis("SET", "tardy", "<img src=x>")
     browser.button("Look again").click()
     browser.sees("SET tardy '<img src=x>'", "main table")
+    redis("CONFIG", "SET", "slowlog-log-slower-than", 0)
+    redis("SLOWLOG", "RESET")
+    visit(browser, "")
+    browser.sees("The charts cover all nodes.", "#coverage")
+    visit(browser, "slow")
+    logged = {words[0] for _, _, _, words, *_ in redis("SLOWLOG", "GET", 128)}
+    assert not logged & {"UNDERPIN.STATUS", "UNDERPIN.BUCKET", "UNDERPIN.SHARD"}, logged
     redis("CONFIG", "SET", "slowlog-log-slower-than", -1)
     browser.button("Forget them").click()
     browser.button("Yes", "//dialog").click()

@@ -23,6 +23,8 @@ def empty(browser):
     browser.sees("all is well")
     for text in ["n1", "n3", "the coordination tree", "Requests"]:
         browser.sees(text, "main")
+    browser.sees("n3", ".charts")
+    browser.sees("ms", ".charts .chart:nth-child(2) .y-axis")
     for part, text in [
         ("keys", "0 keys, that is all"), ("tree", "of 1 children"), ("locks", "Nobody has a lock."), ("ids", "default"),
         ("buckets", "only the sixteen databases"), ("services", "No balancer"), ("slow", "Slow from"),
@@ -180,6 +182,7 @@ with Browser() as browser:
         browser.sees(f"{sys.argv[2]} is down", "#problems")
         browser.sees("start it again: underpin server", "#problems")
         browser.sees("✖ down", "main table")
+        browser.sees(f"all nodes except {sys.argv[2]}", "#coverage")
         browser.sees("works, 1 to look at", "#health")
         clean(browser)
     else:

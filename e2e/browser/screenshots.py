@@ -19,8 +19,10 @@ with Browser() as browser:
         redis("HSET", f"user:{number}", "name", name, "visits", 12)
     redis("RPUSH", "jobs", "resize:1")
     redis("ZADD", "ranks", 1, "Ada")
-    for _ in range(400):  # Something for the charts.
+    redis("UNDERPIN.BUCKET", "CREATE", "orders", "SHARDS", 4)
+    for number in range(1000):  # Something for the charts.
         redis("INCR", "visits")
+        redis("SET", f"order:{number}", "paid", db="orders")
         time.sleep(0.05)
     browser.emulate("setDeviceMetricsOverride", width=1200, height=640, deviceScaleFactor=1, mobile=False)
     browser.emulate("setEmulatedMedia", features=[{"name": "prefers-color-scheme", "value": "dark"}])
@@ -29,10 +31,14 @@ with Browser() as browser:
     browser.screenshot(GUIDE / "page-keys.png")
 
     os.kill(int(sys.argv[2]), signal.SIGKILL)
-    browser.emulate("setDeviceMetricsOverride", width=1200, height=1000, deviceScaleFactor=1, mobile=False)
+    browser.emulate("setDeviceMetricsOverride", width=1200, height=1240, deviceScaleFactor=1, mobile=False)
     browser.emulate("setEmulatedMedia", features=[])
     browser.go("about:blank")
     visit(browser, "")
     browser.sees("n3 is down", "#problems")
     browser.sees("works, 1 to look at", "#health")
+    for _ in range(240):
+        redis("INCR", "visits")
+        redis("INCR", "order:count", db="orders")
+        time.sleep(0.05)
     browser.screenshot(GUIDE / "page-cluster.png")

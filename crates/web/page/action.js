@@ -34,7 +34,7 @@ export function redis(words, db = 0) {
   const run = async () => {
     // A bucket may be gone since it was shown, or forbidden: then SELECT says which, and nothing is sent.
     if (`${db}` !== "0") await api.redis(["SELECT", db]);
-    return api.redis(words, db);
+    return api.redis(words, db, true);
   };
   return { cli: `redis-cli${at.join("")} ${words.map(quoted).join(" ")}`, run };
 }

@@ -1,4 +1,4 @@
-// The server's public API: /v1/status, /v1/redis, /v1/tree.
+// The server's public API: /v1/status, /v1/overview, /v1/redis, /v1/tree.
 
 const KEPT = "underpin-login";
 /** Commands that the server takes in one request. */
@@ -25,8 +25,10 @@ export function loginHeaders() {
   return headers;
 }
 
-export async function ask(path, body, method = body === undefined ? "GET" : "POST") {
+/** Only what a user has `ordered` can appear in the slow log. */
+export async function ask(path, body, method = body === undefined ? "GET" : "POST", ordered = false) {
   const headers = loginHeaders();
+  if (!ordered) headers["Underpin-Background"] = "1";
   if (body !== undefined) headers["Content-Type"] = "application/json";
   let answer;
   try {
@@ -44,8 +46,8 @@ export const status = (after) => ask(`/v1/status?after=${after}`);
 const door = (db) => (`${db}` === "0" ? "/v1/redis" : `/v1/redis?${new URLSearchParams({ db })}`);
 
 /** One of Redis' commands; throws what is an error. */
-export async function redis(words, db = 0) {
-  const told = await ask(door(db), words);
+export async function redis(words, db = 0, ordered = false) {
+  const told = await ask(door(db), words, "POST", ordered);
   if (told.error !== undefined) throw new Error(told.error);
   return told.answer;
 }

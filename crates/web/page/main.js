@@ -28,7 +28,7 @@ const EVERY_MS = 2000;
 const page = document.getElementById("page");
 const scroller = document.getElementById("scroll");
 const health = document.getElementById("health");
-/** The newest status, with all the history that came. */
+/** The newest status. */
 let known = null;
 /** Why this user is told no status. The other parts may be theirs all the same. */
 let forbidden = null;
@@ -78,8 +78,8 @@ function admit() {
 }
 
 async function look() {
-  const status = await api.status(known?.history.at(-1)?.at_ms ?? 0);
-  status.history = [...(known?.history ?? []), ...status.history].slice(-300);
+  // The charts have their own source, so this asks for no history.
+  const status = await api.status(Number.MAX_SAFE_INTEGER);
   known = status;
   const own = status.nodes.find((node) => node.status)?.status;
   const here = own?.nodes.find((node) => node.node === own.node);

@@ -1,39 +1,45 @@
 // The cluster at a glance: what is wrong and what to do, load, nodes, shards.
 
-import { chart, rate } from "./charts.js";
+import { short } from "./charts.js";
 import { h, table } from "./dom.js";
+import load from "./load.js";
 
 export default function overview() {
   const problems = h("div", { id: "problems" });
   const facts = h("p", { class: "faint" });
+  const coverage = h("p", { class: "faint", id: "coverage" });
   const nodes = h("div");
   const shards = h("div");
-  const perSync = (one, next) => (next.sync_us - one.sync_us) / 1000 / (next.syncs - one.syncs || 1);
-  const charts = [
-    chart("Requests", "/s", rate("requests")),
-    chart("Failures", "/s", rate("failures")),
-    chart("Sync of the log", "ms", perSync),
-    chart("Processor", "%", (one, next) => rate("cpu_us")(one, next) / 10_000),
-    chart("Sent to clients", "B/s", rate("sent_bytes")),
-    chart("Clients", "", (_, next) => next.connections),
-  ];
+  const charts = load();
+  let [reports, refreshing] = [[], false];
+  const refresh = async (own) => {
+    refreshing = true;
+    try {
+      reports = await charts.refresh();
+      const missing = reports.filter((it) => it.leads === null).map((it) => `n${it.node}`);
+      coverage.textContent = missing.length ? `The charts cover all nodes except ${missing.join(", ")}, which did not answer.` : "The charts cover all nodes.";
+      nodes.replaceChildren(nodesOf(own, reports));
+    } catch (error) {
+      coverage.textContent = `The charts are not up to date: ${error.message}`;
+    }
+    refreshing = false;
+  };
   const page = h("div", {},
-    h("h1", {}, "Cluster"), problems, facts,
-    h("div", { class: "charts" }, charts),
+    h("h1", {}, "Cluster"), problems, facts, charts, coverage,
     h("h2", {}, "Nodes"), nodes, h("h2", {}, "Shards"), shards,
     h("p", { class: "faint" }, h("a", { href: "#/buckets" }, "Buckets"), " have shards of their own."));
   page.onstatus = (status) => {
     problems.replaceChildren(...status.problems.map((problem) =>
       h("div", { class: problem.bad ? "problem is-bad" : "problem" },
         h("p", {}, h("strong", {}, problem.what)), h("p", {}, problem.do))));
-    charts.forEach((one) => one.draw(status.history));
     const seen = status.nodes.map((node) => node.status).filter((status) => status);
     if (seen.length === 0) return;
     const own = seen[0];
     const size = (own.memory_bytes / 2 ** 20).toLocaleString("en", { maximumFractionDigits: 0 });
     facts.textContent = `Seen from ${seen.map((one) => `n${one.node}`).join(", ")}, version ${own.version}, up ${lasting(own.uptime_ms)}; ` +
-      `memory ${size} MiB${own.requests_waiting > 1 ? `, ${own.requests_waiting} requests waiting` : ""}. The charts show what goes through here.`;
-    nodes.replaceChildren(nodesOf(own));
+      `memory ${size} MiB${own.requests_waiting > 1 ? `, ${own.requests_waiting} requests waiting` : ""}.`;
+    nodes.replaceChildren(nodesOf(own, reports));
+    if (!refreshing && !document.hidden) refresh(own);
     shards.replaceChildren(shardsOf(seen));
   };
   return page;
@@ -42,16 +48,25 @@ export default function overview() {
 /** There may be thousands of these; they have a page of their own. */
 const ofBucket = (shard) => shard.shard >= 65_536;
 
-function nodesOf(status) {
+function nodesOf(status, reports) {
+  const report = (node) => reports.find((it) => it.node === node.node) ?? {};
   const leads = (node) => {
     const led = status.shards.filter((shard) => shard.leader === node.node);
-    const more = led.filter(ofBucket).length;
-    return [...led.filter((shard) => !ofBucket(shard)).map((shard) => shard.kind), ...(more ? [`${more} of buckets`] : [])];
+    const kinds = led.filter((shard) => !ofBucket(shard)).map((shard) => shard.kind);
+    // This node does not know the leaders of shards of which it has no replica.
+    const more = (report(node).leads ?? led.length) - kinds.length;
+    return [...kinds, ...(more > 0 ? [`${more} of buckets`] : [])];
   };
-  return table(["node", "state", "leads", "clients connect to", "clock"], status.nodes.map((node) => [
+  const figure = (value, unit = "") => (value == null ? "–" : `${short(value)}${unit}`);
+  const disk = ({ disk, disk_full }) => (disk_full ? h("span", { class: "bad" }, "✖ full") : figure(disk && disk.free_bytes / 1e9, " GB"));
+  return table(["node", "state", "zone", "leads", "requests/s", "p99", "disk free", "clients connect to", "clock"], status.nodes.map((node) => [
     `n${node.node}`,
     node.live ? h("span", { class: "good" }, "● up") : h("span", { class: "bad" }, "✖ down"),
+    node.zone || "–",
     leads(node).join(", ") || "–",
+    figure(report(node).load?.requests_per_s),
+    figure(report(node).load?.latency_p99_ms, " ms"),
+    disk(report(node)),
     node.client_address || "–",
     node.node === status.node ? "here" : node.clock_offset_ms === null ? "?" : `${node.clock_offset_ms} ms off`,
   ]));

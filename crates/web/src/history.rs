@@ -1,4 +1,4 @@
-//! What the nodes of this process counted lately, so that charts have a past when they are opened.
+//! What the nodes of this process counted lately, for `history` in `/v1/status`.
 
 use crate::Site;
 use crate::status::now_ms;

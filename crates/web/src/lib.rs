@@ -11,6 +11,7 @@
 //! | `/readyz` | 200 if requests can be served; `?verbose` lists every check |
 //! | `/metrics` | numbers for Prometheus, in base units |
 //! | `/v1/status` | the cluster at a glance; see [`status`] |
+//! | `/v1/overview` | the load of all nodes; see [`overview`] |
 //! | `/v1/redis` | Redis' commands; see [`redis`] |
 //! | `/v1/buckets` | buckets besides the sixteen databases; see [`buckets`] |
 //! | `/v1/tree` | the coordination tree; see [`tree`] |
@@ -36,6 +37,7 @@ mod ids;
 mod k2v;
 mod metrics;
 mod openapi;
+mod overview;
 mod page;
 mod password;
 mod problems;
@@ -63,6 +65,9 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use wire::visitor::{Pass, Visitor};
 
+/// The header with which the web page marks the requests that it sends by itself.
+const BACKGROUND: &str = "underpin-background";
+
 /// How HTTP is served.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
@@ -88,6 +93,8 @@ pub struct Services {
     pub routes: Router,
     /// Their metrics.
     pub metrics: kit::metrics::Registry,
+    /// Calls to the other nodes. Without them, the overview covers only this node.
+    pub peers: Option<kit::Peers>,
 }
 
 /// What every request handler has.
@@ -102,6 +109,8 @@ pub(crate) struct Site {
     /// Every node was ready once.
     started: AtomicBool,
     history: history::History,
+    reporter: Arc<overview::Reporter>,
+    peers: Option<kit::Peers>,
     /// When this process began to serve, in milliseconds since the Unix epoch.
     since_ms: u64,
     files: page::Files,
@@ -121,11 +130,15 @@ pub(crate) struct Client {
     from: SocketAddr,
     /// Where its steps belong, if it is traced.
     trace: Option<Context>,
+    /// The web page has sent it by itself, so it stays out of the slow log.
+    background: bool,
 }
 
 /// All routes of a node's HTTP port, for [`serve::handler`]. Call it inside a tokio runtime: it spawns
-/// the task that samples the page's charts.
+/// the tasks that sample the page's charts.
 pub fn site(node: Cluster, options: Options, services: Services) -> Router {
+    let reporter = overview::Reporter::new(node.clone());
+    overview::start(&reporter, services.peers.as_ref());
     let site = Arc::new(Site {
         nodes: vec![node],
         guarded: !options.exposed,
@@ -135,6 +148,8 @@ pub fn site(node: Cluster, options: Options, services: Services) -> Router {
         ids_open: options.ids_open,
         started: AtomicBool::new(false),
         history: history::History::default(),
+        reporter,
+        peers: services.peers,
         since_ms: status::now_ms(),
         files: page::Files::new(services.all),
         service_metrics: services.metrics,
@@ -142,6 +157,7 @@ pub fn site(node: Cluster, options: Options, services: Services) -> Router {
     tokio::spawn(history::keep(Arc::clone(&site)));
     Router::new()
         .route("/v1/status", get(status::status))
+        .route("/v1/overview", get(overview::overview))
         .route("/livez", get(health::live))
         .route("/startupz", get(health::started))
         .route("/readyz", get(health::ready))
@@ -169,7 +185,9 @@ async fn guard(State(site): State<Arc<Site>>, mut request: Request, next: Next) 
     let connection = request.extensions_mut().get_mut::<Connection>().expect("`serve` adds it");
     // Without the check of the Host header, a page of another site could reach a loopback port too.
     connection.exposed |= !site.guarded;
-    let client = Client { from: connection.address, trace: None };
+    let from = connection.address;
+    let client =
+        Client { from, trace: None, background: request.headers().contains_key(BACKGROUND) };
     request.extensions_mut().insert(client);
     arrival::mark(&mut request);
     let host = request.headers().get(header::HOST).and_then(|host| host.to_str().ok());

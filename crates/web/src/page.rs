@@ -20,7 +20,7 @@ use std::sync::Arc;
 const INDEX: &str = include_str!("../page/index.html");
 
 /// The files that the page loads, by name.
-const FILES: [(&str, &str); 19] = [
+const FILES: [(&str, &str); 20] = [
     ("style.css", include_str!("../page/style.css")),
     ("main.js", include_str!("../page/main.js")),
     ("api.js", include_str!("../page/api.js")),
@@ -28,6 +28,7 @@ const FILES: [(&str, &str); 19] = [
     ("action.js", include_str!("../page/action.js")),
     ("overview.js", include_str!("../page/overview.js")),
     ("charts.js", include_str!("../page/charts.js")),
+    ("load.js", include_str!("../page/load.js")),
     ("keys.js", include_str!("../page/keys.js")),
     ("value.js", include_str!("../page/value.js")),
     ("tree.js", include_str!("../page/tree.js")),

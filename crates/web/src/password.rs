@@ -76,7 +76,13 @@ impl Login {
             Login::Nobody | Login::Password { .. } | Login::Certificate(_) => Strangers::Barred,
         };
         let user = matches!(self, Login::Certificate(_)).then(|| self.user());
-        Visitor { user, strangers, http: true, ..Visitor::at(client.from) }
+        Visitor {
+            user,
+            strangers,
+            http: true,
+            background: client.background,
+            ..Visitor::at(client.from)
+        }
     }
 }
 

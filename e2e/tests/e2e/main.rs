@@ -45,6 +45,7 @@ mod moving;
 mod multicast;
 mod node_js;
 mod oracle;
+mod overview;
 mod page;
 mod peer_tls;
 mod recover;

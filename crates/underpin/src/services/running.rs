@@ -6,7 +6,7 @@ use super::nodes::{Advertised, Listeners};
 use crate::report::{Exit, Failed};
 use crate::tls::{self, Behind, Door, Speaks};
 use axum::Router;
-use kit::{Connection, Context, GRPC, Host, Settings, StreamHandler};
+use kit::{Connection, Context, GRPC, Host, Peers, Settings, StreamHandler};
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, TcpListener};
 use std::path::PathBuf;
@@ -102,7 +102,8 @@ fn serve(start: Start) -> Result<(), Failed> {
         handlers.extend(started.streams);
         preambles.extend(started.preambles);
     }
-    let services = web::Services { all: ALL, routes: http, metrics: host.metrics().clone() };
+    let (metrics, peers) = (host.metrics().clone(), Some(Peers::new(host.transport(), "web")));
+    let services = web::Services { all: ALL, routes: http, metrics, peers };
     handlers.insert(HTTP, web::serve::handler(web::site(server.cluster(), web, services)));
     handlers.insert(GRPC.name, web::serve::grpc_handler(grpc));
 

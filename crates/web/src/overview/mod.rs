@@ -1,0 +1,128 @@
+//! `GET /v1/overview`: the load, disk use, keys and hot shards of the whole cluster.
+//!
+//! The node that is asked collects a [`report`] from every live node, over the calls between services,
+//! and adds their [`series`] up. Nothing is sent between nodes while nobody asks. A node that does not
+//! answer, or runs an older version, has `"load": null` and is missing from the sums.
+//!
+//! The route needs the same right as `/v1/status`.
+
+mod report;
+mod series;
+
+pub(crate) use report::Reporter;
+
+use crate::health::ANSWER_MAX;
+use crate::password::{admit, permit};
+use crate::redis::{json_response, words};
+use crate::status::now_ms;
+use crate::{Client, Site};
+use axum::extract::{Extension, Query, State};
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::{IntoResponse, Response};
+use kit::Peers;
+use runtime::usage;
+use serde_json::{Value, json};
+use series::{Point, STEP_MS};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How long another node has for its report.
+const REPORT_MAX: Duration = Duration::from_millis(1_500);
+/// How many shards are listed as hot.
+const HOT_SHARDS: usize = 8;
+
+/// Samples this node's load, and answers the other nodes' requests for it.
+pub(crate) fn start(reporter: &Arc<Reporter>, peers: Option<&Peers>) {
+    tokio::spawn(Arc::clone(reporter).sample());
+    let reporter = Arc::clone(reporter);
+    let answer = move |_, request: base::Bytes| {
+        let reporter = Arc::clone(&reporter);
+        async move {
+            let request: Value = serde_json::from_slice(&request).unwrap_or_default();
+            reporter.report(request["span_ms"].as_u64().unwrap_or(0)).await.to_string().into()
+        }
+    };
+    if let Some(peers) = peers {
+        peers.serve(answer);
+    }
+}
+
+pub(crate) async fn overview(
+    State(site): State<Arc<Site>>,
+    Extension(client): Extension<Client>,
+    Query(query): Query<BTreeMap<String, String>>,
+    headers: HeaderMap,
+) -> Result<Response, Response> {
+    let login = admit(&site, &headers).map_err(IntoResponse::into_response)?;
+    permit(&site, client, &login, words(["UNDERPIN.STATUS", "JSON"])).await?;
+    let after: u64 = query.get("after").map_or(Ok(0), |after| after.parse()).map_err(|_| {
+        let text = format!("after={:?}: expected the `at_ms` of a point\n", query["after"]);
+        (StatusCode::BAD_REQUEST, text).into_response()
+    })?;
+    let node = &site.nodes[0];
+    let status = node.status(ANSWER_MAX).await.ok_or_else(|| {
+        (StatusCode::SERVICE_UNAVAILABLE, "the node does not answer; try again\n").into_response()
+    })?;
+    let now = now_ms();
+    let live = status.nodes.iter().filter(|it| it.live).map(|it| it.node.0);
+    let (mut reports, keys) = tokio::join!(
+        collect(&site, live.collect(), now.saturating_sub(after)),
+        usage::key_counts(node, status.nodes.len() as u32),
+    );
+    let (mut sums, mut hot, mut nodes) = (BTreeMap::<u64, Point>::new(), Vec::new(), Vec::new());
+    for member in &status.nodes {
+        let report = reports.remove(&member.node.0).unwrap_or_default();
+        let points = series::aligned(&report, now);
+        for point in &points {
+            sums.entry(point.at_ms).and_modify(|sum| sum.add(point)).or_insert(point.clone());
+        }
+        hot.extend(report["hot_shards"].as_array().into_iter().flatten().cloned());
+        nodes.push(json!({
+            "node": member.node.0,
+            "load": points.last().map(Point::describe),
+            "leads": report["leads"],
+            "disk": report["disk"],
+            "disk_full": report["disk_full"],
+        }));
+    }
+    // The newest step is left out until every node has had the time to sample it.
+    let is_wanted = |point: &&Point| after < point.at_ms && point.at_ms + STEP_MS / 2 <= now;
+    let keys = keys.iter().map(|(bucket, keys)| json!({ "bucket": bucket.0, "keys": keys }));
+    Ok(json_response(&json!({
+        "now_ms": now,
+        "nodes": nodes,
+        "series": sums.values().filter(is_wanted).map(Point::describe).collect::<Vec<_>>(),
+        "keys": keys.collect::<Vec<_>>(),
+        "hot_shards": hottest(hot),
+    })))
+}
+
+/// The reports of those nodes that answer, with their points of the last `span_ms`.
+async fn collect(site: &Site, nodes: Vec<u64>, span_ms: u64) -> BTreeMap<u64, Value> {
+    let own = site.nodes[0].node().0;
+    let request = json!({ "span_ms": span_ms }).to_string();
+    let mut calls = Vec::new();
+    if let Some(peers) = &site.peers {
+        let others = nodes.into_iter().filter(|node| *node != own);
+        let call = |node| (node, tokio::spawn(peers.call(node, request.clone(), REPORT_MAX)));
+        calls.extend(others.map(call));
+    }
+    let mut reports = BTreeMap::from([(own, site.reporter.report(span_ms).await)]);
+    for (node, call) in calls {
+        if let Ok(Ok(answer)) = call.await
+            && let Ok(report) = serde_json::from_slice(&answer)
+        {
+            reports.insert(node, report);
+        }
+    }
+    reports
+}
+
+/// The shards with the most log entries a second, the busiest first.
+fn hottest(mut shards: Vec<Value>) -> Vec<Value> {
+    let rate = |shard: &Value| shard["entries_per_s"].as_f64().unwrap_or(0.0);
+    shards.sort_by(|one, other| rate(other).total_cmp(&rate(one)));
+    shards.truncate(HOT_SHARDS);
+    shards
+}
