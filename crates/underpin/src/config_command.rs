@@ -1,19 +1,19 @@
 //! `underpin config`: reads a configuration over, and says what holds and why.
 
 use crate::cli::Done;
-use crate::config::{Config, Loaded, Problem, Sources};
+use crate::config::{Config, Loaded, Problem, Sources, conflicts};
 use crate::report::{Failed, put, say};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// Validate a node's configuration, or show its effective values
 #[derive(Debug, clap::Subcommand)]
 pub enum Verb {
     /// Report every error in the configuration
-    Check(From),
+    Check(Files),
     /// Print the effective value of every setting
     Show {
         #[command(flatten)]
-        from: From,
+        files: Files,
         /// Show where each value comes from
         #[arg(long)]
         origin: bool,
@@ -32,15 +32,41 @@ pub struct From {
 }
 
 impl From {
-    /// Its settings, each valid by itself.
-    pub fn load(&self) -> Result<Loaded, Failed> {
-        Loaded::read(&Sources::of_process(&self.config, &self.set)).map_err(wrong)
-    }
-
     /// The whole, valid together.
     pub fn config(&self) -> Result<Config, Failed> {
-        self.load()?.config().map_err(wrong)
+        load(&self.config, &self.set)?.config().map_err(wrong)
     }
+}
+
+/// The configurations of the nodes of one process.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Files {
+    /// The configuration file; several, for nodes that share a process (may be repeated)
+    #[arg(long, value_name = "FILE", default_value = "underpin.toml", num_args = 1..)]
+    pub config: Vec<PathBuf>,
+    /// Override a setting of every file and the environment (may be repeated)
+    #[arg(long = "set", value_name = "SECTION.KEY=VALUE")]
+    pub set: Vec<String>,
+}
+
+impl Files {
+    /// Each node's configuration, in the order of the files. They are also valid together.
+    pub fn configs(&self) -> Result<Vec<Config>, Failed> {
+        let mut nodes = Vec::new();
+        for file in &self.config {
+            nodes.push((file.as_path(), load(file, &self.set)?.config().map_err(wrong)?));
+        }
+        let problems = conflicts(&nodes);
+        if !problems.is_empty() {
+            return Err(wrong(problems));
+        }
+        Ok(nodes.into_iter().map(|(_, config)| config).collect())
+    }
+}
+
+/// The settings of a file, each valid by itself.
+fn load(file: &Path, flags: &[String]) -> Result<Loaded, Failed> {
+    Loaded::read(&Sources::of_process(file, flags)).map_err(wrong)
 }
 
 fn wrong(problems: Vec<Problem>) -> Failed {
@@ -50,19 +76,33 @@ fn wrong(problems: Vec<Problem>) -> Failed {
 /// Carries it out.
 pub fn run(verb: &Verb) -> Done {
     match verb {
-        Verb::Check(from) => {
-            let config = from.config()?;
-            let problems = file_problems(&config);
-            if !problems.is_empty() {
-                return Err(wrong(problems));
-            }
-            for warning in config.warnings().into_iter().chain(login_warning(&config)) {
-                say(&format!("warning: {warning}"));
-            }
-            put(&format!("{} is fine", from.config.display()))
+        Verb::Check(files) => {
+            let configs = files.configs()?;
+            files.config.iter().zip(&configs).try_for_each(|(file, config)| check(file, config))
         }
-        Verb::Show { from, origin } => show(&from.load()?, *origin),
+        Verb::Show { files, origin } => {
+            for (at, file) in files.config.iter().enumerate() {
+                let mut loaded = load(file, &files.set)?;
+                loaded.derive_sizes(files.config.len() as u64);
+                if files.config.len() > 1 {
+                    put(&format!("{}# {}", if at == 0 { "" } else { "\n" }, file.display()))?;
+                }
+                show(&loaded, *origin)?;
+            }
+            Ok(())
+        }
     }
+}
+
+fn check(file: &Path, config: &Config) -> Done {
+    let problems = file_problems(config);
+    if !problems.is_empty() {
+        return Err(wrong(problems));
+    }
+    for warning in config.warnings().into_iter().chain(login_warning(config)) {
+        say(&format!("warning: {warning}"));
+    }
+    put(&format!("{} is fine", file.display()))
 }
 
 /// Opens the files that a server opens when it starts, and returns what would stop it.

@@ -2,7 +2,7 @@
 
 use crate::cli::Done;
 use crate::config::Config;
-use crate::config_command::From;
+use crate::config_command::Files;
 use crate::init::random;
 use crate::local::Tuning;
 use crate::node_command::read_identity;
@@ -21,25 +21,30 @@ use std::path::Path;
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
-    from: From,
+    files: Files,
 }
 
 /// Carries it out.
 pub fn run(args: &Args) -> Done {
-    let config = args.from.config()?;
-    if let Ok(there) = read_identity(&config.data)
-        && (there.node, there.cluster) == (config.node, config.cluster)
-    {
-        let what = format!("{} is formatted already, for {}", config.data.display(), config.node);
-        return Err(Failed::new(Exit::Conflict, what)
-            .help("`underpin server` starts it; if it is damaged: `underpin node rebuild`"));
+    let configs = args.files.configs()?;
+    for config in &configs {
+        if let Ok(there) = read_identity(&config.data)
+            && (there.node, there.cluster) == (config.node, config.cluster)
+        {
+            let what =
+                format!("{} is formatted already, for {}", config.data.display(), config.node);
+            return Err(Failed::new(Exit::Conflict, what)
+                .help("`underpin server` starts it; if it is damaged: `underpin node rebuild`"));
+        }
     }
-    let incarnation = format_founder(&config)?;
-    put(&format!("formatted {} for {}", config.data.display(), config.node))?;
-    put(&format!("  cluster      {}", config.cluster))?;
-    put(&format!("  incarnation  {incarnation}"))?;
-    let file = shell_word(&args.from.config.display().to_string());
-    put(&format!("\nNext:  underpin server --config {file}"))
+    for config in &configs {
+        let incarnation = format_founder(config)?;
+        put(&format!("formatted {} for {}", config.data.display(), config.node))?;
+        put(&format!("  cluster      {}", config.cluster))?;
+        put(&format!("  incarnation  {incarnation}"))?;
+    }
+    let files = args.files.config.iter().map(|file| shell_word(&file.display().to_string()));
+    put(&format!("\nNext:  underpin server --config {}", files.collect::<Vec<_>>().join(" ")))
 }
 
 /// What a founding member is told.

@@ -13,6 +13,9 @@ use std::path::{Path, PathBuf};
 /// One node gets underpin.toml. Several nodes get a file each (underpin-1.toml, …). Without --hosts
 /// they all run on this machine. With --hosts, copy each node's file and the secret files to its
 /// machine. Nodes on the same host get consecutive ports. Existing files are never overwritten.
+///
+/// To use all cores of large machines, give each of them several nodes with --nodes-per-host, and
+/// run those in one `underpin server`.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// How many nodes the cluster starts with [default: one for each of --hosts, or 1]
@@ -21,6 +24,9 @@ pub struct Args {
     /// The name or IP address of each node's machine, separated by commas [default: 127.0.0.1]
     #[arg(long, value_name = "HOST", value_delimiter = ',', value_parser = host)]
     hosts: Vec<String>,
+    /// How many nodes each host runs in one process
+    #[arg(long, value_name = "N", conflicts_with = "nodes", value_parser = clap::value_parser!(u16).range(1..=9))]
+    nodes_per_host: Option<u16>,
     /// The port for Redis clients
     #[arg(long, value_name = "PORT", default_value_t = 6379, value_parser = port())]
     resp_port: u16,
@@ -81,7 +87,7 @@ pub fn run(args: &Args) -> Done {
         // A password may come to stand in it.
         write(&args.dir.join(name), 0o600, &file(*node, &nodes, args, &cluster))?;
     }
-    tell(&args.dir, &files, is_remote)
+    tell(&args.dir, &files, args.nodes_per_host.map_or(1, usize::from), is_remote)
 }
 
 fn port() -> clap::builder::RangedI64ValueParser<u16> {
@@ -114,6 +120,14 @@ fn listeners(args: &Args) -> Result<Vec<Listeners>, Failed> {
         }
         (hosts, _) => hosts.to_vec(),
     };
+    let per_host = args.nodes_per_host.map_or(1, usize::from);
+    if hosts.len() * per_host > 9 {
+        let (count, all) = (hosts.len(), hosts.len() * per_host);
+        let what = format!("{count} hosts with {per_host} nodes each are {all} nodes");
+        return Err(wrong(format!("{what}, but a cluster starts with at most 9"))
+            .help("start with fewer on each host, and add the others with `underpin node join`"));
+    }
+    let hosts: Vec<String> = hosts.into_iter().flat_map(|host| vec![host; per_host]).collect();
     let (mut nodes, mut taken) = (Vec::new(), BTreeMap::new());
     for (at, host) in hosts.iter().enumerate() {
         let offset = hosts[..at].iter().filter(|other| *other == host).count() as u16;
@@ -177,7 +191,7 @@ fn file(node: usize, nodes: &[Listeners], args: &Args, cluster: &str) -> String 
     template(&set)
 }
 
-fn tell(dir: &Path, files: &[(usize, String)], has_password: bool) -> Done {
+fn tell(dir: &Path, files: &[(usize, String)], per_process: usize, has_password: bool) -> Done {
     for (_, name) in files {
         put(&format!("wrote {}", shown(dir, name)))?;
     }
@@ -185,10 +199,11 @@ fn tell(dir: &Path, files: &[(usize, String)], has_password: bool) -> Done {
     if has_password {
         put(&format!("wrote {} (the password for clients)", shown(dir, PASSWORD)))?;
     }
-    put("\nNext, for each node:")?;
-    for (_, name) in files {
-        put(&format!("  underpin format --config {}", shell_word(&shown(dir, name))))?;
-        put(&format!("  underpin server --config {}", shell_word(&shown(dir, name))))?;
+    put(if per_process == 1 { "\nNext, for each node:" } else { "\nNext, for each host:" })?;
+    for process in files.chunks(per_process) {
+        let words: Vec<_> = process.iter().map(|(_, name)| shell_word(&shown(dir, name))).collect();
+        put(&format!("  underpin format --config {}", words.join(" ")))?;
+        put(&format!("  underpin server --config {}", words.join(" ")))?;
     }
     Ok(())
 }

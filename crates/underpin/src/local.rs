@@ -4,8 +4,8 @@ use crate::config::Config;
 use crate::descriptors;
 use crate::memory;
 use crate::report::{Exit, Failed};
-use crate::services::{self, Access, Running, Sockets};
-use crate::sizing::{self, Sizes};
+use crate::services::{self, Access, Running, Sockets, Threads};
+use crate::sizing::{Sharing, Sizes};
 use crate::tls;
 use crate::users::{self, keeper, keeper::Keeper};
 use api::trace::Span;
@@ -65,6 +65,8 @@ pub struct Setup {
     pub tree: zookeeper::Options,
     /// Everything else that can be set.
     pub tuning: Tuning,
+    /// The threads that run its services.
+    pub threads: Threads,
     /// How a test bends the clock.
     pub clock: ClockTest,
 }
@@ -188,6 +190,7 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
         .map_err(|error| Failed::new(Exit::No, format!("starting a thread: {error}")))?;
     let services = Running::start(services::Start {
         server: &server,
+        threads: setup.threads,
         access,
         sockets,
         tls: setup.tls,
@@ -217,8 +220,13 @@ fn bind(listeners: BTreeMap<&'static str, Bind>) -> Result<Sockets, Failed> {
 }
 
 impl Tuning {
-    /// What a configuration says.
+    /// What a configuration says, for a node that has its process to itself.
     pub fn of(config: &Config) -> Tuning {
+        Tuning::among(config, 1)
+    }
+
+    /// The same for one of `nodes` nodes in a process.
+    pub fn among(config: &Config, nodes: u64) -> Tuning {
         let size = |name| usize::try_from(config.number(name)).unwrap_or(usize::MAX);
         let ns = |name| config.number(name) * MILLISECOND;
         let mut tuning = Tuning::default();
@@ -240,13 +248,8 @@ impl Tuning {
         node.raft.lease_reads = config.lease_reads;
         node.raft.election_ns_min = ns("raft.election_ms");
         node.raft.election_ns_max = node.raft.election_ns_min * 5 / 2;
-        let set = |name| config.numbers.get(name).copied();
-        let usual = Sizes::of(set("storage.memory_bytes").unwrap_or_else(sizing::available_bytes));
-        tuning.sized(Sizes {
-            row_cache: set("storage.row_cache_bytes").unwrap_or(usual.row_cache),
-            block_cache: set("storage.block_cache_bytes").unwrap_or(usual.block_cache),
-            memtable: set("storage.memtable_bytes").unwrap_or(usual.memtable),
-        })
+        let set = |name: &str| config.numbers.get(name).copied();
+        tuning.sized(Sizes::configured(set, Sharing::of(config.node, &config.peers, nodes)))
     }
 
     /// This, with caches and memtables of these sizes.

@@ -6,6 +6,7 @@
 //! | --- | --- |
 //! | the list of commands | `cli.rs` |
 //! | the table of settings | `config/settings.rs` |
+//! | several nodes in one process | `server/group.rs`, `server/zones.rs`, `sizing.rs` |
 //! | users and TLS in a running node | `users/`, `tls/` |
 //! | adding, removing and replacing nodes | `node_command/`, `recover.rs` |
 //! | sending traces to a collector | `traces/export.rs` |

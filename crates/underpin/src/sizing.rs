@@ -1,8 +1,15 @@
 //! The sizes of a node's caches, derived from the memory that it may use.
 
+use crate::config::Address;
+use base::NodeId;
+use std::collections::BTreeMap;
 use std::path::Path;
 
 const MIB: u64 = 1 << 20;
+/// The setting from which the others are derived.
+pub const MEMORY: &str = "storage.memory_bytes";
+/// The least that `storage.memory_bytes` may be set to.
+const MEMORY_MIN: u64 = 64 * MIB;
 /// What is assumed where the system does not tell.
 const UNKNOWN_BYTES: u64 = 512 * MIB;
 
@@ -28,19 +35,54 @@ impl Sizes {
             memtable: (memory / 128).clamp(32 * MIB, 128 * MIB),
         }
     }
+
+    /// The sizes that hold when `set` returns the settings that are configured.
+    pub fn configured(set: impl Fn(&str) -> Option<u64>, sharing: Sharing) -> Sizes {
+        let usual = Sizes::of(set(MEMORY).unwrap_or_else(|| available_bytes(sharing)));
+        let [row_cache, block_cache, memtable] =
+            usual.settings().map(|(name, usual)| set(name).unwrap_or(usual));
+        Sizes { row_cache, block_cache, memtable }
+    }
+
+    /// Each size with the name of its setting.
+    pub fn settings(self) -> [(&'static str, u64); 3] {
+        [
+            ("storage.row_cache_bytes", self.row_cache),
+            ("storage.block_cache_bytes", self.block_cache),
+            ("storage.memtable_bytes", self.memtable),
+        ]
+    }
 }
 
-/// The machine's memory, or the limit of this process's control group if that is lower.
-pub fn available_bytes() -> u64 {
-    available_in(&|path| std::fs::read_to_string(path).ok())
+/// How many nodes share the memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Sharing {
+    /// The nodes on this machine, in whichever process.
+    pub on_machine: u64,
+    /// The nodes in this process, which also share the limit of its control group.
+    pub in_process: u64,
 }
 
-fn available_in(read: &dyn Fn(&Path) -> Option<String>) -> u64 {
+impl Sharing {
+    /// For the node `own` of a cluster with these peer addresses, in a process with so many nodes.
+    pub fn of(own: NodeId, peers: &BTreeMap<NodeId, Address>, in_process: u64) -> Sharing {
+        let is_here = |peer: &&Address| peers.get(&own).is_some_and(|own| own.shares_host(peer));
+        let on_machine = peers.values().filter(is_here).count() as u64;
+        Sharing { on_machine: on_machine.max(in_process), in_process }
+    }
+}
+
+/// A node's share of the machine's memory, or of the limit of its control group if that is lower.
+pub fn available_bytes(sharing: Sharing) -> u64 {
+    available_in(sharing, &|path| std::fs::read_to_string(path).ok())
+}
+
+fn available_in(sharing: Sharing, read: &dyn Fn(&Path) -> Option<String>) -> u64 {
     let machine = read(Path::new("/proc/meminfo")).and_then(|text| {
         let total = text.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
         Some(total.trim().strip_suffix("kB")?.trim().parse::<u64>().ok()? << 10)
     });
-    let mut least = machine.unwrap_or(UNKNOWN_BYTES);
+    let mut least = u64::MAX;
     for line in read(Path::new("/proc/self/cgroup")).unwrap_or_default().lines() {
         let (root, file, group) = match line.splitn(3, ':').collect::<Vec<_>>()[..] {
             [_, "", group] => ("/sys/fs/cgroup", "memory.max", group),
@@ -52,17 +94,26 @@ fn available_in(read: &dyn Fn(&Path) -> Option<String>) -> u64 {
         let limits = groups.filter_map(|group| read(&Path::new(root).join(group).join(file)));
         least = limits.filter_map(|limit| limit.trim().parse().ok()).fold(least, u64::min);
     }
-    least
+    let machine = machine.unwrap_or(UNKNOWN_BYTES);
+    (machine / sharing.on_machine).min(least / sharing.in_process).max(MEMORY_MIN)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    const ALONE: Sharing = Sharing { on_machine: 1, in_process: 1 };
+
     fn available(files: &[(&str, &str)]) -> u64 {
+        share(ALONE, files)
+    }
+
+    fn share(sharing: Sharing, files: &[(&str, &str)]) -> u64 {
         let machine = [("/proc/meminfo", "MemTotal:        8388608 kB\nMemFree: 1 kB\n")];
         let all = || files.iter().chain(&machine);
-        available_in(&|path| all().find(|it| Path::new(it.0) == path).map(|it| it.1.into())) / MIB
+        available_in(sharing, &|path| {
+            all().find(|it| Path::new(it.0) == path).map(|it| it.1.into())
+        }) / MIB
     }
 
     #[test]
@@ -77,6 +128,28 @@ mod tests {
         let limit = "/sys/fs/cgroup/memory/memory.limit_in_bytes";
         assert_eq!(available(&[container, (limit, "268435456\n")]), 256);
         assert_eq!(available(&[container, (limit, "9223372036854771712\n")]), 8192);
-        assert_eq!(available_in(&|_| None), UNKNOWN_BYTES);
+        assert_eq!(available_in(ALONE, &|_| None), UNKNOWN_BYTES);
+    }
+
+    #[test]
+    fn the_machine_is_divided_by_its_nodes_and_a_limit_by_those_of_the_process() {
+        let sharing = |on_machine, in_process| Sharing { on_machine, in_process };
+        assert_eq!(share(sharing(4, 1), &[]), 2048);
+        let limit =
+            [("/proc/self/cgroup", "0::/\n"), ("/sys/fs/cgroup/memory.max", "1073741824\n")];
+        assert_eq!(share(sharing(4, 1), &limit), 1024);
+        assert_eq!(share(sharing(4, 4), &limit), 256);
+    }
+
+    #[test]
+    fn nodes_with_the_same_peer_host_are_on_one_machine() {
+        let on_machine = |addresses: &[&str], in_process| {
+            let peers =
+                (1..).map(NodeId).zip(addresses.iter().map(|it| Address::parse(it).unwrap()));
+            Sharing::of(NodeId(1), &peers.collect(), in_process).on_machine
+        };
+        assert_eq!(on_machine(&["db1:1", "db2:1", "DB1:2"], 1), 2);
+        assert_eq!(on_machine(&["localhost:1", "127.0.0.2:1", "[::1]:2"], 1), 3);
+        assert_eq!(on_machine(&["a:1", "b:1", "c:1"], 2), 2);
     }
 }

@@ -37,6 +37,7 @@ mod levels;
 mod lock_servers;
 mod locks;
 mod locks_elsewhere;
+mod machines;
 mod many_keys;
 mod mapreduce;
 mod million;

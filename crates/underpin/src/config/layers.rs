@@ -4,6 +4,7 @@ use super::problem::{Place, Problem, lookalike, suggest_key, suggest_section};
 use super::settings::{Kind, SETTINGS, Setting, find, sections};
 use super::{Address, Config, PeerTls, Tls, Value};
 use crate::services;
+use crate::sizing::{self, Sharing, Sizes};
 use crate::text;
 use crate::traces::Collector;
 use base::{ClusterId, NodeId};
@@ -44,6 +45,8 @@ pub enum Origin {
     Variable(String),
     /// A flag.
     Flag(String),
+    /// It is not set, and was derived from this.
+    Derived(String),
 }
 
 impl fmt::Display for Origin {
@@ -53,6 +56,7 @@ impl fmt::Display for Origin {
             Origin::File(place) => write!(f, "{}:{}", place.file, place.line),
             Origin::Variable(name) => f.write_str(name),
             Origin::Flag(flag) => write!(f, "--set {flag}"),
+            Origin::Derived(source) => write!(f, "derived from {source}"),
         }
     }
 }
@@ -88,6 +92,29 @@ impl Loaded {
     /// Every setting in the table's order, with its value and origin if it has one.
     pub fn settings(&self) -> impl Iterator<Item = (&'static Setting, Option<&(Value, Origin)>)> {
         SETTINGS.iter().map(|setting| (setting, self.values.get(setting.full_name)))
+    }
+
+    /// Fills in the memory and the cache sizes that are not set, as a server with so many nodes in its
+    /// process would derive them on this machine.
+    pub fn derive_sizes(&mut self, nodes: u64) {
+        let sharing = match (self.values.get("node.id"), self.values.contains_key("cluster.peers"))
+        {
+            (Some((Value::Number(node), _)), true) => {
+                let peers = self.peers().iter().map(|(id, address)| (NodeId(*id), address.clone()));
+                Sharing::of(NodeId(*node), &peers.collect(), nodes)
+            }
+            _ => Sharing { on_machine: nodes, in_process: nodes },
+        };
+        let source = match sharing.on_machine {
+            1 => "the available memory".to_owned(),
+            nodes => format!("the available memory, which {nodes} nodes share"),
+        };
+        let memory = (Value::Number(sizing::available_bytes(sharing)), Origin::Derived(source));
+        self.values.entry(sizing::MEMORY).or_insert(memory);
+        for (name, bytes) in Sizes::of(self.number(sizing::MEMORY)).settings() {
+            let derived = (Value::Number(bytes), Origin::Derived(sizing::MEMORY.to_owned()));
+            self.values.entry(name).or_insert(derived);
+        }
     }
 
     fn read_file(&mut self, sources: &Sources, problems: &mut Vec<Problem>) {
@@ -686,7 +713,9 @@ impl Loaded {
         let (value, origin) = self.values.get(name)?;
         let Value::Text(text) = value else { panic!("`{name}` is {value}, not a path") };
         match origin {
-            Origin::Default | Origin::File(_) => Some(self.directory.join(text)),
+            Origin::Default | Origin::File(_) | Origin::Derived(_) => {
+                Some(self.directory.join(text))
+            }
             Origin::Variable(_) | Origin::Flag(_) => Some(PathBuf::from(text)),
         }
     }

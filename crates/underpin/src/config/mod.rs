@@ -20,11 +20,13 @@ mod problem;
 pub mod services;
 pub mod settings;
 mod template;
+mod together;
 mod value;
 
 pub use layers::{Loaded, Sources};
 pub use problem::Problem;
 pub use template::template;
+pub use together::conflicts;
 pub use value::{Address, Value, bytes, quoted};
 
 /// A setting by `section.key=value`, as a file would have it: its full name and its value.

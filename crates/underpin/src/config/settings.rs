@@ -558,7 +558,8 @@ const BUILT_IN: &[Setting] = &[
         default: "",
         about: &[
             "The memory from which the sizes of the caches and the memtable are derived. It is not",
-            "a limit. If unset, it is the machine's memory, or the container's limit if lower.",
+            "a limit. If unset, it is this node's share of the machine's memory, or of the container's",
+            "limit if lower. Nodes share a machine if they have the same host in [cluster] peers.",
         ],
     },
     Setting {

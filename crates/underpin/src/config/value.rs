@@ -38,6 +38,11 @@ impl Address {
         }
     }
 
+    /// Whether both are on one machine, as far as their hosts show it.
+    pub fn shares_host(&self, other: &Address) -> bool {
+        self.host.eq_ignore_ascii_case(&other.host) || self.is_loopback() && other.is_loopback()
+    }
+
     /// Whether nobody can listen on both.
     pub fn overlaps(&self, other: &Address) -> bool {
         let host = |address: &Address| match address.host.as_str() {

@@ -8,7 +8,8 @@ use super::ports::{self, Bound};
 use crate::descriptors;
 use crate::local::{self, Local, Setup, Tuning};
 use crate::report::{Exit, Failed};
-use crate::sizing::{self, Sizes};
+use crate::services::Threads;
+use crate::sizing::{self, Sharing, Sizes};
 use api::Status;
 use base::NodeId;
 use gateway::zookeeper;
@@ -52,7 +53,8 @@ impl Cluster {
             known.iter().take(nodes as usize).map(|(id, at)| (*id, at.to_string())).collect()
         })?;
         let nodes = place.ids().count() as u64;
-        let sizes = Sizes::of(sizing::available_bytes() / nodes);
+        let sizes =
+            Sizes::of(sizing::available_bytes(Sharing { on_machine: nodes, in_process: nodes }));
         let mut cluster = Cluster {
             members: BTreeMap::new(),
             password: args.password.clone(),
@@ -146,6 +148,8 @@ impl Cluster {
                 ..zookeeper::Options::default()
             },
             tuning: self.tuning.clone(),
+            // Its own, so that killing the node also ends its services.
+            threads: Threads::start()?,
             clock: ClockTest::default(),
         };
         let local = local::start(setup)?;

@@ -1,20 +1,24 @@
-//! `underpin server`: one node in the foreground, until it is told to stop.
+//! `underpin server`: one or several nodes in the foreground, until they are told to stop.
+
+mod group;
+mod zones;
 
 use crate::cli::Done;
 use crate::config::{Address, Config, Tls};
-use crate::config_command::From;
+use crate::config_command::Files;
 use crate::descriptors;
-use crate::local::{self, Setup, Tuning};
+use crate::local::{Setup, Tuning};
 use crate::logs::Tape;
 use crate::memory;
 use crate::report::{Exit, Failed};
+use crate::services::Threads;
 use crate::signals::{self, Hangups};
 use crate::tls::{self, peers};
 use crate::traces;
 use gateway::zookeeper;
-use runtime::{Bind, ClockTest, Exit as End};
+use group::{Event, Group};
+use runtime::{Bind, ClockTest};
 use std::net::{SocketAddr, ToSocketAddrs};
-use std::sync::Arc;
 use std::sync::mpsc::channel;
 
 /// Run a node
@@ -22,10 +26,14 @@ use std::sync::mpsc::channel;
 /// The data directory must have been created by `underpin format`. The server never creates one, so
 /// that a wrong path cannot start an empty node. On SIGTERM or Ctrl-C, it hands its leaderships
 /// over and stops.
+///
+/// With several configuration files, it runs all their nodes in this process, to use more cores.
+/// Nodes without a zone then get their host as their zone, so that the replicas of a shard are kept
+/// on different machines.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
-    from: From,
+    files: Files,
     /// For tests: the wall clock is off by so many milliseconds
     #[arg(long, hide = true, default_value_t = 0, allow_negative_numbers = true)]
     test_clock_offset_ms: i64,
@@ -37,17 +45,12 @@ pub struct Args {
     test_clock_mono_ppm: i64,
 }
 
-/// Why the main thread wakes.
-enum Event {
-    Signal,
-    Ended(End),
-}
-
 /// Runs it.
 pub fn run(args: &Args) -> Done {
-    let config = args.from.config()?;
-    Tape::new(true).install(config.log_level);
-    for warning in config.warnings() {
+    let configs = args.files.configs()?;
+    let most_verbose = configs.iter().map(|config| config.log_level).max();
+    Tape::new(true).install(most_verbose.expect("there is at least one file"));
+    for warning in configs.iter().flat_map(Config::warnings) {
         tracing::warn!("{warning}");
     }
     let clock = ClockTest {
@@ -58,33 +61,25 @@ pub fn run(args: &Args) -> Done {
     memory::look_after()?;
     let (events_in, events) = channel();
     signals::watch(events_in.clone(), Hangups::AsInherited, || Event::Signal)?;
-    let local = local::start(setup(&config, clock)?)?;
-    let server = Arc::clone(&local.server);
-    crate::lockout::warn_if_locked_out(&config, server.cluster());
-    tracing::info!(
-        node = %config.node,
-        resp = %config.resp,
-        zookeeper = %config.zookeeper,
-        peer = %config.peer,
-        http = %config.http,
-        "version {} is up",
-        env!("CARGO_PKG_VERSION"),
-    );
-    let watched = Arc::clone(&server);
-    std::thread::spawn(move || drop(events_in.send(Event::Ended(watched.wait()))));
-    let end = match events.recv() {
-        Ok(Event::Signal) => {
-            tracing::info!(node = %config.node, "asked to stop: transferring leaderships");
-            server.stop()
-        }
-        Ok(Event::Ended(end)) => end,
-        Err(_) => server.wait(),
-    };
-    match end {
-        End::Stopped => Ok(()),
-        End::Killed => Err(Failed::new(Exit::No, "the node was killed")),
-        End::Fatal(text) => Err(Failed::new(Exit::No, text)),
+    let threads = Threads::start()?;
+    let setups = configs.iter().map(|config| setup(config, configs.len() as u64, &threads, clock));
+    let group = Group::start(setups.collect::<Result<_, Failed>>()?, &events_in)?;
+    for (config, cluster) in configs.iter().zip(group.clusters()) {
+        crate::lockout::warn_if_locked_out(config, cluster);
+        tracing::info!(
+            node = %config.node,
+            resp = %config.resp,
+            zookeeper = %config.zookeeper,
+            peer = %config.peer,
+            http = %config.http,
+            "version {} is up",
+            env!("CARGO_PKG_VERSION"),
+        );
     }
+    if configs.len() > 1 {
+        threads.handle().spawn(zones::assign(group.clusters()));
+    }
+    group.run(&events)
 }
 
 fn tls_setup(tls: &Tls, config: &Config) -> Result<tls::Setup, Failed> {
@@ -104,7 +99,13 @@ fn no_tls(why: String) -> Failed {
     Failed::new(Exit::Usage, format!("TLS: {why}"))
 }
 
-fn setup(config: &Config, clock: ClockTest) -> Result<Setup, Failed> {
+/// What one of the `nodes` nodes of this process is started with.
+fn setup(
+    config: &Config,
+    nodes: u64,
+    threads: &Threads,
+    clock: ClockTest,
+) -> Result<Setup, Failed> {
     let peer_tls = config.peer_tls.as_ref().map(|tls| peers::start(&tls.files, tls.required));
     let traces = config.collector.clone().map(|collector| traces::start(collector, config.node));
     let traces = traces.transpose();
@@ -131,7 +132,8 @@ fn setup(config: &Config, clock: ClockTest) -> Result<Setup, Failed> {
         audit: config.audit.clone(),
         traces,
         tree: zookeeper(config),
-        tuning: Tuning::of(config).within(descriptors::raise(), 1),
+        tuning: Tuning::among(config, nodes).within(descriptors::raise(), nodes),
+        threads: threads.clone(),
         clock,
     })
 }

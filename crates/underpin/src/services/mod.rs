@@ -5,7 +5,7 @@
 //! | `host` | the node as services see it: database, logins, permissions |
 //! | `nodes` | the other nodes with their listeners, and calls to them |
 //! | `users` | verifiers, access keys and changes of users |
-//! | `running` | their runtime, and the listeners that it serves |
+//! | `running`, `threads` | the listeners, and the threads that serve them |
 //! | `commands` | their commands on the command line |
 //! | `remote`, `session` | how those commands reach a node's HTTP port |
 
@@ -15,12 +15,14 @@ mod nodes;
 pub mod remote;
 mod running;
 mod session;
+mod threads;
 mod users;
 
 pub use host::Access;
 pub use nodes::Advertised;
 pub use running::{Running, Sockets, Start};
 pub use session::Session;
+pub use threads::Threads;
 pub use users::DEV_KEY;
 
 use kit::{Listener, Service};

@@ -1,8 +1,8 @@
-//! The services' runtime, and the listeners that it serves: HTTP, gRPC and those of single services.
+//! Starts the services of a node, and serves their listeners: HTTP, gRPC and those of single services.
 
-use super::ALL;
 use super::host::{Access, NodeHost};
 use super::nodes::{Advertised, Listeners};
+use super::{ALL, Threads};
 use crate::report::{Exit, Failed};
 use crate::tls::{self, Behind, Door, Speaks};
 use axum::Router;
@@ -12,13 +12,11 @@ use std::net::{SocketAddr, TcpListener};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::runtime::{Builder, Runtime};
 use tokio::sync::Semaphore;
+use tokio::task::JoinSet;
 
 /// The name of the HTTP listener.
 const HTTP: &str = "http";
-/// How long a node that stops waits for its services' threads, and so for their ports to close.
-const STOP_MAX: Duration = Duration::from_secs(2);
 
 /// The bound ports without TLS, by the name of their listener. `http` is among them.
 pub type Sockets = BTreeMap<&'static str, TcpListener>;
@@ -27,6 +25,8 @@ pub type Sockets = BTreeMap<&'static str, TcpListener>;
 pub struct Start<'a> {
     /// The node.
     pub server: &'a runtime::Server,
+    /// The threads that run them.
+    pub threads: Threads,
     /// Who may connect.
     pub access: Access,
     /// The ports without TLS.
@@ -49,36 +49,26 @@ pub struct Start<'a> {
     pub keepalive_s: u64,
 }
 
-/// The running services of a node. Dropping it stops them and closes their ports.
+/// The running services of a node. Dropping it closes their ports. Their other tasks end with the
+/// threads, once no node uses those any more.
 #[derive(Debug)]
-pub struct Running(Option<Runtime>);
+pub struct Running {
+    _listeners: JoinSet<()>,
+    _threads: Threads,
+}
 
 impl Running {
     /// Starts every service, and serves the ports.
     pub fn start(start: Start) -> Result<Running, Failed> {
-        let runtime = Builder::new_multi_thread()
-            .thread_name("services")
-            .on_thread_start(crate::memory::reuse_on_this_thread)
-            .enable_all()
-            .build();
-        let runtime =
-            runtime.map_err(|error| failed("cannot start the services' threads", error))?;
-        let entered = runtime.enter();
-        serve(start)?;
+        let (threads, mut listeners) = (start.threads.clone(), JoinSet::new());
+        let entered = threads.handle().enter();
+        serve(start, &mut listeners)?;
         drop(entered);
-        Ok(Running(Some(runtime)))
+        Ok(Running { _listeners: listeners, _threads: threads })
     }
 }
 
-impl Drop for Running {
-    fn drop(&mut self) {
-        if let Some(runtime) = self.0.take() {
-            runtime.shutdown_timeout(STOP_MAX);
-        }
-    }
-}
-
-fn serve(start: Start) -> Result<(), Failed> {
+fn serve(start: Start, tasks: &mut JoinSet<()>) -> Result<(), Failed> {
     let Start { server, access, sockets, tls, advertised, directory, dev, .. } = start;
     let Start { mut settings, web, connections_max, keepalive_s, .. } = start;
     let gateways = ["resp", "zookeeper"].into_iter().zip(server.client_addresses().iter().copied());
@@ -113,7 +103,7 @@ fn serve(start: Start) -> Result<(), Failed> {
         let listener = socket.set_nonblocking(true).and_then(|()| socket.try_into());
         let listener = listener.map_err(|error| failed(&format!("cannot serve {name}"), error))?;
         let handler = Arc::clone(&handlers[name]);
-        tokio::spawn(accept(listener, handler, Arc::new(Semaphore::new(share)), keepalive_s));
+        tasks.spawn(accept(listener, handler, Arc::new(Semaphore::new(share)), keepalive_s));
     }
     let Some(tls) = tls else { return Ok(()) };
     let door = |(name, listen): (&&str, &SocketAddr)| {
@@ -131,7 +121,7 @@ fn serve(start: Start) -> Result<(), Failed> {
         Door { speaks, listen: *listen, behind }
     };
     let doors = tls.listeners.iter().map(door).collect();
-    tls::start(tls.files, doors, tls.options)
+    tls::start(tls.files, doors, tls.options, tasks)
         .map_err(|why| Failed::new(Exit::Usage, format!("TLS: {why}")))
 }
 

@@ -30,6 +30,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::Semaphore;
+use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 /// How long a client may take until it has shown that it speaks TLS.
@@ -121,8 +122,13 @@ impl Speaks {
     }
 }
 
-/// Opens the listeners. They are served by the tokio runtime in which this is called.
-pub fn start(files: Files, doors: Vec<Door>, options: Options) -> Result<(), String> {
+/// Opens the listeners, and adds the tasks that serve them to `tasks`.
+pub fn start(
+    files: Files,
+    doors: Vec<Door>,
+    options: Options,
+    tasks: &mut JoinSet<()>,
+) -> Result<(), String> {
     let acceptors = Arc::new(Mutex::new(files.acceptors()?));
     let room = Arc::new(Semaphore::new(options.connections_max));
     for door in doors {
@@ -131,9 +137,9 @@ pub fn start(files: Files, doors: Vec<Door>, options: Options) -> Result<(), Str
             listener.map_err(|error| format!("listening on {}: {error}", door.listen))?;
         let gate =
             Gate { door, acceptors: Arc::clone(&acceptors), room: Arc::clone(&room), options };
-        tokio::spawn(Arc::new(gate).serve(listener));
+        tasks.spawn(Arc::new(gate).serve(listener));
     }
-    tokio::spawn(renew(files, acceptors, Files::acceptors));
+    tasks.spawn(renew(files, acceptors, Files::acceptors));
     Ok(())
 }
 
