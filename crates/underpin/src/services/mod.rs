@@ -5,7 +5,7 @@
 //! | `host` | the node as services see it: database, logins, permissions |
 //! | `nodes` | the other nodes with their listeners, and calls to them |
 //! | `users` | verifiers, access keys and changes of users |
-//! | `running` | their runtime, and the listeners that it serves |
+//! | `running`, `threads` | the listeners, and the threads that serve them |
 //! | `commands` | their commands on the command line |
 //! | `hooks` | their parts of `backup`, `restore` and `node remove` |
 
@@ -14,11 +14,13 @@ pub mod hooks;
 mod host;
 mod nodes;
 mod running;
+mod threads;
 mod users;
 
 pub use host::Access;
 pub use nodes::Advertised;
 pub use running::{Running, Sockets, Start};
+pub use threads::Threads;
 pub use users::DEV_KEY;
 
 use kit::{Listener, Service};

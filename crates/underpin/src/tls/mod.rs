@@ -2,13 +2,9 @@
 //!
 //! Each protocol has an address of its own for TLS. HTTP and the services get the decrypted stream
 //! directly. Redis and ZooKeeper are served on the node's thread, which must not spend time on
-//! encryption: their bytes go on to the plain port, which is [told](wire::visitor) where the client is
-//! and whom its certificate names.
-//!
-//! ```text
-//! https://db1:7443  ── TLS ──▶ [tls] http
-//! rediss://db1:6380 ── TLS ──▶ [tls] resp ── loopback ──▶ [listen] resp
-//! ```
+//! encryption. Their streams are decrypted on the services' threads, and
+//! [`runtime::Cluster::serve_stream`] passes the bytes to the node in memory, together with the client's
+//! address and the name in its certificate.
 //!
 //! Nodes among themselves encrypt their links where they make them, which is faster: [`peers`] has their
 //! certificates.
@@ -34,8 +30,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::Semaphore;
+use tokio::task::JoinSet;
 use tokio::time::sleep;
-use wire::visitor::Pass;
 
 /// How long a client may take until it has shown that it speaks TLS.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(5);
@@ -80,8 +76,8 @@ pub struct Door {
 
 /// Who serves a client after the handshake.
 pub enum Behind {
-    /// The gateway at this plain port, which trusts an introduction that shows the pass.
-    Gateway(SocketAddr, Pass),
+    /// The node's gateway with this number.
+    Gateway(runtime::Cluster, usize),
     /// HTTP or a service.
     Service(StreamHandler),
     /// A service that talks to its client before the handshake, and then names the handler.
@@ -126,8 +122,13 @@ impl Speaks {
     }
 }
 
-/// Opens the listeners. They are served by the tokio runtime in which this is called.
-pub fn start(files: Files, doors: Vec<Door>, options: Options) -> Result<(), String> {
+/// Opens the listeners, and adds the tasks that serve them to `tasks`.
+pub fn start(
+    files: Files,
+    doors: Vec<Door>,
+    options: Options,
+    tasks: &mut JoinSet<()>,
+) -> Result<(), String> {
     let acceptors = Arc::new(Mutex::new(files.acceptors()?));
     let room = Arc::new(Semaphore::new(options.connections_max));
     for door in doors {
@@ -136,9 +137,9 @@ pub fn start(files: Files, doors: Vec<Door>, options: Options) -> Result<(), Str
             listener.map_err(|error| format!("listening on {}: {error}", door.listen))?;
         let gate =
             Gate { door, acceptors: Arc::clone(&acceptors), room: Arc::clone(&room), options };
-        tokio::spawn(Arc::new(gate).serve(listener));
+        tasks.spawn(Arc::new(gate).serve(listener));
     }
-    tokio::spawn(renew(files, acceptors, Files::acceptors));
+    tasks.spawn(renew(files, acceptors, Files::acceptors));
     Ok(())
 }
 
