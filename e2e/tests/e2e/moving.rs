@@ -55,6 +55,17 @@ fn a_redis_moves_while_it_is_written_to() {
     // Longer than the sessions live.
     std::thread::sleep(Duration::from_secs(1));
     let written = writer.stop();
+    // Pending entries whose messages were trimmed or deleted.
+    let mut source = resp::Conn::open(redis.address, PATIENCE).unwrap();
+    (1..=4).for_each(|id| drop(source.accepted(&["XADD", "gaps", &id.to_string(), "f", "v"])));
+    for command in [
+        "XGROUP CREATE gaps readers 0",
+        "XREADGROUP GROUP readers ann STREAMS gaps >",
+        "XTRIM gaps MAXLEN 3",
+        "XDEL gaps 3",
+    ] {
+        source.accepted(&command.split(' ').collect::<Vec<_>>());
+    }
     let stopped = Instant::now();
     import.signal("INT");
     let status = import.wait(PATIENCE);

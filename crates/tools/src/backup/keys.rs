@@ -5,7 +5,7 @@ use super::file::{DUMP, Key, STRING, VERSIONS};
 use super::moment::Moment;
 use super::{Writing, written};
 use crate::redis::ordered::{Complaints, Ordered};
-use crate::redis::pieces::commands;
+use crate::redis::pieces::of_whole;
 use base::Bytes;
 use client::{Client, Command, Error, Options, Value};
 use cmdline::progress::Progress;
@@ -186,7 +186,7 @@ fn making(key: Key) -> Result<Vec<Vec<Bytes>>, Failed> {
     })?;
     let delete = vec!["DEL".into(), key.clone()];
     let end = ends_at_ms.map(|end| vec!["PEXPIREAT".into(), key.clone(), end.to_string().into()]);
-    Ok([delete].into_iter().chain(commands(&key, value, true)).chain(end).collect())
+    Ok([delete].into_iter().chain(of_whole(&key, value)).chain(end).collect())
 }
 
 /// The same in a bucket that was made, where requests have no numbers: if one may be lost, all go again.

@@ -2,7 +2,7 @@
 //!
 //! They are in the file as they were at one moment, like in a backup.
 
-use super::pieces::{Words, commands};
+use super::pieces::{Words, of_whole};
 use crate::backup::{self, Key, STRING, Sink};
 use base::Bytes;
 use client::{Client, Options};
@@ -147,7 +147,7 @@ impl Out {
             self.command(&vec!["DEL".into(), name.clone()])?;
             Value::restore(value).map_err(|_| io::Error::other("a value can't be understood"))?
         };
-        commands(&name, value, true).iter().try_for_each(|words| self.command(words))?;
+        of_whole(&name, value).iter().try_for_each(|words| self.command(words))?;
         match ends_at_ms {
             Some(end) => self.command(&vec!["PEXPIREAT".into(), name, end.to_string().into()]),
             None => Ok(()),

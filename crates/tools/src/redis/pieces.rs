@@ -3,6 +3,7 @@
 
 use base::Bytes;
 use state::redis::rdb::{Group, Id, Stream, Value};
+use std::collections::BTreeSet;
 
 /// Bytes and words of one command, about.
 const PIECE_BYTES: usize = 512 << 10;
@@ -10,6 +11,29 @@ const PIECE_WORDS: usize = 1_000;
 
 /// A command.
 pub type Words = Vec<Bytes>;
+
+/// The commands that create a whole value.
+///
+/// A consumer group can have a pending entry whose message is gone, but no command creates one. Such a
+/// message is therefore added as a placeholder, claimed, and removed again.
+pub fn of_whole(key: &Bytes, value: Value) -> Vec<Words> {
+    let Value::Stream(mut stream) = value else { return commands(key, value, true) };
+    let is_gone = |id: &Id| stream.entries.binary_search_by_key(id, |entry| entry.0).is_err();
+    let pending = stream.groups.iter().flat_map(|group| &group.pending).map(|it| it.0);
+    let gone: BTreeSet<Id> = pending.filter(is_gone).collect();
+    let (first, length) = (stream.entries.first().map(|entry| entry.0), stream.entries.len());
+    stream.entries.extend(gone.iter().map(|id| (*id, vec![Bytes::new(), Bytes::new()])));
+    stream.entries.sort_by_key(|entry| entry.0);
+    let mut found = of_stream(key, *stream, true);
+    // Those at the front are trimmed, since XDEL would change the stream's highest deleted ID.
+    let (front, inside): (Vec<Id>, Vec<Id>) =
+        gone.into_iter().partition(|id| first.is_none_or(|first| *id < first));
+    found.extend(inside.into_iter().map(|id| vec!["XDEL".into(), key.clone(), text(id)]));
+    if !front.is_empty() {
+        found.push(vec!["XTRIM".into(), key.clone(), "MAXLEN".into(), length.to_string().into()]);
+    }
+    found
+}
 
 /// The commands that add a value, or a slice of one, to what `key` holds. `over`: nothing follows.
 pub fn commands(key: &Bytes, value: Value, over: bool) -> Vec<Words> {
