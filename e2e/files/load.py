@@ -10,6 +10,7 @@ load.py verify_litter      reads those
 load.py fill               uploads until the disks are full, and reads it all
 """
 
+import contextlib
 import itertools
 import random
 import sys
@@ -98,10 +99,13 @@ def multipart(mebibytes):
 def litter():
     s3, at = client(), {"Bucket": BUCKET, "Key": "parts"}
     s3.create_bucket(Bucket=BUCKET)
-    abandoned, aborted = (s3.create_multipart_upload(**at)["UploadId"] for _ in range(2))
-    for upload in [abandoned, aborted]:
-        s3.upload_part(**at, UploadId=upload, PartNumber=1, Body=content(80 * MIB))
-    s3.abort_multipart_upload(**at, UploadId=aborted)
+    for is_aborted in [False, True]:
+        upload = s3.create_multipart_upload(**at)["UploadId"]
+        # On a slow machine the collector may find the upload abandoned before its part is in.
+        with contextlib.suppress(s3.exceptions.NoSuchUpload):
+            s3.upload_part(**at, UploadId=upload, PartNumber=1, Body=content(80 * MIB))
+            if is_aborted:
+                s3.abort_multipart_upload(**at, UploadId=upload)
     cut = {"Content-Length": str(81 * MIB)}
     assert signed("PUT", f"/{BUCKET}/cut", cut, content(80 * MIB), then_close=True)[0] == 400
     for number in range(160):

@@ -347,7 +347,7 @@ fn deep_dask_and_spark_write_the_same_parts() {
     with_engines(
         &Site::start(1),
         r#"
-        trap 'kill $(jobs -p)' EXIT
+        trap 'kill -KILL $(jobs -p)' EXIT
         dask="$UNDERPIN_PYTHON -m dask"
         $dask scheduler --host 127.0.0.1 --port $PORT --no-dashboard \
             --dashboard-address 127.0.0.1:0 >dask.log 2>&1 &

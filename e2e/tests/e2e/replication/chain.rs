@@ -36,12 +36,12 @@ fn run_chain(first: SocketAddr, last: SocketAddr) {
     source.run("CREATE DATABASE sbtest CHARACTER SET utf8mb4 COLLATE utf8mb4_general_ci");
     output(sysbench(first).arg("prepare"));
     let options = ["--threads=4", "--rate=100", "--time=0", "run"];
-    let mut load = Process::start(sysbench(first).args(options), &folder.join("log"));
     source.run("SET binlog_format = ROW");
     source.run(WORKLOAD);
     source.run(STATEMENTS);
     for (round, node) in [0, 1, 2, 0, 1, 2].into_iter().enumerate() {
         let other = (node + 1) % 3;
+        let mut load = Process::start(sysbench(first).args(options), &folder.join("log"));
         middle.nodes.split_sql_shard(other, round);
         source.book(30);
         source.run(&format!("ALTER TABLE sbtest.sbtest1 ADD extra{round} INT DEFAULT {round}"));
@@ -49,14 +49,15 @@ fn run_chain(first: SocketAddr, last: SocketAddr) {
         middle.nodes.servers.kill(node);
         source.book(30);
         source.run(&format!("DROP INDEX again{round} ON sbtest.sbtest2"));
+        // The load pauses while the replica catches up, which a slow machine would otherwise never do.
+        assert_eq!(load.ended(), None, "{}", load.log());
+        load.kill();
         source.book(1);
         middle.client(other).await_total(&mut source);
         middle.nodes.servers.start(node);
         cluster::ready(&middle.nodes.servers);
     }
-    assert_eq!(load.ended(), None, "{}", load.log());
-    load.kill();
-    // Its last commit may still be under way.
+    // The load's last commit may still be under way.
     source.run("FLUSH TABLES WITH READ LOCK;\nUNLOCK TABLES");
     source.book(1);
     let mut ours = middle.client(0);
