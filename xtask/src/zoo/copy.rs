@@ -17,6 +17,8 @@ const PARTS: &[&str] = &[
     "Cargo.toml",
     "Cargo.lock",
     "crates",
+    "services",
+    "examples/seats",
     "xtask",
     "e2e",
     "bench",
