@@ -86,7 +86,7 @@ fn wanted_of_span(cx: &Context, id: ShardId) -> Option<Change> {
         lost: &|node| cx.core.roster.is_silent_for(node, patience, now),
         caught_up: &|replica| shard.raft.is_caught_up(replica),
     };
-    // A vote stays until the copy that is to have it is ready, also while that one's node is down.
+    // A vote stays until the replica that is to have it is ready, also while that one's node is down.
     let votes = |node| membership.voters.values().any(|voter| *voter == node);
     let awaits = map.active().any(|record| !votes(record.node));
     let takes_a_vote = |change: &Change| change.demote.len() > change.promote.len();

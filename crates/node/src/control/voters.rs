@@ -1,7 +1,7 @@
 //! Where a shard's replicas live, and which of them vote: a pure function from what its leader sees to
 //! the next change of membership.
 //!
-//! Every node has a copy of these shards, since it answers from its own what may be answered so. How many
+//! Every node has a replica of these shards, since it answers from its own what may be answered so. How many
 //! of them vote follows from how many nodes there are:
 //!
 //! | nodes | votes | survives |
@@ -10,10 +10,10 @@
 //! | 3, 4 | 3 | the loss of one |
 //! | 5 and more | 5 | the loss of two |
 //!
-//! A cluster that was founded with other numbers keeps them. Copies learn first and vote once they have
+//! A cluster that was founded with other numbers keeps them. Replicas learn first and vote once they have
 //! caught up; two at a time, since an even number of voters survives no more than one less does. A vote
-//! leaves a node that is drained, or was silent for long, for a copy that is ready to take it: so there is
-//! never one vote less in between. A drained node keeps its copy, under the same id, until it is removed:
+//! leaves a node that is drained, or was silent for long, for a replica that is ready to take it: so there is
+//! never one vote less in between. A drained node keeps its replica, under the same id, until it is removed:
 //! ids of replicas never come again.
 
 use base::{Membership, NodeId, ReplicaId};
@@ -67,7 +67,7 @@ impl View<'_> {
         })
     }
 
-    /// Copies that could vote at once.
+    /// Replicas that could vote at once.
     fn ready(&self) -> impl Iterator<Item = ReplicaId> {
         let learners = self.membership.learners.iter();
         let may = |node: NodeId| self.takes_votes(node) && (self.live)(node);

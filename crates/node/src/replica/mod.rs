@@ -191,7 +191,7 @@ impl Replica {
 
     /// When it wants to be looked at, if nothing happens first.
     pub fn wants_at(&self, core: &Core) -> Option<Mono> {
-        let moment = self.writes.holds.moment_ends_at();
+        let moment = self.writes.locks.pause_ends_at();
         let own = [self.raft.rests_until(core), self.sleeps_until(), self.watches_until(), moment];
         own.into_iter().flatten().chain(self.driver.deadline()).min()
     }

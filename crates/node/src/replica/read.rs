@@ -219,7 +219,7 @@ impl Replica {
         let writes = &self.writes;
         if parted
             || !writes.queue.is_empty()
-            || !writes.holds.are_none()
+            || !writes.locks.are_none()
             || !writes.deferred.is_empty()
         {
             self.wait_for_own_writes(core, &mut waiters);
@@ -259,7 +259,7 @@ impl Replica {
     fn wait_for_own_writes(&mut self, core: &Core, waiters: &mut Vec<(Waiter, Consistency)>) {
         let streams = self.writes.queue.iter().filter_map(|write| write.origin.stream(core.me));
         let parted = self.writes.parted().iter().filter_map(|origin| origin.stream(core.me));
-        let streams = streams.chain(self.writes.holds.streams(core.me)).chain(parted);
+        let streams = streams.chain(self.writes.locks.streams(core.me)).chain(parted);
         let streams = streams.chain(self.writes.deferred.streams());
         let streams: BTreeSet<(NodeId, ConnId)> = streams.collect();
         let waits = |(waiter, _): &mut (Waiter, Consistency)| {

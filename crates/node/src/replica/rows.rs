@@ -258,7 +258,7 @@ pub(super) struct Lead<'a> {
     /// Among these are sleepers that were woken, and wait no less for that.
     pub queue: &'a VecDeque<Proposal>,
     /// Keys that are not for everybody, if that matters to who looks.
-    pub holds: Option<&'a KeyLocks>,
+    pub locks: Option<&'a KeyLocks>,
     /// Which keys the shard has, if some have come or gone.
     pub bounds: Option<Arc<Bounds>>,
     /// Since when it leads.
@@ -371,8 +371,8 @@ impl<'a> View<'a> {
 impl Rows for View<'_> {
     fn get(&self, key: &RowKey) -> Option<Bytes> {
         self.looked.set(self.looked.get() + 1);
-        let holds = self.lead.as_ref().and_then(|lead| lead.holds);
-        if holds.is_some_and(|holds| !holds.are_none() && holds.keep_alone(key)) {
+        let locks = self.lead.as_ref().and_then(|lead| lead.locks);
+        if locks.is_some_and(|locks| !locks.are_none() && locks.is_locked_exclusively(key)) {
             self.met_held.set(true);
         }
         if let Some(bounds) = self.lead.as_ref().and_then(|lead| lead.bounds.as_ref())
@@ -410,7 +410,9 @@ impl Rows for View<'_> {
             lead.ahead.rows_of(row::space(request.bucket)).for_each(|at| listing.written(at));
             // A transaction over several shards may be about to create a key.
             let all = row::place(request.bucket.range(), b"");
-            self.met_held.set(self.met_held() || lead.holds.is_some_and(|it| it.keep_alone(&all)));
+            self.met_held.set(
+                self.met_held() || lead.locks.is_some_and(|it| it.is_locked_exclusively(&all)),
+            );
         }
         Listed::Ready(listing)
     }
@@ -441,9 +443,9 @@ impl Rows for View<'_> {
     }
 
     fn changed(&self, space: Space, prefix: &[u8], since: Stamp) -> bool {
-        if let Some(holds) = self.lead.as_ref().and_then(|lead| lead.holds)
+        if let Some(locks) = self.lead.as_ref().and_then(|lead| lead.locks)
             && let Some(bucket) = row::bucket_of(space)
-            && holds.keep_alone(&row::place(bucket.range(), prefix))
+            && locks.is_locked_exclusively(&row::place(bucket.range(), prefix))
         {
             self.met_held.set(true);
         }

@@ -420,7 +420,7 @@ fn start_scans(core: &mut Core, scans: &mut Scans, replica: &mut Replica) {
             continue;
         }
         if let Some(name) = walk.opens() {
-            replica.open_moment(core, scans, &walk, name);
+            replica.open_snapshot_view(core, scans, &walk, name);
             continue;
         }
         let Some(mut walk) = replica.unless_open(walk) else { continue };

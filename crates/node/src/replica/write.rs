@@ -69,7 +69,7 @@ pub(super) struct Writes {
     /// When this leadership began, by the shard's time.
     pub led_since: Stamp,
     /// Keys that transactions over several shards hold.
-    pub holds: KeyLocks,
+    pub locks: KeyLocks,
     /// The leadership whose holds these are.
     pub locks_of: Option<Term>,
 }
@@ -82,12 +82,12 @@ impl Writes {
 
     /// What commands may know of it.
     pub fn lead(&self, events: Events, apply_level: u32) -> Lead<'_> {
-        let (ahead, sleepers, holds) = (&self.ahead, &self.sleepers, Some(&self.holds));
+        let (ahead, sleepers, locks) = (&self.ahead, &self.sleepers, Some(&self.locks));
         Lead {
             ahead,
             sleepers,
             queue: &self.queue,
-            holds,
+            locks,
             bounds: None,
             since: self.led_since,
             first_run: None,
@@ -221,9 +221,9 @@ impl Replica {
     /// Packs the commands that wait into entries and appends them.
     pub fn flush_proposals(&mut self, core: &mut Core) {
         self.wake_overdue(core);
-        self.writes.holds.end_late_moments(core.now.mono);
-        if self.writes.holds.freed() {
-            let mut waited = self.writes.holds.take_aside();
+        self.writes.locks.end_late_pauses(core.now.mono);
+        if self.writes.locks.freed() {
+            let mut waited = self.writes.locks.take_aside();
             waited.append(&mut self.writes.queue);
             self.writes.queue = waited;
         }
@@ -274,8 +274,8 @@ impl Replica {
                 continue;
             }
             let Some(next) = self.writes.deferred.line_up(core.me, next) else { continue };
-            if !self.writes.holds.are_none() && self.is_held_up(core.me, &next) {
-                self.writes.holds.put_aside(next);
+            if !self.writes.locks.are_none() && self.must_wait_for_lock(core.me, &next) {
+                self.writes.locks.put_aside(next);
                 continue;
             }
             if let Command::Sweep { index } = next.command {

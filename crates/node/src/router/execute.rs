@@ -105,9 +105,9 @@ pub(crate) fn execute(
             Moment::Hold { ms } => {
                 let walk = Sought::Moment { view, step };
                 let request = Wanted::Walk(WalkRequest { bucket, walk });
-                replica.begin_moment(cx.core, Walk { origin, request, until }, ms);
+                replica.pause_writes(cx.core, Walk { origin, request, until }, ms);
             }
-            _ => replica.end_moment(cx.core, origin, view),
+            _ => replica.resume_writes(cx.core, origin, view),
         },
         Call::Walk(request) => {
             let request = Wanted::Walk(request);

@@ -1,7 +1,8 @@
-//! A client asks which buckets and shards there are.
+//! Answers a client's questions about which buckets, shards and logs exist.
 //!
-//! A change of them is acknowledged by the leader of the cluster's own log, a moment before other nodes have
-//! applied it. So these ask how far that log is, and wait for their map. One that is cut off says what it knows.
+//! The leader of `meta` acknowledges a change shortly before the other nodes have applied it. So a
+//! question first asks that leader for its newest version, and waits until the map here has it. A node
+//! that cannot reach the leader answers from the map that it has.
 
 use super::leaderless::NO_BUCKET;
 use super::{Context, Purpose};
@@ -156,7 +157,7 @@ impl Catalog {
                     Answer::Integer(i64::from(number)),
                     Answer::Bytes(name.into()),
                 ]),
-                // Who has made none is told what a Redis says.
+                // A cluster without buckets answers as Redis does.
                 None if !self.has_user_buckets(cx) => Answer::Nil,
                 None => Answer::Error(NO_BUCKET.into()),
             },

@@ -1,4 +1,4 @@
-//! DBSIZE of a bucket with shards of its own: many of them are asked at a time, each as of its own moment.
+//! `DBSIZE` of a sharded bucket. Many shards are asked at a time, and each counts when it is asked.
 
 use super::{Context, Purpose, gone};
 use crate::core::Origin;

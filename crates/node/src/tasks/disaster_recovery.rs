@@ -1,11 +1,11 @@
-//! Disaster recovery: replicas of shards are lost for good, and what is left goes on.
+//! Disaster recovery: some replicas are lost for good, and the others go on without a majority.
 //!
-//! Whoever asks hears from every node which replicas it has, chooses for each shard without a majority the one
-//! that has most ([`api::recover`]), and says so to all. The node that has it looks again: the copy must
-//! be as it was, know no leader, and be one of too few to elect one.
+//! The operator's command asks every node which replicas it has. For each shard without a majority it
+//! chooses the one with the longest log ([`api::recover`]), and tells all nodes. The node of that
+//! replica checks again that it is unchanged, knows no leader, and cannot elect one.
 //!
-//! Nodes that are lost are let in no more from that moment on. The operator has the cluster's map say the
-//! same, by which every node knows it and none forgets it.
+//! From then on the lost nodes are refused. The command also records that in the cluster map, so that
+//! every node learns it and none forgets it.
 
 use super::Context;
 use crate::core::shard_ids::is_local;
@@ -80,7 +80,7 @@ pub(super) fn take_over(cx: &mut Context, order: &TakeOver) -> u64 {
     taken
 }
 
-/// `None`: the copy is not here.
+/// Returns `None` if the replica is not on this node.
 fn inherit(cx: &mut Context, heir: &Heir) -> Option<Result<(), &'static str>> {
     let Heir { shard: id, replica, term, last, others } = heir;
     if is_local(*id) {
@@ -118,7 +118,8 @@ fn inherit(cx: &mut Context, heir: &Heir) -> Option<Result<(), &'static str>> {
     Some(Err(why))
 }
 
-/// Nothing is left of a shard: it begins again, empty, with the copy that this node was to have.
+/// Nothing is left of a shard, so it starts again without data, from the replica that this node was
+/// to have.
 fn begin_empty(cx: &mut Context, id: ShardId, replica: ReplicaId) {
     tracing::warn!(node = %cx.core.me, shard = %id, "starting again without data, as the operator ordered");
     let membership = Membership::of_voters([(replica, cx.core.me)]);

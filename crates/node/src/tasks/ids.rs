@@ -24,7 +24,7 @@ use std::time::Duration;
 const _: [(); id::EPOCHS as usize] = [(); snowflake::EPOCHS as usize];
 
 /// How long a request may take.
-const WISH: Duration = Duration::from_secs(2);
+const REFILL: Duration = Duration::from_secs(2);
 /// The pause after one that failed.
 const PAUSE: Duration = Duration::from_millis(50);
 /// Numbers that a node asks for at once, at most.
@@ -36,8 +36,8 @@ const IDLE: Duration = Duration::from_secs(60);
 #[derive(Debug, Default)]
 pub(crate) struct Ids {
     sources: BTreeMap<Bytes, Source>,
-    /// Wishes under way, by their numbers.
-    wishes: BTreeMap<u64, Bytes>,
+    /// The requests for supplies that are in flight, by their numbers.
+    refills: BTreeMap<u64, Bytes>,
     numbered: u64,
     /// Requests for strict namespaces, rewritten for the log. The node dispatches them.
     pub redirected: Vec<Request>,
@@ -54,7 +54,7 @@ struct Source {
     /// There is no stock to be kept.
     strict: bool,
     waiting: VecDeque<Waiting>,
-    wishes: bool,
+    refills: bool,
     /// No further request before then.
     again_at: Mono,
     used: Mono,
@@ -74,7 +74,7 @@ impl Source {
             stock: None,
             strict: false,
             waiting: VecDeque::new(),
-            wishes: false,
+            refills: false,
             again_at: now,
             used: now,
         }
@@ -159,7 +159,7 @@ impl Ids {
     fn wish(&self, name: &Bytes, now: Mono) -> Option<id::Command> {
         let source = self.sources.get(name)?;
         let wanted = !source.waiting.is_empty() || now.since(source.used) < IDLE.as_nanos() as u64;
-        let may = !source.wishes && source.again_at <= now && wanted;
+        let may = !source.refills && source.again_at <= now && wanted;
         let Wish { held, count } = source.wish(now).filter(|_| may)?;
         Some(id::Command::Supply { name: name.clone(), held, count })
     }
@@ -188,7 +188,7 @@ impl Ids {
         self.wake_at = None;
         let idle = IDLE.as_nanos() as u64;
         self.sources.retain(|_, source| {
-            source.wishes || !source.waiting.is_empty() || now.since(source.used) < idle
+            source.refills || !source.waiting.is_empty() || now.since(source.used) < idle
         });
         let names: Vec<Bytes> = self.sources.keys().cloned().collect();
         names.iter().for_each(|name| self.serve(cx, name));
@@ -241,14 +241,14 @@ impl Ids {
 
     fn ask_for_supply(&mut self, cx: &mut Context, name: &Bytes, command: id::Command) {
         let Some(source) = self.sources.get_mut(name) else { return };
-        source.wishes = true;
+        source.refills = true;
         self.numbered += 1;
         let seq = self.numbered;
-        self.wishes.insert(seq, name.clone());
+        self.refills.insert(seq, name.clone());
         cx.router.clients.enqueue(Request {
             conn: Caller::Ids.conn(),
             seq,
-            deadline: cx.core.now.mono + WISH,
+            deadline: cx.core.now.mono + REFILL,
             consistency: Consistency::Strong,
             call: Call::Id(command),
         });
@@ -257,9 +257,9 @@ impl Ids {
     /// What became of one of this node's own requests.
     pub fn supply_answered(&mut self, cx: &mut Context, seq: u64, result: Result<Reply, Failure>) {
         let now = cx.core.now.mono;
-        let Some(name) = self.wishes.remove(&seq) else { return };
+        let Some(name) = self.refills.remove(&seq) else { return };
         let Some(source) = self.sources.get_mut(&name) else { return };
-        source.wishes = false;
+        source.refills = false;
         match result {
             Ok(Reply::Id(answer)) => match source.supply(now, *answer) {
                 Ok(()) => {}

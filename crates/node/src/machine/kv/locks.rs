@@ -1,12 +1,12 @@
-//! Keys that transactions over several shards hold at this leader, and commands that wait for them.
+//! The key locks of transactions across shards, and the commands that wait for them.
 //!
-//! Holds are in the leader's memory only. A leader that begins knows the pledges, which are rows, and takes
-//! their keys; of everything else it knows nothing, so a transaction that held keys at the leader before it
-//! is told so and begins anew.
+//! Locks exist only in the leader's memory. A new leader locks the keys of the prepare records, which
+//! are rows, and knows of no other lock. A transaction that had locks at the previous leader is
+//! therefore refused and retried.
 //!
-//! Who finds a key held is put *aside* until something is let go of, then goes on in its old order. That
-//! can't end in a circle: plain commands hold nothing, a transaction that has pledged asks for nothing more,
-//! and of two others the younger one never waits for the older.
+//! A command that meets a lock is put *aside* until one is released, and then goes on in its old order.
+//! There is no deadlock: plain commands lock nothing, a prepared transaction asks for no further
+//! lock, and of two other transactions the newer never waits for the older (wait-die).
 
 use crate::core::Origin;
 use crate::machine::Proposal;
@@ -16,40 +16,41 @@ use state::legs::{Ledger, Name, Prefix, Step, position};
 use state::{Command, RowKey, row};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// What one transaction holds.
+/// One transaction's locks.
 #[derive(Debug)]
-struct Hold {
+struct Locks {
     /// When it began.
     since: u64,
-    /// When it last held something more here, or pledged.
+    /// When it last took a lock here, or prepared.
     at: Mono,
-    /// The node that works for it; `None`: this one, or nobody knows.
+    /// The node that runs it; `None` if it is this one, or unknown.
     from: Option<NodeId>,
-    /// The keys, and whether nobody else may hold them.
+    /// The keys, and whether each is locked exclusively.
     keys: BTreeMap<RowKey, bool>,
-    /// When the first of them ends.
+    /// When the first of them expires.
     ends_ms: u64,
-    pledged: bool,
+    prepared: bool,
 }
 
-/// All that is held here.
+/// All locks of a shard.
 #[derive(Debug, Default)]
 pub(crate) struct KeyLocks {
-    by_name: BTreeMap<Name, Hold>,
+    by_name: BTreeMap<Name, Locks>,
     by_key: BTreeMap<RowKey, BTreeSet<Name>>,
-    /// Keys that are on their way to another shard, or from one. They are held until the
-    /// shard's bounds have changed.
+    /// Ranges that are moving to or from another shard. They are locked until the shard's bounds
+    /// have changed.
     ranges: BTreeMap<Name, KeyRange>,
     /// Those of them that an entry gives away which is not applied yet.
     given: BTreeSet<Name>,
-    /// Moments for which nobody may write here (`tasks/snapshot_read.rs`), each until then at most.
-    moments: BTreeMap<u64, Mono>,
+    /// The snapshots for which writes are paused (`tasks/snapshot_read.rs`), each with its
+    /// deadline.
+    pauses: BTreeMap<u64, Mono>,
     aside: VecDeque<Proposal>,
-    /// Something was let go of since those who are aside last looked.
+    /// A lock has been released since the commands that are aside last ran.
     freed: bool,
 }
 
-/// What becomes of who wants to hold keys.
+/// What happens to a request for locks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Admission {
     /// They are free.
@@ -61,44 +62,44 @@ pub(crate) enum Admission {
 }
 
 impl KeyLocks {
-    /// Whether nothing is held, and nobody waits.
+    /// Whether nothing is locked and nothing waits.
     pub fn are_none(&self) -> bool {
-        self.hold_nothing() && self.moments.is_empty() && self.aside.is_empty()
+        self.locks_nothing() && self.pauses.is_empty() && self.aside.is_empty()
     }
 
-    /// Nobody writes until then, or until the moment is [over](Holds::end_moment).
-    pub fn begin_moment(&mut self, name: u64, until: Mono) {
-        self.moments.insert(name, until);
+    /// Pauses writes for a snapshot, at most until `until`.
+    pub fn pause_writes(&mut self, name: u64, until: Mono) {
+        self.pauses.insert(name, until);
     }
 
-    /// Whether nobody may write now.
-    pub fn are_in_moment(&self) -> bool {
-        !self.moments.is_empty()
+    /// Whether writes are paused.
+    pub fn are_writes_paused(&self) -> bool {
+        !self.pauses.is_empty()
     }
 
-    /// Others may write again. Whether nobody has since the moment began.
-    pub fn end_moment(&mut self, name: u64) -> bool {
-        let held = self.moments.remove(&name).is_some();
+    /// Resumes writes. Returns whether they were paused all the time.
+    pub fn resume_writes(&mut self, name: u64) -> bool {
+        let held = self.pauses.remove(&name).is_some();
         self.freed |= held;
         held
     }
 
-    /// Those moments end whose time is up.
-    pub fn end_late_moments(&mut self, now: Mono) {
-        let before = self.moments.len();
-        self.moments.retain(|_, until| now < *until);
-        self.freed |= self.moments.len() < before;
+    /// Ends the pauses whose deadline has passed.
+    pub fn end_late_pauses(&mut self, now: Mono) {
+        let before = self.pauses.len();
+        self.pauses.retain(|_, until| now < *until);
+        self.freed |= self.pauses.len() < before;
     }
 
-    /// When the next one's is.
-    pub fn moment_ends_at(&self) -> Option<Mono> {
-        self.moments.values().min().copied()
+    /// The next such deadline.
+    pub fn pause_ends_at(&self) -> Option<Mono> {
+        self.pauses.values().min().copied()
     }
 
-    /// Who holds a key, a part of it, or something that it is a part of.
+    /// The transactions whose locks overlap a key, and whether each lock is exclusive.
     fn holders(&self, key: &RowKey) -> impl Iterator<Item = (Name, bool)> {
         let bucket = row::bucket_of(key.space);
-        // Whoever wants many keys is in the way of all that is held among them.
+        // A lock on many keys overlaps every lock among them.
         let all = bucket.filter(|_| key.key.is_empty());
         let many = Prefix::of(key).or(all.map(|bucket| Prefix { bucket, start: Bytes::new() }));
         let mut met: Vec<_> = match &many {
@@ -117,28 +118,28 @@ impl KeyLocks {
         keys.chain(moving.map(|(name, _)| (*name, true)))
     }
 
-    /// What is held of a bucket.
+    /// The locks in a bucket.
     fn within(&self, bucket: Bucket) -> impl Iterator<Item = (&RowKey, &BTreeSet<Name>)> {
         let space = row::space(bucket);
         let first = RowKey { space, key: Bytes::new() };
         self.by_key.range(first..).take_while(move |(at, _)| at.space == space)
     }
 
-    /// Whether a command that no transaction is behind may not write this key.
-    pub fn keep(&self, key: &RowKey) -> bool {
-        !self.hold_nothing() && self.holders(key).next().is_some()
+    /// Whether a lock keeps a plain command from writing this key.
+    pub fn blocks_write(&self, key: &RowKey) -> bool {
+        !self.locks_nothing() && self.holders(key).next().is_some()
     }
 
     /// Whether a transaction is about to write this key.
-    pub fn keep_alone(&self, key: &RowKey) -> bool {
-        !self.hold_nothing() && self.holders(key).any(|(_, alone)| alone)
+    pub fn is_locked_exclusively(&self, key: &RowKey) -> bool {
+        !self.locks_nothing() && self.holders(key).any(|(_, exclusive)| exclusive)
     }
 
-    fn hold_nothing(&self) -> bool {
+    fn locks_nothing(&self) -> bool {
         self.by_name.is_empty() && self.ranges.is_empty()
     }
 
-    /// Whether a range of keys may be held: nothing in it is.
+    /// A range can be locked only if nothing in it is.
     pub fn admit_range(&self, name: Name, range: &KeyRange) -> Admission {
         let held = self
             .by_key
@@ -156,18 +157,18 @@ impl KeyLocks {
         self.ranges.insert(name, range);
     }
 
-    /// Whether a transaction still holds a range.
+    /// Whether a transaction still has its lock on a range.
     pub fn has_range(&self, name: Name, range: &KeyRange) -> bool {
         self.ranges.get(&name) == Some(range)
     }
 
-    /// The range that it holds.
+    /// The range that a transaction has locked.
     pub fn range_of(&self, name: Name) -> Option<&KeyRange> {
         self.ranges.get(&name)
     }
 
-    /// Somebody still works for it.
-    pub fn keep_on(&mut self, name: Name, now: Mono) {
+    /// Notes that a transaction is still alive.
+    pub fn touch(&mut self, name: Name, now: Mono) {
         if let Some(hold) = self.by_name.get_mut(&name) {
             hold.at = now;
         }
@@ -196,15 +197,15 @@ impl KeyLocks {
         self.freed = true;
     }
 
-    /// Whether a transaction that began at `since` may hold these keys.
-    pub fn admit(&self, name: Name, since: u64, alone: bool, keys: &[RowKey]) -> Admission {
+    /// Whether a transaction that began at `since` may lock these keys.
+    pub fn admit(&self, name: Name, since: u64, exclusive: bool, keys: &[RowKey]) -> Admission {
         let mut admission = Admission::Free;
         for key in keys {
-            for (other, other_alone) in self.holders(key) {
+            for (other, is_exclusive) in self.holders(key) {
                 if other == name {
                     continue;
                 }
-                if !alone && !other_alone {
+                if !exclusive && !is_exclusive {
                     // Readers whose locks overlap would otherwise keep a writer waiting forever.
                     if self.has_waiting_writer(key) {
                         return Admission::GiveWay;
@@ -218,7 +219,7 @@ impl KeyLocks {
                     continue;
                 };
                 let is_older = (holder.since, other) < (since, name);
-                if is_older && !holder.pledged {
+                if is_older && !holder.prepared {
                     return Admission::GiveWay;
                 }
                 admission = Admission::Wait;
@@ -239,10 +240,10 @@ impl KeyLocks {
         })
     }
 
-    /// It holds them from now on.
+    /// Locks the keys.
     pub fn take(
         &mut self,
-        (name, since, alone): (Name, u64, bool),
+        (name, since, exclusive): (Name, u64, bool),
         origin: Origin,
         now: Mono,
         keys: impl Iterator<Item = RowKey>,
@@ -250,24 +251,25 @@ impl KeyLocks {
     ) {
         let from = if let Origin::Peer(node, ..) = origin { Some(node) } else { None };
         let fresh =
-            || Hold { since, at: now, from, keys: BTreeMap::new(), ends_ms, pledged: false };
+            || Locks { since, at: now, from, keys: BTreeMap::new(), ends_ms, prepared: false };
         let hold = self.by_name.entry(name).or_insert_with(fresh);
         hold.at = now;
         hold.ends_ms = hold.ends_ms.min(ends_ms);
         for key in keys {
-            *hold.keys.entry(key.clone()).or_insert(alone) |= alone;
+            *hold.keys.entry(key.clone()).or_insert(exclusive) |= exclusive;
             self.by_key.entry(key).or_default().insert(name);
         }
     }
 
-    /// Whether it still holds what it held and has read, and nothing of that has ended by now.
+    /// Whether a transaction still has its locks on what it has read, and none of those keys has
+    /// expired.
     pub fn has(&self, name: Name, stamp: Stamp, reads: &[RowKey]) -> bool {
-        let held = |hold: &Hold| reads.iter().all(|key| hold.keys.contains_key(key));
+        let held = |hold: &Locks| reads.iter().all(|key| hold.keys.contains_key(key));
         self.by_name.get(&name).is_some_and(|hold| stamp.millis() < hold.ends_ms && held(hold))
     }
 
-    /// Whether it has these to itself.
-    pub fn has_alone(&self, name: Name, mut keys: impl Iterator<Item = RowKey>) -> bool {
+    /// Whether it has locked these keys exclusively.
+    pub fn has_exclusive(&self, name: Name, mut keys: impl Iterator<Item = RowKey>) -> bool {
         let Some(hold) = self.by_name.get(&name) else { return false };
         keys.all(|key| {
             let whole = RowKey { space: key.space, key: Bytes::new() };
@@ -275,27 +277,27 @@ impl KeyLocks {
         })
     }
 
-    /// Its changes will take place, or not, whatever happens to who works for it.
-    pub fn pledge(&mut self, name: Name, now: Mono) {
+    /// Notes that it has prepared. Its locks now outlive the node that runs it.
+    pub fn prepare(&mut self, name: Name, now: Mono) {
         if let Some(hold) = self.by_name.get_mut(&name) {
-            (hold.pledged, hold.at) = (true, now);
+            (hold.prepared, hold.at) = (true, now);
         }
     }
 
-    /// It holds nothing any more, unless it has pledged something.
-    pub fn let_go(&mut self, name: Name) {
-        if self.by_name.get(&name).is_some_and(|hold| !hold.pledged) {
+    /// Releases its locks, unless it has prepared.
+    pub fn release_unprepared(&mut self, name: Name) {
+        if self.by_name.get(&name).is_some_and(|hold| !hold.prepared) {
             self.release(name);
         }
     }
 
-    /// It will never happen: neither keys nor a range are its own, so it can't be committed here.
+    /// Releases all its locks, so that it can never commit here.
     pub fn abandon(&mut self, name: Name) {
         self.release(name);
         self.drop_range(name);
     }
 
-    /// It holds no keys any more. A range stays on its way until the bounds have changed.
+    /// Releases its keys. A range stays locked until the bounds have changed.
     pub fn release(&mut self, name: Name) {
         let Some(hold) = self.by_name.remove(&name) else { return };
         for key in hold.keys.keys() {
@@ -309,34 +311,34 @@ impl KeyLocks {
         self.freed = true;
     }
 
-    /// This replica leads from now on: what was pledged is held, and nothing else.
+    /// This replica has become the leader. Exactly the keys of the prepare records are locked.
     pub fn begin(&mut self, ledger: &Ledger, now: Mono) {
         (self.by_name, self.by_key) = (BTreeMap::new(), BTreeMap::new());
         self.ranges = ledger.coming().map(|(name, range)| (name, range.clone())).collect();
         for (name, pledged) in ledger.pledges() {
-            for (keys, alone) in [(&pledged.changes, true), (&pledged.reads, false)] {
-                self.take((name, 0, alone), Origin::Own, now, keys.iter().cloned(), u64::MAX);
+            for (keys, exclusive) in [(&pledged.changes, true), (&pledged.reads, false)] {
+                self.take((name, 0, exclusive), Origin::Own, now, keys.iter().cloned(), u64::MAX);
             }
-            self.pledge(name, now);
+            self.prepare(name, now);
         }
         self.freed = true;
     }
 
-    /// Transactions that should have come to an end: they hold keys and pledged nothing since `before`, or
-    /// who works for them is gone.
+    /// The transactions that have not prepared, and have been silent since `before` or have lost
+    /// their node.
     pub fn overdue(&self, before: Mono, gone: impl Fn(NodeId) -> bool) -> Vec<Name> {
         let over =
-            |hold: &Hold| !hold.pledged && (hold.at <= before || hold.from.is_some_and(&gone));
+            |hold: &Locks| !hold.prepared && (hold.at <= before || hold.from.is_some_and(&gone));
         self.by_name.iter().filter(|(_, hold)| over(hold)).map(|(name, _)| *name).collect()
     }
 
-    /// Transactions that pledged before `before` and are still waited for.
+    /// The transactions that prepared before `before` and are not settled.
     pub fn unsettled(&self, before: Mono) -> Vec<Name> {
-        let old = |hold: &Hold| hold.pledged && hold.at <= before;
+        let old = |hold: &Locks| hold.prepared && hold.at <= before;
         self.by_name.iter().filter(|(_, hold)| old(hold)).map(|(name, _)| *name).collect()
     }
 
-    // ---- those who wait ----------------------------------------------------------------------
+    // ---- waiting commands
 
     /// Whether a command must follow others of its stream that are aside.
     pub fn follows(&self, me: NodeId, origin: Origin) -> bool {
@@ -344,7 +346,7 @@ impl KeyLocks {
         stream.is_some() && self.aside.iter().any(|waits| waits.origin.stream(me) == stream)
     }
 
-    /// Waits until something is let go of.
+    /// Lets a command wait until a lock is released.
     pub fn put_aside(&mut self, proposal: Proposal) {
         self.aside.push_back(proposal);
     }
@@ -354,12 +356,12 @@ impl KeyLocks {
         self.aside.iter().filter_map(move |waits| waits.origin.stream(me))
     }
 
-    /// Whether some of those who wait may go on.
+    /// Whether a waiting command may be able to go on.
     pub fn freed(&self) -> bool {
         self.freed && !self.aside.is_empty()
     }
 
-    /// Those who wait, if some of them may go on.
+    /// Takes the waiting commands, if a lock has been released.
     pub fn take_aside(&mut self) -> VecDeque<Proposal> {
         match std::mem::take(&mut self.freed) {
             true => std::mem::take(&mut self.aside),
@@ -367,14 +369,14 @@ impl KeyLocks {
         }
     }
 
-    /// Some of those who wait.
+    /// Takes some of the waiting commands.
     pub fn take_aside_if(&mut self, which: impl Fn(&Proposal) -> bool) -> VecDeque<Proposal> {
         let (taken, left) = self.aside.drain(..).partition(which);
         self.aside = left;
         taken
     }
 
-    /// Everybody who waits: this replica leads no more.
+    /// Takes all waiting commands, because this replica no longer leads.
     pub fn leave(&mut self) -> VecDeque<Proposal> {
         std::mem::take(self).aside
     }
@@ -402,100 +404,104 @@ mod tests {
         RowKey { space: row::space(Bucket(0)), key: Bytes::new() }
     }
 
-    fn hold(holds: &mut KeyLocks, name: u64, alone: bool, keys: &[RowKey]) {
+    fn hold(locks: &mut KeyLocks, name: u64, exclusive: bool, keys: &[RowKey]) {
         let keys = keys.iter().cloned();
-        holds.take((Name(0, name), name, alone), Origin::Own, NOW, keys, u64::MAX);
+        locks.take((Name(0, name), name, exclusive), Origin::Own, NOW, keys, u64::MAX);
     }
 
     #[test]
     fn the_younger_gives_way_and_the_older_waits() {
-        let mut holds = KeyLocks::default();
-        hold(&mut holds, 5, true, &[key("a")]);
-        let admit = |holds: &KeyLocks, name, alone, key| {
-            holds.admit(Name(0, name), name, alone, std::slice::from_ref(&key))
+        let mut locks = KeyLocks::default();
+        hold(&mut locks, 5, true, &[key("a")]);
+        let admit = |locks: &KeyLocks, name, exclusive, key| {
+            locks.admit(Name(0, name), name, exclusive, std::slice::from_ref(&key))
         };
-        assert_eq!(admit(&holds, 9, true, key("b")), Admission::Free);
-        assert_eq!(admit(&holds, 9, true, key("a")), Admission::GiveWay);
-        assert_eq!(admit(&holds, 3, false, key("a")), Admission::Wait);
-        assert_eq!(admit(&holds, 5, true, key("a")), Admission::Free, "it has it");
-        holds.pledge(Name(0, 5), NOW);
-        assert_eq!(admit(&holds, 9, true, key("a")), Admission::Wait, "that one asks for no more");
-        holds.release(Name(0, 5));
-        assert!(holds.are_none() && !holds.keep(&key("a")));
+        assert_eq!(admit(&locks, 9, true, key("b")), Admission::Free);
+        assert_eq!(admit(&locks, 9, true, key("a")), Admission::GiveWay);
+        assert_eq!(admit(&locks, 3, false, key("a")), Admission::Wait);
+        assert_eq!(admit(&locks, 5, true, key("a")), Admission::Free, "it has it");
+        locks.prepare(Name(0, 5), NOW);
+        assert_eq!(admit(&locks, 9, true, key("a")), Admission::Wait, "that one asks for no more");
+        locks.release(Name(0, 5));
+        assert!(locks.are_none() && !locks.blocks_write(&key("a")));
     }
 
     #[test]
     fn readers_share_and_a_space_is_all_of_its_keys() {
-        let mut holds = KeyLocks::default();
-        hold(&mut holds, 1, false, &[key("a")]);
-        let admit = |holds: &KeyLocks, alone, key| {
-            holds.admit(Name(0, 2), 2, alone, std::slice::from_ref(&key))
+        let mut locks = KeyLocks::default();
+        hold(&mut locks, 1, false, &[key("a")]);
+        let admit = |locks: &KeyLocks, exclusive, key| {
+            locks.admit(Name(0, 2), 2, exclusive, std::slice::from_ref(&key))
         };
-        assert_eq!(admit(&holds, false, key("a")), Admission::Free);
-        assert_eq!(admit(&holds, true, key("a")), Admission::GiveWay);
-        assert_eq!(admit(&holds, true, whole()), Admission::GiveWay);
-        assert!(holds.keep(&key("a")) && !holds.keep_alone(&key("a")));
-        holds.release(Name(0, 1));
-        hold(&mut holds, 1, true, &[whole()]);
-        assert!(holds.keep_alone(&key("anything")));
-        assert!(holds.has_alone(Name(0, 1), [key("b")].into_iter()));
+        assert_eq!(admit(&locks, false, key("a")), Admission::Free);
+        assert_eq!(admit(&locks, true, key("a")), Admission::GiveWay);
+        assert_eq!(admit(&locks, true, whole()), Admission::GiveWay);
+        assert!(locks.blocks_write(&key("a")) && !locks.is_locked_exclusively(&key("a")));
+        locks.release(Name(0, 1));
+        hold(&mut locks, 1, true, &[whole()]);
+        assert!(locks.is_locked_exclusively(&key("anything")));
+        assert!(locks.has_exclusive(Name(0, 1), [key("b")].into_iter()));
     }
 
     #[test]
     fn a_new_reader_does_not_overtake_a_waiting_writer() {
-        let mut holds = KeyLocks::default();
-        hold(&mut holds, 1, false, &[key("a"), key("b")]);
+        let mut locks = KeyLocks::default();
+        hold(&mut locks, 1, false, &[key("a"), key("b")]);
         let write = kv::Batch::one(Bucket(0), kv::Op::Add("a".into(), 1));
-        holds.put_aside(Proposal::new(Origin::Own, Command::Kv(write)));
-        assert_eq!(holds.admit(Name(0, 2), 2, false, &[key("a")]), Admission::GiveWay);
-        assert_eq!(holds.admit(Name(0, 2), 2, false, &[key("b")]), Admission::Free);
+        locks.put_aside(Proposal::new(Origin::Own, Command::Kv(write)));
+        assert_eq!(locks.admit(Name(0, 2), 2, false, &[key("a")]), Admission::GiveWay);
+        assert_eq!(locks.admit(Name(0, 2), 2, false, &[key("b")]), Admission::Free);
     }
 
     #[test]
     fn a_prefix_is_all_keys_that_begin_with_it() {
-        let mut holds = KeyLocks::default();
+        let mut locks = KeyLocks::default();
         let prefix =
             |start: &'static str| Prefix { bucket: Bucket(0), start: start.into() }.place();
-        hold(&mut holds, 1, false, &[prefix("job:")]);
-        assert!(holds.keep(&key("job:7")) && holds.keep(&whole()) && !holds.keep(&key("jo")));
-        assert_eq!(holds.admit(Name(0, 2), 2, false, &[prefix("j")]), Admission::Free);
-        assert_eq!(holds.admit(Name(0, 2), 2, true, &[key("job:7")]), Admission::GiveWay);
-        hold(&mut holds, 1, true, &[key("job:7")]);
-        assert_eq!(holds.admit(Name(0, 2), 2, false, &[prefix("j")]), Admission::GiveWay);
-        assert_eq!(holds.admit(Name(0, 2), 2, false, &[prefix("job:8")]), Admission::Free);
+        hold(&mut locks, 1, false, &[prefix("job:")]);
+        assert!(
+            locks.blocks_write(&key("job:7"))
+                && locks.blocks_write(&whole())
+                && !locks.blocks_write(&key("jo"))
+        );
+        assert_eq!(locks.admit(Name(0, 2), 2, false, &[prefix("j")]), Admission::Free);
+        assert_eq!(locks.admit(Name(0, 2), 2, true, &[key("job:7")]), Admission::GiveWay);
+        hold(&mut locks, 1, true, &[key("job:7")]);
+        assert_eq!(locks.admit(Name(0, 2), 2, false, &[prefix("j")]), Admission::GiveWay);
+        assert_eq!(locks.admit(Name(0, 2), 2, false, &[prefix("job:8")]), Admission::Free);
     }
 
     #[test]
-    fn a_pledge_is_held_until_it_is_settled() {
-        let mut holds = KeyLocks::default();
-        hold(&mut holds, 1, true, &[key("a")]);
-        holds.pledge(Name(0, 1), NOW);
-        holds.let_go(Name(0, 1));
-        assert!(holds.keep_alone(&key("a")));
+    fn a_prepared_transaction_keeps_its_locks_until_it_is_settled() {
+        let mut locks = KeyLocks::default();
+        hold(&mut locks, 1, true, &[key("a")]);
+        locks.prepare(Name(0, 1), NOW);
+        locks.release_unprepared(Name(0, 1));
+        assert!(locks.is_locked_exclusively(&key("a")));
     }
 
     #[test]
     fn a_range_that_was_abandoned_cannot_be_given_away() {
-        let (mut holds, name, range) = (KeyLocks::default(), Name(0, 1), KeyRange::all());
-        hold(&mut holds, 1, true, &[]);
-        holds.take_range(name, range.clone());
-        holds.abandon(name);
-        assert!(!holds.has_range(name, &range) && holds.are_none());
+        let (mut locks, name, range) = (KeyLocks::default(), Name(0, 1), KeyRange::all());
+        hold(&mut locks, 1, true, &[]);
+        locks.take_range(name, range.clone());
+        locks.abandon(name);
+        assert!(!locks.has_range(name, &range) && locks.are_none());
     }
 
     #[test]
     fn who_waits_goes_on_in_order_once_something_is_free() {
-        let mut holds = KeyLocks::default();
-        hold(&mut holds, 1, true, &[key("a")]);
+        let mut locks = KeyLocks::default();
+        hold(&mut locks, 1, true, &[key("a")]);
         for seq in 1..3 {
             let origin = Origin::Client(ConnId(4), seq);
-            holds.put_aside(Proposal::new(origin, Command::Stamp));
+            locks.put_aside(Proposal::new(origin, Command::Stamp));
         }
-        assert!(holds.follows(NodeId(1), Origin::Client(ConnId(4), 9)));
-        assert!(!holds.follows(NodeId(1), Origin::Client(ConnId(5), 9)));
-        assert!(holds.take_aside().is_empty());
-        holds.release(Name(0, 1));
-        let origins: Vec<Origin> = holds.take_aside().iter().map(|it| it.origin).collect();
+        assert!(locks.follows(NodeId(1), Origin::Client(ConnId(4), 9)));
+        assert!(!locks.follows(NodeId(1), Origin::Client(ConnId(5), 9)));
+        assert!(locks.take_aside().is_empty());
+        locks.release(Name(0, 1));
+        let origins: Vec<Origin> = locks.take_aside().iter().map(|it| it.origin).collect();
         assert_eq!(origins, [Origin::Client(ConnId(4), 1), Origin::Client(ConnId(4), 2)]);
     }
 }

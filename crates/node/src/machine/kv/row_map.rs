@@ -9,45 +9,44 @@ use state::RowKey;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
+/// `MASK` selects the bits of the hash that are used, so that a test can cause collisions.
 #[derive(Debug)]
-pub(crate) struct RowMap<V> {
+pub(crate) struct RowMap<V, const MASK: u64 = { u64::MAX }> {
     by_hash: BTreeMap<u64, (RowKey, V)>,
     collided: BTreeMap<RowKey, V>,
 }
 
-impl<V> Default for RowMap<V> {
-    fn default() -> RowMap<V> {
+impl<V, const MASK: u64> Default for RowMap<V, MASK> {
+    fn default() -> Self {
         RowMap { by_hash: BTreeMap::new(), collided: BTreeMap::new() }
     }
 }
 
-fn hash(key: &RowKey) -> u64 {
-    let hash = hash64(&key.key, 0) ^ u64::from(key.space.0);
-    // Unit tests are to meet collisions.
-    if cfg!(test) { hash % 4 } else { hash }
-}
+impl<V, const MASK: u64> RowMap<V, MASK> {
+    fn hash(key: &RowKey) -> u64 {
+        (hash64(&key.key, 0) ^ u64::from(key.space.0)) & MASK
+    }
 
-impl<V> RowMap<V> {
     pub fn is_empty(&self) -> bool {
         self.by_hash.is_empty() && self.collided.is_empty()
     }
 
     pub fn get(&self, key: &RowKey) -> Option<&V> {
-        match self.by_hash.get(&hash(key)) {
+        match self.by_hash.get(&Self::hash(key)) {
             Some((known, value)) if known == key => Some(value),
             _ => self.collided.get(key),
         }
     }
 
     pub fn get_mut(&mut self, key: &RowKey) -> Option<&mut V> {
-        match self.by_hash.get_mut(&hash(key)) {
+        match self.by_hash.get_mut(&Self::hash(key)) {
             Some((known, value)) if known == key => Some(value),
             _ => self.collided.get_mut(key),
         }
     }
 
     pub fn insert(&mut self, key: RowKey, value: V) {
-        match self.by_hash.entry(hash(&key)) {
+        match self.by_hash.entry(Self::hash(&key)) {
             Entry::Vacant(place) if !self.collided.contains_key(&key) => {
                 place.insert((key, value));
             }
@@ -57,7 +56,7 @@ impl<V> RowMap<V> {
     }
 
     pub fn remove_if(&mut self, key: &RowKey, is_gone: impl FnOnce(&V) -> bool) {
-        match self.by_hash.entry(hash(key)) {
+        match self.by_hash.entry(Self::hash(key)) {
             Entry::Occupied(place) if place.get().0 == *key => {
                 if is_gone(&place.get().1) {
                     place.remove();
@@ -90,7 +89,8 @@ mod tests {
 
     #[test]
     fn it_holds_what_an_ordered_map_holds_although_hashes_collide() {
-        let (mut random, mut map, mut model) = (Random::new(1), RowMap::default(), BTreeMap::new());
+        let (mut random, mut map, mut model) =
+            (Random::new(1), RowMap::<u64, 3>::default(), BTreeMap::new());
         for step in 0..5_000_u64 {
             let space = Space(random.below(2) as u32);
             let key = RowKey { space, key: vec![random.below(6) as u8].into() };

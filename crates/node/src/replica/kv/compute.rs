@@ -74,7 +74,7 @@ impl Replica {
                     return core.reply(next.origin, Err(Failure::NotDone(NotDone::Moved)));
                 }
                 Admission::Free => {}
-                Admission::Wait => return self.writes.holds.put_aside(next),
+                Admission::Wait => return self.writes.locks.put_aside(next),
                 Admission::GiveWay => return core.reply(next.origin, Ok(participant::refused())),
             }
         }
@@ -114,8 +114,8 @@ impl Replica {
         };
         *budget = budget.saturating_sub(1 + ran.looked);
         let is_leg = matches!(next.command, Command::Leg(_));
-        if !is_leg && (ran.met_held || self.would_write_held(&ran.changes)) {
-            return self.writes.holds.put_aside(next);
+        if !is_leg && (ran.met_held || self.would_write_locked(&ran.changes)) {
+            return self.writes.locks.put_aside(next);
         }
         if !is_leg && ran.met_foreign {
             return core.reply(next.origin, Err(Failure::NotDone(NotDone::Moved)));
@@ -227,7 +227,7 @@ impl Replica {
                     ahead,
                     sleepers,
                     queue: &writes.queue,
-                    holds: None,
+                    locks: None,
                     bounds: None,
                     since,
                     first_run: None,
@@ -343,7 +343,7 @@ impl Replica {
         };
         self.writes.queue.retain(|next| !(gone(next.origin) && waits(next)));
         self.writes.deferred.retain(|next| !(gone(next.origin) && waits(next)));
-        self.writes.holds.take_aside_if(|next| gone(next.origin) && waits(next));
+        self.writes.locks.take_aside_if(|next| gone(next.origin) && waits(next));
     }
 
     /// This replica leads no more: who sleeps here asks the next leader.

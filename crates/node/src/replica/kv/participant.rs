@@ -1,6 +1,5 @@
-//! This shard's part in transactions over several: which of their steps its leader takes.
-//!
-//! What a step does to rows is `state::legs`'; here is who may take it, and what is held afterwards.
+//! This shard's part in transactions across shards: which steps its leader accepts, and which keys are
+//! locked afterwards. What a step does to rows is in `state::legs`.
 
 use crate::core::{Core, Origin};
 use crate::machine::Proposal;
@@ -16,14 +15,14 @@ use state::vote::Vote;
 use state::{Change, Changes, Command, RowKey, row};
 use std::sync::Arc;
 
-/// The answer to a step that can't be taken: the transaction has to begin anew.
+/// The answer to a step that cannot be taken, after which the transaction is retried.
 pub(in crate::replica) fn refused() -> Reply {
     Reply::Kv(Vote::No.into())
 }
 
 impl Replica {
-    /// A new leader knows what is held once it has applied what it found in its log: until then this is the
-    /// last entry of that.
+    /// A new leader knows the locks once it has applied the log that it inherited. Until then,
+    /// returns the last entry of that log.
     pub(in crate::replica) fn begin_locks(&mut self, now: Mono) -> Option<Index> {
         let ledger = self.machine.ledger()?;
         if !self.leads() || self.writes.locks_of == Some(self.raft.term()) {
@@ -32,14 +31,14 @@ impl Replica {
         if let Some((last, _)) = self.writes.inherited.filter(|(last, _)| self.applied() < *last) {
             return Some(last);
         }
-        self.writes.holds.begin(ledger, now);
+        self.writes.locks.begin(ledger, now);
         self.writes.locks_of = Some(self.raft.term());
         None
     }
 
-    /// Another leadership begins, here or elsewhere. Who was aside is told so, or goes on.
+    /// The leadership has changed. The commands that waited for locks are refused, or go on.
     pub(in crate::replica) fn end_locks(&mut self) {
-        let mut waited = self.writes.holds.leave();
+        let mut waited = self.writes.locks.leave();
         waited.append(&mut self.writes.queue);
         self.writes.queue = waited;
         self.writes.locks_of = None;
@@ -101,55 +100,59 @@ impl Replica {
         if changes.iter().any(bounds)
             && let Some(ledger) = self.machine.ledger()
         {
-            self.writes.holds.bounds_changed(ledger);
+            self.writes.locks.bounds_changed(ledger);
             // What became of the keys that came or went is in another shard's history.
             self.history.forget(stamp);
-            // Who waits for a key that has gone is sent after it.
+            // Commands that are blocked on a key that has moved must follow it.
             for sleeper in self.writes.sleepers.leave().into_iter().rev() {
                 self.writes.queue.push_front(sleeper.woken());
             }
         }
     }
 
-    /// Whether a command waits for a transaction over several shards: it would write what that holds, or it
-    /// follows one of its connection that waits.
-    pub(in crate::replica) fn is_held_up(&self, me: NodeId, next: &Proposal) -> bool {
-        let holds = &self.writes.holds;
+    /// Whether a command must wait: it writes a locked key, or follows a waiting command of its
+    /// connection.
+    pub(in crate::replica) fn must_wait_for_lock(&self, me: NodeId, next: &Proposal) -> bool {
+        let locks = &self.writes.locks;
         let whole = |bucket| RowKey { space: row::space(bucket), key: Bytes::new() };
         match &next.command {
             Command::Leg(_) => false,
-            command if holds.are_in_moment() => !matches!(command, Command::Stamp),
-            command if holds.follows(me, next.origin) => !matches!(command, Command::Stamp),
+            command if locks.are_writes_paused() => !matches!(command, Command::Stamp),
+            command if locks.follows(me, next.origin) => !matches!(command, Command::Stamp),
             Command::Kv(batch) | Command::Once { batch, .. } if !next.command.is_computed() => {
                 let emptied = batch.ops.iter().flat_map(|(bucket, op)| match op {
                     Op::Flush => vec![whole(*bucket)],
                     Op::FlushAll => (0..BUCKETS).map(|bucket| whole(Bucket(bucket))).collect(),
                     _ => Vec::new(),
                 });
-                kv::rows(batch).chain(emptied).any(|key| holds.keep(&key))
+                kv::rows(batch).chain(emptied).any(|key| locks.blocks_write(&key))
             }
             _ => false,
         }
     }
 
-    /// Whether a command that was carried out changes what a transaction holds, so that it is to wait.
-    pub(in crate::replica) fn would_write_held(&self, changes: &Changes) -> bool {
-        let holds = &self.writes.holds;
-        !holds.are_none()
+    /// Whether an executed command changes a locked key, so that it must wait.
+    pub(in crate::replica) fn would_write_locked(&self, changes: &Changes) -> bool {
+        let locks = &self.writes.locks;
+        !locks.are_none()
             && changes.iter().any(|change| match change {
-                Change::Put(key, _) | Change::Delete(key) => row::is_key(key) && holds.keep(key),
-                Change::Reset(space) => holds.keep(&RowKey { space: *space, key: Bytes::new() }),
+                Change::Put(key, _) | Change::Delete(key) => {
+                    row::is_key(key) && locks.blocks_write(key)
+                }
+                Change::Reset(space) => {
+                    locks.blocks_write(&RowKey { space: *space, key: Bytes::new() })
+                }
             })
     }
 
     /// Whether a transaction may take a step at `stamp`.
     pub(in crate::replica) fn admit(&mut self, stamp: Stamp, step: &Step) -> Admission {
         let bounds = self.bounds();
-        let holds = &mut self.writes.holds;
-        if holds.are_in_moment() {
+        let locks = &mut self.writes.locks;
+        if locks.are_writes_paused() {
             match step {
                 Step::Hold { .. } | Step::Guard { .. } => return Admission::Wait,
-                // Others may have pledged something for it, and a moment waits for that to be settled.
+                // It may have prepared elsewhere, and the snapshot waits for that to be settled.
                 Step::HoldRange { .. } | Step::Prepare { .. } | Step::Commit { .. } => {
                     return Admission::GiveWay;
                 }
@@ -157,35 +160,35 @@ impl Replica {
             }
         }
         let may = match step {
-            Step::HoldRange { name, range, .. } => return holds.admit_range(*name, range),
+            Step::HoldRange { name, range, .. } => return locks.admit_range(*name, range),
             // One that is late must not put old pages into a value that another one has brought.
             Step::Fill { name, changes } => {
                 let lacks = |range| bounds.is_some_and(|bounds| !bounds.meet(range));
-                holds.range_of(*name).is_some_and(lacks)
+                locks.range_of(*name).is_some_and(lacks)
                     && !changes.iter().any(|change| changed_key(change).is_some())
             }
             // What a shard is given nobody has asked it for yet.
             Step::Prepare { takes: Some(_), changes, .. } => {
                 changes.iter().all(|it| is_past(it, stamp))
             }
-            Step::Commit { name, gives: Some(range), .. } => holds.has_range(*name, range),
+            Step::Commit { name, gives: Some(range), .. } => locks.has_range(*name, range),
             Step::Hold { name, since, alone, rows } => {
-                return holds.admit(*name, *since, *alone, &keys(rows));
+                return locks.admit(*name, *since, *alone, &keys(rows));
             }
             Step::Guard { name, since, prefix, .. } => {
-                return holds.admit(*name, *since, false, &[prefix.place()]);
+                return locks.admit(*name, *since, false, &[prefix.place()]);
             }
-            Step::Check { name, reads } => holds.has(*name, stamp, reads),
+            Step::Check { name, reads } => locks.has(*name, stamp, reads),
             Step::Prepare { name, reads, changes, .. }
             | Step::Commit { name, reads, changes, .. } => {
-                holds.has(*name, stamp, reads)
-                    && holds.has_alone(*name, changes.iter().filter_map(changed_key))
+                locks.has(*name, stamp, reads)
+                    && locks.has_exclusive(*name, changes.iter().filter_map(changed_key))
                     && changes.iter().all(|change| is_past(change, stamp))
             }
             Step::Settle { .. } | Step::Ask { .. } | Step::Forget { .. } => true,
             Step::Release { name } => {
-                holds.let_go(*name);
-                holds.drop_range(*name);
+                locks.release_unprepared(*name);
+                locks.drop_range(*name);
                 true
             }
         };
@@ -200,7 +203,7 @@ impl Replica {
         step: &Step,
         reply: &state::Reply,
     ) {
-        let holds = &mut self.writes.holds;
+        let locks = &mut self.writes.locks;
         let state::Reply::Kv(outcome) = reply else { return };
         let Some(vote) = Vote::of(outcome) else { return };
         match step {
@@ -208,64 +211,64 @@ impl Replica {
                 let Vote::Locked { rows: found, .. } = vote else { return };
                 let ends = rows.iter().zip(found).filter_map(|(at, row)| row::ends_ms(at, &row?));
                 let ends_ms = ends.min().unwrap_or(u64::MAX);
-                holds.take((*name, *since, *alone), origin, now, keys(rows).into_iter(), ends_ms);
+                locks.take((*name, *since, *alone), origin, now, keys(rows).into_iter(), ends_ms);
             }
             Step::Guard { name, since, prefix, .. } => {
                 let keys = std::iter::once(prefix.place());
-                holds.take((*name, *since, false), origin, now, keys, u64::MAX);
+                locks.take((*name, *since, false), origin, now, keys, u64::MAX);
             }
             Step::HoldRange { name, range, .. } => {
                 let keys = std::iter::empty();
-                holds.take((*name, 0, true), origin, now, keys, u64::MAX);
-                holds.take_range(*name, range.clone());
+                locks.take((*name, 0, true), origin, now, keys, u64::MAX);
+                locks.take_range(*name, range.clone());
             }
             Step::Prepare { name, takes: Some(range), .. } => {
                 let keys = std::iter::empty();
-                holds.take((*name, 0, true), origin, now, keys, u64::MAX);
-                holds.pledge(*name, now);
-                holds.take_range(*name, range.clone());
+                locks.take((*name, 0, true), origin, now, keys, u64::MAX);
+                locks.prepare(*name, now);
+                locks.take_range(*name, range.clone());
             }
-            Step::Check { name, .. } | Step::Fill { name, .. } => holds.keep_on(*name, now),
-            Step::Prepare { name, .. } => holds.pledge(*name, now),
-            Step::Settle { name, done: false } => holds.abandon(*name),
-            Step::Commit { name, gives: Some(_), .. } => holds.give_range(*name),
-            Step::Commit { name, .. } | Step::Settle { name, .. } => holds.release(*name),
+            Step::Check { name, .. } | Step::Fill { name, .. } => locks.touch(*name, now),
+            Step::Prepare { name, .. } => locks.prepare(*name, now),
+            Step::Settle { name, done: false } => locks.abandon(*name),
+            Step::Commit { name, gives: Some(_), .. } => locks.give_range(*name),
+            Step::Commit { name, .. } | Step::Settle { name, .. } => locks.release(*name),
             // It will never be decided, since this is where it would be.
-            Step::Ask { name } if vote == Vote::No => holds.abandon(*name),
+            Step::Ask { name } if vote == Vote::No => locks.abandon(*name),
             _ => {}
         }
     }
 
     /// Whether transactions over several shards have anything here.
     pub fn has_transactions(&self) -> bool {
-        !self.writes.holds.are_none() || !self.machine.ledger().is_none_or(Ledger::is_idle)
+        !self.writes.locks.are_none() || !self.machine.ledger().is_none_or(Ledger::is_idle)
     }
 
-    /// Lets go of what transactions hold that nobody works for any more. A new leader learns here what was
-    /// pledged, for nobody may write at first, and reads wait until that is settled.
+    /// Releases the locks of abandoned transactions. It also makes a new leader lock the keys of
+    /// the prepare records, which no write may have caused yet.
     pub fn release_overdue(&mut self, now: Mono, before: Mono, gone: impl Fn(NodeId) -> bool) {
         if self.loading.is_none() {
             self.begin_locks(now);
         }
-        if !self.writes.holds.are_none() {
-            let overdue = self.writes.holds.overdue(before, gone);
+        if !self.writes.locks.are_none() {
+            let overdue = self.writes.locks.overdue(before, gone);
             for name in overdue {
-                self.writes.holds.abandon(name);
+                self.writes.locks.abandon(name);
             }
         }
     }
 
-    /// Transactions of a node that wait to hold keys do so no longer.
+    /// Refuses the waiting lock requests of a node's transactions.
     pub fn refuse_lock_waiters_of(&mut self, core: &mut Core, node: NodeId) {
         let is_it = |waits: &Proposal| matches!((waits.origin, &waits.command), (Origin::Peer(from, ..), Command::Leg(_)) if from == node);
-        for waits in self.writes.holds.take_aside_if(is_it) {
+        for waits in self.writes.locks.take_aside_if(is_it) {
             core.reply(waits.origin, Ok(refused()));
         }
     }
 
-    /// Transactions that pledged something here before `before` and were not heard of since.
+    /// The transactions that prepared here before `before` and are not settled.
     pub fn unsettled(&self, before: Mono) -> Vec<Name> {
-        if self.leads() { self.writes.holds.unsettled(before) } else { Vec::new() }
+        if self.leads() { self.writes.locks.unsettled(before) } else { Vec::new() }
     }
 }
 

@@ -1,5 +1,5 @@
-//! This shard's part in a moment of all shards (`tasks/snapshot_read.rs`): its leader lets nobody write, and opens a
-//! view once all is applied that its log holds, and settled that was pledged.
+//! This shard's part in a snapshot of all shards (`tasks/snapshot_read.rs`). Its leader pauses writes,
+//! and opens a view once its whole log is applied and its prepare records are settled.
 
 use super::participant::refused;
 use crate::core::{Core, Origin};
@@ -14,7 +14,7 @@ use state::vote::Vote;
 use std::time::Duration;
 
 impl Walk {
-    /// The moment that it opens the view of, if it does.
+    /// The snapshot whose view it opens, if any.
     pub fn opens(&self) -> Option<u64> {
         match &self.request {
             Wanted::Walk(WalkRequest {
@@ -27,18 +27,18 @@ impl Walk {
 }
 
 impl Replica {
-    /// Nobody writes here from now on. What is in the log already will be in the view.
-    pub fn begin_moment(&mut self, core: &Core, walk: Walk, ms: u64) {
+    /// Pauses writes. What is in the log already will be in the view.
+    pub fn pause_writes(&mut self, core: &Core, walk: Walk, ms: u64) {
         let until = core.now.mono + Duration::from_millis(ms);
         if let Some(name) = walk.opens() {
-            self.writes.holds.begin_moment(name, until);
+            self.writes.locks.pause_writes(name, until);
         }
         self.wait(Waiter::Walk(walk), Consistency::Strong);
     }
 
-    /// Others may write again. Nobody has meanwhile if this replica held them up all the time, and still leads.
-    pub fn end_moment(&mut self, core: &mut Core, origin: Origin, name: u64) {
-        if !self.writes.holds.end_moment(name) {
+    /// Resumes writes, and votes yes if they were paused all the time and this replica still leads.
+    pub fn resume_writes(&mut self, core: &mut Core, origin: Origin, name: u64) {
+        if !self.writes.locks.resume_writes(name) {
             return core.reply(origin, Ok(refused()));
         }
         let reply = state::Reply::Kv(Vote::Yes.into());
@@ -46,12 +46,18 @@ impl Replica {
         self.wait(Waiter::Told(Box::new(told)), Consistency::Strong);
     }
 
-    /// All is applied that was in the log.
-    pub fn open_moment(&mut self, core: &mut Core, scans: &mut Scans, walk: &Walk, name: u64) {
+    /// Opens the view, now that the whole log is applied.
+    pub fn open_snapshot_view(
+        &mut self,
+        core: &mut Core,
+        scans: &mut Scans,
+        walk: &Walk,
+        name: u64,
+    ) {
         let shards = match &self.machine {
             Machine::Meta(map) => map.shards_sum(),
             _ => {
-                scans.open_moment(core, &self.descriptor, name);
+                scans.open_snapshot_view(core, &self.descriptor, name);
                 0
             }
         };

@@ -25,7 +25,7 @@ impl Replica {
         }
         // A transaction may write back what it holds, as it was.
         index.retain(|due| match row::owner(&place(due)) {
-            Owner::Key(bucket, key) => !self.writes.holds.keep(&row::place(bucket, &key)),
+            Owner::Key(bucket, key) => !self.writes.locks.blocks_write(&row::place(bucket, &key)),
             _ => true,
         });
         match self.without_stale_looks(core, draft, &index) {

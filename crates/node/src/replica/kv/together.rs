@@ -102,7 +102,7 @@ impl Replica {
         let (writes, Command::Kv(batch)) = (&self.writes, &next.command) else { return false };
         !writes.fenced.contains(next.origin)
             && !writes.deferred.holds_up(core.me, next.origin)
-            && (writes.holds.are_none() || !self.is_held_up(core.me, next))
+            && (writes.locks.are_none() || !self.must_wait_for_lock(core.me, next))
             && (writes.sleepers.is_empty()
                 || !kv::rows(batch).any(|it| writes.sleepers.awaits(&it)))
     }
@@ -154,7 +154,7 @@ impl Replica {
         *budget = budget.saturating_sub(group.origins.len() + looked);
         let logged = Command::Rows(logged);
         let fits = draft.bytes() + logged.bytes_about() <= core.options.entry_whole_bytes_max;
-        let has_keys = !met_held && !met_foreign && !self.would_write_held(&changes);
+        let has_keys = !met_held && !met_foreign && !self.would_write_locked(&changes);
         // Something is wrong with one of them, or too much for all: which, it will say by itself.
         let wrong = |answer: &Answer| matches!(answer, Answer::Refused(_)) || answer.is_broken();
         let answers = match reply {

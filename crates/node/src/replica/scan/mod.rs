@@ -271,7 +271,7 @@ impl Scans {
     }
 
     /// A shard's part of a moment is what is applied now.
-    pub fn open_moment(&mut self, core: &mut Core, descriptor: &Descriptor, name: u64) {
+    pub fn open_snapshot_view(&mut self, core: &mut Core, descriptor: &Descriptor, name: u64) {
         self.views.open(core, descriptor, name);
     }
 

@@ -1,13 +1,13 @@
-//! Anti-entropy: replicas that differ are made the same, and each is where it belongs.
+//! Anti-entropy makes replicas equal, and brings each to the nodes where it belongs.
 //!
 //! Every second this node does a little of three things:
 //!
-//! - it compares its replicas with those of one other node, by sums over ever smaller parts
-//!   ([`state::copies::sums`]), and each gives the other what it lacks;
-//! - replicas that it holds for others (it stood in for a node, or nodes came and went) it gives to those
-//!   whose they are, and then forgets them; while one of those is away it keeps them, and compares with the others;
-//! - keys that were deleted are forgotten once every node of the cluster has said that it knows. One that
-//!   is away keeps them from being forgotten, since it may hold an old value.
+//! - It compares its replicas with those of one other node, by checksums over ever smaller parts
+//!   ([`state::copies::sums`]), and each gets what it lacks.
+//! - It hands the replicas that it holds for other nodes to their homes, and then deletes them. While
+//!   a home is away it keeps them, and compares them with the other homes.
+//! - It purges a tombstone once every node has confirmed it. A node that is away prevents that, since
+//!   it may hold an old value.
 
 use super::{Context, Heard, NodePurpose, TIMEOUT, repair};
 use crate::core::shard_ids::local_shard;
@@ -41,8 +41,8 @@ pub(super) struct AntiEntropy {
     tombstones_at: Cursor,
     purges: BTreeMap<u64, Purge>,
     moves: BTreeMap<u64, Move>,
-    /// By bucket, leaf and node: replicas that are kept here for somebody who is away, and that this one had all when
-    /// they were like this.
+    /// By bucket, leaf and node: the checksum of the hinted replicas when that node was last found
+    /// to have them all.
     shown: BTreeMap<(u16, u16, NodeId), Sum>,
 }
 

@@ -1,5 +1,5 @@
-//! What a bucket that was dropped leaves on this node: its replicas go at once, its sums and tombstones page by page,
-//! since they lie among those of other buckets.
+//! Deletes what a dropped bucket has left on this node. Its keys go at once. Its checksums and
+//! tombstones go page by page, since they lie among those of other buckets.
 
 use super::{Context, Heard, NodePurpose, TIMEOUT};
 use crate::core::Origin;

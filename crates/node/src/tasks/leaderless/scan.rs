@@ -120,7 +120,7 @@ impl Scans {
             false => {
                 let read = usize::from(record.read).min(copies);
                 let place = cx.cluster.candidates(cx.core, part, copies);
-                // Whoever replicas a key wants the newest, whatever others make do with.
+                // A backup wants the newest versions, so it asks every reachable home.
                 let count = if copies_keys { copies.min(place.len()).max(read) } else { read };
                 let former = cx.cluster.former_holders(cx.core, Bucket(record.number), part..);
                 let (all, count) =
