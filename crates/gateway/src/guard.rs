@@ -7,7 +7,7 @@ use base::{Bytes, ConnId};
 use state::users::{DEFAULT, User};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use wire::visitor::{Beginning, Pass, Strangers, Visitor};
+use wire::visitor::Strangers;
 
 /// How long a client waits for the book before it is looked at again.
 pub(crate) const LOOK_MS: u64 = 5;
@@ -21,8 +21,6 @@ pub struct Policy {
     pub audit: bool,
     /// Whether every client needs a password or a certificate. Default: no.
     pub required: bool,
-    /// What introductions of clients must show. Default: none are taken.
-    pub pass: Option<Pass>,
 }
 
 /// The users as they were when the book was last looked at.
@@ -130,11 +128,6 @@ impl Guard {
         let seals = user.map(|user| user.seals.clone()).unwrap_or_default();
         let task = Task::Prove { password: password.clone(), seals };
         matches!(book.ask(conn, task), Some(Done::Proven(_)))
-    }
-
-    /// What the first bytes of a connection are.
-    pub(crate) fn beginning(&self, bytes: &[u8]) -> Beginning {
-        self.policy.pass.as_ref().map_or(Beginning::Plain, |pass| Visitor::read(bytes, pass))
     }
 }
 

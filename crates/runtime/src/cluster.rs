@@ -17,6 +17,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use wire::peer::LinkKind;
+use wire::visitor::Visitor;
 
 /// How much longer than its deadline a call waits for the node to say that it passed.
 const GRACE: Duration = Duration::from_millis(500);
@@ -31,9 +32,14 @@ pub(crate) enum Command {
         reply: oneshot::Sender<Result<Reply, Failure>>,
     },
     /// What a client of one of the gateways says, a word that ends its connection last.
-    Talk { gateway: usize, from: String, said: Bytes, trace: Option<Context>, reply: Answered },
+    Talk { gateway: usize, visitor: Visitor, said: Bytes, trace: Option<Context>, reply: Answered },
     /// A conversation with a gateway begins that lasts until nobody hears it.
-    Open { gateway: usize, hears: mpsc::UnboundedSender<Bytes>, opened: oneshot::Sender<ConnId> },
+    Open {
+        gateway: usize,
+        visitor: Option<Visitor>,
+        hears: mpsc::UnboundedSender<Bytes>,
+        opened: oneshot::Sender<ConnId>,
+    },
     /// More is said in it.
     Say { conn: ConnId, said: Bytes },
     /// A client whose socket another thread serves.
@@ -122,18 +128,18 @@ impl Cluster {
         }
     }
 
-    /// Speaks a client protocol to the node, by the number of its listener, as a client at the address
-    /// `from` would: everything at once, and last what has the gateway end the connection (Redis'
+    /// Speaks a client protocol to the node, by the number of its listener, as the client
+    /// `visitor` would: everything at once, and last what has the gateway end the connection (Redis'
     /// `QUIT`). What was answered comes in pieces.
     pub async fn talk(
         &self,
         gateway: usize,
-        from: String,
+        visitor: Visitor,
         said: Bytes,
         within: Duration,
     ) -> Result<Vec<BytesMut>, Failure> {
         let (reply, answer) = oneshot::channel();
-        self.send(Command::Talk { gateway, from, said, trace: self.trace, reply })?;
+        self.send(Command::Talk { gateway, visitor, said, trace: self.trace, reply })?;
         match tokio::time::timeout(within, answer).await {
             Ok(Ok(heard)) => heard,
             Ok(Err(_)) | Err(_) => Err(Failure::Unknown),

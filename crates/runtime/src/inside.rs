@@ -10,6 +10,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
+use wire::visitor::Visitor;
 
 const GONE: &str = "the node has stopped";
 
@@ -17,20 +18,19 @@ impl Cluster {
     /// The cluster as a database: `get`, `range`, `watch`, `transact`. `gateway` is the number of the
     /// listener for Redis clients. Tasks and timers are those of the tokio runtime in which it is called.
     pub fn handle(&self, gateway: usize, settings: Settings) -> handle::Cluster {
-        handle::Cluster::new(self.world(gateway, Bytes::new()), settings)
+        handle::Cluster::new(self.world(gateway, None), settings)
     }
 
-    /// The world of such a handle. Each of its connections begins with `introduction`, which tells
-    /// the gateway who the client is (`wire::visitor`).
-    pub fn world(&self, gateway: usize, introduction: Bytes) -> Arc<dyn World> {
-        Arc::new(Inside { node: self.clone(), gateway, introduction, began: Instant::now() })
+    /// The world of such a handle. The gateway is told that each of its connections is `visitor`'s.
+    pub fn world(&self, gateway: usize, visitor: Option<Visitor>) -> Arc<dyn World> {
+        Arc::new(Inside { node: self.clone(), gateway, visitor, began: Instant::now() })
     }
 }
 
 struct Inside {
     node: Cluster,
     gateway: usize,
-    introduction: Bytes,
+    visitor: Option<Visitor>,
     began: Instant,
 }
 
@@ -57,14 +57,14 @@ impl World for Inside {
 
     fn connect(&self, _: usize) -> Later<Result<Box<dyn Line>, String>> {
         let (commands, gateway) = (self.node.commands.clone(), self.gateway);
-        let said = self.introduction.clone();
+        let visitor = self.visitor.clone();
         Box::pin(async move {
             let ((hears, heard), (opened, conn)) = (mpsc::unbounded_channel(), oneshot::channel());
-            commands.send(Command::Open { gateway, hears, opened }).await.map_err(|_| GONE)?;
+            commands
+                .send(Command::Open { gateway, visitor, hears, opened })
+                .await
+                .map_err(|_| GONE)?;
             let conn = conn.await.map_err(|_| format!("{GONE}, or has no listener {gateway}"))?;
-            if !said.is_empty() {
-                commands.send(Command::Say { conn, said }).await.map_err(|_| GONE)?;
-            }
             Ok(Box::new(Conversation { conn, commands, heard }) as Box<dyn Line>)
         })
     }

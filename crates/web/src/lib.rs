@@ -63,7 +63,6 @@ use runtime::Cluster;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use wire::visitor::{Pass, Visitor};
 
 /// The header with which the web page marks the requests that it sends by itself.
 const BACKGROUND: &str = "underpin-background";
@@ -75,9 +74,8 @@ pub struct Options {
     pub hosts: Vec<String>,
     /// What clients must say before they see what is stored. Default: none, everybody may.
     pub password: Option<Bytes>,
-    /// What this server and the nodes' gateways know each other by. Default: none, for
-    /// gateways that know no users.
-    pub pass: Option<Pass>,
+    /// Whether the node's gateways know users. Default: no.
+    pub has_users: bool,
     /// While this is true ids are for everybody, and no gateway is asked about them. Default: false.
     pub ids_open: Arc<AtomicBool>,
     /// Whether other machines can reach one of the ports that serve HTTP. Default: no.
@@ -104,7 +102,7 @@ pub(crate) struct Site {
     guarded: bool,
     hosts: Vec<String>,
     password: Option<Bytes>,
-    pass: Option<Pass>,
+    has_users: bool,
     ids_open: Arc<AtomicBool>,
     /// Every node was ready once.
     started: AtomicBool,
@@ -115,13 +113,6 @@ pub(crate) struct Site {
     since_ms: u64,
     files: page::Files,
     service_metrics: kit::metrics::Registry,
-}
-
-impl Site {
-    /// What a conversation with a gateway begins with.
-    fn introduction(&self, visitor: &Visitor) -> Vec<u8> {
-        self.pass.as_ref().map(|pass| visitor.write(pass)).unwrap_or_default()
-    }
 }
 
 /// Where a request comes from.
@@ -144,7 +135,7 @@ pub fn site(node: Cluster, options: Options, services: Services) -> Router {
         guarded: !options.exposed,
         hosts: options.hosts,
         password: options.password,
-        pass: options.pass,
+        has_users: options.has_users,
         ids_open: options.ids_open,
         started: AtomicBool::new(false),
         history: history::History::default(),

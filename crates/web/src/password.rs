@@ -161,10 +161,10 @@ impl IntoResponse for Barred {
 
 /// Who a request for stored data says that it is. That is yet to be judged, by [`permit`] or in a [`Talk`].
 pub(crate) fn admit(site: &Site, headers: &HeaderMap) -> Result<Login, Barred> {
-    let login = check(site.password.as_ref(), site.pass.is_some(), headers)
-        .map_err(|Denied| Barred::Unknown)?;
+    let login =
+        check(site.password.as_ref(), site.has_users, headers).map_err(|Denied| Barred::Unknown)?;
     if login == Login::Nobody && !site.guarded {
-        let no_users = site.pass.is_none() || site.ids_open.load(Ordering::Acquire);
+        let no_users = !site.has_users || site.ids_open.load(Ordering::Acquire);
         return Err(if no_users { Barred::Open } else { Barred::Unknown });
     }
     Ok(login)

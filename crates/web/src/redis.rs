@@ -81,7 +81,7 @@ async fn redis(
         talk.first(format!("db={db} can't be selected"), words(["SELECT", db]));
     }
     commands.push(words(["UNDERPIN.TOKEN"]));
-    let answers = talk.ask(&site, &site.nodes[0], &commands).await;
+    let answers = talk.ask(&site.nodes[0], &commands).await;
     let mut answers = answers.map_err(IntoResponse::into_response)?;
     let token = answers.pop();
     let answer = |said: &Said| match said {
@@ -215,7 +215,7 @@ pub(crate) async fn ask(
     login: &Login,
     commands: &[Words],
 ) -> Result<Vec<Said>, Unanswered> {
-    Talk::new(site, client, login).ask(site, node, commands).await
+    Talk::new(site, client, login).ask(node, commands).await
 }
 
 /// An answer as JSON.

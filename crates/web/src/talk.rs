@@ -39,11 +39,11 @@ impl Talk {
 
     /// Whether the user may run a command, which is not carried out.
     pub(crate) async fn rehearse(mut self, site: &Site, command: Words) -> Result<(), Unanswered> {
-        if site.pass.is_none() {
+        if !site.has_users {
             return Ok(());
         }
         self.visitor.rehearsal = true;
-        match self.ask(site, &site.nodes[0], &[command]).await?.remove(0) {
+        match self.ask(&site.nodes[0], &[command]).await?.remove(0) {
             Said::Error(why) => Err(Unanswered(status(&why), why)),
             _ => Ok(()),
         }
@@ -52,18 +52,18 @@ impl Talk {
     /// Has a node of this process carry out commands, in order; one answer for each.
     pub(crate) async fn ask(
         mut self,
-        site: &Site,
         node: &Cluster,
         commands: &[Words],
     ) -> Result<Vec<Said>, Unanswered> {
         self.visitor.preface = u8::try_from(self.preface.len()).expect("a preface is short");
-        let mut said = site.introduction(&self.visitor);
+        let mut said = Vec::new();
         for command in self.preface.iter().map(|(_, command)| command).chain(commands) {
             write_request(command.iter(), &mut said);
         }
         write_request(["QUIT"].iter(), &mut said);
-        let from = self.client.from.to_string();
-        let heard = node.traced(self.client.trace).talk(GATEWAY, from, said.into(), WITHIN).await?;
+        let visitor = self.visitor.clone();
+        let heard =
+            node.traced(self.client.trace).talk(GATEWAY, visitor, said.into(), WITHIN).await?;
         let odd = |why: String| Unanswered(StatusCode::BAD_GATEWAY, why);
         let (mut replies, mut answers) = (Replies::default(), Vec::new());
         heard.iter().for_each(|piece| replies.push(piece));

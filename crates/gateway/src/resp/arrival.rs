@@ -4,13 +4,11 @@ use super::conn::Conn;
 use super::{Resp, access, audit};
 use base::{Bytes, Time};
 use state::users::DEFAULT;
-use wire::visitor::{Beginning, Strangers, Visitor};
+use wire::visitor::{Strangers, Visitor};
 
 /// What its introduction said; all is off for a connection without one.
 #[derive(Debug, Default)]
 pub(super) struct Arrival {
-    /// Its first bytes have been looked at.
-    pub(super) begun: bool,
     pub(super) strangers: Strangers,
     pub(super) http: bool,
     /// Whom its certificate names.
@@ -45,25 +43,6 @@ impl Arrival {
     }
 }
 
-/// Takes the introduction, if there is one. How many bytes it has; `None`: more must come first.
-pub(super) fn begin(conn: &mut Conn, resp: &Resp, now: Time, bytes: &[u8]) -> Option<usize> {
-    match resp.guard.beginning(bytes) {
-        Beginning::Needs(_) => return None,
-        Beginning::Plain => {
-            conn.arrival.begun = true;
-            return Some(0);
-        }
-        Beginning::Of(visitor, length) => {
-            introduce(conn, resp, now, visitor);
-            if conn.arrival.begun {
-                return Some(length);
-            }
-        }
-        Beginning::Forged => conn.kill(),
-    }
-    Some(bytes.len())
-}
-
 /// Notes who the client is, and logs it in if its certificate names a user.
 pub(super) fn introduce(conn: &mut Conn, resp: &Resp, now: Time, visitor: Visitor) {
     if visitor.user.is_some() && !resp.guard.knows() {
@@ -72,7 +51,6 @@ pub(super) fn introduce(conn: &mut Conn, resp: &Resp, now: Time, visitor: Visito
     }
     conn.address = visitor.address.to_string();
     conn.arrival = Arrival {
-        begun: true,
         strangers: visitor.strangers,
         http: visitor.http,
         certified: visitor.user,

@@ -2,7 +2,7 @@
 
 use super::Resp;
 use super::access::{self, Ready};
-use super::arrival::{self, Arrival};
+use super::arrival::Arrival;
 use super::buckets;
 use super::channels::{self, Ears};
 use super::errors::{self, NO_AUTH, Wrong};
@@ -247,10 +247,6 @@ impl Conn {
         (self.used, self.run) = (now.mono, None);
         self.write_answered(resp);
         let mut rest = bytes;
-        if !self.arrival.begun {
-            let Some(length) = arrival::begin(self, resp, now, bytes) else { return 0 };
-            rest = &bytes[length..];
-        }
         while self.may_consume(resp) && !rest.is_empty() {
             let before = self.parser.held();
             let step = self.parser.next(&mut rest, self.state.known, &resp.options.limits);

@@ -18,7 +18,7 @@ use state::tree::query::{Notice, Query};
 use state::tree::{Answer, By, Command, Done, Error, Op};
 use std::collections::VecDeque;
 use std::time::Duration;
-use wire::visitor::{Beginning, Visitor};
+use wire::visitor::Visitor;
 use wire::zookeeper::jute::{Malformed, Reader};
 use wire::zookeeper::{Connect, op};
 
@@ -33,8 +33,6 @@ pub(super) struct Conn {
     opened: Mono,
     by: By,
     stage: Stage,
-    /// Whether the listener has said who the client is.
-    is_introduced: bool,
     /// It was asked for a password's proof, with this nonce.
     nonce: Option<String>,
     /// Answers that take longer are worth nothing to it.
@@ -110,7 +108,6 @@ impl Conn {
             opened,
             by: By { ids, ..By::default() },
             stage: Stage::New,
-            is_introduced: false,
             nonce: None,
             timeout_ms: JOIN_MS,
             slots: VecDeque::new(),
@@ -125,7 +122,7 @@ impl Conn {
     /// Notes who the client is.
     pub(super) fn introduce(&mut self, visitor: Visitor) {
         self.by.ids = [Id::new("ip", &visitor.address.ip().to_canonical().to_string())].into();
-        (self.who, self.is_introduced) = (Who::of(visitor), true);
+        self.who = Who::of(visitor);
     }
 
     /// What is told of it.
@@ -178,17 +175,6 @@ impl Conn {
         out: &mut Vec<FromConn>,
     ) -> usize {
         let mut left = bytes;
-        if self.stage == Stage::New && !self.is_introduced {
-            match shared.guard.beginning(bytes) {
-                Beginning::Plain => {}
-                Beginning::Needs(_) => return 0,
-                Beginning::Forged => self.end(),
-                Beginning::Of(visitor, length) => {
-                    self.introduce(visitor);
-                    left = &bytes[length..];
-                }
-            }
-        }
         while matches!(self.stage, Stage::New | Stage::Open)
             && !self.is_full()
             && let Some((head, rest)) = left.split_first_chunk::<4>()

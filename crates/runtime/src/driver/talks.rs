@@ -11,6 +11,7 @@ use base::{ConnId, Failure, Refusal, Time};
 use bytes::{Buf, Bytes, BytesMut};
 use std::collections::BTreeMap;
 use tokio::sync::{mpsc, oneshot};
+use wire::visitor::Visitor;
 
 /// Bytes of answers that are fetched from a gateway before others have their turn.
 const HEARD_AT_ONCE: usize = 256 << 10;
@@ -82,7 +83,7 @@ impl Shared {
     pub(super) fn talk(
         &self,
         gateway: usize,
-        (from, trace): (String, Option<Context>),
+        (visitor, trace): (Visitor, Option<Context>),
         said: Bytes,
         reply: Answered,
     ) {
@@ -91,7 +92,8 @@ impl Shared {
             return;
         }
         let (now, conn) = (self.now(), core.conn_id(gateway));
-        core.gateways[gateway].open(now, conn, from);
+        core.gateways[gateway].open(now, conn, visitor.address.to_string());
+        core.gateways[gateway].introduce(now, conn, visitor);
         if let Some(context) = trace {
             core.gateways[gateway].trace(conn, context);
         }
@@ -104,6 +106,7 @@ impl Shared {
     pub(super) fn open_talk(
         &self,
         gateway: usize,
+        visitor: Option<Visitor>,
         hears: mpsc::UnboundedSender<Bytes>,
         opened: oneshot::Sender<ConnId>,
     ) {
@@ -113,6 +116,9 @@ impl Shared {
         }
         let conn = core.conn_id(gateway);
         core.gateways[gateway].open(self.now(), conn, "layer:0".into());
+        if let Some(visitor) = visitor {
+            core.gateways[gateway].introduce(self.now(), conn, visitor);
+        }
         let talk = Talk { said: Bytes::new(), heard: Vec::new(), hearer: Hearer::Pieces(hears) };
         core.talks.all.insert(conn, talk);
         // If nobody waits any more, the next sweep ends it.

@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
-use wire::visitor::{Pass, Strangers, Visitor};
+use wire::visitor::{Strangers, Visitor};
 
 /// The place of the Redis gateway among a node's gateways.
 const REDIS_GATEWAY: usize = 0;
@@ -35,8 +35,6 @@ pub struct Access {
     pub policy: Policy,
     /// The password that the configuration gives the user `default`.
     pub password: Option<Bytes>,
-    /// What shows the gateways that an introduction comes from this process.
-    pub pass: Pass,
     /// A key that all nodes share, from which unknown users get their SCRAM salts.
     pub salt_key: ring::hmac::Key,
 }
@@ -67,7 +65,7 @@ impl NodeHost {
         dev: bool,
     ) -> NodeHost {
         let node = server.cluster();
-        let world = node.world(REDIS_GATEWAY, Bytes::new());
+        let world = node.world(REDIS_GATEWAY, None);
         let accounts = Accounts::new(access.policy.clone(), access.password.clone());
         let accounts = SharedAccounts(Arc::new(Mutex::new(accounts)));
         let bound = listeners.plain.values().chain(listeners.tls.values()).copied();
@@ -189,7 +187,7 @@ impl kit::Host for NodeHost {
     }
 
     fn redis(&self, caller: &Caller) -> Arc<dyn World> {
-        redis_world(&self.node, &self.access, caller)
+        redis_world(&self.node, caller)
     }
 
     fn listeners(&self) -> &[SocketAddr] {
@@ -215,14 +213,10 @@ pub(super) fn strangers(connection: &Connection) -> Strangers {
 }
 
 /// Connections to the Redis gateway that are logged in as the caller.
-pub(super) fn redis_world(
-    node: &runtime::Cluster,
-    access: &Access,
-    caller: &Caller,
-) -> Arc<dyn World> {
+pub(super) fn redis_world(node: &runtime::Cluster, caller: &Caller) -> Arc<dyn World> {
     let user = Some(caller.user.clone());
     let visitor = Visitor { user, strangers: Strangers::Barred, ..Visitor::at(caller.address) };
-    node.world(REDIS_GATEWAY, visitor.write(&access.pass).into())
+    node.world(REDIS_GATEWAY, Some(visitor))
 }
 
 #[derive(Clone)]

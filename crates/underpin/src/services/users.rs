@@ -58,7 +58,7 @@ impl NodeUsers {
 
     /// Runs an ACL command as the caller, so that its rules and the audit log apply.
     async fn run(self, caller: Caller, words: Vec<Bytes>) -> Result<Value, UserError> {
-        let world = redis_world(&self.0.node, &self.0.access, &caller);
+        let world = redis_world(&self.0.node, &caller);
         // Hashing a new password is slow on purpose, and slower on a busy node.
         let timeout = std::time::Duration::from_secs(60);
         let redis = handle::Cluster::new(world, handle::Settings { timeout, ..<_>::default() });

@@ -12,16 +12,10 @@ use gateway::book::Book;
 use ring::hmac;
 use std::path::PathBuf;
 use std::sync::Arc;
-use wire::visitor::Pass;
 
 /// A book that nobody has written into yet.
 pub fn book() -> Arc<Book> {
     Arc::new(Book::new(seal::random()))
-}
-
-/// A pass that nobody else has.
-pub fn pass() -> Pass {
-    Pass(seal::random())
 }
 
 /// The key from which users without verifiers get their SCRAM salts.
