@@ -104,6 +104,11 @@ pub struct Limits {
     pub calls_max: usize,
     /// Milliseconds for a graceful stop. Default 10,000.
     pub stop_ms: u64,
+    /// The memory that the process may use, if known. Near that, the node is given no more replicas.
+    pub memory_bytes: Option<u64>,
+    /// The disk space by which the node's share of the cluster's data is set. Default: the size of the
+    /// data directory's file system.
+    pub capacity_bytes: Option<u64>,
 }
 
 impl Default for Limits {
@@ -121,6 +126,8 @@ impl Default for Limits {
             link_bytes: 64 << 20,
             link_bulk_bytes: 16 << 20,
             calls_max: 1_024,
+            memory_bytes: None,
+            capacity_bytes: None,
             stop_ms: 10_000,
         }
     }

@@ -202,6 +202,7 @@ pub fn start_opened(
     };
     let world = World {
         clock,
+        directory: options.data.clone(),
         metrics: Arc::clone(&metrics),
         limits: options.limits,
         secret: options.secret,

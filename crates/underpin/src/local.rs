@@ -109,6 +109,11 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
     let client_bytes_max = limits.client_bytes_max;
     let keepalive = Duration::from_secs(limits.keepalive_s);
     let directory = setup.data.join("services");
+    let whole_process = Sharing { on_machine: 1, in_process: 1 };
+    let limits = runtime::Limits {
+        memory_bytes: Some(crate::sizing::available_bytes(whole_process)),
+        ..limits
+    };
     let options = ServerOptions {
         data: setup.data,
         clients: vec![setup.resp, setup.zookeeper],
@@ -125,18 +130,17 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
         version: env!("CARGO_PKG_VERSION").to_owned(),
     };
     let password = setup.password.map(Bytes::from);
-    let (book, pass) = (users::book(), users::pass());
+    let book = users::book();
     let policy = Policy {
         book: Some(Arc::clone(&book)),
         audit: setup.audit.is_some(),
         required: setup.login_required,
-        pass: Some(pass),
     };
     let salt_key = users::salt_key(&setup.secret);
-    let access = Access { policy: policy.clone(), password: password.clone(), pass, salt_key };
+    let access = Access { policy: policy.clone(), password: password.clone(), salt_key };
     let web_options = web::Options {
         password: password.clone(),
-        pass: Some(pass),
+        has_users: true,
         ids_open: if policy.audit || policy.required { Arc::default() } else { book.blank() },
         exposed: https.iter().chain(plain.get("http")).any(|at| !at.ip().is_loopback()),
         ..web::Options::default()
@@ -249,6 +253,9 @@ impl Tuning {
         node.raft.election_ns_min = ns("raft.election_ms");
         node.raft.election_ns_max = node.raft.election_ns_min * 5 / 2;
         let set = |name: &str| config.numbers.get(name).copied();
+        let merge_after = Duration::from_secs(config.number("storage.merge_after_s"));
+        node.merge_after = Some(merge_after).filter(|it| !it.is_zero());
+        limits.capacity_bytes = set("storage.capacity_bytes");
         tuning.sized(Sizes::configured(set, Sharing::of(config.node, &config.peers, nodes)))
     }
 

@@ -10,7 +10,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// The size that all disks are taken to have until every live node has reported its own.
+/// The size that all disks are taken to have until some node has reported its own.
 const CAPACITY: u64 = 1 << 40;
 
 /// What the planner is planner_input.
@@ -62,7 +62,9 @@ impl View<'_> {
         let patience = Duration::from_nanos(self.core.options.lost_ns * 3);
         let loads = &self.cluster.loads;
         let live = || self.map.active().map(|it| it.node).filter(|it| self.core.hears(*it));
-        let knows_disks = live().all(|node| loads.contains_key(&node));
+        // A node that has not reported yet is taken to have a disk of the mean size.
+        let disks = loads.values().map(|it| it.usage.disk_bytes / loads.len() as u64);
+        let mean_disk = disks.reduce(u64::saturating_add).unwrap_or(CAPACITY);
         let is_strained = |node: NodeId| loads.get(&node).is_some_and(|it| it.usage.is_strained());
         let can_spare = live().filter(|node| !is_strained(*node)).count() >= usize::from(copies);
         let machine = |record: &meta::NodeRecord| {
@@ -72,7 +74,7 @@ impl View<'_> {
             let load = loads.get(&node);
             Machine {
                 node,
-                capacity: load.filter(|_| knows_disks).map_or(CAPACITY, |it| it.usage.disk_bytes),
+                capacity: load.map_or(mean_disk, |it| it.usage.disk_bytes),
                 lead_share: load.map_or(FULL_SHARE, |it| it.lead_share),
                 is_strained: can_spare && is_strained(node),
                 zone: self.map.zone_of(node).to_owned(),

@@ -27,7 +27,7 @@ const MEASURED: u64 = 4 << 20;
 /// Shards that a node reads through at a time, to measure them.
 const MEASURED_AT_ONCE: usize = 4;
 /// How long measuring a shard may take.
-const MEASURE: Duration = Duration::from_secs(8);
+const MEASURE: Duration = Duration::from_secs(32);
 
 /// The sizes and request rates of the shards that this node leads.
 #[derive(Debug, Default)]
@@ -95,6 +95,12 @@ impl SplitPoints {
                 cx.cluster.map.sharded.get(&span.bucket).map_or(0, |it| it.split_bytes);
             let has = self.bytes.get(id).copied().unwrap_or_default();
             let more = has.max(MEASURED).min(split_bytes) / 4;
+            if !shard.descriptor.spaces.contains_key(&row::space(Bucket(span.bucket))) {
+                // There is nothing to measure, but its requests are reported all the same.
+                self.bytes.insert(*id, 0);
+                self.measured.remove(id);
+                continue;
+            }
             let is_due = match self.measured.get(id) {
                 Some((written, _)) if shard.written > written + more => true,
                 // Deletes write little, so a shard that has shrunk is found only by looking again.
@@ -103,10 +109,7 @@ impl SplitPoints {
                     shard.written > *written && load < QUIET && is_old
                 }
                 // What it had when this node began to lead it, nobody here has counted.
-                None => {
-                    has > 0
-                        || shard.descriptor.spaces.contains_key(&row::space(Bucket(span.bucket)))
-                }
+                None => true,
             };
             if is_due
                 && !cx.cluster.map.is_resizing(*id)

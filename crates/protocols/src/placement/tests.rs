@@ -299,3 +299,25 @@ fn new_shards_go_where_there_is_room_and_to_different_zones() {
     let placed = place(&View { copies: 9, ..cluster.view(&[]) }, 1);
     assert_eq!(placed[0].len(), 5, "no more than there are machines");
 }
+
+#[test]
+fn an_overloaded_machine_leads_less() {
+    let mut cluster = Cluster::new("aaa", &["123"; 30]);
+    cluster.settle();
+    assert_eq!(cluster.counts().1, [10, 10, 10]);
+    cluster.machine(1).lead_share = 50;
+    cluster.settle();
+    assert_eq!(cluster.counts().1, [6, 12, 12]);
+}
+
+#[test]
+fn a_strained_machine_is_filled_only_for_a_repair_that_no_other_can_take() {
+    let mut cluster = Cluster::new("aaa", &["123"; 8]);
+    cluster.join('a');
+    cluster.machine(4).is_strained = true;
+    cluster.settle();
+    assert_eq!(cluster.counts().0, [8, 8, 8, 0]);
+    cluster.leave(1);
+    cluster.settle();
+    assert_eq!(cluster.counts().0, [0, 8, 8, 8]);
+}

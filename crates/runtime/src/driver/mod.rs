@@ -39,6 +39,7 @@
 mod accept;
 mod calls;
 mod conns;
+mod gauge;
 mod links;
 mod pace;
 mod seldom;
@@ -58,6 +59,7 @@ use api::trace::Span;
 use base::{Bytes, ClusterId, ConnId, Incarnation, Mono, NodeId, ShardId, Term, Time};
 use calls::Calls;
 use conns::Conn;
+use gauge::Gauge;
 use links::{Computing, Incoming, Link, Pulse};
 pub(crate) use links::{decrypt, push};
 use node::{Effect, Input, Node, Room};
@@ -113,6 +115,7 @@ pub(crate) struct Setup {
 /// What does not change while a node runs.
 pub(crate) struct World {
     pub clock: Clock,
+    pub directory: std::path::PathBuf,
     pub metrics: Arc<Metrics>,
     pub limits: Limits,
     pub secret: Secret,
@@ -278,6 +281,7 @@ async fn turns(
     let mut stop_by: Option<Instant> = None;
     let mut leaves: Option<Instant> = None;
     let mut swept = Instant::now();
+    let mut gauge = Gauge::new(shared.world.directory.clone());
     shared.core.borrow_mut().tally.start(); // What it took to get here was no turn.
     loop {
         while let Ok(report) = reports.try_recv() {
@@ -294,6 +298,8 @@ async fn turns(
         if swept.elapsed() >= SWEEP {
             swept = Instant::now();
             shared.sweep();
+            let usage = gauge.measure(&shared.world.limits);
+            shared.core.borrow_mut().inputs.own.extend(usage.map(Input::Usage));
         }
         let exit = shared.core.borrow_mut().exit.take();
         match exit {
@@ -484,10 +490,12 @@ impl Shared {
             Command::Call { call, consistency, within, reply } => {
                 self.call(call, consistency, within, reply);
             }
-            Command::Talk { gateway, from, said, trace, reply } => {
-                self.talk(gateway, (from, trace), said, reply);
+            Command::Talk { gateway, visitor, said, trace, reply } => {
+                self.talk(gateway, (visitor, trace), said, reply);
             }
-            Command::Open { gateway, hears, opened } => self.open_talk(gateway, hears, opened),
+            Command::Open { gateway, visitor, hears, opened } => {
+                self.open_talk(gateway, visitor, hears, opened);
+            }
             Command::Accept(accepted) => self.adopt(*accepted),
             Command::Say { conn, said } => self.say_more(conn, said),
             Command::Span(span) => {

@@ -608,6 +608,28 @@ const BUILT_IN: &[Setting] = &[
         ],
     },
     Setting {
+        full_name: "storage.capacity_bytes",
+        section: "storage",
+        key: "capacity_bytes",
+        kind: Kind::Bytes(64 * KIB * KIB, 1 << 50),
+        default: "",
+        about: &[
+            "Nodes hold shards in proportion to this. If unset, it is the size of the data",
+            "directory's file system. Set it if the node shares its disk.",
+        ],
+    },
+    Setting {
+        full_name: "storage.merge_after_s",
+        section: "storage",
+        key: "merge_after_s",
+        kind: Kind::Number(0, 365 * 24 * 3_600),
+        default: "3600",
+        about: &[
+            "Small neighboring shards are merged after they have had few requests for this many",
+            "seconds. 0 turns automatic merges off. Give all nodes the same value.",
+        ],
+    },
+    Setting {
         full_name: "storage.compression",
         section: "storage",
         key: "compression",
