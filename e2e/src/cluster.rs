@@ -286,6 +286,13 @@ impl Servers {
         self.processes[node] = Some(Process::start(&mut shell, &log));
     }
 
+    /// Starts a node with a setting that the others do not have.
+    pub fn start_with_setting(&mut self, node: usize, setting: &str) {
+        let mut server = self.command(node, "server");
+        let log = self.home(node).join("log");
+        self.processes[node] = Some(Process::start(server.args(["--set", setting]), &log));
+    }
+
     /// The process ids of the nodes that run.
     pub fn ids(&self) -> Vec<u32> {
         self.processes.iter().flatten().map(Process::id).collect()

@@ -49,6 +49,7 @@ mod oracle;
 mod overview;
 mod page;
 mod peer_tls;
+mod placement;
 mod recover;
 mod redis_py;
 mod reference;

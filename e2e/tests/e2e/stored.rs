@@ -75,6 +75,13 @@
 //! underpin sql: shop.items (id INT AUTO_INCREMENT PRIMARY KEY, name VARCHAR(20) UNIQUE,
 //!     price DECIMAL(6, 2)) with the row (1, 'Äpfel', 1.50)
 //! ```
+//!
+//! Format 10, what the first had and, with the merge still under way:
+//!
+//! ```text
+//! underpin bucket create merged --ordered, and in it SET e<i in two digits> <i>, 100 of them,
+//!     RPUSH list 0 1 … 999; underpin shard split 65537 e50; UNDERPIN.SHARD MERGE 65541
+//! ```
 
 use std::path::Path;
 use std::process::Command;
@@ -82,6 +89,24 @@ use std::time::Duration;
 use underpin_e2e::cluster::Dev;
 use underpin_e2e::resp::{self, Conn};
 use underpin_e2e::{http, place, wait};
+
+#[test]
+fn a_merge_of_format_10_goes_on_and_loses_nothing() {
+    let dev = opened("format-10.tar.gz", 2_004);
+    let mut conn = Conn::open(dev.addresses()[0], Duration::from_secs(10)).unwrap();
+    wait::until("the end of the merge", wait::READY, || {
+        let shards = conn.accepted(&["UNDERPIN.SHARD", "LIST"]);
+        let is_merged =
+            |it: &&resp::Reply| it.field("bucket").is_some_and(|it| it.text() == "merged");
+        (shards.items().iter().filter(is_merged).count() == 1).then_some(())
+    });
+    conn.accepted(&["SELECT", "merged"]);
+    for number in 0..100 {
+        assert_eq!(conn.accepted(&["GET", &format!("e{number:02}")]).text(), number.to_string());
+    }
+    let list = conn.accepted(&["LRANGE", "list", "0", "-1"]);
+    assert!(list.items().iter().map(resp::Reply::text).eq((0..1_000).map(|it| it.to_string())));
+}
 
 #[test]
 fn topics_files_schemas_and_tables_of_format_9_open_whole() {

@@ -117,7 +117,7 @@ fn only_a_shard_that_a_split_made_is_merged() {
     create(cluster, "fixed", false, 3, 1 << 30, 3);
     split(cluster, "");
     let all = shards(cluster);
-    for shard in all[..3].iter().chain([&node::KV, &ShardId(99_999)]) {
+    for shard in all[..3].iter().chain([&underpin_node::KV, &ShardId(99_999)]) {
         assert!(matches!(merge(cluster, *shard), Err(Failure::Refused(_))), "{shard}");
     }
     merge(cluster, all[3]).unwrap();
