@@ -32,7 +32,7 @@ enum Happens {
     Elect,
 }
 
-struct Node {
+struct Member {
     tree: Tree,
     host: Host,
     applied: usize,
@@ -54,7 +54,7 @@ struct World {
     truth: Tree,
     /// When what happened to each path.
     changes: BTreeMap<String, Vec<u64>>,
-    nodes: Vec<Node>,
+    nodes: Vec<Member>,
     leader: u64,
     /// The last time at which something was sent from one node to another: links keep the order.
     links: BTreeMap<(u64, u64), u64>,
@@ -97,7 +97,7 @@ struct Client {
 
 impl World {
     fn new(seed: u64) -> World {
-        let node = || Node { tree: Tree::default(), host: Host::default(), applied: 0 };
+        let node = || Member { tree: Tree::default(), host: Host::default(), applied: 0 };
         let mut world = World {
             now: SECOND,
             random: Random::new(seed),
