@@ -181,6 +181,7 @@ pub const SWEEP_ROWS_MAX: usize = 1000;
 /// The service of one shard, with what it remembers beside its rows (all of it can be read back from
 /// them).
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(clippy::large_enum_variant, reason = "a replica has one, and it does not move")]
 pub enum Machine {
     /// Key-value buckets and sessions, and what is known of transactions with other shards.
     Kv(legs::Ledger),

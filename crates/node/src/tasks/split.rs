@@ -158,29 +158,8 @@ impl Splits {
         }
         let tight = self.tight.get(&to).copied().unwrap_or_default();
         let bytes = BATCH_BYTES >> tight.min(8);
-        self.send_rows_of(
-            cx,
-            to,
-            from,
-            bucket,
-            row::places(bucket, &range),
-            bytes,
-            SplitStep::Look,
-        );
-    }
-
-    fn send_rows_of(
-        &mut self,
-        cx: &mut Context,
-        to: ShardId,
-        from: ShardId,
-        bucket: Bucket,
-        range: KeyRange,
-        bytes: u64,
-        phase: SplitStep,
-    ) {
-        let call = Call::Walk(WalkRequest { bucket, walk: Walk::Rows { range, bytes } });
-        self.send(cx, to, from, call, phase);
+        let call = read_rows(bucket, row::places(bucket, &range), bytes);
+        self.send(cx, to, from, call, SplitStep::Look);
     }
 
     fn send(&mut self, cx: &mut Context, of: ShardId, to: ShardId, call: Call, phase: SplitStep) {
@@ -229,7 +208,7 @@ impl Splits {
             }
             SplitStep::Hold => {
                 let range = row::places(bucket, &batch.range);
-                self.send_rows_of(cx, to, from, bucket, range, u64::MAX, SplitStep::Read);
+                self.send(cx, to, from, read_rows(bucket, range, u64::MAX), SplitStep::Read);
             }
             SplitStep::Read => {
                 batch.take_rows(found);
@@ -280,7 +259,7 @@ impl Splits {
         let Some(batch) = self.moves.get_mut(&to) else { return };
         let (from, bucket, name) = (batch.from, batch.bucket, batch.name);
         if let Some((_, range)) = batch.values.last().cloned() {
-            return self.send_rows_of(cx, to, from, bucket, range, FILL_BYTES, SplitStep::Pages);
+            return self.send(cx, to, from, read_rows(bucket, range, FILL_BYTES), SplitStep::Pages);
         }
         let (changes, takes) = (std::mem::take(&mut batch.rows), Some(batch.range.clone()));
         let step = Step::Prepare { name, home: from, reads: Vec::new(), changes, takes };
@@ -347,4 +326,9 @@ impl KeyBatch {
         };
         found.into_iter().map(put).collect()
     }
+}
+
+/// The call that reads a range's rows, up to about `bytes`.
+fn read_rows(bucket: Bucket, range: KeyRange, bytes: u64) -> Call {
+    Call::Walk(WalkRequest { bucket, walk: Walk::Rows { range, bytes } })
 }
