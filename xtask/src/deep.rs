@@ -115,6 +115,8 @@ fn tests(steps: &mut Steps, filter: &str) {
 /// Installs what only the deep tests need.
 fn test_programs() -> Result<(), String> {
     bench::bring("sysbench")?;
+    e2e::need("php", &["--version"], "php-cli")?;
+    e2e::need("php", &["--ri", "mysqli"], "php-mysql")?;
     e2e::need("pkg-config", &["--version"], "pkg-config")?;
     e2e::need("mariadb_config", &["--version"], "libmariadb-dev")
 }
