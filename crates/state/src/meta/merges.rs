@@ -39,7 +39,9 @@ impl ClusterMap {
             }
         };
         let neighbors = self.spans_of(bucket).zip(self.spans_of(bucket).skip(1));
-        neighbors.filter(move |(_, upper)| !fixed.contains(&upper.start))
+        neighbors.filter(move |(lower, upper)| {
+            !fixed.contains(&upper.start) && self.shard_before(upper) == Some(lower.shard)
+        })
     }
 
     pub(super) fn begin_merge(
@@ -81,7 +83,9 @@ impl ClusterMap {
     /// The shard has given everything away, and no transaction needs it any more.
     pub(super) fn end_merge(&mut self, shard: ShardId, changes: &mut Changes) {
         if self.merges.contains_key(&shard) {
-            self.remove_span(self.spans[&shard].clone(), changes);
+            let span = self.spans[&shard].clone();
+            self.retire_boundary(&span, changes);
+            self.remove_span(span, changes);
         }
     }
 

@@ -14,16 +14,25 @@
 //! supports, it never sinks, and a node that does not reach it is refused.
 //!
 //! Everything is small and read on every step of a node, so the [`ClusterMap`] in memory is the
-//! whole of it; rows are written for whoever starts next.
+//! whole of it; rows are written for whoever starts next. Only the entries of very many shards lie
+//! elsewhere, in the second level of the [`Index`].
 
 mod buckets;
+mod gaps;
+mod index;
 mod logs;
 mod members;
 mod merges;
+pub mod meta_rows;
 mod pack;
+mod pack_index;
 mod sharded;
 
 pub use buckets::{BucketRecord, COPIES_MAX, Members};
+pub use gaps::GAP;
+pub use index::{
+    Boundary, Entry, Flush, FlushedBucket, INDEX_LEVEL, Index, META_BUCKET, META_REPLICAS,
+};
 pub use logs::{LOG_REPLICAS, LOGS_LEVEL};
 pub use merges::MERGES_LEVEL;
 pub use sharded::{GIVEN_FIRST, SHARDS_MAX, SPLIT_BYTES, ShardedRecord, SpanRecord};
@@ -49,6 +58,11 @@ const TAG_SPAN: u8 = 8;
 const TAG_GIVEN: u8 = 9;
 const TAG_ZONE: u8 = 10;
 const TAG_MERGE: u8 = 11;
+const TAG_INDEX: u8 = 12;
+const TAG_CHANGED: u8 = 13;
+const TAG_GAP: u8 = 14;
+const TAG_RETIRED: u8 = 15;
+const TAG_FLUSHED_BUCKET: u8 = 16;
 
 /// Longest address or name.
 const TEXT_BYTES_MAX: usize = 1 << 10;
@@ -236,6 +250,24 @@ pub enum Command {
         /// The set.
         set: u128,
     },
+    /// Gives the index its second level.
+    CreateMeta {
+        /// A Meta shard is split when it has more than so many bytes.
+        split_bytes: u64,
+        /// Where the first one is to be.
+        nodes: Vec<NodeId>,
+    },
+    /// Entries have been written to Meta, and leave Root.
+    EndFlush(Flush),
+    /// A command about a shard, with the entries that Root needs for it.
+    WithEntries {
+        /// The version of the index in which the entries were true.
+        version: u64,
+        /// The entries.
+        entries: Vec<Entry>,
+        /// The command.
+        command: Box<Command>,
+    },
 }
 
 impl Command {
@@ -314,6 +346,8 @@ pub enum Answer {
         /// The node's.
         supported: u32,
     },
+    /// Root lacks an entry that the command needs. It may be sent again.
+    Stale,
     /// The record can't be right.
     Invalid(&'static str),
 }
@@ -341,7 +375,7 @@ pub struct ClusterMap {
     pub sharded: BTreeMap<u16, ShardedRecord>,
     /// Their shards.
     pub spans: BTreeMap<ShardId, SpanRecord>,
-    /// The shards by what they have: the bucket, and its first position.
+    /// The shards and [gaps](GAP) by what they have: the bucket, and its first position.
     pub starts: BTreeMap<(u16, Bytes), ShardId>,
     /// Those among them that are being given what they are to have.
     pub moving: BTreeSet<ShardId>,
@@ -349,6 +383,8 @@ pub struct ClusterMap {
     pub merges: BTreeMap<ShardId, ShardId>,
     /// The last number that was given to a shard or a replica.
     pub given: u64,
+    /// The second level of the index.
+    pub index: Index,
 }
 
 impl ClusterMap {
@@ -403,6 +439,7 @@ impl ClusterMap {
                 self.merges.insert(ShardId(crate::row::big_endian(&mut key)?), ShardId(row.u64()?));
             }
             TAG_GIVEN => self.given = row.u64()?,
+            tag @ TAG_INDEX..=TAG_FLUSHED_BUCKET => self.load_index_row(tag, &mut key, &mut row)?,
             seen => return Err(DecodeError::unknown("cluster record", seen)),
         }
         row.end()
@@ -430,8 +467,7 @@ impl ClusterMap {
         !self.nodes.is_empty() && !over && !self.is_pinned(node, incarnation)
     }
 
-    /// Applies `command`.
-    pub fn apply(&mut self, command: &Command, changes: &mut Changes) -> Answer {
+    fn execute(&mut self, command: &Command, changes: &mut Changes) -> Answer {
         let done = match command {
             Command::Init { cluster, nodes, shards } => self.init(*cluster, nodes, shards, changes),
             Command::Register(record) => self.register(record, changes),
@@ -473,6 +509,14 @@ impl ClusterMap {
             Command::MoveBucket { number, epoch, next } => {
                 self.move_bucket(*number, *epoch, next, changes)
             }
+            Command::CreateMeta { split_bytes, nodes } => {
+                self.create_meta(*split_bytes, nodes, changes)
+            }
+            Command::EndFlush(flush) => {
+                self.end_flush(flush, changes);
+                Ok(())
+            }
+            Command::WithEntries { .. } => Err(Answer::Invalid("command: it is wrapped twice")),
         };
         done.err().unwrap_or(Answer::Done)
     }

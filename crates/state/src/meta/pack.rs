@@ -2,12 +2,14 @@
 
 use super::sharded::Home;
 use super::{
-    BucketRecord, ClusterMap, Command, FORMAT, Members, NodeRecord, ShardKind, ShardRecord,
-    ShardedRecord, SpanRecord,
+    BucketRecord, ClusterMap, Command, Entry, FORMAT, Flush, Members, NodeRecord, ShardKind,
+    ShardRecord, ShardedRecord, SpanRecord,
 };
 use base::codec::{DecodeError, Reader, Writer};
 use base::{Bytes, ClusterId, Incarnation, NodeId, ReplicaId, ShardId};
 use std::collections::BTreeMap;
+
+const WITH_ENTRIES: u8 = 21;
 
 impl ClusterMap {
     /// Appends the whole map to `out`.
@@ -30,6 +32,7 @@ impl ClusterMap {
             self.given > 0,
             !self.zones.is_empty(),
             !self.merges.is_empty(),
+            self.has_meta_shards(),
         ];
         if more.contains(&true) {
             out.u32(self.draining.len() as u32);
@@ -53,12 +56,15 @@ impl ClusterMap {
                 out.blob(zone.as_bytes());
             }
         }
-        if !self.merges.is_empty() {
+        if more[4..].contains(&true) {
             out.u32(self.merges.len() as u32);
             for (from, into) in &self.merges {
                 out.u64(from.0);
                 out.u64(into.0);
             }
+        }
+        if self.has_meta_shards() {
+            self.encode_index(out);
         }
     }
 
@@ -109,6 +115,9 @@ impl ClusterMap {
             for _ in 0..r.count(16)? {
                 map.merges.insert(ShardId(r.u64()?), ShardId(r.u64()?));
             }
+        }
+        if r.left() > 0 {
+            map.decode_index(r)?;
         }
         Ok(map)
     }
@@ -385,6 +394,21 @@ impl Command {
                 out.u8(18);
                 out.u64(shard.0);
             }
+            Command::CreateMeta { split_bytes, nodes } => {
+                out.u8(19);
+                out.u64(*split_bytes);
+                encode_nodes(nodes, out);
+            }
+            Command::EndFlush(flush) => {
+                out.u8(20);
+                flush.encode(out);
+            }
+            Command::WithEntries { version, entries, command } => {
+                out.u8(WITH_ENTRIES);
+                out.u64(*version);
+                Entry::encode_all(entries, out);
+                command.encode(out);
+            }
             Command::DropLogs { set } => {
                 out.u8(16);
                 out.u128(*set);
@@ -404,7 +428,18 @@ impl Command {
 
     /// The inverse of [`Command::encode`].
     pub fn decode(reader: &mut Reader) -> Result<Command, DecodeError> {
-        Ok(match reader.u8()? {
+        match reader.u8()? {
+            WITH_ENTRIES => {
+                let (version, entries) = (reader.u64()?, Entry::decode_all(reader)?);
+                let command = Box::new(Command::decode_unwrapped(reader.u8()?, reader)?);
+                Ok(Command::WithEntries { version, entries, command })
+            }
+            tag => Command::decode_unwrapped(tag, reader),
+        }
+    }
+
+    fn decode_unwrapped(tag: u8, reader: &mut Reader) -> Result<Command, DecodeError> {
+        Ok(match tag {
             0 => {
                 let cluster = ClusterId(reader.u128()?);
                 let count = reader.count(31)?;
@@ -459,6 +494,8 @@ impl Command {
             16 => Command::DropLogs { set: reader.u128()? },
             17 => Command::Merge { shard: ShardId(reader.u64()?) },
             18 => Command::EndMerge { shard: ShardId(reader.u64()?) },
+            19 => Command::CreateMeta { split_bytes: reader.u64()?, nodes: decode_nodes(reader)? },
+            20 => Command::EndFlush(Flush::decode(reader)?),
             seen => return Err(DecodeError::unknown("cluster command", seen)),
         })
     }

@@ -7,12 +7,11 @@
 //! it was down when its shard was moved away, and a shard that is sent back keeps the replica that it has.
 
 use super::pack::encoded;
-use super::{Answer, ClusterMap, TAG_GIVEN, TAG_SHARDED, TAG_SPAN, place};
+use super::{Answer, ClusterMap, META_BUCKET, TAG_GIVEN, TAG_SHARDED, TAG_SPAN, place};
 use crate::kv::Bucket;
 use crate::kv::scan::Cursor;
 use crate::kv::sharded::{
-    END, HASHED, ORDERED, SYSTEM, at_position, boundary, even_start, even_starts, is_ordered,
-    is_system,
+    HASHED, ORDERED, SYSTEM, at_position, boundary, even_start, even_starts, is_ordered, is_system,
 };
 use crate::{Change, Changes};
 use base::checksum::hash64;
@@ -104,12 +103,13 @@ impl ClusterMap {
         let number = std::str::from_utf8(name).ok().and_then(|text| text.parse().ok());
         let known = |record: &&ShardedRecord| {
             !record.name.is_empty()
+                && record.number != META_BUCKET.0
                 && (record.name.as_bytes() == name || Some(record.number) == number)
         };
         self.sharded.values().find(known)
     }
 
-    /// The shards of a bucket, in the order of what they have.
+    /// The known shards of a bucket, in the order of what they have.
     pub fn spans_of(&self, bucket: u16) -> impl Iterator<Item = &SpanRecord> {
         let first = (bucket, Bytes::new());
         let starts = self.starts.range(first..).take_while(move |((of, _), _)| *of == bucket);
@@ -124,7 +124,18 @@ impl ClusterMap {
 
     /// Those of them that have some of these positions, or are being given some.
     pub fn spans_in(&self, bucket: Bucket, range: &KeyRange) -> impl Iterator<Item = &SpanRecord> {
-        self.all_spans_of(bucket.0).filter(|span| !self.positions_of(span).and(range).is_empty())
+        // The shard before the first may be getting its keys in a merge.
+        let before = self.starts.range(..=(bucket.0, range.start.clone())).rev().take(2);
+        let first = before.filter(|((of, _), _)| *of == bucket.0).last();
+        let first = first.map_or((bucket.0, Bytes::new()), |(start, _)| start.clone());
+        let is_before_end = |start: &Bytes| range.end.as_ref().is_none_or(|end| start < end);
+        let starts = self.starts.range(first..);
+        let starts =
+            starts.take_while(move |((of, start), _)| *of == bucket.0 && is_before_end(start));
+        let spans = starts.map(|(_, shard)| shard).chain(&self.moving);
+        spans.filter_map(|shard| self.spans.get(shard)).filter(move |span| {
+            span.bucket == bucket.0 && !self.positions_of(span).and(range).is_empty()
+        })
     }
 
     /// What a shard has, is being given, or has not finished giving away.
@@ -135,6 +146,9 @@ impl ClusterMap {
 
     /// How many shards a hashed bucket had before any was split: its second began where no split cuts.
     pub(super) fn made_with(&self, bucket: u16) -> usize {
+        if let Some(flushed) = self.index.buckets.get(&bucket) {
+            return flushed.created_with.into();
+        }
         let most = self.spans_of(bucket).count().min(SHARDS_MAX) as u16;
         let began =
             |shards: &u16| self.starts.contains_key(&(bucket, even_start(1, *shards).position()));
@@ -146,7 +160,7 @@ impl ClusterMap {
         at_position(bucket, key, |position| self.shard_at(bucket, position))
     }
 
-    /// The shard that has a position.
+    /// The shard that has a position, or [`GAP`](super::GAP).
     pub fn shard_at(&self, bucket: Bucket, position: &[u8]) -> Option<ShardId> {
         let last = (bucket.0, Bytes::copy_from_slice(position));
         let (of, shard) = self.starts.range(..=last).next_back()?;
@@ -155,6 +169,9 @@ impl ClusterMap {
 
     /// The same for two maps that have the same shards.
     pub fn shards_sum(&self) -> u64 {
+        if self.has_meta_shards() {
+            return self.index.version;
+        }
         let shards: Vec<u8> = self.spans.keys().flat_map(|shard| shard.0.to_le_bytes()).collect();
         hash64(&shards, 0)
     }
@@ -186,7 +203,7 @@ impl ClusterMap {
             return Err(Answer::Invalid("shards: a bucket is created with 1 to 4096"));
         }
         let range = match (system_name, ordered) {
-            (Some(_), _) => SYSTEM..END,
+            (Some(_), _) => SYSTEM..META_BUCKET.0,
             (None, true) => ORDERED..SYSTEM,
             (None, false) => HASHED..ORDERED,
         };
@@ -357,6 +374,7 @@ impl ClusterMap {
             self.remove_span(span, changes);
         }
         let number = known.number;
+        self.drop_gaps(number, changes);
         self.put_sharded(ShardedRecord { name: String::new(), ..known }, changes);
         Some(number)
     }
@@ -364,12 +382,13 @@ impl ClusterMap {
     pub(super) fn remove_span(&mut self, span: SpanRecord, changes: &mut Changes) {
         self.moving.remove(&span.shard);
         self.forget_merge(span.shard, changes);
+        self.forget_change(span.shard, changes);
         changes.push(Change::Delete(place(TAG_SPAN, &[span.shard.0])));
         self.starts.remove(&(span.bucket, span.start));
         self.spans.remove(&span.shard);
     }
 
-    fn put_sharded(&mut self, record: ShardedRecord, changes: &mut Changes) {
+    pub(super) fn put_sharded(&mut self, record: ShardedRecord, changes: &mut Changes) {
         let row = encoded(|out| record.encode(out));
         changes.push(Change::Put(place(TAG_SHARDED, &[u64::from(record.number)]), row));
         self.sharded.insert(record.number, record);
@@ -377,8 +396,10 @@ impl ClusterMap {
 
     pub(super) fn put_span(&mut self, record: SpanRecord, changes: &mut Changes) {
         let row = encoded(|out| record.encode(out));
-        changes.push(Change::Put(place(TAG_SPAN, &[record.shard.0]), row));
+        let shard = record.shard;
+        changes.push(Change::Put(place(TAG_SPAN, &[shard.0]), row));
         self.learn_span(record);
+        self.note_change(shard, changes);
     }
 
     /// Knows a span from now on.
