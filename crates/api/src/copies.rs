@@ -26,6 +26,8 @@ pub enum Ask {
     Shards,
     /// What should move among them, and why.
     Plan,
+    /// The way through the index to the shard that has a key.
+    Locate(Bucket, Bytes),
     /// How many copies this node holds of a bucket's keys.
     Held(Bucket),
     /// A view of all shards that have a leader, as of one moment. Answers its name; then of each shard its

@@ -9,7 +9,7 @@ use client::{Client, Command, Value};
 use indicatif::{ProgressBar, ProgressStyle};
 use std::time::Duration;
 
-/// List, split, merge and move the shards of hashed and ordered buckets
+/// List, locate, split, merge and move the shards of hashed and ordered buckets
 ///
 /// The cluster splits, merges and moves shards automatically. `underpin rebalance --dry-run` shows what it
 /// plans next.
@@ -18,6 +18,8 @@ pub enum Verb {
     /// List each shard with its nodes, size and leader
     #[command(visible_alias = "ls")]
     List(List),
+    /// Show the way through the index, from Root over Meta, to the shard that has a key
+    Locate(Locate),
     /// Split a shard: its keys from a given key on, or half of its hash range, move to a new shard
     Split(Split),
     /// Merge a shard into the one before it
@@ -32,6 +34,14 @@ pub enum Verb {
 pub struct List {
     #[command(flatten)]
     connect: Connect,
+}
+
+#[derive(Debug, clap::Args)]
+pub struct Locate {
+    /// The key, which need not exist
+    key: String,
+    #[command(flatten)]
+    common: tools::kv::Common,
 }
 
 #[derive(Debug, clap::Args)]
@@ -76,6 +86,7 @@ pub fn number(text: &str) -> Result<u64, String> {
 pub fn run(verb: &Verb) -> Done {
     match verb {
         Verb::List(args) => list(&mut args.connect.client(0)?),
+        Verb::Locate(args) => locate(&mut args.common.client()?, &args.key),
         Verb::Split(args) => {
             let key = args.key.as_deref().unwrap_or_default();
             let words = ["UNDERPIN.SHARD", "SPLIT", &args.shard.to_string(), key];
@@ -111,20 +122,14 @@ fn list(client: &mut Client) -> Done {
     for shard in shards {
         let number = |name| field(shard, name).and_then(Value::integer);
         let text = |name| field(shard, name).and_then(Value::text).unwrap_or_default().to_owned();
-        let nodes = match field(shard, "nodes") {
-            Some(Value::Array(nodes)) => nodes.iter().filter_map(Value::integer).collect(),
-            _ => Vec::new(),
-        };
-        let nodes: Vec<String> = nodes.into_iter().map(|node| format!("n{node}")).collect();
-        let leader = number("leader").filter(|leader| *leader > 0);
         let coming = number("split-from").map(|from| format!("its keys come from s{from}"));
         let leaving = number("merging-into").map(|into| format!("merging into s{into}"));
         table.row([
             format!("s{}", number("shard").unwrap_or_default()),
             text("bucket"),
             text("from"),
-            nodes.join(" "),
-            leader.map_or_else(|| "none".into(), |leader| format!("n{leader}")),
+            nodes(shard),
+            leader(shard),
             size(number("bytes").unwrap_or_default() as u64),
             number("requests").unwrap_or_default().to_string(),
             coming
@@ -134,6 +139,39 @@ fn list(client: &mut Client) -> Done {
         ]);
     }
     put(table.text().trim_end())
+}
+
+fn locate(client: &mut Client, key: &str) -> Done {
+    let command = Command::read(["UNDERPIN.SHARD", "LOCATE", key]);
+    let Value::Array(steps) = client.call(&command).map_err(Failed::call)? else { return Ok(()) };
+    let mut table = Table::new(["LEVEL", "SHARD", "NODES", "LEADER", "KEYS"]);
+    for step in &steps {
+        let key = |name| field(step, name).and_then(Value::bytes).map(|it| it.escape_ascii());
+        let keys = match (key("from"), key("until")) {
+            (Some(from), Some(until)) => format!("from \"{from}\" until \"{until}\""),
+            (Some(from), None) => format!("from \"{from}\""),
+            (None, _) => String::new(),
+        };
+        table.row([
+            field(step, "level").and_then(Value::text).unwrap_or_default().to_owned(),
+            format!("s{}", field(step, "shard").and_then(Value::integer).unwrap_or_default()),
+            nodes(step),
+            leader(step),
+            keys,
+        ]);
+    }
+    put(table.text().trim_end())
+}
+
+fn nodes(shard: &Value) -> String {
+    let Some(Value::Array(nodes)) = field(shard, "nodes") else { return String::new() };
+    let nodes = nodes.iter().filter_map(Value::integer).map(|node| format!("n{node}"));
+    nodes.collect::<Vec<_>>().join(" ")
+}
+
+fn leader(shard: &Value) -> String {
+    let leader = field(shard, "leader").and_then(Value::integer).filter(|leader| *leader > 0);
+    leader.map_or_else(|| "none".into(), |leader| format!("n{leader}"))
 }
 
 fn wait(client: &mut Client) -> Done {

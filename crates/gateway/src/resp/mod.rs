@@ -53,7 +53,7 @@
 //! - `UNDERPIN.BUCKET CREATE name SHARDS n|ORDERED [SPLIT bytes] [COPIES n]`: buckets on many nodes.
 //! - `UNDERPIN.RANGE start end [COUNT n] [MATCH pattern] [VALUES]`: keys of an ordered one; start and end
 //!   as in ZRANGEBYLEX.
-//! - `UNDERPIN.SHARD LIST|PLAN|SPLIT shard key|MERGE shard|MOVE shard node [node …]`: its shards.
+//! - `UNDERPIN.SHARD LIST|PLAN|LOCATE key|SPLIT shard key|MERGE shard|MOVE shard node [node …]`: its shards.
 //! - `UNDERPIN.GUARD prefix [prefix …]`: `EXEC` depends on all keys that begin so.
 //! - `UNDERPIN.MOMENT`, `UNDERPIN.COPY`, `UNDERPIN.RENEW`: all keys as of one moment, for backups.
 //! - `UNDERPIN.TRACE NEXT|ON [traceparent]`, `OFF`, `GET trace`: the steps of its next request, or of

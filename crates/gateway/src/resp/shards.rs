@@ -9,6 +9,7 @@ use api::Call;
 use api::copies::Ask;
 use base::key::KEY_BYTES_MAX;
 use base::{Bytes, KeyRange, NodeId, ShardId};
+use state::kv::BucketKind;
 use state::kv::scan::{Walk, WalkReply, WalkRequest};
 use state::meta::SPLIT_BYTES;
 use state::meta::{COPIES_MAX, Command, SHARDS_MAX};
@@ -123,8 +124,8 @@ pub(super) fn write_range(reply: WalkReply, values: bool, out: &mut Out) {
     }
 }
 
-/// UNDERPIN.SHARD LIST | PLAN | SPLIT shard [key] | MERGE shard | MOVE shard node [node ...]
-pub(super) fn shard(_: &mut Conn, _: &mut Resp, _: &Context, args: &[Bytes]) -> Plan {
+/// UNDERPIN.SHARD LIST | PLAN | LOCATE key | SPLIT shard [key] | MERGE shard | MOVE shard node [node ...]
+pub(super) fn shard(_: &mut Conn, _: &mut Resp, context: &Context, args: &[Bytes]) -> Plan {
     let done = |command| Ok((Call::Members(Box::new(command)), Want::Done));
     match &args[1..] {
         [word] if is(word, "list") => {
@@ -132,6 +133,16 @@ pub(super) fn shard(_: &mut Conn, _: &mut Resp, _: &Context, args: &[Bytes]) -> 
         }
         [word] if is(word, "plan") => {
             Ok((Call::Copies(Box::new(Ask::Plan)), Want::Kv(Shape::Plain)))
+        }
+        [word, key] if is(word, "locate") => {
+            if matches!(context.db.kind(), BucketKind::Leaderless | BucketKind::Paxos) {
+                return Err("ERR this bucket is on a hash ring and has no shards".into());
+            }
+            if key.len() > KEY_BYTES_MAX {
+                return Err(too_large("key", key.len() as u64, KEY_BYTES_MAX as u64));
+            }
+            let ask = Ask::Locate(context.db, key.clone());
+            Ok((Call::Copies(Box::new(ask)), Want::Kv(Shape::Plain)))
         }
         [word, shard, at @ ..] if is(word, "split") && at.len() < 2 => {
             let (shard, at) = (ShardId(natural(shard)?), at.first().cloned().unwrap_or_default());

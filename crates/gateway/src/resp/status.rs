@@ -109,7 +109,8 @@ fn copies(status: &Status) -> i64 {
         shard.replicas.iter().filter(|(_, _, part, _)| *part == "voter").count()
     };
     let known = status.shards.iter().filter(|shard| shard.kind == "kv").map(voters).max();
-    (known.filter(|count| *count > 0).unwrap_or(status.nodes.len()) / 2) as i64
+    // A node without a replica has joined a cluster that grew, which has at most five voters.
+    (known.filter(|count| *count > 0).unwrap_or(status.nodes.len().min(5)) / 2) as i64
 }
 
 /// UNDERPIN.STATUS [JSON | HASH]

@@ -805,7 +805,7 @@ const OWN: &[Spec] = &[
         NO_KEYS,
         Underpin,
         "0.3.0",
-        "Lists, splits and moves the shards of sharded buckets.",
+        "Lists, locates, splits, merges and moves the shards of sharded buckets.",
         Run::Call(shards::shard),
     ),
     spec(

@@ -1,11 +1,13 @@
 //! Which node leads a shard, for the nodes that have no replica of it.
 //!
 //! A leader tells every node when it begins to lead, when the shard's members change, and when a
-//! link comes up. Of two that claim to lead, the one with the higher term does.
+//! link comes up. Of two that claim to lead, the one with the higher term does. A node keeps only the
+//! leaders of the shards in its map, and asks for a leader when it adds a shard's entry.
 
-use super::View;
+use super::{Cluster, View};
 use crate::core::peer::Leadership;
-use crate::replica::Replica;
+use crate::core::shard_ids::META;
+use crate::replica::{Replica, Replicas};
 use base::{NodeId, ReplicaId, ShardId, Term};
 use std::collections::BTreeMap;
 
@@ -14,12 +16,16 @@ use std::collections::BTreeMap;
 pub(crate) struct Leaders(BTreeMap<ShardId, (NodeId, Leadership)>);
 
 impl Leaders {
-    pub fn hear(&mut self, from: NodeId, leaderships: Vec<Leadership>) {
+    fn hear(&mut self, from: NodeId, leaderships: Vec<Leadership>) {
         for new in leaderships {
             if self.0.get(&new.shard).is_none_or(|(_, known)| known.term <= new.term) {
                 self.0.insert(new.shard, (from, new));
             }
         }
+    }
+
+    pub(super) fn forget(&mut self, shard: ShardId) {
+        self.0.remove(&shard);
     }
 
     /// Whether the shard's leader no longer counts this replica among its members. A leader of an
@@ -30,7 +36,27 @@ impl Leaders {
     }
 }
 
+impl Cluster {
+    /// A node announces that it leads these shards.
+    pub fn hear_leads(&mut self, from: NodeId, mut leads: Vec<Leadership>, here: &Replicas) {
+        leads.retain(|lead| !self.is_unlisted(lead.shard) || here.contains_key(&lead.shard));
+        self.leaders.hear(from, leads);
+    }
+
+    /// Forgets the leaders of the shards that have left the map and are not in use.
+    pub fn forget_leaders(&mut self, in_use: impl Fn(ShardId) -> bool) {
+        let mut leaders = std::mem::take(&mut self.leaders);
+        leaders.0.retain(|shard, _| !self.is_unlisted(*shard) || in_use(*shard));
+        self.leaders = leaders;
+    }
+}
+
 impl View<'_> {
+    /// The node that leads `meta`.
+    pub fn controller(&self) -> Option<NodeId> {
+        self.leader_of(META).map(|(node, _)| node)
+    }
+
     /// What a shard's leader has announced.
     pub fn lead_of(&self, id: ShardId) -> Option<Leadership> {
         match self.store.replicas.get(&id).is_some_and(Replica::leads) {

@@ -2,7 +2,7 @@
 
 use super::View;
 use crate::core::levels::PROTOCOL;
-use crate::core::shard_ids::FOUNDING;
+use crate::core::shard_ids::{FOUNDING, KV, TREE};
 use crate::replica::Replica;
 use base::{Incarnation, Index, NodeId, Refusal, ReplicaId, ShardId};
 use state::kv::Bucket;
@@ -32,7 +32,7 @@ impl View<'_> {
                 && (bucket.members.contains_key(node) || bucket.next.contains_key(node))
         };
         let has_copies = self.map.buckets.values().any(has_copies) || self.hands_over(*node);
-        if has_copies || self.spans_left(*node) > 0 {
+        if has_copies || self.spans_left(*node) > 0 || self.map.has_gaps() {
             return Some(Refusal::Invalid(MOVING));
         }
         let votes = self.map.nodes.contains_key(node) && self.store.shared().any(votes);
@@ -77,7 +77,18 @@ impl View<'_> {
                 false => voters.len() < 3 && voters.iter().any(is_there),
             }
         };
-        self.map.spans.values().filter(counts).count()
+        let known = self.map.spans.values().filter(counts).count();
+        let told = self.cluster.shards_left.get(&node).map_or(1, |left| *left as usize);
+        let buckets = if self.map.has_gaps() { known.max(told) } else { known };
+        buckets + [KV, TREE].into_iter().filter(|id| self.may_vote_elsewhere(*id, node)).count()
+    }
+
+    /// Whether a node may vote in the databases or the tree, of which this node has no replica.
+    fn may_vote_elsewhere(&self, id: ShardId, node: NodeId) -> bool {
+        let incarnation = self.map.nodes.get(&node).map(|record| record.incarnation.0);
+        let is_there = |replica: &ReplicaId| replica.0 == node.0 || Some(replica.0) == incarnation;
+        !self.store.replicas.contains_key(&id)
+            && self.lead_of(id).is_none_or(|lead| lead.voters.iter().any(is_there))
     }
 
     /// Whether a shard may be waiting for its first election. Until then nobody could move it.

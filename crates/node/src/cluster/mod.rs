@@ -6,16 +6,21 @@
 //!
 //! | file | what it is about |
 //! | --- | --- |
+//! | `cache` | which entries of the Meta shards the map has |
 //! | `leaders` | which node leads a shard |
+//! | `listing` | shards and plans as clients are shown them |
 //! | `planning` | what the placement algorithm is shown |
 //! | `members` | whether a node or a shard may change now |
 //! | `rings` | the nodes of a key in a leaderless bucket |
 
+mod cache;
 mod leaders;
+mod listing;
 mod members;
 mod planning;
 mod rings;
 
+pub(crate) use cache::has_home;
 pub(crate) use members::first_map;
 pub(crate) use rings::GONE;
 
@@ -24,11 +29,12 @@ use crate::core::peer::{NodeLoad, Size};
 use crate::core::shard_ids::is_dynamic;
 use crate::replica::Store;
 use base::{Index, NodeId, ShardId};
+use cache::RangeCache;
 use leaders::Leaders;
 use rings::Rings;
 use state::kv::Bucket;
 use state::meta::ClusterMap;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// See the [module](self).
 #[derive(Debug, Default)]
@@ -36,6 +42,7 @@ pub(crate) struct Cluster {
     pub map: ClusterMap,
     /// The index of the `meta` shard's log that the map reflects.
     pub map_at: Index,
+    pub cache: RangeCache,
     pub start_index: StartIndex,
     pub leaders: Leaders,
     pub sizes: BTreeMap<ShardId, Size>,
@@ -44,6 +51,10 @@ pub(crate) struct Cluster {
     /// For each leaderless bucket that was counted since the ring last changed: the parts that are
     /// still being handed over, and the nodes that may hold keys of each.
     pub holders: BTreeMap<Bucket, BTreeMap<u16, Vec<NodeId>>>,
+    /// In how many shards each draining node may still vote, according to the controller.
+    pub shards_left: BTreeMap<NodeId, u64>,
+    /// The nodes that have asked for a replica of the databases or of the tree.
+    pub replica_requests: BTreeSet<(ShardId, NodeId)>,
     rings: Rings,
 }
 
@@ -82,13 +93,22 @@ impl Cluster {
         self.sizes.get(&shard).copied().unwrap_or_default()
     }
 
-    /// Whether a shard belongs to a sharded bucket or a topic.
+    /// Whether the map lists a shard of a bucket or a topic.
     pub fn has_shard(&self, id: ShardId) -> bool {
         self.map.spans.contains_key(&id)
     }
 
-    /// Whether a shard has been dropped with its bucket or topic.
-    pub fn was_dropped(&self, id: ShardId) -> bool {
+    /// Whether a shard that the map does not list may still exist, in one of its gaps.
+    pub fn lacks_entry(&self, id: ShardId) -> bool {
+        self.map.has_gaps() && self.is_unlisted(id) && !self.cache.is_dropped(id)
+    }
+
+    fn is_unlisted(&self, id: ShardId) -> bool {
         is_dynamic(id) && id.0 <= self.map.given && !self.has_shard(id)
+    }
+
+    /// Whether a shard has been merged away, or dropped with its bucket or topic.
+    pub fn was_dropped(&self, id: ShardId) -> bool {
+        self.is_unlisted(id) && !self.lacks_entry(id)
     }
 }

@@ -38,6 +38,9 @@ impl View<'_> {
                 let known = self.map.logs(Some(*set)).count().min(nodes.len());
                 (meta::LOG_REPLICAS, &mut nodes[known..])
             }
+            meta::Command::CreateMeta { nodes, .. } => {
+                (meta::META_REPLICAS, std::slice::from_mut(nodes))
+            }
             meta::Command::SplitSpan { shard, nodes, .. } => {
                 let bucket = self.map.spans.get(shard).map(|span| span.bucket);
                 let bucket = bucket.and_then(|bucket| self.map.sharded.get(&bucket));

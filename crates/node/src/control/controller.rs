@@ -1,11 +1,11 @@
 //! The controller: the leader of `meta` plans where replicas and leaders go.
 //!
 //! A planned move becomes a record in the map, which the shard's leader makes true. A planned change
-//! of leader is requested at once.
+//! of leader is requested at once. Plans concern all shards, so the controller reads all of Meta.
 
 use super::merges::MergePlanner;
 use super::reports::REPORT_PERIOD;
-use crate::core::Origin;
+use crate::core::peer::{Message, ShardsMessage};
 use crate::core::shard_ids::META;
 use crate::tasks::Context;
 use api::Call;
@@ -17,6 +17,8 @@ use std::time::Duration;
 
 /// How often the controller plans.
 const PERIOD: Duration = Duration::from_secs(1);
+/// How long the controller waits for missing entries before it plans with those that it has.
+const LOADING: Duration = Duration::from_secs(30);
 /// How long a request to transfer a leadership may take.
 const TRANSFER: Duration = Duration::from_secs(2);
 
@@ -24,6 +26,8 @@ const TRANSFER: Duration = Duration::from_secs(2);
 #[derive(Debug, Default)]
 pub(crate) struct Controller {
     plans_at: Mono,
+    /// Since when its map has had gaps.
+    loading_since: Option<Mono>,
     /// One for each number of replicas that shards have.
     planners: BTreeMap<u8, Planner>,
     merges: MergePlanner,
@@ -37,12 +41,18 @@ impl Controller {
             cx.store.replicas.get(&META).is_some_and(|meta| meta.leads() && meta.is_settled());
         if !leads {
             self.planners.clear();
-            self.merges = MergePlanner::default();
+            (self.merges, self.loading_since) = (MergePlanner::default(), None);
             // Whoever begins to lead hears of all shards first.
             self.plans_at = now + REPORT_PERIOD;
             return;
         }
-        if cx.cluster.map.spans.is_empty() || now < self.plans_at {
+        let knows_all = cx.cluster.hold_all(now);
+        self.loading_since = self.loading_since.or(Some(now)).filter(|_| !knows_all);
+        if knows_all && cx.cluster.map.has_meta_shards() {
+            report_drains(cx);
+        }
+        let is_loading = self.loading_since.is_some_and(|since| now < since + LOADING);
+        if cx.cluster.map.spans.is_empty() || now < self.plans_at || is_loading {
             return;
         }
         self.plans_at = now + PERIOD;
@@ -67,7 +77,7 @@ impl Controller {
         let Some(merge_after) = cx.core.options.merge_after else { return };
         for shard in self.merges.plan(cx.cluster, cx.core.now.mono, merge_after) {
             tracing::info!(node = %cx.core.me, %shard, "merging the shard into the one before it");
-            cx.store.propose(META, Command::Meta(Box::new(meta::Command::Merge { shard })));
+            propose(cx, meta::Command::Merge { shard });
         }
     }
 
@@ -77,15 +87,27 @@ impl Controller {
                 let Some(span) = cx.cluster.map.spans.get(&shard) else { return };
                 let homes = cx.view().piece(span).copies.into_iter();
                 let stays = homes.filter(|node| Some(*node) != from && Some(*node) != to);
-                let command = meta::Command::PlaceSpan { shard, nodes: stays.chain(to).collect() };
-                if let Some(meta) = cx.store.replicas.get_mut(&META) {
-                    meta.propose(Origin::Own, Command::Meta(Box::new(command)));
-                }
+                propose(cx, meta::Command::PlaceSpan { shard, nodes: stays.chain(to).collect() });
             }
             Move::Lead { shard, to, .. } => {
                 let until = cx.core.now.mono + TRANSFER;
                 cx.send_and_forget(shard, until, Call::Transfer { shard, to: Some(to) });
             }
         }
+    }
+}
+
+fn propose(cx: &mut Context, command: meta::Command) {
+    if let Some(command) = cx.cluster.map.with_entries(command) {
+        cx.store.propose(META, Command::Meta(Box::new(command)));
+    }
+}
+
+/// Tells the nodes that do not know all shards how far the draining nodes are.
+fn report_drains(cx: &mut Context) {
+    let draining = cx.cluster.map.draining.iter();
+    let left: Vec<_> = draining.map(|node| (*node, cx.view().spans_left(*node) as u64)).collect();
+    if !left.is_empty() {
+        cx.core.broadcast(&Message::Shards(ShardsMessage::Left(left)));
     }
 }

@@ -34,8 +34,12 @@ impl Hosting {
         let wanted: Vec<SpanRecord> =
             cx.cluster.map.spans.values().filter(founds).cloned().collect();
         let leaving = self.leaving(cx);
-        self.needs_check = !wanted.is_empty() || !leaving.is_empty();
-        if self.needs_check && cx.knows_map() {
+        let here = cx.store.replicas.keys().copied();
+        let unknown: Vec<ShardId> = here.filter(|id| cx.cluster.lacks_entry(*id)).collect();
+        let has_changes = !wanted.is_empty() || !leaving.is_empty();
+        self.needs_check = has_changes || !unknown.is_empty();
+        cx.cluster.cache.wanted_shards.extend(unknown);
+        if has_changes && cx.knows_map() {
             wanted.iter().for_each(|span| self.create(cx, span));
             for id in leaving {
                 if cx.store.drop_replica(cx.core, id) {
@@ -64,7 +68,7 @@ impl Hosting {
         let here =
             cx.store.replicas.range(given).map(|(id, shard)| (*id, shard.descriptor.replica));
         let leaves = |(id, replica): &(ShardId, ReplicaId)| match cx.cluster.map.spans.get(id) {
-            None => true,
+            None => cx.cluster.was_dropped(*id),
             Some(span) => {
                 let term = cx.store.replicas[id].raft.term();
                 span.home_of(*replica).is_none()
@@ -93,6 +97,9 @@ pub(crate) fn follow_spans(cx: &mut Context, before: &BTreeMap<ShardId, SpanReco
 
 /// Creates a replica that a shard's leader has contacted, if this node is to have it.
 pub(crate) fn join_if_wanted(cx: &mut Context, id: ShardId, kind: ShardKind, replica: ReplicaId) {
+    if cx.cluster.lacks_entry(id) {
+        cx.cluster.cache.wanted_shards.insert(id);
+    }
     let identity = &cx.core.identity;
     let has_joined = replica == ReplicaId(identity.incarnation.0) && !identity.founder;
     if has_joined && !is_dynamic(id) || cx.view().joins_span(id, replica) && cx.knows_map() {

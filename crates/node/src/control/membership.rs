@@ -1,11 +1,11 @@
 //! The leader of a shard changes its members until they are those that the map says.
 
 use super::voters::View;
-use crate::core::shard_ids::{is_dynamic, is_local};
+use crate::core::shard_ids::{META, is_dynamic, is_local};
 use crate::tasks::Context;
 use base::{Incarnation, Membership, NodeId, ReplicaId, ShardId};
 use protocols::raft::Change;
-use state::meta::{ClusterMap, NodeRecord, SpanRecord};
+use state::meta::{ClusterMap, INDEX_LEVEL, NodeRecord, SpanRecord};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -59,6 +59,11 @@ fn wanted_change(cx: &Context, id: ShardId) -> Option<Change> {
         live: &|node| cx.core.hears(node),
         lost: &|node| cx.core.roster.is_silent_for(node, patience, now),
         caught_up: &|replica| shard.raft.is_caught_up(replica),
+        needs_replica: &|node| {
+            id == META
+                || cx.cluster.map.apply_level < INDEX_LEVEL
+                || cx.cluster.replica_requests.contains(&(id, node))
+        },
     };
     view.next_change()
 }
@@ -85,6 +90,7 @@ fn wanted_of_span(cx: &Context, id: ShardId) -> Option<Change> {
         live: &|node| node == cx.core.me || cx.core.liveness.supported_by(node, now).is_some(),
         lost: &|node| cx.core.roster.is_silent_for(node, patience, now),
         caught_up: &|replica| shard.raft.is_caught_up(replica),
+        needs_replica: &|_| true,
     };
     // A vote stays until the replica that is to have it is ready, also while that one's node is down.
     let votes = |node| membership.voters.values().any(|voter| *voter == node);

@@ -25,7 +25,9 @@ impl MergePlanner {
     /// The shards to merge into the ones before them.
     pub fn plan(&mut self, cluster: &Cluster, now: Mono, merge_after: Duration) -> Vec<ShardId> {
         let map = &cluster.map;
-        let is_quiet = |id: &ShardId| cluster.has_shard(*id) && cluster.size_of(*id).load < QUIET;
+        let is_quiet = |id: &ShardId| {
+            cluster.has_shard(*id) && cluster.sizes.get(id).is_some_and(|it| it.load < QUIET)
+        };
         self.quiet_since.retain(|id, _| is_quiet(id));
         for id in map.spans.keys().filter(|id| is_quiet(id)) {
             self.quiet_since.entry(*id).or_insert(now);

@@ -1,8 +1,9 @@
 //! Where a shard's replicas live, and which of them vote: a pure function from what its leader sees to
 //! the next change of membership.
 //!
-//! Every node has a replica of these shards, since it answers from its own what may be answered so. How many
-//! of them vote follows from how many nodes there are:
+//! Every node has a replica of `meta`. The databases and the tree get new replicas until seven usable
+//! nodes have one, and on any node that asks for one. How many replicas vote follows from how many nodes
+//! there are:
 //!
 //! | nodes | votes | survives |
 //! | --- | --- | --- |
@@ -22,6 +23,8 @@ use state::meta::ClusterMap;
 
 /// The most votes that a shard is given.
 const VOTERS_MAX: usize = 5;
+/// So many nodes have a replica of the databases and the tree: the voters and two spares.
+const REPLICAS_MAX: usize = 7;
 
 /// What a leader sees.
 pub(crate) struct View<'a> {
@@ -33,6 +36,8 @@ pub(crate) struct View<'a> {
     pub lost: &'a dyn Fn(NodeId) -> bool,
     /// Whether a replica has nearly all of the log.
     pub caught_up: &'a dyn Fn(ReplicaId) -> bool,
+    /// Whether a node is to have a replica however many there are.
+    pub needs_replica: &'a dyn Fn(NodeId) -> bool,
 }
 
 impl View<'_> {
@@ -125,10 +130,17 @@ impl View<'_> {
     fn add_copy(&self) -> Option<Change> {
         let members = self.membership.all();
         let lacks = |node| !members.values().any(|member| *member == node);
-        // Whoever is drained serves its clients as well.
-        let record = self.map.nodes.values().find(|record| {
-            record.incarnation.0 != 0 && lacks(record.node) && (self.live)(record.node)
-        })?;
+        let is_usable = |node: &&NodeId| self.takes_votes(**node) && !(self.lost)(**node);
+        let usable: Vec<&NodeId> = members.values().filter(is_usable).collect();
+        let in_zone = |node| {
+            usable.iter().filter(|it| self.map.zone_of(***it) == self.map.zone_of(node)).count()
+        };
+        // A drained node serves its clients as well.
+        let candidates = self.map.nodes.values().filter(|record| {
+            let is_wanted = usable.len() < REPLICAS_MAX || (self.needs_replica)(record.node);
+            record.incarnation.0 != 0 && lacks(record.node) && (self.live)(record.node) && is_wanted
+        });
+        let record = candidates.min_by_key(|it| (!self.takes_votes(it.node), in_zone(it.node)))?;
         let replica = ReplicaId(record.incarnation.0);
         Some(Change { add_learners: [(replica, record.node)].into(), ..Change::default() })
     }
@@ -203,6 +215,7 @@ mod tests {
                     live: &|node| !down.contains(&node.0),
                     lost: &|node| down.contains(&node.0),
                     caught_up: &|replica| !slow.contains(&replica.0),
+                    needs_replica: &|_| false,
                 };
                 let Some(change) = view.next_change() else {
                     steps.push(format!("and {}", nodes(&self.membership.learners)));
@@ -248,6 +261,17 @@ mod tests {
         assert_eq!(shard.settle(), "and ");
         shard.join(6);
         assert_eq!(shard.settle(), "and 6", "the numbers of those who left don't come again");
+    }
+
+    #[test]
+    fn an_eighth_node_gets_a_replica_only_in_place_of_another() {
+        let mut shard = Replica::new(3);
+        (4..=9).for_each(|node| shard.join(node));
+        assert_eq!(shard.settle(), "12345, and 67");
+        shard.down.insert(2);
+        assert_eq!(shard.settle(), "13456, and 278");
+        shard.drain(7);
+        assert_eq!(shard.settle(), "and 2789");
     }
 
     #[test]

@@ -68,6 +68,13 @@ pub struct Options {
     /// Small neighboring shards are merged when both have had few requests for so long. Default one
     /// hour, so that shards which were split ahead of a load are still there when it comes.
     pub merge_after: Option<Duration>,
+    /// The index gets its second level when the buckets have more shards than this. Default 1,024,
+    /// whose entries take each node less than a MiB and need no lookups.
+    pub root_ranges_max: usize,
+    /// A Meta shard is split when it has more bytes than this. Default 64 MiB: 300,000 entries.
+    pub meta_split_bytes: u64,
+    /// How many entries of other nodes' shards a node caches, apart from those in use. Default 16,384.
+    pub cached_ranges_max: usize,
     /// Globs of the channels whose messages this node publishes over a multicast tree. None: in a
     /// small cluster, sending directly is faster.
     pub multicast_channels: Vec<base::Bytes>,
@@ -106,6 +113,9 @@ impl Default for Options {
             memtables_bytes_max: 128 << 20,
             snapshot_chunks: 4,
             merge_after: Some(Duration::from_secs(3_600)),
+            root_ranges_max: 1_024,
+            meta_split_bytes: 64 << 20,
+            cached_ranges_max: 16_384,
             multicast_channels: Vec::new(),
             scrub_ns: 6 * 3_600_000 * MILLISECOND,
         }

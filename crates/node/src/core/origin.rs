@@ -45,6 +45,8 @@ pub(crate) enum Caller {
     Subrequest(u64),
     /// A task's request to the local shard of a particular node.
     NodeRequest,
+    /// A request to the Meta shards, which is routed like a client's. Each is a stream of its own.
+    Index(u64),
     /// The task that keeps the node supplied with IDs.
     Ids,
     /// The node itself, when it does not wait for the answer.
@@ -53,6 +55,7 @@ pub(crate) enum Caller {
 
 impl Caller {
     const SUBREQUESTS: u64 = 1 << 62;
+    const INDEX: u64 = 2 << 62;
     const NODE_REQUEST: u64 = u64::MAX - 2;
     const IDS: u64 = u64::MAX - 1;
     const NOBODY: u64 = u64::MAX;
@@ -63,6 +66,7 @@ impl Caller {
             Caller::IDS => Caller::Ids,
             Caller::NODE_REQUEST => Caller::NodeRequest,
             number if number >> 62 == 1 => Caller::Subrequest(number - Caller::SUBREQUESTS),
+            number if number >> 62 == 2 => Caller::Index(number - Caller::INDEX),
             _ => Caller::Client(conn),
         }
     }
@@ -71,6 +75,7 @@ impl Caller {
         match self {
             Caller::Client(conn) => conn,
             Caller::Subrequest(number) => ConnId(Caller::SUBREQUESTS + number),
+            Caller::Index(number) => ConnId(Caller::INDEX + number),
             Caller::NodeRequest => ConnId(Caller::NODE_REQUEST),
             Caller::Ids => ConnId(Caller::IDS),
             Caller::Nobody => ConnId(Caller::NOBODY),

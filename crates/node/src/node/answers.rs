@@ -170,6 +170,11 @@ impl Node {
         match caller {
             Caller::Client(_) => self.core.answer(Answer { conn, seq, more, result }),
             Caller::Subrequest(_) => self.subrequest_answered(conn, result, at),
+            Caller::Index(_) => {
+                if self.with_tasks(|tasks, cx| tasks.index.answered(cx, conn, result)) {
+                    self.entries_changed();
+                }
+            }
             Caller::Ids => self.with_ids(|ids, cx| ids.supply_answered(cx, seq, result)),
             Caller::NodeRequest | Caller::Nobody => {}
         }
@@ -208,6 +213,7 @@ impl Node {
                 _ => cx.cluster.start_index = StartIndex::Unknown,
             },
             Purpose::Catalog(id) => tasks.catalog.newest_map_told(cx, id, result),
+            Purpose::Listing(id) => tasks.catalog.controller_told(cx, id, result),
             Purpose::Bulky(conn, seq, bytes) => self.bulky_answered((conn, seq), bytes, result, at),
             Purpose::Inquiry(inquiry) => {
                 // The client's later reads must see the write, also on a replica that lags.

@@ -24,11 +24,15 @@ use crate::control::hosting;
 use crate::core::effect::Effect;
 use crate::core::peer::{Message, Size};
 use crate::core::shard_ids::META;
-use base::{Incarnation, Index, NodeId};
+use crate::tasks::index::{self, peers};
+use base::{Incarnation, Index, NodeId, ShardId};
 use protocols::liveness;
 use state::Machine;
 use state::meta::ClusterMap;
 use std::collections::BTreeMap;
+
+/// So many entries beyond its capacity may stay in the cache until the next housekeeping.
+const CACHE_SLACK: usize = 1_024;
 
 impl Node {
     /// The own replica of the meta shard has applied something, or was loaded.
@@ -51,10 +55,10 @@ impl Node {
             return;
         }
         self.cluster.map_at = index;
-        if map == self.cluster.map {
+        if map == *self.cluster.root() {
             return self.with_tasks(|tasks, cx| tasks.catalog.retry(cx));
         }
-        let before = std::mem::replace(&mut self.cluster.map, map);
+        let before = self.cluster.follow_root(map, self.core.me);
         let (nodes, dead) = (&self.cluster.map.nodes, &self.cluster.map.dead);
         let members_changed = *nodes != before.nodes || *dead != before.dead;
         // Who is removed hears of it before the link is closed.
@@ -78,6 +82,13 @@ impl Node {
                 .bytes += bytes;
         }
         hosting::follow_spans(&mut cx, &before.spans);
+        if cx.cluster.map.has_meta_shards() {
+            let is_new = |id: &ShardId| !before.spans.contains_key(id);
+            let added: Vec<ShardId> = cx.cluster.map.spans.keys().copied().filter(is_new).collect();
+            peers::ask_for_leaders(&mut cx, &added);
+            cx.cluster.shards_left.retain(|node, _| cx.cluster.map.draining.contains(node));
+            cx.router.parked.stir();
+        }
         control.hosting.check(&mut cx);
         tasks.leaderless.map_changed(&mut cx);
         tasks.catalog.retry(&mut cx);
@@ -92,10 +103,33 @@ impl Node {
         }
     }
 
+    /// Entries were added to the map, or shards were found to be gone.
+    pub(super) fn entries_changed(&mut self) {
+        self.control.hosting.needs_check = true;
+        self.router.parked.stir();
+        self.with_tasks(|tasks, cx| {
+            tasks.catalog.retry(cx);
+            if cx.cluster.cache.len() > cx.core.options.cached_ranges_max + CACHE_SLACK {
+                index::trim_cache(cx);
+            }
+        });
+    }
+
+    /// Starts the lookups that requests wait for, and dispatches the requests to the Meta shards.
+    pub(super) fn advance_index(&mut self) {
+        if self.cluster.wants_entries() {
+            self.with_tasks(|tasks, cx| tasks.index.look_up(cx));
+        }
+        for request in std::mem::take(&mut self.tasks.index.requests) {
+            self.dispatch_now(request);
+            self.router.parked.stir(); // The next turn follows at once, and takes it further.
+        }
+    }
+
     /// Tells a peer what is known here, if anything is.
     pub(super) fn tell_map(&mut self, node: NodeId) {
         if !self.cluster.map.nodes.is_empty() {
-            let (index, map) = (self.cluster.map_at, self.cluster.map.clone());
+            let (index, map) = (self.cluster.map_at, self.cluster.root().clone());
             self.core.send(node, &Message::Directory { index, map });
         }
     }

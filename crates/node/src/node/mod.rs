@@ -154,6 +154,7 @@ impl Node {
         self.store.flush_if_due(&mut self.core);
         self.deliver_replies();
         self.advance_multi_shard();
+        self.advance_index();
         for (conn, seq) in self.with_router(Router::send_again) {
             self.answer(Origin::Client(conn, seq), Err(Failure::NotDone(NotDone::LeaderChanged)));
         }

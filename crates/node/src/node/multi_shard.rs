@@ -1,13 +1,16 @@
-//! Starts the requests that span shards or are bulky, each when its turn on its connection has come.
+//! Starts the requests that span shards, are bulky or wait for a lookup, each when its turn on its
+//! connection has come.
 
 use super::Node;
 use crate::core::Origin;
 use crate::router::Route;
 use crate::router::streams::bulky_bytes;
-use crate::tasks::Purpose;
+use crate::tasks::{Purpose, watch};
 use api::{Call, Reply, Request};
-use base::{ConnId, Failure, NotDone, Stamp};
+use base::{ConnId, Failure, KeyRange, NotDone, Refusal, Stamp};
+use state::kv;
 use state::kv::scan::{Walk, WalkRequest};
+use state::kv::sharded::at_position;
 
 impl Node {
     pub(super) fn advance_multi_shard(&mut self) {
@@ -29,7 +32,11 @@ impl Node {
             if !self.router.clients.wants(conn, next.seq) {
                 continue;
             }
-            let spans_shards = self.route_of(&next.call) == Ok(Route::Several);
+            let route = self.route_of(&next.call);
+            if self.awaits_lookup(&next.call, &route) {
+                return self.router.streams.put_back(next);
+            }
+            let spans_shards = route == Ok(Route::Several);
             let bulky = bulky_bytes(&self.core, &next.call).filter(|_| !spans_shards);
             if bulky.is_none() && !spans_shards && !self.router.clients.is_behind_old_route(&next) {
                 self.dispatch_now(next);
@@ -45,6 +52,29 @@ impl Node {
                 Some(bytes) => self.send_bulky(next, bytes),
                 None => self.start_task(next),
             }
+        }
+    }
+
+    /// Returns whether a call needs entries that the map lacks, and has them looked up. Scans and
+    /// transactions look up theirs as they go.
+    fn awaits_lookup(&mut self, call: &Call, route: &Result<Route, Refusal>) -> bool {
+        let (cluster, now) = (&mut self.cluster, self.core.now.mono);
+        match (call, route) {
+            (Call::Kv(batch), Ok(Route::Unknown)) => {
+                if let Some((bucket, key)) = kv::keys(batch).next() {
+                    at_position(bucket, key, |position| {
+                        cluster.want_position(bucket, position, now)
+                    });
+                }
+                true
+            }
+            (Call::Walk(WalkRequest { bucket, walk: Walk::Count }), Ok(Route::Several)) => {
+                !cluster.hold_range(*bucket, &KeyRange::all(), now)
+            }
+            (Call::Watch(watch), Ok(Route::Several)) => {
+                !cluster.hold_range(watch.bucket, &watch::positions(watch), now)
+            }
+            _ => false,
         }
     }
 
@@ -72,7 +102,7 @@ impl Node {
                 self.with_tasks(|_, cx| cx.send(shard, deadline, call, purpose));
                 return;
             }
-            Ok(Route::Several) => Failure::NotDone(NotDone::Moved),
+            Ok(Route::Several | Route::Unknown) => Failure::NotDone(NotDone::Moved),
             Err(refusal) => Failure::Refused(refusal),
         };
         self.bulky_answered((conn, seq), bytes, Err(failure), Stamp(0));

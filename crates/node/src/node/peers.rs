@@ -9,6 +9,7 @@ use crate::core::{Caller, Origin};
 use crate::replica::snapshot::ChunkMessage;
 use crate::router::{Clients, execute};
 use crate::tasks::Pending;
+use crate::tasks::index::peers;
 use api::Answer;
 use base::{ClusterId, ConnId, Failure, Incarnation, NodeId, Refusal};
 use protocols::{liveness, multicast};
@@ -114,13 +115,18 @@ impl Node {
                 self.with_tasks(|tasks, cx| tasks.pubsub.heard(cx, from, number, heard))
             }
             Message::Leads(leads) => {
-                self.cluster.leaders.hear(from, leads);
+                self.cluster.hear_leads(from, leads, &self.store.replicas);
                 self.fail_outlived();
                 self.router.parked.stir();
                 self.control.hosting.needs_check = true;
             }
             Message::Sizes(sizes) => {
                 self.cluster.sizes.extend(sizes.into_iter().map(|size| (size.shard, size)))
+            }
+            Message::Shards(message) => {
+                if self.with_tasks(|_, cx| peers::message(cx, from, message)) {
+                    self.entries_changed();
+                }
             }
             Message::Load(load) => drop(self.cluster.loads.insert(from, load)),
             Message::Forget { conn, seq } => {
@@ -178,6 +184,7 @@ impl Node {
             tasks.pubsub.step_multicast(cx, multicast::Input::Reconnected(node));
             let sizes = tasks.split_points.sizes(&cx.store.replicas);
             reports::link_up(cx, node, sizes);
+            peers::link_up(cx, node);
         });
     }
 

@@ -1,10 +1,11 @@
 //! Timers, and the work that a node does at fixed intervals.
 
 use super::Node;
-use crate::control::{membership, registration};
+use crate::control::{membership, registration, reports};
 use crate::core::Origin;
+use crate::core::shard_ids::KV;
 use crate::router::Router;
-use crate::tasks::leaderless;
+use crate::tasks::{index, leaderless};
 use base::Mono;
 use protocols::{liveness, multicast};
 use std::time::Duration;
@@ -67,7 +68,15 @@ impl Node {
             self.timers.control_at = now + Duration::from_nanos(self.core.options.sweep_ns);
             self.control_round();
         }
-        self.with_tasks(|tasks, cx| tasks.tree.check_leader(cx));
+        self.with_tasks(|tasks, cx| {
+            tasks.tree.check_leader(cx);
+            tasks.tree.resume(cx);
+            if cx.core.cached.any() {
+                cx.request_replica(KV); // Its changes tell which keys the clients must forget.
+            }
+            index::peers::ask_for_entries(cx);
+            index::trim_cache(cx);
+        });
         self.with_router(Router::look_for_quorums);
         self.fail_outlived();
         for verdict in self.with_tasks(|tasks, cx| tasks.doubts.tend(cx)) {
@@ -99,7 +108,9 @@ impl Node {
             tasks.split_points.forget_dropped(&cx.store.replicas);
             tasks.split_points.sizes(&cx.store.replicas)
         });
+        reports::ask_for_missing_leaders(cx);
         control.controller.tend(cx);
+        tasks.index.flush(cx);
         if control.hosting.needs_check {
             control.hosting.check(cx);
         }

@@ -6,7 +6,7 @@ use crate::core::levels::{
     SHARDS_LEVEL, ZONES_LEVEL,
 };
 use crate::core::shard_ids::{KV, is_dynamic};
-use crate::core::{BUSY, Core, Origin, TRY_AGAIN};
+use crate::core::{BUSY, Caller, Core, Origin, TRY_AGAIN};
 use crate::router::Route;
 use crate::router::streams::bulky_bytes;
 use crate::tasks::catalog::{self, About};
@@ -113,7 +113,7 @@ impl Node {
             Call::Watch(watch) if !is_sharded(watch.bucket) => {
                 match self.store.replicas.get_mut(&KV) {
                     Some(replica) => replica.watch(&mut self.core, origin, *watch),
-                    None => self.core.reply(origin, Err(Failure::NotDone(NotDone::NoQuorum))),
+                    None => self.send_to(KV, Request { call: Call::Watch(watch), ..request }),
                 }
             }
             Call::Token(token) => {
@@ -162,6 +162,9 @@ impl Node {
             Ask::List => tasks.catalog.ask(cx, request, About::Buckets),
             Ask::Shards => tasks.catalog.ask(cx, request, About::Shards),
             Ask::Plan => tasks.catalog.ask(cx, request, About::Plan),
+            Ask::Locate(bucket, key) => {
+                tasks.catalog.ask(cx, request, About::Location(bucket, key))
+            }
             Ask::Moment => tasks.snapshot_reads.begin(cx, client.0, client.1),
             Ask::Of(node, walk) => leaderless::read_view(cx, client, node, walk),
             Ask::Held(bucket) => leaderless::count_held(cx, client, bucket),
@@ -216,7 +219,10 @@ impl Node {
         {
             return self.core.reply(origin, Ok(Reply::Id(Box::new(answer))));
         }
-        if let Err(refusal) = self.check(&request.call) {
+        // The limits that an operator has lowered apply to clients only.
+        if !matches!(Caller::of(request.conn), Caller::Index(_))
+            && let Err(refusal) = self.check(&request.call)
+        {
             return self.core.reply(origin, Err(Failure::Refused(refusal)));
         }
         if self.is_ahead_of_map(&request.call) {
@@ -234,6 +240,7 @@ impl Node {
                 self.send_to(shard, request);
             }
             Ok(Route::One(shard)) => self.send_to(shard, request),
+            Ok(Route::Unknown) => self.router.streams.enqueue(request),
             Ok(Route::Several) => match fits_frame(&request.call) {
                 Ok(()) => self.router.streams.enqueue(request),
                 Err(refusal) => self.core.reply(origin, Err(Failure::Refused(refusal))),

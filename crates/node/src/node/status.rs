@@ -5,6 +5,7 @@ use crate::replica::Observed;
 use crate::replica::disk_space::RoomCounts;
 use api::{NodeStatus, Status};
 use base::{NodeId, Time};
+use state::meta::ClusterMap;
 
 impl Node {
     /// How this node and its shards are.
@@ -30,6 +31,11 @@ impl Node {
     /// How many damaged segment files this node has found since it started.
     pub fn damaged_segments(&self) -> u64 {
         self.core.files.damaged
+    }
+
+    /// Root's map with the entries that this node has cached.
+    pub fn map(&self) -> &ClusterMap {
+        &self.cluster.map
     }
 
     /// Whether this node takes no more requests, and is about to end.

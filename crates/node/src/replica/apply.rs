@@ -325,7 +325,7 @@ fn decode_commands(reader: &mut Reader) -> Result<Vec<Command>, DecodeError> {
 fn meta_failure(answer: &state::meta::Answer) -> Option<&'static str> {
     use state::meta::Answer;
     match answer {
-        Answer::Done | Answer::Joined(_) | Answer::Bucket(_) => None,
+        Answer::Done | Answer::Joined(_) | Answer::Bucket(_) | Answer::Stale => None,
         Answer::BucketTaken => Some("bucket: there is one of that name, with other settings"),
         Answer::UnknownBucket => Some("bucket: there is none of that name"),
         Answer::AddressTaken(_) => Some(
@@ -357,6 +357,7 @@ pub(super) fn api_reply(reply: state::Reply, index: Index) -> Result<Reply, Fail
             let answer = state::kv::Answer::Integer(i64::from(number));
             Ok(Reply::Kv(state::kv::Outcome::Answers(vec![answer])))
         }
+        state::Reply::Meta(state::meta::Answer::Stale) => Err(crate::core::TRY_AGAIN),
         state::Reply::Meta(answer) => match meta_failure(&answer) {
             None => Ok(Reply::Done),
             Some(why) => Err(Failure::Refused(base::Refusal::Invalid(why))),

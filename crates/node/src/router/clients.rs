@@ -220,6 +220,12 @@ impl Clients {
         }
     }
 
+    /// The shard of each request that has gone to one.
+    pub fn shards(&self) -> impl Iterator<Item = ShardId> {
+        let flights = self.clients.values().flat_map(|client| &client.in_flight);
+        flights.filter_map(|flight| flight.place.shard())
+    }
+
     /// Requests queued or in flight.
     pub fn waiting(&self) -> usize {
         self.waiting

@@ -8,6 +8,7 @@ use crate::core::{BUSY, Origin, TRY_AGAIN};
 use crate::machine::log::LogQuery;
 use crate::replica::scan::Wanted;
 use crate::replica::{Read, Waiter, Walk};
+use api::copies::Ask;
 use api::trace::Step;
 use api::{Call, Consistency, Reply, log, tree};
 use base::ShardId;
@@ -74,6 +75,13 @@ pub(crate) fn execute(
     let mut call = call;
     if let Call::Members(command) = &mut call {
         cx.view().place_new(command);
+        match cx.cluster.map.with_entries((**command).clone()) {
+            Some(complete) => **command = complete,
+            None => return cx.core.reply(origin, Err(TRY_AGAIN)),
+        }
+    }
+    if let Call::Copies(ask) = &call {
+        return cx.core.reply(origin, list(cx, ask));
     }
     if cx.core.traces.any() {
         let step = if !call.describe().writes() { Step::Read } else { Step::Queue };
@@ -173,6 +181,17 @@ pub(crate) fn execute(
             cx.core.reply(origin, Err(Failure::NotDone(NotDone::LeaderChanged)));
         }
     }
+}
+
+/// The controller's answer to a question about all shards.
+fn list(cx: &Context, ask: &Ask) -> Result<Reply, Failure> {
+    let is_settled = cx.store.replicas.get(&META).is_some_and(|meta| meta.is_settled());
+    let answer = match ask {
+        _ if !is_settled || cx.cluster.map.has_gaps() => return Err(TRY_AGAIN),
+        Ask::Plan => cx.view().list_plan(),
+        _ => cx.view().list_shards(),
+    };
+    Ok(Reply::Kv(kv::Outcome::Answers(vec![answer])))
 }
 
 /// Why a replica cannot take a call now: its disk or its memtables are full, or its log is slow.

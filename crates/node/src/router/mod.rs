@@ -42,6 +42,7 @@ use consistency::Levels;
 use execute::execute;
 use parked::Parked;
 use routes::Routes;
+use state::meta::INDEX_LEVEL;
 use std::collections::{BTreeMap, BTreeSet};
 use streams::Streams;
 
@@ -73,7 +74,11 @@ pub(crate) struct Router {
 impl Router {
     /// Sends a request to a shard's leader, behind those that already wait for one.
     pub fn send_to(&mut self, cx: &mut Context, id: ShardId, request: Request) {
-        if !cx.store.replicas.contains_key(&id) && !cx.cluster.has_shard(id) {
+        let is_elsewhere = id == KV && cx.cluster.map.apply_level >= INDEX_LEVEL;
+        if !cx.store.replicas.contains_key(&id) && !cx.cluster.has_shard(id) && !is_elsewhere {
+            if cx.cluster.lacks_entry(id) {
+                return self.parked.push(id, request);
+            }
             let origin = Origin::Client(request.conn, request.seq);
             let why = match (cx.cluster.was_dropped(id), &request.call) {
                 // The shard was merged away, or dropped with its bucket.
@@ -228,7 +233,9 @@ impl Router {
                 .all(|set| 2 * set.values().filter(|node| core.hears(**node)).count() > set.len());
             parked.note_quorum(*id, has_quorum, now);
         }
-        let far = self.parked.wanted().filter(|id| !cx.store.replicas.contains_key(id));
+        let is_far =
+            |id: &ShardId| !cx.store.replicas.contains_key(id) && !cx.cluster.lacks_entry(*id);
+        let far = self.parked.wanted().filter(is_far);
         for id in far.collect::<Vec<_>>() {
             let leader = cx.view().leader_of(id).map(|(leader, _)| leader);
             let heard = |leader| cx.core.liveness.supported_by(leader, now).is_some();
@@ -251,8 +258,13 @@ impl Router {
             self.routes.of(&cx.cluster.map, &request.call),
         ) {
             (Some(shard), _) | (None, Ok(Route::One(shard))) => Some(shard),
-            (None, Ok(Route::Several) | Err(_)) => None,
+            (None, Ok(Route::Several | Route::Unknown) | Err(_)) => None,
         }
+    }
+
+    /// The shards at which requests are, or for which they wait.
+    pub fn shards_in_use(&self) -> impl Iterator<Item = ShardId> {
+        self.clients.shards().chain(self.parked.wanted())
     }
 
     /// Sends a task's request, which has a connection of its own.

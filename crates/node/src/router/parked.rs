@@ -85,7 +85,7 @@ impl Parked {
         self.alone.get(&shard).is_some_and(|since| *since + QUORUM_PATIENCE <= now)
     }
 
-    /// The replica here is gone, and with it what it knew of the shard's voters.
+    /// The replica or the entry here is gone, and with it what was known of the shard's voters.
     pub fn forget(&mut self, shard: ShardId) {
         self.alone.remove(&shard);
         self.stir();

@@ -4,11 +4,11 @@ use crate::cluster::View;
 use crate::core::shard_ids::{KV, META, TREE};
 use api::Call;
 use api::description::Route as Declared;
-use base::{Bytes, Refusal, ShardId};
+use base::{Bytes, KeyRange, Refusal, ShardId};
 use state::kv::scan::{Walk, WalkRequest};
 use state::kv::sharded::{at_position, is_ordered, is_sharded};
 use state::kv::{Batch, Bucket, Op};
-use state::meta::ClusterMap;
+use state::meta::{ClusterMap, GAP};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Where a request is to go.
@@ -18,6 +18,8 @@ pub(crate) enum Route {
     One(ShardId),
     /// A task of this node coordinates it.
     Several,
+    /// The entry of its shard must be looked up first.
+    Unknown,
 }
 
 const DROPPED: Refusal = Refusal::Invalid("bucket: it has been dropped");
@@ -88,6 +90,7 @@ impl Routes {
         }
         for (bucket, op) in &batch.ops {
             let differ = match op {
+                Op::Flush if map.first_gap(*bucket, &KeyRange::all()).is_some() => true,
                 Op::Flush if is_sharded(*bucket) => {
                     let mut spans = map.all_spans_of(bucket.0);
                     let first = spans.next().ok_or(DROPPED)?;
@@ -110,10 +113,10 @@ impl Routes {
                 return Ok(Route::Several);
             }
         }
-        Ok(Route::One(one.unwrap_or(KV)))
+        Ok(if one == Some(GAP) { Route::Unknown } else { Route::One(one.unwrap_or(KV)) })
     }
 
-    /// The shard that has a key.
+    /// The shard that has a key, or [`GAP`] if its entry must be looked up.
     pub fn shard_of_key(
         &self,
         map: &ClusterMap,
@@ -126,7 +129,7 @@ impl Routes {
         at_position(bucket, key, |position| self.shard_at(map, bucket, position))
     }
 
-    /// The shard that has a position of a bucket with shards of its own.
+    /// The same for a position of a bucket with shards of its own.
     pub fn shard_at(
         &self,
         map: &ClusterMap,

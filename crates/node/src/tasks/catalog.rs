@@ -3,22 +3,24 @@
 //! The leader of `meta` acknowledges a change shortly before the other nodes have applied it. So a
 //! question first asks that leader for its newest version, and waits until the map here has it. A node
 //! that cannot reach the leader answers from the map that it has.
+//!
+//! With Meta shards, only the controller knows all shards, so it is asked for their list and its plan.
 
 use super::leaderless::NO_BUCKET;
 use super::{Context, Purpose};
-use crate::cluster::View;
-use crate::core::Origin;
 use crate::core::levels::RANGES_LEVEL;
 use crate::core::shard_ids::META;
+use crate::core::{Origin, TRY_AGAIN};
+use api::copies::Ask;
 use api::log::Location;
 use api::watch::{Watch, Watched};
 use api::{Call, Reply, Request};
-use base::{Bytes, ConnId, Failure, Mono, NotDone, ShardId, Stamp};
+use base::{Bytes, ConnId, Failure, Mono, NotDone, Stamp};
 use state::copies::FIRST;
 use state::kv::number::parse_integer;
-use state::kv::sharded::{is_ordered, is_system};
+use state::kv::sharded::{at_position, is_ordered, is_sharded, is_system};
 use state::kv::{Answer, Bucket, Outcome};
-use state::meta::{BucketRecord, ShardedRecord, SpanRecord};
+use state::meta::{BucketRecord, META_BUCKET, ShardedRecord, SpanRecord};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -26,9 +28,6 @@ use std::time::Duration;
 const BEHIND: Duration = Duration::from_secs(3);
 /// The same if nobody can tell which that is.
 const UNTOLD: Duration = Duration::from_millis(500);
-
-/// What a list of shards shows as the bucket of a log.
-const LOGS_NAME: &str = "_logs";
 
 /// What is asked.
 #[derive(Debug)]
@@ -38,6 +37,8 @@ pub(crate) enum About {
     Buckets,
     Shards,
     Plan,
+    /// The way to this key.
+    Location(Bucket, Bytes),
 }
 
 /// The questions that wait for the map.
@@ -63,6 +64,8 @@ enum Newest {
     Unasked,
     Untold,
     At(Stamp),
+    /// The whole question is to be sent to its leader, or sent there again.
+    AtController,
 }
 
 impl Catalog {
@@ -73,6 +76,10 @@ impl Catalog {
             false => (Newest::Untold, UNTOLD),
         };
         let (id, until) = (cx.next_node_request_id(), cx.core.now.mono + patience);
+        let newest = match cx.cluster.map.has_meta_shards() && for_controller(&about).is_some() {
+            true if led => Newest::AtController,
+            _ => newest,
+        };
         self.look_up(
             cx,
             id,
@@ -87,6 +94,17 @@ impl Catalog {
         }
     }
 
+    /// The controller has answered a question, or can't yet.
+    pub fn controller_told(&mut self, cx: &mut Context, id: u64, result: Result<Reply, Failure>) {
+        let Some(question) = self.open.remove(&id) else { return };
+        match result {
+            Ok(reply) => cx.core.reply(Origin::Client(question.conn, question.seq), Ok(reply)),
+            Err(_) => {
+                _ = self.open.insert(id, Question { newest: Newest::AtController, ..question })
+            }
+        }
+    }
+
     /// Its leader says how far it is, or can't.
     pub fn newest_map_told(&mut self, cx: &mut Context, id: u64, result: Result<Reply, Failure>) {
         let Some(question) = self.open.remove(&id) else { return };
@@ -98,13 +116,30 @@ impl Catalog {
     }
 
     fn look_up(&mut self, cx: &mut Context, id: u64, mut question: Question) {
+        let (origin, now) = (Origin::Client(question.conn, question.seq), cx.core.now.mono);
+        if let About::Location(bucket, key) = &question.about
+            && is_sharded(*bucket)
+        {
+            at_position(*bucket, key, |position| cx.cluster.hold_position(*bucket, position, now));
+        }
         if self.can_tell(cx, &question) {
             if self.is_unconfirmed_system_bucket(cx, &question) {
-                let failure = Failure::NotDone(NotDone::NoQuorum);
-                return cx.core.reply(Origin::Client(question.conn, question.seq), Err(failure));
+                return cx.core.reply(origin, Err(Failure::NotDone(NotDone::NoQuorum)));
             }
-            let reply = Reply::Kv(Outcome::Answers(vec![self.told_of(cx, &question.about)]));
-            return cx.core.reply(Origin::Client(question.conn, question.seq), Ok(reply));
+            match self.told_of(cx, &question.about) {
+                Some(answer) => {
+                    return cx.core.reply(origin, Ok(Reply::Kv(Outcome::Answers(vec![answer]))));
+                }
+                None if question.until <= now => return cx.core.reply(origin, Err(TRY_AGAIN)),
+                None => {}
+            }
+        }
+        if question.newest == Newest::AtController
+            && !cx.router.clients.waits_before(question.conn, question.seq)
+            && let Some(ask) = for_controller(&question.about)
+        {
+            question.newest = Newest::Untold;
+            cx.send(META, question.until, Call::Copies(Box::new(ask)), Purpose::Listing(id));
         }
         if question.newest == Newest::Unasked
             && !cx.router.clients.waits_before(question.conn, question.seq)
@@ -150,8 +185,9 @@ impl Catalog {
             .or_else(|| cx.cluster.map.sharded_bucket(name).map(|it| (it.number, it.name.clone())))
     }
 
-    fn told_of(&self, cx: &Context, about: &About) -> Answer {
-        match about {
+    /// Returns `None` if the map lacks entries that are about to be known.
+    fn told_of(&self, cx: &Context, about: &About) -> Option<Answer> {
+        Some(match about {
             About::Bucket(name) => match self.named(cx, name) {
                 Some((number, name)) => Answer::List(vec![
                     Answer::Integer(i64::from(number)),
@@ -163,34 +199,43 @@ impl Catalog {
             },
             About::Buckets => {
                 let kept = cx.cluster.map.buckets.values().filter(|record| !record.name.is_empty());
-                let sharded =
-                    cx.cluster.map.sharded.values().filter(|record| !record.name.is_empty());
-                let sharded = sharded.map(|record| {
-                    described_shards(record, cx.cluster.map.spans_of(record.number).count())
-                });
+                let root = cx.cluster.root();
+                let is_shown =
+                    |it: &&ShardedRecord| !it.name.is_empty() && it.number != META_BUCKET.0;
+                let sharded = root.sharded.values().filter(is_shown);
+                let sharded = sharded.map(|it| described_shards(it, root.shard_count(it.number)));
                 Answer::List(kept.map(described).chain(sharded).collect())
             }
-            About::Shards => Answer::List(
-                cx.cluster
-                    .map
-                    .spans
-                    .keys()
-                    .filter_map(|id| described_span(cx.view(), *id))
-                    .collect(),
-            ),
-            About::Plan => {
-                let plan = cx.view().plan().into_iter();
-                Answer::List(plan.map(|it| Answer::Bytes(it.to_string().into())).collect())
+            // Disaster recovery needs a list, however incomplete, while the index is unavailable.
+            About::Shards | About::Plan if cx.cluster.map.has_gaps() && is_index_led(cx) => {
+                return None;
             }
-        }
+            About::Shards => cx.view().list_shards(),
+            About::Plan => cx.view().list_plan(),
+            About::Location(bucket, key) => cx.view().locate(*bucket, key)?,
+        })
     }
+}
+
+fn for_controller(about: &About) -> Option<Ask> {
+    match about {
+        About::Shards => Some(Ask::Shards),
+        About::Plan => Some(Ask::Plan),
+        About::Bucket(_) | About::Buckets | About::Location(..) => None,
+    }
+}
+
+/// Whether Root and all Meta shards have leaders that this node can reach.
+fn is_index_led(cx: &Context) -> bool {
+    let is_led = |id| cx.view().leader_of(id).is_some_and(|(node, _)| cx.core.is_reachable(node));
+    is_led(META) && cx.cluster.map.spans_of(META_BUCKET.0).all(|span| is_led(span.shard))
 }
 
 fn number(name: &'static str, value: u64) -> [Answer; 2] {
     [Answer::Bytes(Bytes::from_static(name.as_bytes())), Answer::Integer(value as i64)]
 }
 
-fn described_shards(record: &ShardedRecord, shards: usize) -> Answer {
+fn described_shards(record: &ShardedRecord, shards: u64) -> Answer {
     let ordered = is_ordered(Bucket(record.number));
     let kind = if ordered { "ordered" } else { "sharded" };
     let texts = [("name", record.name.clone()), ("kind", kind.to_owned())];
@@ -198,7 +243,7 @@ fn described_shards(record: &ShardedRecord, shards: usize) -> Answer {
     let numbers = [
         number("number", record.number.into()),
         number("copies", record.copies.into()),
-        number("shards", shards as u64),
+        number("shards", shards),
     ];
     let split = [number("split", record.split_bytes)];
     Answer::Map(texts.into_iter().chain(numbers).chain(split).flatten().collect())
@@ -227,52 +272,4 @@ pub(crate) fn list_logs(cx: &mut Context, request: &Request, set: Option<u128>) 
     };
     let logs = cx.cluster.map.logs(set).filter_map(locate).collect();
     cx.core.reply(Origin::Client(request.conn, request.seq), Ok(Reply::Logs(logs)));
-}
-
-/// A shard for people: what it has, where it is, and who leads it as far as is known here.
-fn described_span(view: View, id: ShardId) -> Option<Answer> {
-    let span = view.map.spans.get(&id)?;
-    let bucket = match span.log() {
-        Some(_) => LOGS_NAME,
-        None => &view.map.sharded.get(&span.bucket)?.name,
-    };
-    let text = |text: &str| Answer::Bytes(Bytes::copy_from_slice(text.as_bytes()));
-    let leader = view.leader_of(id).map_or(0, |(node, _)| node.0 as i64);
-    let nodes = span.copies.values().map(|(node, _)| Answer::Integer(node.0 as i64));
-    let start = match is_ordered(Bucket(span.bucket)) {
-        true => Answer::Bytes(span.start.clone()),
-        false => span.log().map_or(Answer::Nil, |log| text(&log.to_string())),
-    };
-    let size = view.size_of(id);
-    let from = span.from.map_or(Answer::Nil, |from| Answer::Integer(from.0 as i64));
-    Some(Answer::Map(vec![
-        text("shard"),
-        Answer::Integer(id.0 as i64),
-        text("bucket"),
-        text(bucket),
-        text("from"),
-        start,
-        text("nodes"),
-        Answer::List(nodes.collect()),
-        text("leader"),
-        Answer::Integer(leader),
-        text("split-from"),
-        from,
-        text("bytes"),
-        Answer::Integer(size.bytes as i64),
-        text("requests"),
-        Answer::Integer(size.load as i64),
-        text("moving"),
-        Answer::Integer(is_moving(view, span).into()),
-        text("merging-into"),
-        view.map.merges.get(&id).map_or(Answer::Nil, |into| Answer::Integer(into.0 as i64)),
-    ]))
-}
-
-/// Whether a shard's leader says that it has other members than it is to have.
-fn is_moving(view: View, span: &SpanRecord) -> bool {
-    view.lead_of(span.shard).is_none_or(|lead| {
-        lead.members.len() != span.copies.len()
-            || lead.members.iter().any(|replica| !span.copies.contains_key(replica))
-    })
 }

@@ -7,14 +7,14 @@
 use super::Purpose;
 use super::leaderless::NodePurpose;
 use crate::cluster::{Cluster, StartIndex, View};
-use crate::core::peer::{Forwarded, Message};
+use crate::core::peer::{Forwarded, Message, ShardsMessage};
 use crate::core::shard_ids::{META, local_shard};
 use crate::core::{Caller, Core, Origin};
 use crate::replica::Store;
 use crate::router::{self, Router};
 use api::{Call, Consistency, Reply, Request};
 use base::time::MILLISECOND;
-use base::{Bytes, ConnId, Failure, Index, Mono, NodeId, ShardId, Term};
+use base::{Bytes, ConnId, Failure, Index, KeyRange, Mono, NodeId, ShardId, Term};
 use state::kv::Bucket;
 use state::legs::{Name, Step};
 use state::meta;
@@ -150,6 +150,20 @@ impl Context<'_> {
     pub fn learn_moved_at(&mut self, bucket: Bucket, position: &[u8]) {
         if self.router.routes.learn_moved_at(&self.cluster.map, bucket, position) {
             self.router.clients.keys_moved();
+        }
+    }
+
+    /// Returns whether the entries of all these positions are known, and looks up those that are not.
+    pub fn knows_range(&mut self, bucket: Bucket, range: &KeyRange) -> bool {
+        self.cluster.hold_range(bucket, range, self.core.now.mono)
+    }
+
+    /// Asks the leader of the databases or of the tree for a replica, unless this node has one.
+    pub fn request_replica(&mut self, shard: ShardId) {
+        if !self.store.replicas.contains_key(&shard)
+            && let Some((leader, _)) = self.view().leader_of(shard)
+        {
+            self.core.send(leader, &Message::Shards(ShardsMessage::WantReplica(shard)));
         }
     }
 

@@ -1,9 +1,9 @@
 //! `DBSIZE` of a sharded bucket. Many shards are asked at a time, and each counts when it is asked.
 
 use super::{Context, Purpose, gone};
-use crate::core::Origin;
+use crate::core::{Origin, TRY_AGAIN};
 use api::{Call, Reply};
-use base::{Failure, Mono, NotDone, ShardId};
+use base::{Failure, KeyRange, Mono, NotDone, ShardId};
 use state::kv::Bucket;
 use state::kv::scan::{Walk, WalkReply, WalkRequest};
 use std::collections::BTreeMap;
@@ -32,6 +32,9 @@ struct Count {
 
 impl Counts {
     pub fn begin(&mut self, cx: &mut Context, (origin, until): (Origin, Mono), bucket: Bucket) {
+        if !cx.knows_range(bucket, &KeyRange::all()) {
+            return cx.finish(origin, Err(TRY_AGAIN));
+        }
         let left: Vec<ShardId> =
             cx.cluster.map.all_spans_of(bucket.0).map(|span| span.shard).collect();
         if left.is_empty() {

@@ -12,6 +12,7 @@
 //! | `split`, `split_points` | moving keys in a split or a merge, and when and where to split |
 //! | `failover` | the outcome of a forwarded write whose answer was lost |
 //! | `leaderless` | buckets without a leader |
+//! | `index` | lookups and flushes of the Meta shards |
 //! | `catalog` | which buckets, shards and logs exist |
 //! | `tree`, `pubsub`, `ids` | the coordination tree, channels and unique IDs |
 //! | `disaster_recovery` | going on after a majority is lost |
@@ -22,6 +23,7 @@ mod count;
 pub mod disaster_recovery;
 pub mod failover;
 pub mod ids;
+pub mod index;
 pub mod leaderless;
 pub mod pubsub;
 mod purpose;
@@ -31,7 +33,7 @@ mod split;
 pub mod split_points;
 pub mod transaction;
 pub mod tree;
-mod watch;
+pub mod watch;
 
 pub(crate) use context::{Context, Pending};
 pub(crate) use purpose::Purpose;
@@ -53,6 +55,7 @@ pub(crate) struct Tasks {
     pub doubts: failover::Doubts,
     pub leaderless: leaderless::Leaderless,
     pub catalog: catalog::Catalog,
+    pub index: index::Index,
     pub tree: tree::TreeClients,
     pub pubsub: pubsub::PubSub,
     pub ids: ids::Ids,
@@ -72,6 +75,7 @@ impl Tasks {
             doubts: Default::default(),
             leaderless: Default::default(),
             catalog: Default::default(),
+            index: Default::default(),
             tree: tree::TreeClients::new(core.now.mono),
             pubsub: pubsub::PubSub::new(core),
             ids: Default::default(),

@@ -26,6 +26,8 @@ pub(crate) enum Purpose {
     StartIndex,
     /// The newest version of the map, for a client's question.
     Catalog(u64),
+    /// The controller's answer to a client's question about all shards.
+    Listing(u64),
     /// A client's bulky request, with its size in bytes.
     Bulky(ConnId, u64, usize),
     /// The outcome of a forwarded write.

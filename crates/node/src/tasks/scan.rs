@@ -15,6 +15,7 @@ use base::{Bytes, Failure, Key, KeyRange, Mono, NotDone, Refusal, Stamp};
 use state::kv::scan::{Cursor, Found, Walk, WalkReply, WalkRequest, slot};
 use state::kv::sharded::{is_ordered, of_prefix};
 use state::kv::{Bucket, Walker, glob};
+use state::meta::GAP;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
@@ -22,6 +23,8 @@ use std::time::Duration;
 const PAGE_KEYS: u64 = 1_000;
 /// A shard that has just given its keys away is asked again after so long, if nobody knows to whom.
 const AGAIN: Duration = Duration::from_millis(20);
+/// How often a scan checks whether the entry of its next shard has been looked up.
+const LOOKUP: Duration = Duration::from_millis(2);
 /// Positions that are remembered.
 const CURSORS_MAX: usize = 10_000;
 
@@ -124,8 +127,9 @@ impl Scans {
                 (left.start, count) = (start, *wanted);
             }
             Walk::Any { from } => {
+                let starts = (bucket.0, Bytes::new())..(bucket.0 + 1, Bytes::new());
                 let starts: Vec<&Bytes> =
-                    cx.cluster.map.spans_of(bucket.0).map(|span| &span.start).collect();
+                    cx.cluster.map.starts.range(starts).map(|((_, start), _)| start).collect();
                 let Some(start) = starts.get(*from as usize % starts.len().max(1)) else {
                     return cx.finish(origin, Err(gone()));
                 };
@@ -167,7 +171,13 @@ impl Scans {
             Ok(shard) => shard,
             Err(refusal) => return self.end(cx, id, Err(Failure::Refused(refusal))),
         };
-        let scan = self.open.get_mut(&id).expect("just seen");
+        let (scan, now) = (self.open.get_mut(&id).expect("just seen"), cx.core.now.mono);
+        if shard == GAP && now < until {
+            scan.again_at = Some(now + LOOKUP);
+            return cx.cluster.want_position(bucket, &scan.left.start, now);
+        } else if shard == GAP {
+            return self.end(cx, id, Err(late()));
+        }
         let map = &cx.cluster.map;
         scan.again_at = None;
         scan.shard_end = map.spans.get(&shard).and_then(|span| map.positions_of(span).end);

@@ -52,6 +52,8 @@ struct Opening {
     tries: u32,
     /// The shards, each with the node that has opened its view.
     shards: BTreeMap<ShardId, Option<NodeId>>,
+    /// The bucket of each shard that has one.
+    buckets: BTreeMap<ShardId, u16>,
     /// Which shards there are, as this node knows and as the cluster's local shard says.
     sums: (u64, u64),
     /// Leaders that have not answered.
@@ -80,6 +82,7 @@ impl SnapshotReads {
             name: 0,
             tries: 0,
             shards: BTreeMap::new(),
+            buckets: BTreeMap::new(),
             sums: (0, 0),
             waits: 0,
             frees: false,
@@ -99,20 +102,22 @@ impl SnapshotReads {
     fn pause_writes(&mut self, cx: &mut Context, id: u64) {
         let number = cx.next_id();
         let name = new_name(cx.core, number);
-        let spans = cx.cluster.map.spans.values().filter(|span| span.log().is_none());
-        let shards: Vec<ShardId> =
-            [META, KV].into_iter().chain(spans.map(|span| span.shard)).collect();
+        let knows_all = cx.cluster.hold_all(cx.core.now.mono);
+        let spans = cx.cluster.map.spans.values().filter(|span| span.belongs_in_meta());
+        let buckets: BTreeMap<ShardId, u16> = spans.map(|span| (span.shard, span.bucket)).collect();
+        let shards: Vec<ShardId> = [META, KV].into_iter().chain(buckets.keys().copied()).collect();
         // Nobody need wait while it is known that a leader will not answer.
         let answers = |shard: &ShardId| {
             cx.view().leader_of(*shard).is_some_and(|(leader, _)| cx.core.is_reachable(leader))
         };
-        let may = cx.cluster.map.apply_level >= MOMENTS_LEVEL && shards.iter().all(answers);
+        let may =
+            cx.cluster.map.apply_level >= MOMENTS_LEVEL && knows_all && shards.iter().all(answers);
         let sum = cx.cluster.map.shards_sum();
         let Some(opening) = self.open.get_mut(&id) else { return };
         opening.again_at = None;
         (opening.name, opening.sums, opening.frees) = (name, (sum, 0), false);
         opening.shards = shards.iter().map(|shard| (*shard, None)).collect();
-        opening.waits = shards.len();
+        (opening.buckets, opening.waits) = (buckets, shards.len());
         if !may {
             return self.retry_later(cx, id);
         }
@@ -184,10 +189,11 @@ impl SnapshotReads {
         if opening.sums.0 != opening.sums.1 {
             return self.retry_later(cx, id);
         }
-        let Opening { origin, name, shards, .. } = self.open.remove(&id).expect("just seen");
+        let Opening { origin, name, shards, buckets, .. } =
+            self.open.remove(&id).expect("just seen");
         let mut answers = vec![Answer::Bytes(name.to_string().into())];
         for (shard, node) in shards.into_iter().filter(|(shard, _)| *shard != META) {
-            let bucket = cx.cluster.map.spans.get(&shard).map_or(0, |span| span.bucket);
+            let bucket = buckets.get(&shard).copied().unwrap_or_default();
             let node = node.unwrap_or_default();
             let numbers = [shard.0, node.0, u64::from(bucket)];
             answers.extend(numbers.map(|number| Answer::Integer(number as i64)));

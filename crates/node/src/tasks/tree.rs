@@ -7,6 +7,9 @@
 //!    Propose, Sync  ▼ │ committed            applied, with its events
 //!            the shard's leader, here or elsewhere ─▶ the replica here
 //! ```
+//!
+//! In a large cluster not every node has a replica. Such a node asks for one when its first client
+//! comes, and that client waits until the replica has caught up.
 
 use super::Context;
 use crate::core::effect::Effect;
@@ -39,11 +42,13 @@ pub(crate) struct TreeClients {
     led_at: Mono,
     /// When that was last looked at.
     watched_at: Mono,
+    /// The calls that wait for this node to get a replica, in their order.
+    waiting: Vec<(ConnId, u64, Call)>,
 }
 
 impl TreeClients {
     pub fn new(now: Mono) -> TreeClients {
-        TreeClients { led_at: now, watched_at: now }
+        TreeClients { led_at: now, watched_at: now, waiting: Vec::new() }
     }
 
     /// A connection asks for something of the tree.
@@ -52,6 +57,14 @@ impl TreeClients {
             // Whoever looks after the node asks most when it serves nobody.
             let facts = Reply::Facts(Box::new(self.facts(cx)));
             return self.answer(cx, conn, seq, Ok(facts));
+        }
+        let can_get_replica =
+            !cx.store.replicas.contains_key(&TREE) && cx.view().leader_of(TREE).is_some();
+        if can_get_replica || !self.waiting.is_empty() {
+            if self.waiting.is_empty() {
+                cx.request_replica(TREE);
+            }
+            return self.waiting.push((conn, seq, call));
         }
         let now = cx.core.now.mono;
         let lost = self.has_lost_leader(cx);
@@ -72,6 +85,19 @@ impl TreeClients {
             return self.answer(cx, conn, seq, Err(Failure::NotDone(NotDone::LeaderChanged)));
         }
         self.run_actions(cx);
+    }
+
+    /// Serves the calls that have waited for a replica, or asks for it again.
+    pub fn resume(&mut self, cx: &mut Context) {
+        self.waiting.retain(|(conn, seq, _)| cx.router.clients.wants(*conn, *seq));
+        let is_ready = |replica: &Replica| serves(replica) && replica.is_caught_up();
+        if cx.store.replicas.get(&TREE).is_some_and(is_ready) {
+            for (conn, seq, call) in std::mem::take(&mut self.waiting) {
+                self.request(cx, conn, seq, call);
+            }
+        } else if !self.waiting.is_empty() {
+            cx.request_replica(TREE);
+        }
     }
 
     /// How things are here, whether or not anybody is served.

@@ -12,7 +12,7 @@
 //! Either way the watcher reads again; so all changes of a key that it is told come from one log, in order.
 
 use super::{Context, Purpose, gone, late};
-use crate::core::Origin;
+use crate::core::{Origin, TRY_AGAIN};
 use api::watch::{KeyChange, Seen, Version, Watch, Watched};
 use api::{BYTES_IN_FLIGHT_MAX, Call, Reply};
 use base::time::MILLISECOND;
@@ -94,6 +94,9 @@ impl Watches {
         let now = cx.core.now.mono;
         let Some(it) = self.open.get_mut(&id) else { return };
         let positions = positions(&it.watch);
+        if !cx.knows_range(it.watch.bucket, &positions) {
+            return self.end(cx, id, Err(TRY_AGAIN));
+        }
         let spans = cx.cluster.map.spans_in(it.watch.bucket, &positions);
         let shards: Vec<ShardId> = spans.map(|span| span.shard).collect();
         let wanted =
@@ -183,7 +186,7 @@ impl Watches {
 }
 
 /// The positions that watched keys may have.
-fn positions(watch: &Watch) -> KeyRange {
+pub(crate) fn positions(watch: &Watch) -> KeyRange {
     match &watch.keys {
         Watched::Prefix(prefix) => of_prefix(watch.bucket, prefix),
         Watched::Key(key) => at_position(watch.bucket, key, |at| KeyRange {

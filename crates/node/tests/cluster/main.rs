@@ -10,6 +10,8 @@ mod copies;
 mod costs;
 mod failover;
 mod groups;
+mod index;
+mod large;
 mod legs;
 mod levels;
 mod members;

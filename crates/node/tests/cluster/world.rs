@@ -45,6 +45,8 @@ pub struct Cluster {
     pub deaf: Option<(NodeId, NodeId)>,
     /// Every message between nodes in words, if somebody listens.
     pub heard: Option<Vec<String>>,
+    /// How many messages have passed between nodes.
+    pub messages: u64,
     /// Until then all bulk links are down.
     pub bulk_from: u64,
     /// Nodes whose memtables are not written out now, and those that wait.
@@ -85,6 +87,7 @@ impl Cluster {
             parted: BTreeSet::new(),
             deaf: None,
             heard: None,
+            messages: 0,
             bulk_from: 0,
             slow: BTreeMap::new(),
             compactions: Vec::new(),
@@ -232,6 +235,7 @@ impl Cluster {
             Effect::Peer { to, .. } if !self.linked(id, to) || self.deaf == Some((id, to)) => {}
             Effect::Peer { bulk: true, .. } if self.now < self.bulk_from => {}
             Effect::Peer { to, body, .. } => {
+                self.messages += 1;
                 if let Some(heard) = &mut self.heard {
                     heard.push(underpin_node::describe_message(body.clone()));
                 }

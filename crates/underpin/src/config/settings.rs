@@ -630,6 +630,17 @@ const BUILT_IN: &[Setting] = &[
         ],
     },
     Setting {
+        full_name: "storage.root_shards",
+        section: "storage",
+        key: "root_shards",
+        kind: Kind::Number(0, 16_384),
+        default: "1024",
+        about: &[
+            "Every node keeps the whole index of shards until the buckets have more shards than",
+            "this. Then the index moves to Meta shards for good. Give all nodes the same value.",
+        ],
+    },
+    Setting {
         full_name: "storage.compression",
         section: "storage",
         key: "compression",

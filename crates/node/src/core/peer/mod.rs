@@ -7,11 +7,14 @@
 mod blocks;
 mod channels;
 mod reports;
+mod shards;
 
 pub(crate) use blocks::BlockMessage;
 pub(crate) use reports::{Leadership, NodeLoad, Size};
+pub(crate) use shards::ShardsMessage;
 
 use api::channel::{Ask, Heard};
+use api::copies;
 use api::failover::{Inquiry, Notice};
 use api::recover::{kind_byte, kind_of};
 use api::trace::Context;
@@ -82,6 +85,8 @@ pub(crate) enum Message {
     Batch(Vec<Message>),
     /// The load of the sender. Only said to nodes that know it: apply level 12.
     Load(NodeLoad),
+    /// About shards that not every node knows. Only said to nodes that know it: apply level 13.
+    Shards(ShardsMessage),
 }
 
 /// Answers larger than this travel in parts of this size, in bytes: votes never wait behind them,
@@ -288,6 +293,10 @@ impl Message {
                 out.u8(21);
                 load.encode(out);
             }
+            Message::Shards(message) => {
+                out.u8(22);
+                message.encode(out);
+            }
             Message::Batch(messages) => {
                 Message::begin_batch(out);
                 messages.iter().for_each(|message| out.nested(|out| message.encode_to(out)));
@@ -382,6 +391,7 @@ impl Message {
             18 => Message::Block(ShardId(r.u64()?), BlockMessage::decode(&mut r)?),
             19 => Message::Multicast(multicast::Message::decode(&mut r)?),
             21 => Message::Load(NodeLoad::decode(&mut r)?),
+            22 => Message::Shards(ShardsMessage::decode(&mut r)?),
             BATCH => Message::Batch(decode_batch(&mut r)?),
             seen => return Err(DecodeError::unknown("peer message", seen)),
         };
@@ -495,7 +505,11 @@ fn encode_call(call: &Call, out: &mut Writer) {
             watch.encode(out);
         }
         Call::Channel(_) | Call::Token(_) => unreachable!("every node knows its own connections"),
-        Call::Copies(_) => unreachable!("every node works for its own clients"),
+        Call::Copies(ask) => match **ask {
+            copies::Ask::Shards => out.u8(22),
+            copies::Ask::Plan => out.u8(23),
+            _ => unreachable!("every node works for its own clients"),
+        },
     }
 }
 
@@ -527,6 +541,8 @@ fn decode_call(r: &mut Reader) -> Result<Call, DecodeError> {
         })),
         20 => Call::Log(Box::new(log::Call::Write(Codec::decode(r)?, Codec::decode(r)?))),
         21 => Call::Log(Box::new(log::Call::Query(Codec::decode(r)?, Codec::decode(r)?))),
+        22 => Call::Copies(Box::new(copies::Ask::Shards)),
+        23 => Call::Copies(Box::new(copies::Ask::Plan)),
         seen => return Err(DecodeError::unknown("call", seen)),
     })
 }

@@ -13,9 +13,9 @@
 
 use crate::core::shard_ids::KV;
 use base::{Bytes, KeyRange, ShardId, Stamp};
-use state::kv::Batch;
 use state::kv::guarded::{EXACT_RANGES_LEVEL, Guarded, covering_prefix};
 use state::kv::sharded::is_sharded;
+use state::kv::{Batch, Bucket};
 use state::legs::{Bounds, Prefix};
 use state::meta::ClusterMap;
 use std::collections::BTreeMap;
@@ -46,6 +46,12 @@ impl Guards {
 
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+
+    /// The positions of its ranges in sharded buckets.
+    pub fn ranges(&self) -> Vec<(Bucket, KeyRange)> {
+        let sharded = self.0.keys().filter(|prefix| is_sharded(prefix.bucket));
+        sharded.map(|prefix| (prefix.bucket, prefix.positions())).collect()
     }
 
     /// Which shard is to be asked about what; nothing if a shard has come or a bucket has gone since.

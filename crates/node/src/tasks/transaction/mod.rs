@@ -29,13 +29,14 @@ use crate::core::levels::RANGES_LEVEL;
 use crate::core::shard_ids::KV;
 use crate::core::{Followup, Origin};
 use api::{Call, Reply, Request, channel, trace};
-use base::{Bytes, Failure, Mono, NotDone, Refusal, ShardId, Stamp};
+use base::{Bytes, Failure, KeyRange, Mono, NotDone, Refusal, ShardId, Stamp};
 use guards::{Covered, Guards, Span, span_of};
 use known_rows::Known;
 use state::computed::{self, RowChange};
-use state::kv::sharded::is_sharded;
+use state::kv::sharded::{at_position, is_sharded};
 use state::kv::{self, BUCKETS, Batch, Bucket, Op, Outcome, ReadOutcome};
 use state::legs::{Bounds, Name, Prefix, Step, changed_key, is_bounds};
+use state::meta::GAP;
 use state::row::{self, Home, Owner};
 use state::vote::Vote;
 use state::{Change, Changes, RowKey};
@@ -232,6 +233,10 @@ impl Transactions {
                 _ => {}
             }
         }
+        let ranges = transaction.guards.ranges().into_iter();
+        if ranges.filter(|(bucket, range)| !cx.knows_range(*bucket, range)).count() > 0 {
+            return self.retry_later(cx, id);
+        }
         let Some(questions) = transaction.guards.questions(&cx.cluster.map) else {
             return self.end(cx, id, Ok(Reply::Kv(Outcome::Aborted)));
         };
@@ -240,6 +245,9 @@ impl Transactions {
         }
         if first.is_empty() && questions.is_empty() {
             return self.execute(cx, id);
+        }
+        if !knows_shards(cx, &first) {
+            return self.retry_later(cx, id);
         }
         self.lock(cx, id, first, false);
         questions.into_iter().for_each(|question| self.guard(cx, id, question));
@@ -270,6 +278,9 @@ impl Transactions {
 
     /// Locks rows and fetches them. With `change`, the transaction is known to write all of them.
     fn lock(&mut self, cx: &mut Context, id: u64, rows: BTreeSet<RowKey>, change: bool) {
+        if !knows_shards(cx, &rows) {
+            return self.retry_later(cx, id);
+        }
         let Some(transaction) = self.open.get(&id) else { return };
         let (name, since) = (transaction.name, transaction.since);
         let writes = transaction.batch.writes();
@@ -308,6 +319,9 @@ impl Transactions {
     fn shards_of_space(&self, cx: &Context, at: &RowKey) -> Option<Vec<ShardId>> {
         match row::bucket_of(at.space).filter(|bucket| is_sharded(*bucket)) {
             None => Some(vec![KV]),
+            Some(bucket) if cx.cluster.map.first_gap(bucket, &KeyRange::all()).is_some() => {
+                Some(vec![GAP])
+            }
             Some(bucket) => {
                 let spans = cx.cluster.map.all_spans_of(bucket.0);
                 let shards: Vec<_> = spans.map(|span| span.shard).collect();
@@ -459,6 +473,8 @@ impl Transactions {
             return self.lock(cx, id, shared, true);
         }
         match self.shares(cx, id, &changes) {
+            // The cache was emptied while the rows were being locked.
+            Ok(shares) if shares.contains_key(&GAP) => self.retry_later(cx, id),
             Ok(shares) => self.prepare(cx, id, shares, outcome, published),
             Err(failure) => self.end(cx, id, Err(failure)),
         }
@@ -694,6 +710,29 @@ impl Transaction {
             self.rows.insert(at, row);
         }
     }
+}
+
+/// Returns whether the shards of these rows are known, and looks up those that are not.
+fn knows_shards(cx: &mut Context, rows: &BTreeSet<RowKey>) -> bool {
+    if !cx.cluster.map.has_gaps() {
+        return true;
+    }
+    let mut knows_all = true;
+    for at in rows {
+        match (row::owner(at), row::bucket_of(at.space)) {
+            (_, Some(bucket)) if at.key.is_empty() => {
+                knows_all &= cx.knows_range(bucket, &KeyRange::all());
+            }
+            (Owner::Key(bucket, key), _) if cx.cluster.map.shard_of(bucket, &key) == Some(GAP) => {
+                at_position(bucket, &key, |it| {
+                    cx.cluster.hold_position(bucket, it, cx.core.now.mono)
+                });
+                knows_all = false;
+            }
+            _ => {}
+        }
+    }
+    knows_all
 }
 
 /// The keys in a batch's conditions and reads that none of its writes names.
