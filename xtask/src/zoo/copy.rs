@@ -37,30 +37,16 @@ pub fn folder() -> PathBuf {
     target().join("zoo/src")
 }
 
-/// What the copy is for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum For {
-    /// Hunts of minutes: built like the simulator.
-    Hunts,
-    /// A few worlds: built quickly.
-    AFewWorlds,
-}
-
 /// A mutant that is not in the copy: its number, and why.
 pub type Gone = (u32, String);
 
 /// Makes the copy, or brings it up to date; tells which mutants have no place in it any more.
-pub fn make(mutants: &[Mutant], purpose: For) -> Result<Vec<Gone>, String> {
+pub fn make(mutants: &[Mutant]) -> Result<Vec<Gone>, String> {
     let mut files = BTreeMap::new();
     for part in PARTS {
         gather(&root(), Path::new(part), &mut files)?;
     }
     let gone = mutate(mutants, &mut files);
-    if purpose == For::AFewWorlds {
-        files.entry("Cargo.toml".into()).and_modify(|text| {
-            *text = text.replace("opt-level = 2, codegen-units = 1", "opt-level = 0");
-        });
-    }
     add_switch(&mut files)?;
     rename(&mut files);
     for (path, text) in &mut files {

@@ -156,7 +156,7 @@ fn build_runner() -> Result<(), String> {
 
 /// Makes and builds the copy with those of the mutants that have a place in the sources, and tells of
 /// the others.
-fn settle(mut mutants: Vec<Mutant>, purpose: copy::For) -> Result<Vec<Mutant>, String> {
+fn settle(mut mutants: Vec<Mutant>) -> Result<Vec<Mutant>, String> {
     let leave = |mutants: &mut Vec<Mutant>, number: u32, why: &str| {
         if let Some(at) = mutants.iter().position(|mutant| mutant.number == number) {
             let mutant = mutants.remove(at);
@@ -164,7 +164,7 @@ fn settle(mut mutants: Vec<Mutant>, purpose: copy::For) -> Result<Vec<Mutant>, S
         }
     };
     loop {
-        for (number, why) in copy::make(&mutants, purpose)? {
+        for (number, why) in copy::make(&mutants)? {
             leave(&mut mutants, number, &why);
         }
         let Err(said) = build_runner() else { return Ok(mutants) };
@@ -187,7 +187,7 @@ pub fn quick() -> Result<(), String> {
     }
     let seeds: BTreeMap<u32, u64> = QUICK.iter().copied().collect();
     let few = all.into_iter().filter(|mutant| seeds.contains_key(&mutant.number)).collect();
-    let mutants = settle(few, copy::For::AFewWorlds)?;
+    let mutants = settle(few)?;
     if mutants.is_empty() {
         return Err(
             "no mutant is left to be hunted; name others in QUICK, xtask/src/zoo/mod.rs".into()
@@ -220,7 +220,7 @@ fn full(options: &Options) -> Result<(), String> {
     let all = mutants()?;
     let known: BTreeSet<u32> = all.iter().map(|mutant| mutant.number).collect();
     println!("building a copy of the sources with {} mutants", all.len());
-    let mutants = settle(all, copy::For::Hunts)?;
+    let mutants = settle(all)?;
     let tests = options.stages.iter().any(|stage| stage == "tests");
     let programs = if tests { test_programs(&mutants)? } else { Vec::new() };
     if options.check {
