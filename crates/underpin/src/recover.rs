@@ -222,13 +222,17 @@ fn are(nodes: &BTreeSet<u64>) -> String {
     format!("{} {verb}", words(nodes, " and ", "n"))
 }
 
-/// First the cluster's own records, then they bury the lost disks, then all the rest: so nothing that comes back
-/// is ever let in.
+/// Recovers the cluster's own records first, and buries the lost disks, so that nothing that comes back
+/// is ever let in. Then come the Meta shards, without which the others are not all known.
 fn go_on(client: &mut Client, lost: &BTreeSet<u64>) -> Done {
-    let (since, mut buried, mut placed) = (Instant::now(), lost.is_empty(), false);
+    let (since, mut buried, mut placed) = (Instant::now(), lost.is_empty(), BTreeSet::new());
     loop {
-        let (stranded, live) = look(client)?;
+        let (mut stranded, live) = look(client)?;
         let is_meta = |it: &&Stranded| it.what == "the cluster's records";
+        let is_index = |it: &Stranded| is_meta(&it) || it.what == "a part of _meta";
+        if stranded.iter().any(is_index) {
+            stranded.retain(is_index);
+        }
         let meta = stranded.iter().find(is_meta);
         match meta {
             Some(meta) => take(client, lost, &[meta])?,
@@ -237,12 +241,12 @@ fn go_on(client: &mut Client, lost: &BTreeSet<u64>) -> Done {
                 buried = true;
             }
             None if stranded.is_empty() => return Ok(()),
-            None if !placed => {
-                let nothing = stranded.iter().filter(|it| it.best.is_none());
-                nothing.into_iter().try_for_each(|it| place(client, it.shard, &live))?;
-                placed = true;
+            None => {
+                let mut nothing =
+                    stranded.iter().filter(|it| it.best.is_none() && placed.insert(it.shard));
+                nothing.try_for_each(|it| place(client, it.shard, &live))?;
+                take(client, lost, &stranded.iter().collect::<Vec<_>>())?;
             }
-            None => take(client, lost, &stranded.iter().collect::<Vec<_>>())?,
         }
         if since.elapsed() > PATIENCE {
             let left: Vec<String> = stranded.iter().map(|it| format!("s{}", it.shard)).collect();

@@ -83,11 +83,16 @@ impl View<'_> {
         buckets + [KV, TREE].into_iter().filter(|id| self.may_vote_elsewhere(*id, node)).count()
     }
 
+    /// Whether the cluster has the databases or the tree, and this node has no replica of it.
+    pub fn lacks_replica(&self, id: ShardId) -> bool {
+        self.map.shards.contains_key(&id) && !self.store.replicas.contains_key(&id)
+    }
+
     /// Whether a node may vote in the databases or the tree, of which this node has no replica.
     fn may_vote_elsewhere(&self, id: ShardId, node: NodeId) -> bool {
         let incarnation = self.map.nodes.get(&node).map(|record| record.incarnation.0);
         let is_there = |replica: &ReplicaId| replica.0 == node.0 || Some(replica.0) == incarnation;
-        !self.store.replicas.contains_key(&id)
+        self.lacks_replica(id)
             && self.lead_of(id).is_none_or(|lead| lead.voters.iter().any(is_there))
     }
 

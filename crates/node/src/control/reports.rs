@@ -88,7 +88,7 @@ pub(crate) fn announce(cx: &mut Context, shards: BTreeSet<ShardId>) {
 /// Asks for the leaders of the databases and the tree, if this node has neither replica nor leader.
 pub(crate) fn ask_for_missing_leaders(cx: &mut Context) {
     let is_missing =
-        |id: &ShardId| !cx.store.replicas.contains_key(id) && cx.view().leader_of(*id).is_none();
+        |id: &ShardId| cx.view().lacks_replica(*id) && cx.view().leader_of(*id).is_none();
     let missing: Vec<ShardId> = [KV, TREE].into_iter().filter(is_missing).collect();
     if !missing.is_empty() && cx.cluster.map.apply_level >= INDEX_LEVEL {
         cx.core.broadcast(&Message::Shards(ShardsMessage::WhoLeads(missing)));

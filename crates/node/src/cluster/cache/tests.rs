@@ -105,20 +105,30 @@ fn encoded(map: &ClusterMap) -> Bytes {
 }
 
 #[test]
-fn a_million_ranges_take_a_node_bounded_memory_and_a_warm_key_needs_no_lookup() {
-    const CAPACITY: usize = 16_384;
+fn many_ranges_take_a_node_bounded_memory_and_a_warm_key_needs_no_lookup() {
+    route_among(30_000, 1_000);
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_a_million_ranges_take_a_node_bounded_memory() {
+    route_among(1_000_000, crate::Options::default().cached_ranges_max);
+}
+
+/// Routes random keys until the node has used five times as many shards as it may cache.
+fn route_among(ranges: usize, capacity: usize) {
     let (mut index, mut node, mut random) = (Index::new(true), Cluster::default(), Random::new(1));
     let mut buckets = Vec::new();
-    for number in 0..245 {
+    for number in 0..ranges.div_ceil(SHARDS_MAX) {
         buckets.push(index.create(&format!("b{number}"), false, SHARDS_MAX));
         index.flush(|| true);
     }
-    assert!(index.meta.len() > 1_000_000);
+    assert!(index.meta.len() >= ranges);
     assert_eq!(index.root.spans.len(), 1, "Root lists only the Meta shard");
     assert_eq!(index.root.shard_count(buckets[7].0), SHARDS_MAX as u64);
     node.follow_root(index.root.clone(), ME);
     let mut used = BTreeSet::new();
-    for _ in 0..100 {
+    while used.len() < 5 * capacity {
         let draw = |_| (*random.pick(&buckets).unwrap(), random.u64().to_be_bytes());
         let keys: Vec<_> = (0..1_000).map(draw).collect();
         let cold: Vec<_> =
@@ -127,10 +137,10 @@ fn a_million_ranges_take_a_node_bounded_memory_and_a_warm_key_needs_no_lookup() 
             assert_eq!(index.route(&mut node, *bucket, key), (shard, false));
             used.insert(shard);
         }
-        node.trim_cache(CAPACITY, NOW, BTreeSet::new);
-        assert!(node.map.spans.len() <= CAPACITY + 1 && node.map.index.gaps.len() <= 2 * CAPACITY);
+        node.trim_cache(capacity, NOW, BTreeSet::new);
+        assert!(node.map.spans.len() <= capacity + 1 && node.map.index.gaps.len() <= 2 * capacity);
     }
-    assert!(used.len() > 5 * CAPACITY && !used.contains(&GAP), "{} shards were used", used.len());
+    assert!(!used.contains(&GAP));
 }
 
 /// The expectations come from an index with one level, which gets the same commands.

@@ -49,7 +49,7 @@ pub(crate) fn link_up(cx: &mut Context, node: NodeId) {
         return;
     }
     let spans = map.spans.values().filter(|span| map.has_meta_shards() && has_home(span, node));
-    let elsewhere = [KV, TREE].into_iter().filter(|id| !cx.store.replicas.contains_key(id));
+    let elsewhere = [KV, TREE].into_iter().filter(|id| cx.view().lacks_replica(*id));
     let shards: Vec<ShardId> = spans.map(|span| span.shard).chain(elsewhere).collect();
     ask_node(cx, node, &shards);
 }
