@@ -354,6 +354,13 @@ fn draw_options(random: &mut Random) -> Options {
     // Some commands are more than an entry takes, so it comes in parts.
     options.entry_whole_bytes_max = 100 << ((options.engine.cache_seed >> 40) % 12);
     options.entry_part_bytes = 30 << ((options.engine.cache_seed >> 48) % 8);
+    // In half of the worlds the index has two levels, with tiny Meta shards and caches.
+    if (options.engine.cache_seed >> 56) % 2 == 0 {
+        options.root_ranges_max = (options.engine.cache_seed >> 57) as usize % 4;
+        options.meta_split_bytes = 400 << ((options.engine.cache_seed >> 59) % 4);
+        options.cached_ranges_max =
+            [0, 1, 4, 1_000][(options.engine.cache_seed >> 61) as usize % 4];
+    }
     options.requests_max = log_between(random, 8, 65_536) as usize;
     options.turn_requests = log_between(random, 1, 512) as usize;
     options.turn_commands = log_between(random, 1, 1024) as usize;

@@ -22,6 +22,7 @@ use base::time::MILLISECOND;
 use base::{ConnId, Entry, EntryKind, HardState, Mono, ShardId, Term};
 use node::{KV, ReadCounts};
 use protocols::raft::TimeSource;
+use state::meta::{ClusterMap, META_BUCKET};
 use std::collections::{BTreeMap, BTreeSet};
 use storage::wal::{Record, Recovered};
 
@@ -541,6 +542,11 @@ impl World<'_> {
             wrong = watched.err().or(wrong);
         }
         let now = host.clock.at(self.now).mono;
+        for mark in index_marks(node.map()) {
+            if self.totals.marks.count(mark) == 0 {
+                self.totals.marks.hits(mark, 1);
+            }
+        }
         let wrong = wrong.or_else(|| self.watch.overdue(number, now));
         if let Some(what) = wrong {
             self.violated_for(Judge::Watch, what);
@@ -549,4 +555,15 @@ impl World<'_> {
             self.doom(number);
         }
     }
+}
+
+/// What a node's map shows of the two-level index. A world counts each of these once.
+fn index_marks(map: &ClusterMap) -> impl Iterator<Item = Mark> + use<> {
+    let is_meta = |shard: &ShardId| map.spans[shard].bucket == META_BUCKET.0;
+    let marks = [
+        (Mark::EntryMissing, map.has_gaps()),
+        (Mark::MetaSplit, map.moving.iter().any(is_meta)),
+        (Mark::MetaMerged, map.merges.keys().any(is_meta)),
+    ];
+    marks.into_iter().filter_map(|(mark, is_seen)| is_seen.then_some(mark))
 }
