@@ -128,6 +128,8 @@ pub(crate) struct Core {
     pub upset: bool,
     /// When the next support ends, as far as was known when this was last looked at.
     pub lapse_at: Option<Mono>,
+    /// The value of `heard` when that was computed.
+    lapse_heard: u64,
     /// Messages of peers wait that there was no time for: somebody's silence may be this node's own.
     pub behind: bool,
     pub engine: Engine,
@@ -200,6 +202,7 @@ impl Core {
             heard: 0,
             upset: false,
             lapse_at: None,
+            lapse_heard: 0,
             behind: false,
             engine: Engine::new(options.engine.clone(), boot.generation),
             ids,
@@ -390,8 +393,12 @@ impl Core {
     /// Shards that rest don't watch over the support of nodes themselves: once some ends, all look.
     pub fn mind_lapses(&mut self) {
         let now = self.now.mono;
-        self.upset |= self.lapse_at.is_some_and(|at| at <= now);
-        self.lapse_at = self.liveness.next_lapse(now);
+        let has_lapsed = self.lapse_at.is_some_and(|at| at <= now);
+        self.upset |= has_lapsed;
+        // Finding the next one visits every peer, which most turns can do without.
+        if has_lapsed || self.lapse_heard != self.heard {
+            (self.lapse_at, self.lapse_heard) = (self.liveness.next_lapse(now), self.heard);
+        }
     }
 
     /// The epochs under which a node supports this one, and the other way round.

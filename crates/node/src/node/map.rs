@@ -129,7 +129,7 @@ impl Node {
     /// Tells a peer what is known here, if anything is.
     pub(super) fn tell_map(&mut self, node: NodeId) {
         if !self.cluster.map.nodes.is_empty() {
-            let (index, map) = (self.cluster.map_at, self.cluster.root().clone());
+            let (index, map) = (self.cluster.map_at, Box::new(self.cluster.root().clone()));
             self.core.send(node, &Message::Directory { index, map });
         }
     }

@@ -79,6 +79,10 @@ impl Levels {
     ) -> bool {
         let Some(shard) = cx.store.replicas.get(&id) else { return false };
         let applied = shard.descriptor.applied.stamp;
+        // A node that has served without a replica must not show an empty one while it gets it.
+        if id == KV && applied == Stamp(0) && shard.leader.is_some() {
+            return false;
+        }
         let needed = match request.consistency {
             Consistency::Strong => return false,
             Consistency::Eventual => return true,

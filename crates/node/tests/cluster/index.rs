@@ -154,6 +154,8 @@ fn a_node_that_was_cut_off_while_shards_were_split_and_merged_finds_every_key() 
     assert_eq!(range(cluster, away, bucket, "", "").len(), 40);
     let shards = cluster.status(NodeId(away)).shards;
     let has = |id| shards.iter().any(|shard| shard.shard == id);
+    let rows = range(cluster, away, META_BUCKET, "", "");
+    assert_eq!(rows.len(), 1 + 8 + 2, "Meta has more than the fence and the entries");
     assert!(!has(merged) && has(at(cluster, "key3")), "{shards:?}");
 }
 

@@ -87,12 +87,18 @@ fn a_node_without_the_databases_knows_when_a_drained_voter_has_left_them() {
     cluster.call(9, Call::Members(Box::new(Command::Remove { node }))).unwrap();
 }
 
+/// The processor time of this thread so far, in microseconds.
+#[expect(clippy::disallowed_methods, reason = "the time is only printed")]
+fn micros() -> u64 {
+    let times = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
+    times.split(' ').next().and_then(|ns| ns.parse::<u64>().ok()).unwrap_or_default() / 1_000
+}
+
 /// The messages and microseconds that a second takes, with so many requests for each node.
-#[expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "the time is only printed")]
 fn cost(cluster: &mut Cluster, bucket: Bucket, rate: u64, seconds: u64) -> [f64; 2] {
     let (nodes, mut random) = (cluster.hosts.len() as u64, Random::new(cluster.now));
     let (count, end) = (rate * nodes * seconds, cluster.now + seconds * SECOND);
-    let (began, before) = (std::time::Instant::now(), cluster.messages);
+    let (began, before) = (micros(), cluster.messages);
     for number in 0..count {
         cluster.run_until(cluster.now + SECOND / (rate * nodes));
         let key = text(&format!("key{}", random.below(100_000)));
@@ -105,13 +111,13 @@ fn cost(cluster: &mut Cluster, bucket: Bucket, rate: u64, seconds: u64) -> [f64;
     }
     cluster.run_until(end + 50 * MILLISECOND);
     assert_eq!(cluster.answers.drain(..).filter(|(_, it)| it.result.is_ok()).count() as u64, count);
-    [(cluster.messages - before) as f64, began.elapsed().as_micros() as f64]
-        .map(|it| it / seconds as f64)
+    [(cluster.messages - before) as f64, (micros() - began) as f64].map(|it| it / seconds as f64)
 }
 
 /// Prints the simulated part of the scaling curve. Each node has four shards and 200 requests a second.
 #[test]
-#[ignore = "a hundred nodes take minutes"]
+#[ignore = "deep tier"]
+#[expect(clippy::print_stdout, reason = "the table is for the docs")]
 fn deep_the_messages_of_a_request_do_not_grow_with_the_cluster() {
     const RATE: u64 = 200;
     let mut costs = Vec::new();

@@ -56,7 +56,7 @@ pub(crate) enum Message {
     DiskFull(bool),
     /// The cluster's map as of an index of the meta shard's log; said when a link comes up and
     /// whenever the sender learns of a newer one.
-    Directory { index: Index, map: ClusterMap },
+    Directory { index: Index, map: Box<ClusterMap> },
     /// Sessions of the tree that the sender has heard of, for who leads it.
     Sessions(Vec<u64>),
     /// Nobody waits any more for what sleeps here for a connection of the sender, or for this request of
@@ -366,7 +366,10 @@ impl Message {
                 data: r.bytes()?,
             },
             8 => Message::DiskFull(r.bool()?),
-            9 => Message::Directory { index: Index(r.u64()?), map: ClusterMap::decode(&mut r)? },
+            9 => Message::Directory {
+                index: Index(r.u64()?),
+                map: Box::new(ClusterMap::decode(&mut r)?),
+            },
             10 => {
                 let count = r.count(8)?;
                 Message::Sessions((0..count).map(|_| r.u64()).collect::<Result<_, _>>()?)

@@ -91,10 +91,12 @@ impl Flusher {
                     self.awaited = Some((request(cx, call, requests), Step::Write(flush)));
                 }
             }
-            (Step::Write(flush), Reply::Kv(Outcome::Answers(answers))) => {
-                if !answers.iter().any(|it| matches!(it, Answer::Refused(_) | Answer::Error(_))) {
-                    end_flush(cx, flush);
-                }
+            (Step::Write(flush), Reply::Kv(Outcome::Answers(answers)))
+                if !answers
+                    .iter()
+                    .any(|it| matches!(it, Answer::Refused(_) | Answer::Error(_))) =>
+            {
+                end_flush(cx, flush);
             }
             (Step::ListDropped(bucket), Reply::Walk(WalkReply::Range { found, .. })) => {
                 if found.is_empty() {
