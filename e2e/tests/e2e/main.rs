@@ -25,6 +25,7 @@ mod harness;
 mod hell;
 mod ids;
 mod importing;
+mod index;
 mod jobs;
 mod k2v;
 mod kafka;

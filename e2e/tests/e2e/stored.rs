@@ -82,6 +82,15 @@
 //! underpin bucket create merged --ordered, and in it SET e<i in two digits> <i>, 100 of them,
 //!     RPUSH list 0 1 … 999; underpin shard split 65537 e50; UNDERPIN.SHARD MERGE 65541
 //! ```
+//!
+//! Format 11, what the first had and, with the last split still under way:
+//!
+//! ```text
+//! underpin bucket create accounts --shards 8, and in it SET a<i> <i>, 100 of them;
+//! underpin bucket create events --ordered, and in it SET e<i in two digits> <i>, 100 of them;
+//! a bucket of 1,024 shards, created and dropped so that there is a Meta shard;
+//! events split at e30, and once those entries are in Meta, at e60
+//! ```
 
 use std::path::Path;
 use std::process::Command;
@@ -89,6 +98,24 @@ use std::time::Duration;
 use underpin_e2e::cluster::Dev;
 use underpin_e2e::resp::{self, Conn};
 use underpin_e2e::{http, place, wait};
+
+#[test]
+fn the_meta_shard_of_format_11_finds_every_key() {
+    let dev = opened("format-11.tar.gz", 2_004);
+    for address in dev.addresses() {
+        let mut conn = Conn::open(address, Duration::from_secs(10)).unwrap();
+        for (bucket, prefix, digits) in [("accounts", "a", 1), ("events", "e", 2)] {
+            conn.accepted(&["SELECT", bucket]);
+            for number in 0..100 {
+                let key = format!("{prefix}{number:0digits$}");
+                assert_eq!(conn.accepted(&["GET", &key]).text(), number.to_string());
+            }
+        }
+        let way = conn.accepted(&["UNDERPIN.SHARD", "LOCATE", "e00"]);
+        let levels = way.items().iter().map(|step| step.field("level").unwrap().text());
+        assert!(levels.eq(["root", "meta", "shard"]), "{way:?}");
+    }
+}
 
 #[test]
 fn a_merge_of_format_10_goes_on_and_loses_nothing() {
