@@ -21,6 +21,7 @@
 //! | [`files`] | S3's API beside MinIO |
 //! | [`tls`] | what TLS costs, beside Redis' own |
 //! | [`shards`] | transactions over two shards beside PostgreSQL's, many shards beside one |
+//! | [`scale`] | the cost of a request on 3, 5 and 9 nodes, and latency during rebalancing |
 //! | [`topics`], [`sagas`] | services beside NATS and PostgreSQL, under the load of [`closed_loop`] |
 //! | [`messages`] | half messages beside plain ones |
 //! | [`recipes`] | sessions, watches and locks beside ZooKeeper |
@@ -62,6 +63,7 @@ mod replication;
 mod report;
 mod run;
 mod sagas;
+mod scale;
 mod servers;
 mod shards;
 mod spread;
@@ -105,6 +107,7 @@ fn main() -> ExitCode {
             "levels" => Timed::parse("levels", 2, rest).map(|options| levels::run(&options)),
             "replication" => Timed::parse("replication", 3, rest).map(|it| replication::run(&it)),
             "cold" => Timed::parse("cold", 2, rest).map(|options| cold::run(&options)),
+            "scale" => Timed::parse("scale", 15, rest).map(|options| scale::run(&options)),
             "sql" => Timed::parse("sql", 3, rest).map(|options| sql::run(&options)),
             "files" => Timed::parse("files", 3, rest).map(|options| files::run(&options)),
             "tls" => Timed::parse("tls", 3, rest).map(|options| tls::run(&options)),

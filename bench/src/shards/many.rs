@@ -14,6 +14,8 @@ const CONNECTIONS: usize = 22;
 const PIPELINE: usize = 16;
 /// The number that clients select the bucket by: the first that has several shards.
 const BUCKET: u32 = 5000;
+/// Its name.
+pub const BUCKET_NAME: &str = "many";
 /// Bytes that no shard comes to: their number is to stay.
 const NEVER: &str = "1000000000000";
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -36,7 +38,7 @@ pub fn create(at: SocketAddr, shards: usize) -> io::Result<()> {
     let mut conn = Conn::open(at, PATIENCE)?;
     let count = shards.to_string();
     let made =
-        conn.call(&["UNDERPIN.BUCKET", "CREATE", "many", "SHARDS", &count, "SPLIT", NEVER])?;
+        conn.call(&["UNDERPIN.BUCKET", "CREATE", BUCKET_NAME, "SHARDS", &count, "SPLIT", NEVER])?;
     if let Reply::Error(text) = made {
         return Err(io::Error::other(text));
     }

@@ -8,6 +8,8 @@ mod many;
 mod page;
 mod transfers;
 
+pub use many::{BUCKET_NAME, create};
+
 use crate::closed_loop::Speed;
 use crate::machine;
 use crate::options::Shards as Options;
