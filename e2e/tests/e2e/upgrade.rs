@@ -22,9 +22,7 @@ const OUTAGE_MAX: Duration = Duration::from_secs(1);
 #[test]
 #[ignore = "needs an earlier build: cargo xtask upgrade"]
 fn a_cluster_is_upgraded_node_by_node_under_load() {
-    let old = env::var_os("UNDERPIN_OLD_BIN").map(PathBuf::from);
-    let old = old.expect("UNDERPIN_OLD_BIN, which `cargo xtask upgrade` builds");
-    let mut cluster = Servers::start_with(3, &Setup { binary: Some(&old), ..Setup::default() });
+    let mut cluster = old_cluster();
     let mut stored = Stored::new(&cluster);
     let load = Writers::start(&cluster.addresses(), WRITERS);
     load.everyone(50);
@@ -62,6 +60,64 @@ fn a_cluster_is_upgraded_node_by_node_under_load() {
     let cluster = cluster.started();
     stored.look(&cluster);
     assert_eq!(resp::ask(cluster.address(0), &["LLEN", "list"]).unwrap().number(), Some(4));
+}
+
+#[test]
+#[ignore = "needs an earlier build: cargo xtask upgrade"]
+fn the_index_moves_to_meta_while_a_client_writes_through_the_upgrade() {
+    let mut cluster = old_cluster();
+    cluster::registered(&cluster);
+    let addresses = cluster.addresses();
+    let create = ["UNDERPIN.BUCKET", "CREATE", "orders", "SHARDS", "16"];
+    let created = wait::until("an answer", wait::READY, || {
+        resp::ask(addresses[0], &create).ok().filter(|it| !it.text().starts_with("TRYAGAIN"))
+    });
+    if created.text().contains("unknown command") {
+        return println!("the earlier build has no sharded buckets, and so no index");
+    }
+    let ask = |node: usize, words: &[&str]| {
+        let mut conn = Conn::open(addresses[node % 3], wait::READY).ok()?;
+        conn.call(&["SELECT", "orders"]).ok().filter(|it| it.text() == "OK")?;
+        conn.call(words).ok()
+    };
+    let (mut written, mut node) = (0, 0);
+    let mut write = || {
+        let key = written.to_string();
+        wait::until("a write", wait::READY, || {
+            node += 1;
+            ask(node, &["SET", &key, &key]).filter(|it| it.text() == "OK")
+        });
+        written += 1;
+    };
+    for node in 0..3 {
+        (0..50).for_each(|_| write());
+        cluster.process(node).expect("it runs").signal("TERM");
+        cluster.end_of(node);
+        (0..50).for_each(|_| write());
+        cluster.binaries.remove(&node);
+        cluster.start_with_setting(node, "storage.root_shards=4");
+        cluster::ready(&cluster);
+    }
+    wait::until("Meta", wait::READY, || {
+        write();
+        let way = ask(0, &["UNDERPIN.SHARD", "LOCATE", "0"])?;
+        way.items().get(1)?.field("level").filter(|it| it.text() == "meta").map(drop)
+    });
+    cluster.kill_all();
+    let _restarted = cluster.started();
+    for number in 0..written {
+        let key = number.to_string();
+        let is_answer = |it: &resp::Reply| !matches!(it, resp::Reply::Error(_));
+        let value =
+            wait::until("a read", wait::READY, || ask(number, &["GET", &key]).filter(is_answer));
+        assert_eq!(value.text(), key);
+    }
+}
+
+fn old_cluster() -> Servers {
+    let old = env::var_os("UNDERPIN_OLD_BIN").map(PathBuf::from);
+    let old = old.expect("UNDERPIN_OLD_BIN, which `cargo xtask upgrade` builds");
+    Servers::start_with(3, &Setup { binary: Some(&old), ..Setup::default() })
 }
 
 /// What the earlier build can store, beside what the writers do.
