@@ -235,8 +235,8 @@ impl Router {
         }
         let is_far =
             |id: &ShardId| !cx.store.replicas.contains_key(id) && !cx.cluster.lacks_entry(*id);
-        let far = self.parked.wanted().filter(is_far);
-        for id in far.collect::<Vec<_>>() {
+        let far = self.parked.wanted().chain(self.parked.alone()).filter(is_far);
+        for id in far.collect::<BTreeSet<_>>() {
             let leader = cx.view().leader_of(id).map(|(leader, _)| leader);
             let heard = |leader| cx.core.liveness.supported_by(leader, now).is_some();
             self.parked.note_quorum(id, leader.is_some_and(heard), now);

@@ -200,3 +200,22 @@ fn a_new_node_fills_and_a_drained_one_empties() {
     let all = batch(cluster, new, Batch::one(bucket, Op::Exists(keys(100))));
     assert_eq!(all, Outcome::Answers(vec![Answer::Integer(100)]));
 }
+
+#[test]
+fn a_node_learns_the_leaders_although_the_answers_to_its_questions_were_lost() {
+    let cluster = &mut Cluster::new(3, &options(2));
+    let bucket = make(cluster, "orders", 30, 1);
+    rest(cluster, 15);
+    fill(cluster, bucket, 100);
+    rest(cluster, 6);
+    let node = other(cluster);
+    let silent = NodeId(6 - node - controller(cluster));
+    cluster.deaf = Some((silent, NodeId(node)));
+    // The node looks up all entries, and asks for their leaders.
+    let count = Call::Walk(WalkRequest { bucket, walk: Walk::Count });
+    assert!(cluster.call(node, count.clone()).is_err());
+    cluster.deaf = None;
+    cluster.send(cluster.now, silent, Input::PeerUp(NodeId(node)));
+    rest(cluster, 1);
+    assert_eq!(cluster.call(node, count), Ok(Reply::Walk(WalkReply::Count(100))));
+}

@@ -9,6 +9,8 @@ use state::meta::Entry;
 pub(crate) enum ShardsMessage {
     /// The receiver is to announce those of these shards that it leads.
     WhoLeads(Vec<ShardId>),
+    /// The sender's link has come up, so its answers to `WhoLeads` may have been lost.
+    AskAgain,
     /// The sender needs the entries of these shards.
     Find(Vec<ShardId>),
     /// The answer, as of a version of the index.
@@ -45,6 +47,7 @@ impl ShardsMessage {
                 out.u8(4);
                 out.u64(shard.0);
             }
+            ShardsMessage::AskAgain => out.u8(5),
         }
     }
 
@@ -62,6 +65,7 @@ impl ShardsMessage {
                 ShardsMessage::Left(nodes.collect::<Result<_, DecodeError>>()?)
             }
             4 => ShardsMessage::WantReplica(ShardId(r.u64()?)),
+            5 => ShardsMessage::AskAgain,
             seen => return Err(DecodeError::unknown("message about shards", seen)),
         })
     }

@@ -42,12 +42,17 @@ pub(crate) fn ask_for_leaders(cx: &mut Context, shards: &[ShardId]) {
     questions.into_iter().for_each(|(node, shards)| ask_node(cx, node, &shards));
 }
 
-/// A link has come up, so announcements of that node may have been missed.
+/// A link to a node has come up, so this node's questions and answers may have been lost. The link in
+/// the other direction comes up separately.
 pub(crate) fn link_up(cx: &mut Context, node: NodeId) {
-    let map = &cx.cluster.map;
-    if map.apply_level < INDEX_LEVEL {
-        return;
+    if cx.cluster.map.apply_level >= INDEX_LEVEL {
+        cx.core.send(node, &Message::Shards(ShardsMessage::AskAgain));
+        ask_what_it_leads(cx, node);
     }
+}
+
+fn ask_what_it_leads(cx: &mut Context, node: NodeId) {
+    let map = &cx.cluster.map;
     let spans = map.spans.values().filter(|span| map.has_meta_shards() && has_home(span, node));
     let elsewhere = [KV, TREE].into_iter().filter(|id| cx.view().lacks_replica(*id));
     let shards: Vec<ShardId> = spans.map(|span| span.shard).chain(elsewhere).collect();
@@ -71,6 +76,7 @@ pub(crate) fn message(cx: &mut Context, from: NodeId, message: ShardsMessage) ->
                 cx.core.send(from, &Message::Leads(leads));
             }
         }
+        ShardsMessage::AskAgain => ask_what_it_leads(cx, from),
         ShardsMessage::Find(mut shards) => {
             let entries: Vec<Entry> =
                 shards.iter().filter_map(|id| cx.cluster.map.entry(*id)).collect();
