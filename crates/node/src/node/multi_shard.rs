@@ -4,7 +4,7 @@
 use super::Node;
 use crate::core::Origin;
 use crate::router::Route;
-use crate::router::streams::bulky_bytes;
+use crate::router::streams::{OUTCOME_PATIENCE, bulky_bytes};
 use crate::tasks::{Purpose, watch};
 use api::{Call, Reply, Request};
 use base::{ConnId, Failure, KeyRange, NotDone, Refusal, Stamp};
@@ -99,7 +99,11 @@ impl Node {
         let failure = match self.route_of(&call) {
             Ok(Route::One(shard)) => {
                 let purpose = Purpose::Bulky(conn, seq, bytes);
-                self.with_tasks(|_, cx| cx.send(shard, deadline, call, purpose));
+                let blocks = call.describe().blocks();
+                let sent = self.with_tasks(|_, cx| cx.send(shard, deadline, call, purpose));
+                if !blocks {
+                    self.router.clients.await_outcome(sent, 1, deadline + OUTCOME_PATIENCE);
+                }
                 return;
             }
             Ok(Route::Several | Route::Unknown) => Failure::NotDone(NotDone::Moved),

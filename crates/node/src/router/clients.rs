@@ -74,6 +74,8 @@ impl Place {
 struct InFlight {
     seq: u64,
     deadline: Mono,
+    /// Until when its outcome is awaited, if it may have reached a log by the deadline.
+    outcome_deadline: Mono,
     /// Whether it is to change something.
     writes: bool,
     place: Place,
@@ -96,6 +98,7 @@ impl InFlight {
         InFlight {
             seq: request.seq,
             deadline: request.deadline,
+            outcome_deadline: request.deadline,
             writes: request.call.describe().writes(),
             place: Place::Here,
             sent: None,
@@ -257,6 +260,13 @@ impl Clients {
     /// Until when somebody waits for this request, if anybody does.
     pub fn deadline(&mut self, conn: ConnId, seq: u64) -> Option<Mono> {
         self.in_flight(conn, seq).map(|flight| flight.deadline)
+    }
+
+    /// Waits longer for the outcome of a write. It is still not sent again after its deadline.
+    pub fn await_outcome(&mut self, conn: ConnId, seq: u64, until: Mono) {
+        if let Some(flight) = self.in_flight(conn, seq) {
+            flight.outcome_deadline = until;
+        }
     }
 
     /// Notes where a request went.
@@ -601,13 +611,9 @@ impl Clients {
     /// Requests whose time is up, with what their clients may conclude; they stay in flight until
     /// answered.
     pub fn overdue(&mut self, now: Mono) -> Vec<(ConnId, u64, Failure)> {
-        self.failing(|flight| {
-            (flight.deadline <= now).then_some(match flight.place {
-                Place::Here | Place::Undone(_) | Place::Sent { writes: false, .. } => {
-                    Failure::NotDone(NotDone::Deadline)
-                }
-                Place::Logged(_) | Place::Sent { writes: true, .. } => Failure::Unknown,
-            })
+        self.failing(|flight| match flight.place.writes() {
+            true => (flight.outcome_deadline <= now).then_some(Failure::Unknown),
+            false => (flight.deadline <= now).then_some(Failure::NotDone(NotDone::Deadline)),
         })
     }
 

@@ -4,12 +4,18 @@
 //! all before it, and those behind it wait for it. So does a *bulky* request, which is too large for
 //! one frame and travels to its leader in pieces, beside everything else. A node has only so many
 //! bytes of bulky requests in flight, which bounds the memory that they take at the leaders.
+//!
+//! Such a write may still be on its way when its client is told that the outcome is unknown. Later
+//! requests keep waiting then, or a read could miss the write and see it afterwards.
 
 use crate::core::Core;
 use api::{Call, Request};
 use base::ConnId;
 use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 
+/// How long after its deadline a write with an unknown outcome holds up its connection at most.
+pub(crate) const OUTCOME_PATIENCE: Duration = Duration::from_secs(30);
 /// How many bytes of bulky requests a node has in flight, unless it is a single one.
 const BULKY_BYTES_MAX: usize = 64 << 20;
 

@@ -3,7 +3,7 @@
 use crate::world::*;
 use api::{Call, Consistency, FromConn, Reply, Request};
 use base::time::MILLISECOND;
-use base::{Bytes, ConnId, Mono, NodeId};
+use base::{Bytes, ConnId, Failure, Mono, NodeId};
 use state::kv::{Answer, Batch, Bucket, Op, Outcome};
 use std::collections::BTreeSet;
 use underpin_node::{Input, Options};
@@ -125,4 +125,46 @@ fn a_leader_that_is_lost_between_parts_leaves_all_or_nothing() {
         assert_eq!(cluster.only_value(other), Answer::Bytes(text(&"c".repeat(200))));
     }
     assert_eq!(outcomes.len(), 2, "both should happen");
+}
+
+/// The leader keeps its lease, but the disks are too slow to commit in time.
+#[test]
+fn a_read_does_not_overtake_a_large_write_whose_outcome_was_unknown() {
+    let mut cluster = ready(&narrow());
+    let leader = cluster.leader().0;
+    cluster.logs_from = cluster.now + 11_000 * MILLISECOND;
+    cluster.sends(leader, 7, store("a"));
+    cluster.run_until(cluster.now + 10_000 * MILLISECOND);
+    cluster.sends(leader, 7, Call::Kv(Batch::one(Bucket(0), Op::Get(text("key0")))));
+    cluster.run_until(cluster.now + 9_000 * MILLISECOND);
+    let answers = std::mem::take(&mut cluster.answers).into_iter();
+    let value = Answer::Bytes(text(&"a".repeat(200)));
+    let read = Ok(Reply::Kv(Outcome::Answers(vec![value])));
+    assert_eq!(Vec::from_iter(answers.map(|(_, it)| it.result)), [Err(Failure::Unknown), read]);
+}
+
+/// The disks stall at some moment of a transaction, for longer than it waits for its commit.
+#[test]
+fn a_read_does_not_overtake_a_transaction_whose_outcome_was_unknown() {
+    let mut unknown = 0;
+    for moment in 4..20 {
+        let mut cluster = ready(&Options::default());
+        let bucket = crate::sharded::make(&mut cluster, "orders", 3, 3);
+        let pairs = keys().into_iter().map(|key| (key, text("a"))).collect();
+        let write = Batch::one(bucket, Op::SetMany { pairs, absent: false });
+        cluster.sends(1, 7, Call::Kv(write));
+        cluster.run_until(cluster.now + moment * DELAY);
+        cluster.logs_from = cluster.now + 8_500 * MILLISECOND;
+        let gets = || keys().into_iter().map(|key| Call::Kv(Batch::one(bucket, Op::Get(key))));
+        gets().for_each(|get| cluster.sends(1, 7, get));
+        cluster.run_until(cluster.now + 10_000 * MILLISECOND);
+        let mut answers = Vec::from(std::mem::take(&mut cluster.answers));
+        answers.sort_by_key(|(_, answer)| answer.seq);
+        unknown += usize::from(answers[0].1.result == Err(Failure::Unknown));
+        assert_eq!(answers.len(), 101);
+        for ((_, read), get) in answers[1..].iter().zip(gets()) {
+            assert!(read.result.is_err() || read.result == cluster.call(1, get), "moment {moment}");
+        }
+    }
+    assert!(unknown > 0, "the disks never stalled during a commit");
 }

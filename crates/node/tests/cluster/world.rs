@@ -49,6 +49,8 @@ pub struct Cluster {
     pub messages: u64,
     /// Until then all bulk links are down.
     pub bulk_from: u64,
+    /// Until then no log becomes durable.
+    pub logs_from: u64,
     /// Nodes whose memtables are not written out now, and those that wait.
     pub slow: BTreeMap<NodeId, Vec<storage::engine::FlushJob>>,
     /// The dead data ids of each compaction that was asked for.
@@ -89,6 +91,7 @@ impl Cluster {
             heard: None,
             messages: 0,
             bulk_from: 0,
+            logs_from: 0,
             slow: BTreeMap::new(),
             compactions: Vec::new(),
             oldest: BTreeMap::new(),
@@ -230,7 +233,7 @@ impl Cluster {
                 if let Some((_, wal)) = self.hosts.get_mut(&id).and_then(|host| host.log.as_mut()) {
                     wal.append(&records).unwrap();
                 }
-                self.send(soon, id, Input::Logged { ticket });
+                self.send(soon.max(self.logs_from), id, Input::Logged { ticket });
             }
             Effect::Peer { to, .. } if !self.linked(id, to) || self.deaf == Some((id, to)) => {}
             Effect::Peer { bulk: true, .. } if self.now < self.bulk_from => {}

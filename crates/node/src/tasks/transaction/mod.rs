@@ -28,6 +28,7 @@ use super::{Context, Purpose, gone, late};
 use crate::core::levels::RANGES_LEVEL;
 use crate::core::shard_ids::KV;
 use crate::core::{Followup, Origin};
+use crate::router::streams::OUTCOME_PATIENCE;
 use api::{Call, Reply, Request, channel, trace};
 use base::{Bytes, Failure, KeyRange, Mono, NotDone, Refusal, ShardId, Stamp};
 use guards::{Covered, Guards, Span, span_of};
@@ -48,7 +49,7 @@ use std::time::Duration;
 const TIME: Duration = Duration::from_secs(8);
 /// The longest pause before a retry.
 const REST_MS_MAX: u64 = 64;
-/// How often a blocking command that found nothing tries again.
+/// How often a blocking command that found nothing tries again, and a fence that has failed.
 const AGAIN: Duration = Duration::from_millis(50);
 
 /// The transactions that this node runs for its clients.
@@ -114,6 +115,8 @@ enum Stage {
     /// The participants prepare, or confirm their locks if nothing is written.
     Prepares(Box<Ready>),
     Commits(Box<Ready>),
+    /// The outcome of the commit at this coordinator is unknown, and it may still take effect.
+    InDoubt(ShardId),
 }
 
 /// The result of the execution, which takes effect only if the transaction commits.
@@ -139,6 +142,7 @@ enum PhaseKind {
     Guard(Prefix, Span),
     Prepare,
     Commit,
+    Fence,
 }
 
 impl Phase {
@@ -147,7 +151,7 @@ impl Phase {
         match self.kind {
             PhaseKind::Lock(..) | PhaseKind::Guard(..) => trace::Step::Hold,
             PhaseKind::Prepare => trace::Step::Pledge,
-            PhaseKind::Commit => trace::Step::Commit,
+            PhaseKind::Commit | PhaseKind::Fence => trace::Step::Commit,
         }
     }
 }
@@ -207,7 +211,10 @@ impl Transactions {
         let due = |transaction: &Transaction| transaction.again_at.is_some_and(|at| at <= now);
         let due = self.open.iter().filter(|(_, it)| due(it)).map(|(id, _)| *id);
         for id in due.collect::<Vec<_>>() {
-            self.attempt(cx, id);
+            match self.open.get(&id).map(|it| &it.stage) {
+                Some(Stage::InDoubt(coordinator)) => self.fence(cx, id, *coordinator),
+                _ => self.attempt(cx, id),
+            }
         }
     }
 
@@ -360,11 +367,20 @@ impl Transactions {
     ) {
         let Some(transaction) = self.open.get_mut(&id) else { return };
         transaction.unanswered -= 1;
+        let is_answered = result.is_ok();
         let vote = result.and_then(|reply| match reply {
             Reply::Kv(outcome) => Vote::of(&outcome).ok_or(Failure::Unknown),
             _ => Err(Failure::Unknown),
         });
         match (vote, phase.kind) {
+            (_, PhaseKind::Fence) => {
+                let now = cx.core.now.mono;
+                let is_late = transaction.until + OUTCOME_PATIENCE <= now;
+                if is_answered || is_late || cx.cluster.was_dropped(shard) {
+                    return self.end(cx, id, Err(Failure::Unknown));
+                }
+                return transaction.again_at = Some(now + AGAIN);
+            }
             (Ok(Vote::No), _) => transaction.ends = Some(End::Retry),
             (Ok(Vote::Locked { at, rows: found }), PhaseKind::Lock(rows, span)) => {
                 transaction.learn((shard, &span), at, rows, found);
@@ -382,7 +398,7 @@ impl Transactions {
             (Err(Failure::Unknown), PhaseKind::Commit) => {
                 let prepared = std::mem::take(&mut transaction.prepared);
                 transaction.locked.retain(|shard, _| !prepared.contains(shard));
-                return self.end(cx, id, Err(Failure::Unknown));
+                return self.fence(cx, id, shard);
             }
             (Err(Failure::NotDone(NotDone::Moved)), PhaseKind::Lock(rows, _)) => {
                 transaction.ends = Some(End::Retry);
@@ -413,6 +429,7 @@ impl Transactions {
             Stage::Locks => self.execute(cx, id),
             Stage::Prepares(ready) => self.commit(cx, id, ready),
             Stage::Commits(ready) => self.committed(cx, id, *ready),
+            Stage::InDoubt(coordinator) => self.fence(cx, id, coordinator),
         }
     }
 
@@ -600,6 +617,16 @@ impl Transactions {
         }
         let step = Step::Commit { name, reads, changes, others, gives: None };
         self.send(cx, id, coordinator, step, PhaseKind::Commit);
+    }
+
+    /// Releases the coordinator's locks. Once that is answered, the commit has taken effect or never
+    /// will, so the connection's later requests cannot overtake it.
+    fn fence(&mut self, cx: &mut Context, id: u64, coordinator: ShardId) {
+        let Some(transaction) = self.open.get_mut(&id) else { return };
+        (transaction.stage, transaction.again_at) = (Stage::InDoubt(coordinator), None);
+        transaction.unanswered = 1;
+        let step = Step::Release { name: transaction.name };
+        self.send(cx, id, coordinator, step, PhaseKind::Fence);
     }
 
     fn committed(&mut self, cx: &mut Context, id: u64, ready: Ready) {
