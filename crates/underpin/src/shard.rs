@@ -138,7 +138,31 @@ fn list(client: &mut Client) -> Done {
                 .unwrap_or_default(),
         ]);
     }
-    put(table.text().trim_end())
+    put(table.text().trim_end())?;
+    if count_in(shards, state::meta::META_NAME) > 0
+        && let Value::Array(buckets) =
+            client.call(&Command::read(["UNDERPIN.BUCKET", "LIST"])).map_err(Failed::call)?
+    {
+        buckets.iter().filter_map(|it| missing_shards(shards, it)).try_for_each(|it| put(&it))?;
+    }
+    Ok(())
+}
+
+fn count_in(shards: &[Value], bucket: &str) -> i64 {
+    let is_in = |shard: &&Value| field(shard, "bucket").and_then(Value::text) == Some(bucket);
+    shards.iter().filter(is_in).count() as i64
+}
+
+/// While Root or a Meta shard has no leader, a node lists only the shards that it knows.
+fn missing_shards(shards: &[Value], bucket: &Value) -> Option<String> {
+    let (name, all) = (field(bucket, "name")?.text()?, field(bucket, "shards")?.integer()?);
+    let known = count_in(shards, name);
+    (known < all).then(|| {
+        format!(
+            "\nThe list has only {known} of the {all} shards of {name}. If that persists, Root or a \
+             Meta shard has no leader; run `underpin recover` to see why."
+        )
+    })
 }
 
 fn locate(client: &mut Client, key: &str) -> Done {
@@ -210,4 +234,23 @@ fn field<'a>(shard: &'a Value, name: &str) -> Option<&'a Value> {
     let Value::Array(pairs) = shard else { return None };
     let pair = pairs.chunks_exact(2).find(|pair| pair[0].text() == Some(name));
     pair.map(|pair| &pair[1])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_list_that_lacks_shards_of_a_bucket_says_so() {
+        let text = |text: &'static str| Value::Bulk(text.into());
+        let shards =
+            ["orders", "more", "orders"].map(|it| Value::Array(vec![text("bucket"), text(it)]));
+        let orders = |all| {
+            Value::Array(vec![text("name"), text("orders"), text("shards"), Value::Integer(all)])
+        };
+        assert_eq!(missing_shards(&shards, &orders(2)), None);
+        assert!(
+            missing_shards(&shards, &orders(3)).unwrap().contains("2 of the 3 shards of orders")
+        );
+    }
 }

@@ -57,6 +57,12 @@ fn the_index_moves_to_meta_and_survives_kills_and_a_backup() {
     let mut conn = Conn::open(restored.address(0), wait::READY).unwrap();
     conn.accepted(&["SELECT", "orders"]);
     assert_eq!(until_done(&mut conn, &["DBSIZE"]).number(), Some(200));
+
+    let mut conn = Conn::open(cluster.address(0), wait::READY).unwrap();
+    conn.accepted(&["SELECT", "more"]);
+    resp::ask(cluster.address(0), &["UNDERPIN.BUCKET", "DROP", "more"]).unwrap();
+    let refusal = conn.call(&["UNDERPIN.SHARD", "LOCATE", "key7"]).unwrap();
+    assert!(refusal.text().contains("it has been dropped"), "{refusal:?}");
 }
 
 #[test]

@@ -37,9 +37,7 @@ impl Controller {
     /// Plans, and orders what is planned, if this node is the controller.
     pub fn tend(&mut self, cx: &mut Context) {
         let now = cx.core.now.mono;
-        let leads =
-            cx.store.replicas.get(&META).is_some_and(|meta| meta.leads() && meta.is_settled());
-        if !leads {
+        if !cx.store.is_settled_leader(META) {
             self.planners.clear();
             (self.merges, self.loading_since) = (MergePlanner::default(), None);
             // Whoever begins to lead hears of all shards first.

@@ -67,6 +67,11 @@ impl Store {
         self.replicas.get(&id).is_some_and(Replica::leads)
     }
 
+    /// Whether this node leads a shard, and has applied all that earlier leaders left.
+    pub fn is_settled_leader(&self, id: ShardId) -> bool {
+        self.replicas.get(&id).is_some_and(|replica| replica.leads() && replica.is_settled())
+    }
+
     /// Proposes a command whose outcome nobody waits for, if the shard has a replica here.
     pub fn propose(&mut self, id: ShardId, command: Command) {
         if let Some(replica) = self.replicas.get_mut(&id) {

@@ -123,6 +123,12 @@ impl Catalog {
             at_position(*bucket, key, |position| cx.cluster.hold_position(*bucket, position, now));
         }
         if self.can_tell(cx, &question) {
+            if let About::Location(bucket, _) = &question.about
+                && is_sharded(*bucket)
+                && cx.cluster.map.sharded.get(&bucket.0).is_none_or(|it| it.name.is_empty())
+            {
+                return cx.core.reply(origin, Err(super::gone()));
+            }
             if self.is_unconfirmed_system_bucket(cx, &question) {
                 return cx.core.reply(origin, Err(Failure::NotDone(NotDone::NoQuorum)));
             }

@@ -32,6 +32,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub const INDEX_LEVEL: u32 = 13;
 /// The bucket of the Meta shards. No client can name it.
 pub const META_BUCKET: Bucket = Bucket(END - 1);
+/// Its name in a list of shards.
+pub const META_NAME: &str = "_meta";
 /// How many replicas a Meta shard has, so that it survives as many failures as Root does.
 pub const META_REPLICAS: u8 = 5;
 
@@ -194,7 +196,7 @@ impl ClusterMap {
         let copies = self.replicas_on(nodes)?;
         self.put_span(SpanRecord::new(shard, META_BUCKET.0, Bytes::new(), copies), changes);
         self.put_given(changes);
-        let (number, name, copies) = (META_BUCKET.0, "_meta".to_owned(), META_REPLICAS);
+        let (number, name, copies) = (META_BUCKET.0, META_NAME.to_owned(), META_REPLICAS);
         self.put_sharded(ShardedRecord { number, name, copies, split_bytes }, changes);
         self.next_version(changes);
         Ok(())

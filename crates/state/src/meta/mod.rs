@@ -31,7 +31,8 @@ mod sharded;
 pub use buckets::{BucketRecord, COPIES_MAX, Members};
 pub use gaps::GAP;
 pub use index::{
-    Boundary, Entry, Flush, FlushedBucket, INDEX_LEVEL, Index, META_BUCKET, META_REPLICAS,
+    Boundary, Entry, Flush, FlushedBucket, INDEX_LEVEL, Index, META_BUCKET, META_NAME,
+    META_REPLICAS,
 };
 pub use logs::{LOG_REPLICAS, LOGS_LEVEL};
 pub use merges::MERGES_LEVEL;

@@ -19,6 +19,7 @@ use state::Command;
 use state::kv::scan::WalkReply;
 use state::kv::{Answer, Batch, Condition, Op, Outcome};
 use state::meta::{self, ClusterMap, Flush, INDEX_LEVEL, META_BUCKET, SpanRecord, meta_rows};
+use std::fmt::Debug;
 
 /// How many rows one flush writes or deletes.
 const ROWS_MAX: usize = 1_000;
@@ -29,6 +30,7 @@ const BYTES_MAX: usize = 512 << 10;
 #[derive(Debug, Default)]
 pub(super) struct Flusher {
     awaited: Option<(ConnId, Step)>,
+    has_failed: bool,
 }
 
 #[derive(Debug)]
@@ -47,7 +49,7 @@ impl Flusher {
 
     /// Starts a flush if there is something to flush, or creates Meta if Root has become too large.
     pub fn tend(&mut self, cx: &mut Context, requests: &mut Vec<Request>) {
-        let leads = cx.store.replicas.get(&META).is_some_and(|it| it.leads() && it.is_settled());
+        let leads = cx.store.is_settled_leader(META);
         if !leads || self.awaited.is_some() || cx.cluster.map.apply_level < INDEX_LEVEL {
             return;
         }
@@ -78,7 +80,11 @@ impl Flusher {
         result: Result<Reply, Failure>,
         requests: &mut Vec<Request>,
     ) {
-        let (Some((_, step)), Ok(reply)) = (self.awaited.take(), result) else { return };
+        let Some((_, step)) = self.awaited.take() else { return };
+        let reply = match result {
+            Ok(reply) => reply,
+            Err(failure) => return self.failed(cx, failure),
+        };
         match (step, reply) {
             (Step::ReadFence, Reply::Kv(Outcome::Answers(answers))) => {
                 let Some((stamp, version)) = answers.first().and_then(read_fence) else { return };
@@ -96,8 +102,10 @@ impl Flusher {
                     .iter()
                     .any(|it| matches!(it, Answer::Refused(_) | Answer::Error(_))) =>
             {
+                self.has_failed = false;
                 end_flush(cx, flush);
             }
+            (Step::Write(_), reply) => self.failed(cx, reply),
             (Step::ListDropped(bucket), Reply::Walk(WalkReply::Range { found, .. })) => {
                 if found.is_empty() {
                     return end_flush(cx, Flush { purged: Some(bucket), ..Flush::default() });
@@ -108,6 +116,14 @@ impl Flusher {
             }
             (Step::DeleteDropped, _) => self.tend(cx, requests),
             _ => {}
+        }
+    }
+
+    /// Logs the first of a series of failures.
+    fn failed(&mut self, cx: &Context, cause: impl Debug) {
+        if !std::mem::replace(&mut self.has_failed, true) {
+            let node = cx.core.me;
+            tracing::warn!(%node, ?cause, "cannot write to the Meta shards yet; the entries stay in Root");
         }
     }
 }

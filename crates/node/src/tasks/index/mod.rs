@@ -22,6 +22,10 @@ use flush::Flusher;
 use lookups::Lookups;
 use state::kv::scan::{Walk, WalkRequest};
 use state::meta::{Entry, META_BUCKET};
+use std::time::Duration;
+
+/// How long a write may take. It is a transaction that can span all Meta shards.
+const WRITE_TIME: Duration = Duration::from_secs(10);
 
 /// See the [module](self).
 #[derive(Debug, Default)]
@@ -86,7 +90,8 @@ fn add_entries(cx: &mut Context, entries: &[Entry]) -> bool {
 
 /// Makes a request on a connection of its own, and returns that.
 fn request(cx: &mut Context, call: Call, requests: &mut Vec<Request>) -> ConnId {
-    let (conn, deadline) = (Caller::Index(cx.next_id()).conn(), cx.core.now.mono + SHORT);
+    let time = if call.describe().writes() { WRITE_TIME } else { SHORT };
+    let (conn, deadline) = (Caller::Index(cx.next_id()).conn(), cx.core.now.mono + time);
     let request = Request { conn, seq: 1, deadline, consistency: Consistency::Strong, call };
     cx.router.clients.begin(&request);
     requests.push(request);
