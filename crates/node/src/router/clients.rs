@@ -171,6 +171,8 @@ pub(crate) struct Clients {
     clients: BTreeMap<ConnId, Client>,
     /// Connections that may have seen anything: up to this request, something was answered without a stamp.
     blind: BTreeMap<ConnId, u64>,
+    /// Connections whose weak reads went to the leader, since this node had no replica of the databases.
+    ahead_of_replica: BTreeSet<ConnId>,
     /// Connections with queued requests, next first.
     ready: VecDeque<ConnId>,
     waiting: usize,
@@ -535,6 +537,24 @@ impl Clients {
         }
     }
 
+    /// A weak read of a connection goes to the leader for want of a replica here.
+    pub fn read_without_replica(&mut self, conn: ConnId) {
+        self.ahead_of_replica.insert(conn);
+    }
+
+    /// Whether a new replica has applied all that the leader has shown to a connection in its place.
+    pub fn has_replica_caught_up(&mut self, request: &Request, applied: Stamp) -> bool {
+        let conn = request.conn;
+        if self.ahead_of_replica.contains(&conn) {
+            let read = self.clients.get(&conn).map_or(Stamp(0), |client| client.seen.read);
+            if applied < read || self.waits_before(conn, request.seq) {
+                return false;
+            }
+            self.ahead_of_replica.remove(&conn);
+        }
+        true
+    }
+
     /// Whether somebody waits to hear that something was changed.
     pub fn await_writes(&self) -> bool {
         let mut flights = self.clients.values().flat_map(|client| &client.in_flight);
@@ -602,6 +622,7 @@ impl Clients {
     /// The connection is gone, and with it every wish for its answers.
     pub fn close(&mut self, conn: ConnId) {
         self.blind.remove(&conn);
+        self.ahead_of_replica.remove(&conn);
         if let Some(client) = self.clients.remove(&conn) {
             self.waiting -= client.queue.len() + client.in_flight.len();
             self.ready.retain(|ready| *ready != conn);
@@ -748,6 +769,22 @@ mod tests {
         assert_eq!(clients.take_undone(), (vec![request(4), request(5)], vec![]));
         let strays = clients.strays(|_| Some(NodeId(3)), NodeId(1));
         assert!(strays.is_empty(), "all have come back");
+    }
+
+    #[test]
+    fn a_connection_reads_from_a_new_replica_once_that_has_what_the_leader_showed() {
+        let read = |seq| Request {
+            call: Call::Kv(Batch::one(Bucket(0), Op::Get("k".into()))),
+            ..request(seq)
+        };
+        let mut clients = Clients::default();
+        (1..3).for_each(|seq| clients.enqueue(read(seq)));
+        clients.take(16, &mut Vec::new());
+        clients.read_without_replica(CONN);
+        assert!(!clients.has_replica_caught_up(&read(2), Stamp(7)), "1 may see anything");
+        assert!(clients.answered(CONN, 1, false, Stamp(9)));
+        assert!(!clients.has_replica_caught_up(&read(2), Stamp(7)));
+        assert!(clients.has_replica_caught_up(&read(2), Stamp(9)));
     }
 
     #[test]

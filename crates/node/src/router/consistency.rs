@@ -25,6 +25,7 @@
 use super::{Clients, Context};
 use crate::core::shard_ids::KV;
 use crate::core::{Core, Origin};
+use crate::replica::Replica;
 use api::{Call, Consistency, Reply, Request};
 use base::{Bytes, ClusterId, ConnId, Failure, Mono, Refusal, ShardId, Stamp};
 use state::kv::sharded::is_sharded;
@@ -73,14 +74,25 @@ impl Levels {
     pub fn is_readable_here(
         &self,
         cx: &Context,
-        clients: &Clients,
+        clients: &mut Clients,
         id: ShardId,
         request: &Request,
     ) -> bool {
-        let Some(shard) = cx.store.replicas.get(&id) else { return false };
-        let applied = shard.descriptor.applied.stamp;
+        if request.consistency == Consistency::Strong {
+            return false;
+        }
         // A node that has served without a replica must not show an empty one while it gets it.
-        if id == KV && applied == Stamp(0) && shard.leader.is_some() {
+        let is_empty = |replica: &Replica| {
+            id == KV && replica.descriptor.applied.stamp == Stamp(0) && replica.leader.is_some()
+        };
+        let Some(shard) = cx.store.replicas.get(&id).filter(|replica| !is_empty(replica)) else {
+            if id == KV {
+                clients.read_without_replica(request.conn);
+            }
+            return false;
+        };
+        let applied = shard.descriptor.applied.stamp;
+        if id == KV && !clients.has_replica_caught_up(request, applied) {
             return false;
         }
         let needed = match request.consistency {

@@ -97,7 +97,7 @@ impl Router {
 
     fn route(&mut self, cx: &mut Context, id: ShardId, mut request: Request) {
         let reads = !request.call.describe().writes();
-        let local = reads && self.levels.is_readable_here(cx, &self.clients, id, &request);
+        let local = reads && self.levels.is_readable_here(cx, &mut self.clients, id, &request);
         // What is not answered by the copy here is answered by the leader, who has everything.
         request.consistency = if local { Consistency::Eventual } else { Consistency::Strong };
         if !local && self.clients.follows(&request, id) {
