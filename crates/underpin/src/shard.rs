@@ -130,7 +130,10 @@ fn list(client: &mut Client) -> Done {
             text("from"),
             nodes(shard),
             leader(shard),
-            size(number("bytes").unwrap_or_default() as u64),
+            match number("bytes").unwrap_or_default() {
+                0 if number("leader") == Some(0) => "unknown".into(),
+                bytes => size(bytes as u64),
+            },
             number("requests").unwrap_or_default().to_string(),
             coming
                 .or(leaving)

@@ -62,7 +62,10 @@ impl Uptime {
     pub fn outages(&self, now: u64, patience_ms: u64) -> Vec<Range<u64>> {
         let past = &self.0[..self.0.partition_point(|span| span.start <= now)];
         let current = past.last().filter(|last| last.end + patience_ms < now).map(|it| it.end..now);
-        past.windows(2).map(|pair| pair[0].end..pair[1].start).chain(current).collect()
+        // A node's first success after a gap is a mere point, until its next probe extends it.
+        let is_fresh = |span: &Range<u64>| span.is_empty() && now <= span.end + patience_ms;
+        let gaps = past.windows(2).filter(|pair| !is_fresh(&pair[0]));
+        gaps.map(|pair| pair[0].end..pair[1].start).chain(current).collect()
     }
 
     pub fn availability(&self, now: u64, patience_ms: u64, window_ms: u64) -> Availability {
@@ -105,6 +108,12 @@ mod tests {
         assert_eq!(first, of([10..40, 45..100]));
         assert_eq!(first.outages(102, 3), [Range { start: 40, end: 45 }]);
         assert_eq!(first.outages(104, 3), [40..45, 100..104]);
+    }
+
+    #[test]
+    fn the_time_between_the_first_probes_of_two_nodes_is_no_outage() {
+        let restarted = of([10..20, 40..40, 41..41]);
+        assert_eq!(restarted.outages(42, 3), [Range { start: 20, end: 40 }]);
     }
 
     #[test]

@@ -254,6 +254,11 @@ impl ClusterMap {
         if !is_ordered(bucket) && self.apply_level < SLOTS_LEVEL {
             return Err(Answer::Invalid("apply level: the cluster needs a newer version"));
         }
+        if is_ordered(bucket) && at.is_empty() {
+            return Err(Answer::Invalid(
+                "key: a shard of an ordered bucket is split at a key; name the new shard's first",
+            ));
+        }
         let at = &match is_ordered(bucket) || !at.is_empty() {
             true => boundary(bucket, at),
             false => middle(&self.positions_of(&known)),
