@@ -261,3 +261,19 @@ fn cut_page(next: Cursor, mut found: Vec<Found>, end: Option<Key>) -> (Option<Ke
     found.retain(|found| slot(&found.key) < Cursor::of_position(&end).0);
     (Some(next.filter(|next| *next < end).unwrap_or(end)), found)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_page_ends_where_the_map_says_although_its_shard_has_more_by_now() {
+        let mut keys = ["a", "b", "c"].map(|key| Key::from_static(key.as_bytes()));
+        keys.sort_by_key(|key| slot(key));
+        let found =
+            keys.clone().map(|key| Found { key, value: None, expires_at_ms: None, dumped: false });
+        let end = Cursor(slot(&keys[1])).position();
+        let (next, page) = cut_page(Cursor(0), found.to_vec(), Some(end.clone()));
+        assert_eq!((next, &page[..]), (Some(end), &found[..1]));
+    }
+}

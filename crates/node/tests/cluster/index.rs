@@ -203,19 +203,23 @@ fn a_new_node_fills_and_a_drained_one_empties() {
 
 #[test]
 fn a_node_learns_the_leaders_although_the_answers_to_its_questions_were_lost() {
-    let cluster = &mut Cluster::new(3, &options(2));
-    let bucket = make(cluster, "orders", 30, 1);
-    rest(cluster, 15);
-    fill(cluster, bucket, 100);
-    rest(cluster, 6);
-    let node = other(cluster);
-    let silent = NodeId(6 - node - controller(cluster));
-    cluster.deaf = Some((silent, NodeId(node)));
-    // The node looks up all entries, and asks for their leaders.
-    let count = Call::Walk(WalkRequest { bucket, walk: Walk::Count });
-    assert!(cluster.call(node, count.clone()).is_err());
-    cluster.deaf = None;
-    cluster.send(cluster.now, silent, Input::PeerUp(NodeId(node)));
-    rest(cluster, 1);
-    assert_eq!(cluster.call(node, count), Ok(Reply::Walk(WalkReply::Count(100))));
+    // One of the two nodes may lead Meta, which must be heard.
+    for (asker, silent) in [(1, 2), (2, 1)] {
+        let cluster = &mut Cluster::new(3, &Options { meta_split_bytes: 1 << 20, ..options(2) });
+        let bucket = make(cluster, "orders", 30, 1);
+        rest(cluster, 15);
+        let [asker, silent] =
+            [asker, silent].map(|it| NodeId((controller(cluster) + it - 1) % 3 + 1));
+        cluster.deaf = Some((silent, asker));
+        // The node looks up all entries, and asks for their leaders.
+        let count = Call::Walk(WalkRequest { bucket, walk: Walk::Count });
+        let (deadline, consistency) = (Mono(cluster.now + SECOND), Consistency::Strong);
+        let request =
+            Request { conn: ConnId(7), seq: 1, deadline, consistency, call: count.clone() };
+        cluster.send(cluster.now, asker, Input::Client(FromConn::Request(request)));
+        cluster.run_until(cluster.now + 100 * MILLISECOND);
+        cluster.deaf = None;
+        cluster.send(cluster.now, silent, Input::PeerUp(asker));
+        assert_eq!(cluster.call(asker.0, count), Ok(Reply::Walk(WalkReply::Count(0))));
+    }
 }
