@@ -28,7 +28,9 @@
 //! on a full disk that may be little.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
+use super::garbage::Garbage;
 use super::reserve::Reserve;
+use super::writeback::{TableFiles, Writeback};
 use super::{
     Compacted, DATA_ID_BYTES, RangeLimit, RangeSlice, Reserved, Run, Tables, TablesError,
     TablesStats, blocks, data_id, squeeze,
@@ -49,7 +51,7 @@ use std::fs;
 use std::io;
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, RwLock, RwLockReadGuard};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, RwLock, RwLockReadGuard};
 use xxhash_rust::xxh3::xxh3_128;
 
 /// The library panics if it is even asked for a longer key. Every row's is shorter.
@@ -64,7 +66,7 @@ pub struct LsmOptions {
     pub table_bytes: u64,
     /// Fresh runs from which on they are merged; default 4.
     pub fresh_runs: u8,
-    /// If rows of dead ids linger in files that nothing else causes to be merged, everything is
+    /// If a quarter of the tables are rows of dead ids that no merge reaches, everything is
     /// rewritten, provided it takes no more than this; default 1 GiB.
     pub rewrite_bytes_max: u64,
     /// Bytes kept for a full disk: for a memtable that must be written out, and for the log if it
@@ -103,6 +105,8 @@ pub struct LsmTables {
     next: SequenceNumberCounter,
     cache: Arc<Cache>,
     dead: Arc<Mutex<BTreeSet<u64>>>,
+    garbage: Mutex<Garbage>,
+    files: TableFiles,
     ingesting: Mutex<()>,
     compacting: Mutex<()>,
     state: RwLock<State>,
@@ -135,10 +139,17 @@ impl State {
     }
 }
 
-/// Drops rows of dead ids.
-struct DeadRows(Arc<Mutex<BTreeSet<u64>>>);
+/// Drops rows of dead ids, and syncs the others as they are written.
+struct DeadRows {
+    dead: Arc<Mutex<BTreeSet<u64>>>,
+    /// Known once the tree is open.
+    files: OnceLock<TableFiles>,
+}
 
-struct DropDead(BTreeSet<u64>);
+struct DropDead {
+    dead: BTreeSet<u64>,
+    writeback: Writeback,
+}
 
 impl Factory for DeadRows {
     fn name(&self) -> &str {
@@ -146,15 +157,19 @@ impl Factory for DeadRows {
     }
 
     fn make_filter(&self, _: &Context) -> Box<dyn CompactionFilter> {
-        Box::new(DropDead(lock(&self.0).clone()))
+        let files = self.files.get().expect("only an open tree is compacted").clone();
+        Box::new(DropDead { dead: lock(&self.dead).clone(), writeback: Writeback::new(files) })
     }
 }
 
 impl CompactionFilter for DropDead {
     fn filter_item(&mut self, item: ItemAccessor<'_>, _: &Context) -> lsm_tree::Result<Verdict> {
-        let dead = data_id(item.key()).is_some_and(|id| self.0.contains(&id));
-        // Older contents of the row may come to light: nobody reads a dead id.
-        Ok(if dead { Verdict::Destroy } else { Verdict::Keep })
+        if data_id(item.key()).is_some_and(|id| self.dead.contains(&id)) {
+            // Older contents of the row may come to light: nobody reads a dead id.
+            return Ok(Verdict::Destroy);
+        }
+        self.writeback.add(item.key().len() + item.value()?.len())?;
+        Ok(Verdict::Keep)
     }
 }
 
@@ -199,6 +214,7 @@ impl LsmTables {
         let next = SequenceNumberCounter::new(1);
         let cache = Arc::new(Cache::with_capacity_bytes(options.cache_bytes));
         let dead = Arc::new(Mutex::new(BTreeSet::new()));
+        let filters = Arc::new(DeadRows { dead: dead.clone(), files: OnceLock::new() });
         let compression =
             if options.compresses { CompressionType::Lz4 } else { CompressionType::None };
         let opened = Config::new(path, next.clone(), SequenceNumberCounter::default())
@@ -208,9 +224,13 @@ impl LsmTables {
             // point read would then load it again.
             .filter_block_partitioning_policy(PartitioningPolicy::all(true))
             .index_block_partitioning_policy(PartitioningPolicy::all(true))
-            .with_compaction_filter_factory(Some(Arc::new(DeadRows(dead.clone()))))
+            .with_compaction_filter_factory(Some(filters.clone()))
             .open();
         let tree = opened.map_err(|error| unopened(path, &error))?;
+        let AnyTree::Standard(standard) = &tree else { unreachable!("no blob tree is configured") };
+        let files =
+            TableFiles { folder: path.join(TABLES), ids: standard.table_id_counter.clone() };
+        filters.files.get_or_init(|| files.clone());
         let newest = if tree.table_count() == 0 {
             0
         } else {
@@ -228,6 +248,8 @@ impl LsmTables {
             next,
             cache,
             dead,
+            garbage: Mutex::default(),
+            files,
             ingesting: Mutex::new(()),
             compacting: Mutex::new(()),
             state: RwLock::new(State { readable, ingesting: false }),
@@ -294,8 +316,9 @@ impl LsmTables {
     }
 
     fn write_run(&self, run: Run<'_, '_>) -> Result<bool, Error> {
-        let mut ingestion = None;
+        let (mut ingestion, mut writeback) = (None, Writeback::new(self.files.clone()));
         for (key, value) in run {
+            writeback.add(key.len() + value.map_or(0, Bytes::len))?;
             let ingestion = match &mut ingestion {
                 Some(ingestion) => ingestion,
                 none => none.insert(self.tree.ingestion()?),
@@ -434,16 +457,26 @@ impl LsmTables {
         })
     }
 
+    /// The rows of a data id in the newest generation.
+    fn rows_of(&self, id: u64) -> impl Iterator<Item: Guard> {
+        let state = self.state();
+        self.tree.range::<Bytes, _>(span(id), state.readable[&state.newest()], None)
+    }
+
+    /// Whether to rewrite all tables to be rid of the rows of the dead ids that are not gone.
+    fn is_garbage_worth_rewriting(&self, lingering: &BTreeSet<u64>) -> Result<bool, Error> {
+        let (bytes, ids) = (self.tree.disk_space(), lingering.iter().copied());
+        if lingering.is_empty() || bytes > self.options.rewrite_bytes_max {
+            return Ok(false);
+        }
+        Ok(self.is_short() || lock(&self.garbage).pays_for(bytes, ids, |id| self.rows_of(id))?)
+    }
+
     /// Dead ids of which no row is left in the newest generation.
     fn gone(&self, dead: &BTreeSet<u64>) -> Result<BTreeSet<u64>, Error> {
         let mut gone = BTreeSet::new();
         for id in dead {
-            let mut rows = {
-                let state = self.state();
-                let at = state.readable[&state.newest()];
-                self.tree.range::<Bytes, _>(span(*id), at, None)
-            };
-            if rows.next().map(Guard::into_inner).transpose()?.is_none() {
+            if self.rows_of(*id).next().map(Guard::into_inner).transpose()?.is_none() {
                 gone.insert(*id);
             }
         }
@@ -471,15 +504,13 @@ impl LsmTables {
             state.readable.retain(|generation, _| *generation >= oldest || *generation == newest);
         });
         self.dead_are(dead);
-        let mut more = self.merge_or_rewrite(dead, first)?;
+        let more = self.merge_or_rewrite(dead, first)?;
         self.give_up_old()?;
         let mut gone = self.gone(dead)?;
-        let lingering = gone.len() < dead.len();
-        if !more && lingering && self.tree.disk_space() <= self.options.rewrite_bytes_max {
+        if !more && self.is_garbage_worth_rewriting(&(dead - &gone))? {
             self.tree.major_compact(self.options.table_bytes, self.watermark())?;
             self.give_up_old()?;
             gone = self.gone(dead)?;
-            more = false;
         }
         Ok(Compacted { more, gone })
     }

@@ -16,6 +16,7 @@
 mod blocks;
 #[cfg(test)]
 mod full;
+mod garbage;
 mod lsm;
 mod model;
 mod reserve;
@@ -23,6 +24,7 @@ mod squeeze;
 #[cfg(test)]
 mod tests;
 pub mod upkeep;
+mod writeback;
 
 pub use lsm::{LsmOptions, LsmTables};
 pub use model::{ModelTables, Prepared, RUN_BYTES};

@@ -99,6 +99,29 @@ fn merging_comes_to_an_end_while_ids_are_dead() {
     assert_eq!(tables.stats(), files);
 }
 
+/// Replicas leave a node one after the other.
+#[test]
+fn ids_that_die_one_by_one_cost_few_rewrites() {
+    let scratch = Scratch::new();
+    let tables = LsmTables::create(&scratch.0, LsmOptions::default()).unwrap();
+    let mut random = Random::new(1);
+    let rows: Rows = (1..=40).flat_map(|id| noise(&mut random, id, 0..2_000)).collect();
+    ingest(&tables, &rows).unwrap();
+    let stored = tables.stats().disk_bytes;
+    let (mut dead, mut size, mut written) = (BTreeSet::new(), stored, 0);
+    for id in 1..=40 {
+        dead.insert(id);
+        while tables.compact(tables.generation(), &dead).unwrap().more {}
+        let new_size = tables.stats().disk_bytes;
+        written += if new_size == size { 0 } else { new_size };
+        size = new_size;
+        let live = stored / 40 * (40 - id);
+        assert!(size <= live * 3 / 2 + (1 << 20), "{size} bytes are kept for {live}");
+    }
+    assert!(written <= 4 * stored, "{written} bytes were written to free {stored}");
+    assert_eq!(size, 0);
+}
+
 /// Runs go in, views read old generations, merging and restarts come in between: both kinds of
 /// tables say what a map says, for every generation that may still be read.
 fn matches_a_map(seed: u64) {
