@@ -255,6 +255,7 @@ impl Tuning {
         let set = |name: &str| config.numbers.get(name).copied();
         let merge_after = Duration::from_secs(config.number("storage.merge_after_s"));
         node.merge_after = Some(merge_after).filter(|it| !it.is_zero());
+        node.move_bytes_per_second = config.number("storage.move_bytes_per_s");
         node.root_ranges_max = size("storage.root_shards");
         limits.capacity_bytes = set("storage.capacity_bytes");
         tuning.sized(Sizes::configured(set, Sharing::of(config.node, &config.peers, nodes)))

@@ -63,6 +63,8 @@ pub struct Options {
     pub memtables_bytes_max: usize,
     /// Snapshot chunks in flight. Default 4 of 256 KiB: fills a link without filling memory.
     pub snapshot_chunks: usize,
+    /// How fast this node sends snapshots to the new replicas of shards. Default 32 MiB a second.
+    pub move_bytes_per_second: u64,
     /// The pause between two passes that check all segment files. Six hours.
     pub scrub_ns: u64,
     /// Small neighboring shards are merged when both have had few requests for so long. Default one
@@ -112,6 +114,7 @@ impl Default for Options {
             flush_log_bytes: 32 << 20,
             memtables_bytes_max: 128 << 20,
             snapshot_chunks: 4,
+            move_bytes_per_second: 32 << 20,
             merge_after: Some(Duration::from_secs(3_600)),
             root_ranges_max: 1_024,
             meta_split_bytes: 64 << 20,

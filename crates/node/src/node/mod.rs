@@ -92,8 +92,9 @@ impl Node {
             Some(self.timers.deadline()),
             self.tasks.deadline(),
             tree::deadline(&self.store),
+            self.store.deadline(&self.core),
         ];
-        own.into_iter().flatten().chain(self.store.replicas.deadline(self.core.now.mono)).min()
+        own.into_iter().flatten().min()
     }
 
     fn busy(&self) -> bool {

@@ -15,7 +15,7 @@ use crate::core::{Core, FetchPurpose, Origin};
 use crate::machine::Driver;
 use api::Reply;
 use base::codec::DecodeError;
-use base::{Failure, NodeId, ReplicaId, ShardId};
+use base::{Failure, Mono, NodeId, ReplicaId, ShardId};
 use partition::Write;
 use protocols::raft;
 use state::{Command, Machine, ShardKind};
@@ -125,6 +125,7 @@ impl Store {
         if std::mem::take(&mut core.upset) {
             self.replicas.wake_all();
         }
+        self.sender.tick(core, &mut self.scans);
         self.replicas.wake(now, self.scans.takes_walks(core));
         let patience = 1 + (self.replicas.headless() / ELECTIONS_AT_ONCE) as u32;
         self.replicas.each_awake(|replica| {
@@ -136,6 +137,11 @@ impl Store {
                 });
             }
         });
+    }
+
+    /// When [`Store::tick`] has something to do.
+    pub fn deadline(&self, core: &Core) -> Option<Mono> {
+        self.replicas.deadline(core.now.mono).into_iter().chain(self.sender.deadline(core)).min()
     }
 
     /// Lets each replica that is awake propose, apply and answer, up to the turn's budget.
@@ -252,6 +258,8 @@ impl Store {
         self.sender.repeat_unanswered(core);
         self.receiver.repeat_acknowledgements(core, &self.replicas);
         self.sender.end_stalled(core, &mut self.replicas, &mut self.scans);
+        self.sender.lift_limits(core, &self.replicas);
+        self.sender.tick(core, &mut self.scans);
     }
 
     /// Looks after a full disk, and after the expired keys and batches of the shards in `round`.

@@ -179,3 +179,37 @@ fn a_shard_that_begins_while_a_node_is_down_has_all_its_votes() {
     cluster.run_until(cluster.now + 5 * SECOND);
     assert_eq!(count(cluster, bucket), kv::Answer::Integer(2));
 }
+
+/// The seconds that a move of about 4 MiB takes, while `written` bytes a second go to its shard.
+fn seconds_of_a_move(move_bytes_per_second: u64, written: usize) -> u64 {
+    let mut options = Options { move_bytes_per_second, ..Options::default() };
+    options.engine.memtable_bytes = 1 << 20; // A flush cuts the log, so a snapshot is needed.
+    let cluster = &mut Cluster::new(4, &options);
+    let (bucket, shard) = one_shard(cluster, &[]);
+    let write = |cluster: &mut Cluster, key: usize, bytes: usize| {
+        let pairs = vec![(text(&key.to_string()), text(&"x".repeat(bytes)))];
+        one(cluster, 1, bucket, Op::SetMany { pairs, absent: false });
+    };
+    (0..64).for_each(|key| write(cluster, key, 64 << 10));
+    place(cluster, shard, [1, 2, 4]);
+    let votes = |cluster: &Cluster| spans(cluster, 1)[0].voters.contains(&NodeId(4));
+    let seconds = (1..1_000).find(|_| {
+        write(cluster, 0, written);
+        cluster.run_until(cluster.now + SECOND);
+        votes(cluster)
+    });
+    seconds.expect("the move ends")
+}
+
+#[test]
+fn a_move_keeps_to_its_rate_however_low_that_is() {
+    assert!(seconds_of_a_move(32 << 20, 1) <= 2);
+    assert!((3..=6).contains(&seconds_of_a_move(1 << 20, 1)));
+    // Each chunk now waits longer than a stalled snapshot would be kept.
+    assert!((450..=520).contains(&seconds_of_a_move(8 << 10, 1)));
+}
+
+#[test]
+fn a_move_hurries_when_the_log_of_its_shard_grows_too_much() {
+    assert!(seconds_of_a_move(8 << 10, 1 << 20) <= 8);
+}

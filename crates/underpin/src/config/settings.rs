@@ -630,6 +630,17 @@ const BUILT_IN: &[Setting] = &[
         ],
     },
     Setting {
+        full_name: "storage.move_bytes_per_s",
+        section: "storage",
+        key: "move_bytes_per_s",
+        kind: Kind::Bytes(KIB * KIB, 1 << 40),
+        default: "32 MiB",
+        about: &[
+            "How fast this node copies the shards of buckets to new replicas. A lower rate disturbs",
+            "clients less, but moves and repairs take longer.",
+        ],
+    },
+    Setting {
         full_name: "storage.root_shards",
         section: "storage",
         key: "root_shards",

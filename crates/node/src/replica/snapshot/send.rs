@@ -1,12 +1,18 @@
 //! The leader's side of a snapshot.
+//!
+//! Snapshots for the new replicas of a bucket's shards share one rate limit, so that moves leave the
+//! disk and the processor to clients. A replica must catch up from the log afterwards, and the leader
+//! keeps only so much of that. So the limit ends for a shard whose log grows too much meanwhile.
 
 use super::REFUSED;
 use super::chunk::{Chunk, Row};
 use crate::core::Core;
 use crate::core::peer::Message;
+use crate::core::shard_ids::is_dynamic;
 use crate::replica::Replicas;
 use crate::replica::scan::Scans;
 use base::log::LogStart;
+use base::time::SECOND;
 use base::{Bytes, Index, Mono, NodeId, ReplicaId, ShardId};
 use state::hash::StateHash;
 use std::collections::{BTreeMap, VecDeque};
@@ -22,6 +28,8 @@ const RESEND: Duration = Duration::from_secs(2);
 #[derive(Debug, Default)]
 pub(crate) struct Sender {
     outgoing: BTreeMap<(ShardId, ReplicaId), Outgoing>,
+    /// Until then, the snapshots with a rate limit wait.
+    ready_at: Mono,
 }
 
 #[derive(Debug)]
@@ -37,11 +45,20 @@ struct Outgoing {
     next: u64,
     /// Sent and not acknowledged.
     unacknowledged: VecDeque<(u64, Bytes)>,
-    /// The scan waits for room in the window.
+    /// The scan waits for room in the window, or for the rate limit.
     paused: bool,
+    /// While the rate limit applies: how the shard's log has grown.
+    limited: Option<LogGrowth>,
     progress_at: Mono,
     /// When chunks were last sent again.
     repeated_at: Mono,
+}
+
+#[derive(Debug)]
+struct LogGrowth {
+    /// The log's size when it was last looked at. A flush may shorten it.
+    last_bytes: usize,
+    grown_bytes: usize,
 }
 
 impl Sender {
@@ -67,6 +84,8 @@ impl Sender {
         let log_start = shard.descriptor.applied.clone();
         let index = log_start.index;
         shard.raft.snapshot_started(to, index);
+        let is_limited = is_dynamic(id) && !shard.raft.membership().votes(to);
+        let growth = LogGrowth { last_bytes: shard.raft.log_bytes(), grown_bytes: 0 };
         let outgoing = Outgoing {
             stream: core.random.u64(),
             from: shard.descriptor.replica,
@@ -78,6 +97,7 @@ impl Sender {
             next: 0,
             unacknowledged: VecDeque::new(),
             paused: false,
+            limited: is_limited.then_some(growth),
             progress_at: core.now.mono,
             repeated_at: core.now.mono,
         };
@@ -95,7 +115,6 @@ impl Sender {
         rows: Vec<Row>,
         last: bool,
     ) {
-        let window = core.options.snapshot_chunks;
         let Some(outgoing) = self.outgoing.get_mut(&(id, to)) else { return };
         if outgoing.scan != scan {
             return;
@@ -106,11 +125,35 @@ impl Sender {
         let number = outgoing.next;
         outgoing.next += 1;
         outgoing.unacknowledged.push_back((number, data.clone()));
+        if outgoing.limited.is_some() {
+            let nanos = data.len() as u64 * SECOND / core.options.move_bytes_per_second;
+            self.ready_at = core.now.mono.max(self.ready_at + Duration::from_nanos(nanos));
+        }
         outgoing.send(core, id, to, number, data);
-        if outgoing.unacknowledged.len() < window {
-            scans.resume(scan);
-        } else {
-            outgoing.paused = true;
+        outgoing.paused = true;
+        outgoing.resume_if_ready(core, scans, self.ready_at);
+    }
+
+    /// When a snapshot that waits for the rate limit may go on.
+    pub fn deadline(&self, core: &Core) -> Option<Mono> {
+        self.outgoing.values().any(|outgoing| outgoing.has_room(core)).then_some(self.ready_at)
+    }
+
+    /// Lets the snapshots go on that have waited for the rate limit.
+    pub fn tick(&mut self, core: &Core, scans: &mut Scans) {
+        let ready_at = self.ready_at;
+        self.outgoing.values_mut().for_each(|it| it.resume_if_ready(core, scans, ready_at));
+    }
+
+    /// Ends the rate limit for the shards whose logs have grown by a quarter of what is kept.
+    pub fn lift_limits(&mut self, core: &Core, shards: &Replicas) {
+        for ((shard, _), outgoing) in &mut self.outgoing {
+            let bytes = shards[shard].raft.log_bytes();
+            outgoing.limited.take_if(|growth| {
+                growth.grown_bytes += bytes.saturating_sub(growth.last_bytes);
+                growth.last_bytes = bytes;
+                growth.grown_bytes >= core.options.raft.retain_bytes_max / 4
+            });
         }
     }
 
@@ -136,11 +179,10 @@ impl Sender {
             outgoing.unacknowledged.pop_front();
         }
         // The last chunk may have filled the window: then the scan is paused and over.
-        let (scan, paused) = (outgoing.scan, std::mem::take(&mut outgoing.paused));
-        if outgoing.unacknowledged.is_empty() && !scans.contains(scan) {
+        if outgoing.unacknowledged.is_empty() && !scans.contains(outgoing.scan) {
             self.end(core, shards, scans, (id, to), true);
-        } else if paused {
-            scans.resume(scan);
+        } else {
+            outgoing.resume_if_ready(core, scans, self.ready_at);
         }
     }
 
@@ -176,7 +218,8 @@ impl Sender {
     pub fn end_stalled(&mut self, core: &mut Core, shards: &mut Replicas, scans: &mut Scans) {
         let now = core.now.mono;
         let over = self.outgoing.iter().filter(|((shard, _), outgoing)| {
-            outgoing.progress_at + PATIENCE <= now || !shards[shard].leads()
+            let waits_for_limit = outgoing.paused && outgoing.unacknowledged.is_empty();
+            outgoing.progress_at + PATIENCE <= now && !waits_for_limit || !shards[shard].leads()
         });
         let over: Vec<_> = over.map(|(key, _)| *key).collect();
         for (shard, to) in over {
@@ -202,6 +245,21 @@ impl Sender {
 }
 
 impl Outgoing {
+    /// Whether the scan is paused although the window has room.
+    fn has_room(&self, core: &Core) -> bool {
+        self.paused && self.unacknowledged.len() < core.options.snapshot_chunks
+    }
+
+    fn resume_if_ready(&mut self, core: &Core, scans: &mut Scans, ready_at: Mono) {
+        if self.has_room(core) && (self.limited.is_none() || ready_at <= core.now.mono) {
+            if self.unacknowledged.is_empty() {
+                self.progress_at = core.now.mono;
+            }
+            self.paused = false;
+            scans.resume(self.scan);
+        }
+    }
+
     fn repeat(&self, core: &mut Core, shard: ShardId, to: ReplicaId) {
         for (number, data) in &self.unacknowledged {
             self.send(core, shard, to, *number, data.clone());
