@@ -30,6 +30,7 @@ pub const EXEMPT: &[(&str, &str)] = &[
     ("crates/storage/src/tables/squeeze.rs", "it tells lsm-tree how to merge those files"),
     ("crates/storage/src/tables/full.rs", "a test of them on a file system that is full"),
     ("crates/storage/src/tables/reserve.rs", "the reserve is a file beside those"),
+    ("crates/storage/src/tables/writeback.rs", "it syncs those files while they are written"),
     (
         "crates/storage/src/directory.rs",
         "the lock that keeps a second process out is a real file's",
