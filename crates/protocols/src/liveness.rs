@@ -215,6 +215,14 @@ struct Peer {
     heard: Option<Heard>,
 }
 
+impl Peer {
+    fn next_lapse(&self, now: Mono) -> Option<Mono> {
+        let given = self.granted.iter().map(|given| given.grant);
+        let had = self.received.iter().map(|received| received.grant);
+        given.chain(had).map(|grant| grant.until).filter(|until| now < *until).min()
+    }
+}
+
 /// My support for a peer's boot.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Granted {
@@ -321,9 +329,12 @@ impl Liveness {
 
     /// When the first support ends that is given or had now, unless it is extended.
     pub fn next_lapse(&self, now: Mono) -> Option<Mono> {
-        let given = self.peers.values().flat_map(|peer| &peer.granted).map(|given| given.grant);
-        let had = self.peers.values().filter_map(|peer| Some(peer.received.as_ref()?.grant));
-        given.chain(had).map(|grant| grant.until).filter(|until| now < *until).min()
+        self.peers.values().filter_map(|peer| peer.next_lapse(now)).min()
+    }
+
+    /// The same for the support between this node and `node`.
+    pub fn next_lapse_with(&self, node: NodeId, now: Mono) -> Option<Mono> {
+        self.peers.get(&node)?.next_lapse(now)
     }
 
     /// Whether this node may vote: whatever it promised before it started has run out.

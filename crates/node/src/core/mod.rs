@@ -126,10 +126,8 @@ pub(crate) struct Core {
     pub heard: u64,
     /// A node has another life, or there are other nodes: shards may want to be called earlier than they said.
     pub upset: bool,
-    /// When the next support ends, as far as was known when this was last looked at.
+    /// No support ends before this. It is usually extended before then.
     pub lapse_at: Option<Mono>,
-    /// The value of `heard` when that was computed.
-    lapse_heard: u64,
     /// Messages of peers wait that there was no time for: somebody's silence may be this node's own.
     pub behind: bool,
     pub engine: Engine,
@@ -202,7 +200,6 @@ impl Core {
             heard: 0,
             upset: false,
             lapse_at: None,
-            lapse_heard: 0,
             behind: false,
             engine: Engine::new(options.engine.clone(), boot.generation),
             ids,
@@ -377,6 +374,7 @@ impl Core {
 
     /// The liveness takes a step; what it wants to say is said.
     pub fn step_liveness(&mut self, input: liveness::Input) {
+        self.mind_lapses(); // The step may replace or forget support that has ended.
         self.heard += 1;
         let from =
             if let liveness::Input::Message { from, .. } = &input { Some(*from) } else { None };
@@ -385,6 +383,8 @@ impl Core {
         let mut sends = Vec::new();
         self.liveness.step(self.now, input, &mut sends);
         self.upset |= before != from.map(|from| self.epochs_with(from));
+        let lapse = from.and_then(|from| self.liveness.next_lapse_with(from, self.now.mono));
+        self.lapse_at = self.lapse_at.into_iter().chain(lapse).min();
         for liveness::Effect::Send { to, message } in sends {
             self.send(to, &Message::Liveness(message));
         }
@@ -393,11 +393,11 @@ impl Core {
     /// Shards that rest don't watch over the support of nodes themselves: once some ends, all look.
     pub fn mind_lapses(&mut self) {
         let now = self.now.mono;
-        let has_lapsed = self.lapse_at.is_some_and(|at| at <= now);
-        self.upset |= has_lapsed;
-        // Finding the next one visits every peer, which most turns can do without.
-        if has_lapsed || self.lapse_heard != self.heard {
-            (self.lapse_at, self.lapse_heard) = (self.liveness.next_lapse(now), self.heard);
+        // This visits every peer, so it is done once in a period of support, not for each heartbeat.
+        if let Some(at) = self.lapse_at.filter(|at| *at <= now) {
+            let first = self.liveness.next_lapse(Mono(at.0 - 1));
+            self.upset |= first.is_some_and(|end| end <= now);
+            self.lapse_at = self.liveness.next_lapse(now);
         }
     }
 
