@@ -22,6 +22,13 @@ def poll(reader, count):
     return records
 
 
+def listed_groups():
+    admin = kafka.KafkaAdminClient(**SERVERS)
+    groups = str(admin.list_groups())
+    admin.close()
+    return groups
+
+
 def test_kafka_python_with_its_defaults():
     admin, orders, group = kafka.KafkaAdminClient(**SERVERS), name("orders"), name("group")
     admin.create_topics([NewTopic(orders, 2, 1, topic_configs={"retention.ms": "3600000"})])
@@ -44,7 +51,8 @@ def test_kafka_python_with_its_defaults():
         assert [record.value for record in records] == expected
         assert records[0].headers == [("h", b"1")]
         reader.close()
-    assert group in str(admin.list_groups())
+    # Each broker lists only its own groups, and `admin` may not know a broker that started late.
+    until("the group's listing", lambda: group in listed_groups(), pause=0.2)
     admin.delete_topics([orders])
     assert orders not in admin.list_topics()
 
