@@ -52,7 +52,7 @@ def test_kafka_python_with_its_defaults():
         assert records[0].headers == [("h", b"1")]
         reader.close()
     # Each broker lists only its own groups, and `admin` may not know a broker that started late.
-    until("the group's listing", lambda: group in listed_groups(), pause=0.2)
+    assert group in listed_groups()
     admin.delete_topics([orders])
     assert orders not in admin.list_topics()
 
