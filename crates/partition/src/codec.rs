@@ -96,7 +96,8 @@ structs! {
 enums! {
     Write {
         0 => Append(append), 1 => EndTransaction(marker), 2 => Configure(config),
-        3 => DeleteBefore(offset), 4 => SkipTo(offset), 5 => Rewrite(span), 6 => Expire
+        3 => DeleteBefore(offset), 4 => SkipTo(offset), 5 => Rewrite(span), 6 => Expire,
+        7 => ConfigureAt(version, config), 8 => AppendAt(offset, append)
     }
     Query { 0 => Bounds, 1 => Read(read), 2 => AtTime(time), 3 => LargestTime, 4 => Span(offset) }
     Content { 0 => Records(body), 1 => Marker(marker) }
@@ -106,7 +107,8 @@ enums! {
     }
     Rejection {
         0 => NoSuchLog, 1 => OutOfRange(bounds), 2 => TooLarge, 3 => Malformed, 4 => Fenced,
-        5 => OutOfSequence { expected }, 6 => TransactionEnded, 7 => TransactionOpen, 8 => Stale
+        5 => OutOfSequence { expected }, 6 => TransactionEnded, 7 => TransactionOpen, 8 => Stale,
+        9 => Superseded { version }
     }
 }
 

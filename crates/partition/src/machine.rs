@@ -26,6 +26,8 @@ const EXPIRED_BLOCKS_MAX: usize = 1_024;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Partition {
     pub(crate) header: Header,
+    /// The version of the header's settings. It has a row only if it is not 0.
+    pub(crate) config_version: u64,
     pub(crate) blocks: Blocks,
     pub(crate) producers: Producers,
     /// The offsets and extents of the newest batches, so that a consumer at the end of the log
@@ -86,10 +88,11 @@ pub(crate) enum Table {
     Blocks = 1,
     Producers = 2,
     Aborts = 3,
+    ConfigVersion = 4,
 }
 
 impl Table {
-    const ALL: [Table; 4] = [Table::Header, Table::Blocks, Table::Producers, Table::Aborts];
+    const ALL: [Table; 5] = [Table::Header, Table::Blocks, Table::Producers, Table::Aborts, Table::ConfigVersion];
 
     fn key(self, number: u64) -> Bytes {
         [&[self as u8][..], &number.to_be_bytes()].concat().into()
@@ -124,6 +127,7 @@ impl Partition {
             (ROW_FORMAT, Table::Blocks) => self.blocks.load(Codec::decode(&mut r)?),
             (ROW_FORMAT, Table::Producers) => self.producers.load(number, Codec::decode(&mut r)?),
             (ROW_FORMAT, Table::Aborts) => self.producers.load_abort(Codec::decode(&mut r)?),
+            (ROW_FORMAT, Table::ConfigVersion) => self.config_version = Codec::decode(&mut r)?,
             (seen, _) => return Err(DecodeError::unknown("row format of a log", seen)),
         }
         r.end()
@@ -191,7 +195,12 @@ impl Partition {
         effects: &mut Effects,
     ) -> Result<Option<Sent>, Rejection> {
         match write {
-            Write::Append(append) => return self.append(now_ms, append, effects).map(Some),
+            Write::AppendAt(offset, _) if *offset != self.header.end => {
+                return Err(Rejection::OutOfRange(self.bounds()));
+            }
+            Write::Append(append) | Write::AppendAt(_, append) => {
+                return self.append(now_ms, append, effects).map(Some);
+            }
             Write::EndTransaction(marker) => {
                 let offset = self.header.end;
                 if let Some(marker) = self.producers.end(now_ms, *marker, offset, effects) {
@@ -203,7 +212,8 @@ impl Partition {
                     );
                 }
             }
-            Write::Configure(config) => self.header.config = *config,
+            Write::Configure(config) => self.configure(0, *config, effects)?,
+            Write::ConfigureAt(version, config) => self.configure(*version, *config, effects)?,
             Write::DeleteBefore(offset) if *offset > self.header.end => {
                 return Err(Rejection::OutOfRange(self.bounds()));
             }
@@ -213,6 +223,23 @@ impl Partition {
             Write::Expire => {}
         }
         Ok(None)
+    }
+
+    /// A delayed write must not bring back a shorter retention, which would take effect at once.
+    fn configure(
+        &mut self,
+        version: u64,
+        config: Config,
+        effects: &mut Effects,
+    ) -> Result<(), Rejection> {
+        if version < self.config_version {
+            return Err(Rejection::Superseded { version: self.config_version });
+        } else if version > self.config_version {
+            self.config_version = version;
+            effects.put(Table::ConfigVersion, 0, &version);
+        }
+        self.header.config = config;
+        Ok(())
     }
 
     fn append(

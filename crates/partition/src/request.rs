@@ -46,7 +46,7 @@ pub enum Write {
     Append(Append),
     /// Ends a producer's transaction.
     EndTransaction(Marker),
-    /// Replaces the log's settings.
+    /// Like [`Write::ConfigureAt`] with the version 0.
     Configure(Config),
     /// Deletes the records before an offset, which must not lie beyond the end.
     DeleteBefore(u64),
@@ -56,6 +56,10 @@ pub enum Write {
     Rewrite(Span),
     /// Deletes what the retention no longer keeps. Every other write does that too.
     Expire,
+    /// Replaces the log's settings with this version of them, unless it has a higher one.
+    ConfigureAt(u64, Config),
+    /// Adds a batch, if the log ends at this offset.
+    AppendAt(u64, Append),
 }
 
 /// A batch to append.
@@ -278,6 +282,11 @@ pub enum Rejection {
     TransactionOpen,
     /// The span has changed since it was read.
     Stale,
+    /// The log has newer settings.
+    Superseded {
+        /// Their version.
+        version: u64,
+    },
 }
 
 impl fmt::Display for Rejection {
@@ -296,6 +305,9 @@ impl fmt::Display for Rejection {
             Rejection::TransactionEnded => f.write_str("the transaction has ended"),
             Rejection::TransactionOpen => f.write_str("another transaction is open"),
             Rejection::Stale => f.write_str("the span has changed since it was read"),
+            Rejection::Superseded { version } => {
+                write!(f, "the log has the newer version {version} of its settings")
+            }
         }
     }
 }
@@ -304,7 +316,7 @@ impl Write {
     /// About how many bytes it takes.
     pub fn bytes(&self) -> usize {
         64 + match self {
-            Write::Append(append) => append.body.len(),
+            Write::Append(append) | Write::AppendAt(_, append) => append.body.len(),
             Write::Rewrite(span) => crate::frame::length_of(&span.batches) as usize,
             _ => 0,
         }
@@ -312,14 +324,26 @@ impl Write {
 
     /// Whether it needs disk space.
     pub fn grows(&self) -> bool {
-        matches!(self, Write::Append(_) | Write::Rewrite(_))
+        matches!(self, Write::Append(_) | Write::AppendAt(..) | Write::Rewrite(_))
+    }
+
+    /// Turns it into a write without a condition, which nodes of earlier versions can apply.
+    pub fn drop_condition(&mut self) {
+        match self {
+            Write::ConfigureAt(_, config) => *self = Write::Configure(*config),
+            Write::AppendAt(_, append) => *self = Write::Append(append.clone()),
+            _ => {}
+        }
     }
 
     /// Rejects a write that no log would take, before it is replicated.
     pub fn check(&self) -> Result<(), Rejection> {
         match self {
-            Write::Append(append) if append.count == 0 => Err(Rejection::Malformed),
-            Write::Append(append) if append.body.len() > BODY_BYTES_MAX => Err(Rejection::TooLarge),
+            Write::Append(append) | Write::AppendAt(_, append) => match append {
+                Append { count: 0, .. } => Err(Rejection::Malformed),
+                Append { body, .. } if body.len() > BODY_BYTES_MAX => Err(Rejection::TooLarge),
+                _ => Ok(()),
+            },
             Write::Rewrite(_) if self.bytes() > BODY_BYTES_MAX + (1 << 20) => {
                 Err(Rejection::TooLarge)
             }

@@ -105,13 +105,38 @@ fn retention_deletes_old_batches_and_their_files() {
 }
 
 #[test]
+fn delayed_older_settings_delete_nothing() {
+    let log = &mut MemoryLog::default();
+    let short = Config { retention_ms: Some(1), ..Config::default() };
+    log.write(0, &Write::ConfigureAt(2, Config::default()));
+    log.write(0, &append(None, 1, 100));
+    for late in [Write::ConfigureAt(1, short), Write::Configure(short)] {
+        assert_eq!(log.write(9, &late), Answer::Rejected(Rejection::Superseded { version: 2 }));
+    }
+    assert_eq!(log.partition.bounds().start, 0);
+    log.write(9, &Write::ConfigureAt(3, short));
+    assert_eq!(log.partition.bounds().start, 1);
+}
+
+#[test]
+fn a_batch_for_one_offset_is_stored_there_or_nowhere() {
+    let log = &mut MemoryLog::default();
+    let batch = Append { body: "a".into(), count: 1, time: None, producer: None };
+    let mut write = Write::AppendAt(0, batch);
+    assert_eq!(offset(log, &write), Ok(0));
+    assert!(matches!(offset(log, &write), Err(Rejection::OutOfRange(Bounds { end: 1, .. }))));
+    write.drop_condition();
+    assert_eq!(offset(log, &write), Ok(1));
+}
+
+#[test]
 fn random_writes_and_queries_agree_with_a_list_also_after_reloading_the_rows() {
     for seed in 0..20 {
         let (random, mut log) = (&mut Random::new(seed), MemoryLog::default());
         let mut list: Vec<Batch> = Vec::new();
         let config =
             Config { retention_bytes: Some(3 << 20), segment_bytes: 300_000, ..Config::default() };
-        log.write(0, &Write::Configure(config));
+        log.write(0, &Write::ConfigureAt(seed % 2, config));
         for _ in 0..400 {
             change(&mut log, &mut list, random);
             compare(&log, &list, random);

@@ -61,7 +61,7 @@ fn code(error: &Error) -> Code {
             Rejection::NoSuchLog => Code::NOT_LEADER_OR_FOLLOWER,
             Rejection::OutOfRange(_) => Code::OFFSET_OUT_OF_RANGE,
             Rejection::TooLarge => Code::MESSAGE_TOO_LARGE,
-            Rejection::Malformed | Rejection::Stale => Code::INVALID_RECORD,
+            Rejection::Malformed | Rejection::Stale | Rejection::Superseded { .. } => Code::INVALID_RECORD,
             Rejection::Fenced => Code::INVALID_PRODUCER_EPOCH,
             Rejection::OutOfSequence { .. } => Code::OUT_OF_ORDER_SEQUENCE_NUMBER,
             Rejection::TransactionEnded | Rejection::TransactionOpen => Code::INVALID_TXN_STATE,

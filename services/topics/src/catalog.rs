@@ -7,14 +7,15 @@
 //! | `deleted/ID` | when a topic was deleted, until its logs and offsets are certainly gone |
 //!
 //! A topic's row is written first and its logs follow. The row says *pending* until they match it,
-//! so any node can finish what a crashed one began.
+//! so any node can finish what a crashed one began. Each change raises the version of the topic's
+//! settings, and a log refuses a lower version than it has seen.
 
 use crate::{Config, Error, Result};
 use base::codec::{DecodeError, Reader, Writer};
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
-use handle::db::log::{self, LogId, PARTITIONS_MAX};
-use handle::db::{self, Bucket, Database, Range, Write};
+use handle::db::log::{self, LogId, PARTITIONS_MAX, Rejection};
+use handle::db::{self, Bucket, Database, Range, Version, Write};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -27,9 +28,10 @@ const CACHE_LASTS: Duration = Duration::from_secs(2);
 const FIRST_TRY: Duration = Duration::from_secs(2);
 /// The longest name, as in Kafka.
 const NAME_BYTES_MAX: usize = 249;
-/// Two fields of a topic are stored like its configuration, which earlier versions carry along.
+/// Three fields of a topic are stored like its configuration, which earlier versions carry along.
 const ACTIVE_SEGMENT_KEY: &str = "underpin.active.segment";
 const AHEAD_KEY: &str = "underpin.ahead.ms";
+const CONFIG_VERSION_KEY: &str = "underpin.config.version";
 /// How many logs of a topic are asked at once.
 pub(crate) const FAN_OUT: usize = 32;
 
@@ -51,6 +53,8 @@ pub struct Topic {
     pub(crate) has_active_segment: bool,
     /// How far ahead its records' [timestamps](crate::timestamps) have been.
     pub(crate) ahead_ms: u64,
+    /// Orders the settings that its logs are sent.
+    pub(crate) config_version: u64,
 }
 
 /// The topics of a cluster. It is cheap to clone.
@@ -103,6 +107,11 @@ impl Topic {
         (murmur2(key) & i32::MAX as u32) % self.partitions
     }
 
+    /// The same topic, with settings that its logs have yet to take in place of this version.
+    pub(crate) fn following(self, version: u64) -> Topic {
+        Topic { pending: true, config_version: self.config_version.max(version + 1), ..self }
+    }
+
     /// The part of the configuration that the partitions' logs enforce.
     fn log_config(&self) -> log::Config {
         let limit = |key, more: u64| {
@@ -120,9 +129,12 @@ impl Topic {
         }
     }
 
-    fn encode(&self) -> Bytes {
-        let own =
-            [(ACTIVE_SEGMENT_KEY, self.has_active_segment.into()), (AHEAD_KEY, self.ahead_ms)];
+    pub(crate) fn encode(&self) -> Bytes {
+        let own = [
+            (ACTIVE_SEGMENT_KEY, self.has_active_segment.into()),
+            (AHEAD_KEY, self.ahead_ms),
+            (CONFIG_VERSION_KEY, self.config_version),
+        ];
         let own = own.into_iter().filter(|(_, number)| *number > 0);
         let mut entries = self.config.entries().clone();
         entries.extend(own.map(|(key, number)| (key.to_owned(), number.to_string())));
@@ -147,8 +159,9 @@ impl Topic {
                 config.0.insert(text(row)?, text(row)?);
             }
             let has_active_segment = config.0.remove(ACTIVE_SEGMENT_KEY).is_some();
-            let ahead_ms = config.0.remove(AHEAD_KEY).and_then(|ms| ms.parse().ok()).unwrap_or(0);
-            Ok(Topic { name, id, partitions, config, pending, has_active_segment, ahead_ms })
+            let [ahead_ms, config_version] = [AHEAD_KEY, CONFIG_VERSION_KEY]
+                .map(|key| config.0.remove(key).and_then(|it| it.parse().ok()).unwrap_or(0));
+            Ok(Topic { name, id, partitions, config, pending, has_active_segment, ahead_ms, config_version })
         })
     }
 }
@@ -223,6 +236,7 @@ impl Catalog {
             pending: true,
             has_active_segment: true,
             ahead_ms: 0,
+            config_version: 0,
         };
         let create = |txn: db::Transaction| async move {
             if txn.get(&TOPICS, name_key(name)).await?.is_some() {
@@ -273,8 +287,8 @@ impl Catalog {
                 || is_changed("segment.ms")
                 || is_changed("segment.bytes");
             let after =
-                Topic { partitions, config, pending: true, has_active_segment, ahead_ms, ..before };
-            txn.set(&TOPICS, name_key(name), after.encode());
+                Topic { partitions, config, has_active_segment, ahead_ms, ..before };
+            txn.set(&TOPICS, name_key(name), after.following(before.config_version).encode());
             Ok(())
         };
         self.db.transact(update).await?;
@@ -310,9 +324,11 @@ impl Catalog {
         Ok(topic)
     }
 
-    /// Makes a topic's logs match its row. If the row changes meanwhile, our settings may have
-    /// overwritten newer ones, so it starts again. A log applies a shorter retention at once, so a
-    /// node that was held up reads the row again before it sends any settings.
+    /// Makes a topic's logs match its row. If the row changes meanwhile, it starts again.
+    ///
+    /// Logs ignore versions while the cluster has nodes of an earlier release, and they apply a
+    /// shorter retention at once. So a node that was held up reads the row again before it sends any
+    /// settings.
     pub(crate) async fn provision(&self, name: &str) -> Result<Arc<Topic>> {
         loop {
             let read_at = self.db.now();
@@ -322,19 +338,30 @@ impl Catalog {
             self.db.create_logs(topic.id, topic.partitions).await?;
             let configure = |partition| self.configure(&topic, partition, read_at);
             let configured = stream::iter(0..topic.partitions).map(configure).buffered(FAN_OUT);
-            if configured.try_collect::<Vec<bool>>().await?.contains(&false) {
-                continue;
-            }
-            let write = Write::set(topic.encode());
-            match self.db.compare_and_set(&TOPICS, name_key(name), row.version, write).await {
-                Err(db::Error::Conflict) => {}
-                result => drop(result?),
+            match configured.try_collect::<Vec<bool>>().await {
+                Ok(done) if done.contains(&false) => continue,
+                Ok(_) => self.replace_unchanged(row.version, &topic).await?,
+                // If the row is unchanged, a restore has taken it back to a lower version.
+                Err(Error::Rejected(Rejection::Superseded { version })) => {
+                    self.replace_unchanged(row.version, &topic.following(version)).await?;
+                    continue;
+                }
+                Err(error) => return Err(error),
             }
             let current = self.get(name).await?;
             if *current == topic {
                 self.cache().all = None;
                 return Ok(current);
             }
+        }
+    }
+
+    /// Stores a topic, unless its row has changed since it was read.
+    async fn replace_unchanged(&self, read: Version, topic: &Topic) -> Result<()> {
+        let write = Write::set(topic.encode());
+        match self.db.compare_and_set(&TOPICS, name_key(&topic.name), read, write).await {
+            Ok(_) | Err(db::Error::Conflict) => Ok(()),
+            Err(error) => Err(error.into()),
         }
     }
 
@@ -353,7 +380,8 @@ impl Catalog {
                 return Ok(false);
             }
         }
-        self.db.log(topic.log(partition)?).configure(topic.log_config()).await?;
+        let log = self.db.log(topic.log(partition)?);
+        log.configure_at(topic.config_version, topic.log_config()).await?;
         Ok(true)
     }
 

@@ -126,3 +126,20 @@ async fn a_paused_node_does_not_apply_a_retention_that_was_raised_meanwhile() {
     paused.await.unwrap();
     assert_eq!(offsets(&partition, 0, 10).await.0, [0]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn settings_that_arrive_late_are_refused_and_those_of_a_restored_row_are_not() {
+    let (topics, partition) = partition(&[("retention.ms", "1000")]).await;
+    let (db, first) = (topics.database(), partition.topic());
+    let raise = |topic: &mut Topic| topic.config.set("retention.ms", Some("-1"));
+    topics.update("orders", &raise).await.unwrap();
+    partition.produce(&[record("a", "1", 0)]).await.unwrap();
+    tokio::time::advance(std::time::Duration::from_secs(60)).await;
+    let short = handle::db::log::Config { retention_ms: Some(1_000), ..Default::default() };
+    assert!(partition.log().configure_at(first.config_version, short).await.is_err());
+    assert_eq!(offsets(&partition, 0, 10).await.0, [0]);
+
+    db.set(&catalog::TOPICS, "name/orders", first.encode()).await.unwrap();
+    assert_eq!(topics.catalog().provision("orders").await.unwrap().config, first.config);
+    assert_eq!(partition.bounds().await.unwrap().start, 1);
+}

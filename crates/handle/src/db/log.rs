@@ -120,8 +120,17 @@ pub struct Log {
 impl Log {
     /// Appends a batch. If the outcome is unknown and the batch has a producer, send it again.
     pub fn append(&self, append: Append) -> Pending<'_, Result<Appended, LogError>> {
+        self.send_batch(Write::Append(append))
+    }
+
+    /// Appends a batch if the log ends at `offset`, and else fails with [`Rejection::OutOfRange`].
+    /// While the cluster has nodes of an earlier version, it is appended wherever the log ends.
+    pub fn append_at(&self, offset: u64, append: Append) -> Pending<'_, Result<Appended, LogError>> {
+        self.send_batch(Write::AppendAt(offset, append))
+    }
+
+    fn send_batch(&self, write: Write) -> Pending<'_, Result<Appended, LogError>> {
         Box::pin(async move {
-            let write = Write::Append(append);
             write.check().map_err(LogError::Rejected)?;
             let send = |time_left| self.db.backend.logs().write(self.id, write.clone(), time_left);
             match self.db.write(send).await? {
@@ -136,9 +145,15 @@ impl Log {
         self.change(Write::EndTransaction(marker)).await
     }
 
-    /// Replaces the settings.
+    /// Replaces the settings, unless they [have a version](Log::configure_at).
     pub async fn configure(&self, config: Config) -> Result<Bounds, LogError> {
         self.change(Write::Configure(config)).await
+    }
+
+    /// Replaces the settings with a version of them, or fails with [`Rejection::Superseded`]. While
+    /// the cluster has nodes of an earlier version, every version counts as 0.
+    pub async fn configure_at(&self, version: u64, config: Config) -> Result<Bounds, LogError> {
+        self.change(Write::ConfigureAt(version, config)).await
     }
 
     /// Deletes the records before an offset.

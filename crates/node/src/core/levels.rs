@@ -41,6 +41,8 @@ pub(crate) const MULTICAST_LEVEL: u32 = 11;
 pub(crate) const RAFT_FRAMES_LEVEL: u32 = 11;
 /// The apply level from which on nodes report how much of their machines they use.
 pub(crate) const USAGE_LEVEL: u32 = 12;
+/// The apply level from which on a write to a `log` shard may have a condition.
+pub(crate) const LOG_CONDITIONS_LEVEL: u32 = 14;
 
 /// The peer protocol's and the log's versions that this build speaks.
 pub(crate) const PROTOCOL: (u32, u32) = (1, 1);

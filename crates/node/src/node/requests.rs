@@ -2,7 +2,7 @@
 
 use super::Node;
 use crate::core::levels::{
-    COMPUTED_LEVEL, COPIES_LEVEL, IDS_LEVEL, MEMBERS_LEVEL, PARTS_LEVEL, RANGES_LEVEL,
+    COMPUTED_LEVEL, COPIES_LEVEL, IDS_LEVEL, LOG_CONDITIONS_LEVEL, MEMBERS_LEVEL, PARTS_LEVEL, RANGES_LEVEL,
     SHARDS_LEVEL, ZONES_LEVEL,
 };
 use crate::core::shard_ids::{KV, is_dynamic};
@@ -93,7 +93,7 @@ impl Node {
     }
 
     /// Answers a request here, or gives it to a task or to the router.
-    pub(super) fn dispatch_now(&mut self, request: Request) {
+    pub(super) fn dispatch_now(&mut self, mut request: Request) {
         if self.intake.early.iter().any(|early| early.conn == request.conn) {
             return self.intake.early.push(request); // Behind what its connection asked before.
         }
@@ -129,7 +129,7 @@ impl Node {
                 self.with_tasks(|tasks, cx| tasks.pubsub.request(cx, conn, seq, *call));
             }
             Call::Copies(ref ask) => self.dispatch_bucket_call(&request, (**ask).clone()),
-            Call::Log(ref call) => match **call {
+            Call::Log(ref mut call) => match **call {
                 log::Call::List(set) => {
                     self.with_tasks(|_, cx| catalog::list_logs(cx, &request, set))
                 }
@@ -137,10 +137,17 @@ impl Node {
                 _ if self.cluster.map.apply_level < LOGS_LEVEL => {
                     self.core.reply(origin, Err(TRY_AGAIN))
                 }
-                _ => match self.route_of(&request.call) {
-                    Ok(Route::One(shard)) => self.send_to(shard, request),
-                    _ => unreachable!("a log has one shard"),
-                },
+                _ => {
+                    if self.cluster.map.apply_level < LOG_CONDITIONS_LEVEL
+                        && let log::Call::Write(_, write) = &mut **call
+                    {
+                        write.drop_condition();
+                    }
+                    match self.route_of(&request.call) {
+                        Ok(Route::One(shard)) => self.send_to(shard, request),
+                        _ => unreachable!("a log has one shard"),
+                    }
+                }
             },
             Call::Status => {
                 let status = Box::new(self.status(self.core.now));
