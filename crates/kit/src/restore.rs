@@ -83,6 +83,8 @@ pub enum Choice {
     Replace,
     /// The cluster's value stays.
     Keep,
+    /// This value is stored. It is the cluster's, with what the backup adds to it.
+    Combine(Bytes),
     /// The restore fails with this message.
     Refuse(String),
 }

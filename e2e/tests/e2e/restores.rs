@@ -238,7 +238,7 @@ fn a_merge_of_a_diverged_topic_keeps_its_settings_and_says_that_records_are_miss
         tell(&one.servers, &format!("topic {line}"));
     }
     tell(&other.servers, &format!("restore {} --without-tree", backup(&one.servers, "first")));
-    for line in ["produce t skipped", "produce t beyond"] {
+    for line in ["produce t skipped", "produce t beyond", "set t --partitions 2", "produce t more --partition 1"] {
         tell(&one.servers, &format!("topic {line}"));
     }
     one.query(0, SHOP);
@@ -249,7 +249,9 @@ fn a_merge_of_a_diverged_topic_keeps_its_settings_and_says_that_records_are_miss
     let line = format!("restore {} --without-tree --merge", backup(&one.servers, "second"));
     let (code, said) = run(&other.servers, &line, b"");
     assert!(code == 5 && said.contains("partition 0, offset 1"), "{said}");
-    assert_eq!(tell(&other.servers, "topic consume t"), "shared\nown\nbeyond\n");
+    let consumed = tell(&other.servers, "topic consume t");
+    assert_eq!(consumed.replacen("more\n", "", 1), "shared\nown\nbeyond\n");
+    assert!(consumed.contains("more\n"), "{consumed}");
     let topic = call(&other.servers, "GET", "/v1/topics/t", &json!({}));
     assert_eq!(topic["config"]["retention.ms"], "-1");
     assert_eq!(other.query(0, "SELECT SUM(cents) FROM shop.pay"), "300\n");

@@ -14,7 +14,7 @@ pub const RULES: &[Rule] = &[
         bucket: TOPICS,
         role: |key| if key.starts_with(b"name/") { Role::Data } else { Role::Auxiliary },
         conflicts: Some(Conflicts {
-            what: "some topics' settings and partitions",
+            what: "some topics",
             unit: |_| None,
             choose: choose_topic,
         }),
@@ -53,14 +53,18 @@ pub const RULES: &[Rule] = &[
 ];
 
 /// Another row of the same topic would hide partitions, or have settings that delete the cluster's
-/// records. Its logs would also go on with settings that the topic no longer shows. Only a row with
-/// more partitions is needed, and creating their logs configures all the others.
+/// records. Its logs would also go on with settings that the topic no longer shows. Only the backup's
+/// further partitions are needed.
 fn choose_topic(Difference { key, backup, cluster }: &Difference) -> Choice {
     match (Topic::decode(backup.clone()), Topic::decode(cluster.clone())) {
         (Ok(saved), Ok(live)) if key.starts_with(b"name/") && saved.id == live.id => {
-            let has_more = saved.partitions > live.partitions;
+            if saved.partitions > live.partitions {
+                let version = live.config_version;
+                let grown = Topic { partitions: saved.partitions, ..live };
+                return Choice::Combine(grown.following(version).encode());
+            }
             let is_same = live == Topic { pending: false, ..saved };
-            if has_more || is_same { Choice::Replace } else { Choice::Keep }
+            if is_same { Choice::Replace } else { Choice::Keep }
         }
         _ => Choice::Replace,
     }
@@ -134,6 +138,18 @@ mod tests {
             compaction::compact(&topics, &partition).await.unwrap();
         }
         assert_eq!(offsets(&partition, 0, 10).await.0, [2]);
+    }
+
+    #[tokio::test]
+    async fn a_backup_with_more_partitions_does_not_shorten_the_retention() {
+        let (_, partition) = partition(&[("retention.ms", "-1")]).await;
+        let live = Topic::clone(partition.topic());
+        let saved = Topic { partitions: 3, config: crate::Config::default(), ..live.clone() };
+        let (backup, cluster) = (saved.encode(), live.encode());
+        let choice = choose_topic(&Difference { key: "name/orders".into(), backup, cluster });
+        let Choice::Combine(row) = choice else { panic!("{choice:?}") };
+        let merged = Topic::decode(row).unwrap();
+        assert_eq!((merged.partitions, merged.config, merged.pending), (3, live.config, true));
     }
 
     #[tokio::test]

@@ -28,11 +28,14 @@ struct MixedBucket {
     /// The cluster's keys for which the backup has not shown the same value.
     unmatched: BTreeSet<Bytes>,
     kept: BTreeSet<Bytes>,
+    combined: BTreeMap<Bytes, Bytes>,
 }
 
 struct KeptRows {
     conflicts: Conflicts,
     keys: BTreeSet<Bytes>,
+    /// The values that are stored in place of the backup's.
+    combined: BTreeMap<Bytes, Bytes>,
     units: BTreeSet<Vec<u8>>,
     has_warned: bool,
 }
@@ -82,10 +85,10 @@ impl Comparison {
 
     /// Ends it, after the last row.
     pub fn finish(self) -> Kept {
-        let finish = |MixedBucket { conflicts, unmatched, kept, .. }| {
+        let finish = |MixedBucket { conflicts, unmatched, kept, combined, .. }| {
             let units = unmatched.iter().filter_map(|key| (conflicts.unit)(key));
             let units = units.map(<[u8]>::to_vec).collect();
-            KeptRows { conflicts, keys: kept, units, has_warned: false }
+            KeptRows { conflicts, keys: kept, combined, units, has_warned: false }
         };
         Kept(self.mixed.into_iter().map(|(name, bucket)| (name, finish(bucket))).collect())
     }
@@ -104,7 +107,7 @@ impl MixedBucket {
             }
             false
         })?;
-        Ok(MixedBucket { client, conflicts, unmatched, kept: BTreeSet::new() })
+        Ok(MixedBucket { client, conflicts, unmatched, kept: BTreeSet::new(), combined: BTreeMap::new() })
     }
 
     fn compare(&mut self, rows: &[Key]) -> Result<(), Failed> {
@@ -125,6 +128,7 @@ impl MixedBucket {
             match (self.conflicts.choose)(&difference) {
                 Choice::Replace => {}
                 Choice::Keep => drop(self.kept.insert(difference.key)),
+                Choice::Combine(value) => drop(self.combined.insert(difference.key, value)),
                 Choice::Refuse(what) => {
                     let failed =
                         Failed::new(Exit::Conflict, what).help("restore into a new cluster");
@@ -137,7 +141,7 @@ impl MixedBucket {
 }
 
 impl Kept {
-    /// Removes those of the backup's rows that must not be stored, and says so once.
+    /// Removes or changes those of the backup's rows that must not be stored, and says so once.
     pub fn remove_from(&mut self, bucket: &str, rows: &mut Vec<Key>) {
         let Some(kept) = self.0.get_mut(bucket) else { return };
         let before = rows.len();
@@ -145,7 +149,13 @@ impl Kept {
             let unit = (kept.conflicts.unit)(&row.key);
             !kept.keys.contains(&row.key) && !unit.is_some_and(|unit| kept.units.contains(unit))
         });
-        if rows.len() < before && !std::mem::replace(&mut kept.has_warned, true) {
+        let mut differs = rows.len() < before;
+        for row in rows {
+            if let Some(value) = kept.combined.remove(&row.key) {
+                (row.value, differs) = (value, true);
+            }
+        }
+        if differs && !std::mem::replace(&mut kept.has_warned, true) {
             let what = kept.conflicts.what;
             say(&format!("warning: the cluster keeps its own state of {what}, not the backup's"));
         }
