@@ -1,4 +1,4 @@
-//! Makes a failure early in a command's last pipe fail the command.
+//! Makes a failure early in a pipe fail the command, wherever the pipe's exit code counts.
 //!
 //! `/bin/sh` reports only the last exit code of a pipe. Not every shell has the option `pipefail`,
 //! and that would also fail `sort | head`, and `grep x | cut` if nothing matches. Another shell
@@ -24,15 +24,22 @@ echo "command $1 of the pipe exited with code $3" >&2; kill -USR1 "$$"; }; }; "#
 
 /// What `/bin/sh -c` is to run for a command.
 pub fn script(command: &str) -> String {
-    let stages = syntax::last_pipe(command).unwrap_or_default();
-    let Some((last, earlier @ [first, ..])) = stages.split_last() else { return command.into() };
-    let mut script = PRELUDE.replace("\\\n", "") + &command[..first.text.start];
-    for (position, Stage { text, program }) in (1..).zip(earlier) {
-        let text = &command[text.clone()];
-        let code = u8::from(is_test(program) && !may_leave_loop(command, text));
-        script += &format!(" {{ _underpin_watch {position} {code} && :; ( {text} ); }} |");
+    let mut insertions = Vec::new();
+    for Stage { text, position, program } in syntax::early_stages(command).unwrap_or_default() {
+        let code = u8::from(is_test(program) && !may_leave_loop(command, &command[text.clone()]));
+        insertions.push((text.start, format!(" {{ _underpin_watch {position} {code} && :; ( ")));
+        insertions.push((text.end, " ); } ".into()));
     }
-    script + &command[last.text.start..]
+    if insertions.is_empty() {
+        return command.into();
+    }
+    insertions.sort();
+    let (mut script, mut copied) = (PRELUDE.replace("\\\n", ""), 0);
+    for (at, text) in insertions {
+        script.extend([&command[copied..at], &text]);
+        copied = at;
+    }
+    script + &command[copied..]
 }
 
 /// Whether a stage has a loop that something other than its last program can end.

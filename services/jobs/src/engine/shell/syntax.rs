@@ -1,4 +1,8 @@
-//! Reads as much of the POSIX shell's grammar as it takes to find a command's last pipe.
+//! Reads as much of the POSIX shell's grammar as it takes to find the pipes whose exit codes count.
+//!
+//! A pipe's code counts if it can become that of the command: the pipe is the last one, or `&&` leads
+//! from it to the last one. The same holds inside a group, a branch or the body of a loop whose own
+//! code counts. After `set -e`, it counts for every pipe that is not tested.
 
 use std::ops::Range;
 
@@ -12,6 +16,8 @@ const TESTS: [&str; 9] = ["[", "cmp", "diff", "egrep", "fgrep", "grep", "rg", "t
 pub struct Stage<'a> {
     /// Where it stands in the whole command.
     pub text: Range<usize>,
+    /// Its number in its pipe, from 1.
+    pub position: usize,
     /// The name of the last program in it, as it is written. If it is a loop that ends with
     /// `test && echo`, this is the test.
     pub program: &'a str,
@@ -22,25 +28,38 @@ pub fn is_test(program: &str) -> bool {
     program.rsplit('/').next().is_some_and(|name| TESTS.contains(&name))
 }
 
-/// The stages of the pipe that ends a command. There are none if the shell ignores or inverts that
-/// pipe's exit code. A here-document and syntax that shells disagree on give `None`.
-pub fn last_pipe(command: &str) -> Option<Vec<Stage<'_>>> {
-    Scanner { text: command, at: 0, depth: 0 }.list("")
+/// All stages but the last of the pipes whose exit codes count. A here-document and syntax that
+/// shells disagree on give `None`.
+pub fn early_stages(command: &str) -> Option<Vec<Stage<'_>>> {
+    Some(Scanner { text: command, at: 0, depth: 0, exits_on_error: false }.list("")?.early)
 }
 
 struct Scanner<'a> {
     text: &'a str,
     at: usize,
     depth: usize,
+    /// Whether `set -e` is in effect.
+    exits_on_error: bool,
+}
+
+/// Commands up to the end of the text or of a compound command.
+#[derive(Default)]
+struct List<'a> {
+    /// See [`Stage::program`].
+    program: &'a str,
+    /// The early stages that count if the list's own exit code does.
+    early: Vec<Stage<'a>>,
 }
 
 /// The last pipe of a list, as far as it has been read.
 #[derive(Default)]
 struct Pipe<'a> {
     stages: Vec<Stage<'a>>,
+    /// The early stages inside its compound commands, and of the pipes that `&&` puts before it.
+    related: Vec<Stage<'a>>,
     /// Whether a separator has followed it.
     is_complete: bool,
-    /// Whether it follows `!` or precedes `&`.
+    /// Whether it follows `!`, precedes `&` or `||`, or defines a function.
     is_ignored: bool,
     /// A test before it in the same chain of `&&`.
     guard: Option<&'a str>,
@@ -52,8 +71,16 @@ impl<'a> Pipe<'a> {
         self.stages.last().map(|stage| stage.program).filter(|it| is_test(it)).or(self.guard)
     }
 
-    /// Its stages, if it is the last pipe before the token `end`.
-    fn finish(mut self, end: &str) -> Vec<Stage<'a>> {
+    /// Stands for the pipe before the first one.
+    fn none() -> Pipe<'a> {
+        Pipe { is_complete: true, ..Pipe::default() }
+    }
+
+    /// Ends it. `end` is the token that ends its list, if this is the last pipe there.
+    fn finish(mut self, end: &str) -> List<'a> {
+        if self.is_ignored {
+            return List::default();
+        }
         // A loop that filters lines has not failed if it rejects the last one. Any action but
         // printing could exit with 1 too.
         if let ("done", Some(guard), Some(last)) = (end, self.guard, self.stages.last_mut())
@@ -61,31 +88,50 @@ impl<'a> Pipe<'a> {
         {
             last.program = guard;
         }
-        if self.is_ignored { Vec::new() } else { self.stages }
+        let program = self.stages.pop().map_or("", |last| last.program);
+        self.related.append(&mut self.stages);
+        List { program, early: self.related }
     }
 }
 
 impl<'a> Scanner<'a> {
     /// Reads commands up to and including the token `end`, which is empty at the end of the text.
-    /// Returns the stages of the last pipe, or none if its exit code is ignored.
-    fn list(&mut self, end: &str) -> Option<Vec<Stage<'a>>> {
-        self.nested(|scanner| scanner.commands(end))
+    fn list(&mut self, end: &str) -> Option<List<'a>> {
+        let exits_on_error = self.exits_on_error;
+        let list = self.nested(|scanner| scanner.commands(end));
+        if end == ")" {
+            // A subshell's options end with it.
+            self.exits_on_error = exits_on_error;
+        }
+        list
     }
 
-    fn commands(&mut self, end: &str) -> Option<Vec<Stage<'a>>> {
-        let mut pipe = Pipe { is_complete: true, ..Pipe::default() };
+    fn commands(&mut self, end: &str) -> Option<List<'a>> {
+        let (mut pipe, mut early) = (Pipe::none(), Vec::new());
         let (mut expects_program, mut follows_bar, mut guard) = (true, false, None);
+        // In `case` and `[[`, and in `for x do`, what looks like a stage may be none.
+        let (mut follows_and, mut is_understood) = (false, !matches!(end, "esac" | "]]" | "done"));
         loop {
             let token = self.token()?;
             if token == end && (expects_program || matches!(end, "" | ")" | "]]")) {
-                return Some(pipe.finish(end));
+                let mut list = pipe.finish(end);
+                list.early.append(&mut early);
+                list.early.retain(|_| is_understood);
+                return Some(list);
             }
             match token {
                 "" | "<<" | "&>" | "|&" => return None,
                 "\n" if follows_bar => continue,
-                "&&" => (pipe.is_complete, guard) = (true, pipe.next_guard()),
-                "\n" | ";" | "||" => pipe.is_complete = true,
-                "&" => (pipe.is_complete, pipe.is_ignored) = (true, true),
+                "&&" => (pipe.is_complete, follows_and, guard) = (true, true, pipe.next_guard()),
+                "\n" | ";" => pipe.is_complete = true,
+                "&" | "||" => (pipe.is_complete, pipe.is_ignored) = (true, true),
+                // They end a condition.
+                "do" | "then" if expects_program => {
+                    (pipe, is_understood) = (Pipe::none(), is_understood || end == "done");
+                }
+                "elif" | "else" if expects_program => {
+                    early.extend(std::mem::replace(&mut pipe, Pipe::none()).finish("").early);
+                }
                 // It ends a pattern.
                 ")" if end == "esac" => {}
                 ")" => return None,
@@ -93,16 +139,21 @@ impl<'a> Scanner<'a> {
                 "|" if follows_bar => return None,
                 "|" => {
                     pipe.stages.last_mut()?.text.end = self.at - 1;
-                    pipe.stages.push(Stage { text: self.at..self.at, program: "" });
+                    let position = pipe.stages.len() + 1;
+                    pipe.stages.push(Stage { text: self.at..self.at, position, program: "" });
                 }
                 _ => {
                     if pipe.is_complete {
-                        let stage = Stage { text: self.at - token.len()..self.at, program: "" };
+                        let mut related = pipe.finish("").early;
+                        if !std::mem::take(&mut follows_and) {
+                            early.extend(related.drain(..).filter(|_| self.exits_on_error));
+                        }
+                        let text = self.at - token.len()..self.at;
+                        let stages = vec![Stage { text, position: 1, program: "" }];
                         let (is_ignored, guard) = (token == "!", guard.take());
-                        pipe = Pipe { stages: vec![stage], is_complete: false, is_ignored, guard };
+                        pipe = Pipe { stages, related, is_complete: false, is_ignored, guard };
                     }
-                    let program = &mut pipe.stages.last_mut()?.program;
-                    expects_program = self.element(token, expects_program, program)?;
+                    expects_program = self.element(token, expects_program, &mut pipe)?;
                     follows_bar = false;
                     continue;
                 }
@@ -113,19 +164,31 @@ impl<'a> Scanner<'a> {
 
     /// Reads the word, redirection or compound command that begins with `token`. Returns whether
     /// the name of a program or a reserved word may follow.
-    fn element(&mut self, token: &'a str, is_first: bool, program: &mut &'a str) -> Option<bool> {
+    fn element(&mut self, token: &'a str, is_first: bool, pipe: &mut Pipe<'a>) -> Option<bool> {
+        let program = &mut pipe.stages.last_mut()?.program;
         let end = match token {
-            "(" => ")",
+            "(" => {
+                pipe.is_ignored |= !is_first;
+                ")"
+            }
             "<" | ">" | ">>" | ">|" | "<>" | "<&" | ">&" => {
                 return self.token().filter(|target| *target != "(").map(|_| is_first);
             }
-            _ if !is_first => return Some(false),
+            _ if !is_first => {
+                if *program == "set"
+                    && let Some(options) = token.strip_prefix(['-', '+'])
+                    && options.contains('e')
+                {
+                    self.exits_on_error = token.starts_with('-');
+                }
+                return Some(false);
+            }
             "{" => "}",
             "[[" => "]]",
             "if" => "fi",
             "case" => "esac",
             "for" | "until" | "while" => "done",
-            "!" | "do" | "elif" | "else" | "then" => return Some(true),
+            "!" => return Some(true),
             "}" | "coproc" | "done" | "esac" | "fi" | "function" | "select" => return None,
             "command" | "env" | "exec" => return Some(true),
             // An assignment, or the descriptor of a redirection.
@@ -135,7 +198,9 @@ impl<'a> Scanner<'a> {
                 return Some(false);
             }
         };
-        *program = self.list(end)?.last().map_or("", |stage| stage.program);
+        let mut inner = self.list(end)?;
+        *program = inner.program;
+        pipe.related.append(&mut inner.early);
         Some(true)
     }
 

@@ -6,7 +6,7 @@ fn run(script: &str) -> Output {
 }
 
 #[test]
-fn a_failure_anywhere_in_the_last_pipe_fails_the_command() {
+fn a_failure_anywhere_in_a_pipe_whose_code_counts_fails_the_command() {
     for (command, position, code) in [
         ("false | grep x | cat", 1, 1),
         ("echo a | (cat; exit 3) | cat", 2, 3),
@@ -21,6 +21,16 @@ fn a_failure_anywhere_in_the_last_pipe_fails_the_command() {
         ("for x in a; do [ a ] && false; done | cat", 1, 1),
         ("for x in a; do exit 1; [ a ] && echo a; done | cat", 1, 1),
         ("set -e; for x in a; do false; [ a ] && echo a; done | cat", 1, 1),
+        ("false | cat && echo a", 1, 1),
+        ("true && false | cat &&\n echo a | cat", 1, 1),
+        ("(cd .; false | cat)", 1, 1),
+        ("{ echo a | (cat; exit 3) | cat; } > /dev/null", 2, 3),
+        ("(false | cat) | cat", 1, 1),
+        ("for x in 3 0; do (exit $x) | cat; done", 1, 3),
+        ("echo a | while read x; do false | cat; done", 1, 1),
+        ("if true; then false | cat; else :; fi", 1, 1),
+        ("if false; then :; elif (true) then false | cat; fi", 1, 1),
+        ("set -eu; false | cat; echo a", 1, 1),
         ("sh -c 'kill -9 $$' | cat", 1, 137),
         ("for x in done; do case $x in a|b) ;; (*) exit $((1<<2));; esac; done | cat", 1, 4),
         ("f() { return 5; }; f \"$(echo ')' | cat)\" `echo \\`echo\\` | cat` ${x:-|} | cat", 1, 5),
@@ -38,7 +48,20 @@ fn every_other_command_does_what_it_does_in_the_shell() {
         "false | cat || true",
         "false | echo a || echo b",
         "false | cat; true",
-        "false | cat && echo a",
+        "false | cat && echo a || echo b",
+        "(false | cat) || true",
+        "(false | cat); true",
+        "! (false | false)",
+        "set -e; if false | cat; then echo a | cat; fi; false | cat || :; echo b",
+        "set -e; set +e; false | cat; (set -e); false | cat; echo a",
+        "set -e; f() { false | cat; }; f || :; echo a",
+        "until false | cat; do :; done",
+        "if ! false | cat; then :; else ! false | false; fi",
+        "set -e a b; for x do echo $x | cat; echo c | cat; done",
+        "case b in (a|b) echo a | cat;; c|d) echo c | cat;; esac",
+        "for x in a b\ndo\n echo $x | cat\ndone | cat",
+        "{ yes | cat; } | head -n 1",
+        "for x in a b; do echo $x | grep a | cat; done",
         "! false | false",
         "false | cat &",
         "if false | cat; then :; fi",
