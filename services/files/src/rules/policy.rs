@@ -23,12 +23,20 @@ pub struct Policy(Vec<Statement>);
 #[derive(Debug)]
 struct Statement {
     effect: Effect,
-    /// Names of users, or `*` for everyone, also without a login.
-    users: Vec<String>,
+    principals: Vec<Principal>,
     /// Patterns in lower case.
     actions: Vec<String>,
     /// Patterns of `BUCKET` or `BUCKET/KEY`.
     resources: Vec<String>,
+}
+
+#[derive(Debug)]
+enum Principal {
+    /// Also a client without a login.
+    Everyone,
+    User(String),
+    /// The users whose names match a pattern.
+    Users(String),
 }
 
 impl Policy {
@@ -58,7 +66,7 @@ impl Policy {
     pub fn effect(&self, user: Option<&[u8]>, action: &str, resource: &str) -> Option<Effect> {
         let action = action.to_ascii_lowercase();
         let applies = |statement: &&Statement| {
-            statement.users.iter().any(|name| name == "*" || Some(name.as_bytes()) == user)
+            statement.principals.iter().any(|principal| principal.includes(user))
                 && statement.actions.iter().any(|pattern| wildcard_matches(pattern, &action))
                 && statement.resources.iter().any(|pattern| wildcard_matches(pattern, resource))
         };
@@ -80,15 +88,10 @@ impl Statement {
         };
         let principal = &statement["Principal"];
         let names = principal.get("AWS").unwrap_or(principal);
-        let mut users = texts(names, "Principal", |name| {
-            let name = if name.starts_with("arn:") { name.split_once(":user/")?.1 } else { name };
-            Some(name.to_owned())
+        let names = texts(names, "Principal", |name| {
+            (!name.starts_with("arn:") || name.contains(":user/")).then(|| name.to_owned())
         })?;
-        // In an ARN, a path may precede the user's name.
-        let arns =
-            one_or_many(names).iter().filter_map(Value::as_str).filter(|it| it.starts_with("arn:"));
-        let last_names = arns.filter_map(|arn| arn.rsplit('/').next()).filter(|name| *name != "*");
-        users.extend(last_names.map(str::to_owned));
+        let principals = names.iter().flat_map(|name| Principal::named(name, effect)).collect();
         let actions = texts(&statement["Action"], "Action", |action| {
             (action == "*" || action.starts_with("s3:")).then(|| action.to_ascii_lowercase())
         })?;
@@ -96,19 +99,50 @@ impl Statement {
             let resource = arn.strip_prefix(ARN_PREFIX).filter(|it| !it.contains("${"))?;
             wildcard_matches(resource.split('/').next()?, bucket).then(|| resource.to_owned())
         })?;
-        Ok(Statement { effect, users, actions, resources })
+        Ok(Statement { effect, principals, actions, resources })
     }
+}
+
+impl Principal {
+    /// Whom a name or a user's ARN stands for. Users have neither an account nor a path, so a `Deny`
+    /// of an account or a pattern covers all whom it could mean.
+    fn named(name: &str, effect: Effect) -> Vec<Principal> {
+        let in_arn = name.split_once(":user/").filter(|_| name.starts_with("arn:"));
+        let (whole, last) = match in_arn {
+            Some((_, path)) => (path, path.rsplit('/').next().unwrap_or(path)),
+            None => (name, name),
+        };
+        match effect {
+            _ if name == "*" => vec![Principal::Everyone],
+            Effect::Deny if whole == "*" => vec![Principal::Everyone],
+            Effect::Allow if whole == "*" => vec![Principal::Users("*".into())],
+            Effect::Deny if is_account(name) => vec![Principal::Users("*".into())],
+            Effect::Deny => vec![Principal::Users(whole.into()), Principal::Users(last.into())],
+            Effect::Allow => vec![Principal::User(whole.into()), Principal::User(last.into())],
+        }
+    }
+
+    fn includes(&self, user: Option<&[u8]>) -> bool {
+        match (self, user) {
+            (Principal::Everyone, _) => true,
+            (Principal::User(name), Some(user)) => name.as_bytes() == user,
+            (Principal::Users(pattern), Some(user)) => {
+                wildcard_matches(pattern, &String::from_utf8_lossy(user))
+            }
+            (_, None) => false,
+        }
+    }
+}
+
+fn is_account(name: &str) -> bool {
+    name.replace('-', "").len() == 12 && name.bytes().all(|byte| byte.is_ascii_digit() || byte == b'-')
 }
 
 fn check_principal(principal: &Value) -> Result<()> {
     let kinds = principal.as_object().into_iter().flat_map(|kinds| kinds.keys());
     let other_kinds = kinds.map(String::as_str).filter(|kind| *kind != "AWS");
     let names = one_or_many(principal.get("AWS").unwrap_or(principal));
-    let other_names = names.iter().filter_map(Value::as_str).filter(|name| {
-        let is_account = name.replace('-', "").len() == 12
-            && name.bytes().all(|byte| byte.is_ascii_digit() || byte == b'-');
-        is_account || *name != "*" && name.contains(['*', '?'])
-    });
+    let other_names = names.iter().filter_map(Value::as_str).filter(|name| is_account(name) || *name != "*" && name.contains(['*', '?']));
     match other_kinds.chain(other_names).next() {
         Some(other) => Err(malformed(&format!(
             "the Principal {other} is not one user; there are no accounts or patterns, so list \
@@ -135,4 +169,35 @@ fn texts(value: &Value, field: &str, read: impl Fn(&str) -> Option<String>) -> R
 
 fn malformed(why: &str) -> Error {
     Error::new(Code::MalformedPolicy, format!("The policy is invalid: {why}."))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Policy;
+    use serde_json::json;
+
+    #[test]
+    fn a_stored_principal_that_is_no_single_user_is_denied_widely_and_allowed_narrowly() {
+        // Whether the statement applies to alice, to bob and to a client without a login.
+        for (effect, principal, expected) in [
+            ("Deny", "123456789012", [true, true, false]),
+            ("Deny", "arn:aws:iam::123456789012:user/staff/*", [true, true, false]),
+            ("Deny", "arn:aws:iam::123456789012:user/staff/alice", [true, false, false]),
+            ("Deny", "al*", [true, false, false]),
+            ("Deny", "*", [true, true, true]),
+            ("Allow", "123456789012", [false, false, false]),
+            ("Allow", "arn:aws:iam::123456789012:user/staff/*", [false, false, false]),
+            ("Allow", "arn:aws:iam::123456789012:user/staff/alice", [true, false, false]),
+            ("Allow", "arn:aws:iam::123456789012:user/*", [true, true, false]),
+        ] {
+            let document = json!({"Statement": {
+                "Effect": effect, "Principal": {"AWS": principal},
+                "Action": "s3:*", "Resource": "arn:aws:s3:::b/*",
+            }});
+            let policy = Policy::parse(&document.to_string(), "b").unwrap();
+            let applies = [Some("alice"), Some("bob"), None]
+                .map(|user| policy.effect(user.map(str::as_bytes), "s3:GetObject", "b/k").is_some());
+            assert_eq!(applies, expected, "{effect} {principal}");
+        }
+    }
 }
