@@ -236,6 +236,14 @@ def test_a_principal_is_obeyed_or_refused(s3, bucket):
     assert refusal(s3.put_object, Bucket=bucket, Key="k") == (403, "AccessDenied")
 
 
+def test_a_new_bucket_gets_the_tags_of_its_creation(s3, bucket):
+    name, tags = f"{bucket}-t", "<Tags><Tag><Key>team</Key><Value>a</Value></Tag></Tags>"
+    body = f"<CreateBucketConfiguration>{tags}</CreateBucketConfiguration>"
+    assert request(s3, "PUT", f"/{name}", body).status_code == 200
+    assert s3.get_bucket_tagging(Bucket=name)["TagSet"] == [{"Key": "team", "Value": "a"}]
+    s3.delete_bucket(Bucket=name)
+
+
 def test_renames_destroy_nothing_that_they_move(s3, bucket):
     def rename(*pairs):
         body = json.dumps({"renames": [{"from": pair[0], "to": pair[1]} for pair in pairs]})

@@ -17,11 +17,10 @@ impl Namespace {
         rows.into_iter().map(|(_, value)| Ok(Bucket::decode(value)?)).collect()
     }
 
-    pub async fn create_bucket(&self, name: &str) -> Result<()> {
-        let created_ms = self.now_ms().await?;
-        let row =
-            Write::set(Bucket { name: name.into(), created_ms, ..Bucket::default() }.encode());
-        match self.db.compare_and_set(&FILES, bucket_key(name), Version::ABSENT, row).await {
+    pub async fn create_bucket(&self, bucket: Bucket) -> Result<()> {
+        let (key, created_ms) = (bucket_key(&bucket.name), self.now_ms().await?);
+        let row = Write::set(Bucket { created_ms, ..bucket }.encode());
+        match self.db.compare_and_set(&FILES, key, Version::ABSENT, row).await {
             Err(db::Error::Conflict) => Err(Bucket::exists()),
             result => Ok(result.map(drop)?),
         }

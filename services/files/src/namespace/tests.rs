@@ -17,7 +17,7 @@ async fn start(versioning: Versioning) -> (Namespace, Bucket, MemoryCluster) {
     let db = kit::testing::database();
     let cluster = MemoryCluster::new(&db, 1, chunks::Options::default());
     let namespace = Namespace { db, chunks: cluster.store(1), redundancy: "1".parse().unwrap() };
-    namespace.create_bucket("b").await.unwrap();
+    namespace.create_bucket(Bucket { name: "b".into(), ..Bucket::default() }).await.unwrap();
     let bucket = configure(&namespace, &|bucket| bucket.versioning = versioning).await;
     (namespace, bucket, cluster)
 }

@@ -1,7 +1,7 @@
 //! Buckets and their configuration.
 
 use super::access::{self, Credentials, LIST, MANAGE, READ, WRITE, who};
-use super::{Answer, Api, answer, attributes, time};
+use super::{Answer, Api, answer, attributes, tags, time};
 use crate::error::{Code, Error, Result, ensure};
 use crate::namespace::{Bucket, Versioning};
 use crate::rules::policy::Policy;
@@ -23,7 +23,13 @@ pub async fn create_bucket(
         return Err(Bucket::exists());
     }
     visit.check((MANAGE, "s3:CreateBucket"), "")?;
-    api.namespace.create_bucket(name).await?;
+    let tags = who(&request).arrival.bucket_tags;
+    if !tags.is_empty() {
+        visit.check((MANAGE, "s3:PutBucketTagging"), "")?;
+    }
+    let redundancy = tags::redundancy(api, &tags).await?;
+    let bucket = Bucket { name: name.clone(), tags, redundancy, ..Bucket::default() };
+    api.namespace.create_bucket(bucket).await?;
     answer(CreateBucketOutput { location: Some(format!("/{name}")) })
 }
 

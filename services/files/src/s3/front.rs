@@ -3,8 +3,9 @@
 use super::links::{self, HashedLink};
 use super::replay::{self, Verified};
 use super::screen::{self, Payload};
-use super::{Api, Operations, body, header, headers, xml};
+use super::{Api, Operations, body, header, headers, tags, xml};
 use crate::error::{Code, Error, Result, ensure};
+use crate::namespace::rows::Pairs;
 use crate::rules::cors;
 use axum::http::header::{
     AUTHORIZATION, CONNECTION, CONTENT_LENGTH, CONTENT_RANGE, CONTENT_TYPE, VARY,
@@ -54,6 +55,8 @@ pub struct Arrival {
     pub key: String,
     /// The name of the file in a form.
     pub filename: Option<String>,
+    /// The tags in the body of CreateBucket.
+    pub bucket_tags: Pairs,
 }
 
 /// An extension of an answer, with a document to send instead of the one that the library wrote.
@@ -106,6 +109,7 @@ impl Front {
             bucket,
             key,
             filename: None,
+            bucket_tags: Pairs::new(),
         };
         let result = match method {
             Method::OPTIONS => {
@@ -154,9 +158,15 @@ impl Front {
         let (body, rewritten) = match payload {
             Payload::Object => (body, None),
             Payload::Other => (body::read_document(&head, body).await?.into(), None),
-            Payload::Xml => {
+            Payload::Xml | Payload::NewBucket => {
                 let document = body::read_document(&head, body).await?;
                 let rewritten = xml::rewrite(&document)?;
+                if payload == Payload::NewBucket
+                    && let Some(arrival) = head.extensions.get_mut::<Arrival>()
+                {
+                    let correct = rewritten.as_ref().map_or(&document[..], String::as_bytes);
+                    arrival.bucket_tags = tags::of_creation(correct)?;
+                }
                 (document.into(), rewritten)
             }
         };

@@ -46,6 +46,8 @@ const UNSUPPORTED_HEADERS: &[&str] = &[
 pub enum Payload {
     Object,
     Xml,
+    /// The XML of CreateBucket, or nothing.
+    NewBucket,
     /// JSON, or nothing.
     Other,
 }
@@ -84,6 +86,7 @@ pub fn check(head: &mut Parts, arrival: &Arrival) -> Result<Payload> {
     Ok(match (head.method.as_str(), arrival.key.is_empty(), &resources[..]) {
         ("PUT", false, [] | ["partNumber", "uploadId"]) => Payload::Object,
         (_, _, ["policy" | "renameObject" | "renameObjects" | "uploads"]) => Payload::Other,
+        ("PUT", true, []) => Payload::NewBucket,
         ("PUT", ..) | ("POST", _, [_]) => Payload::Xml,
         _ => Payload::Other,
     })

@@ -8,12 +8,14 @@ use crate::namespace::objects::Source;
 use crate::namespace::rows::Pairs;
 use chunks::Redundancy;
 use s3s::S3Request;
+use s3s::dto::{BucketInfo, LocationInfo};
 use s3s::dto::{DeleteBucketTaggingInput, DeleteBucketTaggingOutput, Tag};
 use s3s::dto::{DeleteObjectTaggingInput, DeleteObjectTaggingOutput};
 use s3s::dto::{GetBucketTaggingInput, GetBucketTaggingOutput};
 use s3s::dto::{GetObjectTaggingInput, GetObjectTaggingOutput};
 use s3s::dto::{PutBucketTaggingInput, PutBucketTaggingOutput};
 use s3s::dto::{PutObjectTaggingInput, PutObjectTaggingOutput};
+use s3s::xml::Deserializer;
 use std::collections::BTreeSet;
 
 /// The bucket's tag that says how new objects are stored. Every S3 tool can set a tag.
@@ -86,6 +88,24 @@ pub fn of_header(header: &str) -> Result<Pairs> {
     checked(form_urlencoded::parse(header.as_bytes()).into_owned().collect(), OBJECT_TAGS_MAX)
 }
 
+/// Reads the tags in the body of CreateBucket, which the library skips.
+pub fn of_creation(document: &[u8]) -> Result<Pairs> {
+    if !document.windows(5).any(|text| text == b"<Tags") {
+        return Ok(Pairs::new());
+    }
+    let mut tags: Vec<Tag> = Vec::new();
+    let read = Deserializer::new(document).element(|configuration, _| {
+        configuration.for_each_element(|field, name| match name {
+            b"Tags" => field.list_content("Tag").map(|more| tags.extend(more)),
+            b"Bucket" => field.content::<BucketInfo>().map(drop),
+            b"Location" => field.content::<LocationInfo>().map(drop),
+            _ => field.content::<String>().map(drop),
+        })
+    });
+    read.map_err(|why| Error::new(Code::MalformedXML, format!("The XML is invalid: {why}.")))?;
+    checked(of_xml(&tags), BUCKET_TAGS_MAX)
+}
+
 async fn tag_object(
     api: &Api,
     who: &Credentials,
@@ -102,6 +122,15 @@ async fn tag_object(
 
 async fn tag_bucket(api: &Api, who: &Credentials, name: &str, tags: Pairs) -> Result<()> {
     api.admit(who, (MANAGE, "s3:PutBucketTagging"), name, "").await?;
+    let redundancy = redundancy(api, &tags).await?;
+    let change = |bucket: &mut crate::namespace::Bucket| {
+        (bucket.tags, bucket.redundancy) = (tags.clone(), redundancy);
+    };
+    api.namespace.change_bucket(name, &change).await
+}
+
+/// The redundancy that a bucket's tags ask for, if the cluster can provide it.
+pub async fn redundancy(api: &Api, tags: &Pairs) -> Result<Option<Redundancy>> {
     let asked = tags.iter().find(|(key, _)| key == REDUNDANCY).map(|(_, value)| value.parse());
     let redundancy: Option<Redundancy> =
         asked.transpose().map_err(|why| Error::new(Code::InvalidTag, why))?;
@@ -110,10 +139,7 @@ async fn tag_bucket(api: &Api, who: &Credentials, name: &str, tags: Pairs) -> Re
         let why = format!("{code} needs {} nodes, and the cluster has {nodes}.", code.slots());
         return Err(Error::new(Code::InvalidTag, why));
     }
-    let change = |bucket: &mut crate::namespace::Bucket| {
-        (bucket.tags, bucket.redundancy) = (tags.clone(), redundancy);
-    };
-    api.namespace.change_bucket(name, &change).await
+    Ok(redundancy)
 }
 
 fn of_xml(tags: &[Tag]) -> Pairs {
@@ -139,4 +165,22 @@ fn checked(mut tags: Pairs, count_max: usize) -> Result<Pairs> {
 
 fn show(tags: Pairs) -> Vec<Tag> {
     tags.into_iter().map(|(key, value)| Tag { key: Some(key), value: Some(value) }).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_body_of_a_creation_gives_tags() {
+        let read = |tags: &str| {
+            let document = format!(
+                "<?xml version=\"1.0\"?><CreateBucketConfiguration xmlns=\"x\">\
+                 <LocationConstraint>eu-west-1</LocationConstraint>{tags}</CreateBucketConfiguration>"
+            );
+            super::of_creation(document.as_bytes()).ok()
+        };
+        let tag = "<Tag><Key>team</Key><Value>a&amp;b</Value></Tag>";
+        assert_eq!(read(&format!("<Tags>{tag}</Tags>")), Some(vec![("team".into(), "a&b".into())]));
+        assert_eq!(read(&format!("<Tags>{tag}{tag}</Tags>")), None);
+        assert_eq!((read(""), read("<Tags/>")), (Some(Vec::new()), Some(Vec::new())));
+    }
 }

@@ -21,6 +21,7 @@ const CHILDREN: &[(&str, &[&str])] = &[
     ("LifecycleConfiguration", &["Rule"]),
     ("TagSet", &["Tag"]),
     ("Tagging", &["TagSet"]),
+    ("Tags", &["Tag"]),
     ("VersioningConfiguration", &["MfaDelete", "Status"]),
 ];
 
