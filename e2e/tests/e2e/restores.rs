@@ -166,6 +166,27 @@ fn an_interrupted_merge_of_tables_into_keys_can_be_repeated() {
 }
 
 #[test]
+fn every_node_says_that_an_abandoned_restore_blocks_sql() {
+    let (old, new) = (SqlServers::start(1), SqlServers::start(3));
+    old.query(0, SHOP);
+    redis(&old.servers, "ID.CREATE orders SNOWFLAKE");
+    let bytes = fs::read(backup(&old.servers, "all")).unwrap();
+    let end = bytes.windows(6).rposition(|word| word == b"orders").unwrap();
+    assert_eq!(run(&new.servers, "restore - --without-tree --merge", &bytes[..end]).0, 1);
+    std::thread::scope(|scope| {
+        for node in 0..3 {
+            let new = &new;
+            scope.spawn(move || {
+                wait::until("the reason", wait::READY * 2, || {
+                    let said = new.try_query(node, "CREATE DATABASE late").unwrap_err();
+                    said.contains("a restore has not finished").then_some(())
+                });
+            });
+        }
+    });
+}
+
+#[test]
 fn a_merge_keeps_what_topics_and_transactions_have_done_since_the_backup() {
     let servers = Servers::start(1);
     let send = |body: &str| {

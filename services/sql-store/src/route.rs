@@ -9,6 +9,7 @@ use bytes::Bytes;
 use handle::db::Database;
 use handle::db::election::Election;
 use handle::peers::{CallError, Peers};
+use kit::restore::UNFINISHED_MESSAGE;
 use std::sync::{Arc, Mutex};
 use tokio::sync::Notify;
 
@@ -60,7 +61,11 @@ impl Route {
     /// Answers a call from another node.
     pub async fn answer(self: &Arc<Self>, request: Bytes) -> Bytes {
         let reply = match Request::decode(request) {
-            Ok(request) => self.ask_here(request).await.unwrap_or(Reply::NotManager),
+            Ok(request) => match self.ask_here(request).await {
+                // No other node could manage either, and the caller's client must learn why.
+                Err(Error::Unavailable(why)) if why == UNFINISHED_MESSAGE => Reply::failed(why),
+                result => result.unwrap_or(Reply::NotManager),
+            },
             Err(error) => Reply::failed(format!("the manager cannot decode the call: {error}")),
         };
         reply.encode()
@@ -93,6 +98,9 @@ impl Route {
                 }
                 Ok(Reply::NotManager | Reply::Interrupted) => {
                     Error::Unavailable("no transaction manager has answered".into())
+                }
+                Ok(Reply::Failed(why)) if why == UNFINISHED_MESSAGE => {
+                    Error::Unavailable(UNFINISHED_MESSAGE.into())
                 }
                 Ok(reply) => return Ok(reply),
                 Err(error) => error,
