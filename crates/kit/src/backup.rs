@@ -6,7 +6,7 @@
 //!
 //! A backup calls [`Backup::begin`], copies a snapshot of all buckets, and calls [`Saver::save`],
 //! which writes blocks. A restore stores the buckets' rows, passes the blocks to
-//! [`Backup::restore_block`] in the same order, and then stores the rows that must
+//! [`Restorer::store`] in the same order, and then stores the rows that must
 //! [follow them](Rows::AfterBlocks).
 
 use crate::cli::report::Failed;
@@ -37,8 +37,8 @@ pub struct Backup {
     pub check_block: fn(Bytes) -> Result<u64, DecodeError>,
     /// What follows the sum of those bytes in the summary of a backup, such as `in large files`.
     pub size_label: Option<&'static str>,
-    /// Stores a block in the cluster. After a failed restore it may get the same block again.
-    pub restore_block: fn(&dyn Session, Bytes) -> Result<(), Failed>,
+    /// Makes what stores the blocks of one restore.
+    pub restorer: fn() -> Box<dyn Restorer>,
 }
 
 /// Prepares a service's part of one backup.
@@ -62,7 +62,8 @@ pub enum Rows {
         /// Stores some of them.
         restore: fn(&dyn Session, &[Row]) -> Result<(), Failed>,
     },
-    /// They are restored after all blocks. The flag does not leave them out.
+    /// They are restored after all blocks, and a backup shows them to [`Saver::see_row`]. The flag
+    /// does not leave them out.
     AfterBlocks,
 }
 
@@ -78,11 +79,26 @@ pub trait Saver {
         Ok(())
     }
 
-    /// Forgets those rows, because the snapshot was lost and another one follows.
+    /// Sees a row of the snapshot that will be restored [after the blocks](Rows::AfterBlocks).
+    fn see_row(&mut self, _key: &[u8], _value: &Bytes) {}
+
+    /// Forgets all those rows, because the snapshot was lost and another one follows.
     fn restart(&mut self) {}
 
     /// Writes the service's blocks, after the snapshot has been copied.
     fn save(&mut self, cluster: &dyn Remote, blocks: &mut dyn Blocks) -> Result<(), Failed>;
+}
+
+/// A service's state during one restore. After a failure with the exit code of a conflict, the
+/// restore goes on, and reports it at its end.
+pub trait Restorer {
+    /// Stores a block in the cluster. A repeated restore brings the same blocks again.
+    fn store(&mut self, session: &dyn Session, block: Bytes) -> Result<(), Failed>;
+
+    /// Reports the conflicts that show only after the last block.
+    fn conflicts(&self) -> Vec<Failed> {
+        Vec::new()
+    }
 }
 
 /// Where a service writes its blocks.

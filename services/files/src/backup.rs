@@ -11,7 +11,7 @@ use axum::http::{Method, Request};
 use base::Bytes;
 use base::codec::{DecodeError, Reader, Writer};
 use chunks::{BlobId, BlobInfo, CHUNKS, Redundancy};
-use kit::backup::{Backup, Blocks, Row, Rows, Saver};
+use kit::backup::{Backup, Blocks, Restorer, Row, Rows, Saver};
 use kit::cli::report::{Exit, Failed};
 use kit::cli::{Remote, Session};
 use std::hash::{BuildHasher, RandomState};
@@ -39,7 +39,7 @@ pub const BACKUP: Backup = Backup {
     begin,
     check_block: |block| Ok(Piece::decode(block)?.bytes.len() as u64),
     size_label: Some("in large files"),
-    restore_block,
+    restorer: || Box::new(Pieces),
 };
 
 /// A block: a piece of a blob. The pieces of a blob are in order.
@@ -176,7 +176,11 @@ fn restore_rows(session: &dyn Session, rows: &[Row]) -> Result<(), Failed> {
     Ok(())
 }
 
-fn restore_block(session: &dyn Session, block: Bytes) -> Result<(), Failed> {
+/// Stores the blocks.
+struct Pieces;
+
+impl Restorer for Pieces {
+fn store(&mut self, session: &dyn Session, block: Bytes) -> Result<(), Failed> {
     let malformed = |why| Failed::new(Exit::No, format!("a piece of a file is malformed: {why}"));
     let Piece { info, offset, bytes } = Piece::decode(block).map_err(malformed)?;
     let BlobInfo { id, size, redundancy } = info;
@@ -184,6 +188,7 @@ fn restore_block(session: &dyn Session, block: Bytes) -> Result<(), Failed> {
     let target =
         format!("/v1/files/blobs/{id}?size={size}&offset={offset}&redundancy={redundancy}");
     send(session, Method::PUT, &target, bytes).map(drop)
+}
 }
 
 fn send(session: &dyn Session, method: Method, target: &str, body: Bytes) -> Result<Bytes, Failed> {

@@ -2,14 +2,24 @@
 //!
 //! The snapshot has the catalog and the groups' offsets. The records are read afterwards through a
 //! node's HTTP port, so no offset in a backup lies beyond its records.
+//!
+//! Compaction goes on meanwhile. Where it may have removed a key's record before that was read, the
+//! backup reads on to the record that has superseded it.
+
+mod stale_keys;
+#[cfg(test)]
+mod tests;
 
 use crate::{catalog, held};
 use base::codec::{DecodeError, Reader, Writer};
 use base::{Bytes, base64};
-use kit::backup::{Backup, Blocks, Rows, Saver};
+use handle::db::log::LogId;
+use kit::backup::{Backup, Blocks, Restorer, Rows, Saver};
 use kit::cli::report::{Exit, Failed};
 use kit::cli::{Remote, Session, escape};
 use serde_json::{Value, json};
+use stale_keys::StaleKeys;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 /// For how long a request is repeated while nodes are unavailable.
@@ -22,12 +32,12 @@ pub const BACKUP: Backup = Backup {
     // A delayed message that is due would otherwise be released into the offsets that the records
     // need.
     buckets: &[(held::BUCKET, Rows::AfterBlocks)],
-    begin: |_| Ok(Box::new(Records)),
+    begin: |_| Ok(Box::<Export>::default()),
     check_block: |block| {
         Ok(Page::decode(block)?.batches.iter().map(|(_, bytes)| bytes.len() as u64).sum())
     },
     size_label: None,
-    restore_block,
+    restorer: || Box::<Import>::default(),
 };
 
 /// A block: some consecutive batches of a partition.
@@ -45,53 +55,113 @@ struct Page {
     batches: Vec<(u64, Bytes)>,
 }
 
-struct Records;
+#[derive(Default)]
+struct Export {
+    held: held::Snapshot,
+}
 
-impl Saver for Records {
+#[derive(Default)]
+struct Import {
+    /// By topic and partition.
+    stale: BTreeMap<(String, u32), StaleKeys>,
+}
+
+impl Saver for Export {
+    fn see_row(&mut self, key: &[u8], value: &Bytes) {
+        self.held.add_row(key, value);
+    }
+
+    fn restart(&mut self) {
+        *self = Export::default();
+    }
+
     fn save(&mut self, cluster: &dyn Remote, blocks: &mut dyn Blocks) -> Result<(), Failed> {
         match cluster.has_bucket(&catalog::TOPICS)? {
-            true => save(&*cluster.session()?, blocks),
+            true => self.save_all(&*cluster.session()?, blocks),
             false => Ok(()),
         }
     }
 }
 
-/// Writes the committed records of all topics.
-fn save(session: &dyn Session, blocks: &mut dyn Blocks) -> Result<(), Failed> {
-    let listed = send(session, "GET", "/v1/topics", None)?.unwrap_or_default();
-    for topic in listed["topics"].as_array().into_iter().flatten() {
-        let name = topic["name"].as_str().unwrap_or_default();
-        for partition in 0..topic["partitions"].as_u64().unwrap_or(0) as u32 {
-            // The first answer says how far to read. An open transaction before that is waited for.
-            let (mut offset, mut end) = (0, None);
-            while end.is_none_or(|end| offset < end) {
-                let target = format!("{}?offset={offset}", path(name, partition));
-                let Some(answer) = send(session, "GET", &target, None)? else { break };
-                let malformed = || Failed::new(Exit::No, "a node sent malformed batches");
-                let page = Page::of(name, partition, &answer).ok_or_else(malformed)?;
-                end = end.or(answer["end"].as_u64()).or(Some(0));
-                if std::mem::replace(&mut offset, page.next) < page.next {
-                    blocks.put(page.encode())?;
-                }
+impl Export {
+    /// Writes the committed records of all topics.
+    fn save_all(&self, session: &dyn Session, blocks: &mut dyn Blocks) -> Result<(), Failed> {
+        let listed = send(session, "GET", "/v1/topics", None)?.unwrap_or_default();
+        for topic in listed["topics"].as_array().into_iter().flatten() {
+            let name = topic["name"].as_str().unwrap_or_default();
+            for partition in 0..topic["partitions"].as_u64().unwrap_or(0) as u32 {
+                self.save_partition(session, name, partition, blocks)?;
             }
         }
+        Ok(())
     }
-    Ok(())
+
+    fn save_partition(
+        &self,
+        session: &dyn Session,
+        topic: &str,
+        partition: u32,
+        blocks: &mut dyn Blocks,
+    ) -> Result<(), Failed> {
+        // The first answer says how far to read. An open transaction before that is waited for.
+        let (mut offset, mut end) = (0, None);
+        while end.is_none_or(|end| offset < end) {
+            let Some((mut page, answer)) = Page::read(session, topic, partition, offset)? else {
+                break;
+            };
+            end = end.or(answer["end"].as_u64()).or(Some(0));
+            end = end.max(answer["superseded_before"].as_u64());
+            let held = self.still_held(&page, &answer["released"]);
+            page.batches.retain(|(offset, _)| !held.contains(offset));
+            if std::mem::replace(&mut offset, page.next) < page.next {
+                blocks.put(page.encode())?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The offsets of the released batches that the snapshot would release again.
+    fn still_held(&self, page: &Page, released: &Value) -> BTreeSet<u64> {
+        let offset_if_held = |batch: &Value| {
+            let set = u128::from_str_radix(&page.id, 16).ok()?;
+            let (producer, sequence) = (batch[1].as_u64()?, batch[2].as_u64()? as u32);
+            let log = LogId { set, partition: page.partition };
+            batch[0].as_u64().filter(|_| self.held.may_hold(log, producer, sequence))
+        };
+        released.as_array().into_iter().flatten().filter_map(offset_if_held).collect()
+    }
 }
 
-/// Stores batches at their offsets. Those of a topic that is younger than the snapshot are skipped.
-fn restore_block(session: &dyn Session, block: Bytes) -> Result<(), Failed> {
-    let malformed = |why| Failed::new(Exit::No, format!("a block of records is malformed: {why}"));
-    let page = Page::decode(block).map_err(malformed)?;
-    let batches = page.batches.iter().map(|(offset, bytes)| json!([offset, base64::encode(bytes)]));
-    let batches = Value::from_iter(batches);
-    let body = json!({"id": page.id, "start": page.start, "next": page.next, "batches": batches});
-    let answer = send(session, "POST", &path(&page.topic, page.partition), Some(&body))?;
-    let (answer, Page { topic, partition, .. }) = (answer.unwrap_or_default(), page);
-    if let Some(offset) = answer["gap_until"].as_u64() {
-        return Err(gap(&topic, partition, offset));
+impl Restorer for Import {
+    /// Stores batches at their offsets. Those of a topic that is younger than the snapshot are
+    /// skipped.
+    fn store(&mut self, session: &dyn Session, block: Bytes) -> Result<(), Failed> {
+        let page = Page::decode(block).map_err(malformed)?;
+        let Page { topic, id, partition, start, next, batches } = &page;
+        let batches = batches.iter().map(|(offset, bytes)| json!([offset, base64::encode(bytes)]));
+        let body =
+            json!({"id": id, "start": start, "next": next, "batches": Value::from_iter(batches)});
+        let answer = send(session, "POST", &path(topic, *partition), Some(&body))?;
+        let answer = answer.unwrap_or_default();
+        let stale = self.stale.entry((topic.clone(), *partition)).or_default();
+        stale.compare(session, &page, answer["own_end"].as_u64().unwrap_or(0))?;
+        if let Some(offset) = answer["gap_until"].as_u64() {
+            return Err(gap(topic, *partition, offset));
+        }
+        answer["conflict"].as_u64().map_or(Ok(()), |at| Err(conflict(topic, *partition, at)))
     }
-    let Some(offset) = answer["conflict"].as_u64() else { return Ok(()) };
+
+    fn conflicts(&self) -> Vec<Failed> {
+        let partitions = self.stale.iter();
+        partitions.filter_map(|((topic, index), stale)| stale.failure(topic, *index)).collect()
+    }
+}
+
+fn malformed(why: impl std::fmt::Display) -> Failed {
+    Failed::new(Exit::No, format!("a block of records is malformed: {why}"))
+}
+
+fn conflict(topic: &str, partition: u32, offset: u64) -> Failed {
     let what = format!(
         "some records of the topic {topic:?} were not restored, because the cluster has others at \
          their offsets"
@@ -99,7 +169,7 @@ fn restore_block(session: &dyn Session, block: Bytes) -> Result<(), Failed> {
     let help = "restore into a new cluster and copy them from there; check the offsets of this \
                 topic's groups, which are now the backup's";
     let place = format!("partition {partition}, offset {offset}");
-    Err(Failed::new(Exit::Conflict, what).line("first", place).help(help))
+    Failed::new(Exit::Conflict, what).line("first", place).help(help)
 }
 
 fn gap(topic: &str, partition: u32, until: u64) -> Failed {
@@ -136,6 +206,19 @@ impl Page {
             batches.push((from.u64()?, from.blob()?));
         }
         Ok(Page { topic, id, partition, start, next, batches })
+    }
+
+    /// The cluster's page at an offset with the whole answer, unless the partition does not exist.
+    fn read(
+        session: &dyn Session,
+        topic: &str,
+        partition: u32,
+        offset: u64,
+    ) -> Result<Option<(Page, Value)>, Failed> {
+        let target = format!("{}?offset={offset}", path(topic, partition));
+        let Some(answer) = send(session, "GET", &target, None)? else { return Ok(None) };
+        let malformed = || Failed::new(Exit::No, "a node sent malformed batches");
+        Ok(Some((Page::of(topic, partition, &answer).ok_or_else(malformed)?, answer)))
     }
 
     fn of(topic: &str, partition: u32, answer: &Value) -> Option<Page> {

@@ -1,14 +1,14 @@
 //! The services' parts of a backup, as they declare them in [`kit::backup`] and [`kit::restore`].
 
 use super::file::{Key, Part};
-use base::Bytes;
 use base::codec::DecodeError;
 use kit::Service;
-use kit::backup::{BLOCK_KINDS, Backup, Rows};
+use kit::backup::{BLOCK_KINDS, Backup, Restorer, Rows};
 use kit::cli::Session;
 use kit::cli::report::Failed;
 use kit::handle::db::Bucket;
 use kit::restore::{Mixed, Role, Rule, Whole};
+use std::collections::BTreeMap;
 
 /// The leases of all services' elections. Replacing one would end it while its holder relies on it.
 static ELECTIONS: Rule = Rule::Mixed(Mixed {
@@ -123,15 +123,9 @@ impl Hooks {
         (hook.backup.check_block)(content.clone())
     }
 
-    /// Lets a service restore a block that has been checked, unless it is left out.
-    pub(super) fn restore_block(
-        &self,
-        session: &dyn Session,
-        kind: u8,
-        content: Bytes,
-    ) -> Result<(), Failed> {
-        let wanted = self.of_kind(kind).filter(|hook| hook.is_wanted);
-        wanted.map_or(Ok(()), |hook| (hook.backup.restore_block)(session, content))
+    /// What stores the blocks that are not left out, by their kinds.
+    pub(super) fn restorers(&self) -> BTreeMap<u8, Box<dyn Restorer>> {
+        self.wanted().map(|backup| (backup.block_kind, (backup.restorer)())).collect()
     }
 
     /// What the summary of a backup calls the data in blocks of this kind.

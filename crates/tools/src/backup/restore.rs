@@ -226,7 +226,7 @@ impl<'a> Target<'a> {
         let (mut users, mut skipped) = (Vec::new(), Vec::new());
         let mut rest = tree::Rest::default();
         let mut progress = Progress::new("restored", size);
-        let (mut read, mut refused) = (0, Refusals::default());
+        let (mut read, mut refused, mut restorers) = (0, Refusals::default(), hooks.restorers());
         while let Some((part, _)) = next_part(&mut input, hooks).map_err(|why| {
             let help = "the restore is incomplete; repeat it with --merge and an intact copy";
             wrong(&args.file, why).help(help)
@@ -242,8 +242,9 @@ impl<'a> Target<'a> {
                     self.store(database, keys, &mut kept)?;
                 }
                 Part::Service { kind, content } => {
-                    let result = hooks.restore_block(&self.session, kind, content);
-                    refused.defer(Exit::Conflict, result)?;
+                    if let Some(restorer) = restorers.get_mut(&kind) {
+                        refused.defer(Exit::Conflict, restorer.store(&self.session, content))?;
+                    }
                 }
                 Part::Users(lines) => users.extend(lines),
                 Part::Library(source) => functions::load(&mut self.client, source)?,
@@ -256,6 +257,7 @@ impl<'a> Target<'a> {
             progress.add(count, input.bytes() - read);
             read = input.bytes();
         }
+        refused.0.extend(restorers.values().flat_map(|restorer| restorer.conflicts()));
         self.finish(rest, &users)?;
         progress.finish();
         refused.report()
@@ -341,8 +343,14 @@ impl Refusals {
 
     fn report(mut self) -> Done {
         let Some(last) = self.0.pop() else { return Ok(()) };
-        self.0.iter().for_each(print);
         Err(last.line("note", "the other data was restored"))
+    }
+}
+
+/// Prints those that were not returned, also if another failure has ended the restore.
+impl Drop for Refusals {
+    fn drop(&mut self) {
+        self.0.iter().for_each(print);
     }
 }
 

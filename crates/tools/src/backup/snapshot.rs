@@ -23,7 +23,7 @@ pub fn save(
     let cluster = Remote::with_options(options.clone());
     let begin = |backup: &'static Backup| Ok((backup, (backup.begin)(&cluster)?));
     let savers = hooks.wanted().map(begin).collect::<Result<_, Failed>>()?;
-    let mut snapshot = Snapshot { output, hooks, savers, indexes: BTreeMap::new() };
+    let mut snapshot = Snapshot { output, hooks, savers, declared: BTreeMap::new() };
     let saved = keys::save(options, &mut snapshot, progress)?;
     let Snapshot { output, savers, .. } = snapshot;
     for (backup, mut saver) in savers {
@@ -37,8 +37,8 @@ struct Snapshot<'a> {
     output: &'a mut Output,
     hooks: &'a Hooks,
     savers: Vec<(&'static Backup, Box<dyn Saver>)>,
-    /// For each bucket that is an index, by its number: the position of its saver.
-    indexes: BTreeMap<u32, usize>,
+    /// For each bucket that a service declares, by its number: the position of its saver.
+    declared: BTreeMap<u32, (usize, Rows)>,
 }
 
 impl Sink for Snapshot<'_> {
@@ -57,22 +57,29 @@ impl Sink for Snapshot<'_> {
         let mut all = buckets::with_system(client)?;
         all.retain(|bucket| !self.hooks.leaves_out(&bucket.name));
         let saver_of = |name: &str| {
-            let mut backups = self.savers.iter().map(|(backup, _)| backup);
-            backups.position(|backup| matches!(rows(backup, name), Some(Rows::Index { .. })))
+            let mut savers = self.savers.iter().enumerate();
+            savers.find_map(|(at, (backup, _))| Some((at, rows(backup, name)?)))
         };
-        self.indexes = all.iter().filter_map(|it| Some((it.number, saver_of(&it.name)?))).collect();
+        self.declared = all.iter().filter_map(|it| Some((it.number, saver_of(&it.name)?))).collect();
         let numbers = all.iter().map(|bucket| bucket.number).collect();
         buckets::put(self.output, all)?;
         Ok(numbers)
     }
 
     fn keys(&mut self, database: u32, keys: Vec<Key>) -> io::Result<()> {
-        let Some(&at) = self.indexes.get(&database) else {
-            return self.output.keys(database, keys);
-        };
-        let (_, saver) = &mut self.savers[at];
-        let taken = keys.into_iter().try_for_each(|key| saver.index_row(&key.key, key.value));
-        taken.map_err(io::Error::other)
+        match self.declared.get(&database) {
+            Some(&(at, Rows::Index { .. })) => {
+                let (_, saver) = &mut self.savers[at];
+                let taken = keys.into_iter().try_for_each(|key| saver.index_row(&key.key, key.value));
+                return taken.map_err(io::Error::other);
+            }
+            Some(&(at, Rows::AfterBlocks)) => {
+                let (_, saver) = &mut self.savers[at];
+                keys.iter().for_each(|key| saver.see_row(&key.key, &key.value));
+            }
+            Some((_, Rows::References { .. })) | None => {}
+        }
+        self.output.keys(database, keys)
     }
 }
 

@@ -8,6 +8,7 @@
 //! has read the one also reads the other. It is dropped `delete.retention.ms` after the first pass
 //! that covered it. The partition's last record or marker always stays, because consumers wait for
 //! it to know that they have caught up. Producers' state is in the log's rows, not in its batches.
+//! None is dropped while a backup reads the partition, however slowly.
 //!
 //! A pass that is interrupted, paused or run twice at once does no harm: the log refuses a span
 //! that was rewritten since it was read, and the checkpoint is written by a compare-and-set.
@@ -23,15 +24,20 @@ use crate::partition::committed;
 use crate::{Error, Partition, Result, Topics};
 use base::checksum::hash64;
 use handle::db::log::{self, Aborted, Content, LogError, LogId, Rejection};
-use handle::db::{Bucket, Version, Write};
+use handle::db::{self, Bucket, Version, Write};
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-/// The checkpoints, by log.
+/// The checkpoints, by log. Other rows about compacted logs have a suffix behind the log's id.
 pub(crate) const CHECKPOINTS: Bucket = Bucket::system("_topic_compaction");
 /// A pass stops noting keys at about this many, which take some 40 MiB. The next pass continues.
 const KEYS_MAX: usize = 1_000_000;
 /// How many passes with tombstones are remembered. Further ones are merged into the last.
 const PASSES_MAX: usize = 64;
+/// How long tombstones stay after a backup has asked for it.
+const KEEP_FOR: Duration = Duration::from_secs(300);
+/// How long that request is tried.
+const KEEP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What earlier passes have done.
 #[derive(Debug, Default)]
@@ -73,7 +79,10 @@ pub async fn compact(topics: &Topics, partition: &Partition) -> Result<()> {
     }
     let before = |key| now_ms.saturating_sub(config.number(key).unwrap_or(0));
     let due = checkpoint.passes.iter().take_while(|pass| pass.1 <= before("delete.retention.ms"));
-    let horizon = due.last().map_or(0, |pass| pass.0);
+    let mut horizon = due.last().map_or(0, |pass| pass.0);
+    if horizon > 0 && db.get(&CHECKPOINTS, keep_key(partition.id())).await?.is_some() {
+        horizon = 0;
+    }
     let ratio: f64 = config.get("min.cleanable.dirty.ratio").parse().unwrap_or(0.0);
     let dirty_bytes = bounds.bytes.saturating_sub(checkpoint.clean_bytes);
     let mut until = bounds.stable;
@@ -115,6 +124,24 @@ pub async fn compact(topics: &Topics, partition: &Partition) -> Result<()> {
     let checkpoint = Checkpoint { clean, clean_bytes, compacted_ms: now_ms, ..checkpoint };
     let write = Write::set(checkpoint.encode());
     Ok(db.compare_and_set(&CHECKPOINTS, partition.id().key(), version, write).await.map(drop)?)
+}
+
+/// Keeps a partition's tombstones for some minutes. A backup that has saved a key's value must
+/// still find the tombstone that follows.
+pub(crate) async fn keep_tombstones(topics: &Topics, log: LogId) -> Result<()> {
+    let keep = |txn: db::Transaction| async move {
+        txn.write(&CHECKPOINTS, keep_key(log), Write::set_with_ttl("", KEEP_FOR));
+        Ok(())
+    };
+    match topics.database().with_timeout(KEEP_TIMEOUT).transact(keep).await {
+        // A cluster with a full disk must still be able to make a backup.
+        Err(db::Error::NotDone(why)) if why.contains(&base::NotDone::DiskFull.to_string()) => Ok(()),
+        result => Ok(result?),
+    }
+}
+
+fn keep_key(log: LogId) -> Vec<u8> {
+    [&log.key()[..], b"keep"].concat()
 }
 
 impl Pass<'_> {

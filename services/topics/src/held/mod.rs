@@ -22,17 +22,20 @@
 //! | `timers` | finds what is due |
 //! | `release` | appends due messages to their partition, exactly once |
 //! | `checks` | check-back and parking |
+//! | `snapshot` | keeps a backup from having a message both held and released |
 
 mod checks;
 mod recent;
 mod release;
 mod rows;
+mod snapshot;
 #[cfg(test)]
 mod tests;
 mod timers;
 
 pub use checks::{CheckPolicy, Checker};
 pub(crate) use rows::BUCKET;
+pub(crate) use snapshot::Snapshot;
 
 use crate::records::{Batch, BatchError, Compression, Record};
 use crate::{Error, Partition, Result, Topic, Topics};

@@ -26,9 +26,9 @@ const BATCH_BYTES: u32 = 512 << 10;
 const SEQUENCE_MAX: u32 = 1 << 30;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Release {
-    producer: u64,
-    sequence: u32,
+pub(super) struct Release {
+    pub producer: u64,
+    pub sequence: u32,
     batch: Vec<Timer>,
 }
 
@@ -51,6 +51,12 @@ impl Held {
             }
         }
         Ok(())
+    }
+
+    /// The producer whose id the next released batch of a partition will have, unless that is new.
+    pub(crate) async fn releasing_producer(&self, of: &Partition) -> Result<Option<u64>> {
+        let row = self.db().get(&BUCKET, key(of)).await?;
+        row.map(|row| Ok(Release::decode(row.value)?.producer)).transpose()
     }
 
     /// Begins a release of those timers that still exist, unless another one is under way.
@@ -148,7 +154,7 @@ impl Release {
         })
     }
 
-    fn decode(row: Bytes) -> Result<Release> {
+    pub fn decode(row: Bytes) -> Result<Release> {
         decode_row("a release", row, |row| {
             let (producer, sequence, mut batch) = (row.u64()?, row.u32()?, Vec::new());
             while row.left() > 0 {

@@ -21,7 +21,7 @@ use std::time::Duration;
 pub const BUCKET: Bucket = Bucket::system("_held");
 pub const RELEASE: u8 = b'r';
 const DECIDED: u8 = b'd';
-const BODY: u8 = b'b';
+pub const BODY: u8 = b'b';
 pub const TAGS_BY_TOPIC: [u8; 5] = [b'w', b'h', b'p', BODY, RELEASE];
 const STATES: [State; 3] = [State::Delayed, State::Half, State::Parked];
 /// A record can be larger than a value.

@@ -4,7 +4,8 @@
 //! markers, and a restored partition has no transaction that could hang.
 
 use super::{Answer, Failure, Session, invalid, parse};
-use crate::compaction::CHECKPOINTS;
+use crate::compaction::{self, CHECKPOINTS};
+use crate::held::Held;
 use crate::partition::committed;
 use crate::permissions::{MANAGE, READ};
 use crate::records::{Batch, Producer};
@@ -13,7 +14,8 @@ use axum::Json;
 use axum::body::Body;
 use axum::extract::{Path, Query};
 use base::base64;
-use handle::db::log::{Append, Bounds, Read};
+use bytes::Bytes;
+use handle::db::log::{Append, Bounds, Content, LogError, Read, Records, Rejection};
 use serde::Deserialize;
 use serde_json::json;
 use std::collections::VecDeque;
@@ -41,6 +43,12 @@ struct Page {
     next: u64,
 }
 
+/// Besides a page, the answer has what a backup must know about it:
+///
+/// - `superseded_before`, if compaction may have removed records from the page. The records that
+///   have superseded them lie before this offset.
+/// - `released`, with the offset, producer and sequence number of each batch of held messages. It
+///   is empty for a compacted topic, where such a batch may have superseded older records.
 pub(super) async fn export(
     session: Session,
     Path((name, index)): Path<(String, u32)>,
@@ -52,20 +60,47 @@ pub(super) async fn export(
     let wait_ms = if offset < bounds.end { WAIT_MS } else { 0 };
     let found =
         partition.read(Read { offset, bytes_max: 2 << 20, committed: true, wait_ms }).await?;
-    let mut batches = Vec::new();
+    let is_compacted = partition.topic().config.is_compacted();
+    if is_compacted && found.next < found.bounds.end {
+        compaction::keep_tombstones(&session.topics, partition.id()).await?;
+    }
+    let releaser = match is_compacted {
+        true => None,
+        false => Held::new(&session.topics).releasing_producer(&partition).await?,
+    };
+    let (mut batches, mut released) = (Vec::new(), Vec::new());
     for stored in &found.batches {
         if let Some(batch) = committed(stored, &found.aborted)? {
+            let by = batch.producer().filter(|by| Some(by.id.cast_unsigned()) == releaser);
+            released.extend(by.map(|by| (stored.offset, by.id, by.sequence)));
             batches.push((stored.offset, base64::encode(batch.produced_by(NOBODY, false).bytes())));
         }
     }
     let (start, next, end) = (bounds.start, found.next, bounds.end);
     let id = format!("{:032x}", partition.topic().id);
-    Ok(Json(json!({"id": id, "batches": batches, "start": start, "next": next, "end": end})))
+    let superseded_before = has_empty_offsets(offset, &found)?.then_some(found.bounds.stable);
+    Ok(Json(json!({
+        "id": id, "batches": batches, "start": start, "next": next, "end": end,
+        "superseded_before": superseded_before, "released": released,
+    })))
+}
+
+/// Whether a read from this offset has passed one that has neither a record nor a marker.
+fn has_empty_offsets(from: u64, found: &Records) -> crate::Result<bool> {
+    let mut next = found.batches.first().map_or(from, |first| first.offset.min(from));
+    for stored in &found.batches {
+        next += match &stored.content {
+            Content::Records(body) => u64::from(Batch::parse(body.clone())?.record_count()),
+            Content::Marker(_) => 1,
+        };
+    }
+    Ok(next < found.next)
 }
 
 /// Batches whose offsets are taken are skipped, so an import can be repeated. If the partition has
 /// other records there, the answer has the offset of the first difference. It also reports a gap
-/// that the page leaves behind the older records of a compacted partition.
+/// that the page leaves behind the older records of a compacted partition, and where the records
+/// end that such a partition had before.
 pub(super) async fn import(
     session: Session,
     Path((name, index)): Path<(String, u32)>,
@@ -82,37 +117,52 @@ pub(super) async fn import(
     // The partition may have older records than the backup, and keeps them. One that stores
     // nothing has none, even if an interrupted import has moved its end.
     let first = page.batches.first().map_or(page.next, |(offset, _)| *offset).min(page.start);
-    let has_older = bytes > 0 && start < end.min(first);
+    let mut has_older = bytes > 0 && start < end.min(first);
+    let is_compacted = partition.topic().config.is_compacted();
+    let own_end = (is_compacted && bytes > 0).then_some(end);
     // The offsets between those and this page may have held their tombstones.
-    let has_gap = has_older && end < first && partition.topic().config.is_compacted();
+    let has_gap =
+        has_older && is_compacted && has_gap_before(&session.topics, &partition, end, first).await?;
     let (mut appended, mut conflict) = (0, None);
     if !has_older && first > start {
-        log.skip_to(first).await?;
-        end = log.delete_before(first).await?.end;
+        // A producer may have written meanwhile. From here on, none can write before `first`.
+        let skipped = log.skip_to(first).await?;
+        has_older = skipped.bytes > bytes && skipped.start < first;
+        if !has_older {
+            log.delete_before(first).await?;
+        }
+        own = OwnRecords::open(&session.topics, &partition).await?;
+        end = own.bounds.end;
     }
     for (offset, text) in &page.batches {
         let (batch, count) = exported(text)?;
-        if *offset < end {
-            if conflict.is_none() {
-                conflict = own.first_difference(&batch, *offset).await?;
+        if *offset >= end {
+            if *offset > end {
+                log.skip_to(*offset).await?;
             }
-            continue;
+            let (body, time) = (batch.bytes().clone(), Some(batch.max_timestamp_ms()));
+            match log.append_at(*offset, Append { body, count, time, producer: None }).await {
+                Ok(placed) if placed.offset == *offset => {
+                    (end, appended) = (offset + u64::from(count), appended + 1);
+                    continue;
+                }
+                // Only a cluster with nodes of an earlier version appends it elsewhere.
+                Ok(_) => {
+                    return Err(invalid(format!(
+                        "a producer writes to {name:?}; stop it and restore into a new cluster"
+                    )));
+                }
+                // A producer has taken the offset, or an earlier request with this page.
+                Err(LogError::Rejected(Rejection::OutOfRange(_))) => {
+                    own = OwnRecords::open(&session.topics, &partition).await?;
+                    end = own.bounds.end;
+                }
+                Err(error) => return Err(error.into()),
+            }
         }
-        if *offset > end {
-            log.skip_to(*offset).await?;
+        if conflict.is_none() {
+            conflict = own.first_difference(&batch, *offset).await?;
         }
-        let append = Append {
-            body: batch.bytes().clone(),
-            count,
-            time: Some(batch.max_timestamp_ms()),
-            producer: None,
-        };
-        if log.append(append).await?.offset != *offset {
-            return Err(invalid(format!(
-                "a producer writes to {name:?}; stop it and restore into a new cluster"
-            )));
-        }
-        (end, appended) = (offset + u64::from(count), appended + 1);
     }
     if page.next > end {
         log.skip_to(page.next).await?;
@@ -120,11 +170,28 @@ pub(super) async fn import(
     if !has_older && conflict.is_none() && page.start > first.max(start) {
         log.delete_before(page.start).await?;
     }
-    Ok(Json(match conflict {
-        Some(offset) => json!({"appended": appended, "conflict": offset}),
-        None if has_gap => json!({"appended": appended, "gap_until": first}),
-        None => json!({"appended": appended}),
+    Ok(Json(match (conflict, own_end) {
+        (Some(offset), _) => json!({"appended": appended, "conflict": offset}),
+        _ if has_gap => json!({"appended": appended, "gap_until": first}),
+        (_, Some(own_end)) => json!({"appended": appended, "own_end": own_end}),
+        _ => json!({"appended": appended}),
     }))
+}
+
+/// Whether an import leaves a gap between a partition's `end` and `first`, or an earlier one has.
+/// The log cannot tell a gap from the work of compaction, so a row remembers it.
+async fn has_gap_before(
+    topics: &Topics,
+    partition: &Partition,
+    end: u64,
+    first: u64,
+) -> crate::Result<bool> {
+    let key = [&partition.id().key()[..], &first.to_be_bytes(), b"gap"].concat();
+    if end < first {
+        topics.database().set(&CHECKPOINTS, key, Bytes::new()).await?;
+        return Ok(true);
+    }
+    Ok(topics.database().get(&CHECKPOINTS, key).await?.is_some())
 }
 
 /// Checks a batch of a page. Returns it with the number of offsets that it takes.

@@ -3,6 +3,7 @@ use crate::{SERVICE, Topics};
 use axum::Router;
 use axum::body::Body;
 use axum::http::Request;
+use futures_util::FutureExt;
 use serde_json::{Value, json};
 use tower_service::Service;
 
@@ -146,10 +147,61 @@ async fn a_gap_that_may_have_held_tombstones_is_reported_and_no_record_is_delete
     let (_, second) = call(router, "GET", &format!("{target}?offset=1"), json!(0)).await;
     topics.database().delete_logs(partition.topic().id).await.unwrap();
     assert_eq!(call(router, "POST", target, first).await.1, json!({"appended": 1}));
-    assert_eq!(
-        call(router, "POST", target, second).await.1,
-        json!({"appended": 1, "gap_until": 2})
-    );
+    for appended in [1, 0] {
+        let answer = call(router, "POST", target, second.clone()).await.1;
+        assert_eq!(answer, json!({"appended": appended, "gap_until": 2}));
+    }
     let bounds = partition.bounds().await.unwrap();
     assert_eq!((bounds.start, bounds.end), (0, 3));
+}
+
+/// Stops an import after each number of steps, lets `interfere` write, and finishes the import.
+/// `check` gets its answer and the values in the partition.
+async fn race(interfere: impl AsyncFn(&mut Router, &Value), check: impl Fn(Value, Vec<String>)) {
+    let target = "/v1/topics/orders/partitions/0/batches";
+    for steps in 0.. {
+        let (topics, partition) = partition(&[]).await;
+        for value in ["deleted", "a", "b"] {
+            partition.produce(&[record("k", value, 0)]).await.unwrap();
+        }
+        partition.delete_before(1).await.unwrap();
+        let (router, other) = (&mut router(&topics), &mut router(&topics));
+        let (_, page) = call(router, "GET", target, json!(0)).await;
+        topics.database().delete_logs(partition.topic().id).await.unwrap();
+        partition.bounds().await.unwrap();
+        let mut import = std::pin::pin!(call(router, "POST", target, page.clone()));
+        if (0..steps).any(|_| import.as_mut().now_or_never().is_some()) {
+            return assert!(steps > 5, "an import takes only {steps} steps");
+        }
+        interfere(other, &page).await;
+        let (status, answer) = import.await;
+        assert_eq!(status, 200, "{answer}");
+        let records = partition.fetch(0, 10, 0).await.unwrap().records;
+        let text = |it: &crate::Record| String::from_utf8_lossy(it.value.as_ref().unwrap()).into();
+        check(answer, records.iter().map(text).collect());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_that_is_sent_again_during_an_import_stores_no_record_twice() {
+    let again = async |router: &mut Router, page: &Value| {
+        call(router, "POST", "/v1/topics/orders/partitions/0/batches", page.clone()).await;
+    };
+    race(again, |answer, values| {
+        assert!(answer["conflict"].is_null() && values == ["a", "b"], "{answer} {values:?}");
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_import_deletes_no_record_that_is_produced_meanwhile() {
+    let produce = async |router: &mut Router, _: &Value| {
+        let body = json!({"records": [{"value": "own"}]});
+        assert_eq!(call(router, "POST", "/v1/topics/orders/records", body).await.0, 200);
+    };
+    race(produce, |answer, values| {
+        assert!(values.iter().any(|value| value == "own"), "{values:?}");
+        assert_eq!(values.len() == 3, answer["conflict"].is_null(), "{answer} {values:?}");
+    })
+    .await;
 }

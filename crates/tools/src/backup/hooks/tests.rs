@@ -15,7 +15,7 @@ const PHOTOS: Backup = Backup {
         bytes => Ok(bytes as u64),
     },
     size_label: None,
-    restore_block: |_, _| unreachable!("these tests restore no backup"),
+    restorer: || unreachable!("these tests restore no backup"),
 };
 const NOTES: Backup = Backup { flag: "without-notes", block_kind: 30, buckets: &[], ..PHOTOS };
 

@@ -1,0 +1,208 @@
+use super::*;
+use crate::compaction::compact;
+use crate::held::{CheckPolicy, Checker, Held, Waiting};
+use crate::tests::{partition, record};
+use crate::{Partition, Record, SERVICE, Topic, Topics};
+use axum::http::{Request, Response};
+use futures_util::future::BoxFuture;
+use handle::db::Range;
+use kit::cli::HttpAccess;
+use std::sync::Arc;
+use tokio::runtime::{Builder, Runtime};
+use tower_service::Service;
+
+const COMPACTED: &[(&str, &str)] = &[
+    ("cleanup.policy", "compact"),
+    ("segment.ms", "1"),
+    ("min.cleanable.dirty.ratio", "0"),
+    ("delete.retention.ms", "1000"),
+];
+
+/// A node with one partition, which a command reaches through its routes.
+struct Node {
+    runtime: Runtime,
+    topics: Topics,
+    partition: Partition,
+}
+
+impl Node {
+    fn new(config: &[(&str, &str)]) -> Node {
+        let runtime = Builder::new_current_thread().enable_time().start_paused(true).build();
+        let runtime = runtime.unwrap();
+        let (topics, partition) = runtime.block_on(partition(config));
+        Node { runtime, topics, partition }
+    }
+
+    fn produce(&self, records: &[(&str, &str)]) {
+        for (key, value) in records {
+            self.runtime.block_on(self.partition.produce(&[record(key, value, 0)])).unwrap();
+        }
+    }
+
+    fn wait(&self, seconds: u64) {
+        self.runtime.block_on(async { tokio::time::sleep(Duration::from_secs(seconds)).await });
+    }
+
+    /// Two passes, of which the second drops the tombstones that are due.
+    fn compact(&self) {
+        for _ in 0..2 {
+            self.runtime.block_on(compact(&self.topics, &self.partition)).unwrap();
+            self.wait(15);
+        }
+    }
+
+    /// Saves the records, and runs `meanwhile` after the first block.
+    fn save(&self, export: &Export, meanwhile: impl FnOnce()) -> Vec<Bytes> {
+        let mut saved = Saved(Vec::new(), Some(meanwhile));
+        export.save_all(self, &mut saved).unwrap();
+        saved.0
+    }
+
+    fn empty(&self) {
+        let db = self.topics.database();
+        self.runtime.block_on(db.delete_logs(self.partition.topic().id)).unwrap();
+    }
+
+    fn restore(&self, blocks: &[Bytes]) -> Vec<Failed> {
+        let mut import = Import::default();
+        blocks.iter().for_each(|block| import.store(self, block.clone()).unwrap());
+        import.conflicts()
+    }
+
+    fn keys(&self) -> String {
+        let (mut keys, mut offset) = (Vec::new(), 0);
+        loop {
+            let found = self.runtime.block_on(self.partition.fetch(offset, 100, 0)).unwrap();
+            keys.extend(found.records.into_iter().filter_map(|record| record.key).flatten());
+            if std::mem::replace(&mut offset, found.next) == found.next {
+                return String::from_utf8(keys).unwrap();
+            }
+        }
+    }
+}
+
+impl Session for Node {
+    fn send(&self, request: Request<Bytes>, _: Duration) -> Result<Response<Bytes>, Failed> {
+        self.runtime.block_on(async {
+            let context = kit::testing::context(&SERVICE, self.topics.database().clone());
+            let mut request = request.map(axum::body::Body::from);
+            request.extensions_mut().insert(kit::testing::connection());
+            let response = crate::http::routes(&context, &self.topics).call(request).await;
+            let (head, body) = response.unwrap().into_parts();
+            Ok(Response::from_parts(head, axum::body::to_bytes(body, usize::MAX).await.unwrap()))
+        })
+    }
+
+    fn access(&self) -> Result<HttpAccess, Failed> {
+        unreachable!("no other program takes part")
+    }
+}
+
+struct Saved<F>(Vec<Bytes>, Option<F>);
+
+impl<F: FnOnce()> Blocks for Saved<F> {
+    fn put(&mut self, block: Bytes) -> Result<(), Failed> {
+        self.0.push(block);
+        self.1.take().into_iter().for_each(|meanwhile| meanwhile());
+        Ok(())
+    }
+}
+
+struct NoProducers;
+
+impl Checker for NoProducers {
+    fn ask<'a>(&'a self, _: &'a Topic, _: &'a Waiting, _: Record) -> BoxFuture<'a, bool> {
+        Box::pin(async { false })
+    }
+
+    fn parked(&self, _: &Topic, _: &Waiting) {}
+}
+
+#[test]
+fn a_key_that_is_overwritten_and_compacted_during_a_backup_is_saved() {
+    // Each of these values fills a page.
+    let (node, large) = (Node::new(COMPACTED), &"x".repeat(1_200_000)[..]);
+    node.produce(&[("a", large), ("b", large), ("k", "old"), ("c", large)]);
+    let blocks = node.save(&Export::default(), || {
+        node.produce(&[("d", large), ("k", "new")]);
+        node.compact();
+    });
+    node.empty();
+    assert!(node.restore(&blocks).is_empty());
+    assert_eq!(node.keys(), "abcdk");
+}
+
+#[test]
+fn a_key_that_is_deleted_during_a_backup_is_saved_with_its_tombstone() {
+    let (node, large) = (Node::new(COMPACTED), &"x".repeat(1_200_000)[..]);
+    node.produce(&[("k", "old"), ("a", large), ("b", large), ("k", ""), ("c", "last")]);
+    let blocks = node.save(&Export::default(), || node.compact());
+    node.wait(300);
+    node.compact();
+    assert_eq!(node.keys(), "abc");
+    node.empty();
+    node.restore(&blocks);
+    assert_eq!(node.keys(), "kabkc");
+}
+
+#[test]
+fn a_merge_names_the_keys_whose_tombstones_have_expired() {
+    let node = Node::new(COMPACTED);
+    let large = &"x".repeat(1_200_000)[..];
+    let history =
+        [("g", "gone"), ("o", "old"), ("a", large), ("b", large), ("g", ""), ("o", "new")];
+    node.produce(&history);
+    node.compact();
+    let blocks = node.save(&Export::default(), || ());
+    assert_eq!((node.keys(), blocks.len()), ("abo".into(), 2));
+    for (own_records, is_stale) in [(0, false), (1, true), (4, true), (5, false), (6, false)] {
+        node.empty();
+        node.produce(&history[..own_records]);
+        for _ in 0..2 {
+            let conflicts = format!("{:?}", node.restore(&blocks));
+            let is_named = conflicts.contains("(1 in all)") && conflicts.contains(r#""g""#);
+            assert!(if is_stale { is_named } else { conflicts == "[]" }, "{own_records} {conflicts}");
+        }
+    }
+}
+
+#[test]
+fn a_message_that_is_released_during_a_backup_is_released_once_after_the_restore() {
+    for (earlier, expected) in [("", "pm"), ("e", "epm")] {
+        let node = Node::new(&[]);
+        let (db, held) = (node.topics.database(), Held::new(&node.topics));
+        let delay = |id, key, delay_ms: u64| {
+            node.runtime.block_on(async {
+                let due_ms = node.topics.now_ms().await.unwrap() + delay_ms;
+                held.delay(&node.partition, id, &record(key, "v", 0), due_ms).await.unwrap();
+            })
+        };
+        node.runtime.block_on(async {
+            let peers = kit::testing::context(&SERVICE, db.clone()).peers();
+            let policy = CheckPolicy { interval_ms: 1_000, checks_max: 1 };
+            db.spawn(held.clone().run(peers, Arc::new(NoProducers), policy));
+        });
+        if !earlier.is_empty() {
+            delay(1, earlier, 0);
+        }
+        delay(2, "m", 60_000);
+        node.wait(30);
+        let rows = node.runtime.block_on(db.range(&held::BUCKET, &Range::prefix(""))).unwrap();
+        let mut export = Export::default();
+        rows.iter().for_each(|(key, value)| export.see_row(key, value));
+        node.wait(60);
+        node.produce(&[("p", "plain")]);
+        assert_eq!(node.keys(), format!("{earlier}mp"));
+        let blocks = node.save(&export, || ());
+
+        node.empty();
+        node.runtime.block_on(db.delete_range(&held::BUCKET, &Range::prefix(""))).unwrap();
+        node.restore(&blocks);
+        // A timer's row comes after its record and the release row.
+        for (key, value) in rows {
+            node.runtime.block_on(db.set(&held::BUCKET, key, value)).unwrap();
+        }
+        node.wait(60);
+        assert_eq!(node.keys(), expected);
+    }
+}

@@ -1,0 +1,42 @@
+//! What the snapshot of a backup says about releases.
+//!
+//! Records are saved after the snapshot, so they may include a message that the snapshot still
+//! holds. A restored cluster would release it a second time. A backup therefore leaves out the
+//! batches whose release had not finished in the snapshot.
+
+use super::release::Release;
+use super::rows::{BODY, RELEASE};
+use bytes::Bytes;
+use handle::db::log::LogId;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The rows of `_held` in a snapshot, as far as they concern releases.
+#[derive(Debug, Default)]
+pub struct Snapshot {
+    /// The topics that have held messages.
+    holding: BTreeSet<u128>,
+    /// Each partition's release row, unless this version cannot read it.
+    releases: BTreeMap<LogId, Option<Release>>,
+}
+
+impl Snapshot {
+    pub fn add_row(&mut self, key: &[u8], value: &Bytes) {
+        let Some((&tag, ids)) = key.split_first() else { return };
+        let [topic, second, ..] = ids.as_chunks().0 else { return };
+        let set = u128::from_be_bytes(*topic);
+        if tag == BODY {
+            self.holding.insert(set);
+        } else if tag == RELEASE {
+            let log = LogId { set, partition: u128::from_be_bytes(*second) as u32 };
+            self.releases.insert(log, Release::decode(value.clone()).ok());
+        }
+    }
+
+    /// Whether a batch may have messages that the snapshot holds. `producer` must be the log's
+    /// releasing producer at a time after the snapshot.
+    pub fn may_hold(&self, log: LogId, producer: u64, sequence: u32) -> bool {
+        let is_later = |at: &Release| at.producer != producer || at.sequence <= sequence;
+        self.holding.contains(&log.set)
+            && self.releases.get(&log).is_none_or(|row| row.as_ref().is_some_and(is_later))
+    }
+}
