@@ -166,6 +166,27 @@ fn an_interrupted_merge_of_tables_into_keys_can_be_repeated() {
 }
 
 #[test]
+fn every_node_says_that_an_abandoned_restore_blocks_sql() {
+    let (old, new) = (SqlServers::start(1), SqlServers::start(3));
+    old.query(0, SHOP);
+    redis(&old.servers, "ID.CREATE orders SNOWFLAKE");
+    let bytes = fs::read(backup(&old.servers, "all")).unwrap();
+    let end = bytes.windows(6).rposition(|word| word == b"orders").unwrap();
+    assert_eq!(run(&new.servers, "restore - --without-tree --merge", &bytes[..end]).0, 1);
+    std::thread::scope(|scope| {
+        for node in 0..3 {
+            let new = &new;
+            scope.spawn(move || {
+                wait::until("the reason", wait::READY * 2, || {
+                    let said = new.try_query(node, "CREATE DATABASE late").unwrap_err();
+                    said.contains("a restore has not finished").then_some(())
+                });
+            });
+        }
+    });
+}
+
+#[test]
 fn a_merge_keeps_what_topics_and_transactions_have_done_since_the_backup() {
     let servers = Servers::start(1);
     let send = |body: &str| {
@@ -238,7 +259,7 @@ fn a_merge_of_a_diverged_topic_keeps_its_settings_and_says_that_records_are_miss
         tell(&one.servers, &format!("topic {line}"));
     }
     tell(&other.servers, &format!("restore {} --without-tree", backup(&one.servers, "first")));
-    for line in ["produce t skipped", "produce t beyond"] {
+    for line in ["produce t skipped", "produce t beyond", "set t --partitions 2", "produce t more --partition 1"] {
         tell(&one.servers, &format!("topic {line}"));
     }
     one.query(0, SHOP);
@@ -249,7 +270,9 @@ fn a_merge_of_a_diverged_topic_keeps_its_settings_and_says_that_records_are_miss
     let line = format!("restore {} --without-tree --merge", backup(&one.servers, "second"));
     let (code, said) = run(&other.servers, &line, b"");
     assert!(code == 5 && said.contains("partition 0, offset 1"), "{said}");
-    assert_eq!(tell(&other.servers, "topic consume t"), "shared\nown\nbeyond\n");
+    let consumed = tell(&other.servers, "topic consume t");
+    assert_eq!(consumed.replacen("more\n", "", 1), "shared\nown\nbeyond\n");
+    assert!(consumed.contains("more\n"), "{consumed}");
     let topic = call(&other.servers, "GET", "/v1/topics/t", &json!({}));
     assert_eq!(topic["config"]["retention.ms"], "-1");
     assert_eq!(other.query(0, "SELECT SUM(cents) FROM shop.pay"), "300\n");
