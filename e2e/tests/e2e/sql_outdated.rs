@@ -65,7 +65,7 @@ fn outdated_indexes_give_right_results_and_are_repaired_when_all_nodes_are_up() 
     assert_eq!(index_of(&nodes, words), "NULL");
     assert_eq!(index_of(&nodes, "SELECT * FROM users WHERE city = 'Oslo'"), "city");
     let by_email = "SELECT * FROM users WHERE LOWER(email) = 'ann@example.com'";
-    assert_eq!(index_of(&nodes, by_email), "email");
+    assert_eq!(index_of(&nodes, by_email), "NULL");
     assert_duplicate(&nodes, "INSERT INTO users (id, email) VALUES (3, 'ANN@example.com')");
 
     // The stale entries 10 and 20 name a row with another value, and a deleted row.
@@ -86,7 +86,7 @@ fn outdated_indexes_give_right_results_and_are_repaired_when_all_nodes_are_up() 
 
     let gtids = query(&nodes, "SELECT @@gtid_executed");
     nodes.servers.start(2);
-    for (select, index) in [(codes, "code"), (doubled, "doubled"), (words, "ss")] {
+    for (select, index) in [(codes, "code"), (doubled, "doubled"), (by_email, "email"), (words, "ss")] {
         await_index(&nodes, select, index);
     }
     ["words", "codes", "users"].into_iter().for_each(|table| assert_sound(&nodes, table));

@@ -13,11 +13,11 @@ use crate::syntax::tokenize;
 
 /// The revision of this evaluator. Raise it in a release that changes the result of an expression,
 /// and check [`STABLE_WORDS`].
-pub const REVISION: u32 = 1;
+pub const REVISION: u32 = 2;
 
 /// The functions and keywords that give the same results for text and JSON in every revision.
 const STABLE_WORDS: &[&str] =
-    &["as", "cast", "char", "charset", "collate", "json_extract", "json_unquote", "lcase", "lower"];
+    &["as", "cast", "char", "charset", "collate", "json_extract", "json_unquote"];
 
 /// Returns whether the index may have entries that another evaluator has computed.
 pub fn is_outdated(table: &Table, index: &Index) -> bool {

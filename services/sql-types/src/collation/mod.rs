@@ -3,6 +3,7 @@
 //! A collation maps a string to a sequence of weights, and strings compare as their weights do.
 //! The older collations pad: they compare as if endless spaces followed each string.
 
+mod case;
 mod charset;
 mod like;
 mod weights;

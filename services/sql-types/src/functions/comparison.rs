@@ -152,7 +152,8 @@ fn extreme(c: &Call, wanted: Ordering) -> Result<Value> {
     };
     let mut best = argument(0);
     for value in (1..c.count()).map(argument) {
-        if comparator.compare(&value, &best, c.cx)? == Some(wanted) {
+        // Of equal values, LEAST takes the first and GREATEST the last.
+        if comparator.compare(&value, &best, c.cx)?.map(Ordering::is_ge) == Some(wanted.is_gt()) {
             best = value;
         }
     }

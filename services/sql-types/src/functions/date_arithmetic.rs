@@ -4,7 +4,7 @@ use super::call::{Binding, Call, integer, nullable_integer};
 use super::dates::{UNIX_MICROS_MAX, time_result};
 use super::{Definition, define};
 use crate::time::interval::{Field, Interval, Unit};
-use crate::time::{SECOND, parse};
+use crate::time::{DAY, SECOND, parse};
 use crate::{DateTime, Error, Kind, Result, Time, TimeZone, Type, Value};
 
 pub(super) const FUNCTIONS: &[Definition] = &[
@@ -108,7 +108,9 @@ fn time_sum_type(b: &mut Binding) -> Result<Type> {
 }
 
 fn add_time(c: &Call, sign: i64) -> Result<Value> {
-    let Some(amount) = c[1].to_time(c.cx)?.filter(|_| with_date(c, 1).is_none()) else {
+    // A value of a date's type gives its time of day. A string or a number must have no date.
+    let is_time = c.site.types[1].has_date() || with_date(c, 1).is_none();
+    let Some(amount) = c[1].to_time(c.cx)?.filter(|_| is_time) else {
         return Ok(Value::Null);
     };
     if c.ty.kind == Kind::DateTime || c.ty.kind != Kind::Time && with_date(c, 0).is_some() {
@@ -132,11 +134,17 @@ fn add_time(c: &Call, sign: i64) -> Result<Value> {
 fn time_difference(c: &Call) -> Result<Value> {
     // Beside a DATE, the other argument must be a date without a time of day.
     let day = |at: usize| Some(c[at].read_datetime(c.cx).filter(|date| !date.has_time)?.value);
+    // The month 0 has 31 days and lies before January.
+    let total = |date: DateTime| match (date.year, date.month) {
+        (0, 0) => date.time().micros,
+        (_, 0) => date.total_micros() - 31 * DAY,
+        _ => date.total_micros(),
+    };
     let micros = match (with_date(c, 0), with_date(c, 1)) {
         _ if c.site.types.iter().any(|ty| ty.kind == Kind::Date) => {
-            day(0).zip(day(1)).map(|(a, b)| a.total_micros() - b.total_micros())
+            day(0).zip(day(1)).map(|(a, b)| total(a) - total(b))
         }
-        (Some(a), Some(b)) => Some(a.total_micros() - b.total_micros()),
+        (Some(a), Some(b)) => Some(total(a) - total(b)),
         (None, None) => {
             c[0].to_time(c.cx)?.zip(c[1].to_time(c.cx)?).map(|(a, b)| a.micros - b.micros)
         }

@@ -72,10 +72,7 @@ pub(super) const FUNCTIONS: &[Definition] = &[
             (month != 0).then_some(Value::Date(last)).into()
         })
     }),
-    define("from_days", (1, 1), date_type, |c| {
-        let date = DateTime::from_micros(c.integer(0)?.max(1).saturating_mul(DAY), 0);
-        Ok(date.map(|date| Value::Date(if date.year == 0 { <_>::default() } else { date })).into())
-    }),
+    define("from_days", (1, 1), date_type, from_days),
     define("makedate", (2, 2), date_type, make_date),
     define("maketime", (3, 3), |b| Ok(Type::time(b.ty(2).as_number().scale)), make_time),
     define(
@@ -256,6 +253,15 @@ fn extract(c: &Call) -> Result<Value> {
     Ok(Value::Int(if time.micros < 0 { -digits } else { digits }))
 }
 
+/// MySQL gives the zero date for a day outside its range, except for the first 75 after 9999.
+fn from_days(c: &Call) -> Result<Value> {
+    let day @ 366..3_652_500 = c.integer(0)? else { return Ok(Value::Date(DateTime::default())) };
+    match DateTime::from_micros(day * DAY, 0) {
+        Some(date) => Ok(Value::Date(date)),
+        None => c.null_with(Error::new(1441, "Datetime function: from_days field overflow")),
+    }
+}
+
 fn make_date(c: &Call) -> Result<Value> {
     let (year @ 0..=9999, day @ 1..=3_660_000) = (c.integer(0)?, c.integer(1)?) else {
         return Ok(Value::Null);
@@ -267,7 +273,8 @@ fn make_date(c: &Call) -> Result<Value> {
 
 fn make_time(c: &Call) -> Result<Value> {
     let (hour, minute, micros) = (c.integer(0)?.clamp(-839, 839), c.integer(1)?, micros(c, 2)?);
-    let is_valid = (0..60).contains(&minute) && (0..MINUTE).contains(&micros);
+    let rounds_up = micros == MINUTE && c.double(2)? < 60.0;
+    let is_valid = (0..60).contains(&minute) && ((0..MINUTE).contains(&micros) || rounds_up);
     let sign = if hour < 0 { -1 } else { 1 };
     let time = || Time { micros: hour * HOUR + sign * (minute * MINUTE + micros), digits: 6 };
     time_result(c, is_valid.then(time))

@@ -16,6 +16,8 @@ mod math;
 mod network;
 mod operand;
 mod regexp;
+mod regexp_folding;
+mod regexp_pattern;
 mod regexp_syntax;
 mod strings;
 #[cfg(test)]
@@ -132,7 +134,7 @@ enum Memory {
     #[default]
     Empty,
     /// The last pattern, with its flags, and its compiled form.
-    Pattern(String, Arc<regex::Regex>),
+    Pattern(String, Arc<regexp_pattern::Pattern>),
     /// When the statement began, and the state of the generator of `RAND(seed)`.
     Sequence(Option<(i64, [u64; 2])>),
 }

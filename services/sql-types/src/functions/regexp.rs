@@ -2,11 +2,10 @@
 //! MySQL's ICU has, are refused.
 
 use super::call::{Binding, Call, boolean, nullable_integer};
-use super::regexp_syntax::{FINAL_BREAK, translate};
+use super::regexp_pattern::Pattern;
+use super::regexp_syntax::Flags;
 use super::{Definition, Memory, define};
-use crate::{Collation, Error, Result, Type, Value};
-use regex::{Regex, RegexBuilder};
-use std::ops::Range;
+use crate::{Charset, Collation, Error, Result, Type, Value};
 use std::sync::{Arc, PoisonError};
 
 pub(super) const FUNCTIONS: &[Definition] = &[
@@ -14,7 +13,10 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         "regexp,rlike,regexp_like",
         (2, 3),
         |b| bind(b).and(boolean(b)),
-        |c| Ok(compile(c, 2)?.is_match(&c.text(0)).into()),
+        |c| {
+            let text = characters(c, 0);
+            Ok(compile(c, 2)?.for_text(&text)?.is_match(&text)?.into())
+        },
     ),
     define("regexp_instr", (2, 6), |b| bind(b).and(nullable_integer(b)), position),
     define(
@@ -22,16 +24,13 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         (2, 5),
         |b| bind(b).and(b.string(..2, b.characters(0))),
         |c| {
-            let (text, regex) = (c.text(0), compile(c, 4)?);
-            let found = matches(&regex, &text, start(c, &text, 2)?).nth(occurrence(c)?);
-            found.map_or(Ok(Value::Null), |groups| c.string(text[groups[0].clone()].to_owned()))
+            let (text, pattern) = (characters(c, 0), compile(c, 4)?);
+            let found = pattern.for_text(&text)?.find(&text, start(c, &text, 2)?, occurrence(c)?)?;
+            found.map_or(Ok(Value::Null), |groups| c.string(bytes(c, &text[groups[0].clone()])))
         },
     ),
     define("regexp_replace", (3, 6), |b| bind(b).and(b.string(..2, u32::MAX.into())), replace),
 ];
-
-/// The most memory of a compiled pattern.
-const PATTERN_BYTES_MAX: usize = 4 << 20;
 
 fn bind(b: &mut Binding) -> Result<Type> {
     let (text, pattern) = (b.ty(0), b.ty(1));
@@ -46,52 +45,49 @@ fn bind(b: &mut Binding) -> Result<Type> {
     b.string(..2, 0)
 }
 
-fn compile(c: &Call, flags_at: usize) -> Result<Arc<Regex>> {
-    let (pattern, flags) = (c.text(1), c.arguments.get(flags_at).map(|f| f.to_text(c.cx)));
+/// An argument as text. As in MySQL, each byte of a binary string is a character of latin1.
+fn characters(c: &Call, at: usize) -> String {
+    match c.site.collation {
+        Collation::Binary => String::from_utf8_lossy(&Charset::Latin1.decode(&c.bytes(at))).into(),
+        _ => c.text(at),
+    }
+}
+
+/// The reverse of [`characters`], for a result.
+fn bytes(c: &Call, text: &str) -> Vec<u8> {
+    match c.site.collation {
+        Collation::Binary => Charset::Latin1.encode(text.as_bytes()).into_owned(),
+        _ => text.into(),
+    }
+}
+
+fn compile(c: &Call, flags_at: usize) -> Result<Arc<Pattern>> {
+    let (pattern, flags) = (characters(c, 1), c.arguments.get(flags_at).map(|f| f.to_text(c.cx)));
     let key = format!("{flags:?}{pattern}");
     let mut memory = c.site.memory.lock().unwrap_or_else(PoisonError::into_inner);
-    if let Memory::Pattern(known, regex) = &*memory
+    if let Memory::Pattern(known, compiled) = &*memory
         && *known == key
     {
-        return Ok(regex.clone());
+        return Ok(compiled.clone());
     }
     if pattern.is_empty() {
         return Err(Error::new(3685, "Illegal argument to a regular expression."));
     }
-    let flags = flags.unwrap_or_default();
-    let mut builder = RegexBuilder::new(&translate(&pattern, &flags)?);
-    builder
-        .crlf(true)
-        .size_limit(PATTERN_BYTES_MAX)
-        .case_insensitive(c.site.collation.name().ends_with("_ci"));
-    for flag in flags.chars() {
-        match flag {
-            'c' | 'i' => builder.case_insensitive(flag == 'i'),
-            'm' => builder.multi_line(true),
-            'n' => builder.dot_matches_new_line(true),
-            'u' => builder.crlf(false),
+    let letters = flags.unwrap_or_default();
+    let ignores_case = c.site.collation.name().ends_with("_ci");
+    let mut flags = Flags { ignores_case, ..Flags::default() };
+    for letter in letters.chars() {
+        match letter {
+            'c' | 'i' => flags.ignores_case = letter == 'i',
+            'm' => flags.multi_line = true,
+            'n' => flags.dot_matches_all = true,
+            'u' => flags.unix_lines = true,
             _ => return Err(Error::wrong_arguments(c.site.name)),
-        };
+        }
     }
-    let regex = Arc::new(builder.build().map_err(|error| refusal(&error.to_string()))?);
-    *memory = Memory::Pattern(key, regex.clone());
-    Ok(regex)
-}
-
-fn refusal(error: &str) -> Error {
-    let reason = error.lines().last().unwrap_or_default().trim_start_matches("error: ");
-    match reason {
-        _ if reason.contains("not supported") => {
-            Error::unsupported("look-around and back-references in regular expressions")
-        }
-        _ if reason.contains("group") => {
-            Error::new(3691, "Mismatched parenthesis in regular expression.")
-        }
-        "unclosed character class" => {
-            Error::new(3696, "The regular expression contains an unclosed bracket expression.")
-        }
-        _ => Error::new(3688, format!("Syntax error in regular expression: {reason}")),
-    }
+    let compiled = Arc::new(Pattern::new(pattern, flags)?);
+    *memory = Memory::Pattern(key, compiled.clone());
+    Ok(compiled)
 }
 
 fn out_of_bounds() -> Error {
@@ -111,39 +107,19 @@ fn occurrence(c: &Call) -> Result<usize> {
     Ok(c.integer_or(3, 1)?.max(1) as usize - 1)
 }
 
-/// The matches from the offset `start` on, each as the ranges of its groups. As in ICU, an empty
-/// match may directly follow another.
-fn matches(regex: &Regex, text: &str, start: usize) -> impl Iterator<Item = Vec<Range<usize>>> {
-    let (mut next, mut locations) = (Some(start), regex.capture_locations());
-    let is_break = |name: Option<&str>| name.is_some_and(|name| name.starts_with(FINAL_BREAK));
-    let (breaks, groups): (Vec<_>, Vec<_>) =
-        regex.capture_names().enumerate().partition(|(_, name)| is_break(*name));
-    std::iter::from_fn(move || {
-        let whole = regex.captures_read_at(&mut locations, text, next?)?;
-        let line_break = breaks.iter().find_map(|(at, _)| locations.get(*at));
-        let end = line_break.map_or(whole.end(), |(start, _)| start);
-        next = match text[end..].chars().next() {
-            _ if whole.start() < end => Some(end),
-            following => following.map(|character| end + character.len_utf8()),
-        };
-        let range = |(from, to): (usize, usize)| from.min(end)..to.min(end);
-        Some(groups.iter().map(|(at, _)| locations.get(*at).map_or(0..0, range)).collect())
-    })
-}
-
 fn position(c: &Call) -> Result<Value> {
-    let (text, regex) = (c.text(0), compile(c, 5)?);
+    let (text, pattern) = (characters(c, 0), compile(c, 5)?);
     let (start, wants_end @ (0 | 1)) = (start(c, &text, 2)?, c.integer_or(4, 0)?) else {
         return Err(Error::wrong_arguments("regexp_instr: return_option must be 1 or 0."));
     };
-    let found = matches(&regex, &text[start..], 0).nth(occurrence(c)?);
+    let found = pattern.for_text(&text)?.find(&text[start..], 0, occurrence(c)?)?;
     let offset =
         found.map(|groups| start + if wants_end == 1 { groups[0].end } else { groups[0].start });
     Ok(Value::Int(offset.map_or(0, |offset| text[..offset].chars().count() as i64 + 1)))
 }
 
 fn replace(c: &Call) -> Result<Value> {
-    let (text, regex, replacement) = (c.text(0), compile(c, 5)?, c.text(2));
+    let (text, pattern, replacement) = (characters(c, 0), compile(c, 5)?, characters(c, 2));
     let start = start(c, &text, 3)?;
     let (skipped, taken) = match c.integer_or(4, 0)? {
         _ if text.is_empty() => (0, 0),
@@ -151,23 +127,28 @@ fn replace(c: &Call) -> Result<Value> {
         nth => (nth.max(1) as usize - 1, 1),
     };
     let (mut out, mut done, limit) = (String::new(), 0, c.cx.max_allowed_packet);
-    for groups in matches(&regex, &text, start).skip(skipped).take(taken) {
+    let matches = pattern.for_text(&text)?.matches(&text, start);
+    for (number, groups) in matches.take(skipped.saturating_add(taken)).enumerate() {
+        let groups = groups?;
+        if number < skipped {
+            continue;
+        }
         out += &text[done..groups[0].start];
         done = groups[0].end;
         let groups: Vec<&str> = groups.into_iter().map(|range| &text[range]).collect();
         expand(&replacement, &groups, limit, &mut out)?;
     }
     out += &text[done..];
-    c.bounded(out.len(), || out.into_bytes())
+    c.bounded(out.len(), || bytes(c, &out))
 }
 
-/// Appends a replacement, in which `$1` is a group and a backslash quotes. Stops beyond `limit`.
+/// Appends a replacement, in which `$1` is a group. Stops beyond `limit`.
 fn expand(replacement: &str, groups: &[&str], limit: usize, out: &mut String) -> Result<()> {
     let digit = |character: &char| character.to_digit(10).map(|digit| digit as usize);
     let mut characters = replacement.chars().peekable();
     while let Some(character) = characters.next().filter(|_| out.len() <= limit) {
         match character {
-            '\\' => out.extend(characters.next()),
+            '\\' => out.extend(unescape(&mut characters)),
             '$' => {
                 let invalid = || Error::new(3887, "A capture group has an invalid name.");
                 let mut number = characters.next().as_ref().and_then(digit).ok_or_else(invalid)?;
@@ -184,4 +165,18 @@ fn expand(replacement: &str, groups: &[&str], limit: usize, out: &mut String) ->
         }
     }
     Ok(())
+}
+
+/// Reads what follows a backslash in a replacement: `u0041`, `U00000041` or any one character.
+fn unescape(characters: &mut (impl Iterator<Item = char> + Clone)) -> Option<char> {
+    let (first, mut ahead) = (characters.next()?, characters.clone());
+    let count = match first {
+        'u' => 4,
+        'U' => 8,
+        _ => return Some(first),
+    };
+    let code = (0..count).try_fold(0, |code, _| Some(code << 4 | ahead.next()?.to_digit(16)?));
+    let Some(character) = code.and_then(char::from_u32) else { return Some(first) };
+    *characters = ahead;
+    Some(character)
 }

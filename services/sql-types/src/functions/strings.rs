@@ -2,7 +2,7 @@
 
 use super::call::{Binding, Call, integer};
 use super::{Definition, MANY, bit_pattern, define};
-use crate::{Charset, Coercibility, Collation, Kind, Result, Type, Value};
+use crate::{Coercibility, Collation, Kind, Result, Type, Value};
 use bytes::Bytes;
 
 pub(super) const FUNCTIONS: &[Definition] = &[
@@ -23,10 +23,8 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         _ => join(c, 1..c.count(), &c.bytes(0)),
     })
     .taking_null(),
-    define("upper,ucase", (1, 1), same_type, |c| map_case(c, uppercase)),
-    define("lower,lcase", (1, 1), same_type, |c| {
-        map_case(c, |x| x.to_lowercase().next().unwrap_or(x))
-    }),
+    define("upper,ucase", (1, 1), same_type, |c| map_case(c, Collation::to_upper)),
+    define("lower,lcase", (1, 1), same_type, |c| map_case(c, Collation::to_lower)),
     define("reverse", (1, 1), same_type, |c| {
         let text = c.bytes(0);
         let mut characters: Vec<&[u8]> = c.site.collation.characters(&text).collect();
@@ -195,19 +193,11 @@ fn join(c: &Call, which: impl Iterator<Item = usize>, separator: &[u8]) -> Resul
     c.bounded(parts.iter().map(Bytes::len).sum::<usize>() + separators, || parts.join(separator))
 }
 
-/// MySQL maps each character to exactly one, so `ß` stays what it is. Its version of Unicode has
-/// no capitals for Georgian.
-fn uppercase(character: char) -> char {
-    let mut mapped = character.to_uppercase();
-    let is_kept = mapped.len() != 1 || ('\u{10D0}'..='\u{10FF}').contains(&character);
-    if is_kept { character } else { mapped.next().unwrap_or(character) }
-}
-
-fn map_case(c: &Call, map: fn(char) -> char) -> Result<Value> {
-    match c.ty.charset() {
-        Charset::Binary => c.string(c.bytes(0)),
-        charset => {
-            let map = |x| Some(map(x)).filter(|&mapped| charset.contains(mapped)).unwrap_or(x);
+fn map_case(c: &Call, map: fn(Collation, char) -> char) -> Result<Value> {
+    match c.ty.collation {
+        Collation::Binary => c.string(c.bytes(0)),
+        collation => {
+            let map = |character| map(collation, character);
             c.string(String::from_utf8_lossy(&c.bytes(0)).chars().map(map).collect::<String>())
         }
     }

@@ -4,6 +4,9 @@ use super::Json;
 use crate::number::double_text;
 use std::fmt;
 
+/// MySQL breaks Base64 into lines of 76 characters.
+const BASE64_LINE_BYTES: usize = 57;
+
 impl fmt::Display for Json {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write(self, 0, f)
@@ -31,7 +34,8 @@ fn write(json: &Json, depth: usize, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         Json::DateTime(time) => write!(f, "\"{time}\""),
         Json::Time(time) => write!(f, "\"{time}\""),
         Json::Opaque(code, bytes) => {
-            write!(f, "\"base64:type{code}:{}\"", base::base64::encode(bytes))
+            let lines = Vec::from_iter(bytes.chunks(BASE64_LINE_BYTES).map(base::base64::encode));
+            write!(f, "\"base64:type{code}:{}\"", lines.join("\\n"))
         }
         Json::Array(_) => write_children(json, ["[", "]"], depth, f),
         Json::Object(_) => write_children(json, ["{", "}"], depth, f),

@@ -57,7 +57,10 @@ pub(crate) fn datetime(text: &[u8], zone: &TimeZone) -> Option<Parsed> {
     if let Some(offset) = offset {
         value = zone.to_local(shift(value, -offset));
     }
-    Some(Parsed { value, has_time: count > 3, has_garbage: offset.is_none() && !rest.is_empty() })
+    // A fraction that rounds up beyond the calendar is lost.
+    let overflows = micros == SECOND && fields == [9999, 12, 31, 23, 59, 59];
+    let has_garbage = overflows || (offset.is_none() && !rest.is_empty());
+    Some(Parsed { value, has_time: count > 3, has_garbage })
 }
 
 /// Reads `YYMMDD`, `YYYYMMDD`, `YYMMDDhhmmss` or `YYYYMMDDhhmmss`.

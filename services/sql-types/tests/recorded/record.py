@@ -76,6 +76,19 @@ def weights(cursor: Any, question: str) -> str:
     return str(zlib.crc32(b"".join(weight + b"," for (weight,) in cursor)))
 
 
+def cases(cursor: Any, question: str) -> str:
+    """Sums up the upper and the lower case of the code points below a limit."""
+    collation, limit = question.split()
+    points = [x for x in range(int(limit)) if not 0xD800 <= x < 0xE000]
+    # MySQL cuts off a result that has more bytes than its argument, so spaces make room.
+    cursor.execute(
+        "SELECT LEFT(UPPER(s), 1), LEFT(LOWER(s), 1) FROM (SELECT CONCAT(CONVERT(CHAR(x USING"
+        f" utf32) USING {collation.split('_')[0]}), '  ') COLLATE {collation} AS s"
+        f" FROM JSON_TABLE('{points}', '$[*]' COLUMNS (x INT PATH '$')) t) padded"
+    )
+    return str(zlib.crc32(b"".join(upper + lower for upper, lower in cursor)))
+
+
 def main() -> None:
     """Rewrites the named files, or all."""
     port = int(sys.argv[1])
@@ -86,7 +99,7 @@ def main() -> None:
     cursor.execute("CREATE DATABASE IF NOT EXISTS recording")
     cursor.execute("USE recording")
     cursor.execute("SET time_zone = '+00:00', timestamp = 1700000000")
-    for ask in (expressions, columns, orders, weights):
+    for ask in (expressions, columns, orders, weights, cases):
         if sys.argv[2:] and ask.__name__ not in sys.argv[2:]:
             continue
         path = Path(__file__).with_name(f"{ask.__name__}.txt")

@@ -93,6 +93,29 @@ fn characters_weigh_what_they_weigh_in_mysql() {
     });
 }
 
+/// The question is a collation and a number of code points, and the answer is the CRC-32 of their
+/// upper and lower case.
+#[test]
+fn letters_have_the_case_that_they_have_in_mysql() {
+    check("cases", |question| {
+        let (name, limit) = question.split_once(' ').unwrap();
+        let (collation, mut text) = (Collation::from_name(name)?, String::new());
+        for character in (0..limit.parse().unwrap()).filter_map(char::from_u32) {
+            let character = if collation.charset().contains(character) { character } else { '?' };
+            text.extend([collation.to_upper(character), collation.to_lower(character)]);
+        }
+        Ok(crc32fast::hash(text.as_bytes()).to_string())
+    });
+}
+
+/// MySQL refuses it too, with another error.
+#[test]
+fn a_strict_write_refuses_a_fraction_that_rounds_beyond_the_calendar() {
+    let mut cx = context();
+    cx.strict = true;
+    assert!(store("9999-12-31 23:59:59.9999999".into(), &Type::datetime(6), "c", 1, &cx).is_err());
+}
+
 fn check(name: &str, answer: impl Fn(&str) -> Result<String>) {
     let path = format!("{}/tests/recorded/{name}.txt", env!("CARGO_MANIFEST_DIR"));
     let text = std::fs::read_to_string(path).unwrap();
