@@ -4,13 +4,13 @@ use super::connection::Connection;
 use super::control::{no_source, stopped};
 use super::literals::{Form, write_row};
 use super::state::Config;
-use super::{Mark, Replica, Source, dialect, login};
+use super::{Mark, Replica, Source, dialect, documents, login};
 use crate::Identity;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use ring::digest::{Context, SHA256};
 use sql_query::schema::TableName;
-use sql_types::{Collation, Error, Result, SqlMode};
+use sql_types::{Collation, Error, Result, SqlMode, Value};
 use std::time::Duration;
 
 /// An INSERT takes further rows until it has this size.
@@ -39,6 +39,7 @@ pub trait Target: Send {
         &'a mut self,
         table: &'a TableName,
         statement: &'a [u8],
+        parameters: &'a [Value],
     ) -> BoxFuture<'a, Result<()>>;
     /// Runs a query, and digests its rows as the text protocol has them.
     fn digest<'a>(&'a mut self, query: &'a str) -> BoxFuture<'a, Result<Digest>>;
@@ -106,7 +107,8 @@ impl<'a> Copier<'a> {
         let source = replica.status().await?.ok_or_else(no_source)?.source;
         let mut connection = login::connect(&source, 0).await?;
         connection.timeout = TIMEOUT;
-        connection.query(&format!("{SETTINGS}, net_write_timeout = 3600")).await?;
+        let limits = "net_write_timeout = 3600, group_concat_max_len = 1073741824";
+        connection.query(&format!("{SETTINGS}, {limits}")).await?;
         Ok(Copier { replica, source, connection })
     }
 
@@ -209,7 +211,8 @@ impl<'a> Copier<'a> {
         let mut comparisons = Vec::new();
         for table in self.objects().await?.iter().filter(|object| !object.is_view) {
             target.report(format!("comparing {}", table.path()));
-            let (query, mut theirs) = (table.select(table.columns.iter()), Digest::default());
+            let query = table.select(table.columns.iter().map(Column::exact));
+            let mut theirs = Digest::default();
             self.connection.begin_query(&query).await?;
             while let Some(row) = self.connection.next_row().await? {
                 theirs.add(&row);
@@ -327,17 +330,27 @@ impl<'a> Copier<'a> {
         let names = Vec::from_iter(columns().map(|column| column.name.as_str()));
         let start = format!("INSERT INTO {} ({}) VALUES ", table.path(), names.join(", "));
         let forms = Vec::from_iter(columns().map(|column| Form::of(&column.ty)));
-        let (mut statement, mut count) = (Vec::new(), 0);
-        self.connection.begin_query(&table.select(columns())).await?;
+        let has_json_table = !self.connection.server_version.starts_with("5.");
+        let types = columns().filter(|it| it.ty == "json").map(|it| match has_json_table {
+            true => documents::types_of(&it.name),
+            false => documents::UNKNOWN_TYPES.to_owned(),
+        });
+        let query = table.select(columns().map(Column::exact).chain(types));
+        let (mut statement, mut parameters, mut bytes, mut count) = (Vec::new(), Vec::new(), 0, 0);
+        self.connection.begin_query(&query).await?;
         loop {
             let row = self.connection.next_row().await?;
             if let Some(row) = &row {
                 statement.extend(if statement.is_empty() { start.as_bytes() } else { b"," });
-                write_row(row, &forms, &mut statement);
+                let known = parameters.len();
+                write_row(row, &forms, &mut statement, &mut parameters)?;
+                bytes += parameters[known..].iter().map(Value::size).sum::<usize>();
                 count += 1;
             }
-            if statement.len() >= STATEMENT_BYTES || (row.is_none() && !statement.is_empty()) {
-                target.insert(&table.name, &std::mem::take(&mut statement)).await?;
+            let is_full = statement.len() + bytes >= STATEMENT_BYTES;
+            if is_full || (row.is_none() && !statement.is_empty()) {
+                target.insert(&table.name, &statement, &parameters).await?;
+                (statement, parameters, bytes) = (Vec::new(), Vec::new(), 0);
                 target.report(format!("copying {}: {count} rows", table.path()));
             }
             if row.is_none() {
@@ -358,13 +371,18 @@ impl Object {
         self.columns.iter().filter(|column| !column.is_virtual)
     }
 
+    fn select(&self, items: impl Iterator<Item = String>) -> String {
+        format!("SELECT {} FROM {} t", Vec::from_iter(items).join(", "), self.path())
+    }
+}
+
+impl Column {
     /// A FLOAT is shown with six digits, which is not all that it has.
-    fn select<'a>(&self, columns: impl Iterator<Item = &'a Column>) -> String {
-        let exact = |Column { name, ty, .. }: &Column| match ty.starts_with("float") {
-            true => format!("CAST({name} AS DOUBLE)"),
-            false => name.clone(),
-        };
-        format!("SELECT {} FROM {}", Vec::from_iter(columns.map(exact)).join(", "), self.path())
+    fn exact(&self) -> String {
+        match self.ty.starts_with("float") {
+            true => format!("CAST({} AS DOUBLE)", self.name),
+            false => self.name.clone(),
+        }
     }
 }
 

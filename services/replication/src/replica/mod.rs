@@ -5,6 +5,7 @@
 //! | `control` | what the statements do: change the source, start, stop, reset, promote |
 //! | `copy` | copies the source's data before it is followed, and compares it afterwards |
 //! | `literals` | writes copied rows as SQL |
+//! | `documents` | copies JSON documents with the types of their values |
 //! | `state` | the stored configuration and positions |
 //! | `supervisor` | runs the receiver and the applier on one elected node |
 //! | `connection`, `login` | a client of MySQL's protocol |
@@ -23,6 +24,7 @@ mod connection;
 mod control;
 mod copy;
 pub mod dialect;
+mod documents;
 mod facts;
 mod failover;
 mod literals;

@@ -4,7 +4,7 @@ use super::identity;
 use super::syntax::Transfer;
 use crate::information_schema::row;
 use crate::process::Process;
-use crate::session::{Collected, Presentation, Request, ResultSink, Session};
+use crate::session::{Collected, Prepared, Presentation, Request, ResultSink, Session};
 use crate::show::Listing;
 use futures_util::future::BoxFuture;
 use replication::replica::{Comparison, Copier, Digest, Target};
@@ -67,6 +67,7 @@ impl Target for Worker {
         &'a mut self,
         name: &'a TableName,
         statement: &'a [u8],
+        parameters: &'a [Value],
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             let session = &mut self.session;
@@ -78,7 +79,7 @@ impl Target for Worker {
             }
             session.overlay = has_stored.then(|| Arc::new(table));
             session.replication.fills_table = true;
-            let result = session.collect(statement, &mut Collected::default()).await;
+            let result = run_with(session, statement, parameters).await;
             (session.overlay, session.replication.fills_table) = (None, false);
             result?;
             let version = |it: &Table| (it.id, it.next_column_id, it.next_index_id);
@@ -104,6 +105,15 @@ impl Target for Worker {
     fn report(&self, progress: String) {
         self.process.set_state(progress);
     }
+}
+
+async fn run_with(session: &mut Session, statement: &[u8], parameters: &[Value]) -> Result<()> {
+    let sink = &mut Collected::default();
+    if parameters.is_empty() {
+        return session.collect(statement, sink).await;
+    }
+    let (mut prepared, _) = Prepared::new(session, statement).await?;
+    session.execute(Request::Prepared(&mut prepared, parameters), sink).await.map(drop)
 }
 
 impl ResultSink for Digester {
