@@ -109,19 +109,22 @@ impl Engine {
         if let Some(id) = block.next().filter(|id| *id >= first_at(now_ms - 1000)) {
             return Ok(id);
         }
-        // Another cluster, such as this one's source, rarely begins a block at the same place.
-        let place = self.store.database().random() % (1 << SNOWFLAKE_SHIFT);
-        let first = self.reserve_snowflakes(first_at(now_ms) + place).await.map_err(store_error)?;
+        // A cluster uses one block of each millisecond's ids, which its server id chooses. So
+        // another cluster, such as this one's source, uses other ids.
+        let server_id = u64::from(crate::replication::identity(self).await?.server_id);
+        let start = self.reserve_snowflakes(first_at(now_ms)).await.map_err(store_error)?;
+        let distance = (server_id * SNOWFLAKE_BLOCK).wrapping_sub(start) % (1 << SNOWFLAKE_SHIFT);
+        let first = start + distance;
         *block = first + 1..first + SNOWFLAKE_BLOCK;
         Ok(first)
     }
 
-    /// Returns the first id of a new block above `floor`. The counter is committed, because the
-    /// next manager would otherwise give the block out again.
+    /// Returns the start of a new range above `floor`, which has a whole block for each server id.
+    /// The counter is committed, because the next manager would otherwise give the range out again.
     async fn reserve_snowflakes(&self, floor: u64) -> std::result::Result<u64, sql_store::Error> {
         let txn = self.store.begin(Isolation::ReadCommitted);
         txn.raise_counter(SNOWFLAKE_COUNTER, floor).await?;
-        let first = txn.next_ids(SNOWFLAKE_COUNTER, SNOWFLAKE_BLOCK).await?;
+        let first = txn.next_ids(SNOWFLAKE_COUNTER, (1 << SNOWFLAKE_SHIFT) + SNOWFLAKE_BLOCK).await?;
         match txn.commit().await {
             // The block stays unused, so the client's statement has had no effect.
             Err(sql_store::Error::Unknown(why)) => Err(sql_store::Error::Unavailable(why)),

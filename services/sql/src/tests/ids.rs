@@ -32,6 +32,16 @@ async fn ids_do_not_repeat_when_the_clock_is_set_back_and_the_manager_changes() 
 }
 
 #[tokio::test(start_paused = true)]
+async fn each_id_has_the_low_bits_of_the_server_id() {
+    let cluster = Cluster::new(2);
+    for node in [1, 2] {
+        let client = &mut session(&engine(&cluster, node)).await;
+        let query = "SELECT (UUID_SHORT() >> 12) % 1024 = @@server_id % 1024";
+        assert_eq!(run(client, query).await.unwrap(), "1");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_definition_has_uuid_short_only_in_defaults() {
     let cluster = Cluster::new(1);
     let client = &mut session(&engine(&cluster, 1)).await;
