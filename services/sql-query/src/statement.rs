@@ -1,6 +1,7 @@
 //! The entry points: parse a statement, plan it, and run the plan.
 
 use std::collections::HashMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -46,12 +47,26 @@ pub struct Plan {
     explain: Option<(Explain, Vec<ResultColumn>)>,
     slot_count: usize,
     tables: Vec<(Arc<Table>, bool)>,
+    calls: BTreeSet<Call>,
     /// The types of the parameters that it was made for.
     parameters: Vec<Type>,
     collation: sql_types::Collation,
     reusable: bool,
     locks_for_update: bool,
     time_limit: Option<Duration>,
+}
+
+/// A call whose result depends on a setting of the session, or on the order of rows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Call {
+    /// `/` or AVG, which use `div_precision_increment`.
+    Division,
+    /// WEEK without a mode or EXTRACT of a week, which use `default_week_format` in MySQL.
+    Week,
+    /// GROUP_CONCAT, which uses `group_concat_max_len` and the order of rows.
+    GroupConcat,
+    /// JSON_ARRAYAGG, which uses the order of rows.
+    JsonArrayAgg,
 }
 
 pub(crate) enum Action {
@@ -120,6 +135,7 @@ impl Statement {
             explain: self.0.explain.map(|format| (format, explain::columns(format))),
             slot_count: bindings.slots.count(),
             tables: bindings.tables,
+            calls: bindings.calls,
             locks_for_update: bindings.locks_for_update && self.0.explain.is_none(),
             parameters: bindings.parameters,
             collation: cx.collation,
@@ -197,6 +213,11 @@ impl Plan {
     /// Returns every stored table that the statement may touch, and whether it may change it.
     pub fn tables(&self) -> &[(Arc<Table>, bool)] {
         &self.tables
+    }
+
+    /// Returns whether the statement or one of its views has such a call.
+    pub fn has_call(&self, call: Call) -> bool {
+        self.calls.contains(&call)
     }
 
     /// Returns the writer of an INSERT or REPLACE, which obeys the view that the statement names,

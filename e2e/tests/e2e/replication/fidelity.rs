@@ -116,6 +116,29 @@ const MARIADB: &[Case] = &[
         UPDATE bytes SET b = CONCAT(b, 'ß', l) WHERE b = 'é'",
         Same("SELECT HEX(t), HEX(l), HEX(b) FROM bytes ORDER BY b"),
     ),
+    (
+        "CREATE TABLE shares (id INT AUTO_INCREMENT PRIMARY KEY, n DECIMAL(5, 2), text TEXT);
+        SET binlog_format = MIXED, div_precision_increment = 12;
+        INSERT INTO shares (n, text) VALUES (10 / 3, WEEK('2024-12-30', 3))",
+        Same("SELECT * FROM shares"),
+    ),
+    (
+        "SET binlog_format = MIXED, div_precision_increment = 12;\nUPDATE shares SET text = n / 7",
+        Stop("div_precision_increment"),
+    ),
+    (
+        "SET binlog_format = MIXED, default_week_format = 3;
+        UPDATE shares SET n = WEEK('2024-12-30')",
+        Stop("default_week_format"),
+    ),
+    (
+        "SET binlog_format = MIXED;\nUPDATE shares SET text = (SELECT GROUP_CONCAT(a) FROM staged)",
+        Stop("group_concat_max_len"),
+    ),
+    (
+        "SET binlog_format = MIXED;\nUPDATE shares SET text = JSON_OBJECT('b', 1, 'a', 2)",
+        Stop("MariaDB's own JSON_OBJECT()"),
+    ),
     ("ALTER TABLE parent ADD u TEXT DEFAULT (UUID())", Stop("values depend on UUID()")),
     (
         "SET binlog_format = MIXED, lc_time_names = 'de_DE';
@@ -232,11 +255,14 @@ fn deep_an_import_keeps_generated_values_and_decimals_and_the_comparison_covers_
             next DATE AS (day + INTERVAL 1 DAY), j JSON, KEY (day));
         INSERT INTO t (id, at, j) VALUES (1, '2024-01-01 01:00:00', JSON_OBJECT('k''"\\', JSON_ARRAY(
             1.50, -12345678901234567890.123456789, 2.5e0, 1e30, 7, TRUE, NULL, '1.50 ]', JSON_OBJECT()))),
-            (2, NULL, CAST(0.10 AS JSON));
+            (2, NULL, CAST(0.10 AS JSON)),
+            (3, NULL, JSON_ARRAY(1.5, 1.5e0, DATE '2024-01-02', '2024-01-02', REPEAT(x'ff', 60)));
         SET time_zone = '+00:00'"#,
     );
     import(&underpin, mysql.address);
-    for query in ["SELECT day, next FROM shop.t ORDER BY id", "SELECT j FROM shop.t ORDER BY id"] {
+    let types = (0..5).map(|at| format!("JSON_TYPE(j->'$[{at}]')")).collect::<Vec<_>>().join(", ");
+    for items in ["day, next", "j", &types] {
+        let query = &format!("SELECT {items} FROM shop.t ORDER BY id");
         assert_eq!(replica.rows(query), source.rows(query), "{query}");
     }
     let port = mysql.address.port();

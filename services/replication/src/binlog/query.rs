@@ -48,7 +48,7 @@ pub struct Query {
     pub settings: Vec<Setting>,
 }
 
-/// A state of the source's session that a session of this cluster cannot take on.
+/// A state of the source's session that needs the applier's attention.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Setting {
     /// The statement has used a temporary table or its connection's id.
@@ -67,6 +67,10 @@ pub enum Setting {
     EmptyStringIsNull,
     /// MariaDB's mode `SIMULTANEOUS_ASSIGNMENT`.
     SimultaneousAssignment,
+    /// The source's global `div_precision_increment`, which no event has.
+    DivisionDigits(u8),
+    /// The source's global `default_storage_engine`, which no event has, is not InnoDB.
+    OtherDefaultEngine,
 }
 
 impl Query {

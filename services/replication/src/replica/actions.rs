@@ -42,6 +42,7 @@ pub fn definition(relayed: &Relayed, event: &Event, facts: &Facts) -> Result<Opt
         return Ok(None);
     }
     facts.resolve_temporary(&mut query);
+    facts.add_settings(&mut query);
     facts.resolve_zone(&mut query).map(|()| Some(query))
 }
 
@@ -74,6 +75,7 @@ pub fn read(relayed: &Relayed, events: &[Event], facts: &Facts) -> Result<Vec<Ac
                     return Err(unsupported(event));
                 }
                 facts.resolve_zone(&mut query)?;
+                facts.add_settings(&mut query);
                 let statement = Statement::new(query, &std::mem::take(&mut context));
                 actions.push(Action::Statement(Box::new(statement.map_err(damaged)?)));
             }

@@ -1,8 +1,8 @@
 //! What the source's statements depend on and its binlog does not tell.
 //!
 //! An event names the time zone `SYSTEM` without saying which that is, a statement event leaves out
-//! what triggers did, and a definition does not say whether its table is temporary. The receiver
-//! asks the source about these.
+//! what triggers did, and a definition does not say whether its table is temporary. No event has the
+//! precision of divisions or the default engine. The receiver asks the source about these.
 
 use super::connection::Connection;
 use super::relay::Relayed;
@@ -26,6 +26,12 @@ pub struct Facts {
     /// Whether the source may have logged statements about temporary tables in this epoch.
     #[serde(default)]
     pub logs_temporary_tables: bool,
+    /// The global `div_precision_increment`, once the source has been asked for it.
+    #[serde(default)]
+    division_digits: Option<u8>,
+    /// Whether the global `default_storage_engine` is another than InnoDB.
+    #[serde(default)]
+    has_other_engine: bool,
 }
 
 /// A trigger of the source.
@@ -49,8 +55,9 @@ enum SystemZone {
 
 impl Facts {
     pub async fn ask(connection: &mut Connection) -> Result<Facts> {
-        let question = "SELECT @@global.system_time_zone, @@global.binlog_format";
-        let [name, format] = connection.first_row(question).await?;
+        let question = "SELECT @@global.system_time_zone, @@global.binlog_format, \
+                        @@global.div_precision_increment, @@global.default_storage_engine";
+        let [name, format, digits, engine] = connection.first_row(question).await?;
         let zone = match name == "UTC" {
             true => SystemZone::Utc,
             false => {
@@ -69,7 +76,7 @@ impl Facts {
             event,
         };
         let triggers = cells.as_chunks().0.iter().cloned().map(trigger).collect();
-        Ok(Facts { zone, triggers, logs_temporary_tables: format != "ROW" })
+        Ok(Facts { zone, triggers, logs_temporary_tables: format != "ROW", division_digits: digits.parse().ok(), has_other_engine: engine != "InnoDB" })
     }
 
     /// Whether a transaction may have given a table a trigger.
@@ -113,7 +120,15 @@ impl Facts {
         }
     }
 
+    /// Adds the source's global settings, which a session has unless it has set its own.
+    pub fn add_settings(&self, query: &mut Query) {
+        query.settings.extend(self.division_digits.map(Setting::DivisionDigits));
+        query.settings.extend(self.has_other_engine.then_some(Setting::OtherDefaultEngine));
+    }
+
     pub fn update(&mut self, newer: &Facts) {
+        self.division_digits = newer.division_digits;
+        self.has_other_engine = newer.has_other_engine;
         self.zone.clone_from(&newer.zone);
         self.logs_temporary_tables |= newer.logs_temporary_tables;
         for trigger in &newer.triggers {

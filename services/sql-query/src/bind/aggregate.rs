@@ -77,6 +77,8 @@ impl<'a> Binder<'a> {
             }
         }
         if name == "group_concat" {
+            // As in MySQL, a separator is converted without a check.
+            args = self.convertible(&name, args)?;
             args.push(self.constant(separator));
             args = super::charsets::unmix(&name, args)?;
         }
@@ -88,6 +90,7 @@ impl<'a> Binder<'a> {
             types.truncate(1);
         }
         let aggregate = Aggregate::resolve(&name, &types, self.cx)?;
+        self.bindings.calls.extend(super::call::dependent_call(&name, &args));
         let args = args.into_iter().map(|arg| arg.read_as(&aggregate.ty)).collect();
         Ok(AggregateCall { name, aggregate, args, distinct, order, slot: 0 })
     }

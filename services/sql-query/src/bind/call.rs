@@ -12,6 +12,7 @@ use super::operands::known_value;
 use super::variables::read_for_call;
 use crate::expr::{Expr, Op};
 use crate::schema::ColumnDefault;
+use crate::statement::Call;
 use crate::syntax::tree::{self, arguments_of, as_call, as_text, name_of};
 
 /// Functions whose result may differ between two calls in one statement.
@@ -113,6 +114,7 @@ impl<'a> Binder<'a> {
             .map(|arg| Argument { ty: arg.ty.clone(), constant: known_value(name, arg, self.cx) });
         let function = Function::resolve(name, &arguments.collect::<Vec<_>>(), self.cx)?;
         let ty = function.ty.clone();
+        self.bindings.calls.extend(dependent_call(name, &args));
         if let ("-", [operand]) = (name, &args[..])
             && let Some(number) = operand.as_constant().filter(|_| operand.ty.is_numeric())
         {
@@ -245,6 +247,21 @@ impl<'a> Binder<'a> {
         let value = found.ok_or_else(|| Error::unknown_column(name, "field list"))?;
         self.note(&value);
         Ok(value)
+    }
+}
+
+/// Returns the kind of a call, if its arguments alone do not decide its result.
+pub(super) fn dependent_call(name: &str, args: &[Expr]) -> Option<Call> {
+    let is_week = |unit: &str| unit.eq_ignore_ascii_case("week");
+    match (name, args) {
+        ("/" | "avg", _) => Some(Call::Division),
+        ("week", [_]) => Some(Call::Week),
+        ("extract", [unit, _]) if unit.as_constant()?.as_str().is_some_and(is_week) => {
+            Some(Call::Week)
+        }
+        ("group_concat", _) => Some(Call::GroupConcat),
+        ("json_arrayagg", _) => Some(Call::JsonArrayAgg),
+        _ => None,
     }
 }
 

@@ -17,7 +17,7 @@ const MATCHING: [&str; 4] = ["=", "<=>", "like", "find_in_set"];
 
 /// The other functions that work in the common character set of their strings.
 const COMBINING: &str = "<> < <= > >= between in nullif strcmp field greatest least concat \
-    concat_ws elt make_set export_set regexp_replace";
+    concat_ws elt make_set export_set regexp_replace group_concat";
 
 /// The functions that work in the character set of their first argument.
 const EDITING: &str = "replace insert lpad rpad trim ltrim rtrim substring_index instr";
@@ -77,7 +77,7 @@ impl Binder<'_> {
     }
 
     fn is_stored(&self) -> bool {
-        self.session.is_none() || self.in_view || self.edits.is_some()
+        (self.session.is_none() && !self.is_new) || self.in_view || self.edits.is_some()
     }
 }
 
@@ -91,6 +91,19 @@ pub(crate) fn check_latin1(value: &Value, code: u16, cx: &Context) -> Result<()>
          convert that one with CONVERT(... USING utf8mb4)"
     );
     Err(Error::new(code, message))
+}
+
+/// Fails if a literal that latin1 cannot hold is part of an operand that becomes latin1.
+pub(super) fn check_literals(expr: &Expr, code: Option<u16>) -> Result<()> {
+    let code = match (&expr.op, code) {
+        (Op::Constant(value), Some(code)) if expr.ty.is_text() => {
+            return check_latin1(value, code, &Context::default());
+        }
+        (Op::ValidLatin1(code), _) => Some(*code),
+        // What only a condition or a number is computed from does not become latin1.
+        _ => code.filter(|_| expr.ty.is_text()),
+    };
+    expr.args.iter().try_for_each(|arg| check_literals(arg, code))
 }
 
 fn in_latin1(operand: Expr, code: u16) -> Result<Expr> {

@@ -26,7 +26,7 @@ mod view;
 mod window;
 mod write;
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use sql_types::{Collation, Context, Error, Result, Type};
@@ -36,6 +36,7 @@ use crate::plan::logical::Block;
 use crate::plan::{Lock, Slots, plan_block};
 use crate::schema::{Table, TableId, TableName};
 use crate::session::Session;
+use crate::statement::Call;
 use crate::syntax::rewrite::Edits;
 use crate::syntax::too_deep;
 
@@ -44,7 +45,7 @@ pub(crate) use literal::parameter_type;
 pub(crate) use scope::Clause;
 pub use variables::variable_content;
 pub(crate) use variables::without_padding;
-pub use view::{expand_stored_view, expand_view};
+pub use view::{expand_stored_view, expand_view, restate_view};
 
 /// Limits on what views and common table expressions can expand to.
 const QUERY_DEPTH_MAX: usize = 63;
@@ -60,6 +61,8 @@ pub(crate) struct Bindings {
     pub tables: Vec<(Arc<Table>, bool)>,
     /// Whether the plan depends on the values or types of variables.
     pub reads_variables: bool,
+    /// The calls in the statement and its views whose results the rows alone do not decide.
+    pub calls: BTreeSet<Call>,
     /// Whether user variables may change while the statement runs.
     pub assigns: bool,
     /// Whether FOR UPDATE applies to a table that is not temporary.
@@ -100,6 +103,8 @@ pub(crate) struct Binder<'a> {
     bindings: &'a mut Bindings,
     database: Option<String>,
     in_view: bool,
+    /// Whether the expression of a table's definition is being defined, rather than stored.
+    is_new: bool,
     /// In the ORDER BY of an expanded view, a name that could be a column or an alias is the alias.
     prefers_aliases: bool,
     /// The collation of literals: that of the connection, or of the view.
@@ -143,6 +148,7 @@ impl<'a> Binder<'a> {
             bindings,
             database,
             in_view: false,
+            is_new: false,
             prefers_aliases: false,
             collation: cx.collation,
             edits: None,

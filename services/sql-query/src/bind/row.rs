@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use sql_types::{Context, Result, SqlMode, Type};
 
+use super::convertible::check_literals;
 use super::scope::{Clause, Scope};
 use super::table::table_fields;
 use super::{Binder, Bindings};
@@ -36,7 +37,25 @@ pub fn describe_expression(sql: &str, table: &Table, cx: &Context) -> Result<Exp
     Ok(ExpressionInfo { ty, columns: slots_of([&expr]), deterministic })
 }
 
+/// Fails if a new expression has a literal that the character set of its operation cannot hold.
+/// Its other faults are left to [`describe_expression`].
+pub fn check_new_expression(sql: &str, table: &Table, cx: &Context) -> Result<()> {
+    if sql.is_ascii() {
+        return Ok(());
+    }
+    let table = Arc::new(table.clone());
+    match bind(sql, &table, cx, true) {
+        Ok(expr) => check_literals(&expr, None),
+        Err(error) if row_expression(sql, &table, cx).is_ok() => Err(error),
+        Err(_) => Ok(()),
+    }
+}
+
 pub(crate) fn row_expression(sql: &str, table: &Arc<Table>, cx: &Context) -> Result<Expr> {
+    bind(sql, table, cx, false)
+}
+
+fn bind(sql: &str, table: &Arc<Table>, cx: &Context, is_new: bool) -> Result<Expr> {
     // What the expression means must not depend on the session that evaluates it.
     let mut neutral = Context::new(cx.now_micros, 0);
     neutral.zone = cx.zone.clone();
@@ -44,6 +63,7 @@ pub(crate) fn row_expression(sql: &str, table: &Arc<Table>, cx: &Context) -> Res
     let mut bindings = Bindings::default();
     bindings.slots.allocate(table.columns.len());
     let mut binder = Binder::new(None, &neutral, &mut bindings);
+    binder.is_new = is_new;
     let fields = table_fields(table, &table.name.name, 0);
     binder.scopes.push(Scope { fields, ..Scope::new(Clause::Assignment) });
     binder.expression(&syntax)

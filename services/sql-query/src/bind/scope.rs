@@ -1,7 +1,10 @@
 //! The names that a query can see, and the rules by which they resolve.
 
+use std::collections::BTreeMap;
+
 use sql_types::{Error, Result};
 use sqlparser::ast::{Ident, NamedWindowDefinition};
+use sqlparser::tokenizer::Span;
 
 use super::Binder;
 use crate::expr::{Expr, Slot};
@@ -86,6 +89,8 @@ pub(super) struct Scope<'a> {
     /// Fields before this position are out of sight, as tables outside a join are for its ON.
     pub first_visible: usize,
     pub items: Vec<Item>,
+    /// While a view is expanded: the places of the items in its text, by position.
+    pub item_spans: BTreeMap<usize, Span>,
     pub group_keys: Vec<Expr>,
     pub aggregates: Vec<AggregateCall>,
     pub in_aggregate: bool,
@@ -105,6 +110,7 @@ impl Scope<'_> {
             fields: Vec::new(),
             first_visible: 0,
             items: Vec::new(),
+            item_spans: BTreeMap::new(),
             group_keys: Vec::new(),
             aggregates: Vec::new(),
             in_aggregate: false,
@@ -191,6 +197,11 @@ impl<'a> Binder<'a> {
                 Some(Resolved::Field(field))
                     if let Some(at) = hidden(&field).filter(|_| self.prefers_aliases) =>
                 {
+                    if let (Some(edits), Some(token), Some(item)) =
+                        (&mut self.edits, bare, scope.item_spans.get(&at))
+                    {
+                        edits.add_hidden_alias(token, *item);
+                    }
                     self.select_item(depth, at)?
                 }
                 Some(Resolved::Field(mut field)) => {

@@ -159,6 +159,10 @@ impl<'a> Binder<'a> {
         } else if let (Some(edits), Some(span), None) = (&mut self.edits, span, column_path(expr)) {
             edits.keep_name(span, &item.name);
         }
+        if let Some(span) = span.filter(|_| self.edits.is_some()) {
+            let at = self.scope().items.len();
+            self.scope().item_spans.insert(at, span);
+        }
         self.scope().items.push(item);
         Ok(())
     }

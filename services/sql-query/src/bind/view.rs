@@ -62,6 +62,14 @@ pub fn expand_stored_view(view: &View, session: &mut dyn Session) -> Result<Stri
     }
 }
 
+/// Returns the text from which CREATE VIEW makes the same view today. In a new view a column hides
+/// an alias in an expression of ORDER BY, so such an alias is replaced by its select item.
+pub fn restate_view(view: &View, session: &mut dyn Session) -> Result<String> {
+    let query = parse_query(view.query.as_bytes(), SqlMode::default())?;
+    let (edits, mut text) = (bind_alone(view, &query, session)?.1, String::new());
+    edits.inline_aliases(&view.query, 0..view.query.len(), &mut text).map(|()| text)
+}
+
 fn bind_alone(
     view: &View,
     query: &ast::Query,
@@ -71,7 +79,7 @@ fn bind_alone(
     // ONLY_FULL_GROUP_BY is checked in the mode of each reader.
     (cx.mode, cx.collation) = (SqlMode(0), view.collation.unwrap_or_default());
     let mut binder = Binder::new(Some(session), &cx, &mut bindings);
-    binder.edits = Some(Edits::default());
+    (binder.edits, binder.prefers_aliases) = (Some(Edits::default()), view.expanded);
     let block = with_stack(|| binder.query(query))?;
     Ok((block.items, binder.edits.unwrap_or_default()))
 }

@@ -32,10 +32,15 @@ pub(crate) struct Edits {
     pub at_tokens: BTreeMap<usize, Edit>,
     /// The aliases for select items, by the offset of their end.
     aliases: BTreeMap<usize, String>,
+    /// The uses of aliases that a column now hides, by offset: their end, and their select item.
+    hidden: BTreeMap<usize, (usize, Range<usize>)>,
 }
 
 /// MySQL refuses a longer alias in a view, so one is written only if the query refers to it.
 const ALIAS_MAX: usize = 64;
+
+/// The longest text that replacing aliases may give. Nested queries can double it at each level.
+const INLINED_BYTES_MAX: usize = 64 << 20;
 
 /// The words that end a table reference which has no condition.
 const AFTER_TABLE: &str = "CROSS EXCEPT FOR GROUP HAVING INNER INTERSECT JOIN LEFT LIMIT LOCK \
@@ -57,6 +62,29 @@ impl Edits {
         if self.at_tokens.range(item.clone()).next().is_some() {
             self.aliases.insert(item.end, name.to_owned());
         }
+    }
+
+    /// Notes that the name `token` means the select item `item`, although a column has that name.
+    pub fn add_hidden_alias(&mut self, token: Span, item: Span) {
+        let token = offsets(token);
+        self.hidden.insert(token.start, (token.end, offsets(item)));
+    }
+
+    /// Appends a part of `sql`, with each hidden alias replaced by its select item.
+    pub fn inline_aliases(&self, sql: &str, part: Range<usize>, out: &mut String) -> Result<()> {
+        let mut copied = part.start;
+        for (&start, (end, item)) in self.hidden.range(part.clone()) {
+            if out.len() > INLINED_BYTES_MAX {
+                return Err(Error::unsupported("showing a view with so many nested aliases"));
+            }
+            *out += &sql[copied..start];
+            out.push('(');
+            self.inline_aliases(sql, item.clone(), out)?;
+            out.push(')');
+            copied = *end;
+        }
+        *out += &sql[copied..part.end];
+        Ok(())
     }
 
     pub fn apply(self, sql: &str) -> Result<String> {

@@ -63,7 +63,8 @@ pub fn normalize(source: &[u8], table: &Table, cx: &Context) -> Result<String> {
     }
     let is_call = bare_word(&tokens[0].token).is_some_and(|word| !is_operator_word(word))
         && closing(tokens, 1) == Some(tokens.len() - 1);
-    Ok(if tokens.len() == 1 || is_call { text } else { format!("({text})") })
+    let text = if tokens.len() == 1 || is_call { text } else { format!("({text})") };
+    sql_query::check_new_expression(&text, table, cx).map(|()| text)
 }
 
 /// Whether a stored expression names a column.

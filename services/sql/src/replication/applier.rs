@@ -7,12 +7,13 @@ use crate::engine::Engine;
 use crate::session::{Collected, Session};
 use crate::syntax::{self, Statement, cursor::Cursor, definition::Definition};
 use crate::text::quote_string;
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use replication::replica::{self, Changes, Claim, Trigger};
-use replication::{Query, RowChange};
+use replication::{Query, RowChange, Setting};
 use sql_query::layout::{auto_increment_counter, table_range};
 use sql_query::schema::{AutoIncrement, Table, TableId, TableName};
-use sql_query::{Environment, TableWriter, store_error};
+use sql_query::{Call, Environment, TableWriter, store_error};
 use sql_store::{Mode, Transaction, Wait};
 use sql_types::{Charset, Collation, Context, Error, Result, SqlMode};
 use std::borrow::Cow;
@@ -35,6 +36,10 @@ const ACCOUNTS: &[&str] = &[
 ];
 /// The statements that change neither rows nor definitions.
 const MAINTENANCE: &[&str] = &["FLUSH", "ANALYZE", "OPTIMIZE", "REPAIR"];
+/// The highest `div_precision_increment`.
+const DIVISION_DIGITS_MAX: u8 = 30;
+/// The errors that say nothing about a statement's result: it waited in vain, or was interrupted.
+const INTERRUPTIONS: [u16; 4] = [1205, 1213, 1297, 1317];
 
 struct Applier {
     session: Session,
@@ -201,6 +206,11 @@ impl Applier {
         session.database.clone_from(&query.database);
         let mut cx = session.new_context();
         cx.now_micros = query.now_micros;
+        for setting in &query.settings {
+            if let Setting::DivisionDigits(digits) = setting {
+                cx.div_precision_increment = *digits;
+            }
+        }
         Ok(cx)
     }
 
@@ -214,9 +224,7 @@ impl Applier {
         settings::check_text(&statement.query)?;
         let mut cx = self.adopt(&statement.query).await?;
         let parsed = sql_query::parse(text, cx.mode)?;
-        self.session.variables.settings.insert_id = statement.insert_id;
-        self.session.diagnostics.last_insert_id = statement.last_insert_id;
-        self.session.user_variables = statement.variables.iter().cloned().collect();
+        self.adopt_values(statement);
         self.session.catch_up(txn.catalog_version()).await?;
         let plan = loop {
             let plan = parsed.plan(&mut self.session, &cx, &[])?;
@@ -231,11 +239,51 @@ impl Applier {
         settings::check_change(&statement.query, &tokens, plan.tables())?;
         determinism::check(statement, &tokens, &written)?;
         determinism::check_triggers(&tokens, &written, triggers)?;
-        txn.begin_statement();
+        settings::check_calls(&plan)?;
+        let trial = match plan.has_call(Call::Division) {
+            true => Some(self.try_with_most_digits(txn, statement, &parsed).await?),
+            false => None,
+        };
+        let start = txn.begin_statement();
         let environment =
             Environment { session: &mut self.session, transaction: txn, context: &mut cx };
         plan.execute(environment, &[], &mut Collected::default()).await?;
+        if trial.is_some_and(|changes| changes != Some(txn.events_since(start))) {
+            return determinism::refuse(Some("div_precision_increment".into()));
+        }
         settings::check_warnings(&statement.query, &written, &cx.take_warnings())
+    }
+
+    /// Gives the session the ids and the user variables that a statement had on the source.
+    fn adopt_values(&mut self, statement: &replication::Statement) {
+        self.session.variables.settings.insert_id = statement.insert_id;
+        self.session.diagnostics.last_insert_id = statement.last_insert_id;
+        self.session.user_variables = statement.variables.iter().cloned().collect();
+    }
+
+    /// The source's session may have divided with more digits than the global setting gives. This
+    /// runs a statement with the most digits and undoes it. Returns the row changes that it has
+    /// logged, or `None` if it has failed.
+    async fn try_with_most_digits(
+        &mut self,
+        txn: &Transaction,
+        statement: &replication::Statement,
+        parsed: &sql_query::Statement,
+    ) -> Result<Option<Vec<Bytes>>> {
+        let mut cx = self.adopt(&statement.query).await?;
+        cx.div_precision_increment = DIVISION_DIGITS_MAX;
+        let plan = parsed.plan(&mut self.session, &cx, &[])?;
+        let start = txn.begin_statement();
+        let environment =
+            Environment { session: &mut self.session, transaction: txn, context: &mut cx };
+        let result = plan.execute(environment, &[], &mut Collected::default()).await;
+        let changes = txn.events_since(start);
+        txn.rollback_to(start);
+        self.adopt_values(statement);
+        match result {
+            Err(error) if INTERRUPTIONS.contains(&error.code) => Err(error),
+            result => Ok(result.is_ok().then_some(changes)),
+        }
     }
 
     async fn change_definition(&mut self, query: &Query, text: &[u8]) -> Result<()> {
@@ -254,7 +302,7 @@ impl Applier {
         let refuse = |what: &str| {
             Err(Error::unsupported(format!("{what}; set binlog_format=ROW on the source")))
         };
-        let definition = match syntax::parse(text, query.mode)? {
+        let mut definition = match syntax::parse(text, query.mode)? {
             // It would be lost when the applier moves to another node.
             Statement::Definition(Definition::CreateTable(table)) if table.temporary => {
                 return refuse("replicated temporary tables");
@@ -269,6 +317,7 @@ impl Applier {
             let number = query.server_collation;
             return Err(Error::unsupported(format!("the source's collation number {number}")));
         }
+        definitions::add_default_engine(query, &mut definition);
         let mut cx = self.adopt(query).await?;
         definitions::check(&mut self.session, query, &definition, &tokens).await?;
         ddl::execute(&mut self.session, &mut cx, &definition, text).await.map(drop)

@@ -13,6 +13,7 @@ use crate::syntax::{self, Statement};
 use crate::text::{quote_name, quote_names};
 use replication::replica::dialect;
 use replication::{Query, Setting};
+use sql_query::Call;
 use sql_query::schema::{
     AutoIncrement, Column, ColumnDefault, Generated, ReferentialAction, Table,
 };
@@ -38,6 +39,17 @@ pub fn translate(query: &Query, text: &[u8]) -> Result<Vec<u8>> {
     with_json_as_text(dialect::with_foreign_keys(&text, query.mode)?, query.mode)
 }
 
+/// Gives a new table that names no engine the source's default. All but InnoDB count as MyISAM.
+pub fn add_default_engine(query: &Query, definition: &mut Definition) {
+    if let Definition::CreateTable(table) = definition
+        && table.like.is_none()
+        && names_other_engine(&table.changes).is_none()
+        && query.settings.contains(&Setting::OtherDefaultEngine)
+    {
+        table.changes.push(Change::Engine("MyISAM".into()));
+    }
+}
+
 /// Fails if a statement could leave other rows or other rules for them than on the source.
 pub async fn check(
     session: &mut Session,
@@ -48,8 +60,15 @@ pub async fn check(
     check_settings(query, definition, tokens)?;
     match definition {
         Definition::CreateTable(table) => {
-            if table.query.is_some() {
+            if let Some((select, _)) = &table.query {
                 settings::check_expressions(query, tokens)?;
+                session.refresh().await?;
+                let cx = session.new_context();
+                let plan = sql_query::parse(select, query.mode)?.plan(session, &cx, &[])?;
+                settings::check_calls(&plan)?;
+                // The setting also decides the type of the new column.
+                let divides = plan.has_call(Call::Division);
+                determinism::refuse(divides.then(|| "div_precision_increment".into()))?;
             }
             check_engine(names_other_engine(&table.changes) == Some(true), &table.changes)?;
             determinism::check_creation(tokens)

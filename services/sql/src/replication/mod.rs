@@ -12,7 +12,7 @@
 //! | `forward` | running a replica's writes on its source |
 //! | `changefeeds` | the statements about topics of changes |
 
-mod applier;
+pub mod applier;
 pub mod binlog;
 pub mod changefeeds;
 mod copy;

@@ -6,6 +6,7 @@ use super::determinism::{is_word, refuse};
 use crate::syntax::cursor::is_string;
 use replication::{Query, Setting};
 use sql_query::schema::Table;
+use sql_query::{Call, Plan};
 use sql_query::syntax::{byte_range, string_bytes, tokenize};
 use sql_types::{Collation, Error, Kind, Result, Warning};
 use sqlparser::tokenizer::TokenWithSpan;
@@ -13,6 +14,25 @@ use std::sync::Arc;
 
 /// The functions that write the names of days and months.
 const LOCALIZED: [&str; 4] = ["DATE_FORMAT", "DAYNAME", "FROM_UNIXTIME", "MONTHNAME"];
+
+/// The functions whose text MariaDB writes otherwise. It keeps the order of an object's members,
+/// reads `\1` in a replacement as a group, and finds an empty string where MySQL finds NULL.
+const MARIADB_DIFFERS: &[&str] = &[
+    "JSON_ARRAY_APPEND",
+    "JSON_ARRAY_INSERT",
+    "JSON_INSERT",
+    "JSON_KEYS",
+    "JSON_MERGE",
+    "JSON_MERGE_PATCH",
+    "JSON_MERGE_PRESERVE",
+    "JSON_OBJECT",
+    "JSON_OBJECTAGG",
+    "JSON_REMOVE",
+    "JSON_REPLACE",
+    "JSON_SET",
+    "REGEXP_REPLACE",
+    "REGEXP_SUBSTR",
+];
 
 /// Checks that the text of any statement is read here as it was on the source.
 pub fn check_text(query: &Query) -> Result<()> {
@@ -52,6 +72,9 @@ pub fn check_expressions(query: &Query, tokens: &[TokenWithSpan]) -> Result<()> 
     if Collation::from_id(number).is_none() && tokens.iter().any(|it| is_string(&it.token)) {
         return refuse(Some(format!("the collation number {number}")));
     }
+    if let Some(name) = MARIADB_DIFFERS.iter().find(|name| query.is_mariadb && has(name)) {
+        return refuse(Some(format!("MariaDB's own {name}()")));
+    }
     let tests_null = |pair: &[TokenWithSpan]| is_word(&pair[0], "IS") && is_word(&pair[1], "NULL");
     let matters = |setting: &Setting| match setting {
         Setting::ThreadSpecific => Some("a temporary table or the connection's id"),
@@ -62,6 +85,16 @@ pub fn check_expressions(query: &Query, tokens: &[TokenWithSpan]) -> Result<()> 
         _ => None,
     };
     refuse(query.settings.iter().find_map(matters).map(String::from))
+}
+
+/// Checks for the calls that depend on something that no event has.
+pub fn check_calls(plan: &Plan) -> Result<()> {
+    let reasons = [
+        (Call::Week, "default_week_format"),
+        (Call::GroupConcat, "group_concat_max_len and the order of rows in GROUP_CONCAT()"),
+        (Call::JsonArrayAgg, "the order of rows in JSON_ARRAYAGG()"),
+    ];
+    refuse(reasons.into_iter().find(|(call, _)| plan.has_call(*call)).map(|(_, it)| it.into()))
 }
 
 /// MariaDB stores the current time for a NULL in a TIMESTAMP that is NOT NULL, and so does MySQL

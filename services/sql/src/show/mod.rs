@@ -3,15 +3,15 @@
 pub mod create_table;
 
 use crate::access::INFORMATION_SCHEMA;
-use crate::catalog::{Object, wrong_kind};
+use crate::catalog::{Object, StoredView, wrong_kind};
 use crate::information_schema::{self, Row, definitions, row, server};
-use crate::session::{Done, ResultSink, Session, query};
+use crate::session::{Done, ResultSink, Session, expanded_view, query};
 use crate::syntax::cursor::Name;
 use crate::syntax::show::{Filter, Show, Subject};
 use crate::variables::{self, definitions::ALL};
 use crate::{access, accounts};
 use sql_query::schema::Table;
-use sql_query::{ResultColumn, VariableScope};
+use sql_query::{ResultColumn, VariableScope, restate_view};
 use sql_types::{Collation, Context, Result, Value};
 use std::sync::Arc;
 
@@ -267,7 +267,11 @@ async fn definition(session: &Session, cx: &Context, object: Object) -> Result<L
         }
         Object::View(stored) => {
             let collation = stored.view.collation.unwrap_or(Collation::DEFAULT);
-            let row = row![name, create_table::view(stored), "utf8mb4", collation.name()];
+            // A view whose table is missing is shown as it is stored.
+            let view = expanded_view(session, &session.catalog, &stored.view, restate_view);
+            let view = view.unwrap_or_else(|_| stored.view.clone());
+            let stored = StoredView { view, ..StoredView::clone(stored) };
+            let row = row![name, create_table::view(&stored), "utf8mb4", collation.name()];
             Listing::with("View,Create View,character_set_client,collation_connection", vec![row])
         }
     })

@@ -1,4 +1,4 @@
-//! Views that an earlier release has stored as they were written.
+//! Views and other stored definitions, also those that an earlier release has stored.
 
 use super::{engine, run, session};
 use crate::catalog::{Edit, stored};
@@ -64,5 +64,41 @@ async fn a_view_whose_table_an_earlier_release_has_altered_finds_its_columns_by_
         assert_eq!(seen, "1 10 1 100", "after {change}");
         // Nothing says which columns this view meant.
         assert_eq!(run(session, "SELECT * FROM renamed").await.unwrap_err().code, 1356);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_view_that_is_made_again_from_its_shown_text_still_sorts_by_its_alias() {
+    let cluster = Cluster::new(1);
+    let session = &mut session(&engine(&cluster, 1)).await;
+    let setup = "CREATE TABLE t (n INT); INSERT INTO t VALUES (1), (2);
+        CREATE VIEW v AS SELECT n + 10 AS x FROM t ORDER BY -x LIMIT 1;
+        ALTER TABLE t ADD x INT; UPDATE t SET x = -n; SELECT * FROM v";
+    assert_eq!(run(session, setup).await.unwrap(), "12");
+    let shown = run(session, "SHOW CREATE VIEW v").await.unwrap();
+    let query = shown.split_once(") AS ").unwrap().1.split_once(" utf8mb4").unwrap().0;
+    assert_eq!(query, "SELECT n + 10 AS x FROM t ORDER BY -(n + 10) LIMIT 1");
+    let again = format!("CREATE VIEW w AS {query}; SELECT * FROM w");
+    assert_eq!(run(session, &again).await.unwrap(), "12");
+}
+
+/// The errors are MySQL's.
+#[tokio::test(start_paused = true)]
+async fn a_new_definition_refuses_a_literal_that_latin1_cannot_hold() {
+    let cluster = Cluster::new(1);
+    let session = &mut session(&engine(&cluster, 1)).await;
+    let table = "CREATE TABLE l (a VARCHAR(9) CHARSET latin1, b TEXT AS (CONCAT(a, 'é')))";
+    run(session, table).await.unwrap();
+    for statement in [
+        "ALTER TABLE l ADD g VARCHAR(20) AS (CONCAT(a, 'ж'))",
+        "ALTER TABLE l ADD g VARCHAR(20) AS (CONCAT(a, UPPER('ж')))",
+        "ALTER TABLE l ADD d VARCHAR(20) DEFAULT (CONCAT(a, 'ж'))",
+        "ALTER TABLE l ADD CHECK (a <> 'ж')",
+        "ALTER TABLE l ADD KEY ((CONCAT(a, 'ж')))",
+        "CREATE TABLE m (g TEXT AS (IFNULL(a, 'ж')), a VARCHAR(9) CHARSET latin1)",
+        "CREATE VIEW v AS SELECT CONCAT(a, 'ж') FROM l",
+        "SELECT GROUP_CONCAT(a, 'ж') FROM l",
+    ] {
+        assert_eq!(run(session, statement).await.unwrap_err().code, 1267, "{statement}");
     }
 }

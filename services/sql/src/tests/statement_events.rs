@@ -1,0 +1,65 @@
+//! Statement events whose results depend on settings that no binlog has.
+
+use super::{engine, run, session};
+use crate::engine::Engine;
+use crate::replication::applier;
+use kit::testing::Cluster;
+use replication::{Query, Setting, Statement};
+use sql_store::Isolation;
+use sql_types::{Collation, Result, SqlMode};
+use std::sync::Arc;
+
+async fn apply(engine: &Arc<Engine>, text: &'static str, settings: &[Setting]) -> Result<()> {
+    let collation = Collation::DEFAULT.id();
+    let query = Query {
+        text: text.into(),
+        database: Some("d".into()),
+        mode: SqlMode::default(),
+        foreign_key_checks: true,
+        client_collation: collation,
+        connection_collation: collation,
+        server_collation: collation,
+        time_zone: None,
+        now_micros: 1,
+        auto_increment: (1, 1),
+        utf8mb4_collation: collation,
+        is_mariadb: false,
+        settings: settings.to_vec(),
+    };
+    let statement =
+        Statement { query, insert_id: Some(7), last_insert_id: 0, variables: Vec::new() };
+    let mut applier = applier::open(Arc::clone(engine)).await?;
+    let txn = engine.store.begin(Isolation::ReadCommitted);
+    let result = applier.execute(&txn, &statement, &[]).await;
+    match result {
+        Ok(()) => drop(txn.commit().await.unwrap()),
+        Err(_) => txn.rollback().await,
+    }
+    result
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_statement_is_applied_only_if_no_unlogged_setting_can_change_its_rows() {
+    let cluster = Cluster::new(1);
+    let engine = &engine(&cluster, 1);
+    let client = &mut session(engine).await;
+    let setup = "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, n DECIMAL(5, 2), text TEXT);
+        CREATE TABLE u (a INT); CREATE VIEW v AS SELECT GROUP_CONCAT(a) AS list FROM u";
+    run(client, setup).await.unwrap();
+    let insert = "INSERT INTO t (n, text) VALUES (10 / 3, WEEK('2024-12-30', 3))";
+    apply(engine, insert, &[]).await.unwrap();
+    apply(engine, "UPDATE t SET n = n / 2 + 1", &[]).await.unwrap();
+    for (statement, reason) in [
+        ("UPDATE t SET text = n / 7", "div_precision_increment"),
+        ("UPDATE t SET n = WEEK('2024-12-30')", "default_week_format"),
+        ("UPDATE t SET n = EXTRACT(WEEK FROM '2024-12-30')", "default_week_format"),
+        ("UPDATE t SET text = (SELECT list FROM v)", "group_concat_max_len"),
+    ] {
+        let error = apply(engine, statement, &[]).await.unwrap_err();
+        assert!(error.message.contains(reason), "{statement}: {error}");
+    }
+    // Without digits, the source has stored 3.00.
+    let rounded = apply(engine, "UPDATE t SET n = 10 / 3", &[Setting::DivisionDigits(0)]).await;
+    assert_eq!(rounded.unwrap_err().code, 1235);
+    assert_eq!(run(client, "SELECT * FROM t").await.unwrap(), "7 2.67 1");
+}
