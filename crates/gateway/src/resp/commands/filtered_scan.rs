@@ -1,0 +1,61 @@
+//! SCAN and LOCK.SCAN for a user who may not see all keys.
+//!
+//! An ordinary page ends after a fixed number of keys were examined, and its cursor is the hash of
+//! the next key. Both reveal something about keys that did not match. So pages are collected here
+//! until more keys match than were requested, and the reply is cut at one of those. The reply is
+//! then independent of the hidden keys.
+//!
+//! Ordered buckets do not need this, because a scan there stays within the prefix of its pattern.
+
+use super::scan;
+use crate::resp::conn::partial_scan::Gathered;
+use crate::resp::reply::errors::Wrong;
+use crate::resp::reply::format::Want;
+use crate::resp::table::Context;
+use api::Call;
+use api::copies::Ask;
+use base::Bytes;
+use state::copies::is_leaderless;
+use state::kv::scan::{Walk, WalkReply};
+
+/// Keys in one answer at most.
+const KEYS_MAX: u64 = 1_000;
+
+/// What a filtered scan does next.
+pub enum ScanStep {
+    /// It replies with this page; without its keys if `keys` is false.
+    Reply { page: WalkReply, keys: bool },
+    /// It fetches another page, and the command runs again afterwards.
+    Fetch(Call),
+}
+
+/// Continues the scan whose earlier pages are in `partial`.
+pub fn step(
+    partial: &mut Option<Box<Gathered>>,
+    context: &Context,
+    args: &[Bytes],
+) -> Result<ScanStep, Wrong> {
+    let plan = if context.spec.name == "scan" { scan::scan } else { scan::locks };
+    let (mut request, keys) = match plan(context, args)? {
+        (Call::Walk(request), Want::Scan { keys }) => (request, keys),
+        _ => unreachable!("{} is a walk", context.spec.name),
+    };
+    let Walk::Page { cursor, count, .. } = &mut request.walk else {
+        unreachable!("{} asks for pages", context.spec.name)
+    };
+    let (mut gathered, wanted) = (partial.take().unwrap_or_default(), (*count).min(KEYS_MAX));
+    if let Some(page) = gathered.page(wanted as usize) {
+        return Ok(ScanStep::Reply { page, keys });
+    }
+    if gathered.pages > 0 {
+        *cursor = gathered.next;
+    }
+    // The fewer match, the longer the pages.
+    *count = (wanted + 1) << gathered.pages.min(12);
+    *partial = Some(gathered);
+    let call = match is_leaderless(request.bucket) {
+        true => Call::Copies(Box::new(Ask::Walk(request))),
+        false => Call::Walk(request),
+    };
+    Ok(ScanStep::Fetch(call))
+}

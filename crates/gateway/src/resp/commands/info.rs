@@ -1,0 +1,196 @@
+//! The text of INFO, in the form that monitoring tools for Redis read.
+//!
+//! A field has its Redis name if the meaning is the same, and is left out if it has no meaning
+//! here. Underpin's own fields have a section of their own.
+
+use super::connection::REDIS_VERSION;
+use crate::resp::server::shared::Server;
+use api::Status;
+use base::Bytes;
+
+type Section = (&'static str, fn(&Status, &Server, &mut Vec<u8>));
+
+const SECTIONS: [Section; 12] = [
+    ("Server", general),
+    ("Clients", clients),
+    ("Memory", memory),
+    ("Persistence", persistence),
+    ("Stats", stats),
+    ("Replication", replication),
+    ("Modules", nothing),
+    ("Commandstats", commandstats),
+    ("Errorstats", errorstats),
+    ("Cluster", cluster),
+    // Counting keys is a walk: DBSIZE.
+    ("Keyspace", nothing),
+    ("Underpin", underpin),
+];
+
+/// The sections that the arguments of INFO name; all but the long one if there are none.
+pub fn sections(args: &[Bytes]) -> Vec<&'static str> {
+    let says = |word: &str| args.iter().any(|arg| arg.eq_ignore_ascii_case(word.as_bytes()));
+    let (every, usual) = (says("all") || says("everything"), args.is_empty() || says("default"));
+    let names = SECTIONS.iter().map(|(name, _)| *name);
+    names.filter(|name| every || says(name) || usual && *name != "Commandstats").collect()
+}
+
+/// The text of those sections.
+pub fn text(wanted: &[&str], status: &Status, server: &Server) -> Vec<u8> {
+    let mut text = Vec::new();
+    for (name, write) in SECTIONS.iter().filter(|(name, _)| wanted.contains(name)) {
+        if !text.is_empty() {
+            text.extend(b"\r\n");
+        }
+        line(&mut text, format_args!("# {name}"));
+        write(status, server, &mut text);
+    }
+    text
+}
+
+fn line(text: &mut Vec<u8>, content: std::fmt::Arguments) {
+    text.extend(content.to_string().into_bytes());
+    text.extend(b"\r\n");
+}
+
+fn general(status: &Status, server: &Server, text: &mut Vec<u8>) {
+    let seconds = status.uptime_ms / 1000;
+    line(text, format_args!("redis_version:{REDIS_VERSION}"));
+    line(text, format_args!("redis_git_sha1:00000000"));
+    line(text, format_args!("redis_git_dirty:0"));
+    line(text, format_args!("redis_mode:standalone"));
+    line(text, format_args!("underpin_version:{}", server.options.version));
+    line(text, format_args!("arch_bits:{}", usize::BITS));
+    line(text, format_args!("run_id:{:016x}{:024x}", status.incarnation.0, status.node.0));
+    line(text, format_args!("tcp_port:{}", server.options.port));
+    for (listener, port) in &server.options.other_ports {
+        line(text, format_args!("{listener}_port:{port}"));
+    }
+    line(text, format_args!("uptime_in_seconds:{seconds}"));
+    line(text, format_args!("uptime_in_days:{}", seconds / 86_400));
+    line(text, format_args!("hz:10"));
+    line(text, format_args!("configured_hz:10"));
+}
+
+fn clients(_: &Status, server: &Server, text: &mut Vec<u8>) {
+    let conns = || server.conns.by_id.values().filter_map(|conn| conn.as_deref());
+    let blocked = conns().filter(|conn| conn.pipeline.is_blocked()).count();
+    let subscribed = conns().filter(|conn| conn.ears.are_open()).count();
+    line(text, format_args!("connected_clients:{}", server.conns.by_id.len()));
+    line(text, format_args!("cluster_connections:0"));
+    line(text, format_args!("maxclients:{}", server.options.connections_max));
+    line(text, format_args!("blocked_clients:{blocked}"));
+    let tracking = conns().filter(|conn| conn.tracking.is_some()).count();
+    line(text, format_args!("tracking_clients:{tracking}"));
+    line(text, format_args!("pubsub_clients:{subscribed}"));
+}
+
+/// Bytes as Redis shows them to people.
+fn human(bytes: u64) -> String {
+    match bytes {
+        0..1024 => format!("{bytes}B"),
+        1024..1_048_576 => format!("{:.2}K", bytes as f64 / 1024.0),
+        1_048_576..1_073_741_824 => format!("{:.2}M", bytes as f64 / 1_048_576.0),
+        _ => format!("{:.2}G", bytes as f64 / 1_073_741_824.0),
+    }
+}
+
+/// What is in memory of the rows. It is bounded, so it is its own peak, nearly.
+fn memory(status: &Status, _: &Server, text: &mut Vec<u8>) {
+    let used = status.memory_bytes;
+    for name in ["used_memory", "used_memory_rss", "used_memory_peak"] {
+        line(text, format_args!("{name}:{used}"));
+        line(text, format_args!("{name}_human:{}", human(used)));
+    }
+    line(text, format_args!("maxmemory:0"));
+    line(text, format_args!("maxmemory_human:0B"));
+    line(text, format_args!("maxmemory_policy:noeviction"));
+    line(text, format_args!("mem_fragmentation_ratio:1.00"));
+}
+
+/// What was answered is on the disks, so nothing is ever left to be saved.
+fn persistence(status: &Status, _: &Server, text: &mut Vec<u8>) {
+    let last = if status.disk_full { "err" } else { "ok" };
+    line(text, format_args!("loading:0"));
+    line(text, format_args!("async_loading:0"));
+    line(text, format_args!("rdb_changes_since_last_save:0"));
+    line(text, format_args!("rdb_bgsave_in_progress:0"));
+    line(text, format_args!("rdb_last_bgsave_status:{last}"));
+    line(text, format_args!("aof_enabled:1"));
+    line(text, format_args!("aof_rewrite_in_progress:0"));
+    line(text, format_args!("aof_rewrite_scheduled:0"));
+    line(text, format_args!("aof_last_bgrewrite_status:ok"));
+    line(text, format_args!("aof_last_write_status:{last}"));
+}
+
+fn stats(_: &Status, server: &Server, text: &mut Vec<u8>) {
+    let stats = &server.stats;
+    line(text, format_args!("total_connections_received:{}", stats.connections));
+    line(text, format_args!("total_commands_processed:{}", stats.commands));
+    line(text, format_args!("total_error_replies:{}", stats.errors));
+    line(text, format_args!("keyspace_hits:{}", stats.hits));
+    line(text, format_args!("keyspace_misses:{}", stats.misses));
+    line(text, format_args!("evicted_keys:0"));
+    line(text, format_args!("evicted_clients:{}", stats.evicted));
+    line(text, format_args!("sync_full:0"));
+    line(text, format_args!("latest_fork_usec:0"));
+}
+
+fn commandstats(_: &Status, server: &Server, text: &mut Vec<u8>) {
+    for (name, calls) in server.latency.called() {
+        let (calls, usec) = (calls.count, calls.took_us);
+        let each = usec as f64 / calls as f64;
+        line(
+            text,
+            format_args!("cmdstat_{name}:calls={calls},usec={usec},usec_per_call={each:.2}"),
+        );
+    }
+}
+
+fn errorstats(_: &Status, server: &Server, text: &mut Vec<u8>) {
+    for (code, count) in &server.stats.error_codes {
+        text.extend(b"errorstat_");
+        text.extend(code.iter().map(|byte| if b"#:\n".contains(byte) { b'_' } else { *byte }));
+        line(text, format_args!(":count={count}"));
+    }
+}
+
+/// Every node takes writes, so every node calls itself a master. The others are no replicas that a
+/// client of Redis could find by an address of theirs, so none is listed.
+fn replication(status: &Status, _: &Server, text: &mut Vec<u8>) {
+    let others = status.nodes.iter().filter(|node| node.node != status.node && node.live).count();
+    let cluster = status.cluster.to_string();
+    line(text, format_args!("role:master"));
+    line(text, format_args!("connected_slaves:{others}"));
+    line(text, format_args!("master_failover_state:no-failover"));
+    line(text, format_args!("master_replid:{cluster:0>40.40}"));
+    line(text, format_args!("master_repl_offset:0"));
+}
+
+/// None, and what is asked for of them is nothing.
+fn nothing(_: &Status, _: &Server, _: &mut Vec<u8>) {}
+
+fn cluster(_: &Status, _: &Server, text: &mut Vec<u8>) {
+    line(text, format_args!("cluster_enabled:0"));
+}
+
+fn underpin(status: &Status, _: &Server, text: &mut Vec<u8>) {
+    line(text, format_args!("cluster:{}", status.cluster));
+    line(text, format_args!("node:{}", status.node.0));
+    line(text, format_args!("incarnation:{}", status.incarnation));
+    line(text, format_args!("disk_full:{}", u8::from(status.disk_full)));
+    line(text, format_args!("requests_waiting:{}", status.requests_waiting));
+    for node in &status.nodes {
+        let (id, live) = (node.node.0, u8::from(node.live));
+        line(text, format_args!("node{id}:address={},live={live}", node.address));
+    }
+    for shard in &status.shards {
+        let leader = shard.leader.map_or(0, |leader| leader.0);
+        line(
+            text,
+            format_args!(
+                "shard{}:kind={},role={},leader={leader},term={},commit={},applied={}",
+                shard.shard.0, shard.kind, shard.role, shard.term, shard.commit, shard.applied
+            ),
+        );
+    }
+}

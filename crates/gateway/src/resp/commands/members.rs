@@ -1,0 +1,50 @@
+//! UNDERPIN.NODE and UNDERPIN.REPLACE: they add, drain and remove nodes, and accept a node's new
+//! data directory.
+
+use crate::resp::reply::errors::{SYNTAX, Wrong};
+use crate::resp::reply::format::{Plan, Want};
+use api::Call;
+use base::{Bytes, Incarnation, NodeId};
+use state::meta::Command;
+use state::redis::args::{is, natural};
+
+/// UNDERPIN.NODE JOIN incarnation address | DRAIN node | UNDRAIN node | REMOVE node | ZONE node name
+///
+/// JOIN answers the new node's number.
+pub fn node(args: &[Bytes]) -> Plan {
+    let (command, want) = match &args[1..] {
+        [word, incarnation, address] if is(word, "join") => {
+            let peer_address = std::str::from_utf8(address).map_err(|_| SYNTAX)?.to_owned();
+            (Command::Join { incarnation: hexadecimal(incarnation)?, peer_address }, Want::Plain)
+        }
+        [word, node, zone] if is(word, "zone") => {
+            let zone = String::from_utf8_lossy(zone).into_owned();
+            (Command::Zone { node: NodeId(natural(node)?), zone }, Want::Done)
+        }
+        [word, node] => {
+            let node = NodeId(natural(node)?);
+            let command = match () {
+                () if is(word, "drain") => Command::Drain { node, draining: true },
+                () if is(word, "undrain") => Command::Drain { node, draining: false },
+                () if is(word, "remove") => Command::Remove { node },
+                () => return Err(SYNTAX),
+            };
+            (command, Want::Done)
+        }
+        _ => return Err(SYNTAX),
+    };
+    Ok((Call::Members(Box::new(command)), want))
+}
+
+/// UNDERPIN.REPLACE node incarnation
+pub fn replace(args: &[Bytes]) -> Plan {
+    let (node, incarnation) = (NodeId(natural(&args[1])?), hexadecimal(&args[2])?);
+    Ok((Call::NodeReplace { node, incarnation }, Want::Done))
+}
+
+/// An incarnation, as it is shown everywhere.
+fn hexadecimal(text: &Bytes) -> Result<Incarnation, Wrong> {
+    let number = std::str::from_utf8(text).ok().and_then(|text| u64::from_str_radix(text, 16).ok());
+    let wrong = "ERR an incarnation is a hexadecimal number of up to 16 digits";
+    Ok(Incarnation(number.ok_or(wrong)?))
+}

@@ -1,0 +1,69 @@
+//! Snapshot reads for backups, page by page. `UNDERPIN.MOMENT` reads one snapshot of all databases
+//! and sharded buckets, and `UNDERPIN.COPY` reads one bucket.
+//!
+//! ```text
+//! UNDERPIN.MOMENT OPEN                                   -> view, shard, node, bucket, shard, node, bucket, …
+//! UNDERPIN.MOMENT PAGE  view node shard bucket place     -> next place, [key, kind, expiry, value, key, …]
+//! UNDERPIN.MOMENT VALUE view node shard bucket key       -> nil, [key, kind, expiry, value]
+//! UNDERPIN.MOMENT VALUE … key first count                -> the same of these elements; empty behind the last
+//! UNDERPIN.MOMENT KEEP  view node                        -> how many shards the node has of it
+//! UNDERPIN.MOMENT END   view node                        -> 0
+//! UNDERPIN.COPY 0 0                  -> view, shard, next cursor, [key, kind, expiry, value, key, …]
+//! UNDERPIN.COPY cursor view          -> the next page of the same snapshot; a cursor of 0: the first
+//! ```
+//!
+//! Kind 0 is a string. Kind 1 is any other value, in the format of `DUMP`. A value that is too
+//! large for a row is left out, and `VALUE` returns it. In a leaderless bucket the value is what
+//! `UNDERPIN.RENEW` accepts.
+//!
+//! For `UNDERPIN.MOMENT`, bucket 0 stands for the databases 0 to 15, which share one shard. The
+//! first place is empty, and a next place of nil marks the last page. A number in place of a page,
+//! or a view of 0, means that the snapshot is gone, because a node was lost or nobody used it for a
+//! minute. The client must then start again.
+
+use crate::resp::reply::errors::SYNTAX;
+use crate::resp::reply::format::{Plan, Want};
+use crate::resp::table::Context;
+use api::Call;
+use api::copies::Ask;
+use base::{Bytes, NodeId, ShardId};
+use state::kv::Bucket;
+use state::kv::scan::{Cursor, Moment, Walk, WalkRequest};
+use state::redis::Shape;
+use state::redis::args::{is, natural};
+
+/// UNDERPIN.COPY cursor view
+pub fn one_bucket(context: &Context, args: &[Bytes]) -> Plan {
+    let walk =
+        Walk::Copy { cursor: Cursor::of_number(natural(&args[1])?), view: natural(&args[2])? };
+    Ok((Call::Walk(WalkRequest { bucket: context.db, walk }), Want::Copy))
+}
+
+/// UNDERPIN.MOMENT OPEN | PAGE … | VALUE … | KEEP … | END …
+pub fn all_buckets(args: &[Bytes]) -> Plan {
+    if let [_, word] = args
+        && is(word, "open")
+    {
+        return Ok((Call::Copies(Box::new(Ask::Moment)), Want::Kv(Shape::Plain)));
+    }
+    let [_, word, view, node, rest @ ..] = args else { return Err(SYNTAX) };
+    let (mut bucket, mut shard) = (Bucket(0), ShardId(0));
+    if let [at, of, _, ..] = rest {
+        shard = ShardId(natural(at)?);
+        bucket = Bucket(u16::try_from(natural(of)?).map_err(|_| SYNTAX)?);
+    }
+    let step = match rest {
+        [_, _, from] if is(word, "page") => Moment::Page { shard, from: from.clone() },
+        [_, _, key] if is(word, "value") => Moment::Value { shard, key: key.clone(), slice: None },
+        [_, _, key, from, count] if is(word, "value") => {
+            let slice = Some((natural(from)?, natural(count)?));
+            Moment::Value { shard, key: key.clone(), slice }
+        }
+        [] if is(word, "keep") => Moment::Keep,
+        [] if is(word, "end") => Moment::End,
+        _ => return Err(SYNTAX),
+    };
+    let walk = Walk::Moment { view: natural(view)?, step };
+    let ask = Ask::Of(NodeId(natural(node)?), WalkRequest { bucket, walk });
+    Ok((Call::Copies(Box::new(ask)), Want::Copy))
+}

@@ -1,0 +1,414 @@
+//! The parts of one connection.
+//!
+//! [`Conn`] owns the parts, and has the few methods that involve several of them. No part knows
+//! `Conn`, the other connections or the commands. A command's code receives only the parts that it
+//! uses.
+
+mod missing_keys;
+pub mod ongoing;
+pub mod origin;
+pub mod partial_scan;
+pub mod pipeline;
+pub mod runs;
+mod session;
+pub mod settings;
+pub mod subscriber;
+pub mod trace;
+pub mod tracking;
+pub mod transaction;
+
+use crate::resp::reply::errors::{self, Wrong};
+use crate::resp::reply::format::Want;
+use crate::resp::reply::output::Output;
+use crate::resp::reply::slot::{Body, Order, Rest, SMALL, Slot};
+use crate::resp::reply::{buckets, pubsub};
+use crate::resp::table::{self, Spec};
+use api::{Answer, FromConn, Reply, channel};
+use base::time::SECOND;
+use base::{Bytes, ConnId, Mono, Time};
+use bytes::BytesMut;
+use ongoing::Running;
+use origin::Arrival;
+use partial_scan::Gathered;
+use pipeline::{Pipeline, Replies};
+use settings::State;
+use state::kv::Outcome;
+use state::kv::scan::WalkReply;
+use state::redis::table::ADMIN;
+use std::fmt::Write;
+use subscriber::Ears;
+use trace::Wish;
+use tracking::Tracking;
+use transaction::{Multi, Watch};
+use wire::resp::{Out, Parser};
+
+/// Replies that are written in one go, so that a client that did not read for long costs no turn of
+/// the node more than others.
+const REPLIES_AT_ONCE: usize = 1024;
+
+/// A client's connection.
+#[derive(Debug)]
+pub struct Conn {
+    pub id: ConnId,
+    pub address: String,
+    /// The address that it connected to.
+    pub local: String,
+    pub opened: Mono,
+    /// When it last sent something.
+    pub used: Mono,
+    /// The last command's name.
+    pub last: &'static str,
+    /// What a transaction may change, and change back.
+    pub state: State,
+    pub arrival: Arrival,
+    /// What the SCAN that is stalled has found so far.
+    pub gathered: Option<Box<Gathered>>,
+    pub multi: Option<Multi>,
+    pub watch: Watch,
+    pub ears: Ears,
+    pub running: Running,
+    /// The leader could not open a session for a user, so the request is repeated without one.
+    pub opens_shared_session: bool,
+    pub tracking: Option<Tracking>,
+    /// What of its requests is to be traced.
+    pub traced: Option<Wish>,
+    pub parser: Parser,
+    /// The command of the request at hand, once it is let through.
+    pub accepted: Option<&'static Spec>,
+    /// What was counted of it when all that clients hold was last counted.
+    pub counted: usize,
+    /// It is on the list of those that the caller should look at.
+    pub touched: bool,
+    pub pipeline: Pipeline,
+    /// The number of an EXEC in flight that has changed `state`, and the state to restore if it aborts.
+    pub rollback: Option<(u64, Box<State>)>,
+}
+
+/// A request whose answer is complete.
+pub struct Completed {
+    pub spec: &'static Spec,
+    pub cost: usize,
+    pub order: Order,
+    /// When it went to the node, and its arguments, if it is timed.
+    pub timed: Option<(Mono, Vec<Bytes>)>,
+    /// It was ACL SETUSER or ACL DELUSER.
+    pub changed_users: bool,
+    /// The error for the stalled request that waited for this one, which has failed.
+    pub stalled_error: Option<Wrong>,
+}
+
+impl Conn {
+    pub fn new(now: Time, id: ConnId, address: String) -> Conn {
+        Conn {
+            id,
+            address,
+            local: String::new(),
+            opened: now.mono,
+            used: now.mono,
+            last: "NULL",
+            state: State::new(),
+            arrival: Arrival::default(),
+            gathered: None,
+            multi: None,
+            watch: Watch::default(),
+            ears: Ears::default(),
+            running: Running::default(),
+            opens_shared_session: false,
+            tracking: None,
+            traced: None,
+            parser: Parser::default(),
+            accepted: None,
+            counted: 0,
+            touched: false,
+            pipeline: Pipeline::new(),
+            rollback: None,
+        }
+    }
+
+    /// Forgets everything that the client has set, except the name and version of its library.
+    pub fn reset(&mut self) {
+        self.running.unsubscribe_all();
+        self.tracking = None;
+        self.multi = None;
+        self.watch.clear();
+        self.pipeline.replies = Replies::All;
+        let old = std::mem::replace(&mut self.state, State::new());
+        (self.state.lib_name, self.state.lib_version) = (old.lib_name, old.lib_version);
+    }
+
+    /// Drops what is kept of a request that is not whole; says how many bytes that were.
+    pub fn give_up(&mut self) -> usize {
+        let before = self.parser.held();
+        self.parser.give_up();
+        before - self.parser.held()
+    }
+
+    /// An error in its place among the replies.
+    pub fn error(&mut self, wrong: impl Into<Wrong>) {
+        let mut buffer = BytesMut::new();
+        Out::new(&mut buffer, self.state.three).error(wrong.into().as_bytes());
+        self.pipeline.written(&table::NONE, self.state.three, buffer);
+    }
+
+    /// Stores an answer in the slot `at`, and applies what it changes about the connection. `full`
+    /// says that there is no memory for it. Returns the request if no more answers will follow.
+    #[inline]
+    pub fn store_answer(
+        &mut self,
+        at: usize,
+        answer: Answer,
+        full: bool,
+        keys_bytes_max: usize,
+        out: &mut Vec<FromConn>,
+    ) -> Option<Completed> {
+        let slot = &self.pipeline.slots[at];
+        // A node without a replica of the keys refuses the delay, so the retries would never end.
+        let stalled_error = match (&slot.body, &answer.result) {
+            (Body::Waiting(Want::Done), Err(failure))
+                if self.pipeline.stalled.is_some() && self.pipeline.barrier == Some(answer.seq) =>
+            {
+                Some(errors::failure(slot.spec, failure))
+            }
+            _ => None,
+        };
+        // The command itself, not a delay before it.
+        let changed_users = slot.spec.has(ADMIN)
+            && matches!(slot.spec.name, "acl|setuser" | "acl|deluser")
+            && matches!(slot.body, Body::Waiting(Want::Kv(_)));
+        let untaken = self.pipeline.answered_bytes + self.pipeline.unsent_bytes() > 0;
+        let slot = &mut self.pipeline.slots[at];
+        let before = slot.weight();
+        let Body::Waiting(want) = &mut slot.body else { return None };
+        let kept = match (&mut *want, &answer.result) {
+            (Want::Keys(_), Ok(_)) if full => Err(errors::NO_ROOM_FOR_ANSWERS),
+            (Want::Keys(keys), Ok(reply)) => keys.collect(reply, keys_bytes_max),
+            _ => Ok(()),
+        };
+        let whole = match kept {
+            Ok(()) if answer.more => false,
+            Ok(()) => {
+                match want {
+                    Want::Watch { generation, keys } => {
+                        self.watch.answered(*generation, keys, &answer.result);
+                    }
+                    Want::Channel(shown) if shown.changes_mode() => {
+                        if let Ok(Reply::Channel(reply)) = &answer.result
+                            && let channel::Reply::Now(subscribed) = &**reply
+                        {
+                            self.ears.counts = subscribed.all;
+                        }
+                    }
+                    Want::Select { .. } => {
+                        if let Ok(reply) = &answer.result
+                            && let Some(bucket) = buckets::found(reply)
+                        {
+                            (self.state.db, self.state.db_name) = bucket;
+                        }
+                    }
+                    Want::Done => {
+                        if let Some(gathered) = &mut self.gathered
+                            && let Ok(Reply::Walk(WalkReply::Page { next, found })) = &answer.result
+                        {
+                            gathered.add(*next, found);
+                        }
+                    }
+                    Want::Session { ttl_ms } if session::is_unknown_to_leader(&answer.result) => {
+                        self.pipeline.stalled = Some((session::open_request(*ttl_ms), slot.cost));
+                        (self.opens_shared_session, slot.silent) = (true, true);
+                    }
+                    Want::Exec(_) => {
+                        if let Some((_, before)) =
+                            self.rollback.take_if(|(seq, _)| *seq == answer.seq)
+                            && !matches!(answer.result, Ok(Reply::Kv(Outcome::Answers(_))))
+                        {
+                            self.state = *before;
+                        }
+                    }
+                    _ => {}
+                }
+                slot.answered(answer.result);
+                if full && untaken {
+                    slot.take_back(); // Before it is copied, and others lose theirs for it.
+                }
+                true
+            }
+            Err(wrong) => {
+                slot.refused(&wrong);
+                out.push(FromConn::Cancel(self.id, answer.seq));
+                true
+            }
+        };
+        self.pipeline.answered_bytes = self.pipeline.answered_bytes + slot.weight() - before;
+
+        whole.then(|| {
+            let (spec, cost, order, timed) = (slot.spec, slot.cost, slot.order, slot.timed.take());
+            Completed { spec, cost, order, timed, changed_users, stalled_error }
+        })
+    }
+
+    /// Writes replies from the front, as long as their answers are there. Large ones stay as they came
+    /// while the socket has much to take.
+    pub fn write_answered(
+        &mut self,
+        bytes_max: usize,
+        mut write: impl FnMut(Slot, &mut Output) -> Option<Rest>,
+    ) {
+        let mut written = 0;
+        while written < REPLIES_AT_ONCE {
+            if let Some(rest) = &mut self.pipeline.rest {
+                if rest.go_on(&mut self.pipeline.out, bytes_max) {
+                    return;
+                }
+                self.pipeline.rest = None;
+            }
+            self.write_heard();
+            let full = self.pipeline.out.len() > bytes_max;
+            let next = |slot: &mut Slot| slot.ready() && !(full && slot.weight() > SMALL);
+            let Some(slot) = self.pipeline.slots.pop_front_if(next) else { return };
+            self.pipeline.answered_bytes -= slot.weight();
+            if slot.silent {
+                continue;
+            }
+            written += 1;
+            let before = self.pipeline.out.len();
+            self.pipeline.rest = write(slot, &mut self.pipeline.out);
+            let bytes = self.pipeline.out.len() - before
+                + self.pipeline.rest.as_ref().map_or(0, Rest::bytes);
+            self.pipeline.answer_bytes = (self.pipeline.answer_bytes / 8 * 7).max(bytes);
+        }
+    }
+
+    /// Something is said that it subscribed to, by the request `after`.
+    pub fn hear(&mut self, now: Time, after: u64, told: &channel::Told) {
+        self.hear_bytes(now, after, pubsub::message(told, self.state.three));
+    }
+
+    /// A key has changed that it keeps, or all may have.
+    pub fn hear_of_change(&mut self, now: Time, after: u64, key: Option<&Bytes>) {
+        if let Some(message) = tracking::message(key, self.state.three, self.ears.are_open()) {
+            self.hear_bytes(now, after, message);
+        }
+    }
+
+    /// A line about somebody's request.
+    pub fn hear_line(&mut self, now: Time, line: BytesMut) {
+        self.hear_bytes(now, 0, line);
+    }
+
+    fn hear_bytes(&mut self, now: Time, after: u64, bytes: BytesMut) {
+        if self.pipeline.closing {
+            return;
+        }
+        self.ears.keep(after, bytes);
+        if self.pipeline.rest.is_none() {
+            self.write_heard();
+        }
+        if self.ears.are_deaf(now.mono, self.pipeline.unsent_bytes() + self.ears.bytes()) {
+            self.pipeline.kill();
+        }
+    }
+
+    fn write_heard(&mut self) {
+        let next = self.pipeline.slots.front().map(|slot| slot.seq);
+        while let Some(message) = self.ears.next(next) {
+            self.pipeline.out.write(|buffer| buffer.extend_from_slice(&message));
+        }
+    }
+
+    /// Whether it may only subscribe and unsubscribe: what it hears would be taken for replies.
+    pub fn is_only_subscriber(&self) -> bool {
+        !self.state.three && self.ears.are_open()
+    }
+
+    pub fn output(&mut self) -> &mut BytesMut {
+        let output = self.pipeline.out.first();
+        self.pipeline.closing |= self.arrival.fails_with(output);
+        output
+    }
+
+    /// All that it takes of what clients may hold together.
+    pub fn held(&self) -> usize {
+        let stalled = self.pipeline.stalled.as_ref().map_or(0, |(_, cost)| *cost);
+        let told = self.multi.as_ref().map_or(0, Multi::bytes);
+        let requests = self.parser.held() + stalled + self.pipeline.bytes_in_flight + told;
+        let slots = self.pipeline.slots.len() * std::mem::size_of::<Slot>();
+        requests
+            + slots
+            + self.pipeline.answered_bytes
+            + self.pipeline.unsent_bytes()
+            + self.ears.bytes()
+    }
+
+    /// Lets go of everything; the connection is about to be closed.
+    pub fn drop_everything(&mut self) {
+        self.parser = Parser::default();
+        self.pipeline.slots.clear();
+        (self.pipeline.stalled, self.multi) = (None, None);
+        (self.pipeline.out, self.pipeline.rest) = (Output::default(), None);
+        (self.pipeline.waiting, self.pipeline.bytes_in_flight, self.pipeline.answered_bytes) =
+            (0, 0, 0);
+        self.pipeline.closing = true;
+    }
+
+    /// For how long it has been silent, if nothing is under way for it.
+    pub fn idle_ns(&self, now: Time) -> u64 {
+        let busy =
+            self.pipeline.waiting > 0 || self.pipeline.unsent_bytes() > 0 || self.ears.are_open();
+        if busy { 0 } else { now.mono.since(self.used) }
+    }
+
+    pub fn partial_bytes(&self) -> usize {
+        self.parser.held()
+    }
+}
+
+/// One line about a connection, in the fields of Redis that mean something here.
+pub fn describe(conn: &Conn, now: Time, text: &mut String) {
+    let state = &conn.state;
+    let (heard, is_blocked) = (conn.ears.counts, conn.pipeline.is_blocked());
+    let flags = match &conn.multi {
+        _ if conn.pipeline.closing() => "c",
+        Some(_) => "x",
+        None if is_blocked => "b",
+        None if conn.ears.are_open() => "P",
+        None if conn.tracking.is_some() => "t",
+        None => "N",
+    };
+    let multi = conn.multi.as_ref().map_or(-1, |multi| multi.len() as i64);
+    let written = write!(
+        text,
+        "id={} addr={} laddr={} name={} age={} idle={} flags={flags} db={} sub={} psub={} ssub={} \
+         multi={multi} watch={} qbuf={} qbuf-free=0 argv-mem=0 multi-mem=0 obl={} oll={} \
+         omem={} tot-mem={} cmd={} user={} redir={} resp={} \
+         lib-name={} lib-ver={}",
+        conn.id.0,
+        conn.address,
+        conn.local,
+        String::from_utf8_lossy(&state.name),
+        seconds_since(now, conn.opened),
+        seconds_since(now, conn.used),
+        state.db.0,
+        heard.channels,
+        heard.patterns,
+        heard.sharded,
+        i32::from(!conn.watch.is_empty()),
+        conn.partial_bytes(),
+        conn.pipeline.unsent_bytes(),
+        conn.pipeline.slots.len(),
+        conn.pipeline.unsent_bytes(),
+        conn.partial_bytes() + conn.pipeline.unsent_bytes(),
+        conn.last,
+        String::from_utf8_lossy(&state.user),
+        tracking::redirect(conn.tracking.as_ref()),
+        if state.three { 3 } else { 2 },
+        String::from_utf8_lossy(&state.lib_name),
+        String::from_utf8_lossy(&state.lib_version),
+    );
+    assert!(written.is_ok());
+    text.push('\n');
+}
+
+/// The whole seconds that have passed since `then`.
+pub fn seconds_since(now: Time, then: base::Mono) -> u64 {
+    now.mono.since(then) / SECOND
+}

@@ -1,0 +1,41 @@
+//! How a client connected: directly, or [through](wire::visitor) the TLS listener or the HTTP API.
+
+use base::Bytes;
+use wire::visitor::Strangers;
+
+/// What its introduction said; all is off for a connection without one.
+#[derive(Debug, Default)]
+pub struct Arrival {
+    pub strangers: Strangers,
+    pub http: bool,
+    /// Whom its certificate names.
+    pub certified: Option<Bytes>,
+    /// Requests that must succeed and have no reply yet.
+    pub preface: u8,
+    /// One of these is under way, so no other is read.
+    pub awaited: bool,
+    pub rehearsal: bool,
+    /// Its requests stay out of the slow log.
+    pub background: bool,
+}
+
+impl Arrival {
+    /// A request was taken.
+    pub fn asked(&mut self) {
+        self.awaited = self.preface > 0;
+    }
+
+    /// Looks at output that is about to be taken whole; whether the connection ends with it.
+    pub fn fails_with(&mut self, output: &[u8]) -> bool {
+        if !self.awaited || output.is_empty() {
+            return false;
+        }
+        (self.awaited, self.preface) = (false, self.preface - 1);
+        output[0] == b'-'
+    }
+
+    /// Whether the request at hand is only to be allowed or refused.
+    pub fn rehearses(&self) -> bool {
+        self.rehearsal && self.preface == 0
+    }
+}

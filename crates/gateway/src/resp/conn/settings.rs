@@ -1,0 +1,61 @@
+//! The settings that commands change on a connection: protocol version, database, user and names.
+//! An aborted transaction restores them.
+
+use api::Consistency;
+use api::copies::Quorum;
+use base::Bytes;
+use state::kv::Bucket;
+use state::users::{DEFAULT, database_name};
+
+/// What commands change about a connection.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct State {
+    /// It speaks version 3.
+    pub three: bool,
+    pub db: Bucket,
+    /// What that is called, unless it is one of the databases.
+    pub db_name: Bytes,
+    pub name: Bytes,
+    pub lib_name: Bytes,
+    pub lib_version: Bytes,
+    /// It said who it is, or need not.
+    pub known: bool,
+    /// It did say so.
+    pub proven: bool,
+    /// Who it is.
+    pub user: Bytes,
+    pub consistency: Consistency,
+    /// How many copies must answer, in buckets without a leader.
+    pub quorum: Quorum,
+    pub no_evict: bool,
+}
+
+impl State {
+    /// The selected bucket, as rules name it.
+    pub fn bucket(&self) -> &[u8] {
+        database_name(self.db).unwrap_or(&self.db_name)
+    }
+
+    pub fn new() -> State {
+        State {
+            three: false,
+            db: Bucket(0),
+            db_name: Bytes::new(),
+            name: Bytes::new(),
+            lib_name: Bytes::new(),
+            lib_version: Bytes::new(),
+            known: false,
+            proven: false,
+            user: Bytes::from_static(DEFAULT),
+            consistency: Consistency::Strong,
+            quorum: Quorum::default(),
+            no_evict: false,
+        }
+    }
+
+    /// Logs the connection in as this user.
+    pub fn log_in(&mut self, name: &[u8]) {
+        self.user = Bytes::copy_from_slice(name);
+        (self.known, self.proven) = (true, true);
+    }
+}

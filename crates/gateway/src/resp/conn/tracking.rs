@@ -1,0 +1,126 @@
+//! A connection's settings for client-side caching, and the invalidation messages that it receives.
+
+use crate::resp::reply::errors::{SYNTAX, Wrong};
+use api::channel::Caching;
+use base::{Bytes, ConnId};
+use bytes::BytesMut;
+use state::redis::args::{integer, is};
+use wire::resp::Out;
+
+/// What a connection said about keys that it keeps.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Tracking {
+    /// All changes are told, of keys with these prefixes.
+    pub broadcast: bool,
+    pub prefixes: Vec<Bytes>,
+    pub opt_in: bool,
+    pub opt_out: bool,
+    pub no_loop: bool,
+    /// Who is told instead.
+    pub redirect: Option<ConnId>,
+}
+
+impl Tracking {
+    pub fn of(args: &[Bytes]) -> Result<Tracking, Wrong> {
+        let mut wish = Tracking::default();
+        let mut rest = args.iter();
+        while let Some(word) = rest.next() {
+            if is(word, "redirect") {
+                wish.redirect = Some(ConnId(integer(rest.next().ok_or(SYNTAX)?)? as u64));
+            } else if is(word, "prefix") {
+                let prefix = rest.next().ok_or(SYNTAX)?;
+                wish.prefixes.push(Bytes::copy_from_slice(prefix));
+            } else {
+                *match () {
+                    () if is(word, "bcast") => &mut wish.broadcast,
+                    () if is(word, "optin") => &mut wish.opt_in,
+                    () if is(word, "optout") => &mut wish.opt_out,
+                    () if is(word, "noloop") => &mut wish.no_loop,
+                    () => return Err(SYNTAX),
+                } = true;
+            }
+        }
+        if !wish.prefixes.is_empty() && !wish.broadcast {
+            return Err("ERR PREFIX option requires BCAST mode to be enabled".into());
+        }
+        if wish.broadcast && (wish.opt_in || wish.opt_out) {
+            return Err("ERR OPTIN and OPTOUT are not compatible with BCAST".into());
+        }
+        if wish.opt_in && wish.opt_out {
+            return Err("ERR You can't specify both OPTIN mode and OPTOUT mode".into());
+        }
+        Ok(wish)
+    }
+
+    /// The same together with what was said before.
+    pub fn after(mut self, before: &Tracking) -> Result<Tracking, Wrong> {
+        let how = "before disabling tracking for this client, and then re-enabling it with a different \
+                   mode.";
+        if self.broadcast != before.broadcast {
+            return Err(format!("ERR You can't switch BCAST mode on/off {how}").into());
+        }
+        if (self.opt_in, self.opt_out) != (before.opt_in, before.opt_out) {
+            return Err(format!("ERR You can't switch OPTIN/OPTOUT mode {how}").into());
+        }
+        for prefix in std::mem::take(&mut self.prefixes) {
+            if !before.prefixes.contains(&prefix) {
+                self.prefixes.push(prefix);
+            }
+        }
+        self.prefixes.splice(0..0, before.prefixes.iter().cloned());
+        Ok(self)
+    }
+
+    pub fn check_prefixes(&self) -> Result<(), Wrong> {
+        for (at, prefix) in self.prefixes.iter().enumerate() {
+            let overlaps = |other: &&Bytes| other.starts_with(prefix) || prefix.starts_with(other);
+            if let Some(other) = self.prefixes[..at].iter().find(overlaps) {
+                let (prefix, other) = (prefix.escape_ascii(), other.escape_ascii());
+                return Err(format!(
+                    "ERR Prefix '{prefix}' overlaps with an existing prefix '{other}'. Prefixes for a \
+                     single client must not overlap."
+                )
+                .into());
+            }
+        }
+        Ok(())
+    }
+
+    pub fn caching(&self) -> Caching {
+        let prefixes = match self.broadcast && self.prefixes.is_empty() {
+            true => vec![Bytes::new()], // All keys begin like that.
+            false => self.prefixes.clone(),
+        };
+        Caching { all: !self.opt_in, prefixes, tell: self.redirect }
+    }
+}
+
+/// Who is told instead: nobody (0), or nobody is told anything (-1).
+pub fn redirect(tracking: Option<&Tracking>) -> i64 {
+    tracking.map_or(-1, |now| now.redirect.map_or(0, |id| id.0 as i64))
+}
+
+/// That a key has changed, or all may have, as a connection hears it. In version 2 only subscribers
+/// can hear anything.
+pub fn message(key: Option<&Bytes>, three: bool, is_subscribed: bool) -> Option<BytesMut> {
+    let mut buffer = BytesMut::new();
+    let mut out = Out::new(&mut buffer, three);
+    if three {
+        out.push(2);
+        out.bulk(b"invalidate");
+    } else if is_subscribed {
+        out.push(3);
+        out.bulk(b"message");
+        out.bulk(b"__redis__:invalidate");
+    } else {
+        return None;
+    }
+    match key {
+        Some(key) => {
+            out.array(1);
+            out.bulk(key);
+        }
+        None => out.null(),
+    }
+    Some(buffer)
+}

@@ -1,0 +1,46 @@
+//! The checks that every command must pass before it is queued or executed: arity, login,
+//! permissions and key sizes.
+
+use crate::resp::commands::pubsub;
+use crate::resp::conn::Conn;
+use crate::resp::reply::errors::{self, NO_AUTH, Wrong};
+use crate::resp::server::access;
+use crate::resp::server::shared::Server;
+use crate::resp::table::{self, Spec};
+use base::key::KEY_BYTES_MAX;
+use base::{Bytes, Time};
+
+/// Whether a command can be queued or executed at all.
+pub fn admit(
+    conn: &Conn,
+    server: &mut Server,
+    now: Time,
+    spec: &'static Spec,
+    args: &[Bytes],
+) -> Result<(), Wrong> {
+    if !spec.takes(args.len()) {
+        return Err(errors::arity(spec.name));
+    }
+    if !conn.state.known && !spec.has(table::NO_AUTH) {
+        return Err(NO_AUTH);
+    }
+    if conn.is_only_subscriber() && !pubsub::is_for_subscribers(spec) {
+        return Err(errors::only_for_others(spec));
+    }
+    if let Err(denied) = access::may(conn, server, spec, args) {
+        server.denied(conn, now, &denied);
+        return Err(errors::refusal(&denied));
+    }
+    // Inside another command, the shard would answer with the whole row.
+    if access::hides_secrets(conn, server, spec) && (conn.multi.is_some() || conn.last != spec.name)
+    {
+        return Err(errors::refusal(&state::users::Denied::Command(spec.name)));
+    }
+    if conn.tracking.is_some() && spec.has(table::READ) && !conn.state.db.is_database() {
+        return Err(errors::ONLY_DATABASES.into());
+    }
+    match spec.keys_of(args).find(|key| key.len() > KEY_BYTES_MAX) {
+        Some(key) => Err(errors::too_large("key", key.len() as u64, KEY_BYTES_MAX as u64)),
+        None => Ok(()),
+    }
+}

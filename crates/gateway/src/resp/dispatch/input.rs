@@ -1,0 +1,98 @@
+//! Parses a connection's input into requests, as far as its limits allow.
+//!
+//! A connection stops consuming input while it has too many requests or request bytes waiting for
+//! the node. It then keeps at most one complete request. It never waits for its client to read:
+//! many clients write a whole pipeline first, and both sides would wait forever.
+
+use super::request::timed_request;
+use super::send::{refuse, write_answered};
+use crate::resp::conn::{Conn, seconds_since};
+use crate::resp::reply::errors;
+use crate::resp::server::shared::Server;
+use crate::resp::server::{audit, monitor};
+use api::FromConn;
+use base::Time;
+use wire::resp::Step;
+
+/// Seconds without a byte after which a request that is not whole is the first to be given up.
+const SILENCE_S: u64 = 10;
+
+/// Consumes what it may of `bytes`.
+pub fn receive(
+    conn: &mut Conn,
+    server: &mut Server,
+    now: Time,
+    bytes: &[u8],
+    out: &mut Vec<FromConn>,
+) -> usize {
+    if conn.pipeline.closing {
+        return bytes.len();
+    }
+    (conn.used, conn.pipeline.run) = (now.mono, None);
+    write_answered(conn, server);
+    let mut rest = bytes;
+    while may_consume(conn, server) && !rest.is_empty() {
+        let before = conn.parser.held();
+        let step = conn.parser.next(&mut rest, conn.state.known, &server.options.limits);
+        server.conns.partial_bytes = server.conns.partial_bytes + conn.parser.held() - before;
+        if !matches!(step, Step::More) {
+            conn.arrival.asked();
+        }
+        match step {
+            Step::More => give_up_if_crowded(conn, server, now),
+            Step::Request(cost) => {
+                server.stats.commands += 1;
+                let mut args = std::mem::take(conn.parser.args());
+                if !server.monitors.is_empty() {
+                    monitor::tell(conn, server, now, &args);
+                }
+                if server.options.policy.audit {
+                    audit::tell(conn, server, now, &args);
+                }
+                timed_request(conn, server, now, &mut args, cost, out);
+                args.clear();
+                *conn.parser.args() = args;
+            }
+            Step::TooLarge { what, seen, allowed } => {
+                refuse(conn, server, errors::too_large(what, seen, allowed));
+            }
+            Step::GivenUp => refuse(conn, server, errors::NO_ROOM),
+            Step::Broken(broken) => {
+                conn.error(broken.text());
+                conn.pipeline.closing = true;
+            }
+        }
+    }
+    if conn.pipeline.closing { bytes.len() } else { bytes.len() - rest.len() }
+}
+
+/// Whether it may take more input. It may wait for answers of the node, which come in any case and
+/// let it go on; never for the client to read, which may do so only once all is written.
+fn may_consume(conn: &Conn, server: &Server) -> bool {
+    !conn.pipeline.closing
+        && !conn.arrival.awaited
+        && conn.pipeline.has_room()
+        && (conn.pipeline.is_all_answered() || !server.conns.is_crowded(conn, 0))
+}
+
+/// When all connections together hold too much of requests that are not whole, one gives up: the
+/// one that has been silent for longest, if that is long, or else this one.
+fn give_up_if_crowded(conn: &mut Conn, server: &mut Server, now: Time) {
+    if server.conns.partial_bytes <= server.options.partial_bytes_max {
+        return;
+    }
+    let silent = server
+        .conns
+        .others()
+        .filter(|other| other.parser.held() > 0 && seconds_since(now, other.used) >= SILENCE_S)
+        .min_by_key(|other| other.used);
+    match silent {
+        Some(other) => {
+            let freed = other.give_up();
+            other.counted -= freed;
+            server.conns.partial_bytes -= freed;
+            server.conns.held -= freed;
+        }
+        None => server.conns.partial_bytes -= conn.give_up(),
+    }
+}

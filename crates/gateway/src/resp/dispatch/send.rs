@@ -1,0 +1,215 @@
+//! Sends requests to the node and replies to the client, each in its place in the connection's
+//! order.
+
+use crate::resp::commands::info;
+use crate::resp::conn::pipeline::Replies;
+use crate::resp::conn::{Conn, runs};
+use crate::resp::reply::errors::{self, Wrong};
+use crate::resp::reply::format::Want;
+use crate::resp::reply::slot::{Order, SMALL};
+use crate::resp::server::shared::Server;
+use crate::resp::table::{self, Context, Spec};
+use api::trace::{Begin, Door};
+use api::{Call, Consistency, FromConn, Request};
+use base::time::MILLISECOND;
+use base::{Bytes, Mono, Time};
+use bytes::BytesMut;
+use state::kv::{Batch, Op};
+use state::redis::Shape;
+use std::time::Duration;
+use wire::resp::Out;
+
+/// Sends one operation, as part of the connection's last request if it can [join](runs) that.
+pub fn send_op(
+    conn: &mut Conn,
+    server: &mut Server,
+    context: &Context,
+    (op, shape): (Op, Shape),
+    cost: usize,
+    out: &mut Vec<FromConn>,
+) -> u64 {
+    let Context { now, db, spec } = *context;
+    let (mut batch, seq) = (Batch::one(db, op), conn.pipeline.seq_next);
+    let is_probe = conn.watch.missing.probe(seq, &mut batch);
+    let may_join = !is_probe
+        && conn.pipeline.allows_runs()
+        && conn.tracking.is_none()
+        && !may_trace(conn, server)
+        && runs::may_join(spec, &batch, cost);
+    if let Some(first) = conn.pipeline.run.filter(|_| may_join)
+        && let Some(open) = runs::open_batch(out, (conn.id, first), seq)
+        && let Some(at) = conn.pipeline.slot_of(first)
+    {
+        open.ops.append(&mut batch.ops);
+        conn.pipeline.slots[at].joined += 1;
+        server.joined += 1;
+        conn.pipeline.await_answer(spec, conn.state.three, cost, Order::Reads, Want::Kv(shape));
+        return seq;
+    }
+    conn.pipeline.run = may_join.then_some(seq);
+    send(conn, server, now, spec, Call::Kv(batch), Want::Kv(shape), cost, out)
+}
+
+/// Sends a request to the node and takes a slot for its reply.
+#[allow(clippy::too_many_arguments)]
+pub fn send(
+    conn: &mut Conn,
+    server: &mut Server,
+    now: Time,
+    spec: &'static Spec,
+    mut call: Call,
+    want: Want,
+    cost: usize,
+    out: &mut Vec<FromConn>,
+) -> u64 {
+    // What is read under WATCH is to be no older than what WATCH saw: EXEC would let pass what was
+    // decided on an old value. Nor is EXEC's own look.
+    let conditional = matches!(&call, Call::Kv(batch) if !batch.conditions.is_empty());
+    let consistency = match conn.watch.is_empty() && !conditional {
+        true => conn.state.consistency,
+        false => Consistency::Strong,
+    };
+    if conn.pipeline.logged_waiting > 0
+        && consistency == Consistency::Strong
+        && let Call::Kv(batch) = &mut call
+        && !batch.writes()
+    {
+        // Behind a write: its place among the writes is a place in the log. Deleting nothing is
+        // what takes it there.
+        batch.ops.push((conn.state.db, Op::Delete(Vec::new())));
+    }
+    if let Call::Kv(batch) = &mut call
+        && batch.draws()
+    {
+        batch.add_salt(server.random.u64());
+    }
+    let order = Order::of(&call);
+    let seq = conn.pipeline.seq_next;
+    let deadline = deadline(server, now, spec, &call);
+    if may_trace(conn, server) {
+        trace(conn, server, now, spec, seq, out);
+    }
+    out.push(FromConn::Request(Request { conn: conn.id, seq, deadline, consistency, call }));
+    conn.pipeline.await_answer(spec, conn.state.three, cost, order, want);
+    seq
+}
+
+/// Sends a call whose answer the client does not see, and runs the request again after it.
+pub fn send_and_retry(
+    conn: &mut Conn,
+    server: &mut Server,
+    context: &Context,
+    call: Call,
+    args: &[Bytes],
+    cost: usize,
+    out: &mut Vec<FromConn>,
+) {
+    let replies = std::mem::replace(&mut conn.pipeline.replies, Replies::None);
+    let seq = send(conn, server, context.now, context.spec, call, Want::Done, 0, out);
+    conn.pipeline.replies = replies;
+    conn.pipeline.wait_for(seq);
+    conn.pipeline.stall(args, cost);
+}
+
+/// A reply that `write` writes, in its place among the others.
+pub fn reply(
+    conn: &mut Conn,
+    server: &mut Server,
+    spec: &'static Spec,
+    write: impl FnOnce(&mut Conn, &mut Server, &mut BytesMut),
+) {
+    if conn.pipeline.all_written() && conn.pipeline.replies == Replies::All {
+        let mut buffer = conn.pipeline.out.open();
+        let before = buffer.len();
+        write(conn, server, &mut buffer);
+        let bytes = buffer.len() - before;
+        if bytes > SMALL && !conn.pipeline.out.is_empty() && server.conns.is_full(conn, bytes) {
+            buffer.truncate(before);
+            Out::new(&mut buffer, false).error(errors::NO_ROOM_FOR_ANSWERS.as_bytes());
+        }
+        conn.pipeline.out.note_error(&buffer[before..]);
+        conn.pipeline.out.close(buffer);
+        return;
+    }
+    let mut buffer = BytesMut::new();
+    write(conn, server, &mut buffer);
+    // CLIENT REPLY OFF and SKIP have no reply, so none is left out for them.
+    if !(buffer.is_empty() && spec.name == "client|reply") {
+        conn.pipeline.written(spec, conn.state.three, buffer);
+    }
+}
+
+/// An error of a request that was not even queued: a transaction will not take place.
+pub fn refuse(conn: &mut Conn, server: &mut Server, wrong: Wrong) {
+    if let Some(multi) = &mut conn.multi {
+        multi.spoil();
+    }
+    conn.error(wrong);
+    server.stats.count_errors(&mut conn.pipeline.out);
+}
+
+/// Replies with a simple string.
+pub fn reply_ok(conn: &mut Conn, server: &mut Server, spec: &'static Spec, text: &'static str) {
+    reply(conn, server, spec, |_, _, buffer| Out::new(buffer, false).simple(text));
+}
+
+/// Writes the replies at the front of the queue whose answers have arrived.
+pub fn write_answered(conn: &mut Conn, server: &mut Server) {
+    conn.write_answered(server.options.output_bytes_max, |slot, output| {
+        let rest = slot.write(|sections, status| info::text(sections, status, server), output);
+        server.stats.count_errors(output);
+        rest
+    });
+}
+
+/// When a request must be answered. Those that wait for others have their own time besides.
+fn deadline(server: &Server, now: Time, spec: &Spec, call: &Call) -> Mono {
+    let usual = now.mono + server.options.deadline;
+    let batch = match call {
+        Call::Kv(batch) => batch,
+        Call::Watch(watch) => return usual + Duration::from_millis(watch.wait_ms),
+        _ => return usual,
+    };
+    match &batch.ops[..] {
+        [(_, Op::Command(args)), ..] if spec.has(table::BLOCKING) => {
+            match state::redis::patience_ms(args) {
+                Some(0) => Mono(u64::MAX),
+                Some(ms) => Mono(usual.0.saturating_add(ms.saturating_mul(MILLISECOND))),
+                None => usual,
+            }
+        }
+        _ => usual,
+    }
+}
+
+/// Whether the next request may be traced.
+fn may_trace(conn: &Conn, server: &Server) -> bool {
+    conn.traced.is_some() || server.sampler.is_on()
+}
+
+/// Has the node trace request `seq`, which comes next, if it is to be.
+fn trace(
+    conn: &mut Conn,
+    server: &mut Server,
+    now: Time,
+    spec: &Spec,
+    seq: u64,
+    out: &mut Vec<FromConn>,
+) {
+    if spec.name == "underpin.trace|get" {
+        return;
+    }
+    let context = match conn.traced {
+        Some(wish) => {
+            conn.traced = Some(wish).filter(|wish| wish.all);
+            Some(wish.context)
+        }
+        None => server.sampler.draw(),
+    };
+    if let Some(context) = context {
+        let command = Bytes::from(spec.name.replace('|', " ").to_ascii_uppercase());
+        let (conn, door, came) = (conn.id, Door::Resp, now.mono);
+        let begin = Begin { conn, seq, context, door, command, came };
+        out.push(FromConn::Trace(Box::new(begin)));
+    }
+}

@@ -1,0 +1,122 @@
+//! The commands that wrap another command, or a transaction's EXEC.
+//!
+//! UNDERPIN.ONCE runs it once for a session and a number (see `commands/session.rs`). LOCK.FENCED
+//! runs it only while a lock is held under the given fence:
+//!
+//! ```text
+//! LOCK.FENCED reports 1700000000000 SET r 1     -> OK, or FENCED and nothing is written
+//! MULTI, ..., LOCK.FENCED reports 1700000000000 EXEC        (a whole transaction; null if fenced)
+//! ```
+
+use super::admit::admit;
+use super::exec;
+use super::send::send;
+use crate::resp::commands::session;
+use crate::resp::conn::Conn;
+use crate::resp::reply::errors::Wrong;
+use crate::resp::reply::format::Want;
+use crate::resp::server::access;
+use crate::resp::server::shared::Server;
+use crate::resp::table::{self, Context, Run};
+use api::{Call, FromConn};
+use base::Bytes;
+use state::kv::{Batch, Condition, Op};
+use state::lock;
+use state::redis::Shape;
+use state::redis::args::natural;
+
+/// UNDERPIN.ONCE session number command [argument ...]
+pub fn once(
+    conn: &mut Conn,
+    server: &mut Server,
+    context: &Context,
+    args: &[Bytes],
+    cost: usize,
+    out: &mut Vec<FromConn>,
+) -> Result<(), Wrong> {
+    let (session, number) = (natural(&args[1])?, natural(&args[2])?);
+    let inner = &args[3..];
+    let spec = table::find(inner)?;
+    admit(conn, server, context.now, spec, inner)?;
+    let session = session::own(&conn.state.user, session)?;
+    if spec.name == "exec" {
+        exec::run(conn, server, context, Some((session, number)), args, cost, out);
+        return Ok(());
+    }
+    if conn.multi.is_some() {
+        return Err("ERR inside MULTI only EXEC can be UNDERPIN.ONCE".into());
+    }
+    let inner_context = Context { now: context.now, db: context.db, spec };
+    let planned = match spec.run {
+        Run::Op(plan) => plan(&inner_context.of_keys(), inner),
+        Run::Data => {
+            let command = access::command(&conn.state, server, spec, inner);
+            Ok((Op::Command(command), Shape::Plain))
+        }
+        _ => {
+            let text =
+                format!("ERR '{}' can't be UNDERPIN.ONCE: it does not operate on keys", spec.name);
+            return Err(text.into());
+        }
+    };
+    match planned {
+        Ok(_) if conn.pipeline.reads_wait() => conn.pipeline.stall(args, cost),
+        Ok((op, shape)) => {
+            let batch = Batch::one(context.db, op);
+            let call = Call::Once { session, number, batch };
+            send(conn, server, context.now, spec, call, Want::Kv(shape), cost, out);
+        }
+        Err(wrong) => conn.error(wrong),
+    }
+    Ok(())
+}
+
+/// LOCK.FENCED name fence command [argument ...]
+pub fn fenced(
+    conn: &mut Conn,
+    server: &mut Server,
+    context: &Context,
+    args: &[Bytes],
+    cost: usize,
+    out: &mut Vec<FromConn>,
+) -> Result<(), Wrong> {
+    let (key, version) = (args[1].clone(), natural(&args[2])?);
+    let condition = Condition { bucket: lock::BUCKET, key, version };
+    let inner = &args[3..];
+    let spec = table::find(inner)?;
+    admit(conn, server, context.now, spec, inner)?;
+    if spec.name == "exec" {
+        conn.watch.also(condition);
+        exec::run(conn, server, context, None, args, cost, out);
+        return Ok(());
+    }
+    if conn.multi.is_some() {
+        return Err("ERR inside MULTI only EXEC can be LOCK.FENCED".into());
+    }
+    let inner_context = Context { now: context.now, db: context.db, spec };
+    let planned = match spec.run {
+        Run::Op(plan) => plan(&inner_context.of_keys(), inner),
+        Run::Data => {
+            let command = access::command(&conn.state, server, spec, inner);
+            Ok((Op::Command(command), Shape::Plain))
+        }
+        _ => {
+            let text =
+                format!("ERR '{}' can't be LOCK.FENCED: it does not operate on keys", spec.name);
+            return Err(text.into());
+        }
+    };
+    match planned {
+        Ok(_) if conn.pipeline.reads_wait() => conn.pipeline.stall(args, cost),
+        Ok((op, shape)) => {
+            let mut batch = Batch::one(context.db, op);
+            batch.conditions.push(condition);
+            if batch.blocks() {
+                batch.never_wait();
+            }
+            send(conn, server, context.now, spec, Call::Kv(batch), Want::Fenced(shape), cost, out);
+        }
+        Err(wrong) => conn.error(wrong),
+    }
+    Ok(())
+}

@@ -1,0 +1,98 @@
+//! The settings of the Redis protocol on a node.
+
+use crate::guard::Policy;
+use base::Bytes;
+use state::redis::table::Group;
+use std::sync::Arc;
+use std::time::Duration;
+use wire::resp::Limits;
+
+/// What can be set about RESP on a node.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// What clients must know to be let in (AUTH, HELLO). Default: none, everyone is let in.
+    pub password: Option<Bytes>,
+    /// Users and the audit log. Default: neither.
+    pub policy: Policy,
+    /// How large requests may be. Default: 64 MiB.
+    pub limits: Limits,
+    /// Bytes of one word of a request, unless it is a whole key, for RESTORE. Default: 4 MiB.
+    pub value_bytes_max: usize,
+    /// How long a request may take, after which it is answered with what is known then.
+    /// Default: 10 s, longer than an election and shorter than most clients' patience.
+    pub deadline: Duration,
+    /// Output that the socket has not taken, beyond which large answers stay as they came. Default:
+    /// 1 MiB.
+    pub output_bytes_max: usize,
+    /// Bytes that one answer to KEYS may have, since its length comes first and all of it must be
+    /// held until then. Default: 64 MiB.
+    pub keys_bytes_max: usize,
+    /// Bytes that all connections together may hold of requests that are not whole yet.
+    /// Default: 256 MiB.
+    pub partial_bytes_max: usize,
+    /// Bytes that all connections together may hold, of requests and of answers, and one of them half
+    /// of it; see `memory`. Default: 1 GiB, since pipelines that are written before the first answer
+    /// is read have some hundred megabytes of them.
+    pub held_bytes_max: usize,
+    /// How long a connection may be silent while it waits for nothing; zero: for ever. Default: for
+    /// ever, as in Redis (`timeout`).
+    pub timeout: Duration,
+    /// After how much silence a client is asked whether it is still there; zero: never. The sockets' own
+    /// matter, told by CONFIG GET. Default: 300 s, as in Redis (`tcp-keepalive`).
+    pub keepalive: Duration,
+    /// What CONFIG GET says beyond what this module knows itself: names and values.
+    pub config: Vec<(String, String)>,
+    /// The version of the binary, for INFO.
+    pub version: String,
+    /// The port, for INFO and CONFIG GET.
+    pub port: u16,
+    /// The node's other listeners and their ports, for INFO. Default: none.
+    pub other_ports: Vec<(&'static str, u16)>,
+    /// How many connections the node takes, for INFO and CONFIG GET. Default: 10,000.
+    pub connections_max: usize,
+    /// One request in so many is traced though nobody asked for it. Default: 0, none.
+    pub traced_one_in: u64,
+    /// Who is told how long commands take. Default: nobody.
+    pub observer: Option<CommandObserver>,
+    /// For RANDOMKEY, and ids of traces.
+    pub seed: u64,
+}
+
+impl Default for Options {
+    fn default() -> Options {
+        Options {
+            password: None,
+            policy: Policy::default(),
+            limits: Limits {
+                arg_bytes_max: Limits::default().request_bytes_max,
+                ..Limits::default()
+            },
+            value_bytes_max: base::key::VALUE_BYTES_MAX,
+            deadline: Duration::from_secs(10),
+            output_bytes_max: 1 << 20,
+            keys_bytes_max: 64 << 20,
+            partial_bytes_max: 256 << 20,
+            held_bytes_max: 1 << 30,
+            timeout: Duration::ZERO,
+            keepalive: Duration::from_secs(300),
+            config: Vec::new(),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            port: 0,
+            other_ports: Vec::new(),
+            connections_max: 10_000,
+            traced_one_in: 0,
+            observer: None,
+            seed: 0,
+        }
+    }
+}
+
+/// Is told the group of each command and how many microseconds it took.
+#[derive(Clone)]
+pub struct CommandObserver(pub Arc<dyn Fn(Group, u64) + Send + Sync>);
+
+impl std::fmt::Debug for CommandObserver {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("CommandObserver")
+    }
+}

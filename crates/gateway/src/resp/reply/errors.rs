@@ -1,0 +1,141 @@
+//! The error replies, with the texts that Redis clients know.
+//!
+//! Refusals have the texts of Redis 7 (`state::redis::errors`). A failure that a single Redis
+//! server cannot have gets the code that Redis Cluster uses for it, because clients already handle
+//! those correctly:
+//!
+//! | what happened | word | what clients do |
+//! | --- | --- | --- |
+//! | not done: busy, leader changed, deadline, stopping | `TRYAGAIN` | many send it again, which is safe |
+//! | not done: no quorum | `CLUSTERDOWN` | many send it again later, which is safe |
+//! | not done: the disk is full | `OOM` | report that the database is full; reads and DEL go on |
+//! | unknown whether it was done | `UNKNOWN` | none sends it again by itself, which is right |
+//! | the same of ids | `TRYAGAIN` | many send it again, which leaves numbers out at worst |
+//!
+//! `OOM` rather than `MISCONF` for a full disk: both stop writes only, but clients have a name for
+//! `OOM` ("the database is full") and none sends such a request again at once.
+
+use crate::resp::table::Spec;
+use base::{Failure, NotDone};
+pub use state::redis::errors::{SYNTAX, Wrong, arity, too_large};
+use state::users::Denied;
+
+pub const NO_AUTH: Wrong = Wrong::of("NOAUTH Authentication required.");
+pub const WRONG_PASS: Wrong =
+    Wrong::of("WRONGPASS invalid username-password pair or user is disabled.");
+
+pub const NO_PASSWORD: Wrong = Wrong::of(
+    "ERR AUTH <password> called without any password configured for the default user. Are you \
+     sure your configuration is correct?",
+);
+pub const EXEC_ABORT: Wrong =
+    Wrong::of("EXECABORT Transaction discarded because of previous errors.");
+
+pub const NO_MORE: Wrong = Wrong::of(
+    "NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC call. \
+     This command is no longer allowed.",
+);
+
+pub const NO_ROOM: Wrong = Wrong::of(
+    "TRYAGAIN this node has reached its limit of unfinished requests; it was not done, send it \
+     again",
+);
+
+pub const NO_ROOM_FOR_ANSWERS: Wrong = Wrong::of(
+    "TRYAGAIN too many replies are unread, some of them by this client; read the pending replies, \
+     then send it again",
+);
+
+pub const FENCED: Wrong = Wrong::of(
+    "FENCED the lock is not held under this fence any more: nothing was written; acquire it again",
+);
+
+/// What a client gets that is one too many, in Redis' words.
+pub const FULL: &[u8] = b"-ERR max number of clients reached\r\n";
+
+/// EXEC itself was wrong.
+pub fn exec_abort(wrong: &Wrong) -> Wrong {
+    let reason = wrong.as_bytes();
+    let reason = reason.strip_prefix(b"ERR ").unwrap_or(reason);
+    [b"EXECABORT Transaction discarded because of: ", reason].concat().into()
+}
+
+/// What `failure` of the command `spec` reads like.
+pub fn failure(spec: &Spec, failure: &Failure) -> Wrong {
+    match failure {
+        Failure::NotDone(reason) => not_done(reason),
+        Failure::Unknown if spec.name.starts_with("id.") => Wrong::of(
+            "TRYAGAIN the outcome is unknown; send it again, which at worst skips some numbers",
+        ),
+        Failure::Unknown => Wrong::of(
+            "UNKNOWN the command may or may not have taken effect; read before sending it again, \
+             or use UNDERPIN.ONCE",
+        ),
+        Failure::Refused(refused) => state::redis::errors::refusal(spec.name, refused),
+    }
+}
+
+fn not_done(reason: &NotDone) -> Wrong {
+    match reason {
+        NotDone::Busy { retry_after_ms } => {
+            format!("TRYAGAIN busy: not done, send it again after {retry_after_ms} ms").into()
+        }
+        NotDone::Moved => {
+            Wrong::of("TRYAGAIN the key is moving to another shard: not done, send it again")
+        }
+        NotDone::LeaderChanged => Wrong::of("TRYAGAIN the leader changed: not done, send it again"),
+        NotDone::NoQuorum => Wrong::of(
+            "CLUSTERDOWN no leader, as too few replicas can be reached: not done, send it again \
+             later",
+        ),
+        NotDone::Deadline => {
+            Wrong::of("TRYAGAIN the deadline passed before it began: not done, send it again")
+        }
+        NotDone::DiskFull => Wrong::of(
+            "OOM the disk is full: not done; reads and deletes still work, and writes resume once \
+             space is free",
+        ),
+        NotDone::Stopping => {
+            Wrong::of("TRYAGAIN this node is stopping: not done, send it to another node")
+        }
+    }
+}
+
+/// What Redis says where a subcommand has more arguments than it takes.
+pub fn miscounted(subcommand: &[u8], family: &str) -> Wrong {
+    let after = format!("'. Try {family} HELP.");
+    Wrong::quoting("ERR unknown subcommand or wrong number of arguments for '", subcommand, &after)
+}
+
+/// What it is told about all else.
+pub fn only_for_others(spec: &Spec) -> Wrong {
+    format!(
+        "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are \
+         allowed in this context",
+        spec.name
+    )
+    .into()
+}
+
+/// The answer to a read whose result the client would cache for ever.
+pub const ONLY_DATABASES: &str = "ERR only the databases 0 to 15 send invalidations; read \
+                                         this bucket on a connection without CLIENT TRACKING";
+
+/// What a client is told that may not do something, in Redis' words.
+pub fn refusal(denied: &Denied) -> Wrong {
+    match denied {
+        Denied::Command(name) => {
+            format!("NOPERM this user has no permissions to run the '{name}' command").into()
+        }
+        Denied::Key(_) => Wrong::of(
+            "NOPERM this user has no permissions to access one of the keys used as arguments",
+        ),
+        Denied::Channel(_) => Wrong::of(
+            "NOPERM this user has no permissions to access one of the channels used as arguments",
+        ),
+        Denied::Sort(option) => {
+            format!("ERR {option} option of SORT denied due to insufficient ACL permissions.")
+                .into()
+        }
+    }
+}

@@ -1,0 +1,49 @@
+//! Encodes the reply to EXEC, which combines the answers of its batch with the replies of the
+//! commands that the gateway ran itself.
+
+use super::answer;
+use crate::resp::table::Spec;
+use bytes::BytesMut;
+use state::kv::Outcome;
+use state::redis::Shape;
+use std::ops::Range;
+use wire::resp::Out;
+
+/// A transaction whose batch is under way.
+#[derive(Debug, Default)]
+pub struct Exec {
+    pub parts: Vec<(bool, Part)>,
+    /// Replies that were made here, one after the other.
+    pub written: BytesMut,
+    /// EXEC itself came in version 3.
+    pub three: bool,
+}
+
+impl Exec {
+    /// Writes the transaction's replies.
+    pub fn write(self, outcome: Outcome, out: &mut Out) {
+        let Outcome::Answers(answers) = outcome else { return out.null_array() };
+        let mut answers = answers.into_iter();
+        let mut buffer = BytesMut::new();
+        let count = self.parts.len();
+        for (three, part) in self.parts {
+            let mut out = Out::new(&mut buffer, three);
+            match part {
+                Part::Written(range) => out.raw(&self.written[range]),
+                Part::Answer(spec, shape) => match answers.next() {
+                    Some(found) => answer::write(&shape.say(found, spec.name), &mut out),
+                    None => out.error(b"ERR unexpected answer to a transaction"),
+                },
+            }
+        }
+        out.array(count);
+        out.raw(&buffer);
+    }
+}
+
+/// Where one command's reply comes from, in which version.
+#[derive(Debug)]
+pub enum Part {
+    Written(Range<usize>),
+    Answer(&'static Spec, Shape),
+}

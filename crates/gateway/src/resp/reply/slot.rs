@@ -1,0 +1,205 @@
+//! A slot is a request's place in the order of its connection's replies. It stores the node's
+//! answer until all earlier replies are written.
+
+use super::format::{self, Want};
+use super::output::Output;
+use super::{answer, errors};
+use crate::resp::table::Spec;
+use api::{Call, Reply, Status};
+use base::{Bytes, Failure, Mono};
+use bytes::BytesMut;
+use state::kv::{Answer, Outcome};
+use state::redis::Shape;
+use wire::resp::Out;
+
+/// A reply of more bytes may give way when too much is untaken, if the client can ask for it again.
+pub const SMALL: usize = 1 << 10;
+
+/// A reply that is still to be written.
+#[derive(Debug)]
+pub struct Slot {
+    /// The request's number on its connection.
+    pub seq: u64,
+    /// The command.
+    pub spec: &'static Spec,
+    /// The protocol version it came with is 3.
+    pub three: bool,
+    /// The client asked for no reply.
+    pub silent: bool,
+    /// Its bytes, counted as in flight until the answer comes.
+    pub cost: usize,
+    /// What it means for the order of the connection's requests.
+    pub order: Order,
+    /// How many of the next slots are answered by this one's request, as a run.
+    pub joined: u8,
+    /// What is known of the reply.
+    pub body: Body,
+    /// When it went to the node, and its words, while it is being timed.
+    pub timed: Option<(Mono, Vec<Bytes>)>,
+}
+
+/// What a request means for the order in which a connection's requests take effect.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Order {
+    /// It looks at rows, whenever the node gets to it.
+    Reads,
+    /// It has its place in the log.
+    Logged,
+    /// Nothing.
+    None,
+}
+
+impl Order {
+    /// What `call` means.
+    pub fn of(call: &Call) -> Order {
+        match call {
+            Call::Kv(batch) if !batch.writes() => Order::Reads,
+            Call::Kv(_) | Call::Once { .. } => Order::Logged,
+            Call::Walk(_) => Order::Reads,
+            Call::Copies(ask) if !ask.writes() => Order::Reads,
+            Call::Id(_)
+            | Call::Ids { .. }
+            | Call::SessionOpen { .. }
+            | Call::SessionClose { .. }
+            | Call::Status
+            | Call::HashMark
+            | Call::Transfer { .. }
+            | Call::NodeReplace { .. }
+            | Call::Members(_)
+            | Call::Register(_)
+            | Call::Watch(_)
+            | Call::Channel(_)
+            | Call::Token(_)
+            | Call::Copies(_)
+            | Call::Mark { .. }
+            | Call::Log(_)
+            | Call::Inquiry(_)
+            | Call::Leg { .. }
+            | Call::Copy(_)
+            | Call::Tree(_) => Order::None,
+        }
+    }
+}
+
+/// What is known of a reply.
+#[derive(Debug)]
+pub enum Body {
+    /// All of it: it is written already.
+    Written(Bytes),
+    /// Nothing yet.
+    Waiting(Want),
+    /// The answer.
+    Answered(Want, Result<Reply, Failure>),
+}
+
+impl Slot {
+    /// Whether the reply can be written.
+    pub fn ready(&self) -> bool {
+        !matches!(self.body, Body::Waiting(_))
+    }
+
+    /// Its answer has come.
+    pub fn answered(&mut self, result: Result<Reply, Failure>) {
+        let body = std::mem::replace(&mut self.body, Body::Written(Bytes::new()));
+        if let Body::Waiting(want) = body {
+            self.body = Body::Answered(want, result);
+        }
+    }
+
+    /// There will be no answer, but this error.
+    pub fn refused(&mut self, wrong: &errors::Wrong) {
+        let mut buffer = BytesMut::new();
+        Out::new(&mut buffer, self.three).error(wrong.as_bytes());
+        self.body = Body::Written(buffer.freeze());
+    }
+
+    /// Lets go of a large answer that the client may ask for again.
+    pub fn take_back(&mut self) {
+        if let Body::Answered(want, Ok(_)) = &self.body
+            && format::may_be_taken_back(self.spec, want)
+            && self.weight() > SMALL
+        {
+            self.refused(&errors::NO_ROOM_FOR_ANSWERS);
+        }
+    }
+
+    /// Bytes of its reply, as far as that is here.
+    pub fn weight(&self) -> usize {
+        match &self.body {
+            Body::Written(reply) => reply.len(),
+            Body::Waiting(want) => want.weight(),
+            Body::Answered(want, result) => want.weight() + api::weight(result),
+        }
+    }
+
+    /// Writes the reply; of a very long list the beginning, and hands back the rest.
+    pub fn write(
+        self,
+        info: impl FnOnce(&[&str], &Status) -> Vec<u8>,
+        output: &mut Output,
+    ) -> Option<Rest> {
+        let (spec, three) = (self.spec, self.three);
+        match self.body {
+            Body::Written(reply) => output.write(|buffer| buffer.extend_from_slice(&reply)),
+            Body::Waiting(_) => unreachable!("{} was written before its answer came", spec.name),
+            Body::Answered(_, Err(failure)) => output.write(|buffer| {
+                Out::new(buffer, three).error(errors::failure(spec, &failure).as_bytes());
+            }),
+            Body::Answered(Want::Keys(keys), Ok(Reply::Walk(_))) => keys.write(three, output),
+            Body::Answered(Want::Kv(Shape::Plain), Ok(reply)) if Rest::is_long(&reply) => {
+                return Rest::of(reply, three, output);
+            }
+            Body::Answered(want, Ok(reply)) => output.write(|buffer| {
+                format::write(want, reply, spec, info, &mut Out::new(buffer, three));
+            }),
+        }
+        None
+    }
+}
+
+/// What is left to be written of a list that is too long to be written in one go: that would take
+/// many milliseconds.
+#[derive(Debug)]
+pub struct Rest {
+    items: std::vec::IntoIter<Answer>,
+    three: bool,
+    /// About how many bytes they are.
+    bytes: usize,
+}
+
+/// Items that are written in one go.
+const ITEMS_AT_ONCE: usize = 4_000;
+
+impl Rest {
+    fn is_long(reply: &Reply) -> bool {
+        matches!(reply, Reply::Kv(Outcome::Answers(answers))
+            if matches!(answers.first(), Some(Answer::List(items)) if items.len() > 100))
+    }
+
+    /// Writes the head of a list.
+    fn of(reply: Reply, three: bool, output: &mut Output) -> Option<Rest> {
+        let Reply::Kv(Outcome::Answers(answers)) = reply else { return None };
+        let Some(Answer::List(items)) = answers.into_iter().next() else { return None };
+        output.write(|buffer| Out::new(buffer, three).array(items.len()));
+        let bytes = items.iter().map(Answer::bytes).sum();
+        Some(Rest { items: items.into_iter(), three, bytes })
+    }
+
+    /// Writes more of it, until so many bytes wait in the output. Whether something is left.
+    pub fn go_on(&mut self, output: &mut Output, bytes_max: usize) -> bool {
+        for _ in 0..ITEMS_AT_ONCE {
+            if output.len() > bytes_max {
+                return true;
+            }
+            let Some(item) = self.items.next() else { return false };
+            self.bytes -= item.bytes();
+            output.write(|buffer| answer::write(&item, &mut Out::new(buffer, self.three)));
+        }
+        true
+    }
+
+    /// About how many bytes are left.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+}

@@ -1,0 +1,64 @@
+//! Writes Redis commands to the [audit log](crate::audit). A transaction's commands are logged when
+//! they are queued. The commands that a script calls are not logged separately.
+
+use super::access;
+use super::shared::Server;
+use crate::audit::{Entry, NAMES_MAX};
+use crate::resp::conn::Conn;
+use crate::resp::table::{self, Spec, WRITE};
+use base::{Bytes, Time};
+use state::redis::table::NO_AUTH;
+use state::users::Category;
+
+/// Notes a request and the one inside of it, if they are to be noted.
+pub fn tell(conn: &Conn, server: &Server, now: Time, args: &[Bytes]) {
+    let Ok(spec) = table::find(args) else { return };
+    if command(conn, server, now, spec, args)
+        && let ("underpin.once" | "lock.fenced", [_, _, _, inner @ ..]) = (spec.name, args)
+        && let Ok(spec) = table::find(inner)
+    {
+        command(conn, server, now, spec, inner);
+    }
+}
+
+/// Notes one command, if it is to be noted; whether the rules let it pass.
+pub fn command(conn: &Conn, server: &Server, now: Time, spec: &Spec, args: &[Bytes]) -> bool {
+    if spec.has(NO_AUTH) || !spec.takes(args.len()) {
+        return false; // Logins are noted once it is known how they went.
+    }
+    let allowed = conn.state.known && access::may(conn, server, spec, args).is_ok();
+    if !allowed || spec.has(WRITE) || Category::of(spec.name).contains(&Category::Dangerous) {
+        let about = about(spec, args);
+        Entry { about, ..entry(conn, now, spec.name, allowed) }.note(&server.options.policy);
+    }
+    allowed
+}
+
+/// Notes that somebody said to be this user.
+pub fn login(conn: &Conn, server: &Server, now: Time, user: &[u8], right: bool) {
+    Entry { user, ..entry(conn, now, "auth", right) }.note(&server.options.policy);
+}
+
+/// What a request is about: keys, or the name of a user, a bucket, a lock, a namespace or a path.
+fn about<'a>(spec: &Spec, args: &'a [Bytes]) -> Vec<&'a [u8]> {
+    let named = match spec.name {
+        "acl|setuser" | "acl|deluser" | "underpin.bucket" | "underpin.watch" => args.get(2),
+        "underpin.tree" => args.get(1),
+        name if name.starts_with("lock.") || name.starts_with("id.") => args.get(1),
+        _ => None,
+    };
+    named.into_iter().chain(spec.keys_of(args)).take(NAMES_MAX).map(|name| &name[..]).collect()
+}
+
+fn entry<'a>(conn: &'a Conn, now: Time, command: &'static str, allowed: bool) -> Entry<'a> {
+    Entry {
+        at: now.wall,
+        user: &conn.state.user,
+        client: &conn.address,
+        door: if conn.arrival.http { "http" } else { "resp" },
+        command,
+        bucket: Some(conn.state.bucket()),
+        about: Vec::new(),
+        allowed,
+    }
+}

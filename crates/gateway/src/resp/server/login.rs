@@ -1,0 +1,56 @@
+//! Logins: the user that a new connection starts as, and the record of each attempt.
+
+use super::acl_log::{self, Reason};
+use super::audit;
+use super::shared::Server;
+use crate::resp::conn::Conn;
+use crate::resp::conn::origin::Arrival;
+use base::Time;
+use state::users::DEFAULT;
+use wire::visitor::Visitor;
+
+/// Notes who the client is, and logs it in if its certificate names a user.
+pub fn introduce(conn: &mut Conn, server: &Server, now: Time, visitor: Visitor) {
+    if visitor.user.is_some() && !server.guard.knows() {
+        // A client that is here before the users are known comes again, which it would not after NOAUTH.
+        return conn.pipeline.kill();
+    }
+    conn.address = visitor.address.to_string();
+    conn.arrival = Arrival {
+        strangers: visitor.strangers,
+        http: visitor.http,
+        certified: visitor.user,
+        preface: visitor.preface,
+        awaited: false,
+        rehearsal: visitor.rehearsal,
+        background: visitor.background,
+    };
+    let_in(conn, server);
+    if let Some(name) = &conn.arrival.certified {
+        audit::login(conn, server, now, name, conn.state.proven);
+    }
+}
+
+/// Makes a connection who it is before it has said anything.
+pub fn let_in(conn: &mut Conn, server: &Server) {
+    match &conn.arrival.certified {
+        Some(name) if server.guard.is_on(name) => conn.state.log_in(name),
+        _ => conn.state.known = server.guard.is_open(DEFAULT, conn.arrival.strangers),
+    }
+}
+
+/// Records an attempt in the audit log, and a failed one in ACL LOG too.
+pub fn record(conn: &Conn, server: &mut Server, now: Time, name: &[u8], right: bool) {
+    if !right {
+        acl_log::refused(
+            &mut server.refusals,
+            &mut server.stats,
+            conn,
+            now,
+            Reason::Auth,
+            name,
+            "AUTH",
+        );
+    }
+    audit::login(conn, server, now, name, right);
+}

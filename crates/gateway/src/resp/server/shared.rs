@@ -1,0 +1,155 @@
+//! `Server` owns everything that the connections of a node share, and keeps its view of the users
+//! current.
+
+use super::acl_log::{self, Refusals};
+use super::connections::Connections;
+use super::latency::Latency;
+use super::pause::Pause;
+use super::slowlog::Slowlog;
+use super::stats::Stats;
+use crate::guard::Guard;
+use crate::resp::conn::Conn;
+use crate::resp::conn::settings::State;
+use crate::resp::options::Options;
+use crate::sampler::Sampler;
+use base::{ConnId, Mono, Random, Time};
+use state::users::{DEFAULT, Denied, User};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// Connections whose user has changed since they were last reviewed, each with the user as it was.
+pub type Unreviewed = BTreeMap<ConnId, Arc<User>>;
+
+/// The state that all RESP connections of a node share.
+#[derive(Debug)]
+pub struct Server {
+    pub options: Options,
+    pub conns: Connections,
+    pub random: Random,
+    pub started: Option<Mono>,
+    pub stats: Stats,
+    pub slowlog: Slowlog,
+    pub latency: Latency,
+    /// Settings without a meaning here that somebody set.
+    pub settings: BTreeMap<&'static str, String>,
+    pub pause: Pause,
+    /// Until then at most, requests wait for users that were changed from here.
+    pub users_due: Mono,
+    /// Who is told of every request.
+    pub monitors: BTreeSet<ConnId>,
+    pub guard: Guard,
+    /// What was written of the users from here must be read before anybody looks at them.
+    pub users_ticket: u64,
+    pub unreviewed: Unreviewed,
+    pub refusals: Refusals,
+    pub sampler: Sampler,
+    /// See [`api::Gateway::take_joined`].
+    pub joined: u64,
+}
+
+impl Server {
+    /// No connections yet.
+    pub fn new(options: Options) -> Server {
+        Server {
+            random: Random::new(options.seed),
+            sampler: Sampler::new(options.traced_one_in, !options.seed),
+            guard: Guard::new(options.policy.clone(), options.password.clone()),
+            conns: Connections::new(options.held_bytes_max),
+            options,
+            started: None,
+            stats: Stats::default(),
+            slowlog: Slowlog::default(),
+            latency: Latency::default(),
+            settings: BTreeMap::new(),
+            pause: Pause::default(),
+            users_due: Mono(0),
+            monitors: BTreeSet::new(),
+            users_ticket: 0,
+            unreviewed: BTreeMap::new(),
+            refusals: Refusals::default(),
+            joined: 0,
+        }
+    }
+
+    /// Works on a connection, if it is there.
+    pub fn with<T>(
+        &mut self,
+        id: ConnId,
+        work: impl FnOnce(&mut Server, &mut Conn) -> T,
+    ) -> Option<T> {
+        self.look_up();
+        let mut conn = self.conns.by_id.get_mut(&id)?.take()?;
+        let before = conn.pipeline.look();
+        let result = work(self, &mut conn);
+        if conn.pipeline.look() != before && !conn.touched {
+            conn.touched = true;
+            self.conns.touched.push(id);
+        }
+        self.conns.count(&mut conn);
+        if let Some(place) = self.conns.by_id.get_mut(&id) {
+            *place = Some(conn);
+        }
+        self.conns.relieve(&mut self.stats);
+        Some(result)
+    }
+
+    /// Takes over what has changed about the users.
+    pub fn look_up(&mut self) {
+        if self.guard.is_current() {
+            return;
+        }
+        let (first, before) = (!self.guard.knows(), self.guard.snapshot());
+        self.guard.look_up();
+        let mut gone = Vec::new();
+        for conn in self.conns.by_id.values_mut().filter_map(|conn| conn.as_deref_mut()) {
+            if first {
+                // It came before anybody knew.
+                conn.state.known = match conn.state.proven {
+                    true => self.guard.is_on(&conn.state.user),
+                    false => self.guard.is_open(DEFAULT, conn.arrival.strangers),
+                };
+            }
+            match (before.get(&conn.state.user), self.guard.user(&conn.state.user)) {
+                (_, None) => gone.push(conn.id),
+                (Some(before), Some(user)) if before != user => {
+                    self.unreviewed.entry(conn.id).or_insert_with(|| Arc::clone(before));
+                }
+                _ => {}
+            }
+        }
+        // A connection that is being worked on is not in its place, so its user is not known here.
+        // It is reviewed as if its user could have done anything before.
+        for (id, _) in self.conns.by_id.iter().filter(|(_, conn)| conn.is_none()) {
+            self.unreviewed.entry(*id).or_insert_with(|| Arc::new(User::anybody()));
+        }
+        gone.into_iter().for_each(|conn| self.conns.kill(conn));
+    }
+
+    /// A connection's user, unless everybody may do everything.
+    pub fn user(&self, state: &State) -> Option<&Arc<User>> {
+        if self.guard.is_ruled() { self.guard.user(&state.user) } else { None }
+    }
+
+    /// Somebody changed the users from here: who asks for them next must see that.
+    pub fn users_changed(&mut self) {
+        if let Some(book) = &self.options.policy.book {
+            self.users_ticket = book.read_again();
+        }
+    }
+
+    /// Whether the users are known as they were last changed from here.
+    pub fn has_users(&mut self) -> bool {
+        let read =
+            self.options.policy.book.as_ref().is_none_or(|book| book.has_read(self.users_ticket));
+        if read {
+            self.look_up();
+            self.users_due = Mono(0);
+        }
+        read
+    }
+
+    /// Records in ACL LOG that a rule has denied a request.
+    pub fn denied(&mut self, conn: &Conn, now: Time, denied: &Denied) {
+        acl_log::denied(&mut self.refusals, &mut self.stats, conn, now, denied);
+    }
+}

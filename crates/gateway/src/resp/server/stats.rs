@@ -1,0 +1,35 @@
+//! The counters that INFO shows.
+
+use crate::resp::reply::output::Output;
+use std::collections::BTreeMap;
+
+/// Numbers for INFO.
+#[derive(Clone, Debug, Default)]
+pub struct Stats {
+    pub commands: u64,
+    pub connections: u64,
+    pub errors: u64,
+    /// The same by their first words.
+    pub error_codes: BTreeMap<Vec<u8>, u64>,
+    pub evicted: u64,
+    /// Entries that ACL LOG has had.
+    pub refusals: u64,
+    /// Reads that found something, and those that did not.
+    pub hits: u64,
+    pub misses: u64,
+}
+
+impl Stats {
+    /// Counts the errors that were written there since the last time.
+    pub fn count_errors(&mut self, output: &mut Output) {
+        while let Some(code) = output.take_error() {
+            self.errors += 1;
+            if self.error_codes.len() < ERROR_CODES_MAX || self.error_codes.contains_key(&code) {
+                *self.error_codes.entry(code).or_default() += 1;
+            }
+        }
+    }
+}
+
+/// First words of errors that are counted by themselves: scripts can make up any.
+const ERROR_CODES_MAX: usize = 128;
