@@ -129,8 +129,17 @@ impl Accounts {
     pub fn audit(&self, at: Wall, request: Audited) {
         let Audited { user, client, service, action, resource, allowed } = request;
         let about = vec![resource.as_bytes()];
-        Entry { at, user, client, door: service, command: action, bucket: None, about, allowed }
-            .note(&self.policy);
+        Entry {
+            at,
+            user,
+            client,
+            protocol: service,
+            command: action,
+            bucket: None,
+            about,
+            allowed,
+        }
+        .note(&self.policy);
     }
 
     fn current(&mut self) -> &Guard {

@@ -23,7 +23,7 @@ pub(crate) struct Entry<'a> {
     pub(crate) user: &'a [u8],
     pub(crate) client: &'a str,
     /// `resp`, `http`, `zookeeper`, or the name of a service.
-    pub(crate) door: &'static str,
+    pub(crate) protocol: &'static str,
     pub(crate) command: &'static str,
     /// The one that is selected, where there are buckets.
     pub(crate) bucket: Option<&'a [u8]>,
@@ -35,10 +35,10 @@ impl Entry<'_> {
     /// Has it written, if there is an audit log.
     pub(crate) fn note(&self, policy: &Policy) {
         let Some(book) = policy.book.as_ref().filter(|_| policy.audit) else { return };
-        let Entry { door, command, allowed, .. } = self;
+        let Entry { protocol, command, allowed, .. } = self;
         let names: Vec<String> = self.about.iter().map(|name| quoted(name)).collect();
         book.note(format!(
-            "{{\"time_ms\":{},\"user\":{},\"client\":{},\"door\":\"{door}\",\"command\":\"{command}\",\
+            "{{\"time_ms\":{},\"user\":{},\"client\":{},\"door\":\"{protocol}\",\"command\":\"{command}\",\
              \"bucket\":{},\"about\":[{}],\"allowed\":{allowed}}}\n",
             self.at.0 / MILLISECOND,
             quoted(self.user),

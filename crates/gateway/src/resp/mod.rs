@@ -39,7 +39,7 @@ use api::{Answer, FromConn, Gateway, Push, Told};
 use base::{ConnId, Time};
 use bytes::BytesMut;
 use conn::Conn;
-use conn::trace::Wish;
+use conn::trace::TraceRequest;
 use dispatch::send::write_answered;
 use dispatch::{input, request};
 use reply::errors;
@@ -74,13 +74,13 @@ impl Gateway for Resp {
         self.server.stats.connections += 1;
         self.server.look_up();
         let mut new = Box::new(Conn::new(now, conn, address));
-        login::let_in(&mut new, &self.server);
+        login::set_initial_user(&mut new, &self.server);
         self.server.conns.by_id.insert(conn, Some(new));
     }
 
     fn trace(&mut self, conn: ConnId, context: Context) {
         if let Some(Some(conn)) = self.server.conns.by_id.get_mut(&conn) {
-            conn.traced = Some(Wish::all(context));
+            conn.traced = Some(TraceRequest::all(context));
         }
     }
 
@@ -128,12 +128,12 @@ impl Gateway for Resp {
         }
         match &push.told {
             Told::Channel(told) => {
-                self.server.with(push.conn, |_, conn| conn.hear(now, push.position, told));
+                self.server.with(push.conn, |_, conn| conn.push_message(now, push.position, told));
             }
             Told::Changed(key) => {
                 let after = push.position;
                 self.server
-                    .with(push.conn, |_, conn| conn.hear_of_change(now, after, key.as_ref()));
+                    .with(push.conn, |_, conn| conn.push_invalidation(now, after, key.as_ref()));
             }
             Told::Tree(told) => panic!("{told:?} is for a client of the coordination tree"),
         }
@@ -167,7 +167,7 @@ impl Gateway for Resp {
     fn close(&mut self, conn: ConnId, out: &mut Vec<FromConn>) {
         if let Some(Some(gone)) = self.server.conns.by_id.remove(&conn) {
             self.server.conns.partial_bytes -= gone.partial_bytes();
-            self.server.conns.held -= gone.counted;
+            self.server.conns.memory_bytes -= gone.counted;
             self.server.monitors.remove(&conn);
             self.server.unreviewed.remove(&conn);
             if let Some(book) = &self.server.options.policy.book {

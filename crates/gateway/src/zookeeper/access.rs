@@ -18,7 +18,7 @@ use std::sync::Arc;
 use wire::visitor::{Strangers, Visitor};
 
 /// Who is at the other end of a connection.
-pub(super) struct Who {
+pub(super) struct Identity {
     pub(super) address: String,
     /// The user that it has proven to be.
     name: Option<Bytes>,
@@ -31,14 +31,19 @@ pub(super) struct Who {
     http: bool,
 }
 
-impl Who {
-    pub(super) fn at(address: String) -> Who {
-        Who { address, name: None, vouched: None, above: false, barred: false, http: false }
+impl Identity {
+    pub(super) fn at(address: String) -> Identity {
+        Identity { address, name: None, vouched: None, above: false, barred: false, http: false }
     }
 
-    pub(super) fn of(visitor: Visitor) -> Who {
+    pub(super) fn of(visitor: Visitor) -> Identity {
         let (barred, http) = (visitor.strangers == Strangers::Barred, visitor.http);
-        Who { vouched: visitor.user, barred, http, ..Who::at(visitor.address.to_string()) }
+        Identity {
+            vouched: visitor.user,
+            barred,
+            http,
+            ..Identity::at(visitor.address.to_string())
+        }
     }
 
     /// Whether all is known that it takes to allow or refuse a request.
@@ -156,7 +161,7 @@ impl Who {
             at: shared.wall,
             user: if self.above { b"super" } else { self.name.as_deref().unwrap_or(DEFAULT) },
             client: &self.address,
-            door: if self.http { "http" } else { "zookeeper" },
+            protocol: if self.http { "http" } else { "zookeeper" },
             command,
             bucket: None,
             about: Vec::new(),

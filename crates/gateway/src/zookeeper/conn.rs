@@ -1,6 +1,6 @@
 //! One client's connection.
 
-use super::access::Who;
+use super::access::Identity;
 use super::reply;
 use super::request::{self, Unread};
 use super::words::WORDS;
@@ -29,7 +29,7 @@ const JOIN_MS: u32 = 10_000;
 /// A connection with what it waits for.
 pub(super) struct Conn {
     id: ConnId,
-    pub(super) who: Who,
+    pub(super) who: Identity,
     opened: Mono,
     by: By,
     stage: Stage,
@@ -42,7 +42,7 @@ pub(super) struct Conn {
     /// The number of the first of them.
     first: u64,
     /// Bytes of the requests that they answer.
-    held: usize,
+    bytes_in_flight: usize,
     /// Events, each with the request that was carried out before it.
     events: VecDeque<(u64, Vec<u8>)>,
     output: BytesMut,
@@ -70,11 +70,11 @@ struct Slot {
     bytes: usize,
     /// Written when its turn has come.
     answer: Option<Vec<u8>>,
-    wants: Want,
+    format: Format,
 }
 
 /// How a reply becomes an answer.
-enum Want {
+enum Format {
     /// The session, with so many milliseconds and this password.
     Session(Connect, u32, [u8; 16]),
     /// Of request `xid`.
@@ -104,7 +104,7 @@ impl Conn {
         let ids = [Id::new("ip", &ip)].into();
         Conn {
             id,
-            who: Who::at(address),
+            who: Identity::at(address),
             opened,
             by: By { ids, ..By::default() },
             stage: Stage::New,
@@ -112,7 +112,7 @@ impl Conn {
             timeout_ms: JOIN_MS,
             slots: VecDeque::new(),
             first: 1,
-            held: 0,
+            bytes_in_flight: 0,
             events: VecDeque::new(),
             output: BytesMut::new(),
             traffic: Traffic::default(),
@@ -122,7 +122,7 @@ impl Conn {
     /// Notes who the client is.
     pub(super) fn introduce(&mut self, visitor: Visitor) {
         self.by.ids = [Id::new("ip", &visitor.address.ip().to_canonical().to_string())].into();
-        self.who = Who::of(visitor);
+        self.who = Identity::of(visitor);
     }
 
     /// What is told of it.
@@ -138,7 +138,7 @@ impl Conn {
     }
 
     /// What went to and fro so far does not count.
-    pub(super) fn count_anew(&mut self) {
+    pub(super) fn reset_counters(&mut self) {
         self.traffic = Traffic::default();
     }
 
@@ -155,7 +155,7 @@ impl Conn {
     }
 
     /// Whether it has been open for long and never said what it wants.
-    pub(super) fn is_mute(&self, now: Mono) -> bool {
+    pub(super) fn is_handshake_overdue(&self, now: Mono) -> bool {
         self.stage == Stage::New && now.since(self.opened) > u64::from(JOIN_MS) * MILLISECOND
     }
 
@@ -163,7 +163,7 @@ impl Conn {
     pub(super) fn end(&mut self) {
         self.stage = Stage::Ending;
         self.slots.clear();
-        self.held = 0;
+        self.bytes_in_flight = 0;
     }
 
     /// Takes up the frames that are whole; how many bytes that was.
@@ -212,7 +212,7 @@ impl Conn {
                 self.end();
             } else if let Some(slot) = self.slots.back_mut() {
                 slot.bytes = length;
-                self.held += length;
+                self.bytes_in_flight += length;
             }
         }
         self.write(shared, now);
@@ -222,18 +222,18 @@ impl Conn {
 
     fn is_full(&self) -> bool {
         self.slots.len() >= SLOTS_MAX
-            || self.held >= api::BYTES_IN_FLIGHT_MAX
+            || self.bytes_in_flight >= api::BYTES_IN_FLIGHT_MAX
             || self.output.len() >= OUTPUT_BYTES_MAX
     }
 
     /// Takes a slot, and asks the node for what is to be written there.
-    fn ask(&mut self, now: Mono, wants: Want, call: Call, out: &mut Vec<FromConn>) {
-        self.send(now, wants, api::Call::Tree(Box::new(call)), out);
+    fn ask(&mut self, now: Mono, format: Format, call: Call, out: &mut Vec<FromConn>) {
+        self.send(now, format, api::Call::Tree(Box::new(call)), out);
     }
 
-    fn send(&mut self, now: Mono, wants: Want, call: api::Call, out: &mut Vec<FromConn>) {
+    fn send(&mut self, now: Mono, format: Format, call: api::Call, out: &mut Vec<FromConn>) {
         let seq = self.first + self.slots.len() as u64;
-        self.slots.push_back(Slot { came: now, bytes: 0, answer: None, wants });
+        self.slots.push_back(Slot { came: now, bytes: 0, answer: None, format });
         out.push(FromConn::Request(Request {
             conn: self.id,
             seq,
@@ -251,8 +251,8 @@ impl Conn {
             frame.raw(body);
         }
         drop(frame);
-        let wants = Want::Plain(xid);
-        self.slots.push_back(Slot { came: now, bytes: 0, answer: Some(answer), wants });
+        let format = Format::Plain(xid);
+        self.slots.push_back(Slot { came: now, bytes: 0, answer: Some(answer), format });
     }
 
     fn ask_word(
@@ -264,7 +264,7 @@ impl Conn {
     ) {
         self.stage = Stage::Ending;
         if shared.options.words.iter().any(|known| known == word || known == "*") {
-            return self.ask(now, Want::Word(word), Call::Facts, out);
+            return self.ask(now, Format::Word(word), Call::Facts, out);
         }
         let refused = format!("{word} is not executed because it is not in the whitelist.\n");
         self.output.extend_from_slice(refused.as_bytes());
@@ -298,8 +298,8 @@ impl Conn {
         };
         let seen = u64::try_from(connect.last_zxid).unwrap_or(0);
         self.stage = Stage::Joining;
-        let wants = Want::Session(connect, timeout_ms, password);
-        self.ask(now, wants, Call::Join { command, seen }, out);
+        let format = Format::Session(connect, timeout_ms, password);
+        self.ask(now, format, Call::Join { command, seen }, out);
         Ok(())
     }
 
@@ -317,60 +317,60 @@ impl Conn {
         if let Ok(asked) = &asked {
             if !self.who.is_ready(shared, self.id, asked) {
                 self.stage = Stage::Waiting;
-                self.send(now, Want::Silent, sleep(LOOK_MS), out);
+                self.send(now, Format::Silent, sleep(LOOK_MS), out);
                 return Ok(());
             }
             if !self.who.may(shared, op::name(code), asked) {
-                self.ask(now, Want::Refused(xid, Error::NoAuth), here, out);
+                self.ask(now, Format::Refused(xid, Error::NoAuth), here, out);
                 return Ok(());
             }
         }
         if let Some(error) = asked.as_ref().ok().and_then(|asked| self.refusal(shared, asked)) {
-            self.ask(now, Want::Refused(xid, error), Call::Command(Command::Skip), out);
+            self.ask(now, Format::Refused(xid, error), Call::Command(Command::Skip), out);
             return Ok(());
         }
-        let (wants, call) = match asked {
+        let (format, call) = match asked {
             Ok(request::Request::One(op)) => {
-                (Want::Plain(xid), Call::Command(Command::One(by, op)))
+                (Format::Plain(xid), Call::Command(Command::One(by, op)))
             }
             Ok(request::Request::Multi(ops)) => {
                 let codes = ops.iter().map(reply::code).collect();
-                (Want::Multi(xid, codes), Call::Command(Command::Multi(by, ops)))
+                (Format::Multi(xid, codes), Call::Command(Command::Multi(by, ops)))
             }
             Ok(request::Request::Ask(query)) => {
                 let adds = matches!(query, Query::Watch { .. });
-                let wants = if adds { Want::Watch(xid) } else { Want::Plain(xid) };
+                let format = if adds { Format::Watch(xid) } else { Format::Plain(xid) };
                 if shared.options.linearizable {
-                    self.ask(now, Want::Silent, Call::Sync, out);
+                    self.ask(now, Format::Silent, Call::Sync, out);
                 }
-                (wants, Call::Query(by, query))
+                (format, Call::Query(by, query))
             }
-            Ok(request::Request::Sync(path)) => (Want::Sync(xid, path), Call::Sync),
-            Ok(request::Request::Ping) => (Want::Plain(PING), here),
-            Ok(request::Request::WhoAmI) => (Want::WhoAmI(xid), here),
+            Ok(request::Request::Sync(path)) => (Format::Sync(xid, path), Call::Sync),
+            Ok(request::Request::Ping) => (Format::Plain(PING), here),
+            Ok(request::Request::WhoAmI) => (Format::WhoAmI(xid), here),
             Ok(request::Request::Close) => {
                 self.stage = Stage::Ending;
-                (Want::Close(xid), Call::Command(Command::Close { session, at }))
+                (Format::Close(xid), Call::Command(Command::Close { session, at }))
             }
             Ok(request::Request::Reconfig) => {
-                (Want::Refused(xid, Error::ReconfigDisabled), Call::Command(Command::Skip))
+                (Format::Refused(xid, Error::ReconfigDisabled), Call::Command(Command::Skip))
             }
-            Ok(request::Request::Sasl(said)) => {
-                self.sasl(shared, now, xid, &said, out);
+            Ok(request::Request::Sasl(token)) => {
+                self.sasl(shared, now, xid, &token, out);
                 return Ok(());
             }
             Ok(request::Request::Auth { scheme, proof }) => {
                 let proven = self.prove(shared, &scheme, &proof);
-                self.ask(now, Want::Silent, Call::Proven(self.by.clone()), out);
+                self.ask(now, Format::Silent, Call::Proven(self.by.clone()), out);
                 self.know(now, xid, 0, proven.err().map_or(0, |error| error as i32), None);
                 if proven.is_err() {
                     self.stage = Stage::Ending;
                 }
                 return Ok(());
             }
-            Err(Unread::Malformed) => (Want::Refused(xid, Error::Marshalling), here),
+            Err(Unread::Malformed) => (Format::Refused(xid, Error::Marshalling), here),
             Err(Unread::MalformedWrite) => {
-                (Want::Refused(xid, Error::Marshalling), Call::Command(Command::Skip))
+                (Format::Refused(xid, Error::Marshalling), Call::Command(Command::Skip))
             }
             Err(Unread::MalformedProof) => return Err(Malformed),
             Err(Unread::Unknown) => {
@@ -388,7 +388,7 @@ impl Conn {
             let begin = Begin { conn, seq, context, door, command, came: now };
             out.push(FromConn::Trace(Box::new(begin)));
         }
-        self.ask(now, wants, call, out);
+        self.ask(now, format, call, out);
         Ok(())
     }
 
@@ -448,7 +448,7 @@ impl Conn {
         shared: &mut Shared,
         now: Mono,
         xid: i32,
-        said: &[u8],
+        token: &[u8],
         out: &mut Vec<FromConn>,
     ) {
         let (random, passwords) = (&mut shared.random, &shared.options.passwords);
@@ -461,12 +461,12 @@ impl Conn {
                 self.nonce = Some(nonce);
                 Some(challenge)
             }
-            Some(nonce) => sasl::judge(&nonce, said, passwords)
+            Some(nonce) => sasl::verify(&nonce, token, passwords)
                 .filter(|(name, _)| self.is_also(Id::new("sasl", name)).is_ok())
                 .filter(|(name, _)| self.who.sasl(shared, name.as_bytes()))
                 .map(|(_, proof)| proof),
         };
-        self.ask(now, Want::Silent, Call::Proven(self.by.clone()), out);
+        self.ask(now, Format::Silent, Call::Proven(self.by.clone()), out);
         // A token is its length and its bytes; none has the length -1.
         let text = told.as_deref().filter(|text| !text.is_empty());
         let length = text.map_or(-1, |text| text.len() as i32);
@@ -489,8 +489,8 @@ impl Conn {
         // What became of it nobody knows, or somebody else can say: the client asks again.
         let Ok(reply) = result else { return self.end() };
         let mut answer = Vec::new();
-        match (&slot.wants, reply) {
-            (Want::Session(connect, timeout_ms, password), Reply::Did(did)) => {
+        match (&slot.format, reply) {
+            (Format::Session(connect, timeout_ms, password), Reply::Did(did)) => {
                 let joined = match did.result {
                     Ok(Done::Joined { session, at }) => Some((session, at)),
                     _ => None,
@@ -501,8 +501,8 @@ impl Conn {
                 self.stage = if joined.is_some() { Stage::Open } else { Stage::Ending };
                 self.timeout_ms = *timeout_ms;
             }
-            (wants, reply) => {
-                if write(wants, &reply, &self.by.ids, &mut answer).is_err() {
+            (format, reply) => {
+                if write(format, &reply, &self.by.ids, &mut answer).is_err() {
                     return self.end();
                 }
             }
@@ -511,12 +511,12 @@ impl Conn {
         self.write(shared, now);
     }
 
-    /// It has waited for a moment, in this slot.
+    /// The delay in this slot is over.
     pub(super) fn wake(&mut self, shared: &mut Shared, now: Mono, seq: u64) {
         if self.stage == Stage::Waiting {
             self.stage = Stage::Open;
         }
-        self.say(shared, now, seq, Vec::new());
+        self.write_word(shared, now, seq, Vec::new());
     }
 
     fn slot(&self, seq: u64) -> Option<usize> {
@@ -525,14 +525,14 @@ impl Conn {
 
     /// The word that is to be answered in this slot, if that is what it is for.
     pub(super) fn word(&self, seq: u64) -> Option<&'static str> {
-        match self.slots.get(self.slot(seq)?)?.wants {
-            Want::Word(word) => Some(word),
+        match self.slots.get(self.slot(seq)?)?.format {
+            Format::Word(word) => Some(word),
             _ => None,
         }
     }
 
     /// These bytes are a slot's answer.
-    pub(super) fn say(&mut self, shared: &mut Shared, now: Mono, seq: u64, bytes: Vec<u8>) {
+    pub(super) fn write_word(&mut self, shared: &mut Shared, now: Mono, seq: u64, bytes: Vec<u8>) {
         if let Some(slot) = self.slot(seq).and_then(|place| self.slots.get_mut(place)) {
             slot.answer = Some(bytes);
         }
@@ -552,8 +552,8 @@ impl Conn {
         while let Some(answer) = self.slots.front_mut().and_then(|slot| slot.answer.take()) {
             self.output.extend_from_slice(&answer);
             let slot = self.slots.pop_front().expect("it has just answered");
-            self.held -= slot.bytes;
-            if !matches!(slot.wants, Want::Silent) {
+            self.bytes_in_flight -= slot.bytes;
+            if !matches!(slot.format, Format::Silent) {
                 let took_ms = now.since(slot.came) / MILLISECOND;
                 self.traffic.answered(took_ms);
                 shared.traffic.answered(took_ms);
@@ -574,44 +574,44 @@ impl Conn {
 const PING: i32 = -2;
 
 /// A node's reply as a client gets it; an error if it is none to what was asked.
-fn write(wants: &Want, of: &Reply, ids: &[Id], out: &mut Vec<u8>) -> Result<(), Malformed> {
+fn write(format: &Format, of: &Reply, ids: &[Id], out: &mut Vec<u8>) -> Result<(), Malformed> {
     let code = |error: Option<Error>| error.map_or(0, |error| error as i32);
     let zxid = match of {
         Reply::Did(answer) => answer.zxid,
         Reply::Found(zxid, _) | Reply::At(zxid) => *zxid,
         Reply::Facts(_) | Reply::Logged { .. } => return Err(Malformed),
     } as i64;
-    match (wants, of) {
-        (Want::Refused(xid, error), _) => drop(reply::header(out, *xid, zxid, *error as i32)),
-        (Want::Plain(xid), Reply::Did(answer)) => {
+    match (format, of) {
+        (Format::Refused(xid, error), _) => drop(reply::header(out, *xid, zxid, *error as i32)),
+        (Format::Plain(xid), Reply::Did(answer)) => {
             let mut frame =
                 reply::header(out, *xid, zxid, code(answer.result.as_ref().err().copied()));
             answer.result.iter().for_each(|done| reply::done(&mut frame, done));
         }
-        (Want::Multi(xid, codes), Reply::Did(answer)) => match &answer.result {
+        (Format::Multi(xid, codes), Reply::Did(answer)) => match &answer.result {
             Ok(Done::Multi(results)) => {
                 reply::multi(&mut reply::header(out, *xid, zxid, 0), codes, results);
             }
             Ok(_) => return Err(Malformed),
             Err(error) => drop(reply::header(out, *xid, zxid, *error as i32)),
         },
-        (Want::Plain(xid) | Want::Watch(xid), Reply::Found(_, found)) => {
+        (Format::Plain(xid) | Format::Watch(xid), Reply::Found(_, found)) => {
             let mut frame = reply::header(out, *xid, zxid, code(found.as_ref().err().copied()));
             found.iter().for_each(|found| reply::found(&mut frame, found));
-            if let Want::Watch(_) = wants {
+            if let Format::Watch(_) = format {
                 frame.int(0);
             }
         }
-        (Want::Silent, Reply::At(_)) => {}
-        (Want::Sync(xid, path), Reply::At(_)) => reply::header(out, *xid, zxid, 0).string(path),
-        (Want::WhoAmI(xid), Reply::At(_)) => {
+        (Format::Silent, Reply::At(_)) => {}
+        (Format::Sync(xid, path), Reply::At(_)) => reply::header(out, *xid, zxid, 0).string(path),
+        (Format::WhoAmI(xid), Reply::At(_)) => {
             reply::ids(&mut reply::header(out, *xid, zxid, 0), ids)
         }
         // There is no word for a session that did not end for now. It ends when its time has come.
-        (Want::Close(_), Reply::Did(Answer { result: Err(Error::Timeout), .. })) => {
+        (Format::Close(_), Reply::Did(Answer { result: Err(Error::Timeout), .. })) => {
             return Err(Malformed);
         }
-        (Want::Plain(xid), Reply::At(_)) | (Want::Close(xid), Reply::Did(_)) => {
+        (Format::Plain(xid), Reply::At(_)) | (Format::Close(xid), Reply::Did(_)) => {
             drop(reply::header(out, *xid, zxid, 0));
         }
         _ => return Err(Malformed),

@@ -23,7 +23,7 @@ mod words;
 
 use crate::guard::{Guard, Policy};
 use crate::sampler::Sampler;
-use access::Who;
+use access::Identity;
 use api::tree::{self, Clients, Told, Traffic};
 use api::{Answer, FromConn, Gateway, Push, Reply, Told as Pushed};
 use base::{Bytes, ConnId, Failure, Random, Time, Wall};
@@ -163,7 +163,7 @@ impl ZooKeeper {
             _ => word,
         };
         match word {
-            "crst" => self.conns.values_mut().for_each(Conn::count_anew),
+            "crst" => self.conns.values_mut().for_each(Conn::reset_counters),
             "srst" => self.shared.traffic = Traffic::default(),
             _ => {}
         }
@@ -209,7 +209,9 @@ impl Gateway for ZooKeeper {
 
     fn tend(&mut self, now: Time) {
         self.look_up();
-        for (id, conn) in self.conns.iter_mut().filter(|(_, conn)| conn.is_mute(now.mono)) {
+        for (id, conn) in
+            self.conns.iter_mut().filter(|(_, conn)| conn.is_handshake_overdue(now.mono))
+        {
             conn.end();
             self.touched.push(*id);
         }
@@ -240,7 +242,7 @@ impl Gateway for ZooKeeper {
         match (word, result) {
             (Some(word), Ok(tree::Reply::Facts(facts))) => {
                 let text = self.answer_word(id, word, *facts).into_bytes();
-                self.with(id, |conn, shared| conn.say(shared, now.mono, seq, text));
+                self.with(id, |conn, shared| conn.write_word(shared, now.mono, seq, text));
             }
             (_, result) => {
                 self.with(id, |conn, shared| conn.answer(shared, now.mono, seq, result));
@@ -290,7 +292,7 @@ impl Gateway for ZooKeeper {
             && let tree::Reply::Facts(facts) = &mut **reply
         {
             // HTTP's admin commands take no login.
-            let (anybody, guard) = (Who::at(String::new()), &self.shared.guard);
+            let (anybody, guard) = (Identity::at(String::new()), &self.shared.guard);
             let ephemerals = facts.ephemerals.iter().map(|(_, path)| path);
             let mut paths = ephemerals.chain(facts.watches.iter().map(|(_, path)| path));
             let sees_all = anybody.is_admitted(guard) && paths.all(|it| anybody.may_see(guard, it));

@@ -22,25 +22,25 @@ pub fn challenge(nonce: &str) -> String {
     format!("realm=\"{realm}\",nonce=\"{nonce}\",qop=\"auth\",charset=utf-8,algorithm=md5-sess")
 }
 
-/// Judges a client's answer to the challenge with this nonce. Who it is, and what proves to it that the
+/// Verifies a client's answer to the challenge with this nonce. Who it is, and what proves to it that the
 /// server knows the password too; `None` if the answer does not fit.
-pub fn judge(
+pub fn verify(
     nonce: &str,
     answer: &[u8],
     passwords: &BTreeMap<String, String>,
 ) -> Option<(String, String)> {
-    SERVICE.judge(nonce, answer, passwords)
+    SERVICE.verify(nonce, answer, passwords)
 }
 
 impl Service {
-    fn judge(
+    fn verify(
         self,
         nonce: &str,
         answer: &[u8],
         passwords: &BTreeMap<String, String>,
     ) -> Option<(String, String)> {
-        let said = directives(std::str::from_utf8(answer).ok()?)?;
-        let of = |name: &str| said.get(name).map(String::as_str);
+        let fields = directives(std::str::from_utf8(answer).ok()?)?;
+        let of = |name: &str| fields.get(name).map(String::as_str);
         let fits = of("nonce") == Some(nonce)
             && of("nc") == Some("00000001")
             && of("qop").is_none_or(|qop| qop == "auth")
@@ -127,11 +127,11 @@ mod tests {
 
     /// RFC 2831 section 4.
     #[test]
-    fn the_specifications_example_is_judged_as_there() {
+    fn the_specifications_example_is_verified_as_there() {
         let elwood = Service { realm: "elwood.innosoft.com", uri: "imap/elwood.innosoft.com" };
         let knows = |password: &str| {
             let passwords = BTreeMap::from([("chris".to_owned(), password.to_owned())]);
-            move |nonce: &str, answer: &str| elwood.judge(nonce, answer.as_bytes(), &passwords)
+            move |nonce: &str, answer: &str| elwood.verify(nonce, answer.as_bytes(), &passwords)
         };
         let told = Some(("chris".into(), "rspauth=ea40f60335c427b5527b84dbabcdfffd".into()));
         assert_eq!(knows("secret")(NONCE, ANSWER), told);

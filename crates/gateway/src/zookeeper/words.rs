@@ -27,11 +27,11 @@ pub(super) fn needs_login(word: &str) -> bool {
 /// What `word` is answered with.
 pub(super) fn answer(word: &str, facts: &Facts) -> String {
     let mut out = String::new();
-    tell(word, facts, &mut out).expect("writing to a string does not fail");
+    write_answer(word, facts, &mut out).expect("writing to a string does not fail");
     out
 }
 
-fn tell(word: &str, facts: &Facts, out: &mut String) -> std::fmt::Result {
+fn write_answer(word: &str, facts: &Facts, out: &mut String) -> std::fmt::Result {
     let clients = &facts.clients;
     match word {
         "ruok" => write!(out, "imok"),

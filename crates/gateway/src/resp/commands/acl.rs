@@ -6,7 +6,7 @@ use crate::resp::conn::settings::State;
 use crate::resp::options::Options;
 use crate::resp::reply::answer::write_status;
 use crate::resp::reply::errors::{self, SYNTAX, Wrong};
-use crate::resp::server::acl_log::Refusals;
+use crate::resp::server::acl_log::AclLog;
 use crate::resp::table::{self, Spec};
 use base::time::MILLISECOND;
 use base::{Bytes, Time};
@@ -136,10 +136,10 @@ pub fn dryrun(state: &State, guard: &Guard, args: &[Bytes], out: &mut Out) {
 }
 
 /// ACL LOG [count | RESET]
-pub fn log(refusals: &mut Refusals, now: Time, args: &[Bytes], out: &mut Out) {
+pub fn log(acl_log: &mut AclLog, now: Time, args: &[Bytes], out: &mut Out) {
     let count = match &args[2..] {
         [word] if is(word, "reset") => {
-            refusals.clear();
+            acl_log.clear();
             return write_status(out, Ok("OK"));
         }
         [] => Ok(10),
@@ -147,11 +147,11 @@ pub fn log(refusals: &mut Refusals, now: Time, args: &[Bytes], out: &mut Out) {
         _ => Err(SYNTAX),
     };
     let count = match count {
-        Ok(count) => usize::try_from(count).unwrap_or(0).min(refusals.len()),
+        Ok(count) => usize::try_from(count).unwrap_or(0).min(acl_log.len()),
         Err(wrong) => return write_status(out, Err(wrong)),
     };
     out.array(count);
-    for refusal in refusals.iter().take(count) {
+    for refusal in acl_log.iter().take(count) {
         out.map(10);
         out.bulk(b"count");
         out.integer(refusal.count as i64);

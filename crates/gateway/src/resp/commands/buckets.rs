@@ -4,7 +4,7 @@ use super::shards;
 use crate::resp::conn::settings::State;
 use crate::resp::reply::answer::write_status;
 use crate::resp::reply::errors::{SYNTAX, Wrong};
-use crate::resp::reply::format::{Plan, Want};
+use crate::resp::reply::format::{Format, Plan};
 use crate::resp::table::Context;
 use api::Call;
 use api::copies::{Ask, Quorum};
@@ -19,7 +19,7 @@ use state::redis::errors::{DB_RANGE, NOT_AN_INTEGER};
 use wire::resp::Out;
 
 /// Whether SELECT names a bucket that only the cluster knows.
-pub fn is_made(name: &[u8]) -> bool {
+pub fn is_named(name: &[u8]) -> bool {
     match state::kv::number::parse_integer(name) {
         Some(number) => u16::try_from(number)
             .is_ok_and(|number| number >= BUCKETS && !is_system(Bucket(number))),
@@ -28,13 +28,13 @@ pub fn is_made(name: &[u8]) -> bool {
 }
 
 /// SELECT name
-pub fn find(name: &Bytes) -> (Call, Want) {
+pub fn find(name: &Bytes) -> (Call, Format) {
     let number = state::kv::number::parse_integer(name).is_some();
     let otherwise = if number { DB_RANGE } else { NOT_AN_INTEGER };
-    (Call::Copies(Box::new(Ask::Find(name.clone()))), Want::Select { otherwise })
+    (Call::Copies(Box::new(Ask::Find(name.clone()))), Format::Select { otherwise })
 }
 
-/// UNDERPIN.QUORUM read write: how many copies must answer; 0 is what the bucket says.
+/// UNDERPIN.QUORUM read write: how many replicas must answer; 0 is the bucket's default.
 pub fn quorum(state: &mut State, args: &[Bytes], out: &mut Out) {
     let result = copies(&args[1], 0).and_then(|read| {
         state.quorum = Quorum { read, write: copies(&args[2], 0)? };
@@ -63,11 +63,11 @@ pub fn bucket(context: &Context, args: &[Bytes]) -> Plan {
             Err("ERR a Paxos bucket does not count replicas by node; DBSIZE counts its keys".into())
         }
         [word] if is(word, "held") => {
-            Ok((Call::Copies(Box::new(Ask::Held(context.db))), Want::Kv(Shape::Plain)))
+            Ok((Call::Copies(Box::new(Ask::Held(context.db))), Format::Kv(Shape::Plain)))
         }
         [word, name] if is(word, "drop") => {
             let command = Command::DropBucket { name: text(name)? };
-            Ok((Call::Members(Box::new(command)), Want::Done))
+            Ok((Call::Members(Box::new(command)), Format::Done))
         }
         [word, name, options @ ..] if is(word, "create") && shards::are_wanted(options) => {
             shards::create(text(name)?, options)
@@ -95,13 +95,13 @@ pub fn bucket(context: &Context, args: &[Bytes]) -> Plan {
             let record =
                 BucketRecord { number, name, copies, read, write, agrees, members, next, epoch };
             let command = Command::CreateBucket(record);
-            Ok((Call::Members(Box::new(command)), Want::Kv(Shape::Plain)))
+            Ok((Call::Members(Box::new(command)), Format::Kv(Shape::Plain)))
         }
         _ => Err(SYNTAX),
     }
 }
 
 /// Lists either the system buckets or all others.
-pub fn list(system: bool) -> (Call, Want) {
-    (Call::Copies(Box::new(Ask::List)), Want::Buckets { system })
+pub fn list(system: bool) -> (Call, Format) {
+    (Call::Copies(Box::new(Ask::List)), Format::Buckets { system })
 }

@@ -3,7 +3,7 @@
 
 use super::connection::valid_name;
 use crate::guard::Guard;
-use crate::resp::conn::pipeline::Replies;
+use crate::resp::conn::pipeline::ReplyMode;
 use crate::resp::conn::settings::State;
 use crate::resp::conn::{Conn, describe, seconds_since};
 use crate::resp::reply::answer::write_status;
@@ -65,15 +65,15 @@ pub fn no_evict(state: &mut State, args: &[Bytes], out: &mut Out) {
 }
 
 /// CLIENT REPLY ON|OFF|SKIP
-pub fn reply(replies: &mut Replies, args: &[Bytes], out: &mut Out) {
+pub fn reply(reply_mode: &mut ReplyMode, args: &[Bytes], out: &mut Out) {
     if is(&args[2], "on") {
-        *replies = Replies::All;
+        *reply_mode = ReplyMode::All;
         write_status(out, Ok("OK"));
     } else if is(&args[2], "off") {
-        *replies = Replies::None;
+        *reply_mode = ReplyMode::None;
     } else if is(&args[2], "skip") {
-        if *replies == Replies::All {
-            *replies = Replies::AllButNext; // Said twice, it still means one.
+        if *reply_mode == ReplyMode::All {
+            *reply_mode = ReplyMode::AllButNext; // Said twice, it still means one.
         }
     } else {
         write_status(out, Err(SYNTAX));
@@ -130,7 +130,7 @@ fn wanted(args: &[Bytes]) -> Result<Filter, Wrong> {
 enum Kind {
     Normal,
     Subscriber,
-    /// One that nobody is here.
+    /// A type that no client has here.
     Other,
 }
 
@@ -147,7 +147,7 @@ impl Kind {
     }
 
     fn fits(self, conn: &Conn) -> bool {
-        self == if conn.ears.are_open() { Kind::Subscriber } else { Kind::Normal }
+        self == if conn.subscriber.is_subscribed() { Kind::Subscriber } else { Kind::Normal }
     }
 }
 

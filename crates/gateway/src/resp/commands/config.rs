@@ -7,7 +7,7 @@
 use crate::resp::conn::subscriber;
 use crate::resp::reply::answer::write_status;
 use crate::resp::reply::errors::{Wrong, arity};
-use crate::resp::reply::format::{Plan, Want};
+use crate::resp::reply::format::{Format, Plan};
 use crate::resp::server::latency::Latency;
 use crate::resp::server::shared::Server;
 use crate::resp::server::stats::Stats;
@@ -173,7 +173,7 @@ pub fn set(server: &mut Server, args: &[Bytes]) -> Plan {
         return Err(why.into());
     }
     changes.into_iter().for_each(|change| change.make(server));
-    Ok((Call::Channel(Box::new(channel::Call::Events(events))), Want::Done))
+    Ok((Call::Channel(Box::new(channel::Call::Events(events))), Format::Done))
 }
 
 /// A setting's new value.

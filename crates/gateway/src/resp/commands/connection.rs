@@ -89,8 +89,8 @@ pub fn hello(
     buffer: &mut BytesMut,
 ) -> Option<Login> {
     let greeted = greet(state, strangers, guard, args);
-    let login = access::said(args).and_then(|(user, _)| attempt(user, &greeted));
-    let mut out = Out::new(buffer, state.three);
+    let login = access::credentials(args).and_then(|(user, _)| attempt(user, &greeted));
+    let mut out = Out::new(buffer, state.resp3);
     match greeted {
         Ok(()) => write_hello(id, &mut out),
         Err(wrong) => out.error(wrong.as_bytes()),
@@ -117,14 +117,14 @@ fn greet(
     guard: &Guard,
     args: &[Bytes],
 ) -> Result<(), Wrong> {
-    let mut three = state.three;
+    let mut resp3 = state.resp3;
     if let Some(version) = args.get(1) {
         let version = wire::resp::integer(version)
             .ok_or("ERR Protocol version is not an integer or out of range")?;
         if !(2..=3).contains(&version) {
             return Err("NOPROTO unsupported protocol version".into());
         }
-        three = version == 3;
+        resp3 = version == 3;
     }
     let mut proof: Option<(&Bytes, &Bytes)> = None;
     let mut rest = args.get(2..).unwrap_or_default();
@@ -148,7 +148,7 @@ fn greet(
         prove(strangers, guard, user, password)?;
         state.log_in(user);
     }
-    if !state.known {
+    if !state.admitted {
         return Err(
             "NOAUTH HELLO must be called with the client already authenticated, otherwise \
                     the HELLO AUTH <user> <pass> option can be used to authenticate the \
@@ -156,7 +156,7 @@ fn greet(
                 .into(),
         );
     }
-    state.three = three;
+    state.resp3 = resp3;
     Ok(())
 }
 

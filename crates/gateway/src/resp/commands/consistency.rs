@@ -4,7 +4,7 @@
 use crate::resp::conn::settings::State;
 use crate::resp::reply::answer::write_status;
 use crate::resp::reply::errors::{SYNTAX, Wrong};
-use crate::resp::reply::format::{Plan, Want};
+use crate::resp::reply::format::{Format, Plan};
 use api::{Call, Consistency, WITHIN_MAX};
 use base::Bytes;
 use state::redis::args::{is, natural};
@@ -56,8 +56,8 @@ fn level(args: &[Bytes]) -> Result<Consistency, Wrong> {
 /// UNDERPIN.TOKEN [token]
 pub fn token(args: &[Bytes]) -> Plan {
     match &args[1..] {
-        [] => Ok((Call::Token(None), Want::Plain)),
-        [token] => Ok((Call::Token(Some(token.clone())), Want::Plain)),
+        [] => Ok((Call::Token(None), Format::Plain)),
+        [token] => Ok((Call::Token(Some(token.clone())), Format::Plain)),
         _ => Err(SYNTAX),
     }
 }

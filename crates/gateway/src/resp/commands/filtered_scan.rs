@@ -8,9 +8,9 @@
 //! Ordered buckets do not need this, because a scan there stays within the prefix of its pattern.
 
 use super::scan;
-use crate::resp::conn::partial_scan::Gathered;
+use crate::resp::conn::partial_scan::PartialScan;
 use crate::resp::reply::errors::Wrong;
-use crate::resp::reply::format::Want;
+use crate::resp::reply::format::Format;
 use crate::resp::table::Context;
 use api::Call;
 use api::copies::Ask;
@@ -31,28 +31,28 @@ pub enum ScanStep {
 
 /// Continues the scan whose earlier pages are in `partial`.
 pub fn step(
-    partial: &mut Option<Box<Gathered>>,
+    partial: &mut Option<Box<PartialScan>>,
     context: &Context,
     args: &[Bytes],
 ) -> Result<ScanStep, Wrong> {
     let plan = if context.spec.name == "scan" { scan::scan } else { scan::locks };
     let (mut request, keys) = match plan(context, args)? {
-        (Call::Walk(request), Want::Scan { keys }) => (request, keys),
+        (Call::Walk(request), Format::Scan { keys }) => (request, keys),
         _ => unreachable!("{} is a walk", context.spec.name),
     };
     let Walk::Page { cursor, count, .. } = &mut request.walk else {
         unreachable!("{} asks for pages", context.spec.name)
     };
-    let (mut gathered, wanted) = (partial.take().unwrap_or_default(), (*count).min(KEYS_MAX));
-    if let Some(page) = gathered.page(wanted as usize) {
+    let (mut partial_scan, wanted) = (partial.take().unwrap_or_default(), (*count).min(KEYS_MAX));
+    if let Some(page) = partial_scan.page(wanted as usize) {
         return Ok(ScanStep::Reply { page, keys });
     }
-    if gathered.pages > 0 {
-        *cursor = gathered.next;
+    if partial_scan.pages > 0 {
+        *cursor = partial_scan.next;
     }
     // The fewer match, the longer the pages.
-    *count = (wanted + 1) << gathered.pages.min(12);
-    *partial = Some(gathered);
+    *count = (wanted + 1) << partial_scan.pages.min(12);
+    *partial = Some(partial_scan);
     let call = match is_leaderless(request.bucket) {
         true => Call::Copies(Box::new(Ask::Walk(request))),
         false => Call::Walk(request),

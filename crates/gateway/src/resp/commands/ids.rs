@@ -12,7 +12,7 @@
 //! worker number or a range.
 
 use crate::resp::reply::errors::{SYNTAX, Wrong};
-use crate::resp::reply::format::{Plan, Want};
+use crate::resp::reply::format::{Format, Plan};
 use crate::resp::reply::ids::IdFormat;
 use crate::resp::table::Context;
 use api::snowflake::{Layout, Policy, Recipe};
@@ -34,7 +34,7 @@ pub fn next(args: &[Bytes]) -> Plan {
         return Err(format!("ERR COUNT is 1 to {IDS_MAX}").into());
     }
     let call = Call::Ids { name, count: count.unwrap_or(1) };
-    Ok((call, Want::Ids(IdFormat::Ids { list: count.is_some() })))
+    Ok((call, Format::Ids(IdFormat::Ids { list: count.is_some() })))
 }
 
 /// ID.CREATE namespace RANGES [FIRST n] [STRICT]
@@ -128,7 +128,7 @@ pub fn info(args: &[Bytes]) -> Plan {
 pub fn explain(args: &[Bytes]) -> Plan {
     let id = natural(&args[2])?;
     let call = Call::Id(Command::Describe { name: args[1].clone() });
-    Ok((call, Want::Ids(IdFormat::Explained(id))))
+    Ok((call, Format::Ids(IdFormat::Explained(id))))
 }
 
 /// ID.RANGE namespace count
@@ -160,5 +160,5 @@ pub fn supply(args: &[Bytes]) -> Plan {
 }
 
 fn log(command: Command) -> Plan {
-    Ok((Call::Id(command), Want::Ids(IdFormat::Answer)))
+    Ok((Call::Id(command), Format::Ids(IdFormat::Answer)))
 }

@@ -74,7 +74,7 @@ fn general(status: &Status, server: &Server, text: &mut Vec<u8>) {
 fn clients(_: &Status, server: &Server, text: &mut Vec<u8>) {
     let conns = || server.conns.by_id.values().filter_map(|conn| conn.as_deref());
     let blocked = conns().filter(|conn| conn.pipeline.is_blocked()).count();
-    let subscribed = conns().filter(|conn| conn.ears.are_open()).count();
+    let subscribed = conns().filter(|conn| conn.subscriber.is_subscribed()).count();
     line(text, format_args!("connected_clients:{}", server.conns.by_id.len()));
     line(text, format_args!("cluster_connections:0"));
     line(text, format_args!("maxclients:{}", server.options.connections_max));

@@ -2,7 +2,7 @@
 //! data directory.
 
 use crate::resp::reply::errors::{SYNTAX, Wrong};
-use crate::resp::reply::format::{Plan, Want};
+use crate::resp::reply::format::{Format, Plan};
 use api::Call;
 use base::{Bytes, Incarnation, NodeId};
 use state::meta::Command;
@@ -12,14 +12,14 @@ use state::redis::args::{is, natural};
 ///
 /// JOIN answers the new node's number.
 pub fn node(args: &[Bytes]) -> Plan {
-    let (command, want) = match &args[1..] {
+    let (command, format) = match &args[1..] {
         [word, incarnation, address] if is(word, "join") => {
             let peer_address = std::str::from_utf8(address).map_err(|_| SYNTAX)?.to_owned();
-            (Command::Join { incarnation: hexadecimal(incarnation)?, peer_address }, Want::Plain)
+            (Command::Join { incarnation: hexadecimal(incarnation)?, peer_address }, Format::Plain)
         }
         [word, node, zone] if is(word, "zone") => {
             let zone = String::from_utf8_lossy(zone).into_owned();
-            (Command::Zone { node: NodeId(natural(node)?), zone }, Want::Done)
+            (Command::Zone { node: NodeId(natural(node)?), zone }, Format::Done)
         }
         [word, node] => {
             let node = NodeId(natural(node)?);
@@ -29,17 +29,17 @@ pub fn node(args: &[Bytes]) -> Plan {
                 () if is(word, "remove") => Command::Remove { node },
                 () => return Err(SYNTAX),
             };
-            (command, Want::Done)
+            (command, Format::Done)
         }
         _ => return Err(SYNTAX),
     };
-    Ok((Call::Members(Box::new(command)), want))
+    Ok((Call::Members(Box::new(command)), format))
 }
 
 /// UNDERPIN.REPLACE node incarnation
 pub fn replace(args: &[Bytes]) -> Plan {
     let (node, incarnation) = (NodeId(natural(&args[1])?), hexadecimal(&args[2])?);
-    Ok((Call::NodeReplace { node, incarnation }, Want::Done))
+    Ok((Call::NodeReplace { node, incarnation }, Format::Done))
 }
 
 /// An incarnation, as it is shown everywhere.

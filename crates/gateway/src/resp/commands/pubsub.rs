@@ -2,9 +2,9 @@
 //!
 //! The node knows who has subscribed to what. `conn/subscriber.rs` delivers the messages.
 
-use crate::resp::conn::ongoing::Running;
-use crate::resp::reply::errors::miscounted;
-use crate::resp::reply::format::{Plan, Want};
+use crate::resp::conn::ongoing::Ongoing;
+use crate::resp::reply::errors::wrong_argument_count;
+use crate::resp::reply::format::{Format, Plan};
 use crate::resp::reply::pubsub::ChannelFormat;
 use crate::resp::table::{Context, Spec};
 use api::Call;
@@ -12,7 +12,7 @@ use api::channel::{self, Ask, Kind, Message};
 use base::Bytes;
 
 fn plan(call: channel::Call, shown: ChannelFormat) -> Plan {
-    Ok((Call::Channel(Box::new(call)), Want::Channel(shown)))
+    Ok((Call::Channel(Box::new(call)), Format::Channel(shown)))
 }
 
 fn kind(name: &str) -> Kind {
@@ -24,31 +24,31 @@ fn kind(name: &str) -> Kind {
 }
 
 /// SUBSCRIBE channel [channel ...], PSUBSCRIBE pattern [...], SSUBSCRIBE channel [...]
-pub fn subscribe(running: &mut Running, context: &Context, args: &[Bytes]) -> Plan {
-    running.subscribe(kind(context.spec.name), &args[1..]);
+pub fn subscribe(ongoing: &mut Ongoing, context: &Context, args: &[Bytes]) -> Plan {
+    ongoing.subscribe(kind(context.spec.name), &args[1..]);
     let names = args[1..].to_vec();
     plan(channel::Call::Subscribe(kind(context.spec.name), names), ChannelFormat::Steps)
 }
 
 /// UNSUBSCRIBE [channel ...], PUNSUBSCRIBE [pattern ...], SUNSUBSCRIBE [channel ...]
-pub fn unsubscribe(running: &mut Running, context: &Context, args: &[Bytes]) -> Plan {
-    running.unsubscribe(kind(context.spec.name), &args[1..]);
+pub fn unsubscribe(ongoing: &mut Ongoing, context: &Context, args: &[Bytes]) -> Plan {
+    ongoing.unsubscribe(kind(context.spec.name), &args[1..]);
     let names = args[1..].to_vec();
     plan(channel::Call::Unsubscribe(kind(context.spec.name), names), ChannelFormat::Steps)
 }
 
-/// PUBLISH channel message, SPUBLISH channel message: the call that says it at once.
-pub fn publish(spec: &Spec, args: &[Bytes]) -> (Call, Want) {
+/// PUBLISH channel message, SPUBLISH channel message
+pub fn publish(spec: &Spec, args: &[Bytes]) -> (Call, Format) {
     let (channel, text) = (args[1].clone(), args[2].clone());
     let message = Message { sharded: spec.name == "spublish", channel, text };
     let call = channel::Call::Ask(Ask::Publish(message));
-    (Call::Channel(Box::new(call)), Want::Channel(ChannelFormat::Count))
+    (Call::Channel(Box::new(call)), Format::Channel(ChannelFormat::Count))
 }
 
 /// PUBSUB CHANNELS [pattern], PUBSUB SHARDCHANNELS [pattern]
 pub fn names(context: &Context, args: &[Bytes]) -> Plan {
     if args.len() > 3 {
-        return Err(miscounted(&args[1], "PUBSUB"));
+        return Err(wrong_argument_count(&args[1], "PUBSUB"));
     }
     let ask = Ask::Names(listed(context.spec), args.get(2).cloned());
     plan(channel::Call::Ask(ask), ChannelFormat::Names)

@@ -13,7 +13,7 @@
 //! separated by commas.
 
 use crate::resp::reply::errors::SYNTAX;
-use crate::resp::reply::format::{Plan, Want};
+use crate::resp::reply::format::{Format, Plan};
 use crate::resp::reply::pubsub::ChannelFormat;
 use api::Call;
 use api::channel::{self, Ask};
@@ -24,7 +24,7 @@ use state::redis::args::is;
 /// UNDERPIN.RECOVER LIST | TAKE node[,node ...] copy [copy ...]
 pub fn recover(args: &[Bytes]) -> Plan {
     let (ask, shown) = match &args[1..] {
-        [word] if is(word, "list") => (Ask::Copies, ChannelFormat::Copies),
+        [word] if is(word, "list") => (Ask::Copies, ChannelFormat::Survivors),
         [word, lost, heirs @ ..] if is(word, "take") && !heirs.is_empty() => {
             let lost = match &lost[..] {
                 b"-" => Some(Vec::new()),
@@ -38,7 +38,7 @@ pub fn recover(args: &[Bytes]) -> Plan {
         }
         _ => return Err(SYNTAX),
     };
-    Ok((Call::Channel(Box::new(channel::Call::Ask(ask))), Want::Channel(shown)))
+    Ok((Call::Channel(Box::new(channel::Call::Ask(ask))), Format::Channel(shown)))
 }
 
 fn numbers(text: &[u8]) -> Option<Vec<u64>> {

@@ -2,7 +2,7 @@
 //! (LOCK.SCAN).
 
 use crate::resp::reply::errors::SYNTAX;
-use crate::resp::reply::format::{Plan, Want};
+use crate::resp::reply::format::{Format, Plan};
 use crate::resp::table::Context;
 use api::Call;
 use base::{Bytes, Random};
@@ -10,8 +10,8 @@ use state::kv::scan::{Cursor, Walk, WalkRequest};
 use state::redis::args::{integer, is};
 use state::row::Kind;
 
-fn walk(context: &Context, walk: Walk, want: Want) -> Plan {
-    Ok((Call::Walk(WalkRequest { bucket: context.db, walk }), want))
+fn walk(context: &Context, walk: Walk, format: Format) -> Plan {
+    Ok((Call::Walk(WalkRequest { bucket: context.db, walk }), format))
 }
 
 /// SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]
@@ -33,7 +33,11 @@ pub fn scan(context: &Context, args: &[Bytes]) -> Plan {
             return Err(SYNTAX);
         }
     }
-    walk(context, Walk::Page { cursor, matching, count, values: false, kind }, Want::Scan { keys })
+    walk(
+        context,
+        Walk::Page { cursor, matching, count, values: false, kind },
+        Format::Scan { keys },
+    )
 }
 
 /// LOCK.SCAN cursor [MATCH pattern] [COUNT count]: names of locks that are held or were a while ago.
@@ -44,13 +48,13 @@ pub fn locks(context: &Context, args: &[Bytes]) -> Plan {
 
 /// KEYS pattern
 pub fn keys(context: &Context, args: &[Bytes]) -> Plan {
-    walk(context, Walk::Keys { matching: args[1].clone() }, Want::Keys(Box::default()))
+    walk(context, Walk::Keys { matching: args[1].clone() }, Format::Keys(Box::default()))
 }
 
 pub fn dbsize(context: &Context) -> Plan {
-    walk(context, Walk::Count, Want::Count)
+    walk(context, Walk::Count, Format::Count)
 }
 
 pub fn randomkey(random: &mut Random, context: &Context) -> Plan {
-    walk(context, Walk::Any { from: random.u64() >> 1 }, Want::Any)
+    walk(context, Walk::Any { from: random.u64() >> 1 }, Format::Any)
 }

@@ -16,7 +16,7 @@
 use crate::guard::Guard;
 use crate::resp::conn::settings::State;
 use crate::resp::reply::errors::{SYNTAX, Wrong};
-use crate::resp::reply::format::{Plan, Want};
+use crate::resp::reply::format::{Format, Plan};
 use api::Call;
 use base::{Bytes, Refusal};
 use state::kv::{Batch, Bucket, Op};
@@ -28,14 +28,14 @@ pub fn session(state: &State, opens_shared: &mut bool, guard: &Guard, args: &[By
     let number = natural(&args[2])?;
     let shared = std::mem::take(opens_shared) || !guard.is_ruled();
     if is(&args[1], "open") && shared {
-        return Ok((Call::SessionOpen { ttl_ms: number }, Want::Plain));
+        return Ok((Call::SessionOpen { ttl_ms: number }, Format::Plain));
     }
     if is(&args[1], "open") {
         let open = Op::Command(owner::open_command(number, &state.user));
-        return Ok((Call::Kv(Batch::one(Bucket(0), open)), Want::Session { ttl_ms: number }));
+        return Ok((Call::Kv(Batch::one(Bucket(0), open)), Format::Session { ttl_ms: number }));
     }
     if is(&args[1], "close") {
-        return Ok((Call::SessionClose { session: own(&state.user, number)? }, Want::Done));
+        return Ok((Call::SessionClose { session: own(&state.user, number)? }, Format::Done));
     }
     Err(SYNTAX)
 }

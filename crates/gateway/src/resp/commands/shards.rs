@@ -1,7 +1,7 @@
 //! Sharded buckets: their creation, UNDERPIN.RANGE over ordered keys, and UNDERPIN.SHARD.
 
 use crate::resp::reply::errors::{SYNTAX, Wrong, too_large};
-use crate::resp::reply::format::{Plan, Want};
+use crate::resp::reply::format::{Format, Plan};
 use crate::resp::table::Context;
 use api::Call;
 use api::copies::Ask;
@@ -56,7 +56,7 @@ pub fn create_any(name: String, options: &[Bytes]) -> Plan {
     // Whoever leads the cluster's records says where they are to be.
     let nodes = vec![Vec::new(); shards];
     let command = Command::CreateSharded { name, ordered, copies, split_bytes, nodes };
-    Ok((Call::Members(Box::new(command)), Want::Kv(Shape::Plain)))
+    Ok((Call::Members(Box::new(command)), Format::Kv(Shape::Plain)))
 }
 
 /// UNDERPIN.RANGE start end [COUNT n] [MATCH pattern] [VALUES]
@@ -83,7 +83,7 @@ pub fn range(context: &Context, args: &[Bytes]) -> Plan {
         }
     }
     let walk = Walk::Range { range, count, values, matching, goes_on: false, kind: None };
-    Ok((Call::Walk(WalkRequest { bucket: context.db, walk }), Want::Range { values }))
+    Ok((Call::Walk(WalkRequest { bucket: context.db, walk }), Format::Range { values }))
 }
 
 /// The first key in a range, or the first one behind it; none for the end of all.
@@ -102,13 +102,13 @@ fn bound(text: &Bytes, ends: bool) -> Result<Option<Bytes>, Wrong> {
 
 /// UNDERPIN.SHARD LIST | PLAN | LOCATE key | SPLIT shard [key] | MERGE shard | MOVE shard node [node ...]
 pub fn shard(context: &Context, args: &[Bytes]) -> Plan {
-    let done = |command| Ok((Call::Members(Box::new(command)), Want::Done));
+    let done = |command| Ok((Call::Members(Box::new(command)), Format::Done));
     match &args[1..] {
         [word] if is(word, "list") => {
-            Ok((Call::Copies(Box::new(Ask::Shards)), Want::Kv(Shape::Plain)))
+            Ok((Call::Copies(Box::new(Ask::Shards)), Format::Kv(Shape::Plain)))
         }
         [word] if is(word, "plan") => {
-            Ok((Call::Copies(Box::new(Ask::Plan)), Want::Kv(Shape::Plain)))
+            Ok((Call::Copies(Box::new(Ask::Plan)), Format::Kv(Shape::Plain)))
         }
         [word, key] if is(word, "locate") => {
             if matches!(context.db.kind(), BucketKind::Leaderless | BucketKind::Paxos) {
@@ -118,7 +118,7 @@ pub fn shard(context: &Context, args: &[Bytes]) -> Plan {
                 return Err(too_large("key", key.len() as u64, KEY_BYTES_MAX as u64));
             }
             let ask = Ask::Locate(context.db, key.clone());
-            Ok((Call::Copies(Box::new(ask)), Want::Kv(Shape::Plain)))
+            Ok((Call::Copies(Box::new(ask)), Format::Kv(Shape::Plain)))
         }
         [word, shard, at @ ..] if is(word, "split") && at.len() < 2 => {
             let (shard, at) = (ShardId(natural(shard)?), at.first().cloned().unwrap_or_default());

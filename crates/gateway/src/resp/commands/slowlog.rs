@@ -1,7 +1,7 @@
 //! The SLOWLOG commands, which show the log of `server/slowlog.rs`.
 
 use crate::resp::reply::answer::write_status;
-use crate::resp::reply::errors::miscounted;
+use crate::resp::reply::errors::wrong_argument_count;
 use crate::resp::server::slowlog::Slowlog;
 use base::Bytes;
 use state::redis::args::integer;
@@ -15,7 +15,7 @@ pub fn get(slowlog: &Slowlog, args: &[Bytes], out: &mut Out) {
             Ok(count @ -1..) => Ok(usize::try_from(count).unwrap_or(usize::MAX)),
             _ => Err("ERR count should be greater than or equal to -1".into()),
         },
-        _ => Err(miscounted(&args[1], "SLOWLOG")),
+        _ => Err(wrong_argument_count(&args[1], "SLOWLOG")),
     };
     let entries = match count {
         Ok(count) => slowlog.entries.iter().take(count),

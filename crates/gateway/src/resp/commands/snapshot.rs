@@ -22,7 +22,7 @@
 //! minute. The client must then start again.
 
 use crate::resp::reply::errors::SYNTAX;
-use crate::resp::reply::format::{Plan, Want};
+use crate::resp::reply::format::{Format, Plan};
 use crate::resp::table::Context;
 use api::Call;
 use api::copies::Ask;
@@ -36,7 +36,7 @@ use state::redis::args::{is, natural};
 pub fn one_bucket(context: &Context, args: &[Bytes]) -> Plan {
     let walk =
         Walk::Copy { cursor: Cursor::of_number(natural(&args[1])?), view: natural(&args[2])? };
-    Ok((Call::Walk(WalkRequest { bucket: context.db, walk }), Want::Copy))
+    Ok((Call::Walk(WalkRequest { bucket: context.db, walk }), Format::Snapshot))
 }
 
 /// UNDERPIN.MOMENT OPEN | PAGE … | VALUE … | KEEP … | END …
@@ -44,7 +44,7 @@ pub fn all_buckets(args: &[Bytes]) -> Plan {
     if let [_, word] = args
         && is(word, "open")
     {
-        return Ok((Call::Copies(Box::new(Ask::Moment)), Want::Kv(Shape::Plain)));
+        return Ok((Call::Copies(Box::new(Ask::Moment)), Format::Kv(Shape::Plain)));
     }
     let [_, word, view, node, rest @ ..] = args else { return Err(SYNTAX) };
     let (mut bucket, mut shard) = (Bucket(0), ShardId(0));
@@ -65,5 +65,5 @@ pub fn all_buckets(args: &[Bytes]) -> Plan {
     };
     let walk = Walk::Moment { view: natural(view)?, step };
     let ask = Ask::Of(NodeId(natural(node)?), WalkRequest { bucket, walk });
-    Ok((Call::Copies(Box::new(ask)), Want::Copy))
+    Ok((Call::Copies(Box::new(ask)), Format::Snapshot))
 }

@@ -3,7 +3,7 @@
 
 use super::info;
 use crate::resp::reply::errors::SYNTAX;
-use crate::resp::reply::format::{Plan, Want};
+use crate::resp::reply::format::{Format, Plan};
 use crate::resp::reply::status::StatusFormat;
 use api::Call;
 use base::{Bytes, NodeId, ShardId};
@@ -11,12 +11,12 @@ use state::redis::args::{integer, is, natural};
 
 /// INFO [section ...]
 pub fn info(args: &[Bytes]) -> Plan {
-    Ok((Call::Status, Want::Status(StatusFormat::Info(info::sections(&args[1..])))))
+    Ok((Call::Status, Format::Status(StatusFormat::Info(info::sections(&args[1..])))))
 }
 
 /// MEMORY STATS
 pub fn memory() -> Plan {
-    Ok((Call::Status, Want::Status(StatusFormat::Memory)))
+    Ok((Call::Status, Format::Status(StatusFormat::Memory)))
 }
 
 /// WAIT replicas milliseconds
@@ -26,7 +26,7 @@ pub fn memory() -> Plan {
 pub fn wait(args: &[Bytes]) -> Plan {
     integer(&args[1])?;
     match integer(&args[2]) {
-        Ok(0..) => Ok((Call::Status, Want::Status(StatusFormat::Copies))),
+        Ok(0..) => Ok((Call::Status, Format::Status(StatusFormat::Replicas))),
         Ok(_) => Err("ERR timeout is negative".into()),
         Err(_) => Err("ERR timeout is not an integer or out of range".into()),
     }
@@ -38,15 +38,15 @@ pub fn waitaof(args: &[Bytes]) -> Plan {
         return Err("ERR value is out of range, value must between 0 and 1".into());
     }
     let (call, _) = wait(&args[1..])?;
-    Ok((call, Want::Status(StatusFormat::Synced)))
+    Ok((call, Format::Status(StatusFormat::Synced)))
 }
 
 /// UNDERPIN.STATUS [JSON | HASH]
 pub fn status(args: &[Bytes]) -> Plan {
     match &args[1..] {
-        [] => Ok((Call::Status, Want::Status(StatusFormat::Map))),
-        [word] if is(word, "json") => Ok((Call::Status, Want::Status(StatusFormat::Json))),
-        [word] if is(word, "hash") => Ok((Call::HashMark, Want::Plain)),
+        [] => Ok((Call::Status, Format::Status(StatusFormat::Map))),
+        [word] if is(word, "json") => Ok((Call::Status, Format::Status(StatusFormat::Json))),
+        [word] if is(word, "hash") => Ok((Call::HashMark, Format::Plain)),
         _ => Err(SYNTAX),
     }
 }
@@ -58,5 +58,5 @@ pub fn transfer(args: &[Bytes]) -> Plan {
         [node] => Some(NodeId(natural(node)?)),
         _ => return Err(SYNTAX),
     };
-    Ok((Call::Transfer { shard: ShardId(natural(&args[1])?), to }, Want::Done))
+    Ok((Call::Transfer { shard: ShardId(natural(&args[1])?), to }, Format::Done))
 }

@@ -12,10 +12,10 @@
 //! An unfinished step has null microseconds. A command that the gateway answers itself has no
 //! steps.
 
-use crate::resp::conn::trace::Wish;
+use crate::resp::conn::trace::TraceRequest;
 use crate::resp::reply::answer::write_status;
 use crate::resp::reply::errors::{SYNTAX, Wrong};
-use crate::resp::reply::format::{Plan, Want};
+use crate::resp::reply::format::{Format, Plan};
 use crate::resp::reply::pubsub::ChannelFormat;
 use crate::sampler::Sampler;
 use api::channel::{self, Ask};
@@ -24,7 +24,12 @@ use base::Bytes;
 use wire::resp::Out;
 
 /// UNDERPIN.TRACE NEXT [traceparent], UNDERPIN.TRACE ON [traceparent]
-pub fn start(traced: &mut Option<Wish>, sampler: &mut Sampler, args: &[Bytes], out: &mut Out) {
+pub fn start(
+    traced: &mut Option<TraceRequest>,
+    sampler: &mut Sampler,
+    args: &[Bytes],
+    out: &mut Out,
+) {
     let context = match &args[2..] {
         [] => Ok(sampler.fresh()),
         [parent] => parse(parent),
@@ -32,7 +37,7 @@ pub fn start(traced: &mut Option<Wish>, sampler: &mut Sampler, args: &[Bytes], o
     };
     match context {
         Ok(context) => {
-            *traced = Some(Wish { context, all: state::redis::args::is(&args[1], "on") });
+            *traced = Some(TraceRequest { context, all: state::redis::args::is(&args[1], "on") });
             let id = format!("{:032x}", context.trace);
             out.bulk(id.as_bytes());
         }
@@ -51,7 +56,7 @@ fn parse(parent: &[u8]) -> Result<trace::Context, Wrong> {
 }
 
 /// UNDERPIN.TRACE OFF
-pub fn off(traced: &mut Option<Wish>, out: &mut Out) {
+pub fn off(traced: &mut Option<TraceRequest>, out: &mut Out) {
     *traced = None;
     write_status(out, Ok("OK"));
 }
@@ -62,5 +67,5 @@ pub fn get(args: &[Bytes]) -> Plan {
     let trace = u128::from_str_radix(text, 16);
     let trace = trace.map_err(|_| "ERR a trace id has 32 hexadecimal digits")?;
     let call = Call::Channel(Box::new(channel::Call::Ask(Ask::Trace(trace))));
-    Ok((call, Want::Channel(ChannelFormat::Spans)))
+    Ok((call, Format::Channel(ChannelFormat::Spans)))
 }

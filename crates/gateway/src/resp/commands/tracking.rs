@@ -5,7 +5,7 @@
 
 use crate::resp::conn::tracking::{Tracking, redirect};
 use crate::resp::reply::errors::SYNTAX;
-use crate::resp::reply::format::{Plan, Want};
+use crate::resp::reply::format::{Format, Plan};
 use crate::resp::server::connections::Connections;
 use api::{Call, channel};
 use base::{Bytes, ConnId};
@@ -19,25 +19,25 @@ pub fn tracking(
     conns: &Connections,
     args: &[Bytes],
 ) -> Plan {
-    let wish = Tracking::of(&args[3..])?;
+    let requested = Tracking::of(&args[3..])?;
     let wanted = match &args[2] {
         word if is(word, "off") => None,
         word if is(word, "on") => {
-            if wish.redirect.is_some_and(|to| to != id && !conns.by_id.contains_key(&to)) {
+            if requested.redirect.is_some_and(|to| to != id && !conns.by_id.contains_key(&to)) {
                 return Err("ERR The client ID you want redirect to does not exist".into());
             }
-            let wish = match tracking {
-                Some(before) => wish.after(before)?,
-                None => wish,
+            let requested = match tracking {
+                Some(before) => requested.after(before)?,
+                None => requested,
             };
-            wish.check_prefixes()?;
-            Some(wish)
+            requested.check_prefixes()?;
+            Some(requested)
         }
         _ => return Err(SYNTAX),
     };
     let caching = wanted.as_ref().map(Tracking::caching);
     *tracking = wanted;
-    Ok((Call::Channel(Box::new(channel::Call::Cache(caching))), Want::Done))
+    Ok((Call::Channel(Box::new(channel::Call::Cache(caching))), Format::Done))
 }
 
 /// CLIENT CACHING YES|NO: about the next request.
@@ -64,7 +64,7 @@ pub fn caching(tracking: &Option<Tracking>, args: &[Bytes]) -> Plan {
         }
         _ => return Err(SYNTAX),
     };
-    Ok((Call::Channel(Box::new(channel::Call::CacheNext(kept))), Want::Done))
+    Ok((Call::Channel(Box::new(channel::Call::CacheNext(kept))), Format::Done))
 }
 
 /// CLIENT TRACKINGINFO

@@ -10,7 +10,7 @@
 use super::buckets;
 use crate::resp::conn::transaction::{COMMANDS_MAX, Multi, Watch};
 use crate::resp::reply::errors::Wrong;
-use crate::resp::reply::format::{Plan, Want};
+use crate::resp::reply::format::{Format, Plan};
 use crate::resp::table::{Run, Spec};
 use api::Call;
 use api::watch::Watched;
@@ -39,7 +39,7 @@ pub fn queue(
     }
     // It would fail by itself, and the commands behind it would go to the wrong place.
     let is_small = |name: &Bytes| name.len() < 4 && name.iter().all(u8::is_ascii_digit);
-    if spec.name == "select" && buckets::is_made(&args[1]) && !is_small(&args[1]) {
+    if spec.name == "select" && buckets::is_named(&args[1]) && !is_small(&args[1]) {
         return Err("ERR only databases 0 to 15 are selected in a transaction: select a bucket before MULTI".into());
     }
     let allowed = BYTES_MAX.min(bytes_max);
@@ -50,7 +50,7 @@ pub fn queue(
         )
         .into());
     }
-    if !multi.spoilt {
+    if !multi.aborted {
         multi.bytes += cost;
         multi.queue.push((spec, args.to_vec()));
     }
@@ -103,8 +103,8 @@ pub fn watch(
     if bucket.of_range().is_none() {
         watch.missing.watch(&keys);
     }
-    let want = Want::Watch { generation: watch.generation, keys };
-    Ok((call, want))
+    let format = Format::Watch { generation: watch.generation, keys };
+    Ok((call, format))
 }
 
 /// What all of these begin with.

@@ -10,7 +10,7 @@
 //! Versions are strings, because many clients keep only 53 bits of a number.
 
 use crate::resp::reply::errors::SYNTAX;
-use crate::resp::reply::format::{Plan, Want};
+use crate::resp::reply::format::{Format, Plan};
 use crate::resp::table::Context;
 use api::Call;
 use api::watch::{Watch, Watched};
@@ -44,5 +44,5 @@ pub fn watch(context: &Context, args: &[Bytes]) -> Plan {
         return Err(format!("ERR WAIT {wait_ms}: at most {WAIT_MS_MAX} ms at a time").into());
     }
     let watch = Watch { bucket: context.db, keys, after, wait_ms };
-    Ok((Call::Watch(Box::new(watch)), Want::Seen))
+    Ok((Call::Watch(Box::new(watch)), Format::Changes))
 }

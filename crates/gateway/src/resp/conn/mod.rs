@@ -18,26 +18,26 @@ pub mod tracking;
 pub mod transaction;
 
 use crate::resp::reply::errors::{self, Wrong};
-use crate::resp::reply::format::Want;
+use crate::resp::reply::format::Format;
 use crate::resp::reply::output::Output;
-use crate::resp::reply::slot::{Body, Order, Rest, SMALL, Slot};
+use crate::resp::reply::slot::{Body, ListTail, Order, SMALL, Slot};
 use crate::resp::reply::{buckets, pubsub};
 use crate::resp::table::{self, Spec};
 use api::{Answer, FromConn, Reply, channel};
 use base::time::SECOND;
 use base::{Bytes, ConnId, Mono, Time};
 use bytes::BytesMut;
-use ongoing::Running;
-use origin::Arrival;
-use partial_scan::Gathered;
-use pipeline::{Pipeline, Replies};
+use ongoing::Ongoing;
+use origin::Origin;
+use partial_scan::PartialScan;
+use pipeline::{Pipeline, ReplyMode};
 use settings::State;
 use state::kv::Outcome;
 use state::kv::scan::WalkReply;
 use state::redis::table::ADMIN;
 use std::fmt::Write;
-use subscriber::Ears;
-use trace::Wish;
+use subscriber::Subscriber;
+use trace::TraceRequest;
 use tracking::Tracking;
 use transaction::{Multi, Watch};
 use wire::resp::{Out, Parser};
@@ -60,22 +60,22 @@ pub struct Conn {
     pub last: &'static str,
     /// What a transaction may change, and change back.
     pub state: State,
-    pub arrival: Arrival,
+    pub origin: Origin,
     /// What the SCAN that is stalled has found so far.
-    pub gathered: Option<Box<Gathered>>,
+    pub partial_scan: Option<Box<PartialScan>>,
     pub multi: Option<Multi>,
     pub watch: Watch,
-    pub ears: Ears,
-    pub running: Running,
+    pub subscriber: Subscriber,
+    pub ongoing: Ongoing,
     /// The leader could not open a session for a user, so the request is repeated without one.
     pub opens_shared_session: bool,
     pub tracking: Option<Tracking>,
     /// What of its requests is to be traced.
-    pub traced: Option<Wish>,
+    pub traced: Option<TraceRequest>,
     pub parser: Parser,
     /// The command of the request at hand, once it is let through.
     pub accepted: Option<&'static Spec>,
-    /// What was counted of it when all that clients hold was last counted.
+    /// Its memory, as included in the total of all connections.
     pub counted: usize,
     /// It is on the list of those that the caller should look at.
     pub touched: bool,
@@ -107,12 +107,12 @@ impl Conn {
             used: now.mono,
             last: "NULL",
             state: State::new(),
-            arrival: Arrival::default(),
-            gathered: None,
+            origin: Origin::default(),
+            partial_scan: None,
             multi: None,
             watch: Watch::default(),
-            ears: Ears::default(),
-            running: Running::default(),
+            subscriber: Subscriber::default(),
+            ongoing: Ongoing::default(),
             opens_shared_session: false,
             tracking: None,
             traced: None,
@@ -127,17 +127,17 @@ impl Conn {
 
     /// Forgets everything that the client has set, except the name and version of its library.
     pub fn reset(&mut self) {
-        self.running.unsubscribe_all();
+        self.ongoing.unsubscribe_all();
         self.tracking = None;
         self.multi = None;
         self.watch.clear();
-        self.pipeline.replies = Replies::All;
+        self.pipeline.reply_mode = ReplyMode::All;
         let old = std::mem::replace(&mut self.state, State::new());
         (self.state.lib_name, self.state.lib_version) = (old.lib_name, old.lib_version);
     }
 
-    /// Drops what is kept of a request that is not whole; says how many bytes that were.
-    pub fn give_up(&mut self) -> usize {
+    /// Drops an incomplete request, and returns how many bytes that freed.
+    pub fn drop_partial_request(&mut self) -> usize {
         let before = self.parser.held();
         self.parser.give_up();
         before - self.parser.held()
@@ -146,8 +146,8 @@ impl Conn {
     /// An error in its place among the replies.
     pub fn error(&mut self, wrong: impl Into<Wrong>) {
         let mut buffer = BytesMut::new();
-        Out::new(&mut buffer, self.state.three).error(wrong.into().as_bytes());
-        self.pipeline.written(&table::NONE, self.state.three, buffer);
+        Out::new(&mut buffer, self.state.resp3).error(wrong.into().as_bytes());
+        self.pipeline.written(&table::NONE, self.state.resp3, buffer);
     }
 
     /// Stores an answer in the slot `at`, and applies what it changes about the connection. `full`
@@ -164,7 +164,7 @@ impl Conn {
         let slot = &self.pipeline.slots[at];
         // A node without a replica of the keys refuses the delay, so the retries would never end.
         let stalled_error = match (&slot.body, &answer.result) {
-            (Body::Waiting(Want::Done), Err(failure))
+            (Body::Waiting(Format::Done), Err(failure))
                 if self.pipeline.stalled.is_some() && self.pipeline.barrier == Some(answer.seq) =>
             {
                 Some(errors::failure(slot.spec, failure))
@@ -174,49 +174,49 @@ impl Conn {
         // The command itself, not a delay before it.
         let changed_users = slot.spec.has(ADMIN)
             && matches!(slot.spec.name, "acl|setuser" | "acl|deluser")
-            && matches!(slot.body, Body::Waiting(Want::Kv(_)));
-        let untaken = self.pipeline.answered_bytes + self.pipeline.unsent_bytes() > 0;
+            && matches!(slot.body, Body::Waiting(Format::Kv(_)));
+        let has_unread = self.pipeline.answered_bytes + self.pipeline.unsent_bytes() > 0;
         let slot = &mut self.pipeline.slots[at];
         let before = slot.weight();
-        let Body::Waiting(want) = &mut slot.body else { return None };
-        let kept = match (&mut *want, &answer.result) {
-            (Want::Keys(_), Ok(_)) if full => Err(errors::NO_ROOM_FOR_ANSWERS),
-            (Want::Keys(keys), Ok(reply)) => keys.collect(reply, keys_bytes_max),
+        let Body::Waiting(format) = &mut slot.body else { return None };
+        let kept = match (&mut *format, &answer.result) {
+            (Format::Keys(_), Ok(_)) if full => Err(errors::NO_ROOM_FOR_ANSWERS),
+            (Format::Keys(keys), Ok(reply)) => keys.collect(reply, keys_bytes_max),
             _ => Ok(()),
         };
         let whole = match kept {
             Ok(()) if answer.more => false,
             Ok(()) => {
-                match want {
-                    Want::Watch { generation, keys } => {
+                match format {
+                    Format::Watch { generation, keys } => {
                         self.watch.answered(*generation, keys, &answer.result);
                     }
-                    Want::Channel(shown) if shown.changes_mode() => {
+                    Format::Channel(shown) if shown.changes_mode() => {
                         if let Ok(Reply::Channel(reply)) = &answer.result
                             && let channel::Reply::Now(subscribed) = &**reply
                         {
-                            self.ears.counts = subscribed.all;
+                            self.subscriber.counts = subscribed.all;
                         }
                     }
-                    Want::Select { .. } => {
+                    Format::Select { .. } => {
                         if let Ok(reply) = &answer.result
                             && let Some(bucket) = buckets::found(reply)
                         {
                             (self.state.db, self.state.db_name) = bucket;
                         }
                     }
-                    Want::Done => {
-                        if let Some(gathered) = &mut self.gathered
+                    Format::Done => {
+                        if let Some(partial_scan) = &mut self.partial_scan
                             && let Ok(Reply::Walk(WalkReply::Page { next, found })) = &answer.result
                         {
-                            gathered.add(*next, found);
+                            partial_scan.add(*next, found);
                         }
                     }
-                    Want::Session { ttl_ms } if session::is_unknown_to_leader(&answer.result) => {
+                    Format::Session { ttl_ms } if session::is_unknown_to_leader(&answer.result) => {
                         self.pipeline.stalled = Some((session::open_request(*ttl_ms), slot.cost));
                         (self.opens_shared_session, slot.silent) = (true, true);
                     }
-                    Want::Exec(_) => {
+                    Format::Exec(_) => {
                         if let Some((_, before)) =
                             self.rollback.take_if(|(seq, _)| *seq == answer.seq)
                             && !matches!(answer.result, Ok(Reply::Kv(Outcome::Answers(_))))
@@ -227,8 +227,8 @@ impl Conn {
                     _ => {}
                 }
                 slot.answered(answer.result);
-                if full && untaken {
-                    slot.take_back(); // Before it is copied, and others lose theirs for it.
+                if full && has_unread {
+                    slot.drop_read_reply(); // Before it is copied, and others lose theirs for it.
                 }
                 true
             }
@@ -251,17 +251,17 @@ impl Conn {
     pub fn write_answered(
         &mut self,
         bytes_max: usize,
-        mut write: impl FnMut(Slot, &mut Output) -> Option<Rest>,
+        mut write: impl FnMut(Slot, &mut Output) -> Option<ListTail>,
     ) {
         let mut written = 0;
         while written < REPLIES_AT_ONCE {
             if let Some(rest) = &mut self.pipeline.rest {
-                if rest.go_on(&mut self.pipeline.out, bytes_max) {
+                if rest.resume(&mut self.pipeline.out, bytes_max) {
                     return;
                 }
                 self.pipeline.rest = None;
             }
-            self.write_heard();
+            self.write_pushed();
             let full = self.pipeline.out.len() > bytes_max;
             let next = |slot: &mut Slot| slot.ready() && !(full && slot.weight() > SMALL);
             let Some(slot) = self.pipeline.slots.pop_front_if(next) else { return };
@@ -273,73 +273,79 @@ impl Conn {
             let before = self.pipeline.out.len();
             self.pipeline.rest = write(slot, &mut self.pipeline.out);
             let bytes = self.pipeline.out.len() - before
-                + self.pipeline.rest.as_ref().map_or(0, Rest::bytes);
+                + self.pipeline.rest.as_ref().map_or(0, ListTail::bytes);
             self.pipeline.answer_bytes = (self.pipeline.answer_bytes / 8 * 7).max(bytes);
         }
     }
 
-    /// Something is said that it subscribed to, by the request `after`.
-    pub fn hear(&mut self, now: Time, after: u64, told: &channel::Told) {
-        self.hear_bytes(now, after, pubsub::message(told, self.state.three));
+    /// Delivers a message of a subscription that the request `after` made.
+    pub fn push_message(&mut self, now: Time, after: u64, told: &channel::Told) {
+        self.push_bytes(now, after, pubsub::message(told, self.state.resp3));
     }
 
-    /// A key has changed that it keeps, or all may have.
-    pub fn hear_of_change(&mut self, now: Time, after: u64, key: Option<&Bytes>) {
-        if let Some(message) = tracking::message(key, self.state.three, self.ears.are_open()) {
-            self.hear_bytes(now, after, message);
+    /// Delivers the invalidation of a cached key, or of all keys.
+    pub fn push_invalidation(&mut self, now: Time, after: u64, key: Option<&Bytes>) {
+        if let Some(message) =
+            tracking::message(key, self.state.resp3, self.subscriber.is_subscribed())
+        {
+            self.push_bytes(now, after, message);
         }
     }
 
-    /// A line about somebody's request.
-    pub fn hear_line(&mut self, now: Time, line: BytesMut) {
-        self.hear_bytes(now, 0, line);
+    /// Delivers a line of MONITOR.
+    pub fn push_monitor_line(&mut self, now: Time, line: BytesMut) {
+        self.push_bytes(now, 0, line);
     }
 
-    fn hear_bytes(&mut self, now: Time, after: u64, bytes: BytesMut) {
+    fn push_bytes(&mut self, now: Time, after: u64, bytes: BytesMut) {
         if self.pipeline.closing {
             return;
         }
-        self.ears.keep(after, bytes);
+        self.subscriber.keep(after, bytes);
         if self.pipeline.rest.is_none() {
-            self.write_heard();
+            self.write_pushed();
         }
-        if self.ears.are_deaf(now.mono, self.pipeline.unsent_bytes() + self.ears.bytes()) {
+        if self
+            .subscriber
+            .is_too_slow(now.mono, self.pipeline.unsent_bytes() + self.subscriber.bytes())
+        {
             self.pipeline.kill();
         }
     }
 
-    fn write_heard(&mut self) {
+    fn write_pushed(&mut self) {
         let next = self.pipeline.slots.front().map(|slot| slot.seq);
-        while let Some(message) = self.ears.next(next) {
+        while let Some(message) = self.subscriber.next(next) {
             self.pipeline.out.write(|buffer| buffer.extend_from_slice(&message));
         }
     }
 
-    /// Whether it may only subscribe and unsubscribe: what it hears would be taken for replies.
+    /// Whether it may only subscribe and unsubscribe, because RESP2 cannot tell messages from
+    /// replies.
     pub fn is_only_subscriber(&self) -> bool {
-        !self.state.three && self.ears.are_open()
+        !self.state.resp3 && self.subscriber.is_subscribed()
     }
 
     pub fn output(&mut self) -> &mut BytesMut {
         let output = self.pipeline.out.first();
-        self.pipeline.closing |= self.arrival.fails_with(output);
+        self.pipeline.closing |= self.origin.fails_with(output);
         output
     }
 
-    /// All that it takes of what clients may hold together.
-    pub fn held(&self) -> usize {
+    /// The bytes that it counts against the limit on clients' memory.
+    pub fn memory_bytes(&self) -> usize {
         let stalled = self.pipeline.stalled.as_ref().map_or(0, |(_, cost)| *cost);
-        let told = self.multi.as_ref().map_or(0, Multi::bytes);
-        let requests = self.parser.held() + stalled + self.pipeline.bytes_in_flight + told;
+        let queued = self.multi.as_ref().map_or(0, Multi::bytes);
+        let requests = self.parser.held() + stalled + self.pipeline.bytes_in_flight + queued;
         let slots = self.pipeline.slots.len() * std::mem::size_of::<Slot>();
         requests
             + slots
             + self.pipeline.answered_bytes
             + self.pipeline.unsent_bytes()
-            + self.ears.bytes()
+            + self.subscriber.bytes()
     }
 
-    /// Lets go of everything; the connection is about to be closed.
+    /// Frees all buffers, because the connection is about to be closed.
     pub fn drop_everything(&mut self) {
         self.parser = Parser::default();
         self.pipeline.slots.clear();
@@ -352,8 +358,9 @@ impl Conn {
 
     /// For how long it has been silent, if nothing is under way for it.
     pub fn idle_ns(&self, now: Time) -> u64 {
-        let busy =
-            self.pipeline.waiting > 0 || self.pipeline.unsent_bytes() > 0 || self.ears.are_open();
+        let busy = self.pipeline.waiting > 0
+            || self.pipeline.unsent_bytes() > 0
+            || self.subscriber.is_subscribed();
         if busy { 0 } else { now.mono.since(self.used) }
     }
 
@@ -365,12 +372,12 @@ impl Conn {
 /// One line about a connection, in the fields of Redis that mean something here.
 pub fn describe(conn: &Conn, now: Time, text: &mut String) {
     let state = &conn.state;
-    let (heard, is_blocked) = (conn.ears.counts, conn.pipeline.is_blocked());
+    let (counts, is_blocked) = (conn.subscriber.counts, conn.pipeline.is_blocked());
     let flags = match &conn.multi {
         _ if conn.pipeline.closing() => "c",
         Some(_) => "x",
         None if is_blocked => "b",
-        None if conn.ears.are_open() => "P",
+        None if conn.subscriber.is_subscribed() => "P",
         None if conn.tracking.is_some() => "t",
         None => "N",
     };
@@ -388,9 +395,9 @@ pub fn describe(conn: &Conn, now: Time, text: &mut String) {
         seconds_since(now, conn.opened),
         seconds_since(now, conn.used),
         state.db.0,
-        heard.channels,
-        heard.patterns,
-        heard.sharded,
+        counts.channels,
+        counts.patterns,
+        counts.sharded,
         i32::from(!conn.watch.is_empty()),
         conn.partial_bytes(),
         conn.pipeline.unsent_bytes(),
@@ -400,7 +407,7 @@ pub fn describe(conn: &Conn, now: Time, text: &mut String) {
         conn.last,
         String::from_utf8_lossy(&state.user),
         tracking::redirect(conn.tracking.as_ref()),
-        if state.three { 3 } else { 2 },
+        if state.resp3 { 3 } else { 2 },
         String::from_utf8_lossy(&state.lib_name),
         String::from_utf8_lossy(&state.lib_version),
     );

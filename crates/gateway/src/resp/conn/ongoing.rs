@@ -8,13 +8,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// What a connection has asked for that lasts.
 #[derive(Debug, Default)]
-pub struct Running {
+pub struct Ongoing {
     /// Requests that wait for something to happen, by their numbers.
     pub waiting: BTreeMap<u64, Waiting>,
     pub subscriptions: BTreeSet<(Kind, Bytes)>,
 }
 
-impl Running {
+impl Ongoing {
     /// Remembers a request if it is of a kind that waits. `args` may wrap it, as UNDERPIN.ONCE
     /// does.
     pub fn sent(&mut self, seq: u64, spec: &'static Spec, args: &[Bytes], bucket: &[u8]) {

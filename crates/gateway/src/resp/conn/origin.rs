@@ -3,9 +3,9 @@
 use base::Bytes;
 use wire::visitor::Strangers;
 
-/// What its introduction said; all is off for a connection without one.
+/// What the listener knows about a client. A direct connection has the defaults.
 #[derive(Debug, Default)]
-pub struct Arrival {
+pub struct Origin {
     pub strangers: Strangers,
     pub http: bool,
     /// Whom its certificate names.
@@ -19,7 +19,7 @@ pub struct Arrival {
     pub background: bool,
 }
 
-impl Arrival {
+impl Origin {
     /// A request was taken.
     pub fn asked(&mut self) {
         self.awaited = self.preface > 0;
@@ -35,7 +35,7 @@ impl Arrival {
     }
 
     /// Whether the request at hand is only to be allowed or refused.
-    pub fn rehearses(&self) -> bool {
+    pub fn is_dry_run(&self) -> bool {
         self.rehearsal && self.preface == 0
     }
 }

@@ -4,13 +4,13 @@ use state::kv::scan::{Cursor, Found, WalkReply, slot};
 
 /// What was found so far for the request at hand.
 #[derive(Debug, Default)]
-pub struct Gathered {
+pub struct PartialScan {
     found: Vec<Found>,
     pub pages: u32,
     pub next: Cursor,
 }
 
-impl Gathered {
+impl PartialScan {
     /// One more page has come.
     pub fn add(&mut self, next: Cursor, found: &[Found]) {
         self.found.extend_from_slice(found);

@@ -9,9 +9,9 @@
 //! alternates reads and writes waits once, not at every change.
 
 use super::runs;
-use crate::resp::reply::format::Want;
+use crate::resp::reply::format::Format;
 use crate::resp::reply::output::Output;
-use crate::resp::reply::slot::{Body, Order, Rest, Slot};
+use crate::resp::reply::slot::{Body, ListTail, Order, Slot};
 use crate::resp::table::{self, Spec};
 use api::{BYTES_IN_FLIGHT_MAX, REQUESTS_IN_FLIGHT_MAX};
 use base::Bytes;
@@ -29,7 +29,7 @@ const ANSWER_BYTES_GUESS: usize = 512 << 10;
 
 /// Which requests get a reply (CLIENT REPLY).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Replies {
+pub enum ReplyMode {
     All,
     None,
     AllButNext,
@@ -38,10 +38,10 @@ pub enum Replies {
 /// The requests in flight and the unwritten replies of one connection.
 #[derive(Debug)]
 pub struct Pipeline {
-    pub replies: Replies,
+    pub reply_mode: ReplyMode,
     pub out: Output,
     /// What is left to be written of the last reply in `out`.
-    pub(super) rest: Option<Rest>,
+    pub(super) rest: Option<ListTail>,
     /// Replies to come, with numbers that count up by one.
     pub slots: VecDeque<Slot>,
     /// Requests without an answer.
@@ -68,7 +68,7 @@ pub struct Pipeline {
 impl Pipeline {
     pub fn new() -> Pipeline {
         Pipeline {
-            replies: Replies::All,
+            reply_mode: ReplyMode::All,
             out: Output::default(),
             rest: None,
             slots: VecDeque::new(),
@@ -97,7 +97,7 @@ impl Pipeline {
     }
 
     /// Whether a request of `cost` bytes must wait until earlier ones are answered.
-    pub fn is_too_large_now(&self, cost: usize) -> bool {
+    pub fn exceeds_bytes_in_flight(&self, cost: usize) -> bool {
         self.bytes_in_flight > 0 && self.bytes_in_flight + cost > BYTES_IN_FLIGHT_MAX
     }
 
@@ -135,10 +135,10 @@ impl Pipeline {
     pub fn await_answer(
         &mut self,
         spec: &'static Spec,
-        three: bool,
+        resp3: bool,
         cost: usize,
         order: Order,
-        want: Want,
+        format: Format,
     ) {
         match order {
             Order::Reads => self.reads_waiting += 1,
@@ -147,7 +147,7 @@ impl Pipeline {
         }
         self.bytes_in_flight += cost;
         self.waiting += 1;
-        self.push(spec, three, cost, order, Body::Waiting(want));
+        self.push(spec, resp3, cost, order, Body::Waiting(format));
     }
 
     /// Nothing more is consumed before the answer to `seq`.
@@ -155,12 +155,12 @@ impl Pipeline {
         self.barrier = Some(seq);
     }
 
-    fn push(&mut self, spec: &'static Spec, three: bool, cost: usize, order: Order, body: Body) {
+    fn push(&mut self, spec: &'static Spec, resp3: bool, cost: usize, order: Order, body: Body) {
         let silent = self.silence();
         let seq = self.seq_next;
         self.seq_next += 1;
 
-        let slot = Slot { seq, spec, three, silent, cost, order, joined: 0, body, timed: None };
+        let slot = Slot { seq, spec, resp3, silent, cost, order, joined: 0, body, timed: None };
         self.answered_bytes += slot.weight();
         self.slots.push_back(slot);
     }
@@ -172,27 +172,27 @@ impl Pipeline {
 
     /// Whether the reply that is about to be made is unwanted.
     fn silence(&mut self) -> bool {
-        match self.replies {
-            Replies::All => false,
-            Replies::None => true,
-            Replies::AllButNext => {
-                self.replies = Replies::All;
+        match self.reply_mode {
+            ReplyMode::All => false,
+            ReplyMode::None => true,
+            ReplyMode::AllButNext => {
+                self.reply_mode = ReplyMode::All;
                 true
             }
         }
     }
 
     /// Puts a reply that is written into its place.
-    pub fn written(&mut self, spec: &'static Spec, three: bool, reply: BytesMut) {
+    pub fn written(&mut self, spec: &'static Spec, resp3: bool, reply: BytesMut) {
         if !self.all_written() {
-            return self.push(spec, three, 0, Order::None, Body::Written(reply.freeze()));
+            return self.push(spec, resp3, 0, Order::None, Body::Written(reply.freeze()));
         }
         if !self.silence() {
             self.out.write(|buffer| buffer.extend_from_slice(&reply));
         }
     }
 
-    /// Whether it waits for something to take.
+    /// Whether a blocking command is waiting.
     pub fn is_blocked(&self) -> bool {
         let slot = self.barrier.and_then(|seq| self.slot_of(seq)).map(|at| &self.slots[at]);
         slot.is_some_and(|slot| slot.spec.has(table::BLOCKING) && !slot.ready())
@@ -217,8 +217,8 @@ impl Pipeline {
         }
     }
 
-    /// What the caller may want to know has changed when this has.
-    pub fn look(&self) -> (usize, bool) {
+    /// The output's length and whether it is closing. The caller is notified when these change.
+    pub fn observable(&self) -> (usize, bool) {
         (self.out.len(), self.closing())
     }
 
@@ -239,20 +239,20 @@ impl Pipeline {
     }
 
     /// Bytes of answers that the client has not taken.
-    pub fn untaken_bytes(&self) -> usize {
+    pub fn unread_bytes(&self) -> usize {
         self.answered_bytes
     }
 
-    /// Lets go of answers that the client may ask for again.
-    pub fn take_back(&mut self) {
+    /// Replaces large replies to reads with an error, since the client can repeat them.
+    pub fn drop_read_replies(&mut self) {
         for slot in &mut self.slots {
             let before = slot.weight();
-            slot.take_back();
+            slot.drop_read_reply();
             self.answered_bytes = self.answered_bytes + slot.weight() - before;
         }
     }
 
     pub fn unsent_bytes(&self) -> usize {
-        self.out.len() + self.rest.as_ref().map_or(0, Rest::bytes)
+        self.out.len() + self.rest.as_ref().map_or(0, ListTail::bytes)
     }
 }

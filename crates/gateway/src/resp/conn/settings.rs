@@ -10,22 +10,22 @@ use state::users::{DEFAULT, database_name};
 /// What commands change about a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct State {
-    /// It speaks version 3.
-    pub three: bool,
+    /// It uses RESP3.
+    pub resp3: bool,
     pub db: Bucket,
     /// What that is called, unless it is one of the databases.
     pub db_name: Bytes,
     pub name: Bytes,
     pub lib_name: Bytes,
     pub lib_version: Bytes,
-    /// It said who it is, or need not.
-    pub known: bool,
-    /// It did say so.
-    pub proven: bool,
-    /// Who it is.
+    /// It has logged in, or does not need to.
+    pub admitted: bool,
+    /// It has logged in.
+    pub authenticated: bool,
+    /// Its user.
     pub user: Bytes,
     pub consistency: Consistency,
-    /// How many copies must answer, in buckets without a leader.
+    /// How many replicas must answer, in leaderless buckets.
     pub quorum: Quorum,
     pub no_evict: bool,
 }
@@ -38,14 +38,14 @@ impl State {
 
     pub fn new() -> State {
         State {
-            three: false,
+            resp3: false,
             db: Bucket(0),
             db_name: Bytes::new(),
             name: Bytes::new(),
             lib_name: Bytes::new(),
             lib_version: Bytes::new(),
-            known: false,
-            proven: false,
+            admitted: false,
+            authenticated: false,
             user: Bytes::from_static(DEFAULT),
             consistency: Consistency::Strong,
             quorum: Quorum::default(),
@@ -56,6 +56,6 @@ impl State {
     /// Logs the connection in as this user.
     pub fn log_in(&mut self, name: &[u8]) {
         self.user = Bytes::copy_from_slice(name);
-        (self.known, self.proven) = (true, true);
+        (self.admitted, self.authenticated) = (true, true);
     }
 }

@@ -21,9 +21,9 @@ pub const UNREAD_MAX: usize = 32 << 20;
 pub const UNREAD_LONG_MAX: usize = 8 << 20;
 pub const UNREAD_LONG: Duration = Duration::from_secs(60);
 
-/// What a connection hears.
+/// A connection's subscription counts, and its messages that are not written yet.
 #[derive(Debug, Default)]
-pub struct Ears {
+pub struct Subscriber {
     /// To how much it is subscribed.
     pub counts: Counts,
     /// Messages that come after replies that are not written yet: each with the last of those.
@@ -33,9 +33,9 @@ pub struct Ears {
     slow_since: Option<Mono>,
 }
 
-impl Ears {
+impl Subscriber {
     /// Whether it is subscribed to anything.
-    pub fn are_open(&self) -> bool {
+    pub fn is_subscribed(&self) -> bool {
         self.counts != Counts::default()
     }
 
@@ -59,7 +59,7 @@ impl Ears {
     }
 
     /// Whether it is to be closed, as it has left so many bytes unread.
-    pub fn are_deaf(&mut self, now: Mono, unread: usize) -> bool {
+    pub fn is_too_slow(&mut self, now: Mono, unread: usize) -> bool {
         if unread <= UNREAD_LONG_MAX {
             self.slow_since = None;
             return false;

@@ -2,17 +2,17 @@
 
 use api::trace;
 
-/// What a connection wants to be traced.
+/// A client's request for tracing.
 #[derive(Clone, Copy, Debug)]
-pub struct Wish {
+pub struct TraceRequest {
     pub context: trace::Context,
     /// All requests from now on, not only the next.
     pub all: bool,
 }
 
-impl Wish {
-    /// All that it asks, as steps of this one.
-    pub fn all(context: trace::Context) -> Wish {
-        Wish { context, all: true }
+impl TraceRequest {
+    /// Traces all requests, as steps of this trace.
+    pub fn all(context: trace::Context) -> TraceRequest {
+        TraceRequest { context, all: true }
     }
 }

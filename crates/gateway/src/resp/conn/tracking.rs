@@ -7,52 +7,52 @@ use bytes::BytesMut;
 use state::redis::args::{integer, is};
 use wire::resp::Out;
 
-/// What a connection said about keys that it keeps.
+/// The options of CLIENT TRACKING.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tracking {
-    /// All changes are told, of keys with these prefixes.
+    /// All changes of keys with these prefixes are reported.
     pub broadcast: bool,
     pub prefixes: Vec<Bytes>,
     pub opt_in: bool,
     pub opt_out: bool,
     pub no_loop: bool,
-    /// Who is told instead.
+    /// The connection that receives the invalidations instead.
     pub redirect: Option<ConnId>,
 }
 
 impl Tracking {
     pub fn of(args: &[Bytes]) -> Result<Tracking, Wrong> {
-        let mut wish = Tracking::default();
+        let mut requested = Tracking::default();
         let mut rest = args.iter();
         while let Some(word) = rest.next() {
             if is(word, "redirect") {
-                wish.redirect = Some(ConnId(integer(rest.next().ok_or(SYNTAX)?)? as u64));
+                requested.redirect = Some(ConnId(integer(rest.next().ok_or(SYNTAX)?)? as u64));
             } else if is(word, "prefix") {
                 let prefix = rest.next().ok_or(SYNTAX)?;
-                wish.prefixes.push(Bytes::copy_from_slice(prefix));
+                requested.prefixes.push(Bytes::copy_from_slice(prefix));
             } else {
                 *match () {
-                    () if is(word, "bcast") => &mut wish.broadcast,
-                    () if is(word, "optin") => &mut wish.opt_in,
-                    () if is(word, "optout") => &mut wish.opt_out,
-                    () if is(word, "noloop") => &mut wish.no_loop,
+                    () if is(word, "bcast") => &mut requested.broadcast,
+                    () if is(word, "optin") => &mut requested.opt_in,
+                    () if is(word, "optout") => &mut requested.opt_out,
+                    () if is(word, "noloop") => &mut requested.no_loop,
                     () => return Err(SYNTAX),
                 } = true;
             }
         }
-        if !wish.prefixes.is_empty() && !wish.broadcast {
+        if !requested.prefixes.is_empty() && !requested.broadcast {
             return Err("ERR PREFIX option requires BCAST mode to be enabled".into());
         }
-        if wish.broadcast && (wish.opt_in || wish.opt_out) {
+        if requested.broadcast && (requested.opt_in || requested.opt_out) {
             return Err("ERR OPTIN and OPTOUT are not compatible with BCAST".into());
         }
-        if wish.opt_in && wish.opt_out {
+        if requested.opt_in && requested.opt_out {
             return Err("ERR You can't specify both OPTIN mode and OPTOUT mode".into());
         }
-        Ok(wish)
+        Ok(requested)
     }
 
-    /// The same together with what was said before.
+    /// Merges these options with those that are in effect.
     pub fn after(mut self, before: &Tracking) -> Result<Tracking, Wrong> {
         let how = "before disabling tracking for this client, and then re-enabling it with a different \
                    mode.";
@@ -95,17 +95,16 @@ impl Tracking {
     }
 }
 
-/// Who is told instead: nobody (0), or nobody is told anything (-1).
+/// The ID that invalidations are redirected to: 0 without a redirection, -1 without tracking.
 pub fn redirect(tracking: Option<&Tracking>) -> i64 {
     tracking.map_or(-1, |now| now.redirect.map_or(0, |id| id.0 as i64))
 }
 
-/// That a key has changed, or all may have, as a connection hears it. In version 2 only subscribers
-/// can hear anything.
-pub fn message(key: Option<&Bytes>, three: bool, is_subscribed: bool) -> Option<BytesMut> {
+/// Encodes the invalidation of a key, or of all keys. In RESP2 only a subscriber can receive it.
+pub fn message(key: Option<&Bytes>, resp3: bool, is_subscribed: bool) -> Option<BytesMut> {
     let mut buffer = BytesMut::new();
-    let mut out = Out::new(&mut buffer, three);
-    if three {
+    let mut out = Out::new(&mut buffer, resp3);
+    if resp3 {
         out.push(2);
         out.bulk(b"invalidate");
     } else if is_subscribed {

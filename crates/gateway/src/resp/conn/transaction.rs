@@ -12,19 +12,19 @@ use std::collections::BTreeSet;
 /// Commands that a transaction may have: more than what fits into the log at once.
 pub const COMMANDS_MAX: usize = 1 << 20;
 
-/// A transaction that is being told.
+/// The commands that MULTI has queued.
 #[derive(Debug, Default)]
 pub struct Multi {
     pub queue: Vec<(&'static Spec, Vec<Bytes>)>,
     pub bytes: usize,
     /// A command was wrong: EXEC will refuse.
-    pub spoilt: bool,
+    pub aborted: bool,
 }
 
 impl Multi {
     /// EXEC will refuse; what was queued is not needed any more.
-    pub fn spoil(&mut self) {
-        *self = Multi { spoilt: true, ..Multi::default() };
+    pub fn abort(&mut self) {
+        *self = Multi { aborted: true, ..Multi::default() };
     }
 
     /// Bytes of the commands that are queued.

@@ -21,11 +21,11 @@ pub fn admit(
     if !spec.takes(args.len()) {
         return Err(errors::arity(spec.name));
     }
-    if !conn.state.known && !spec.has(table::NO_AUTH) {
+    if !conn.state.admitted && !spec.has(table::NO_AUTH) {
         return Err(NO_AUTH);
     }
     if conn.is_only_subscriber() && !pubsub::is_for_subscribers(spec) {
-        return Err(errors::only_for_others(spec));
+        return Err(errors::not_for_subscribers(spec));
     }
     if let Err(denied) = access::may(conn, server, spec, args) {
         server.denied(conn, now, &denied);

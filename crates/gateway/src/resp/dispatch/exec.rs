@@ -21,7 +21,7 @@ use crate::resp::conn::Conn;
 use crate::resp::conn::transaction::Multi;
 use crate::resp::reply::errors::{self, EXEC_ABORT, NO_MORE, Wrong};
 use crate::resp::reply::exec::{Exec, Part};
-use crate::resp::reply::format::Want;
+use crate::resp::reply::format::Format;
 use crate::resp::server::shared::Server;
 use crate::resp::server::{access, audit};
 use crate::resp::table::{Context, Run, WRITE};
@@ -42,7 +42,7 @@ pub fn run(
     out: &mut Vec<FromConn>,
 ) {
     let Some(multi) = &conn.multi else { return conn.error("ERR EXEC without MULTI") };
-    if multi.spoilt {
+    if multi.aborted {
         conn.multi = None;
         conn.watch.clear();
         return conn.error(EXEC_ABORT);
@@ -59,15 +59,15 @@ pub fn run(
     conn.watch.clear();
     if failed {
         return reply(conn, server, context.spec, |conn, _, buffer| {
-            Out::new(buffer, conn.state.three).null_array();
+            Out::new(buffer, conn.state.resp3).null_array();
         });
     }
     let before = conn.state.clone();
     let (mut exec, ops) = prepare(conn, server, context, &multi);
-    exec.three = before.three;
+    exec.resp3 = before.resp3;
     if ops.is_empty() && conditions.is_empty() && once.is_none() {
         return reply(conn, server, context.spec, |_, _, buffer| {
-            let mut out = Out::new(buffer, exec.three);
+            let mut out = Out::new(buffer, exec.resp3);
             exec.write(Outcome::Answers(Vec::new()), &mut out);
         });
     }
@@ -80,8 +80,8 @@ pub fn run(
         Some((session, number)) => Call::Once { session, number, batch },
         None => Call::Kv(batch),
     };
-    let want = Want::Exec(Box::new(exec));
-    let seq = send(conn, server, context.now, context.spec, call, want, cost + multi.bytes, out);
+    let format = Format::Exec(Box::new(exec));
+    let seq = send(conn, server, context.now, context.spec, call, format, cost + multi.bytes, out);
     if conn.state != before {
         conn.rollback = Some((seq, Box::new(before)));
         conn.pipeline.wait_for(seq);
@@ -98,13 +98,13 @@ fn prepare(
     let (mut exec, mut ops) = (Exec::default(), Vec::new());
     for (spec, args) in &multi.queue {
         let start = exec.written.len();
-        let three = conn.state.three;
+        let resp3 = conn.state.resp3;
         let allowed = access::may(conn, server, spec, args);
         if let Err(denied) = &allowed {
             server.denied(conn, context.now, denied);
             audit::command(conn, server, context.now, spec, args);
         }
-        let mut wrong = |text: Wrong| Out::new(&mut exec.written, three).error(text.as_bytes());
+        let mut wrong = |text: Wrong| Out::new(&mut exec.written, resp3).error(text.as_bytes());
         match spec.run {
             // It was allowed when it was queued.
             _ if allowed.is_err() => wrong(NO_MORE),
@@ -113,7 +113,7 @@ fn prepare(
                 match plan(&context.of_keys(), args) {
                     Ok((op, shape)) => {
                         ops.push((context.db, op));
-                        exec.parts.push((three, Part::Answer(spec, shape)));
+                        exec.parts.push((resp3, Part::Answer(spec, shape)));
                         continue;
                     }
                     Err(text) => wrong(text),
@@ -122,7 +122,7 @@ fn prepare(
             Run::Data => {
                 let command = access::command(&conn.state, server, spec, args);
                 ops.push((conn.state.db, Op::Command(command)));
-                exec.parts.push((three, Part::Answer(spec, Shape::Plain)));
+                exec.parts.push((resp3, Part::Answer(spec, Shape::Plain)));
                 continue;
             }
             Run::Local(command) => {
@@ -130,7 +130,7 @@ fn prepare(
             }
             Run::Call(_) | Run::Flow(_) => wrong(errors::arity(spec.name)),
         }
-        exec.parts.push((three, Part::Written(start..exec.written.len())));
+        exec.parts.push((resp3, Part::Written(start..exec.written.len())));
     }
     (exec, ops)
 }

@@ -9,7 +9,7 @@ use crate::resp::commands::pause::{self, Unblock};
 use crate::resp::commands::{buckets, pubsub, system_buckets, transaction};
 use crate::resp::conn::Conn;
 use crate::resp::reply::errors::Wrong;
-use crate::resp::reply::format::{Plan, Want};
+use crate::resp::reply::format::{Format, Plan};
 use crate::resp::reply::pubsub::ChannelFormat;
 use crate::resp::reply::scan::write_page;
 use crate::resp::server::shared::Server;
@@ -39,7 +39,7 @@ pub fn execute(
     out: &mut Vec<FromConn>,
 ) -> Option<Unblock> {
     let context = Context { now, db: conn.state.db, spec };
-    if server.pause.holds(now, spec) {
+    if server.pause.delays(now, spec) {
         send_and_retry(conn, server, &context, sleep(LOOK_MS), args, cost, out);
         return None;
     }
@@ -62,13 +62,13 @@ pub fn execute(
             Ok((op, shape)) => drop(send_op(conn, server, &context, (op, shape), cost, out)),
             Err(wrong) => conn.error(wrong),
         },
-        // Whoever hears it must see what this client wrote before.
+        // A subscriber must see what this client wrote before.
         Run::Data if spec.has(table::PUBSUB) && conn.pipeline.logged_waiting > 0 => {
             conn.pipeline.stall(args, cost);
         }
         Run::Data if spec.has(table::PUBSUB) => {
-            let (call, want) = pubsub::publish(spec, args);
-            send(conn, server, now, spec, call, want, cost, out);
+            let (call, format) = pubsub::publish(spec, args);
+            send(conn, server, now, spec, call, format, cost, out);
         }
         Run::Data if spec.has(table::WRITE | table::BLOCKING) && conn.pipeline.reads_wait() => {
             conn.pipeline.stall(args, cost)
@@ -81,12 +81,12 @@ pub fn execute(
             }
         }
         Run::Call(command) => match handlers::call(command, conn, server, &context, args) {
-            Ok((call, want)) => {
-                let changes = match &want {
-                    Want::Channel(shown) => shown.changes_mode(),
-                    want => matches!(want, Want::Session { .. }),
+            Ok((call, format)) => {
+                let changes = match &format {
+                    Format::Channel(shown) => shown.changes_mode(),
+                    format => matches!(format, Format::Session { .. }),
                 };
-                let seq = send(conn, server, now, spec, call, want, cost, out);
+                let seq = send(conn, server, now, spec, call, format, cost, out);
                 if changes {
                     conn.pipeline.wait_for(seq);
                 }
@@ -127,7 +127,7 @@ fn flow(
         F::Watch | F::Guard => {
             let bucket = if matches!(command, F::Guard) { db.range() } else { db };
             match transaction::watch(&mut conn.watch, conn.multi.is_some(), spec, bucket, args) {
-                Ok((call, want)) => drop(send(conn, server, now, spec, call, want, cost, out)),
+                Ok((call, format)) => drop(send(conn, server, now, spec, call, format, cost, out)),
                 Err(wrong) => conn.error(wrong),
             }
         }
@@ -153,7 +153,7 @@ fn flow(
         F::Reset => reset(conn, server, context, cost, out),
         F::DebugSleep => {
             let seq =
-                send(conn, server, now, spec, pause::debug_sleep(args), Want::Done, cost, out);
+                send(conn, server, now, spec, pause::debug_sleep(args), Format::Done, cost, out);
             conn.pipeline.wait_for(seq);
         }
         F::Unblock => match pause::unblock(args) {
@@ -172,16 +172,16 @@ fn reset(
     cost: usize,
     out: &mut Vec<FromConn>,
 ) {
-    let gets_messages = conn.ears.are_open() || conn.tracking.is_some();
+    let gets_messages = conn.subscriber.is_subscribed() || conn.tracking.is_some();
     server.monitors.remove(&conn.id);
     conn.reset();
-    login::let_in(conn, server);
+    login::set_initial_user(conn, server);
     if !gets_messages {
         return reply_ok(conn, server, context.spec, "RESET");
     }
     let call = Call::Channel(Box::new(channel::Call::Leave));
-    let want = Want::Channel(ChannelFormat::Reset);
-    let seq = send(conn, server, context.now, context.spec, call, want, cost, out);
+    let format = Format::Channel(ChannelFormat::Reset);
+    let seq = send(conn, server, context.now, context.spec, call, format, cost, out);
     conn.pipeline.wait_for(seq);
 }
 
@@ -194,10 +194,10 @@ fn scan_filtered(
     cost: usize,
     out: &mut Vec<FromConn>,
 ) {
-    match filtered_scan::step(&mut conn.gathered, context, args) {
+    match filtered_scan::step(&mut conn.partial_scan, context, args) {
         Ok(ScanStep::Reply { page, keys }) => {
             reply(conn, server, context.spec, |conn, _, buffer| {
-                write_page(page, keys, &mut Out::new(buffer, conn.state.three));
+                write_page(page, keys, &mut Out::new(buffer, conn.state.resp3));
             })
         }
         Ok(ScanStep::Fetch(call)) => send_and_retry(conn, server, context, call, args, cost, out),
@@ -214,7 +214,7 @@ fn plan_for_bucket(
     args: &[Bytes],
 ) -> Option<Plan> {
     let spec = context.spec;
-    if spec.name == "select" && buckets::is_made(&args[1]) {
+    if spec.name == "select" && buckets::is_named(&args[1]) {
         return Some(Ok(buckets::find(&args[1])));
     }
     if access::is_system_command(spec, args) {
@@ -231,10 +231,10 @@ fn plan_for_bucket(
         },
         Run::Data if spec.has(PUBSUB) || locks => return None,
         Run::Data => (Op::Command(access::command(&conn.state, server, spec, args)), Shape::Plain),
-        Run::Call(command) if WALKS.contains(&spec.name) => {
-            let walk = |(call, want)| match call {
-                Call::Walk(request) => (Call::Copies(Box::new(Ask::Walk(request))), want),
-                call => (call, want),
+        Run::Call(command) if SCANS.contains(&spec.name) => {
+            let walk = |(call, format)| match call {
+                Call::Walk(request) => (Call::Copies(Box::new(Ask::Walk(request))), format),
+                call => (call, format),
             };
             return Some(handlers::call(command, conn, server, context, args).map(walk));
         }
@@ -242,11 +242,11 @@ fn plan_for_bucket(
         _ => return None,
     };
     let ask = Ask::Do { bucket: context.db, op, quorum: conn.state.quorum };
-    Some(Ok((Call::Copies(Box::new(ask)), Want::Kv(shape))))
+    Some(Ok((Call::Copies(Box::new(ask)), Format::Kv(shape))))
 }
 
-/// What walks over keys.
-const WALKS: [&str; 5] = ["scan", "keys", "dbsize", "randomkey", "underpin.copy"];
+/// The commands that iterate over keys.
+const SCANS: [&str; 5] = ["scan", "keys", "dbsize", "randomkey", "underpin.copy"];
 
 fn needs_leader(spec: &Spec) -> bool {
     spec.has(READ | WRITE) || spec.group == Group::Transactions
@@ -267,7 +267,7 @@ fn send_for_bucket(
     server: &mut Server,
     context: &Context,
     args: &[Bytes],
-    (call, want): (Call, Want),
+    (call, format): (Call, Format),
     cost: usize,
     out: &mut Vec<FromConn>,
 ) {
@@ -276,7 +276,7 @@ fn send_for_bucket(
     if writes && conn.pipeline.reads_wait() {
         return conn.pipeline.stall(args, cost);
     }
-    let seq = send(conn, server, context.now, context.spec, call, want, cost, out);
+    let seq = send(conn, server, context.now, context.spec, call, format, cost, out);
     if writes {
         conn.pipeline.wait_for(seq);
     }

@@ -26,14 +26,14 @@ pub fn local(
     args: &[Bytes],
     buffer: &mut BytesMut,
 ) {
-    let out = &mut Out::new(buffer, conn.state.three);
+    let out = &mut Out::new(buffer, conn.state.resp3);
     match command {
         L::AclCat => acl::cat(args, out),
         L::AclDryrun => acl::dryrun(&conn.state, &server.guard, args, out),
         L::AclGenpass => acl::genpass(&server.options, args, out),
         L::AclGetuser => acl::getuser(&server.options, &server.guard, args, out),
         L::AclList => acl::list(&server.options, &server.guard, out),
-        L::AclLog => acl::log(&mut server.refusals, now, args, out),
+        L::AclLog => acl::log(&mut server.acl_log, now, args, out),
         L::AclTree => acl::tree(args, out),
         L::AclUsers => acl::users(&server.guard, out),
         L::AclWhoami => acl::whoami(&conn.state, out),
@@ -63,7 +63,7 @@ pub fn local(
         }
         L::ClientList => client::list(&server.conns, conn, now, args, out),
         L::ClientNoEvict => client::no_evict(&mut conn.state, args, out),
-        L::ClientReply => client::reply(&mut conn.pipeline.replies, args, out),
+        L::ClientReply => client::reply(&mut conn.pipeline.reply_mode, args, out),
         L::ClientSetinfo => client::setinfo(&mut conn.state, args, out),
         L::ClientSetname => client::setname(&mut conn.state, args, out),
         L::CommandAll => command::all(out),
@@ -77,13 +77,13 @@ pub fn local(
         L::ConfigResetstat => config::resetstat(&mut server.latency, &mut server.stats, out),
         L::ConfigRewrite => config::rewrite(out),
         L::Auth => {
-            let (state, strangers) = (&mut conn.state, conn.arrival.strangers);
+            let (state, strangers) = (&mut conn.state, conn.origin.strangers);
             let login = connection::auth(state, strangers, &server.guard, args, out);
             record_login(conn, server, now, login);
         }
         L::Echo => connection::echo(args, out),
         L::Hello => {
-            let (state, strangers) = (&mut conn.state, conn.arrival.strangers);
+            let (state, strangers) = (&mut conn.state, conn.origin.strangers);
             let login = connection::hello(state, conn.id, strangers, &server.guard, args, buffer);
             record_login(conn, server, now, login);
         }
@@ -138,8 +138,8 @@ pub fn call(
         C::PubsubCounts => pubsub::counts(context, args),
         C::PubsubNames => pubsub::names(context, args),
         C::PubsubPatterns => pubsub::patterns(),
-        C::Subscribe => pubsub::subscribe(&mut conn.running, context, args),
-        C::Unsubscribe => pubsub::unsubscribe(&mut conn.running, context, args),
+        C::Subscribe => pubsub::subscribe(&mut conn.ongoing, context, args),
+        C::Unsubscribe => pubsub::unsubscribe(&mut conn.ongoing, context, args),
         C::Recover => recover::recover(args),
         C::Dbsize => scan::dbsize(context),
         C::Keys => scan::keys(context, args),

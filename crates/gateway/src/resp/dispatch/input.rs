@@ -33,21 +33,21 @@ pub fn receive(
     let mut rest = bytes;
     while may_consume(conn, server) && !rest.is_empty() {
         let before = conn.parser.held();
-        let step = conn.parser.next(&mut rest, conn.state.known, &server.options.limits);
+        let step = conn.parser.next(&mut rest, conn.state.admitted, &server.options.limits);
         server.conns.partial_bytes = server.conns.partial_bytes + conn.parser.held() - before;
         if !matches!(step, Step::More) {
-            conn.arrival.asked();
+            conn.origin.asked();
         }
         match step {
-            Step::More => give_up_if_crowded(conn, server, now),
+            Step::More => limit_partial_requests(conn, server, now),
             Step::Request(cost) => {
                 server.stats.commands += 1;
                 let mut args = std::mem::take(conn.parser.args());
                 if !server.monitors.is_empty() {
-                    monitor::tell(conn, server, now, &args);
+                    monitor::broadcast(conn, server, now, &args);
                 }
                 if server.options.policy.audit {
-                    audit::tell(conn, server, now, &args);
+                    audit::record(conn, server, now, &args);
                 }
                 timed_request(conn, server, now, &mut args, cost, out);
                 args.clear();
@@ -70,14 +70,14 @@ pub fn receive(
 /// let it go on; never for the client to read, which may do so only once all is written.
 fn may_consume(conn: &Conn, server: &Server) -> bool {
     !conn.pipeline.closing
-        && !conn.arrival.awaited
+        && !conn.origin.awaited
         && conn.pipeline.has_room()
         && (conn.pipeline.is_all_answered() || !server.conns.is_crowded(conn, 0))
 }
 
-/// When all connections together hold too much of requests that are not whole, one gives up: the
-/// one that has been silent for longest, if that is long, or else this one.
-fn give_up_if_crowded(conn: &mut Conn, server: &mut Server, now: Time) {
+/// If incomplete requests use too much memory, drops one: that of the connection that has been
+/// silent longest, if that is long enough, or else this one.
+fn limit_partial_requests(conn: &mut Conn, server: &mut Server, now: Time) {
     if server.conns.partial_bytes <= server.options.partial_bytes_max {
         return;
     }
@@ -88,11 +88,11 @@ fn give_up_if_crowded(conn: &mut Conn, server: &mut Server, now: Time) {
         .min_by_key(|other| other.used);
     match silent {
         Some(other) => {
-            let freed = other.give_up();
+            let freed = other.drop_partial_request();
             other.counted -= freed;
             server.conns.partial_bytes -= freed;
-            server.conns.held -= freed;
+            server.conns.memory_bytes -= freed;
         }
-        None => server.conns.partial_bytes -= conn.give_up(),
+        None => server.conns.partial_bytes -= conn.drop_partial_request(),
     }
 }

@@ -17,7 +17,7 @@ use crate::resp::commands::pause::Unblock;
 use crate::resp::commands::transaction;
 use crate::resp::conn::{Conn, runs};
 use crate::resp::reply::errors;
-use crate::resp::reply::format::Want;
+use crate::resp::reply::format::Format;
 use crate::resp::reply::slot::{Body, Slot};
 use crate::resp::server::access::{self, Ready};
 use crate::resp::server::revocation;
@@ -31,8 +31,8 @@ use state::redis::args::is;
 use std::time::Duration;
 use wire::resp::Out;
 
-/// Rules hold from the answer to ACL SETUSER on, so requests wait until this node has read them; but no longer
-/// than this, since it may have been cut off just then.
+/// New rules apply from the reply to ACL SETUSER on, so requests wait until this node has read
+/// them. They wait no longer than this, because the node may be partitioned.
 const FOR_USERS: Duration = Duration::from_secs(1);
 
 /// Handles a whole request and begins to time it, for which its words may be taken.
@@ -52,12 +52,11 @@ pub fn timed_request(
         return;
     };
     if let Some(slot) = conn.pipeline.slots.back().filter(|slot| slot.seq >= seq && !slot.ready()) {
-        conn.running.sent(slot.seq, slot.spec, args, conn.state.bucket());
+        conn.ongoing.sent(slot.seq, slot.spec, args, conn.state.bucket());
     }
     let words = server.slowlog.keep(args);
     let blocked = conn.pipeline.is_blocked();
-    let works =
-        |slot: &Slot| matches!(&slot.body, Body::Waiting(want) if !matches!(want, Want::Seen));
+    let works = |slot: &Slot| matches!(&slot.body, Body::Waiting(format) if !matches!(format, Format::Changes));
     match conn.pipeline.slots.back_mut() {
         Some(slot) if slot.seq >= seq && works(slot) && !blocked => {
             slot.timed = Some((now.mono, words))
@@ -91,7 +90,7 @@ fn request(
     cost: usize,
     out: &mut Vec<FromConn>,
 ) {
-    if conn.pipeline.is_too_large_now(cost) {
+    if conn.pipeline.exceeds_bytes_in_flight(cost) {
         return conn.pipeline.stall(args, cost);
     }
     if is_http(args) {
@@ -153,7 +152,7 @@ fn request(
     conn.accepted = Some(spec);
     let hides_secrets = access::hides_secrets(conn, server, spec);
     match &conn.multi {
-        _ if conn.arrival.rehearses() && spec.name != "quit" => reply_ok(conn, server, spec, "OK"),
+        _ if conn.origin.is_dry_run() && spec.name != "quit" => reply_ok(conn, server, spec, "OK"),
         Some(_) if !matches!(spec.run, Run::Flow(_)) => queue(conn, server, spec, args, cost),
         None if hides_secrets => reply(conn, server, spec, |_, server, buffer| {
             Out::new(buffer, false).bulk(&access::users_without_secrets(server));
@@ -163,7 +162,7 @@ fn request(
                 let unblocked =
                     server.with(id, |server, other| unblock(other, server, now, error, out));
                 reply(conn, server, spec, |conn, _, buffer| {
-                    Out::new(buffer, conn.state.three).integer(i64::from(unblocked == Some(true)));
+                    Out::new(buffer, conn.state.resp3).integer(i64::from(unblocked == Some(true)));
                 });
             }
         }
@@ -227,30 +226,29 @@ fn answer_command(
         server.users_changed();
         server.users_due = now.mono + FOR_USERS;
     }
-    conn.running.answered(seq);
+    conn.ongoing.answered(seq);
     conn.pipeline.settle(seq, done.cost, done.order);
     if let Some(wrong) = done.stalled_error {
-        (conn.pipeline.stalled, conn.gathered) = (None, None);
+        (conn.pipeline.stalled, conn.partial_scan) = (None, None);
         refuse(conn, server, wrong);
     }
-    go_on(conn, server, now, out);
+    resume(conn, server, now, out);
 }
 
 /// After an answer: writes what can be written, and handles the request that waited.
-fn go_on(conn: &mut Conn, server: &mut Server, now: Time, out: &mut Vec<FromConn>) {
+fn resume(conn: &mut Conn, server: &mut Server, now: Time, out: &mut Vec<FromConn>) {
     write_answered(conn, server);
     if conn.pipeline.barrier.is_none()
         && let Some((mut args, cost)) = conn.pipeline.stalled.take()
     {
         timed_request(conn, server, now, &mut args, cost, out);
         if conn.pipeline.stalled.is_none() {
-            conn.gathered = None;
+            conn.partial_scan = None;
         }
     }
 }
 
-/// Ends its waiting for something to take, as if its time were up, or with an error. Whether it did
-/// wait.
+/// Ends a blocked command as if it had timed out, or with an error. Returns whether there was one.
 fn unblock(
     conn: &mut Conn,
     server: &mut Server,

@@ -2,10 +2,10 @@
 //! order.
 
 use crate::resp::commands::info;
-use crate::resp::conn::pipeline::Replies;
+use crate::resp::conn::pipeline::ReplyMode;
 use crate::resp::conn::{Conn, runs};
 use crate::resp::reply::errors::{self, Wrong};
-use crate::resp::reply::format::Want;
+use crate::resp::reply::format::Format;
 use crate::resp::reply::slot::{Order, SMALL};
 use crate::resp::server::shared::Server;
 use crate::resp::table::{self, Context, Spec};
@@ -43,11 +43,11 @@ pub fn send_op(
         open.ops.append(&mut batch.ops);
         conn.pipeline.slots[at].joined += 1;
         server.joined += 1;
-        conn.pipeline.await_answer(spec, conn.state.three, cost, Order::Reads, Want::Kv(shape));
+        conn.pipeline.await_answer(spec, conn.state.resp3, cost, Order::Reads, Format::Kv(shape));
         return seq;
     }
     conn.pipeline.run = may_join.then_some(seq);
-    send(conn, server, now, spec, Call::Kv(batch), Want::Kv(shape), cost, out)
+    send(conn, server, now, spec, Call::Kv(batch), Format::Kv(shape), cost, out)
 }
 
 /// Sends a request to the node and takes a slot for its reply.
@@ -58,7 +58,7 @@ pub fn send(
     now: Time,
     spec: &'static Spec,
     mut call: Call,
-    want: Want,
+    format: Format,
     cost: usize,
     out: &mut Vec<FromConn>,
 ) -> u64 {
@@ -90,7 +90,7 @@ pub fn send(
         trace(conn, server, now, spec, seq, out);
     }
     out.push(FromConn::Request(Request { conn: conn.id, seq, deadline, consistency, call }));
-    conn.pipeline.await_answer(spec, conn.state.three, cost, order, want);
+    conn.pipeline.await_answer(spec, conn.state.resp3, cost, order, format);
     seq
 }
 
@@ -104,9 +104,9 @@ pub fn send_and_retry(
     cost: usize,
     out: &mut Vec<FromConn>,
 ) {
-    let replies = std::mem::replace(&mut conn.pipeline.replies, Replies::None);
-    let seq = send(conn, server, context.now, context.spec, call, Want::Done, 0, out);
-    conn.pipeline.replies = replies;
+    let reply_mode = std::mem::replace(&mut conn.pipeline.reply_mode, ReplyMode::None);
+    let seq = send(conn, server, context.now, context.spec, call, Format::Done, 0, out);
+    conn.pipeline.reply_mode = reply_mode;
     conn.pipeline.wait_for(seq);
     conn.pipeline.stall(args, cost);
 }
@@ -118,7 +118,7 @@ pub fn reply(
     spec: &'static Spec,
     write: impl FnOnce(&mut Conn, &mut Server, &mut BytesMut),
 ) {
-    if conn.pipeline.all_written() && conn.pipeline.replies == Replies::All {
+    if conn.pipeline.all_written() && conn.pipeline.reply_mode == ReplyMode::All {
         let mut buffer = conn.pipeline.out.open();
         let before = buffer.len();
         write(conn, server, &mut buffer);
@@ -135,14 +135,14 @@ pub fn reply(
     write(conn, server, &mut buffer);
     // CLIENT REPLY OFF and SKIP have no reply, so none is left out for them.
     if !(buffer.is_empty() && spec.name == "client|reply") {
-        conn.pipeline.written(spec, conn.state.three, buffer);
+        conn.pipeline.written(spec, conn.state.resp3, buffer);
     }
 }
 
 /// An error of a request that was not even queued: a transaction will not take place.
 pub fn refuse(conn: &mut Conn, server: &mut Server, wrong: Wrong) {
     if let Some(multi) = &mut conn.multi {
-        multi.spoil();
+        multi.abort();
     }
     conn.error(wrong);
     server.stats.count_errors(&mut conn.pipeline.out);
@@ -200,9 +200,9 @@ fn trace(
         return;
     }
     let context = match conn.traced {
-        Some(wish) => {
-            conn.traced = Some(wish).filter(|wish| wish.all);
-            Some(wish.context)
+        Some(requested) => {
+            conn.traced = Some(requested).filter(|requested| requested.all);
+            Some(requested.context)
         }
         None => server.sampler.draw(),
     };

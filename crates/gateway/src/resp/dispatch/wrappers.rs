@@ -14,7 +14,7 @@ use super::send::send;
 use crate::resp::commands::session;
 use crate::resp::conn::Conn;
 use crate::resp::reply::errors::Wrong;
-use crate::resp::reply::format::Want;
+use crate::resp::reply::format::Format;
 use crate::resp::server::access;
 use crate::resp::server::shared::Server;
 use crate::resp::table::{self, Context, Run};
@@ -64,7 +64,7 @@ pub fn once(
         Ok((op, shape)) => {
             let batch = Batch::one(context.db, op);
             let call = Call::Once { session, number, batch };
-            send(conn, server, context.now, spec, call, Want::Kv(shape), cost, out);
+            send(conn, server, context.now, spec, call, Format::Kv(shape), cost, out);
         }
         Err(wrong) => conn.error(wrong),
     }
@@ -114,7 +114,16 @@ pub fn fenced(
             if batch.blocks() {
                 batch.never_wait();
             }
-            send(conn, server, context.now, spec, Call::Kv(batch), Want::Fenced(shape), cost, out);
+            send(
+                conn,
+                server,
+                context.now,
+                spec,
+                Call::Kv(batch),
+                Format::Fenced(shape),
+                cost,
+                out,
+            );
         }
         Err(wrong) => conn.error(wrong),
     }

@@ -102,13 +102,13 @@ fn not_done(reason: &NotDone) -> Wrong {
 }
 
 /// What Redis says where a subcommand has more arguments than it takes.
-pub fn miscounted(subcommand: &[u8], family: &str) -> Wrong {
+pub fn wrong_argument_count(subcommand: &[u8], family: &str) -> Wrong {
     let after = format!("'. Try {family} HELP.");
     Wrong::quoting("ERR unknown subcommand or wrong number of arguments for '", subcommand, &after)
 }
 
-/// What it is told about all else.
-pub fn only_for_others(spec: &Spec) -> Wrong {
+/// The error for a command that a RESP2 subscriber may not send.
+pub fn not_for_subscribers(spec: &Spec) -> Wrong {
     format!(
         "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are \
          allowed in this context",
@@ -121,7 +121,7 @@ pub fn only_for_others(spec: &Spec) -> Wrong {
 pub const ONLY_DATABASES: &str = "ERR only the databases 0 to 15 send invalidations; read \
                                          this bucket on a connection without CLIENT TRACKING";
 
-/// What a client is told that may not do something, in Redis' words.
+/// The error for a denied request, with Redis' text.
 pub fn refusal(denied: &Denied) -> Wrong {
     match denied {
         Denied::Command(name) => {

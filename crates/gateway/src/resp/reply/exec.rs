@@ -16,7 +16,7 @@ pub struct Exec {
     /// Replies that were made here, one after the other.
     pub written: BytesMut,
     /// EXEC itself came in version 3.
-    pub three: bool,
+    pub resp3: bool,
 }
 
 impl Exec {
@@ -26,8 +26,8 @@ impl Exec {
         let mut answers = answers.into_iter();
         let mut buffer = BytesMut::new();
         let count = self.parts.len();
-        for (three, part) in self.parts {
-            let mut out = Out::new(&mut buffer, three);
+        for (resp3, part) in self.parts {
+            let mut out = Out::new(&mut buffer, resp3);
             match part {
                 Part::Written(range) => out.raw(&self.written[range]),
                 Part::Answer(spec, shape) => match answers.next() {

@@ -1,6 +1,6 @@
 //! The encoding of replies and errors, for RESP2 and RESP3.
 //!
-//! A command that needs the node chooses a `Want` (`format`), which says how the node's answer will
+//! A command that needs the node chooses a `Format`, which says how the node's answer will
 //! be encoded. It waits in a `Slot` until the answer has arrived and all earlier replies are
 //! written to the connection's `Output`. Nothing here knows connections.
 

@@ -8,12 +8,12 @@ use base::Bytes;
 use bytes::BytesMut;
 use wire::resp::Out;
 
-/// What a subscriber hears, as bytes.
-pub fn message(told: &Told, three: bool) -> BytesMut {
+/// Encodes a message for a subscriber.
+pub fn message(told: &Told, resp3: bool) -> BytesMut {
     let Message { sharded, channel, text } = &told.message;
     let pattern = told.pattern.as_ref().map_or(0, Bytes::len);
     let mut buffer = BytesMut::with_capacity(64 + pattern + channel.len() + text.len());
-    let mut out = Out::new(&mut buffer, three);
+    let mut out = Out::new(&mut buffer, resp3);
     match &told.pattern {
         Some(pattern) => {
             out.push(4);
@@ -37,7 +37,7 @@ pub enum ChannelFormat {
     Steps,
     /// The connection is as new.
     Reset,
-    /// A number: of those who heard it, or of names.
+    /// A number of receivers, or of names.
     Count,
     /// Names.
     Names,
@@ -45,8 +45,8 @@ pub enum ChannelFormat {
     Counts(Vec<Bytes>),
     /// The steps of a trace.
     Spans,
-    /// What is left of shards that lost most of their copies.
-    Copies,
+    /// The surviving replicas of shards that have lost their majority.
+    Survivors,
 }
 
 impl ChannelFormat {
@@ -75,7 +75,7 @@ impl ChannelFormat {
                 }
             }
             (ChannelFormat::Spans, Reply::Heard(Heard::Spans(spans))) => trace::write(&spans, out),
-            (ChannelFormat::Copies, Reply::Heard(Heard::Copies(copies))) => {
+            (ChannelFormat::Survivors, Reply::Heard(Heard::Copies(copies))) => {
                 recover::write(&copies, out);
             }
             (_, reply) => out.error(format!("ERR unexpected answer: {reply:?}").as_bytes()),

@@ -57,8 +57,8 @@ impl Keys {
     }
 
     /// Writes the reply.
-    pub fn write(mut self, three: bool, output: &mut Output) {
-        output.write(|buffer| Out::new(buffer, three).array(self.count));
+    pub fn write(mut self, resp3: bool, output: &mut Output) {
+        output.write(|buffer| Out::new(buffer, resp3).array(self.count));
         self.close_piece();
         output.append(self.full);
     }

@@ -1,7 +1,7 @@
 //! A slot is a request's place in the order of its connection's replies. It stores the node's
 //! answer until all earlier replies are written.
 
-use super::format::{self, Want};
+use super::format::{self, Format};
 use super::output::Output;
 use super::{answer, errors};
 use crate::resp::table::Spec;
@@ -12,7 +12,7 @@ use state::kv::{Answer, Outcome};
 use state::redis::Shape;
 use wire::resp::Out;
 
-/// A reply of more bytes may give way when too much is untaken, if the client can ask for it again.
+/// A larger reply to a read may be dropped when too many replies are unread.
 pub const SMALL: usize = 1 << 10;
 
 /// A reply that is still to be written.
@@ -23,7 +23,7 @@ pub struct Slot {
     /// The command.
     pub spec: &'static Spec,
     /// The protocol version it came with is 3.
-    pub three: bool,
+    pub resp3: bool,
     /// The client asked for no reply.
     pub silent: bool,
     /// Its bytes, counted as in flight until the answer comes.
@@ -87,9 +87,9 @@ pub enum Body {
     /// All of it: it is written already.
     Written(Bytes),
     /// Nothing yet.
-    Waiting(Want),
+    Waiting(Format),
     /// The answer.
-    Answered(Want, Result<Reply, Failure>),
+    Answered(Format, Result<Reply, Failure>),
 }
 
 impl Slot {
@@ -101,22 +101,22 @@ impl Slot {
     /// Its answer has come.
     pub fn answered(&mut self, result: Result<Reply, Failure>) {
         let body = std::mem::replace(&mut self.body, Body::Written(Bytes::new()));
-        if let Body::Waiting(want) = body {
-            self.body = Body::Answered(want, result);
+        if let Body::Waiting(format) = body {
+            self.body = Body::Answered(format, result);
         }
     }
 
     /// There will be no answer, but this error.
     pub fn refused(&mut self, wrong: &errors::Wrong) {
         let mut buffer = BytesMut::new();
-        Out::new(&mut buffer, self.three).error(wrong.as_bytes());
+        Out::new(&mut buffer, self.resp3).error(wrong.as_bytes());
         self.body = Body::Written(buffer.freeze());
     }
 
-    /// Lets go of a large answer that the client may ask for again.
-    pub fn take_back(&mut self) {
-        if let Body::Answered(want, Ok(_)) = &self.body
-            && format::may_be_taken_back(self.spec, want)
+    /// Replaces a large reply to a read with an error, since the client can repeat it.
+    pub fn drop_read_reply(&mut self) {
+        if let Body::Answered(format, Ok(_)) = &self.body
+            && format::may_be_dropped(self.spec, format)
             && self.weight() > SMALL
         {
             self.refused(&errors::NO_ROOM_FOR_ANSWERS);
@@ -127,8 +127,8 @@ impl Slot {
     pub fn weight(&self) -> usize {
         match &self.body {
             Body::Written(reply) => reply.len(),
-            Body::Waiting(want) => want.weight(),
-            Body::Answered(want, result) => want.weight() + api::weight(result),
+            Body::Waiting(format) => format.weight(),
+            Body::Answered(format, result) => format.weight() + api::weight(result),
         }
     }
 
@@ -137,20 +137,20 @@ impl Slot {
         self,
         info: impl FnOnce(&[&str], &Status) -> Vec<u8>,
         output: &mut Output,
-    ) -> Option<Rest> {
-        let (spec, three) = (self.spec, self.three);
+    ) -> Option<ListTail> {
+        let (spec, resp3) = (self.spec, self.resp3);
         match self.body {
             Body::Written(reply) => output.write(|buffer| buffer.extend_from_slice(&reply)),
             Body::Waiting(_) => unreachable!("{} was written before its answer came", spec.name),
             Body::Answered(_, Err(failure)) => output.write(|buffer| {
-                Out::new(buffer, three).error(errors::failure(spec, &failure).as_bytes());
+                Out::new(buffer, resp3).error(errors::failure(spec, &failure).as_bytes());
             }),
-            Body::Answered(Want::Keys(keys), Ok(Reply::Walk(_))) => keys.write(three, output),
-            Body::Answered(Want::Kv(Shape::Plain), Ok(reply)) if Rest::is_long(&reply) => {
-                return Rest::of(reply, three, output);
+            Body::Answered(Format::Keys(keys), Ok(Reply::Walk(_))) => keys.write(resp3, output),
+            Body::Answered(Format::Kv(Shape::Plain), Ok(reply)) if ListTail::is_long(&reply) => {
+                return ListTail::of(reply, resp3, output);
             }
-            Body::Answered(want, Ok(reply)) => output.write(|buffer| {
-                format::write(want, reply, spec, info, &mut Out::new(buffer, three));
+            Body::Answered(format, Ok(reply)) => output.write(|buffer| {
+                format::write(format, reply, spec, info, &mut Out::new(buffer, resp3));
             }),
         }
         None
@@ -160,9 +160,9 @@ impl Slot {
 /// What is left to be written of a list that is too long to be written in one go: that would take
 /// many milliseconds.
 #[derive(Debug)]
-pub struct Rest {
+pub struct ListTail {
     items: std::vec::IntoIter<Answer>,
-    three: bool,
+    resp3: bool,
     /// About how many bytes they are.
     bytes: usize,
 }
@@ -170,30 +170,30 @@ pub struct Rest {
 /// Items that are written in one go.
 const ITEMS_AT_ONCE: usize = 4_000;
 
-impl Rest {
+impl ListTail {
     fn is_long(reply: &Reply) -> bool {
         matches!(reply, Reply::Kv(Outcome::Answers(answers))
             if matches!(answers.first(), Some(Answer::List(items)) if items.len() > 100))
     }
 
     /// Writes the head of a list.
-    fn of(reply: Reply, three: bool, output: &mut Output) -> Option<Rest> {
+    fn of(reply: Reply, resp3: bool, output: &mut Output) -> Option<ListTail> {
         let Reply::Kv(Outcome::Answers(answers)) = reply else { return None };
         let Some(Answer::List(items)) = answers.into_iter().next() else { return None };
-        output.write(|buffer| Out::new(buffer, three).array(items.len()));
+        output.write(|buffer| Out::new(buffer, resp3).array(items.len()));
         let bytes = items.iter().map(Answer::bytes).sum();
-        Some(Rest { items: items.into_iter(), three, bytes })
+        Some(ListTail { items: items.into_iter(), resp3, bytes })
     }
 
     /// Writes more of it, until so many bytes wait in the output. Whether something is left.
-    pub fn go_on(&mut self, output: &mut Output, bytes_max: usize) -> bool {
+    pub fn resume(&mut self, output: &mut Output, bytes_max: usize) -> bool {
         for _ in 0..ITEMS_AT_ONCE {
             if output.len() > bytes_max {
                 return true;
             }
             let Some(item) = self.items.next() else { return false };
             self.bytes -= item.bytes();
-            output.write(|buffer| answer::write(&item, &mut Out::new(buffer, self.three)));
+            output.write(|buffer| answer::write(&item, &mut Out::new(buffer, self.resp3)));
         }
         true
     }

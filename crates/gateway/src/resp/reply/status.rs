@@ -14,7 +14,7 @@ pub enum StatusFormat {
     /// Everything, as JSON.
     Json,
     /// How many other replicas have every acknowledged write, for WAIT.
-    Copies,
+    Replicas,
     /// The same after the leader's own, for WAITAOF.
     Synced,
     /// What is in memory, for MEMORY STATS.
@@ -35,11 +35,11 @@ impl StatusFormat {
             }
             StatusFormat::Map => tree(status).write(out),
             StatusFormat::Json => out.bulk(tree(status).json().as_bytes()),
-            StatusFormat::Copies => out.integer(copies(status)),
+            StatusFormat::Replicas => out.integer(other_replicas(status)),
             StatusFormat::Synced => {
                 out.array(2);
                 out.integer(1);
-                out.integer(copies(status));
+                out.integer(other_replicas(status));
             }
             StatusFormat::Memory => {
                 let bytes = status.memory_bytes as i64;
@@ -69,7 +69,7 @@ impl StatusFormat {
     }
 }
 
-fn copies(status: &Status) -> i64 {
+fn other_replicas(status: &Status) -> i64 {
     let voters = |shard: &ShardStatus| {
         shard.replicas.iter().filter(|(_, _, part, _)| *part == "voter").count()
     };

@@ -4,7 +4,7 @@ use api::watch::{KeyChange, Seen};
 use state::row::{Kind, Row};
 use wire::resp::Out;
 
-/// Writes what a watcher is told.
+/// Writes the version and the changes.
 pub fn write(seen: &Seen, out: &mut Out) {
     out.array(3);
     out.bulk(seen.version.to_string().as_bytes());

@@ -24,9 +24,9 @@ use state::users::{Category, DEFAULT, Denied, Unfit, words};
 /// Whether a request can be looked at now.
 pub enum Ready {
     Now,
-    /// As this one.
+    /// Now, with these arguments.
     As(Vec<Bytes>),
-    /// In a moment.
+    /// After a short delay.
     Later,
 }
 
@@ -36,8 +36,7 @@ pub fn may(conn: &Conn, server: &Server, spec: &Spec, args: &[Bytes]) -> Result<
         return Ok(());
     }
     // Over HTTP these are headers, which every user has.
-    let header =
-        conn.arrival.http && matches!(spec.name, "underpin.consistency" | "underpin.token");
+    let header = conn.origin.http && matches!(spec.name, "underpin.consistency" | "underpin.token");
     match server.user(&conn.state) {
         Some(_) if header => Ok(()),
         Some(user)
@@ -53,8 +52,8 @@ pub fn may(conn: &Conn, server: &Server, spec: &Spec, args: &[Bytes]) -> Result<
 /// Whether the user that a connection has logged in as is gone. That is seen only by a connection
 /// that was being worked on when the users changed; the others are closed at once.
 pub fn is_deleted(conn: &Conn, server: &Server) -> bool {
-    let State { user, known, .. } = &conn.state;
-    user != DEFAULT && *known && server.guard.knows() && server.guard.user(user).is_none()
+    let State { user, admitted, .. } = &conn.state;
+    user != DEFAULT && *admitted && server.guard.knows() && server.guard.user(user).is_none()
 }
 
 /// Whether this is UNDERPIN.USERS from a user who must not see verifiers and access keys. Whoever
@@ -115,8 +114,8 @@ pub fn ready(
         return seal(conn, server, args);
     }
     if !about_users
-        && let Some((user, password)) = said(args)
-        && !server.guard.is_judged(conn.id, (&user, &password), conn.arrival.strangers)
+        && let Some((user, password)) = credentials(args)
+        && !server.guard.is_judged(conn.id, (&user, &password), conn.origin.strangers)
     {
         return Ok(Ready::Later);
     }
@@ -124,7 +123,7 @@ pub fn ready(
 }
 
 /// Name and password in AUTH or HELLO.
-pub fn said(args: &[Bytes]) -> Option<(Bytes, Bytes)> {
+pub fn credentials(args: &[Bytes]) -> Option<(Bytes, Bytes)> {
     if is(&args[0], "auth") {
         return match &args[1..] {
             [password] => Some((Bytes::from_static(DEFAULT), password.clone())),

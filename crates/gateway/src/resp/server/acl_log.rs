@@ -49,10 +49,10 @@ pub struct Refusal {
 }
 
 /// The latest first.
-pub type Refusals = VecDeque<Refusal>;
+pub type AclLog = VecDeque<Refusal>;
 
 /// Notes that a rule forbids something.
-pub fn denied(log: &mut Refusals, stats: &mut Stats, conn: &Conn, now: Time, denied: &Denied) {
+pub fn denied(log: &mut AclLog, stats: &mut Stats, conn: &Conn, now: Time, denied: &Denied) {
     let (reason, object) = match denied {
         Denied::Command(name) => (Reason::Command, name.as_bytes()),
         Denied::Key(key) => (Reason::Key, &key[..]),
@@ -65,7 +65,7 @@ pub fn denied(log: &mut Refusals, stats: &mut Stats, conn: &Conn, now: Time, den
 
 /// Notes that something was refused.
 pub fn refused(
-    log: &mut Refusals,
+    log: &mut AclLog,
     stats: &mut Stats,
     conn: &Conn,
     now: Time,
@@ -87,8 +87,8 @@ pub fn refused(
     let (count, id, created_ms) = match known {
         Some(known) => (known.count, known.id, known.created_ms),
         None => {
-            stats.refusals += 1;
-            (0, stats.refusals - 1, updated_ms)
+            stats.acl_log_entries += 1;
+            (0, stats.acl_log_entries - 1, updated_ms)
         }
     };
     let mut client = String::new();

@@ -11,7 +11,7 @@ use state::redis::table::NO_AUTH;
 use state::users::Category;
 
 /// Notes a request and the one inside of it, if they are to be noted.
-pub fn tell(conn: &Conn, server: &Server, now: Time, args: &[Bytes]) {
+pub fn record(conn: &Conn, server: &Server, now: Time, args: &[Bytes]) {
     let Ok(spec) = table::find(args) else { return };
     if command(conn, server, now, spec, args)
         && let ("underpin.once" | "lock.fenced", [_, _, _, inner @ ..]) = (spec.name, args)
@@ -26,7 +26,7 @@ pub fn command(conn: &Conn, server: &Server, now: Time, spec: &Spec, args: &[Byt
     if spec.has(NO_AUTH) || !spec.takes(args.len()) {
         return false; // Logins are noted once it is known how they went.
     }
-    let allowed = conn.state.known && access::may(conn, server, spec, args).is_ok();
+    let allowed = conn.state.admitted && access::may(conn, server, spec, args).is_ok();
     if !allowed || spec.has(WRITE) || Category::of(spec.name).contains(&Category::Dangerous) {
         let about = about(spec, args);
         Entry { about, ..entry(conn, now, spec.name, allowed) }.note(&server.options.policy);
@@ -34,7 +34,7 @@ pub fn command(conn: &Conn, server: &Server, now: Time, spec: &Spec, args: &[Byt
     allowed
 }
 
-/// Notes that somebody said to be this user.
+/// Records an attempt to log in as this user.
 pub fn login(conn: &Conn, server: &Server, now: Time, user: &[u8], right: bool) {
     Entry { user, ..entry(conn, now, "auth", right) }.note(&server.options.policy);
 }
@@ -55,7 +55,7 @@ fn entry<'a>(conn: &'a Conn, now: Time, command: &'static str, allowed: bool) ->
         at: now.wall,
         user: &conn.state.user,
         client: &conn.address,
-        door: if conn.arrival.http { "http" } else { "resp" },
+        protocol: if conn.origin.http { "http" } else { "resp" },
         command,
         bucket: Some(conn.state.bucket()),
         about: Vec::new(),

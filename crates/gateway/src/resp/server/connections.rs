@@ -32,9 +32,9 @@ pub struct Connections {
     /// The bytes of all incomplete requests.
     pub partial_bytes: usize,
     /// The bytes that all connections use, as last counted.
-    pub held: usize,
+    pub memory_bytes: usize,
     /// What that was when memory was last freed.
-    relieved_at: usize,
+    freed_at: usize,
     held_bytes_max: usize,
 }
 
@@ -57,17 +57,19 @@ impl Connections {
         }
     }
 
-    /// Takes note of what a connection holds now.
+    /// Updates the total with the memory that a connection uses now.
     pub fn count(&mut self, conn: &mut Conn) {
-        let held = conn.held();
-        self.held = self.held + held - std::mem::replace(&mut conn.counted, held);
+        let memory_bytes = conn.memory_bytes();
+        self.memory_bytes =
+            self.memory_bytes + memory_bytes - std::mem::replace(&mut conn.counted, memory_bytes);
     }
 
-    /// Whether all would hold more than `part`, and this connection more than its share of it, if it
-    /// held `more`.
+    /// Whether `more` bytes would take the total above `part`, and this connection above its share
+    /// of it.
     fn exceeds(&self, conn: &Conn, more: usize, part: usize) -> bool {
-        let held = conn.held() + more;
-        self.held - conn.counted + held > part && held > part / self.by_id.len().max(1)
+        let memory_bytes = conn.memory_bytes() + more;
+        self.memory_bytes - conn.counted + memory_bytes > part
+            && memory_bytes > part / self.by_id.len().max(1)
     }
 
     /// Whether a connection should not begin with so many bytes more before others are done.
@@ -77,25 +79,24 @@ impl Connections {
 
     /// Whether there is no room for an answer of so many bytes, unless the client takes what it has.
     pub fn is_full(&self, conn: &Conn, more: usize) -> bool {
-        conn.held() + more > self.held_bytes_max / 2
+        conn.memory_bytes() + more > self.held_bytes_max / 2
             || self.exceeds(conn, more, self.held_bytes_max)
     }
 
-    /// Makes room, if all hold too much: whoever left most answers untaken loses those that can be
-    /// asked for again.
-    pub fn relieve(&mut self, stats: &mut Stats) {
+    /// Frees memory if the total is above the limit, first by dropping replies to reads.
+    pub fn free_memory(&mut self, stats: &mut Stats) {
         let allowed = self.held_bytes_max;
-        if self.held <= allowed {
-            self.relieved_at = allowed;
+        if self.memory_bytes <= allowed {
+            self.freed_at = allowed;
             return;
         }
         // Looking costs time, so not at every request.
-        if self.held <= self.relieved_at + allowed / 64 {
+        if self.memory_bytes <= self.freed_at + allowed / 64 {
             return;
         }
-        while self.held > allowed && self.take_back() {}
-        while self.held > allowed / 4 * 5 && self.evict(stats) {}
-        self.relieved_at = self.held.max(allowed);
+        while self.memory_bytes > allowed && self.drop_read_replies() {}
+        while self.memory_bytes > allowed / 4 * 5 && self.evict(stats) {}
+        self.freed_at = self.memory_bytes.max(allowed);
     }
 
     /// The connection that is worst by some measure.
@@ -104,22 +105,22 @@ impl Connections {
         there.max_by_key(|(_, conn)| measure(conn)).map(|(id, _)| *id)
     }
 
-    /// Takes back what the connection with most untaken answers may ask for again; whether that
-    /// freed anything.
-    fn take_back(&mut self) -> bool {
-        let worst = self.worst(|conn| conn.pipeline.untaken_bytes());
+    /// Drops the replies to reads of the connection with the most unread bytes. Returns whether
+    /// that freed anything.
+    fn drop_read_replies(&mut self) -> bool {
+        let worst = self.worst(|conn| conn.pipeline.unread_bytes());
         let Some(mut conn) = worst.and_then(|id| self.by_id.get_mut(&id)?.take()) else {
             return false;
         };
         let before = conn.counted;
-        conn.pipeline.take_back();
+        conn.pipeline.drop_read_replies();
         self.count(&mut conn);
         let freed = conn.counted < before;
         self.by_id.insert(conn.id, Some(conn));
         freed
     }
 
-    /// Closes the connection that holds most; whether that freed anything.
+    /// Closes the connection that uses the most memory. Returns whether that freed anything.
     fn evict(&mut self, stats: &mut Stats) -> bool {
         let worst = self.worst(|conn| conn.counted);
         let Some(mut conn) = worst.and_then(|id| self.by_id.get_mut(&id)?.take()) else {

@@ -4,7 +4,7 @@ use super::acl_log::{self, Reason};
 use super::audit;
 use super::shared::Server;
 use crate::resp::conn::Conn;
-use crate::resp::conn::origin::Arrival;
+use crate::resp::conn::origin::Origin;
 use base::Time;
 use state::users::DEFAULT;
 use wire::visitor::Visitor;
@@ -16,7 +16,7 @@ pub fn introduce(conn: &mut Conn, server: &Server, now: Time, visitor: Visitor) 
         return conn.pipeline.kill();
     }
     conn.address = visitor.address.to_string();
-    conn.arrival = Arrival {
+    conn.origin = Origin {
         strangers: visitor.strangers,
         http: visitor.http,
         certified: visitor.user,
@@ -25,17 +25,17 @@ pub fn introduce(conn: &mut Conn, server: &Server, now: Time, visitor: Visitor) 
         rehearsal: visitor.rehearsal,
         background: visitor.background,
     };
-    let_in(conn, server);
-    if let Some(name) = &conn.arrival.certified {
-        audit::login(conn, server, now, name, conn.state.proven);
+    set_initial_user(conn, server);
+    if let Some(name) = &conn.origin.certified {
+        audit::login(conn, server, now, name, conn.state.authenticated);
     }
 }
 
-/// Makes a connection who it is before it has said anything.
-pub fn let_in(conn: &mut Conn, server: &Server) {
-    match &conn.arrival.certified {
+/// Sets the user that a connection has before it logs in.
+pub fn set_initial_user(conn: &mut Conn, server: &Server) {
+    match &conn.origin.certified {
         Some(name) if server.guard.is_on(name) => conn.state.log_in(name),
-        _ => conn.state.known = server.guard.is_open(DEFAULT, conn.arrival.strangers),
+        _ => conn.state.admitted = server.guard.is_open(DEFAULT, conn.origin.strangers),
     }
 }
 
@@ -43,7 +43,7 @@ pub fn let_in(conn: &mut Conn, server: &Server) {
 pub fn record(conn: &Conn, server: &mut Server, now: Time, name: &[u8], right: bool) {
     if !right {
         acl_log::refused(
-            &mut server.refusals,
+            &mut server.acl_log,
             &mut server.stats,
             conn,
             now,

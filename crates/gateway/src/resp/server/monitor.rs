@@ -8,19 +8,19 @@ use base::{Bytes, ConnId, Time};
 use bytes::BytesMut;
 use state::redis::table::ADMIN;
 
-/// Tells those who monitor of a request.
-pub fn tell(conn: &mut Conn, server: &mut Server, now: Time, args: &[Bytes]) {
+/// Sends a line about a request to every monitoring connection.
+pub fn broadcast(conn: &mut Conn, server: &mut Server, now: Time, args: &[Bytes]) {
     let Ok(spec) = table::find(args) else { return };
-    if !conn.state.known || spec.has(ADMIN) || matches!(spec.name, "auth" | "hello") {
+    if !conn.state.admitted || spec.has(ADMIN) || matches!(spec.name, "auth" | "hello") {
         return; // Nobody should read a password here.
     }
     let line = line(conn, now, args);
     let monitors: Vec<ConnId> = server.monitors.iter().copied().collect();
     for id in monitors {
         if id == conn.id {
-            conn.hear_line(now, line.clone());
+            conn.push_monitor_line(now, line.clone());
         } else {
-            server.with(id, |_, other| other.hear_line(now, line.clone()));
+            server.with(id, |_, other| other.push_monitor_line(now, line.clone()));
         }
     }
 }

@@ -8,13 +8,13 @@ use state::redis::table::{CONNECTION, PUBSUB};
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Pause {
     pub until: Mono,
-    /// Only of those who write.
+    /// Only writes are paused.
     pub writes: bool,
 }
 
 impl Pause {
     /// Whether a command has to wait. Commands about connections never do, so that somebody can end it.
-    pub fn holds(&self, now: Time, spec: &Spec) -> bool {
+    pub fn delays(&self, now: Time, spec: &Spec) -> bool {
         now.mono < self.until
             && !spec.has(CONNECTION)
             && (!self.writes || spec.has(WRITE | PUBSUB) || spec.name == "exec")

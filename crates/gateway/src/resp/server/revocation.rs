@@ -24,7 +24,7 @@ pub fn must_close(conn: &Conn, server: &Server, before: &User) -> bool {
     let is_denied = |args: &[Bytes]| {
         table::find(args).is_ok_and(|spec| access::may(conn, server, spec, args).is_err())
     };
-    let lost_channel = conn.running.subscriptions.iter().any(|(kind, name)| {
+    let lost_channel = conn.ongoing.subscriptions.iter().any(|(kind, name)| {
         let command = match kind {
             Kind::Channel => "subscribe",
             Kind::Pattern => "psubscribe",
@@ -48,7 +48,7 @@ pub fn has_lost_keys(conn: &Conn, server: &Server, before: &User) -> bool {
 /// (`answered`) is left out.
 pub fn denied_requests(conn: &Conn, server: &Server, answered: Option<u64>) -> Vec<(u64, Denied)> {
     let Some(user) = server.user(&conn.state) else { return Vec::new() };
-    let waiting = conn.running.waiting.iter();
+    let waiting = conn.ongoing.waiting.iter();
     waiting
         .filter(|(seq, it)| !(answered == Some(**seq) && it.spec.has(WRITE)))
         .filter_map(|(seq, it)| Some((*seq, user.may(it.spec, &it.args, &it.bucket).err()?)))

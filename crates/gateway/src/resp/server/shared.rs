@@ -1,7 +1,7 @@
 //! `Server` owns everything that the connections of a node share, and keeps its view of the users
 //! current.
 
-use super::acl_log::{self, Refusals};
+use super::acl_log::{self, AclLog};
 use super::connections::Connections;
 use super::latency::Latency;
 use super::pause::Pause;
@@ -35,13 +35,13 @@ pub struct Server {
     pub pause: Pause,
     /// Until then at most, requests wait for users that were changed from here.
     pub users_due: Mono,
-    /// Who is told of every request.
+    /// The connections that have run MONITOR.
     pub monitors: BTreeSet<ConnId>,
     pub guard: Guard,
     /// What was written of the users from here must be read before anybody looks at them.
     pub users_ticket: u64,
     pub unreviewed: Unreviewed,
-    pub refusals: Refusals,
+    pub acl_log: AclLog,
     pub sampler: Sampler,
     /// See [`api::Gateway::take_joined`].
     pub joined: u64,
@@ -66,7 +66,7 @@ impl Server {
             monitors: BTreeSet::new(),
             users_ticket: 0,
             unreviewed: BTreeMap::new(),
-            refusals: Refusals::default(),
+            acl_log: AclLog::default(),
             joined: 0,
         }
     }
@@ -79,9 +79,9 @@ impl Server {
     ) -> Option<T> {
         self.look_up();
         let mut conn = self.conns.by_id.get_mut(&id)?.take()?;
-        let before = conn.pipeline.look();
+        let before = conn.pipeline.observable();
         let result = work(self, &mut conn);
-        if conn.pipeline.look() != before && !conn.touched {
+        if conn.pipeline.observable() != before && !conn.touched {
             conn.touched = true;
             self.conns.touched.push(id);
         }
@@ -89,7 +89,7 @@ impl Server {
         if let Some(place) = self.conns.by_id.get_mut(&id) {
             *place = Some(conn);
         }
-        self.conns.relieve(&mut self.stats);
+        self.conns.free_memory(&mut self.stats);
         Some(result)
     }
 
@@ -104,9 +104,9 @@ impl Server {
         for conn in self.conns.by_id.values_mut().filter_map(|conn| conn.as_deref_mut()) {
             if first {
                 // It came before anybody knew.
-                conn.state.known = match conn.state.proven {
+                conn.state.admitted = match conn.state.authenticated {
                     true => self.guard.is_on(&conn.state.user),
-                    false => self.guard.is_open(DEFAULT, conn.arrival.strangers),
+                    false => self.guard.is_open(DEFAULT, conn.origin.strangers),
                 };
             }
             match (before.get(&conn.state.user), self.guard.user(&conn.state.user)) {
@@ -130,7 +130,7 @@ impl Server {
         if self.guard.is_ruled() { self.guard.user(&state.user) } else { None }
     }
 
-    /// Somebody changed the users from here: who asks for them next must see that.
+    /// A client of this node has changed the users, and the next request must see the change.
     pub fn users_changed(&mut self) {
         if let Some(book) = &self.options.policy.book {
             self.users_ticket = book.read_again();
@@ -150,6 +150,6 @@ impl Server {
 
     /// Records in ACL LOG that a rule has denied a request.
     pub fn denied(&mut self, conn: &Conn, now: Time, denied: &Denied) {
-        acl_log::denied(&mut self.refusals, &mut self.stats, conn, now, denied);
+        acl_log::denied(&mut self.acl_log, &mut self.stats, conn, now, denied);
     }
 }

@@ -63,7 +63,7 @@ impl Slowlog {
         took_us: u64,
     ) {
         let is_slow = u64::try_from(self.slower_than_us).is_ok_and(|least| took_us >= least);
-        if is_slow && !conn.arrival.background {
+        if is_slow && !conn.origin.background {
             words = self.log(conn, now, spec, words, took_us);
         }
         if self.spares.len() < SPARES_MAX && words.capacity() <= WORDS_MAX {

@@ -13,7 +13,7 @@ pub struct Stats {
     pub error_codes: BTreeMap<Vec<u8>, u64>,
     pub evicted: u64,
     /// Entries that ACL LOG has had.
-    pub refusals: u64,
+    pub acl_log_entries: u64,
     /// Reads that found something, and those that did not.
     pub hits: u64,
     pub misses: u64,
