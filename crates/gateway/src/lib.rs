@@ -8,16 +8,21 @@
 //!
 //! | topic | files |
 //! | --- | --- |
-//! | the Redis commands about connections and servers | `resp/table.rs`, `resp/rows.rs` |
-//! | `MULTI` and `WATCH`; `UNDERPIN.ONCE` | `resp/multi.rs`, `resp/once.rs` |
-//! | `SCAN`, `KEYS` and `DBSIZE` | `resp/walk.rs` |
-//! | pub/sub and client-side caching | `resp/channels.rs`, `resp/tracking.rs` |
-//! | unread replies, and the limit on clients' memory | `resp/output.rs`, `resp/memory.rs` |
-//! | failures as Redis errors | `resp/errors.rs` |
-//! | slow commands | `resp/slowlog.rs`, `resp/latency.rs` |
-//! | snapshots for backups | `resp/copy.rs` |
+//! | the folders of the Redis protocol, and the path of one request | `resp/mod.rs` |
+//! | the command table, and how to add a command | `resp/table/rows.rs` |
+//! | commands about connections, the server and the cluster | `resp/commands/` |
+//! | checking and running a request | `resp/dispatch/request.rs`, `resp/dispatch/execute.rs` |
+//! | the order of a connection's requests and replies | `resp/conn/pipeline.rs` |
+//! | `MULTI` and `WATCH`; `EXEC` | `resp/commands/transaction.rs`, `resp/dispatch/exec.rs` |
+//! | `UNDERPIN.ONCE` and `LOCK.FENCED` | `resp/dispatch/wrappers.rs` |
+//! | `SCAN`, `KEYS` and `DBSIZE` | `resp/commands/scan.rs` |
+//! | pub/sub and client-side caching | `resp/conn/subscriber.rs`, `resp/conn/tracking.rs` |
+//! | unread replies, and the limit on clients' memory | `resp/reply/output.rs`, `resp/server/connections.rs` |
+//! | answers as replies, and failures as Redis errors | `resp/reply/format.rs`, `resp/reply/errors.rs` |
+//! | slow commands | `resp/server/slowlog.rs`, `resp/server/latency.rs` |
+//! | snapshots for backups | `resp/commands/snapshot.rs` |
 //! | ZooKeeper connections and four-letter words | `zookeeper/conn.rs`, `zookeeper/words.rs` |
-//! | permission checks | `resp/access.rs`, `zookeeper/access.rs` |
+//! | permission checks | `resp/server/access.rs`, `zookeeper/access.rs` |
 //! | passwords, users and the audit log | `guard.rs`, `book.rs`, `audit.rs` |
 
 pub mod accounts;
