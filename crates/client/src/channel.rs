@@ -2,8 +2,8 @@
 
 use crate::connection::{Connection, Lost, TIMEOUT, Unusable};
 use crate::{Level, Options, Value};
-use handle::Command;
-use handle::error::{Attempt, Error, split};
+use resp_client::Command;
+use resp_client::error::{Attempt, Error, split};
 use std::time::{Duration, Instant};
 
 /// A subscription to one channel. What is published while there is no connection is not heard: who

@@ -2,7 +2,7 @@
 //! thread that renews.
 
 use crate::{Client, Command, Options};
-use handle::error::Error;
+use resp_client::error::Error;
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::time::{Duration, Instant};
 use wire::resp::Value;

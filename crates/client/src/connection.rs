@@ -3,8 +3,8 @@
 use crate::level::Level;
 use crate::options::Options;
 use crate::stream::{self, SCHEME, Stream};
-use handle::Command;
-use handle::error::{Verdict, split, verdict};
+use resp_client::Command;
+use resp_client::error::{Verdict, split, verdict};
 use std::io::{ErrorKind, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::time::{Duration, Instant};

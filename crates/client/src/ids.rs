@@ -11,7 +11,7 @@
 
 use crate::{Client, Command, Options};
 use base::{Bytes, Mono};
-use handle::error::{Attempt, Error};
+use resp_client::error::{Attempt, Error};
 use protocols::snowflake::{Recipe, Run, Short, Stock, Supply, Wish};
 use std::ops::Range;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};

@@ -75,9 +75,7 @@ mod watch;
 pub use channel::Channel;
 pub use claim::{Claim, Grant, WAIT_MAX};
 pub use client::{Client, Transaction};
-/// The async calls, and the types that only they have.
-pub use handle;
-pub use handle::{Attempt, Change, Cluster, Command, Error, Range, Seen, Watched, Word};
+pub use resp_client::{Attempt, Change, Cluster, Command, Error, Range, Seen, Watched, Word};
 pub use ids::Ids;
 pub use level::Level;
 pub use lock::{Lock, Wish};
@@ -88,3 +86,9 @@ pub use sockets::connect;
 pub use stream::{Stream, secure, tls_config};
 pub use watch::Watcher;
 pub use wire::resp::Value;
+
+/// The async client with all its types, and the typed database that services use.
+pub mod handle {
+    pub use ::handle::{db, peers};
+    pub use resp_client::*;
+}

@@ -20,7 +20,7 @@
 //! ```
 
 use crate::{Claim, Options};
-use handle::error::Error;
+use resp_client::error::Error;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError};

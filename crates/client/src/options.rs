@@ -1,7 +1,7 @@
 //! What can be set about a client.
 
 use crate::level::Level;
-use handle::Command;
+use resp_client::Command;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use std::path::PathBuf;

@@ -4,7 +4,7 @@ use crate::connection::{CLOSED, describe};
 use crate::options::Options;
 use crate::stream::{self, SCHEME};
 use bytes::{Buf, Bytes};
-use handle::{Cluster, Later, Line, Settings, World};
+use resp_client::{Cluster, Later, Line, Settings, World};
 use std::collections::VecDeque;
 use std::hash::{BuildHasher, RandomState};
 use std::io;

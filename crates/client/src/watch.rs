@@ -1,8 +1,8 @@
 //! Changes of keys, as they happen.
 
 use crate::{Client, Options};
-use handle::Error;
-use handle::watch::{ROUND, Seen, Watched};
+use resp_client::Error;
+use resp_client::watch::{ROUND, Seen, Watched};
 use std::time::{Duration, Instant};
 
 /// Tells what changes among some keys: each change once and in order, also after a node has died.

@@ -1,6 +1,6 @@
 //! Which keys are read together.
 
-use crate::command::Word;
+use crate::word::Word;
 use base::KeyRange;
 use bytes::Bytes;
 
@@ -11,7 +11,7 @@ use bytes::Bytes;
 pub struct Range {
     pub(crate) keys: KeyRange,
     /// What all of them begin with: a transaction depends on every key that does.
-    pub(crate) prefix: Bytes,
+    prefix: Bytes,
     pub(crate) limit: usize,
     pub(crate) reverse: bool,
 }
@@ -53,7 +53,7 @@ impl Range {
 
     /// The same keys in descending order, so that a limit keeps the greatest. A
     /// [`Database`](crate::db::Database) may need some dozens of requests to find the end of a
-    /// large range, and a [`Cluster`](crate::Cluster) reads all of it.
+    /// large range, and the SDK's `Cluster` reads all of it.
     #[must_use]
     pub fn reverse(self) -> Range {
         Range { reverse: true, ..self }
@@ -65,8 +65,28 @@ impl Range {
         Range { limit, ..self }
     }
 
+    /// The bounds of its keys.
+    pub fn keys(&self) -> &KeyRange {
+        &self.keys
+    }
+
+    /// The prefix that all its keys share.
+    pub fn common_prefix(&self) -> &Bytes {
+        &self.prefix
+    }
+
+    /// Its [limit](Range::limit), or `usize::MAX` if it has none.
+    pub fn entries_max(&self) -> usize {
+        self.limit
+    }
+
+    /// Whether it is read in descending order.
+    pub fn is_reverse(&self) -> bool {
+        self.reverse
+    }
+
     /// Applies the direction and the limit to entries in ascending order.
-    pub(crate) fn select<T>(&self, ascending: impl DoubleEndedIterator<Item = T>) -> Vec<T> {
+    pub fn select<T>(&self, ascending: impl DoubleEndedIterator<Item = T>) -> Vec<T> {
         match self.reverse {
             true => ascending.rev().take(self.limit).collect(),
             false => ascending.take(self.limit).collect(),

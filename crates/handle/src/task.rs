@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
-/// What was [spawned](crate::Cluster::spawn). Awaiting it gives its result, and panics if it did.
+/// What was [spawned](crate::db::Database::spawn). Awaiting it gives its result, and panics if it did.
 /// Dropping it lets it run on.
 #[derive(Debug)]
 pub struct Task<T>(Arc<Mutex<State<T>>>);
@@ -21,7 +21,8 @@ struct State<T> {
 struct Running<T>(Arc<Mutex<State<T>>>);
 
 impl<T: Send + 'static> Task<T> {
-    pub(crate) fn spawn(
+    /// Runs `work` as a task of `world`.
+    pub fn spawn(
         world: &dyn World,
         work: impl Future<Output = T> + Send + 'static,
     ) -> Task<T> {
@@ -73,6 +74,6 @@ impl<T> Drop for Running<T> {
 }
 
 /// What tasks share stays usable when one of them has panicked.
-pub(crate) fn locked<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
+pub fn locked<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
     shared.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -41,7 +41,7 @@ pub trait Line: Send {
 }
 
 /// What `work` comes to, unless the world's time reaches `deadline` before.
-pub(crate) async fn until<T>(
+pub async fn until<T>(
     world: &dyn World,
     deadline: Duration,
     work: impl Future<Output = T>,

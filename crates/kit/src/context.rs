@@ -188,7 +188,7 @@ impl Context {
     /// Connections to this node's Redis gateway that are logged in as the caller and pass no socket.
     /// The user's rules and the audit log apply to them as to any Redis client.
     ///
-    /// `handle::Cluster::new(world, settings)` pools them, and `world.connect(0)` opens one. Replies
+    /// `resp_client::Cluster::new(world, settings)` pools them, and `world.connect(0)` opens one. Replies
     /// and messages queue up without a limit until they are read, so keep reading a subscription.
     pub fn redis(&self, caller: &Caller) -> Arc<dyn World> {
         self.host.redis(caller)

@@ -35,14 +35,19 @@ mod verifier;
 
 pub use caller::{Caller, Connection, Credentials, Denied};
 pub use context::{Context, Host, Settings};
-pub use handle;
-pub use handle::peers::{Address, CallError, Node, Peers};
+pub use ::handle::peers::{Address, CallError, Node, Peers};
 pub use service::{
     Action, Drain, GRPC, Listener, Preamble, Service, Setting, SettingKind, Started, Stream,
     StreamHandler, Tab,
 };
 pub use users::{AccessKey, User, UserChange, UserError, Users};
 pub use verifier::{SCRAM_ITERATIONS, Scram, Verifier, Verifiers};
+
+/// The typed database and calls between nodes, and the RESP client for [`Context::redis`].
+pub mod handle {
+    pub use ::handle::{db, peers};
+    pub use resp_client::*;
+}
 
 /// Marks a request that a service sends to an address that a client chose. Every node's HTTP and
 /// gRPC listeners refuse such requests, under whichever name or proxy they arrive.

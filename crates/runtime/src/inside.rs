@@ -4,7 +4,8 @@
 use crate::clock::entropy_u64;
 use crate::cluster::{Cluster, Command};
 use base::{Bytes, ConnId};
-use handle::{Later, Line, Settings, World};
+use handle::{Later, Line, World};
+use resp_client::Settings;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -17,8 +18,8 @@ const GONE: &str = "the node has stopped";
 impl Cluster {
     /// The cluster as a database: `get`, `range`, `watch`, `transact`. `gateway` is the number of the
     /// listener for Redis clients. Tasks and timers are those of the tokio runtime in which it is called.
-    pub fn handle(&self, gateway: usize, settings: Settings) -> handle::Cluster {
-        handle::Cluster::new(self.world(gateway, None), settings)
+    pub fn handle(&self, gateway: usize, settings: Settings) -> resp_client::Cluster {
+        resp_client::Cluster::new(self.world(gateway, None), settings)
     }
 
     /// The world of such a handle. The gateway is told that each of its connections is `visitor`'s.

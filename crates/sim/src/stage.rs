@@ -4,7 +4,8 @@
 use api::{Call, Reply};
 use base::{Bytes, ConnId, Failure, NotDone, Random};
 use handle::db::Database;
-use handle::{Cluster, Later, Line, Settings, World};
+use handle::{Later, Line, World};
+use resp_client::{Cluster, Settings};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::future::{poll_fn, ready};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -10,7 +10,7 @@
 //! the same last seat. Each step knows by its key that it was done, and may be repeated after an unknown
 //! outcome.
 
-use handle::{Bytes, Cluster, Error, Range};
+use resp_client::{Bytes, Cluster, Error, Range};
 
 /// How many may sit at a time.
 pub const SEATS: usize = 2;

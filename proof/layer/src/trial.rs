@@ -6,7 +6,7 @@
 //! - The watcher sees each number once and in order, unless it is told that it missed some.
 
 use crate::office::{self, SEATS, Step};
-use handle::{Bytes, Cluster, Error, Range, Watch, Watched};
+use resp_client::{Bytes, Cluster, Error, Range, Watch, Watched};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;

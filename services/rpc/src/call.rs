@@ -4,7 +4,7 @@ use crate::error::{Error, Result, check};
 use crate::gateway::{Connection, Profile};
 use crate::proto::RequestId;
 use crate::{Server, reply, request_ids};
-use handle::{Command, Value};
+use resp_client::{Command, Value};
 use kit::Caller;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -153,8 +153,8 @@ impl Call {
 /// The text of an error reply that is about the cluster or the user, and not about the command.
 fn failure(reply: &Value) -> Option<&str> {
     let Value::Error(text) = reply else { return None };
-    let word = handle::error::split(text).0;
-    let refused = handle::error::verdict(word) == handle::error::Verdict::Refused;
+    let word = resp_client::error::split(text).0;
+    let refused = resp_client::error::verdict(word) == resp_client::error::Verdict::Refused;
     (word == "OOM" || !refused && !text.ends_with(FORGOTTEN)).then_some(text)
 }
 

@@ -5,7 +5,7 @@
 //! and has no request id gets `UNKNOWN`, which nothing retries by default.
 
 use crate::proto::Method;
-use handle::Value;
+use resp_client::Value;
 use kit::Denied;
 use tonic::Code;
 
@@ -81,7 +81,7 @@ impl Error {
 
     /// Translates an error reply of the Redis gateway.
     pub fn from_reply(text: &str) -> Error {
-        let (word, message) = handle::error::split(text);
+        let (word, message) = resp_client::error::split(text);
         let code = match word {
             "TRYAGAIN" | "CLUSTERDOWN" | "LOADING" | "BUSY" => Code::Unavailable,
             "NOAUTH" | "WRONGPASS" => Code::Unauthenticated,

@@ -1,10 +1,11 @@
 //! Connections to this node's Redis gateway. They are in-process and logged in as the caller.
 //!
-//! `handle::Cluster` cannot serve here: a call chooses its own consistency level and token, which
+//! `resp_client::Cluster` cannot serve here: a call chooses its own consistency level and token, which
 //! belong to a connection, and it must see each error reply in order to choose a status code.
 
 use crate::error::{Error, Result};
-use handle::{Command, Line, Value};
+use handle::Line;
+use resp_client::{Command, Value};
 use kit::{Caller, Context};
 use std::collections::BTreeMap;
 use std::future::poll_fn;

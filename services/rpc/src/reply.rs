@@ -3,7 +3,7 @@
 use crate::error::{Error, Result};
 use crate::proto::{self, value::Kind};
 use bytes::Bytes;
-use handle::Value;
+use resp_client::Value;
 
 pub fn integer(reply: &Value) -> Result<i64> {
     reply.integer().ok_or_else(Error::unexpected_reply)

@@ -20,6 +20,7 @@ pub const PURE: &[&str] = &[
     "sim",
     "partition",
     "handle",
+    "resp-client",
     "adapter",
 ];
 

@@ -1,7 +1,7 @@
 //! What one client has seen, handed to another.
 
 use super::Client;
-use handle::{Command, Error};
+use resp_client::{Command, Error};
 
 impl Client {
     /// What this client has seen, as a word for another one to [follow](Client::follow): in a message, a

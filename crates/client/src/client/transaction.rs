@@ -2,9 +2,9 @@
 
 use super::Client;
 use bytes::Bytes;
-use handle::error::{Error, Failure};
-use handle::steps::{self, Answers, Ask, End, Values};
-use handle::{Command, Range, Word};
+use resp_client::error::{Error, Failure};
+use resp_client::steps::{self, Answers, Ask, End, Values};
+use resp_client::{Command, Range, Word};
 use std::task::{Context, Poll, Waker};
 use std::thread::sleep;
 use std::time::{Duration, Instant};

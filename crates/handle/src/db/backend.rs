@@ -4,7 +4,7 @@
 //! so they are the same code on every backend.
 
 use super::{Bucket, Change, Error, Version, Versioned};
-use crate::command::Word;
+use crate::word::Word;
 use crate::world::Later;
 use base::KeyRange;
 use bytes::Bytes;

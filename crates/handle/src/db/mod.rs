@@ -48,8 +48,8 @@ pub use memory::Memory;
 pub use transaction::Transaction;
 pub use watch::{Change, Watch};
 
-use crate::command::Word;
-use crate::pool::Tries;
+use crate::word::Word;
+use crate::backoff::Tries;
 use crate::task::{Task, locked};
 use crate::world::{Later, Pending, World, until};
 use bytes::Bytes;

@@ -5,8 +5,8 @@
 //! read-modify-write of one key is therefore one read request and one commit.
 
 use super::{Bucket, Commit, Database, Error, Range, RangeRead, Version, Versioned, Write};
-use crate::command::Word;
-use crate::pool::Tries;
+use crate::word::Word;
+use crate::backoff::Tries;
 use crate::task::locked;
 use crate::world::Pending;
 use bytes::Bytes;

@@ -42,7 +42,7 @@ pub trait Remote {
     fn has_bucket(&self, bucket: &handle::db::Bucket) -> Result<bool, Failed>;
 
     /// An async Redis client with the user's login. Use it inside a tokio runtime.
-    fn redis(&self) -> Result<handle::Cluster, Failed>;
+    fn redis(&self) -> Result<resp_client::Cluster, Failed>;
 }
 
 /// Blocking HTTP requests with the user's login, from any number of threads. Connections are kept

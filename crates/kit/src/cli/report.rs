@@ -7,7 +7,7 @@
 //!   help   is a node running there? `underpin dev` starts a cluster on this machine
 //! ```
 
-use handle::Attempt;
+use resp_client::Attempt;
 use std::io::{IsTerminal, Write};
 
 /// Exit codes; `underpin --help` explains them.
@@ -89,8 +89,8 @@ impl Failed {
     }
 
     /// What a client's call came to.
-    pub fn call(error: handle::Error) -> Failed {
-        use handle::Error;
+    pub fn call(error: resp_client::Error) -> Failed {
+        use resp_client::Error;
         match error {
             Error::NotDone { tried, timeout } => not_done(&tried, timeout),
             Error::Unknown { sent_to, reason, tried } => {

@@ -3,7 +3,8 @@
 #![allow(clippy::print_stdout)]
 
 use ::layer::trial::{self, Tally};
-use handle::{Cluster, Later};
+use handle::Later;
+use resp_client::Cluster;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use underpin_sim::script::Script;
@@ -59,10 +60,10 @@ fn a_guest_who_counts_the_seats_outside_its_transaction_is_found() {
             let seats = cluster.range(&handle::Range::prefix("seat:")).await;
             if seats.is_ok_and(|seats| seats.len() < ::layer::office::SEATS) {
                 drop(
-                    cluster.call(&handle::Command::write(["SET", "seat:careless", "taken"])).await,
+                    cluster.call(&resp_client::Command::write(["SET", "seat:careless", "taken"])).await,
                 );
             }
-            drop(cluster.call(&handle::Command::write(["DEL", "seat:careless"])).await);
+            drop(cluster.call(&resp_client::Command::write(["DEL", "seat:careless"])).await);
             cluster.sleep(Duration::from_millis(20)).await;
             if cluster.now().as_secs() >= SECONDS - 1 {
                 return;

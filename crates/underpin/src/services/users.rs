@@ -3,7 +3,8 @@
 use super::host::{Access, LOGIN_MAX, LOGIN_POLL, SharedAccounts, redis_world, strangers};
 use crate::users::seal;
 use base::Bytes;
-use handle::{Command, Later, Value};
+use handle::Later;
+use resp_client::{Command, Value};
 use kit::{
     AccessKey, Caller, Connection, Denied, User, UserChange, UserError, Verifier, Verifiers,
 };
@@ -61,12 +62,12 @@ impl NodeUsers {
         let world = redis_world(&self.0.node, &caller);
         // Hashing a new password is slow on purpose, and slower on a busy node.
         let timeout = std::time::Duration::from_secs(60);
-        let redis = handle::Cluster::new(world, handle::Settings { timeout, ..<_>::default() });
+        let redis = resp_client::Cluster::new(world, resp_client::Settings { timeout, ..<_>::default() });
         let answer =
             redis.call(&Command::repeatable(words)).await.map_err(|error| match error {
-                handle::Error::Denied { .. } => UserError::Denied,
-                handle::Error::Refused { code, .. } if code == "NOPERM" => UserError::Denied,
-                handle::Error::Refused { message, .. } => UserError::Refused(message),
+                resp_client::Error::Denied { .. } => UserError::Denied,
+                resp_client::Error::Refused { code, .. } if code == "NOPERM" => UserError::Denied,
+                resp_client::Error::Refused { message, .. } => UserError::Refused(message),
                 error => UserError::Unavailable(error.to_string()),
             })?;
         if let Some(book) = &self.0.access.policy.book {

@@ -9,7 +9,7 @@ use crate::proto::{
     QueuePushRequest, SizeRequest, SizeResponse,
 };
 use crate::{limits, reply};
-use handle::{Command, Watched};
+use resp_client::{Command, Watched};
 use std::time::Duration;
 use tokio::time::Instant;
 

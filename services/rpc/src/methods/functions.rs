@@ -9,7 +9,7 @@ use crate::proto::{
     ListLibrariesResponse, StoredFunction,
 };
 use crate::reply;
-use handle::{Command, Value};
+use resp_client::{Command, Value};
 use tonic::Code;
 
 pub async fn deploy(call: &Call, request: DeployLibraryRequest) -> Result<DeployLibraryResponse> {

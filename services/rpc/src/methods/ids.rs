@@ -4,7 +4,7 @@ use crate::call::Call;
 use crate::error::Result;
 use crate::proto::{NextIdsRequest, NextIdsResponse};
 use crate::{limits, reply};
-use handle::Command;
+use resp_client::Command;
 
 pub async fn next(call: &Call, request: NextIdsRequest) -> Result<NextIdsResponse> {
     let namespace = if request.name.is_empty() { "default" } else { &request.name };

@@ -7,7 +7,7 @@ use crate::proto::{
     PutRequest, PutResponse,
 };
 use crate::{limits, reply};
-use handle::{Command, Value};
+use resp_client::{Command, Value};
 
 pub async fn get(call: &Call, request: GetRequest) -> Result<GetResponse> {
     let command = Command::read(["UNDERPIN.GET"]).word(request.key.clone());

@@ -11,7 +11,7 @@ use crate::proto::{
     ReleaseLockRequest, ReleaseResponse, RenewLockRequest, RenewResponse,
 };
 use crate::reply;
-use handle::{Command, Value};
+use resp_client::{Command, Value};
 
 const LEASE_MS_MAX: i64 = 86_400_000;
 

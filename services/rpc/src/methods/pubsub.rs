@@ -7,7 +7,7 @@ use crate::limits::PAGE_BYTES;
 use crate::proto::{Message, PublishRequest, PublishResponse, SubscribeRequest, SubscribeResponse};
 use crate::reply;
 use futures_util::{Stream, stream};
-use handle::{Command, Value};
+use resp_client::{Command, Value};
 use prost::Message as _;
 use std::collections::VecDeque;
 use tokio::sync::mpsc;

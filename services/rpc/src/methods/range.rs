@@ -6,7 +6,7 @@ use crate::limits::{self, PAGE_BYTES};
 use crate::proto::{RangeRequest, RangeResponse};
 use crate::reply;
 use bytes::Bytes;
-use handle::{Command, Value};
+use resp_client::{Command, Value};
 use prost::Message;
 
 const LIMIT_DEFAULT: usize = 1_000;

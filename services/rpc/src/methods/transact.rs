@@ -11,7 +11,8 @@ use crate::proto::condition::Expected;
 use crate::proto::{Condition, Entry, TransactRequest, TransactResponse, Write};
 use crate::{limits, reply};
 use bytes::Bytes;
-use handle::{Command, Word};
+use handle::Word;
+use resp_client::Command;
 
 const SCRIPT: Bytes = Bytes::from_static(include_bytes!("transact.lua"));
 const STEPS_MAX: usize = 10_000;

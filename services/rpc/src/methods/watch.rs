@@ -7,7 +7,7 @@ use crate::call::Call;
 use crate::error::{Error, Result};
 use crate::proto::{Event, WatchRequest, WatchResponse};
 use futures_util::{Stream, stream};
-use handle::{Change, Seen, Watched};
+use resp_client::{Change, Seen, Watched};
 use std::time::Duration;
 
 /// How long one poll waits. After each poll, an idle watch reports its new cursor, so that it can

@@ -6,7 +6,7 @@ use crate::error::{Error, Outcome, Result};
 use crate::{proto, reply};
 use bytes::Bytes;
 use handle::db::{self, Database, Version, Write};
-use handle::{Command, Value};
+use resp_client::{Command, Value};
 use prost::Message;
 use std::time::Duration;
 use xxhash_rust::xxh3::xxh3_64;

@@ -18,7 +18,7 @@ use crate::limits;
 use crate::proto::RequestId;
 use bytes::Bytes;
 use handle::db::{self, Bucket};
-use handle::{Command, Value};
+use resp_client::{Command, Value};
 use kit::restore::{Mixed, Role, Rule};
 use std::time::Duration;
 use tonic::Code;

@@ -10,7 +10,7 @@ use crate::error::{Error, Result};
 use crate::reply;
 use bytes::Bytes;
 use handle::db::{self, Version, Write};
-use handle::{Command, Value};
+use resp_client::{Command, Value};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

@@ -126,7 +126,7 @@ impl Session {
         if !consistency.is_empty() || !token.is_empty() {
             // This checks both, and merges the token with what the connection has seen.
             let given = Some(token).filter(|token| !token.is_empty());
-            let merge = handle::Command::read(["UNDERPIN.TOKEN".into()].into_iter().chain(given));
+            let merge = resp_client::Command::read(["UNDERPIN.TOKEN".into()].into_iter().chain(given));
             self.token = crate::reply::text(&call.run("", merge).await?);
         }
         self.consistency = consistency;

@@ -2,8 +2,7 @@
 
 use crate::command::Command;
 use crate::error::{Attempt, Error, Failure, Verdict, split, verdict};
-use crate::task::locked;
-use crate::world::{Line, World, until};
+use handle::{Line, Tries, World, locked, until};
 use std::future::poll_fn;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Waker};
@@ -12,9 +11,6 @@ use wire::resp::{Replies, Value};
 
 /// Connections that are kept while nobody needs them.
 const IDLE_MAX: usize = 64;
-/// The longest pause before the second try, and before any.
-const PAUSE_FIRST: Duration = Duration::from_millis(2);
-const PAUSE_MAX: Duration = Duration::from_millis(200);
 
 /// How a handle behaves.
 #[derive(Clone, Debug)]
@@ -62,38 +58,6 @@ pub(crate) struct Conn {
     line: Box<dyn Line>,
     endpoint: usize,
     received: Replies,
-}
-
-/// The time that one call has for its tries.
-pub(crate) struct Tries<'a> {
-    world: &'a dyn World,
-    pub deadline: Duration,
-    pause: Duration,
-}
-
-impl<'a> Tries<'a> {
-    /// For a call that begins now.
-    pub fn new(world: &'a dyn World, timeout: Duration) -> Tries<'a> {
-        Tries { world, deadline: world.now().saturating_add(timeout), pause: PAUSE_FIRST }
-    }
-
-    /// The time until the deadline.
-    pub fn time_left(&self) -> Duration {
-        self.deadline.saturating_sub(self.world.now())
-    }
-
-    /// Waits before the next try, if there is time for one. The pause is drawn, so that those who were in
-    /// each other's way do not meet again.
-    pub async fn again(&mut self) -> bool {
-        let half = self.pause / 2;
-        let pause = half + Duration::from_nanos(self.world.random() % half.as_nanos() as u64);
-        self.pause = (self.pause * 2).min(PAUSE_MAX);
-        if self.world.now() + pause >= self.deadline {
-            return false;
-        }
-        self.world.sleep(pause).await;
-        true
-    }
 }
 
 impl Pool {

@@ -3,13 +3,12 @@
 //! A try has a connection to itself, since the node remembers there what was read. Its work owns it,
 //! which lets that be any `async move` block, and hands it back by dropping it.
 
-use crate::command::{Command, Word};
+use crate::command::Command;
 use crate::error::{Error, Failure};
 use crate::pool::{Conn, Pool};
-use crate::range::Range;
 use crate::steps::{self, Answers, Ask, End, Values};
-use crate::task::locked;
 use bytes::Bytes;
+use handle::{Range, Word, locked};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -60,11 +59,11 @@ impl Transaction {
     /// counts as read, also one that is yet to be made.
     pub async fn range(&mut self, range: &Range) -> Result<Vec<(Bytes, Bytes)>, Error> {
         let state = self.state();
-        let own = state.written.range(range.keys.start.clone()..);
-        let own = own.take_while(|(key, _)| range.keys.contains(key));
+        let own = state.written.range(range.keys().start.clone()..);
+        let own = own.take_while(|(key, _)| range.keys().contains(key));
         let own: Values = own.map(|(key, value)| (key.clone(), value.clone())).collect();
         // Each of its own may take one away.
-        let wider = range.clone().limit(range.limit.saturating_add(own.len()));
+        let wider = range.clone().limit(range.entries_max().saturating_add(own.len()));
         let mut all = BTreeMap::from_iter(steps::range(state, &wider, true).await?);
         for (key, value) in own {
             match value {

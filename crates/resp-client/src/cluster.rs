@@ -1,15 +1,13 @@
 //! The handle itself.
 
-use crate::command::{Command, Word};
+use crate::command::Command;
 use crate::error::Error;
 use crate::pool::{Pool, Settings};
-use crate::range::Range;
 use crate::steps;
-use crate::task::Task;
 use crate::transaction::{self, Transaction};
 use crate::watch::{Watch, Watched};
-use crate::world::{World, until};
 use bytes::Bytes;
+use handle::{Range, Task, Word, World, until};
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;

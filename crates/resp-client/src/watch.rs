@@ -1,9 +1,10 @@
 //! Changes of keys, as they happen.
 
-use crate::command::{Command, Word};
+use crate::command::Command;
 use crate::error::Error;
 use crate::pool::Pool;
 use bytes::Bytes;
+use handle::{Word};
 use std::sync::Arc;
 use std::time::Duration;
 use wire::resp::Value;

@@ -1,7 +1,8 @@
 //! One request: its words, and whether sending it twice is harmless.
 
 use crate::error::Error;
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
+use handle::Word;
 
 /// Commands after which a connection is not what the next one to use it expects.
 const OF_CONNECTIONS: &[&str] = &[
@@ -28,41 +29,6 @@ const OF_CONNECTIONS: &[&str] = &[
     "UNWATCH",
     "WATCH",
 ];
-
-/// A word of a command: text or bytes, lent or given. What is given is not copied.
-pub trait Word {
-    /// Its bytes.
-    fn into_bytes(self) -> Bytes;
-}
-
-macro_rules! given {
-    ($($kind:ty),*) => {
-        $(impl Word for $kind {
-            fn into_bytes(self) -> Bytes {
-                self.into()
-            }
-        })*
-    };
-}
-
-macro_rules! lent {
-    ($($kind:ty),*) => {
-        $(impl Word for &$kind {
-            fn into_bytes(self) -> Bytes {
-                Bytes::copy_from_slice(self.as_ref())
-            }
-        })*
-    };
-}
-
-given!(Bytes, BytesMut, Vec<u8>, String, Box<[u8]>);
-lent!(str, [u8], Vec<u8>, String, Bytes);
-
-impl<const N: usize> Word for &[u8; N] {
-    fn into_bytes(self) -> Bytes {
-        Bytes::copy_from_slice(self)
-    }
-}
 
 /// A request as RESP has it, an array of byte strings.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -5,8 +5,9 @@
 
 use crate::command::Command;
 use crate::error::{Error, Failure};
-use crate::range::Range;
+use base::KeyRange;
 use bytes::Bytes;
+use handle::{Range};
 use std::collections::BTreeMap;
 use wire::resp::Value;
 
@@ -67,21 +68,21 @@ pub async fn range(
     range: &Range,
     guarded: bool,
 ) -> Result<Vec<(Bytes, Bytes)>, Error> {
-    let limit = if range.reverse { usize::MAX } else { range.limit };
-    let (mut all, mut left) = (Vec::new(), range.clone().limit(limit));
+    let limit = if range.is_reverse() { usize::MAX } else { range.entries_max() };
+    let (mut all, mut keys) = (Vec::new(), range.keys().clone());
     if guarded {
-        last(on, &[guard(&range.prefix)]).await?;
+        last(on, &[guard(range.common_prefix())]).await?;
     }
-    while left.limit > 0 && !left.keys.is_empty() {
-        let (names, next) = page(on, &left).await?;
+    while all.len() < limit && !keys.is_empty() {
+        let (names, next) = page(on, &keys, range.common_prefix(), limit - all.len()).await?;
         let mut names = &names[..];
-        while left.limit > 0 && !names.is_empty() {
-            let (some, rest) = names.split_at(names.len().min(left.limit).min(KEYS_AT_ONCE));
+        while all.len() < limit && !names.is_empty() {
+            let (some, rest) = names.split_at(names.len().min(limit - all.len()).min(KEYS_AT_ONCE));
             all.extend(strings(on, some, guarded).await?);
-            (names, left.limit) = (rest, limit - all.len());
+            names = rest;
         }
         let Some(next) = next else { break };
-        left.keys.start = next;
+        keys.start = next;
     }
     Ok(range.select(all.into_iter()))
 }
@@ -149,10 +150,10 @@ pub fn conflict() -> Error {
 }
 
 /// The first keys of a range in order, and where it goes on.
-async fn page(on: &mut impl Ask, range: &Range) -> Result<(Vec<Bytes>, Option<Bytes>), Error> {
-    let start = [b"[", &range.keys.start[..]].concat();
-    let end = range.keys.end.as_ref().map_or(b"+".to_vec(), |end| [b"(", &end[..]].concat());
-    let count = range.limit.min(KEYS_AT_ONCE).to_string();
+async fn page(on: &mut impl Ask, keys: &KeyRange, prefix: &[u8], limit: usize) -> Result<(Vec<Bytes>, Option<Bytes>), Error> {
+    let start = [b"[", &keys.start[..]].concat();
+    let end = keys.end.as_ref().map_or(b"+".to_vec(), |end| [b"(", &end[..]].concat());
+    let count = limit.min(KEYS_AT_ONCE).to_string();
     let ordered = Command::read(["UNDERPIN.RANGE"]).word(start).word(end).word("COUNT").word(count);
     if let Some(Ok(answer)) = on.ask(&[ordered]).await?.pop() {
         let Some([next, names]) = answer.items() else {
@@ -162,8 +163,8 @@ async fn page(on: &mut impl Ask, range: &Range) -> Result<(Vec<Bytes>, Option<By
         return Ok((sorted(names), next.map(Bytes::copy_from_slice)));
     }
     // The keys of this bucket lie in no order.
-    let mut names = sorted(&last(on, &[walk(&range.prefix)]).await?);
-    names.retain(|name| range.keys.contains(name));
+    let mut names = sorted(&last(on, &[walk(prefix)]).await?);
+    names.retain(|name| keys.contains(name));
     Ok((names, None))
 }
 
