@@ -32,8 +32,8 @@
 //!
 //! What is not simulated: bytes on the wire between nodes (frames and handshake are `wire::peer`'s
 //! own tests), the runtime's queues, nodes that are removed. Real tables (`lsm-tree`) can be
-//! kept beside the model's: [`run_beside`]. Disks are damaged and lost, and their nodes replaced, within
-//! what is promised or beyond it: see `world::atlas`; they become full, see `world::room`. [`marks`]
+//! kept beside the model's: [`run_with_real_tables`]. Disks are damaged and lost, and their nodes replaced, within
+//! what is promised or beyond it: see `world::fault_budget`; they become full, see `world::full_disks`. [`marks`]
 //! says what a run has seen of all that.
 //!
 //! # Where things are
@@ -44,34 +44,34 @@
 //! | checkers for serializability and consistency levels | `check/serial.rs`, `check/levels.rs` |
 //! | pipelining clients, and connections that break | `workload/pipeline.rs`, `world/wires.rs` |
 //! | clusters that grow | `world/growth.rs` |
-//! | faults aimed at one step of a transaction or a split | `world/ambush.rs` |
-//! | the real LSM tree compared with the simulated one | `world/beside.rs` |
-//! | the handle inside the simulator | `stage.rs` |
+//! | faults aimed at one step of a transaction or a split | `world/targeted_faults.rs` |
+//! | the real LSM tree compared with the simulated one | `world/real_tables.rs` |
+//! | the handle inside the simulator | `executor.rs` |
 //! | shrinking a failing seed to a script | `shrink.rs`, `script/` |
 
 pub mod check;
 mod clock;
-mod deed;
+mod action;
 pub mod ids;
-pub mod judge;
+pub mod violation;
 pub mod marks;
-pub mod moods;
+pub mod scenarios;
 pub mod mutant;
 pub mod profile;
 pub mod raft;
 mod rerun;
 pub mod script;
 pub mod shrink;
-mod stage;
+mod executor;
 mod trace;
 pub mod workload;
 mod world;
 
-use stage::Program;
-pub use stage::{Layer, Service};
+use executor::Program;
+pub use executor::{Layer, Service};
 pub use world::{RealTables, Totals, has_trees};
 
-use judge::{Judge, Violation, panicked};
+use violation::{Checker, Violation, panicked};
 use mutant::Mutant;
 use script::Script;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -89,7 +89,7 @@ pub struct Run {
     pub seconds: u64,
     /// A bug to put in.
     pub mutant: Option<Mutant>,
-    /// Whether more may go wrong than is promised to be stood; see `world::atlas`.
+    /// Whether more may go wrong than is promised to be stood; see `world::fault_budget`.
     pub beyond: bool,
     /// Whether the observer of all logs looks on; without it only clients judge.
     pub watched: bool,
@@ -110,7 +110,7 @@ pub struct Report {
     /// What was violated.
     pub violation: Option<String>,
     /// Who says so.
-    pub judge: Option<Judge>,
+    pub checker: Option<Checker>,
     /// The last events, if something was.
     pub tail: Vec<String>,
     /// Over every event.
@@ -125,7 +125,7 @@ impl Report {
     /// What was violated, and who says so.
     pub fn finding(&self) -> Option<Violation> {
         let what = self.violation.clone()?;
-        Some(Violation { judge: self.judge?, what })
+        Some(Violation { checker: self.checker?, what })
     }
 }
 
@@ -139,7 +139,7 @@ pub fn run(run: Run, reader: Option<&mut dyn FnMut(&str)>) -> Report {
 
 /// The same with real tables beside the model's, whose answers must not differ. Within what is
 /// promised only: no old image of a disk comes back.
-pub fn run_beside(
+pub fn run_with_real_tables(
     run: Run,
     real: Rc<dyn RealTables>,
     reader: Option<&mut dyn FnMut(&str)>,
@@ -194,11 +194,11 @@ fn play(setup: &Setup<'_>, reader: Option<&mut dyn FnMut(&str)>) -> Report {
     // A panic of an assertion inside a node is a finding like any other; the world is not used after
     // it but for its trace.
     let ended = catch_unwind(AssertUnwindSafe(|| world.run(fault_ns)));
-    let (judge, violation) = match ended {
-        Ok(violation) => (violation.is_some().then_some(world.judge), violation),
-        Err(panic) => (Some(Judge::Assertion), Some(panicked(&*panic))),
+    let (checker, violation) = match ended {
+        Ok(violation) => (violation.is_some().then_some(world.checker), violation),
+        Err(panic) => (Some(Checker::Assertion), Some(panicked(&*panic))),
     };
     let tail = if violation.is_some() { world.trace.tail(TAIL) } else { Vec::new() };
     let (hash, totals, script) = (world.trace.hash(), world.totals.clone(), world.script());
-    Report { seed: setup.seed, violation, judge, tail, hash, totals, script }
+    Report { seed: setup.seed, violation, checker, tail, hash, totals, script }
 }

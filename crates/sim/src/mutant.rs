@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use storage::wal::Record;
 
 /// What the gateway puts behind a read, so that it takes its place among the writes before it.
-fn is_no_deed(op: &Op) -> bool {
+fn is_no_action(op: &Op) -> bool {
     matches!(op, Op::Delete(keys) if keys.is_empty())
 }
 
@@ -160,7 +160,7 @@ impl Mutant {
             FromConn::Request(mut request) if self == Mutant::OvertakesWrites => {
                 if let Call::Kv(batch) = &mut request.call
                     && batch.ops.len() > 1
-                    && is_no_deed(&batch.ops[batch.ops.len() - 1].1)
+                    && is_no_action(&batch.ops[batch.ops.len() - 1].1)
                 {
                     batch.ops.pop();
                 }

@@ -167,7 +167,7 @@ pub struct Profile {
     /// Largest padding of a value.
     pub value_bytes_max: u64,
     /// What else is unusual about it.
-    pub moods: Moods,
+    pub scenarios: Scenarios,
 }
 
 fn log_between(random: &mut Random, low: u64, high: u64) -> u64 {
@@ -178,7 +178,7 @@ fn log_between(random: &mut Random, low: u64, high: u64) -> u64 {
 
 /// What moods add; an average world has none of it.
 #[derive(Clone, Debug)]
-pub struct Moods {
+pub struct Scenarios {
     /// Of a hundred new leaders so many are cornered, half of them at once.
     pub cornered: u64,
     /// The others within this.
@@ -189,9 +189,9 @@ pub struct Moods {
     pub slow_tables: u64,
 }
 
-impl Default for Moods {
-    fn default() -> Moods {
-        Moods { cornered: 0, cornered_ns: SECOND, corner_ns_max: SECOND, slow_tables: 1 }
+impl Default for Scenarios {
+    fn default() -> Scenarios {
+        Scenarios { cornered: 0, cornered_ns: SECOND, corner_ns_max: SECOND, slow_tables: 1 }
     }
 }
 
@@ -233,7 +233,7 @@ impl Profile {
             think_ns_max: log_between(random, 30 * MILLISECOND, 600 * MILLISECOND),
             patience_ns: log_between(random, 200 * MILLISECOND, 6 * SECOND),
             value_bytes_max: log_between(random, 1, 1024),
-            moods: Moods::default(),
+            scenarios: Scenarios::default(),
             options,
         };
         profile.draw_disks(random);

@@ -1,6 +1,6 @@
 //! A script is run in the world that it is of.
 
-use crate::judge::Violation;
+use crate::violation::Violation;
 use crate::script::{Kind, Script};
 
 impl Script {

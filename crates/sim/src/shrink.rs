@@ -9,8 +9,8 @@
 //! luck, a smaller script is tried with several draws of all that no script holds, before what was
 //! left out counts as needed.
 
-use crate::deed::Deed;
-use crate::judge::Violation;
+use crate::action::Action;
+use crate::violation::Violation;
 use crate::script::{Kind, Script, What};
 use base::time::{MILLISECOND, SECOND};
 
@@ -42,7 +42,7 @@ pub fn shrink(
     small.accept(script);
     loop {
         let before = small.size();
-        small.drop_deeds();
+        small.drop_actions();
         small.drop_clients();
         small.drop_requests();
         small.end_early();
@@ -64,8 +64,8 @@ fn comment(large: &Script, small: &Script, violation: &Violation) -> Vec<String>
         Kind::Raft => String::new(),
         Kind::Nodes => format!(" and {} of {} clients", small.clients.len(), large.clients.len()),
     };
-    let (left, all, judge) = (small.planned.len(), large.planned.len(), violation.judge);
-    comment.push(format!("(found by: {judge}; left are {left} of {all} events{clients})"));
+    let (left, all, checker) = (small.planned.len(), large.planned.len(), violation.checker);
+    comment.push(format!("(found by: {checker}; left are {left} of {all} events{clients})"));
     comment
 }
 
@@ -105,7 +105,7 @@ impl Smaller<'_> {
         false
     }
 
-    fn drop_deeds(&mut self) {
+    fn drop_actions(&mut self) {
         let cut = |script: &mut Script, from, to| drop(script.planned.drain(from..to));
         self.thin(|script| script.planned.len(), cut);
     }
@@ -184,7 +184,7 @@ fn part_of(script: &mut Script, client: usize) -> &mut crate::script::Part {
 impl Script {
     /// Events other than what clients of Raft alone ask for.
     pub fn faults(&self) -> usize {
-        let asked = |what: &What| matches!(what, What::Deed(Deed::Append | Deed::Read));
+        let asked = |what: &What| matches!(what, What::Action(Action::Append | Action::Read));
         self.planned.iter().filter(|planned| !asked(&planned.what)).count()
     }
 }

@@ -21,7 +21,7 @@ mod worlds;
 
 use options::{HELP, Options};
 use record::Origin;
-use sim::judge::Violation;
+use sim::violation::Violation;
 use sim::script::Script;
 use sim::shrink::{Shrunk, shrink};
 use std::cell::RefCell;
@@ -170,7 +170,7 @@ fn ended(
     if options.quiet {
         tail.iter().for_each(|line| println!("  {line}"));
     }
-    println!("failed ({}): {}", violation.judge, violation.what);
+    println!("failed ({}): {}", violation.checker, violation.what);
     if options.shrink {
         keep(script, violation);
     }
@@ -208,7 +208,7 @@ fn failed(outcome: &Outcome) {
     println!();
     outcome.tail.iter().for_each(|line| println!("  {line}"));
     let Job { kind, seed } = outcome.job;
-    println!("\n{}, seed {seed} failed ({}): {}", sum::name(kind), violation.judge, violation.what);
+    println!("\n{}, seed {seed} failed ({}): {}", sum::name(kind), violation.checker, violation.what);
     if violation.what.starts_with("panic") {
         println!("  at {}", PLACE.with(|last| last.borrow().clone()));
     }
@@ -230,8 +230,8 @@ fn many(options: &Options) -> ExitCode {
         if sum.take(&outcome, started.elapsed()) {
             failed(&outcome);
         }
-        if outcome.counts.unjudged > 0 {
-            println!("seed {}: {} histories were not judged", job.seed, outcome.counts.unjudged);
+        if outcome.counts.unchecked > 0 {
+            println!("seed {}: {} histories were not judged", job.seed, outcome.counts.unchecked);
         }
         if sum.worlds.values().map(|world| world.seeds).sum::<u64>().is_multiple_of(250) {
             println!("{}", sum.progress());

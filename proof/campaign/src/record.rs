@@ -116,7 +116,7 @@ fn json_of(world: &World) -> String {
         world.counts.time_ns as f64 / 1e9,
         world.counts.events,
         world.spent.as_secs_f64(),
-        world.counts.unjudged,
+        world.counts.unchecked,
         group(&world.counts.faults),
         group(&world.counts.marks),
         group(&world.counts.work),
@@ -181,7 +181,7 @@ fn page(sum: &Sum, origin: &Origin) -> String {
             list(&counts.faults),
             list(&counts.marks),
             list(&counts.work),
-            counts.unjudged
+            counts.unchecked
         );
     }
     for failure in sum.failures.values() {

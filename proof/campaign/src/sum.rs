@@ -99,11 +99,11 @@ pub fn name(kind: Kind) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim::judge::{Judge, Violation};
+    use sim::violation::{Checker, Violation};
     use sim::script::Script;
 
     fn outcome(kind: Kind, what: Option<&str>) -> Outcome {
-        let violation = what.map(|what| Violation { judge: Judge::Client, what: what.into() });
+        let violation = what.map(|what| Violation { checker: Checker::Client, what: what.into() });
         let script = Script::empty(sim::script::Kind::Nodes, 1, 3);
         let counts = Counts { time_ns: 5, ..Counts::default() };
         Outcome { job: Job { kind, seed: 1 }, hash: 1, violation, tail: vec![], script, counts }

@@ -76,7 +76,7 @@ mod tests {
             let run = sim::Run { seconds: 8, ..sim::Run::of(seed) };
             let directory = Rc::new(Directory::new(seed));
             let path = directory.0.clone();
-            let report = sim::run_beside(run, directory.clone(), None);
+            let report = sim::run_with_real_tables(run, directory.clone(), None);
             let (violation, tail) = (&report.violation, report.tail.join("\n"));
             assert_eq!(*violation, None, "seed {seed}\n{tail}");
             // Where disks become full there are none.
@@ -142,7 +142,7 @@ mod tests {
     fn real_tables_that_lose_a_run_are_found() {
         let found = (1..=10).any(|seed| {
             let run = sim::Run { seconds: 8, ..sim::Run::of(seed) };
-            let report = sim::run_beside(run, Rc::new(Forgetful(Directory::new(seed))), None);
+            let report = sim::run_with_real_tables(run, Rc::new(Forgetful(Directory::new(seed))), None);
             report.violation.is_some_and(|what| what.contains("tables of n"))
         });
         assert!(found, "ten worlds believe tables that lose what they are given");

@@ -2,7 +2,7 @@
 
 use crate::tables::{self, Directory};
 use sim::Totals;
-use sim::judge::Violation;
+use sim::violation::Violation;
 use sim::raft::Stats;
 use sim::script::{Script, What};
 use std::collections::BTreeMap;
@@ -52,7 +52,7 @@ pub struct Outcome {
 pub struct Counts {
     pub time_ns: u64,
     pub events: u64,
-    pub unjudged: u64,
+    pub unchecked: u64,
     /// Faults and deeds that came.
     pub faults: BTreeMap<String, u64>,
     /// States that some run should reach.
@@ -66,7 +66,7 @@ impl Counts {
     pub fn add(&mut self, other: &Counts) {
         self.time_ns += other.time_ns;
         self.events += other.events;
-        self.unjudged += other.unjudged;
+        self.unchecked += other.unchecked;
         for (mine, more) in [
             (&mut self.faults, &other.faults),
             (&mut self.marks, &other.marks),
@@ -93,7 +93,7 @@ pub fn run(job: Job, size: Size, reader: Option<&mut dyn FnMut(&str)>) -> Outcom
             let beyond = job.kind == Kind::Beyond;
             let run = sim::Run { nodes, seconds, beyond, ..sim::Run::of(job.seed) };
             let report = match tables::has_real(job.seed) && !beyond {
-                true => sim::run_beside(run, Rc::new(Directory::new(job.seed)), reader),
+                true => sim::run_with_real_tables(run, Rc::new(Directory::new(job.seed)), reader),
                 false => sim::run(run, reader),
             };
             let violation = report.finding();
@@ -131,7 +131,7 @@ fn of_nodes(totals: &Totals, script: &Script) -> Counts {
     Counts {
         time_ns: totals.time_ns,
         events: totals.events,
-        unjudged: totals.unjudged,
+        unchecked: totals.unchecked,
         faults: happened(script, &sim::profile::FAULTS.map(What::Fault)),
         marks: totals.marks.iter().map(|(mark, count)| (mark.name().into(), count)).collect(),
         work: work.map(named).into(),
@@ -157,8 +157,8 @@ fn of_raft(stats: &Stats, script: &Script) -> Counts {
     Counts {
         time_ns: stats.time_ns,
         events: stats.events,
-        unjudged: 0,
-        faults: happened(script, &sim::raft::profile::DEEDS.map(What::Deed)),
+        unchecked: 0,
+        faults: happened(script, &sim::raft::profile::ACTIONS.map(What::Action)),
         marks: marks.map(named).into(),
         work: work.map(named).into(),
     }

@@ -29,10 +29,10 @@ pub struct Verdict {
     /// What can't be true.
     pub violations: Vec<String>,
     /// Histories of registers that were too hard to judge.
-    pub unjudged: u64,
+    pub unchecked: u64,
     /// How much there was to judge: operations on registers, increments, looks at the bank that saw
     /// money moved, pairs of events in sessions, ends of keys, walks.
-    pub judged: Vec<(&'static str, u64)>,
+    pub checked: Vec<(&'static str, u64)>,
 }
 
 /// Judges a run.
@@ -41,11 +41,11 @@ pub fn judge(histories: &mut Histories, facts: &Facts) -> Verdict {
     registers(histories, &mut verdict);
     counters(histories, &mut verdict);
     match bank::check(&histories.looks) {
-        Ok(looks) => verdict.judged.push(("looks at the bank", looks)),
+        Ok(looks) => verdict.checked.push(("looks at the bank", looks)),
         Err(wrong) => verdict.violations.push(wrong),
     }
     match serial::check(&histories.transactions) {
-        Ok(some) => verdict.judged.push(("transactions", some)),
+        Ok(some) => verdict.checked.push(("transactions", some)),
         Err(wrong) => verdict.violations.push(wrong),
     }
     let mut pairs = 0;
@@ -55,9 +55,9 @@ pub fn judge(histories: &mut Histories, facts: &Facts) -> Verdict {
             Err(wrong) => verdict.violations.push(format!("{name}: {wrong}")),
         }
     }
-    verdict.judged.push(("pairs in sessions", pairs));
+    verdict.checked.push(("pairs in sessions", pairs));
     ends(histories, facts, &mut verdict);
-    verdict.judged.push(("walks", histories.walks));
+    verdict.checked.push(("walks", histories.walks));
     let mut ids = 0;
     for ((name, _, strict), taken) in NAMES.into_iter().zip(&histories.ids) {
         match check::ids::check(taken, strict) {
@@ -65,8 +65,8 @@ pub fn judge(histories: &mut Histories, facts: &Facts) -> Verdict {
             Err(wrong) => verdict.violations.push(format!("ids of {name}: {wrong}")),
         }
     }
-    verdict.judged.push(("ids", ids));
-    verdict.judged.retain(|(_, count)| *count > 0);
+    verdict.checked.push(("ids", ids));
+    verdict.checked.retain(|(_, count)| *count > 0);
     verdict
 }
 
@@ -74,7 +74,7 @@ fn registers(histories: &Histories, verdict: &mut Verdict) {
     for (key, ops) in &histories.registers {
         match linear::check(ops) {
             linear::Verdict::Fine => {}
-            linear::Verdict::TooHard => verdict.unjudged += 1,
+            linear::Verdict::TooHard => verdict.unchecked += 1,
             linear::Verdict::Impossible(near) => {
                 let near: Vec<String> = near.iter().map(|op| format!("\n    {op}")).collect();
                 let near = near.concat();
@@ -84,7 +84,7 @@ fn registers(histories: &Histories, verdict: &mut Verdict) {
         }
     }
     let ops = histories.registers.values().map(|ops| ops.len() as u64).sum();
-    verdict.judged.push(("operations on registers", ops));
+    verdict.checked.push(("operations on registers", ops));
 }
 
 fn counters(histories: &Histories, verdict: &mut Verdict) {
@@ -101,14 +101,14 @@ fn counters(histories: &Histories, verdict: &mut Verdict) {
             verdict.violations.push(format!("{what} {key}: {wrong}"));
         }
     }
-    verdict.judged.push(("increments", all));
+    verdict.checked.push(("increments", all));
 }
 
 /// Keys that end. Shard time is not seen from outside; it may only have stepped when all that voted
 /// for a leader were fresh.
 fn ends(histories: &mut Histories, facts: &Facts, verdict: &mut Verdict) {
-    for spell in histories.spells.iter_mut().flatten() {
-        spell.lag_ns = (!facts.wrong_clocks).then_some(LAG_NS_MAX);
+    for lifetime in histories.lifetimes.iter_mut().flatten() {
+        lifetime.lag_ns = (!facts.wrong_clocks).then_some(LAG_NS_MAX);
     }
     let moments = |from: &u64| (*from..*from + STEPS_NS).step_by(10_000_000);
     let time = expiry::ShardTime {
@@ -116,22 +116,22 @@ fn ends(histories: &mut Histories, facts: &Facts, verdict: &mut Verdict) {
         steps: facts.fresh_starts.iter().flat_map(moments).collect(),
         ahead_ns: 100_000_000,
     };
-    let mut judged = expiry::Judged::default();
-    for spells in &histories.spells {
-        match expiry::check(spells, &time) {
-            Ok(some) => judged.add(some),
+    let mut checked = expiry::ExpiryCounts::default();
+    for lifetimes in &histories.lifetimes {
+        match expiry::check(lifetimes, &time) {
+            Ok(some) => checked.add(some),
             Err(wrong) => verdict.violations.push(format!("a key that ends: {wrong}")),
         }
     }
-    verdict.judged.push(("ends of keys", judged.ends));
-    verdict.judged.push(("ends excused by a step", judged.excused));
+    verdict.checked.push(("ends of keys", checked.ends));
+    verdict.checked.push(("ends excused by a step", checked.excused));
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use sim::check::counter::Increment;
-    use sim::check::expiry::{Look, Spell};
+    use sim::check::expiry::{Look, Lifetime};
     use sim::check::linear::{Kind, Op};
 
     fn found(histories: &mut Histories) -> Vec<String> {
@@ -158,7 +158,7 @@ mod tests {
     #[test]
     fn an_early_end_is_excused_only_after_most_began_anew() {
         let second = 1_000_000_000;
-        let spell = Spell {
+        let lifetime = Lifetime {
             value: 1,
             ttl_ns: 4 * second,
             invoked: second,
@@ -166,7 +166,7 @@ mod tests {
             lag_ns: None,
             looks: vec![Look { invoked: 2 * second, returned: 2 * second + 1, value: None }],
         };
-        let histories = || Histories { spells: vec![vec![spell.clone()]], ..Histories::default() };
+        let histories = || Histories { lifetimes: vec![vec![lifetime.clone()]], ..Histories::default() };
         assert_eq!(found(&mut histories()).len(), 1);
         let facts = Facts { fresh_starts: vec![second / 2], ..Facts::default() };
         assert_eq!(judge(&mut histories(), &facts).violations, [""; 0]);

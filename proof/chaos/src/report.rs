@@ -12,8 +12,8 @@ use std::time::Duration;
 /// One line for whoever waits.
 pub fn line(outcome: &Outcome) -> String {
     let Outcome { case, counts, faults, .. } = outcome;
-    let judged: Vec<String> =
-        outcome.judged.iter().map(|(what, count)| format!("{count} {what}")).collect();
+    let checked: Vec<String> =
+        outcome.checked.iter().map(|(what, count)| format!("{count} {what}")).collect();
     let mut line = format!(
         "{:>3} {} {} nodes, {} x {}: {} answered, {} not done, {} unknown; {faults} faults, longest \
          time without an answer {:.2} s, back in {:.2} s",
@@ -35,12 +35,12 @@ pub fn line(outcome: &Outcome) -> String {
             "; {packets} packets, {lost} lost, {doubled} doubled, {overtaken} overtaken"
         );
     }
-    if outcome.unjudged > 0 {
-        let _ = write!(line, "; {} histories too hard to judge", outcome.unjudged);
+    if outcome.unchecked > 0 {
+        let _ = write!(line, "; {} histories too hard to judge", outcome.unchecked);
     }
     match outcome.violations.as_slice() {
         [] => {
-            let _ = write!(line, "; fine: {}", judged.join(", "));
+            let _ = write!(line, "; fine: {}", checked.join(", "));
         }
         all => {
             let _ = write!(line, "; {} VIOLATIONS", all.len());
@@ -61,9 +61,9 @@ pub fn line(outcome: &Outcome) -> String {
 pub fn summary(outcomes: &[Outcome]) -> String {
     let ok: u64 = outcomes.iter().map(|it| it.counts.ok).sum();
     let broken = outcomes.iter().filter(|it| !it.violations.is_empty()).count();
-    let unjudged: u64 = outcomes.iter().map(|it| it.unjudged).sum();
+    let unchecked: u64 = outcomes.iter().map(|it| it.unchecked).sum();
     format!(
-        "{} runs, {ok} operations answered, {broken} runs with violations, {unjudged} histories too \
+        "{} runs, {ok} operations answered, {broken} runs with violations, {unchecked} histories too \
          hard to judge",
         outcomes.len()
     )
@@ -86,9 +86,9 @@ fn kept(outcome: &Outcome) -> Json {
         "recovery_ms": outcome.recovery.as_millis() as u64,
         "packets": outcome.packets.packets,
         "packets_lost": outcome.packets.lost,
-        "judged": outcome.judged.iter().map(|(what, n)| (what.to_string(), json!(n)))
+        "judged": outcome.checked.iter().map(|(what, n)| (what.to_string(), json!(n)))
             .collect::<Map<String, Json>>(),
-        "unjudged": outcome.unjudged,
+        "unjudged": outcome.unchecked,
         "violations": outcome.violations,
     })
 }

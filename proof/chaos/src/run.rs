@@ -8,7 +8,7 @@ use crate::options::{Case, Fault};
 use crate::relay::{self, Relay};
 use crate::servers::{self, Place, Servers};
 use base::Random;
-use sim::workload::Closer;
+use sim::workload::FinalReader;
 use std::fmt::Write;
 use std::fs;
 use std::path::PathBuf;
@@ -41,9 +41,9 @@ pub struct Outcome {
     /// What the relay did.
     pub packets: relay::Counts,
     /// How much there was to judge.
-    pub judged: Vec<(&'static str, u64)>,
+    pub checked: Vec<(&'static str, u64)>,
     /// Histories too hard to judge.
-    pub unjudged: u64,
+    pub unchecked: u64,
     /// What is wrong.
     pub violations: Vec<String>,
     /// Where everything is kept, if something is.
@@ -68,8 +68,8 @@ pub fn run(case: Case, slot: usize, keep: bool) -> Outcome {
         gap: Duration::ZERO,
         recovery: Duration::ZERO,
         packets: relay::Counts::default(),
-        judged: Vec::new(),
-        unjudged: 0,
+        checked: Vec::new(),
+        unchecked: 0,
         violations: Vec::new(),
         kept: None,
     };
@@ -143,7 +143,7 @@ fn carry_out(
     };
     let verdict = judge::judge(&mut seen.histories, &facts);
     outcome.violations.extend(verdict.violations);
-    (outcome.judged, outcome.unjudged) = (verdict.judged, verdict.unjudged);
+    (outcome.checked, outcome.unchecked) = (verdict.checked, verdict.unchecked);
     let _ = writeln!(story, "{}\n\n{:#?}", deeds.join("\n"), seen.histories);
     drop(servers);
     outcome.packets = relay.map(Relay::end).unwrap_or_default();
@@ -174,7 +174,7 @@ fn come_to_rest(load: &Load, recovery: &mut Duration) -> Option<String> {
 fn read_all(target: &Target, random: &mut Random, seen: &mut Seen) -> Option<String> {
     let begun = seen.answered.last().copied().unwrap_or_default();
     let mut last = Seen::default();
-    let load = Load::one(target, Box::new(Closer::new(REGISTERS)), random);
+    let load = Load::one(target, Box::new(FinalReader::new(REGISTERS)), random);
     let late = {
         let mut ignored = Duration::ZERO;
         come_to_rest(&load, &mut ignored)

@@ -13,7 +13,7 @@
 
 mod switch;
 
-use sim::judge::{Judge, Violation};
+use sim::violation::{Checker, Violation};
 use std::process::ExitCode;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -116,9 +116,9 @@ fn main() -> ExitCode {
     let found = hunt(&options);
     let Found { seeds, seconds, caught } = &found;
     match caught {
-        Some((seed, Violation { judge, what })) => {
+        Some((seed, Violation { checker, what })) => {
             let what = what.lines().next().unwrap_or_default();
-            println!("caught by {judge} after {seeds} seeds, {seconds:.3} s, seed {seed}: {what}");
+            println!("caught by {checker} after {seeds} seeds, {seconds:.3} s, seed {seed}: {what}");
         }
         None => println!("alive after {seeds} seeds, {seconds:.3} s"),
     }
@@ -151,7 +151,7 @@ fn hunt(options: &Options) -> Found {
                     done.fetch_add(1, Ordering::Relaxed);
                     let Some(violation) = violation else { continue };
                     if options.keep_going {
-                        println!("seed {seed}: {}: {}", violation.judge, violation.what);
+                        println!("seed {seed}: {}: {}", violation.checker, violation.what);
                         continue;
                     }
                     next.store(u64::MAX / 2, Ordering::Relaxed);
@@ -188,13 +188,13 @@ fn run(options: &Options, seed: u64) -> Option<Violation> {
     let reader: Option<&mut dyn FnMut(&str)> = if options.tell { Some(&mut print) } else { None };
     if options.world == World::Ids {
         let what = sim::ids::run(seed, None).err()?;
-        return Some(Violation { judge: Judge::Client, what });
+        return Some(Violation { checker: Checker::Client, what });
     }
     if options.world == World::Node {
         let run = sim::Run { watched, seconds: 10, ..sim::Run::of(seed) };
         let report = sim::run(run, reader);
         let what = report.violation?;
-        return report.judge.map(|judge| Violation { judge, what });
+        return report.checker.map(|checker| Violation { checker, what });
     }
     let run = sim::raft::Run { watched, ..sim::raft::Run::of(seed) };
     sim::raft::run(run, reader).violation

@@ -42,7 +42,7 @@ pub fn heard(said: &str) -> Option<Hunt> {
     let (seeds, rest) = rest.split_once(" seeds, ")?;
     let (seconds, rest) = rest.split_once(" s")?;
     let what = rest.split_once(": ").map_or("", |(_, what)| what);
-    let caught = head.strip_prefix("caught by ").map(|judge| format!("{judge}: {what}"));
+    let caught = head.strip_prefix("caught by ").map(|checker| format!("{checker}: {what}"));
     Some(Hunt { caught, seeds: seeds.parse().ok()?, seconds: seconds.parse().ok()? })
 }
 
@@ -130,9 +130,9 @@ pub fn table(mutants: &[Mutant], lines: &BTreeMap<u32, Line>) -> String {
             World::Ids => "ids",
             World::Tests => "none",
         };
-        let judge = line.all.caught.as_deref().and_then(|what| what.split(':').next());
-        let judge = match (judge, line.tests.is_empty()) {
-            (Some(judge), _) => judge,
+        let checker = line.all.caught.as_deref().and_then(|what| what.split(':').next());
+        let checker = match (checker, line.tests.is_empty()) {
+            (Some(checker), _) => checker,
             (None, false) => "tests",
             (None, true) => "nobody",
         };
@@ -144,7 +144,7 @@ pub fn table(mutants: &[Mutant], lines: &BTreeMap<u32, Line>) -> String {
         };
         let _ = writeln!(
             text,
-            "| {} | {} | {} | {world} | {judge} | {seeds} | {seconds} | {client_seeds} | {client_seconds} | {} |",
+            "| {} | {} | {} | {world} | {checker} | {seeds} | {seconds} | {client_seeds} | {client_seconds} | {} |",
             mutant.number,
             mutant.wrong,
             mutant.origin,

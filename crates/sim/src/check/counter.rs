@@ -36,14 +36,14 @@ fn check_order(increments: &[Increment], last: u64) -> Result<(), String> {
     if values.last().is_some_and(|highest| *highest > last) {
         return Err(format!("an increment was answered with more than the last value {last}"));
     }
-    let mut moments: Vec<(u64, bool, u64)> = Vec::new();
+    let mut points: Vec<(u64, bool, u64)> = Vec::new();
     for one in increments {
         if let Some(returned) = one.returned {
-            moments.push((one.invoked, false, one.value));
-            moments.push((returned, true, one.value));
+            points.push((one.invoked, false, one.value));
+            points.push((returned, true, one.value));
         }
     }
-    match super::out_of_order(moments) {
+    match super::out_of_order(points) {
         None => Ok(()),
         Some((at, value, reached)) => Err(format!(
             "an increment asked for at {at} was answered with {value}, after {reached} had been \

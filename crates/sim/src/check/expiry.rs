@@ -26,7 +26,7 @@ const ROUNDING_NS: u64 = 1_000_000;
 /// The life of one value, from the SET to the next one, with the looks at it in between. One client
 /// does all of it, one thing after the other.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Spell {
+pub struct Lifetime {
     /// The value.
     pub value: u64,
     /// How long it was to live.
@@ -55,52 +55,52 @@ pub struct ShardTime {
 
 /// What was judged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Judged {
+pub struct ExpiryCounts {
     /// Ends of keys that were seen and had their time, whatever shard time did.
     pub ends: u64,
     /// Ends that came early beside a step.
     pub excused: u64,
 }
 
-impl Judged {
+impl ExpiryCounts {
     /// Adds what was judged elsewhere.
-    pub fn add(&mut self, other: Judged) {
+    pub fn add(&mut self, other: ExpiryCounts) {
         self.ends += other.ends;
         self.excused += other.excused;
     }
 }
 
 /// Judges the spells of one key, in order.
-pub fn check(spells: &[Spell], time: &ShardTime) -> Result<Judged, String> {
-    let mut judged = Judged::default();
-    for (number, spell) in spells.iter().enumerate() {
-        check_gone(spells, number)?;
-        check_early(spell, time, &mut judged)?;
+pub fn check(lifetimes: &[Lifetime], time: &ShardTime) -> Result<ExpiryCounts, String> {
+    let mut checked = ExpiryCounts::default();
+    for (number, lifetime) in lifetimes.iter().enumerate() {
+        check_gone(lifetimes, number)?;
+        check_early(lifetime, time, &mut checked)?;
     }
-    Ok(judged)
+    Ok(checked)
 }
 
 /// Not gone before its time. The SET's stamp is not before the moment it was asked for; the look's
 /// not after its answer came.
-fn check_early(spell: &Spell, time: &ShardTime, judged: &mut Judged) -> Result<(), String> {
-    if spell.returned.is_none() {
+fn check_early(lifetime: &Lifetime, time: &ShardTime, checked: &mut ExpiryCounts) -> Result<(), String> {
+    if lifetime.returned.is_none() {
         return Ok(());
     }
-    for look in spell.looks.iter().filter(|look| look.value.is_none()) {
-        let elapsed = look.returned - spell.invoked;
+    for look in lifetime.looks.iter().filter(|look| look.value.is_none()) {
+        let elapsed = look.returned - lifetime.invoked;
         let at_most = elapsed + elapsed * time.fast_ppm / 1_000_000 + ROUNDING_NS;
-        let missing = spell.ttl_ns.saturating_sub(at_most);
-        let window = spell.invoked..=look.returned;
+        let missing = lifetime.ttl_ns.saturating_sub(at_most);
+        let window = lifetime.invoked..=look.returned;
         let stepped = time.steps.iter().any(|at| window.contains(at));
-        let lag = spell.lag_ns.map_or(u64::MAX, |lag| lag + time.ahead_ns);
+        let lag = lifetime.lag_ns.map_or(u64::MAX, |lag| lag + time.ahead_ns);
         match missing {
-            0 => judged.ends += 1,
-            _ if stepped && missing <= lag => judged.excused += 1,
+            0 => checked.ends += 1,
+            _ if stepped && missing <= lag => checked.excused += 1,
             _ => {
                 return Err(format!(
                     "value {} was to live {} ms and was gone {} ms after it was set{}",
-                    spell.value,
-                    spell.ttl_ns / 1_000_000,
+                    lifetime.value,
+                    lifetime.ttl_ns / 1_000_000,
                     elapsed / 1_000_000,
                     if stepped { ", beside a step" } else { "" }
                 ));
@@ -111,33 +111,33 @@ fn check_early(spell: &Spell, time: &ShardTime, judged: &mut Judged) -> Result<(
 }
 
 /// Once seen gone, never seen again; nor is a value that another one replaced.
-fn check_gone(spells: &[Spell], number: usize) -> Result<(), String> {
-    let spell = &spells[number];
+fn check_gone(lifetimes: &[Lifetime], number: usize) -> Result<(), String> {
+    let lifetime = &lifetimes[number];
     let mut gone = false;
-    for look in &spell.looks {
+    for look in &lifetime.looks {
         match look.value {
             // An unacknowledged SET may take effect after a look that saw nothing.
-            None => gone = spell.returned.is_some(),
-            Some(value) if value == spell.value => {
+            None => gone = lifetime.returned.is_some(),
+            Some(value) if value == lifetime.value => {
                 if gone {
                     return Err(format!("value {value} was gone and came back"));
                 }
             }
-            Some(value) => check_older(spells, number, value)?,
+            Some(value) => check_older(lifetimes, number, value)?,
         }
     }
     Ok(())
 }
 
 /// A look in this spell saw another spell's value.
-fn check_older(spells: &[Spell], number: usize, value: u64) -> Result<(), String> {
-    let Some(origin) = spells[..number].iter().position(|spell| spell.value == value) else {
+fn check_older(lifetimes: &[Lifetime], number: usize, value: u64) -> Result<(), String> {
+    let Some(origin) = lifetimes[..number].iter().position(|lifetime| lifetime.value == value) else {
         return Err(format!("value {value} was never set"));
     };
     // Every SET since then was unanswered, or else it took this value's place. Unless this value's
     // own SET was never answered: then it may have been late.
-    let replaced = spells[origin + 1..=number].iter().any(|spell| spell.returned.is_some());
-    let first = &spells[origin];
+    let replaced = lifetimes[origin + 1..=number].iter().any(|lifetime| lifetime.returned.is_some());
+    let first = &lifetimes[origin];
     if replaced && first.returned.is_some() {
         return Err(format!("value {value} was replaced and came back"));
     }
@@ -162,13 +162,13 @@ mod tests {
         ShardTime { steps: vec![at_ms * MS], ahead_ns: 10 * MS, ..steady() }
     }
 
-    fn spell(value: u64, answered: bool, looks: &[(u64, Option<u64>)]) -> Spell {
+    fn lifetime(value: u64, answered: bool, looks: &[(u64, Option<u64>)]) -> Lifetime {
         let look = |(at, value): &(u64, Option<u64>)| Look {
             invoked: at * MS,
             returned: (at + 1) * MS,
             value: *value,
         };
-        Spell {
+        Lifetime {
             value,
             ttl_ns: 1000 * MS,
             invoked: 0,
@@ -180,27 +180,27 @@ mod tests {
 
     #[test]
     fn a_key_that_is_gone_early_shows() {
-        let fine = check(&[spell(1, true, &[(500, Some(1)), (1000, None)])], &steady()).unwrap();
-        assert_eq!(fine, Judged { ends: 1, excused: 0 });
-        check(&[spell(1, true, &[(950, None)])], &steady()).unwrap_err();
+        let fine = check(&[lifetime(1, true, &[(500, Some(1)), (1000, None)])], &steady()).unwrap();
+        assert_eq!(fine, ExpiryCounts { ends: 1, excused: 0 });
+        check(&[lifetime(1, true, &[(950, None)])], &steady()).unwrap_err();
         // By the slew it may be eight thousandths early.
-        check(&[spell(1, true, &[(991, None)])], &steady()).unwrap();
-        check(&[spell(1, true, &[(989, None)])], &steady()).unwrap_err();
+        check(&[lifetime(1, true, &[(991, None)])], &steady()).unwrap();
+        check(&[lifetime(1, true, &[(989, None)])], &steady()).unwrap_err();
         // Nobody knows when a SET without an answer took effect.
-        let unknown = check(&[spell(1, false, &[(500, None)])], &steady()).unwrap();
-        assert_eq!(unknown, Judged::default());
+        let unknown = check(&[lifetime(1, false, &[(500, None)])], &steady()).unwrap();
+        assert_eq!(unknown, ExpiryCounts::default());
     }
 
     #[test]
     fn only_a_step_in_its_life_excuses_a_key_and_only_by_the_lag() {
         let lagging =
-            |lag_ms, at| Spell { lag_ns: Some(lag_ms * MS), ..spell(1, true, &[(at, None)]) };
-        let excused = Ok(Judged { ends: 0, excused: 1 });
+            |lag_ms, at| Lifetime { lag_ns: Some(lag_ms * MS), ..lifetime(1, true, &[(at, None)]) };
+        let excused = Ok(ExpiryCounts { ends: 0, excused: 1 });
         assert_eq!(check(&[lagging(400, 600)], &stepped(300)), excused);
         check(&[lagging(400, 500)], &stepped(300)).unwrap_err();
         check(&[lagging(400, 600)], &stepped(700)).unwrap_err();
         check(&[lagging(400, 600)], &steady()).unwrap_err();
-        let wild = Spell { lag_ns: None, ..spell(1, true, &[(5, None)]) };
+        let wild = Lifetime { lag_ns: None, ..lifetime(1, true, &[(5, None)]) };
         assert_eq!(check(std::slice::from_ref(&wild), &stepped(3)), excused);
         check(&[wild], &steady()).unwrap_err();
     }
@@ -208,16 +208,16 @@ mod tests {
     #[test]
     fn a_key_that_comes_back_shows_whatever_time_did() {
         let back = [(1200, None), (1300, Some(1))];
-        check(&[spell(1, true, &back)], &stepped(1250)).unwrap_err();
-        check(&[spell(1, false, &back)], &steady()).unwrap();
+        check(&[lifetime(1, true, &back)], &stepped(1250)).unwrap_err();
+        check(&[lifetime(1, false, &back)], &steady()).unwrap();
     }
 
     #[test]
     fn a_value_that_was_replaced_shows() {
-        let first = spell(1, true, &[(50, Some(1))]);
-        check(&[first.clone(), spell(2, true, &[(60, Some(1))])], &steady()).unwrap_err();
-        check(&[first.clone(), spell(2, false, &[(60, Some(1)), (70, Some(2))])], &steady())
+        let first = lifetime(1, true, &[(50, Some(1))]);
+        check(&[first.clone(), lifetime(2, true, &[(60, Some(1))])], &steady()).unwrap_err();
+        check(&[first.clone(), lifetime(2, false, &[(60, Some(1)), (70, Some(2))])], &steady())
             .unwrap();
-        check(&[first, spell(2, true, &[(60, Some(9))])], &steady()).unwrap_err();
+        check(&[first, lifetime(2, true, &[(60, Some(9))])], &steady()).unwrap_err();
     }
 }

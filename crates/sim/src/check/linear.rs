@@ -251,11 +251,11 @@ impl Search {
         // At one moment calls come first: then two operations overlap rather than follow.
         let calls = ops.iter().enumerate().map(|(op, it)| (it.invoked, false, op));
         let returns = ops.iter().enumerate().map(|(op, it)| (it.returned, true, op));
-        let mut moments: Vec<(u64, bool, usize)> = calls.chain(returns).collect();
-        moments.sort_unstable();
+        let mut points: Vec<(u64, bool, usize)> = calls.chain(returns).collect();
+        points.sort_unstable();
         let mut nodes = vec![Node { op: usize::MAX, call: false, at: 0, prev: 0, next: 0 }];
         let (mut call_of, mut return_of) = (vec![0; ops.len()], vec![0; ops.len()]);
-        for (at, returns, op) in moments {
+        for (at, returns, op) in points {
             let place = nodes.len();
             nodes[place - 1].next = place;
             nodes.push(Node { op, call: !returns, at, prev: place - 1, next: 0 });

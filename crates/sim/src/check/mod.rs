@@ -14,10 +14,10 @@ pub mod tree;
 
 /// Whether numbers grow with time: one that was asked for (`false`) after another had been told (`true`)
 /// is larger. Of the first that is not: when it was asked for, the number, and what had been told.
-fn out_of_order(mut moments: Vec<(u64, bool, u64)>) -> Option<(u64, u64, u64)> {
-    moments.sort_unstable();
+fn out_of_order(mut points: Vec<(u64, bool, u64)>) -> Option<(u64, u64, u64)> {
+    points.sort_unstable();
     let mut reached = 0;
-    for (at, told, number) in moments {
+    for (at, told, number) in points {
         if told {
             reached = reached.max(number);
         } else if number <= reached {

@@ -178,10 +178,10 @@ fn in_time(all: &[Transaction], took_place: impl Fn(&Transaction) -> bool, graph
     ends.sort_unstable();
     let first = graph.0.len();
     for (number, (_, place)) in ends.iter().enumerate() {
-        let moment = graph.place();
-        graph.arrow(*place, moment, Why::Time);
+        let point = graph.place();
+        graph.arrow(*place, point, Why::Time);
         if number > 0 {
-            graph.arrow(moment - 1, moment, Why::Time);
+            graph.arrow(point - 1, point, Why::Time);
         }
     }
     for (place, it) in all.iter().enumerate().filter(|(_, it)| took_place(it)) {

@@ -141,19 +141,19 @@ pub fn check(clients: &[Vec<Seen>], linearizable: bool) -> Result<Counts, String
 
 /// What was asked for after a change had been told comes after it.
 fn check_order<'a>(all: impl Iterator<Item = &'a Told>, linearizable: bool) -> Result<(), String> {
-    let mut moments = Vec::new();
+    let mut points = Vec::new();
     for told in all {
         let changes = matches!(told.what, What::Wrote { .. } | What::Numbered(_));
         let reads = matches!(told.what, What::Read { .. } | What::Pair(_));
         if changes {
-            moments.push((told.invoked, false, told.zxid));
-            moments.push((told.returned, true, told.zxid));
+            points.push((told.invoked, false, told.zxid));
+            points.push((told.returned, true, told.zxid));
         } else if told.what == What::Sync || reads && linearizable {
             // It may be as new as the last change, and need not be newer.
-            moments.push((told.invoked, false, told.zxid + 1));
+            points.push((told.invoked, false, told.zxid + 1));
         }
     }
-    match super::out_of_order(moments) {
+    match super::out_of_order(points) {
         None => Ok(()),
         Some((at, zxid, reached)) => {
             Err(format!("zxid {zxid} was asked for at {at}, when {reached} had been told"))

@@ -4,8 +4,8 @@
 //! times faster and nastier: messages overtake each other and come twice, and memberships change
 //! all the time.
 //!
-//! Three judges look on ([`crate::judge`]). The cores' own assertions are one. An observer who sees
-//! everything is the second (`watch.rs`):
+//! Three judges look on ([`crate::violation`]). The cores' own assertions are one. An observer who sees
+//! everything is the second (`observer.rs`):
 //!
 //! * election safety: one leader per term, elected by a quorum of the membership in its log, of whom
 //!   nobody voted twice, while nobody else had a lease;
@@ -25,23 +25,23 @@
 //!
 //! Then the world heals, and it must serve, converge and fall silent within seconds.
 //!
-//! Every seed draws its own weights of what happens ([`profile`]) and its [`moods`], and is the same
+//! Every seed draws its own weights of what happens ([`profile`]) and its [`scenarios`], and is the same
 //! run each time.
 
 mod history;
-mod meddle;
-pub mod moods;
+mod actions;
+pub mod scenarios;
 mod node;
 mod plan;
-mod post;
+mod network;
 pub mod profile;
 mod queue;
 mod time;
 mod truth;
-mod watch;
+mod observer;
 mod world;
 
-use crate::judge::{Judge, Violation};
+use crate::violation::{Checker, Violation};
 use crate::mutant::Mutant;
 use crate::script::Script;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -149,7 +149,7 @@ fn play(run: &Run, script: Option<&Script>, reader: Option<&mut dyn FnMut(&str)>
     let violation = match ended {
         Ok(()) => world.violation.take(),
         Err(panic) => {
-            Some(Violation { judge: Judge::Assertion, what: crate::judge::panicked(&*panic) })
+            Some(Violation { checker: Checker::Assertion, what: crate::violation::panicked(&*panic) })
         }
     };
     Report {

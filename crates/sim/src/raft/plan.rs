@@ -3,7 +3,7 @@
 //! Each deed draws its own details from a number that stands in the script, so that a deed can be
 //! left out without changing what the others are.
 
-use super::profile::Deed;
+use super::profile::Action;
 use super::world::World;
 use crate::script::{Kind, Planned, Script, What};
 use base::time::SECOND;
@@ -15,13 +15,13 @@ impl World<'_> {
         let drawn = self.plans.between(1, 8);
         let until = seconds.unwrap_or(drawn) * SECOND;
         while self.t < until && !self.is_over() {
-            let pause = self.plans.below(self.profile.deed_ns_max);
+            let pause = self.plans.below(self.profile.action_ns_max);
             self.run_until(self.t + pause / 1000 * 1000);
-            let deed = self.profile.deed(&mut self.plans);
-            let whom = self.aim(deed);
+            let action = self.profile.action(&mut self.plans);
+            let whom = self.aim(action);
             let draw = self.plans.u64();
             let whom = whom.map(|node| node.0);
-            let (what, words) = (What::Deed(deed), String::new());
+            let (what, words) = (What::Action(action), String::new());
             self.carry(Planned { at: self.t, what, whom, draw, words });
         }
         self.faults_end = self.t;
@@ -49,25 +49,25 @@ impl World<'_> {
 
     /// Carries out one line.
     fn carry(&mut self, planned: Planned) {
-        let Planned { what: What::Deed(deed), whom, draw, .. } = planned else { return };
+        let Planned { what: What::Action(action), whom, draw, .. } = planned else { return };
         self.planned.push(planned);
         if whom.is_some_and(|whom| whom > self.profile.nodes) {
             return;
         }
         let others = std::mem::replace(&mut self.random, Random::new(draw));
-        self.meddle(deed, whom.map(NodeId));
+        self.perform(action, whom.map(NodeId));
         self.random = others;
     }
 
     /// Whom a deed hits: whoever leads, if it is for a leader, and more often than others if not.
-    fn aim(&mut self, deed: Deed) -> Option<NodeId> {
+    fn aim(&mut self, action: Action) -> Option<NodeId> {
         let leaders = self.leaders();
         let leader = self.plans.pick(&leaders).map(|(node, _)| *node);
-        match deed {
-            Deed::CrashAll | Deed::Mend => None,
-            Deed::Transfer | Deed::Change | Deed::Read | Deed::Append => leader,
-            Deed::Cut => leader.filter(|_| self.plans.chance(1, 3)),
-            Deed::Crash | Deed::Pause | Deed::Compact => {
+        match action {
+            Action::CrashAll | Action::Mend => None,
+            Action::Transfer | Action::Change | Action::Read | Action::Append => leader,
+            Action::Cut => leader.filter(|_| self.plans.chance(1, 3)),
+            Action::Crash | Action::Pause | Action::Compact => {
                 let any = NodeId(self.plans.between(1, self.profile.nodes));
                 Some(leader.filter(|_| self.plans.chance(1, 3)).unwrap_or(any))
             }

@@ -2,24 +2,24 @@
 //! follower that is away until the log it needs is gone, hides from an average world; so each seed
 //! draws what happens often, what seldom and what not at all ("swarm testing", Groce et al., 2012).
 
-pub use crate::deed::{DEEDS, Deed};
+pub use crate::action::{ACTIONS, Action};
 use base::Random;
 use base::time::{MILLISECOND, SECOND};
 use protocols::liveness;
 use protocols::raft::Options;
 
 /// Each with how often they happen in an average world, and how a seed may change that.
-const WEIGHTS: [(Deed, u64, [u64; 4]); 10] = [
-    (Deed::Crash, 4, [0, 1, 1, 3]),
-    (Deed::CrashAll, 1, [0, 0, 1, 2]),
-    (Deed::Pause, 3, [0, 1, 1, 3]),
-    (Deed::Cut, 2, [0, 1, 1, 4]),
-    (Deed::Mend, 3, [1, 1, 1, 2]),
-    (Deed::Transfer, 5, [0, 1, 1, 3]),
-    (Deed::Change, 7, [0, 0, 1, 3]),
-    (Deed::Compact, 6, [0, 1, 1, 3]),
-    (Deed::Read, 20, [1, 1, 1, 2]),
-    (Deed::Append, 50, [1, 1, 1, 2]),
+const WEIGHTS: [(Action, u64, [u64; 4]); 10] = [
+    (Action::Crash, 4, [0, 1, 1, 3]),
+    (Action::CrashAll, 1, [0, 0, 1, 2]),
+    (Action::Pause, 3, [0, 1, 1, 3]),
+    (Action::Cut, 2, [0, 1, 1, 4]),
+    (Action::Mend, 3, [1, 1, 1, 2]),
+    (Action::Transfer, 5, [0, 1, 1, 3]),
+    (Action::Change, 7, [0, 0, 1, 3]),
+    (Action::Compact, 6, [0, 1, 1, 3]),
+    (Action::Read, 20, [1, 1, 1, 2]),
+    (Action::Append, 50, [1, 1, 1, 2]),
 ];
 
 /// One seed's world.
@@ -34,9 +34,9 @@ pub struct Profile {
     /// Nodes; replicas move among them.
     pub nodes: u64,
     /// How often each deed is done.
-    pub weights: Vec<(Deed, u64)>,
+    pub weights: Vec<(Action, u64)>,
     /// Longest pause between two deeds.
-    pub deed_ns_max: u64,
+    pub action_ns_max: u64,
     /// Longest time that a process stays down, or stands still.
     pub down_ns_max: u64,
     /// A sync takes up to this; on one node in three up to ten times as long.
@@ -48,7 +48,7 @@ pub struct Profile {
     /// See `tails`.
     pub tail_ns: u64,
     /// What else is unusual about it.
-    pub moods: Moods,
+    pub scenarios: Scenarios,
 }
 
 fn log_between(random: &mut Random, low: u64, high: u64) -> u64 {
@@ -59,7 +59,7 @@ fn log_between(random: &mut Random, low: u64, high: u64) -> u64 {
 
 /// What moods add; an average world has none of it.
 #[derive(Clone, Debug)]
-pub struct Moods {
+pub struct Scenarios {
     /// Of a hundred messages so many are delivered again, up to `repeat_ns` later.
     pub repeats: u64,
     /// See `repeats`.
@@ -85,9 +85,9 @@ pub struct Moods {
     pub frayed: bool,
 }
 
-impl Default for Moods {
-    fn default() -> Moods {
-        Moods {
+impl Default for Scenarios {
+    fn default() -> Scenarios {
+        Scenarios {
             repeats: 0,
             repeat_ns: 0,
             echoes: 1,
@@ -106,8 +106,8 @@ impl Default for Moods {
 impl Profile {
     /// What `random` makes of it.
     pub fn draw(random: &mut Random) -> Profile {
-        let weigh = |(deed, usual, factors): (Deed, u64, [u64; 4])| {
-            (deed, usual * factors[random.below(4) as usize])
+        let weigh = |(action, usual, factors): (Action, u64, [u64; 4])| {
+            (action, usual * factors[random.below(4) as usize])
         };
         let weights = WEIGHTS.into_iter().map(weigh).collect();
         let voters = [1, 3, 3, 3, 4, 5, 5][random.below(7) as usize];
@@ -117,26 +117,26 @@ impl Profile {
             raft: draw_raft(random),
             liveness: draw_liveness(random),
             voters,
-            deed_ns_max: log_between(random, 10 * MILLISECOND, 120 * MILLISECOND),
+            action_ns_max: log_between(random, 10 * MILLISECOND, 120 * MILLISECOND),
             down_ns_max: log_between(random, 200 * MILLISECOND, 3 * SECOND),
             sync_ns_max: log_between(random, MILLISECOND / 2, 20 * MILLISECOND),
             loss: random.below(10),
             tails: random.below(8),
             tail_ns: log_between(random, 20 * MILLISECOND, SECOND),
-            moods: Moods::default(),
+            scenarios: Scenarios::default(),
         };
-        profile.be_moody(random);
+        profile.draw_scenarios(random);
         profile
     }
 
     /// A deed by its weight.
-    pub fn deed(&self, random: &mut Random) -> Deed {
+    pub fn action(&self, random: &mut Random) -> Action {
         let all: u64 = self.weights.iter().map(|(_, weight)| weight).sum();
         let mut left = random.below(all);
-        for (deed, weight) in &self.weights {
+        for (action, weight) in &self.weights {
             match left.checked_sub(*weight) {
                 Some(rest) => left = rest,
-                None => return *deed,
+                None => return *action,
             }
         }
         unreachable!("the draw lies below the sum of the weights")

@@ -5,7 +5,7 @@
 //! leader that steps to the clocks of the others knows them from messages too.
 
 use super::world::World;
-use crate::judge::Judge;
+use crate::violation::Checker;
 use base::time::MILLISECOND;
 use base::{NodeId, ReplicaId, Term};
 use protocols::raft::{Context, TimeSource};
@@ -56,7 +56,7 @@ impl World<'_> {
         if lag > may && self.stats.slow_steps == 0 {
             let (lag, may) = (lag / MILLISECOND, may / MILLISECOND);
             let what = format!("shard time lags behind true time by {lag} ms, it may by {may}");
-            self.fail(Judge::Client, what);
+            self.fail(Checker::Client, what);
         }
     }
 }

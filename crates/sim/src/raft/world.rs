@@ -6,7 +6,7 @@ use super::profile::Profile;
 use super::queue::Queue;
 use super::truth::Truth;
 use super::{Run, Stats};
-use crate::judge::{Judge, Violation};
+use crate::violation::{Checker, Violation};
 use crate::mutant::Mutant;
 use crate::script::{Planned, Script};
 use crate::trace::Mixer;
@@ -195,10 +195,10 @@ impl<'a> World<'a> {
     }
 
     /// Something is not as promised; the first finding counts.
-    pub fn fail(&mut self, judge: Judge, what: String) {
-        if self.violation.is_none() && (self.watched || judge != Judge::Watch) {
-            self.log(|| format!("VIOLATED ({judge}): {what}"));
-            self.violation = Some(Violation { judge, what });
+    pub fn fail(&mut self, checker: Checker, what: String) {
+        if self.violation.is_none() && (self.watched || checker != Checker::Observer) {
+            self.log(|| format!("VIOLATED ({checker}): {what}"));
+            self.violation = Some(Violation { checker, what });
         }
     }
 
@@ -208,9 +208,9 @@ impl<'a> World<'a> {
     }
 
     /// What a client holds against us.
-    pub fn client(&mut self, judged: Result<(), String>) {
-        if let Err(what) = judged {
-            self.fail(Judge::Client, what);
+    pub fn client(&mut self, checked: Result<(), String>) {
+        if let Err(what) = checked {
+            self.fail(Checker::Client, what);
         }
     }
 
@@ -288,7 +288,7 @@ impl<'a> World<'a> {
             if self.stats.events > EVENTS_PER_MS * (t / MILLISECOND + 1000) {
                 // Without an observer it ends here and nobody says why.
                 self.over = true;
-                return self.fail(Judge::Watch, "a storm of messages".into());
+                return self.fail(Checker::Observer, "a storm of messages".into());
             }
             let event = self.queue.pop().expect("it was just seen");
             self.mix(node, &event);
@@ -399,7 +399,7 @@ impl<'a> World<'a> {
                 if again.is_some_and(|deadline| deadline <= now.mono) {
                     let status = self.raft(id, replica).status();
                     let what = format!("{replica} is due again at once: {status:#?}");
-                    return self.fail(Judge::Watch, what);
+                    return self.fail(Checker::Observer, what);
                 }
             }
         }
@@ -472,7 +472,7 @@ impl<'a> World<'a> {
                     _ => {}
                 }
                 let known = self.raft(id, replica).membership().node_of(to);
-                if let Some(node) = known.or_else(|| self.home_of(to)) {
+                if let Some(node) = known.or_else(|| self.host_of(to)) {
                     if self.is_member(replica) && self.is_member(to) {
                         self.raft_messages += 1;
                     }
@@ -488,7 +488,7 @@ impl<'a> World<'a> {
             Effect::Commit { index } => {
                 self.see_commit(id, replica, index);
                 let boot = self.nodes[&id].boot;
-                let lag = [0, 0, 0, self.profile.moods.apply_ns_max][self.random.below(4) as usize];
+                let lag = [0, 0, 0, self.profile.scenarios.apply_ns_max][self.random.below(4) as usize];
                 let delay = self.random.below(lag + 1);
                 self.at(self.t + delay, id, Event::Apply { boot, replica, index });
             }
@@ -499,7 +499,7 @@ impl<'a> World<'a> {
                 self.log(|| format!("{replica} is {role:?} in {term}, leader {leader:?}"));
                 if role == Role::Leader {
                     self.see_leader(id, replica, term);
-                    self.doom(id);
+                    self.plan_leader_crash(id);
                 }
             }
             Effect::MembershipChanged(membership) => {
@@ -518,7 +518,7 @@ impl<'a> World<'a> {
         self.members.1.node_of(replica).is_some()
     }
 
-    fn home_of(&self, replica: ReplicaId) -> Option<NodeId> {
+    fn host_of(&self, replica: ReplicaId) -> Option<NodeId> {
         self.nodes.values().find(|node| node.replicas.contains_key(&replica)).map(|node| node.id)
     }
 
@@ -541,7 +541,7 @@ impl<'a> World<'a> {
         }
         while let Some((written, write)) = on_disk.writes.pop_front() {
             if let Err(refused) = on_disk.disk.write(write) {
-                return self.fail(Judge::Assertion, refused);
+                return self.fail(Checker::Assertion, refused);
             }
             if written == ticket {
                 break;
@@ -557,7 +557,7 @@ impl<'a> World<'a> {
         }
         let entries = self.raft(id, replica).entries(from, index, usize::MAX);
         if entries.last().map(|entry| entry.index) != Some(index) {
-            return self.fail(Judge::Watch, format!("{replica} has no entry {index} to apply"));
+            return self.fail(Checker::Observer, format!("{replica} has no entry {index} to apply"));
         }
         for entry in &entries {
             self.see_applied(replica, entry);
@@ -591,24 +591,24 @@ impl<'a> World<'a> {
         let stamp = self.replica(id, replica).machine.applied.stamp;
         let drift = self.t / 1_000_000 * self.profile.liveness.drift_ppm;
         if stamp.0 > EPOCH + self.t + drift + 50 * MILLISECOND {
-            self.fail(Judge::Client, format!("stamp {stamp} lies ahead of true time"));
+            self.fail(Checker::Client, format!("stamp {stamp} lies ahead of true time"));
         }
     }
 
     fn stream(&mut self, id: NodeId, replica: ReplicaId, to: ReplicaId) {
         let machine = Box::new(self.replica(id, replica).machine.clone());
         let index = machine.applied.index;
-        let home = self.raft(id, replica).membership().node_of(to);
+        let host = self.raft(id, replica).membership().node_of(to);
         self.call(id, replica, |raft, _, _| raft.snapshot_started(to, index));
-        let moods = &self.profile.moods;
-        let patience_ns = moods.stream_patience_ns;
-        let delay = self.random.below(moods.stream_ns_max);
+        let scenarios = &self.profile.scenarios;
+        let patience_ns = scenarios.stream_patience_ns;
+        let delay = self.random.below(scenarios.stream_ns_max);
         let broken = Event::SnapshotOutcome { from: replica, to, index, delivered: false };
-        match home.filter(|home| !self.blocked.contains(&(id, *home))) {
-            Some(home) => {
+        match host.filter(|host| !self.blocked.contains(&(id, *host))) {
+            Some(host) => {
                 let event = Event::Snapshot { from: replica, from_node: id, to, machine };
-                self.repeat(home, event.clone());
-                self.at(self.t + delay, home, event);
+                self.repeat(host, event.clone());
+                self.at(self.t + delay, host, event);
                 // If the answer is lost the stream counts as broken.
                 self.at(self.t + patience_ns, id, broken);
             }

@@ -29,7 +29,7 @@
 
 mod text;
 
-use crate::deed::Deed;
+use crate::action::Action;
 use crate::mutant::Mutant;
 use crate::profile::Fault;
 
@@ -48,7 +48,7 @@ pub enum What {
     /// To whole nodes.
     Fault(Fault),
     /// To Raft alone.
-    Deed(Deed),
+    Action(Action),
 }
 
 /// One line of the list.

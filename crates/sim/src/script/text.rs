@@ -1,7 +1,7 @@
 //! Scripts as text. One line says one thing; `#` begins a comment.
 
 use super::{Kind, Part, Planned, Script, What};
-use crate::deed::DEEDS;
+use crate::action::ACTIONS;
 use crate::mutant::Mutant;
 use crate::profile::FAULTS;
 use base::time::SECOND;
@@ -35,9 +35,9 @@ impl fmt::Display for Script {
         if self.wires {
             writeln!(f, "wires")?;
         }
-        writeln!(f, "until {}", Moment(self.until))?;
+        writeln!(f, "until {}", Seconds(self.until))?;
         for Part { client, work, from, requests, .. } in &self.clients {
-            write!(f, "client {client} {work} from {}", Moment(*from))?;
+            write!(f, "client {client} {work} from {}", Seconds(*from))?;
             match requests {
                 Some(requests) => writeln!(f, " requests {requests}")?,
                 None => writeln!(f)?,
@@ -49,7 +49,7 @@ impl fmt::Display for Script {
 
 impl fmt::Display for Planned {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "at {} {}", Moment(self.at), self.what)?;
+        write!(f, "at {} {}", Seconds(self.at), self.what)?;
         if let Some(whom) = self.whom {
             write!(f, " n{whom}")?;
         }
@@ -65,15 +65,15 @@ impl fmt::Display for What {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&match self {
             What::Fault(fault) => hyphened(fault),
-            What::Deed(deed) => hyphened(deed),
+            What::Action(action) => hyphened(action),
         })
     }
 }
 
 /// A time in seconds, to the microsecond.
-struct Moment(u64);
+struct Seconds(u64);
 
-impl fmt::Display for Moment {
+impl fmt::Display for Seconds {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}.{:06}s", self.0 / SECOND, self.0 % SECOND / 1000)
     }
@@ -125,7 +125,7 @@ impl Script {
             ["beyond"] => self.beyond = true,
             ["founders", founders] => self.founders = number(founders)?,
             ["wires"] => self.wires = true,
-            ["until", until] => self.until = moment(until)?,
+            ["until", until] => self.until = parse_seconds(until)?,
             ["client", client, work, "from", from] => self.join(client, work, from, None)?,
             ["client", client, work, "from", from, "requests", requests] => {
                 self.join(client, work, from, Some(number(requests)?))?;
@@ -146,7 +146,7 @@ impl Script {
         from: &str,
         requests: Option<u64>,
     ) -> Result<(), String> {
-        let (client, from, work) = (number(client)? as usize, moment(from)?, work.to_string());
+        let (client, from, work) = (number(client)? as usize, parse_seconds(from)?, work.to_string());
         self.clients.push(Part { client, work, from, requests, made: 0 });
         Ok(())
     }
@@ -163,12 +163,12 @@ impl Script {
             Kind::Nodes => {
                 FAULTS.into_iter().find(|fault| hyphened(fault) == what).map(What::Fault)
             }
-            Kind::Raft => DEEDS.into_iter().find(|deed| hyphened(deed) == what).map(What::Deed),
+            Kind::Raft => ACTIONS.into_iter().find(|action| hyphened(action) == what).map(What::Action),
         };
         let what = what.ok_or("no such thing happens in this world")?;
         let draw = u64::from_str_radix(draw, 16).map_err(|_| "what is drawn is 16 digits")?;
         let words = words.trim().into();
-        self.planned.push(Planned { at: moment(at)?, what, whom, draw, words });
+        self.planned.push(Planned { at: parse_seconds(at)?, what, whom, draw, words });
         Ok(())
     }
 }
@@ -187,7 +187,7 @@ fn node(word: &str) -> Result<u64, String> {
     number.filter(|number| *number > 0).ok_or_else(|| format!("{word} is not a node"))
 }
 
-fn moment(word: &str) -> Result<u64, String> {
+fn parse_seconds(word: &str) -> Result<u64, String> {
     let parsed = word.strip_suffix('s').and_then(|seconds| {
         let (whole, micros) = seconds.split_once('.')?;
         let micros: u64 = (micros.len() == 6).then(|| micros.parse().ok())??;

@@ -1,7 +1,7 @@
 //! Keys that end: SET PX, then GET until it is gone, and a few times more.
 
 use super::{Histories, Outcome, Work, command, number_in};
-use crate::check::expiry::{Look, Spell};
+use crate::check::expiry::{Look, Lifetime};
 use base::time::MILLISECOND;
 use base::{Bytes, Random};
 use wire::resp::Value;
@@ -14,8 +14,8 @@ pub struct Expiring {
     /// The SET of the last spell was not answered.
     doubtful: bool,
     used: u64,
-    done: Vec<Vec<Spell>>,
-    spells: Vec<Spell>,
+    done: Vec<Vec<Lifetime>>,
+    lifetimes: Vec<Lifetime>,
     under_way: Option<(Asked, u64)>,
     /// Looks that are left for this spell once the key was seen to be gone.
     left: u64,
@@ -37,7 +37,7 @@ impl Expiring {
             doubtful: false,
             used: 0,
             done: Vec::new(),
-            spells: Vec::new(),
+            lifetimes: Vec::new(),
             under_way: None,
             left: 0,
             wrong: None,
@@ -50,16 +50,16 @@ impl Expiring {
 
     fn take_fresh_key(&mut self) {
         self.keys += 1;
-        self.done.push(std::mem::take(&mut self.spells));
+        self.done.push(std::mem::take(&mut self.lifetimes));
         self.doubtful = false;
     }
 
     fn looked(&mut self, now: u64, invoked: u64, value: Option<u64>) {
-        let spell = self.spells.last_mut().expect("a spell was begun");
+        let lifetime = self.lifetimes.last_mut().expect("a spell was begun");
         if value.is_none() {
             self.left = self.left.saturating_sub(1);
         }
-        spell.looks.push(Look { invoked, returned: now, value });
+        lifetime.looks.push(Look { invoked, returned: now, value });
     }
 }
 
@@ -80,7 +80,7 @@ impl Work for Expiring {
         let longest = [100, 1000, 4000][random.below(3) as usize];
         let ttl_ms = random.between(20, longest);
         self.under_way = Some((Asked::Set, now));
-        let spell = Spell {
+        let lifetime = Lifetime {
             value: self.used,
             ttl_ns: ttl_ms * MILLISECOND,
             invoked: now,
@@ -88,7 +88,7 @@ impl Work for Expiring {
             lag_ns: None,
             looks: Vec::new(),
         };
-        self.spells.push(spell);
+        self.lifetimes.push(lifetime);
         Some(command(&["SET", &self.key(), &self.used.to_string(), "PX", &ttl_ms.to_string()]))
     }
 
@@ -96,12 +96,12 @@ impl Work for Expiring {
         let (asked, invoked) = self.under_way.take().expect("a request was under way");
         match (asked, outcome) {
             (Asked::Set, Outcome::Reply(Value::Simple(_))) => {
-                self.spells.last_mut().expect("begun").returned = Some(now);
+                self.lifetimes.last_mut().expect("begun").returned = Some(now);
             }
             (Asked::Set, Outcome::NotDone) => {
                 // The spell before it goes on.
-                self.spells.pop();
-                self.left = u64::from(!self.spells.is_empty());
+                self.lifetimes.pop();
+                self.left = u64::from(!self.lifetimes.is_empty());
             }
             (Asked::Get, Outcome::Reply(Value::Null)) => self.looked(now, invoked, None),
             (Asked::Get, Outcome::Reply(Value::Bulk(bytes))) if number_in(&bytes).is_some() => {
@@ -129,6 +129,6 @@ impl Work for Expiring {
 
     fn report(&mut self, histories: &mut Histories) {
         self.take_fresh_key();
-        histories.spells.append(&mut self.done);
+        histories.lifetimes.append(&mut self.done);
     }
 }

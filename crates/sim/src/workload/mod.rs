@@ -5,9 +5,9 @@
 //! run out of patience, come back on another node, and try again where that is safe. What it saw is
 //! written down in true time, and judged when the run is over (`crate::check`).
 
-pub mod agreed;
+pub mod paxos;
 pub mod bank;
-pub mod closer;
+pub mod final_reads;
 pub mod counter;
 pub mod expiry;
 pub mod filler;
@@ -23,11 +23,11 @@ pub mod session;
 pub mod spread;
 pub mod tree;
 
-pub use closer::Closer;
+pub use final_reads::FinalReader;
 
 use crate::check::bank::Look;
 use crate::check::counter::Increment;
-use crate::check::expiry::Spell;
+use crate::check::expiry::Lifetime;
 use crate::check::ids::Taken;
 use crate::check::levels::{NO_LEADER, Story};
 use crate::check::linear::Op;
@@ -143,7 +143,7 @@ pub struct Histories {
     /// Of each counter with sessions.
     pub exact: BTreeMap<u64, (Vec<Increment>, Option<u64>)>,
     /// Of each key that ends.
-    pub spells: Vec<Vec<Spell>>,
+    pub lifetimes: Vec<Vec<Lifetime>>,
     /// Of clients that remember versions.
     pub sessions: Vec<Session>,
     /// Of clients at each level, and of those without a leader.
@@ -304,7 +304,7 @@ impl Client {
     /// Those of registers whose copies agree without a leader.
     pub fn draw_agreed(count: u64, random: &mut Random) -> Vec<Client> {
         let of = |number| {
-            Client::new("agreed", Box::new(agreed::Agreed::new(number, 2)), None, random.fork())
+            Client::new("agreed", Box::new(paxos::PaxosRegisters::new(number, 2)), None, random.fork())
         };
         (0..count).map(of).collect()
     }
@@ -331,7 +331,7 @@ impl Client {
     pub fn draw_climbers(count: u64, random: &mut Random) -> Vec<Client> {
         let of = |number| {
             let client =
-                Client::new("tree", Box::new(tree::Climber::new(number)), None, random.fork());
+                Client::new("tree", Box::new(tree::TreeClient::new(number)), None, random.fork());
             Client { frames: Some(BytesMut::new()), ..client }
         };
         (0..count).map(of).collect()

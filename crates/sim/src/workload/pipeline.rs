@@ -37,7 +37,7 @@ pub struct Pipeline {
 
 /// What is done to one key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Deed {
+enum KeyOp {
     Get(u64),
     Set(u64, u64),
     Delete(u64),
@@ -45,26 +45,26 @@ enum Deed {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Asked {
-    Alone(Deed),
+    Alone(KeyOp),
     Multi,
-    Queued(Deed),
-    Exec(Vec<Deed>),
+    Queued(KeyOp),
+    Exec(Vec<KeyOp>),
 }
 
-impl Deed {
+impl KeyOp {
     fn key(self) -> u64 {
         match self {
-            Deed::Get(key) | Deed::Set(key, _) | Deed::Delete(key) => key,
+            KeyOp::Get(key) | KeyOp::Set(key, _) | KeyOp::Delete(key) => key,
         }
     }
 
     /// What it did, if this is the answer.
     fn answered(self, reply: &Value) -> Option<Kind> {
         Some(match (self, reply) {
-            (Deed::Get(_), Value::Null) => Kind::Read(0),
-            (Deed::Get(_), Value::Bulk(bytes)) => Kind::Read(number_in(bytes)?),
-            (Deed::Set(_, to), Value::Simple(_)) => Kind::Write(to),
-            (Deed::Delete(_), Value::Integer(_)) => Kind::Write(0),
+            (KeyOp::Get(_), Value::Null) => Kind::Read(0),
+            (KeyOp::Get(_), Value::Bulk(bytes)) => Kind::Read(number_in(bytes)?),
+            (KeyOp::Set(_, to), Value::Simple(_)) => Kind::Write(to),
+            (KeyOp::Delete(_), Value::Integer(_)) => Kind::Write(0),
             _ => return None,
         })
     }
@@ -72,9 +72,9 @@ impl Deed {
     /// What it may have done, if there is no answer.
     fn open(self) -> Option<Kind> {
         match self {
-            Deed::Get(_) => None,
-            Deed::Set(_, to) => Some(Kind::Write(to)),
-            Deed::Delete(_) => Some(Kind::Write(0)),
+            KeyOp::Get(_) => None,
+            KeyOp::Set(_, to) => Some(Kind::Write(to)),
+            KeyOp::Delete(_) => Some(Kind::Write(0)),
         }
     }
 }
@@ -100,8 +100,8 @@ impl Pipeline {
             if random.chance(1, 12) {
                 self.plan_transaction(random);
             } else {
-                let deed = self.choose(random);
-                self.unsent.push_back(Asked::Alone(deed));
+                let key_op = self.choose(random);
+                self.unsent.push_back(Asked::Alone(key_op));
             }
         }
     }
@@ -109,18 +109,18 @@ impl Pipeline {
     /// What is written in it is read in it, too.
     fn plan_transaction(&mut self, random: &mut Random) {
         let (key, value) = (random.below(self.keys), self.fresh());
-        let deeds = vec![Deed::Set(key, value), self.choose(random), Deed::Get(key)];
+        let key_ops = vec![KeyOp::Set(key, value), self.choose(random), KeyOp::Get(key)];
         self.unsent.push_back(Asked::Multi);
-        self.unsent.extend(deeds.iter().map(|deed| Asked::Queued(*deed)));
-        self.unsent.push_back(Asked::Exec(deeds));
+        self.unsent.extend(key_ops.iter().map(|key_op| Asked::Queued(*key_op)));
+        self.unsent.push_back(Asked::Exec(key_ops));
     }
 
-    fn choose(&mut self, random: &mut Random) -> Deed {
+    fn choose(&mut self, random: &mut Random) -> KeyOp {
         let key = random.below(self.keys);
         match random.below(20) {
-            0..9 => Deed::Get(key),
-            9 => Deed::Delete(key),
-            _ => Deed::Set(key, self.fresh()),
+            0..9 => KeyOp::Get(key),
+            9 => KeyOp::Delete(key),
+            _ => KeyOp::Set(key, self.fresh()),
         }
     }
 
@@ -134,12 +134,12 @@ impl Pipeline {
         let words = match &asked {
             Asked::Multi => command(&["MULTI"]),
             Asked::Exec(_) => command(&["EXEC"]),
-            Asked::Alone(deed) | Asked::Queued(deed) => {
-                let key = name(deed.key());
-                match *deed {
-                    Deed::Get(_) => command(&["GET", &key]),
-                    Deed::Delete(_) => command(&["DEL", &key]),
-                    Deed::Set(_, to) => {
+            Asked::Alone(key_op) | Asked::Queued(key_op) => {
+                let key = name(key_op.key());
+                match *key_op {
+                    KeyOp::Get(_) => command(&["GET", &key]),
+                    KeyOp::Delete(_) => command(&["DEL", &key]),
+                    KeyOp::Set(_, to) => {
                         let value = padded(to, random.below(self.value_bytes_max));
                         command(&["SET", &key, &value])
                     }
@@ -152,19 +152,19 @@ impl Pipeline {
 
     fn answered(&mut self, asked: &Asked, times: (u64, u64), reply: &Value) -> Option<()> {
         match (asked, reply) {
-            (Asked::Alone(deed), reply) => {
-                let kind = deed.answered(reply)?;
-                self.saw(deed.key(), kind, times);
+            (Asked::Alone(key_op), reply) => {
+                let kind = key_op.answered(reply)?;
+                self.saw(key_op.key(), kind, times);
             }
             (Asked::Multi | Asked::Queued(_), Value::Simple(_)) => {}
             // One of those that were queued was refused for want of room, and so was all of it.
             (Asked::Exec(_), Value::Error(text)) if text.starts_with("EXECABORT") => {}
-            (Asked::Exec(deeds), Value::Array(items)) if items.len() == deeds.len() => {
-                let kinds = deeds.iter().zip(items).map(|(deed, item)| deed.answered(item));
+            (Asked::Exec(key_ops), Value::Array(items)) if items.len() == key_ops.len() => {
+                let kinds = key_ops.iter().zip(items).map(|(key_op, item)| key_op.answered(item));
                 let kinds: Vec<Kind> = kinds.collect::<Option<_>>()?;
-                check_transaction(deeds, &kinds)?;
-                for (deed, kind) in deeds.iter().zip(kinds) {
-                    self.saw(deed.key(), kind, times);
+                check_transaction(key_ops, &kinds)?;
+                for (key_op, kind) in key_ops.iter().zip(kinds) {
+                    self.saw(key_op.key(), kind, times);
                 }
             }
             _ => return None,
@@ -173,14 +173,14 @@ impl Pipeline {
     }
 
     fn doubtful(&mut self, asked: &Asked, invoked: u64) {
-        let deeds = match asked {
-            Asked::Alone(deed) => std::slice::from_ref(deed),
-            Asked::Exec(deeds) => deeds,
+        let key_ops = match asked {
+            Asked::Alone(key_op) => std::slice::from_ref(key_op),
+            Asked::Exec(key_ops) => key_ops,
             Asked::Multi | Asked::Queued(_) => &[],
         };
-        for deed in deeds {
-            if let Some(kind) = deed.open() {
-                self.saw(deed.key(), kind, (invoked, OPEN));
+        for key_op in key_ops {
+            if let Some(kind) = key_op.open() {
+                self.saw(key_op.key(), kind, (invoked, OPEN));
             }
         }
     }
@@ -192,15 +192,15 @@ impl Pipeline {
 }
 
 /// Within a transaction nobody else comes between.
-fn check_transaction(deeds: &[Deed], kinds: &[Kind]) -> Option<()> {
+fn check_transaction(key_ops: &[KeyOp], kinds: &[Kind]) -> Option<()> {
     let mut values = BTreeMap::new();
-    for (deed, kind) in deeds.iter().zip(kinds) {
+    for (key_op, kind) in key_ops.iter().zip(kinds) {
         let value = match *kind {
             Kind::Read(value) | Kind::Write(value) => value,
             Kind::Cas { .. } | Kind::IsNot(_) => return None,
         };
-        let before = values.insert(deed.key(), value);
-        if matches!(deed, Deed::Get(_)) && before.is_some_and(|before| before != value) {
+        let before = values.insert(key_op.key(), value);
+        if matches!(key_op, KeyOp::Get(_)) && before.is_some_and(|before| before != value) {
             return None;
         }
     }
@@ -273,7 +273,7 @@ mod tests {
     fn a_pipeline_is_answered_one_by_one_and_what_is_not_stays_open() {
         let (mut pipeline, mut random) = (Pipeline::new(0, 1, 1), Random::new(3));
         pipeline.connected();
-        pipeline.unsent = [Deed::Set(0, 5), Deed::Get(0), Deed::Set(0, 6)].map(Asked::Alone).into();
+        pipeline.unsent = [KeyOp::Set(0, 5), KeyOp::Get(0), KeyOp::Set(0, 6)].map(Asked::Alone).into();
         while pipeline.behind(10, &mut random).is_some() {}
         pipeline.outcome(20, Outcome::Reply(Value::Simple("OK".into())));
         pipeline.outcome(30, Outcome::Reply(Value::Bulk(Bytes::from_static(b"5:"))));
@@ -286,9 +286,9 @@ mod tests {
 
     #[test]
     fn nothing_comes_between_the_operations_of_a_transaction() {
-        let deeds = [Deed::Set(1, 7), Deed::Set(2, 8), Deed::Get(1)];
+        let key_ops = [KeyOp::Set(1, 7), KeyOp::Set(2, 8), KeyOp::Get(1)];
         let kinds = |read| [Kind::Write(7), Kind::Write(8), Kind::Read(read)];
-        assert!(check_transaction(&deeds, &kinds(7)).is_some());
-        assert!(check_transaction(&deeds, &kinds(9)).is_none());
+        assert!(check_transaction(&key_ops, &kinds(7)).is_some());
+        assert!(check_transaction(&key_ops, &kinds(9)).is_none());
     }
 }

@@ -19,7 +19,7 @@ const QUEUE: &str = "/q";
 pub const TIMEOUT_MS: u64 = 4000;
 
 /// One of them.
-pub struct Climber {
+pub struct TreeClient {
     number: u64,
     session: u64,
     password: Bytes,
@@ -70,10 +70,10 @@ enum Asked {
     Close,
 }
 
-impl Climber {
+impl TreeClient {
     /// One of the clients of a world.
-    pub fn new(number: u64) -> Climber {
-        Climber {
+    pub fn new(number: u64) -> TreeClient {
+        TreeClient {
             number,
             session: 0,
             password: Bytes::from_static(&[0; 16]),
@@ -375,7 +375,7 @@ fn pair(frame: &mut Reader) -> Result<[Option<(u64, u64)>; 2], Malformed> {
     Ok(found)
 }
 
-impl Work for Climber {
+impl Work for TreeClient {
     fn connected(&mut self) {
         self.joined = false;
     }

@@ -3,12 +3,12 @@
 //! A node that finds damage ends, and says what is to be done. The operator takes a moment, formats a
 //! new directory, has the cluster pin its incarnation in place of the old one (`underpin node
 //! replace`), and starts the node on it: empty, under a new replica id, a learner until it has caught
-//! up. [`super::atlas`] says how much of this may go on at a time.
+//! up. [`super::fault_budget`] says how much of this may go on at a time.
 
-use super::atlas::Health;
+use super::fault_budget::Health;
 use super::hosts::{End, Harm};
 use super::{Event, World};
-use crate::judge::Judge;
+use crate::violation::Checker;
 use crate::marks::Mark;
 use api::Call;
 use base::Incarnation;
@@ -25,7 +25,7 @@ const VOUCHING_SYNCS: u8 = 3;
 impl World<'_> {
     /// A bit of the log flips, in what a later batch vouches for.
     pub(super) fn flip_log(&mut self, number: usize) {
-        if !self.atlas.may_damage(number) || !self.hosts[number].used {
+        if !self.fault_budget.may_damage(number) || !self.hosts[number].used {
             return;
         }
         let host = &self.hosts[number];
@@ -57,7 +57,7 @@ impl World<'_> {
     /// A bit of a table flips.
     pub(super) fn flip_table(&mut self, number: usize) {
         let share = self.random.faults.below(1 << 16) as u16;
-        if self.atlas.may_damage(number) && self.hosts[number].tables.damage(share) {
+        if self.fault_budget.may_damage(number) && self.hosts[number].tables.damage(share) {
             self.damaged(number, Mark::TableFlipFound);
             self.say(format!("a bit flips in a table of n{}", number + 1));
         }
@@ -65,7 +65,7 @@ impl World<'_> {
 
     /// The next write to the log lands elsewhere.
     pub(super) fn misdirect(&mut self, number: usize) {
-        if !self.atlas.may_damage(number) || !self.hosts[number].up() {
+        if !self.fault_budget.may_damage(number) || !self.hosts[number].up() {
             return;
         }
         let faults = self.random.faults.fork();
@@ -79,7 +79,7 @@ impl World<'_> {
 
     /// A disk is gone, and with it the process that ran on it.
     pub(super) fn lose_disk(&mut self, number: usize) {
-        if !self.atlas.may_damage(number) {
+        if !self.fault_budget.may_damage(number) {
             return;
         }
         self.say(format!("the disk of n{} is lost", number + 1));
@@ -100,7 +100,7 @@ impl World<'_> {
 
     /// An image is taken, or the one that was taken comes back. Only beyond what is promised.
     pub(super) fn roll_back(&mut self, number: usize) {
-        if !self.atlas.is_beyond() || self.atlas.health(number) == Health::Gone {
+        if !self.fault_budget.is_beyond() || self.fault_budget.health(number) == Health::Gone {
             return;
         }
         let host = &mut self.hosts[number];
@@ -126,19 +126,19 @@ impl World<'_> {
     }
 
     fn damaged(&mut self, number: usize, mark: Mark) {
-        self.atlas.set(number, Health::Damaged);
+        self.fault_budget.set(number, Health::Damaged);
         self.hosts[number].harm.mark = Some(mark);
     }
 
     /// A node does not go on, or does not start: its disk is not what it was. True if it is right.
     pub(super) fn finds_damage(&mut self, number: usize, says: &str) -> bool {
-        if self.atlas.health(number) != Health::Damaged {
+        if self.fault_budget.health(number) != Health::Damaged {
             return false;
         }
         self.say(format!("n{} finds its disk damaged: {says}", number + 1));
         if !says.contains("underpin node re") {
             let what = format!("n{} finds damage and does not say what to do: {says}", number + 1);
-            self.violated_for(Judge::Assertion, what);
+            self.violated_for(Checker::Assertion, what);
         }
         if let Some(mark) = self.hosts[number].harm.mark.take() {
             self.hit(mark);
@@ -152,7 +152,7 @@ impl World<'_> {
     /// A process ended. What of its disk could not be noticed is as good as lost.
     pub(super) fn ended_in_hiding(&mut self, number: usize) {
         let hidden = std::mem::take(&mut self.hosts[number].harm.hidden);
-        if hidden > 0 && self.atlas.health(number) == Health::Damaged && !self.atlas.is_beyond() {
+        if hidden > 0 && self.fault_budget.health(number) == Health::Damaged && !self.fault_budget.is_beyond() {
             self.gone(number);
         }
     }
@@ -173,16 +173,16 @@ impl World<'_> {
 
     /// The disk is of no use any more; the operator learns of it.
     fn gone(&mut self, number: usize) {
-        self.atlas.set(number, Health::Gone);
-        if self.atlas.too_many_gone() {
+        self.fault_budget.set(number, Health::Gone);
+        if self.fault_budget.too_many_gone() {
             self.hit(Mark::TooManyLost);
         }
-        self.watch.forget(number);
+        self.observer.forget(number);
         let host = &mut self.hosts[number];
         host.harm = Harm::default();
         host.disk = SimDisk::new();
         host.tables = ModelTables::new();
-        host.beside.replace();
+        host.shadow.replace();
         host.older_tables = None;
         host.used = false;
         host.founder = false;
@@ -199,10 +199,10 @@ impl World<'_> {
 
     /// The operator has the cluster replace a node whose disk is gone.
     pub(super) fn operate(&mut self, number: usize) {
-        if self.atlas.health(number) == Health::Outside {
+        if self.fault_budget.health(number) == Health::Outside {
             return self.let_join(number);
         }
-        if self.atlas.health(number) != Health::Gone {
+        if self.fault_budget.health(number) != Health::Gone {
             return;
         }
         let others = (0..self.hosts.len()).filter(|other| self.hosts[*other].up());
@@ -217,10 +217,10 @@ impl World<'_> {
 
     /// The cluster has pinned a node's new incarnation.
     pub(super) fn replaced(&mut self, number: usize) {
-        if self.atlas.health(number) != Health::Gone {
+        if self.fault_budget.health(number) != Health::Gone {
             return;
         }
-        self.atlas.set(number, Health::New);
+        self.fault_budget.set(number, Health::New);
         self.hit(Mark::NodeReplaced);
         self.say(format!("n{} is replaced by {}", number + 1, self.hosts[number].incarnation));
         self.after(MILLISECOND, Event::Start { host: number });

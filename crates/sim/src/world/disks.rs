@@ -2,7 +2,7 @@
 
 use super::hosts::{End, HostInput};
 use super::{Event, World};
-use crate::judge::Judge;
+use crate::violation::Checker;
 use crate::marks::Mark;
 use crate::mutant::Mutant;
 use base::time::MILLISECOND;
@@ -12,10 +12,10 @@ use storage::wal::{Record, WAL_DIRECTORY, WalError};
 impl World<'_> {
     /// The node wants something written.
     pub(super) fn log(&mut self, number: usize, ticket: u64, records: Vec<Record>) {
-        self.watch.logged(number, ticket, &records);
+        self.observer.logged(number, ticket, &records);
         let records = self.mutant.map_or(records.clone(), |mutant| mutant.written(records));
         if self.mutant == Some(Mutant::AcksBeforeDurable) {
-            self.watch.durable(number, ticket);
+            self.observer.durable(number, ticket);
             self.give(number, HostInput::Node(Input::Logged { ticket }));
         }
         self.hosts[number].log_queue.push_back((ticket, records));
@@ -87,7 +87,7 @@ impl World<'_> {
         self.note_synced(number);
         if ticket > 0 && self.mutant != Some(Mutant::AcksBeforeDurable) {
             self.note_logged(number, ticket);
-            self.watch.durable(number, ticket);
+            self.observer.durable(number, ticket);
             self.give(number, HostInput::Node(Input::Logged { ticket }));
             self.line_durable(number, ticket);
         }
@@ -142,7 +142,7 @@ impl World<'_> {
                 return;
             }
             let what = format!("n{}: the log refuses: {error}", number + 1);
-            return self.violated_for(Judge::Assertion, what);
+            return self.violated_for(Checker::Assertion, what);
         };
         self.hit(mark);
         self.say(format!("n{} stops: {error}", number + 1));

@@ -1,6 +1,6 @@
 //! What goes wrong, and how it ends.
 
-use super::ambush::Ambush;
+use super::targeted_faults::TargetedFault;
 use super::hosts::End;
 use super::{Event, World};
 use crate::marks::Mark;
@@ -29,7 +29,7 @@ pub struct Faults {
     /// Hosts whose disk others have filled, with the number of that fault.
     pub filled: BTreeMap<usize, u64>,
     pub fill_number: u64,
-    pub ambushes: Vec<Ambush>,
+    pub targeted: Vec<TargetedFault>,
 }
 
 impl Faults {
@@ -43,7 +43,7 @@ impl Faults {
             replacing: BTreeMap::new(),
             filled: BTreeMap::new(),
             fill_number: 0,
-            ambushes: Vec::new(),
+            targeted: Vec::new(),
         }
     }
 }
@@ -124,7 +124,7 @@ impl World<'_> {
             Fault::DiskLoss => self.lose_disk(host),
             Fault::RollBack => self.roll_back(host),
             Fault::DiskFull => self.fill_disks(host),
-            Fault::Ambush => self.lay_ambush(host),
+            Fault::Ambush => self.arm_targeted_fault(host),
             Fault::ClockStep => {
                 let by = self.random.faults.between(0, 2 * HOUR_NS as u64) as i64 - HOUR_NS;
                 self.step_clock(host, by);
@@ -232,7 +232,7 @@ impl World<'_> {
     /// A node is asked to have a shard led by this one, or by any other.
     pub(super) fn hand_over(&mut self, host: usize, shard: ShardId, to: Option<usize>) {
         self.say(format!("n{} is asked to hand {shard} over", host + 1));
-        self.watch.wished(shard, to);
+        self.observer.transfer_requested(shard, to);
         self.ask_own(host, Call::Transfer { shard, to: to.map(World::node_of) });
     }
 
@@ -257,7 +257,7 @@ impl World<'_> {
         for fault in faults {
             self.heal(fault);
         }
-        self.faults.ambushes.clear();
+        self.faults.targeted.clear();
         (0..self.links.all.len()).for_each(|link| self.unjam(link));
         self.bring_room(None);
         self.grow_at_once();

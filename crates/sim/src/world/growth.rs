@@ -4,7 +4,7 @@
 //! one after the other, and now and then one is drained for a while. In peace those that are still
 //! outside join at once, so that in the end every node has to serve and to hold the same rows, as ever.
 
-use super::atlas::Health;
+use super::fault_budget::Health;
 use super::{Event, Setup, World};
 use crate::marks::Mark;
 use api::Call;
@@ -52,7 +52,7 @@ impl World<'_> {
             return;
         }
         for host in founders..self.hosts.len() {
-            self.atlas.set(host, Health::Outside);
+            self.fault_budget.set(host, Health::Outside);
             self.hosts[host].founder = false;
         }
         let mut draw = draws(self.plan.script.seed);
@@ -67,7 +67,7 @@ impl World<'_> {
 
     /// The operator has the cluster take the next machine.
     pub(super) fn let_join(&mut self, number: usize) {
-        if self.atlas.those(Health::Outside).first() != Some(&number) {
+        if self.fault_budget.those(Health::Outside).first() != Some(&number) {
             return; // Its turn comes once the one before is in.
         }
         let up: Vec<usize> = (0..number).filter(|other| self.hosts[*other].up()).collect();
@@ -83,13 +83,13 @@ impl World<'_> {
 
     /// The cluster has taken a machine under this number.
     pub(super) fn joined(&mut self, number: usize, node: NodeId) {
-        if self.atlas.health(number) != Health::Outside {
+        if self.fault_budget.health(number) != Health::Outside {
             return;
         }
         if node != World::node_of(number) {
             return self.violated(format!("n{} joined and was called {node}", number + 1));
         }
-        self.atlas.set(number, Health::New);
+        self.fault_budget.set(number, Health::New);
         self.hit(Mark::NodeJoined);
         self.say(format!("n{} joins", number + 1));
         self.after(MILLISECOND, Event::Start { host: number });
@@ -101,7 +101,7 @@ impl World<'_> {
 
     /// Nobody waits any longer.
     pub(super) fn grow_at_once(&mut self) {
-        if let Some(next) = self.atlas.those(Health::Outside).first().copied() {
+        if let Some(next) = self.fault_budget.those(Health::Outside).first().copied() {
             self.at(self.now, Event::Operator { host: next });
         }
     }

@@ -4,17 +4,17 @@
 //! turn, then the effects. A turn takes time, in which inputs gather. While a process stands still
 //! they gather too.
 
-use super::atlas::Health;
-use super::beside::Beside;
+use super::fault_budget::Health;
+use super::real_tables::ShadowTables;
 use super::helpers::Helpers;
 use super::segments::SegmentsThread;
 use super::{CLUSTER, Event, World};
 use crate::clock::HostClock;
-use crate::judge::Judge;
+use crate::violation::Checker;
 use crate::marks::Mark;
 use crate::mutant::Mutant;
 use crate::profile::Profile;
-use crate::stage::SERVICE_CONNS;
+use crate::executor::SERVICE_CONNS;
 use crate::trace::Line;
 use api::{FromConn, Gateway};
 use base::time::{MILLISECOND, SECOND};
@@ -53,7 +53,7 @@ pub struct Host {
     pub clock: HostClock,
     pub disk: SimDisk,
     pub tables: ModelTables,
-    pub beside: Beside,
+    pub shadow: ShadowTables,
     /// The running process' node; none while it is down.
     pub node: Option<Node>,
     pub gateway: Resp,
@@ -125,7 +125,7 @@ impl Host {
             clock,
             disk: SimDisk::new(),
             tables: ModelTables::new(),
-            beside: Beside::default(),
+            shadow: ShadowTables::default(),
             node: None,
             gateway: Resp::new(gateway::resp::Options::default()),
             tree: ZooKeeper::new(zookeeper::Options::default()),
@@ -227,13 +227,13 @@ impl World<'_> {
     /// A process that has nothing to complain about its disk does not start.
     pub(super) fn refused_start(&mut self, number: usize, error: &dyn std::fmt::Display) {
         if !self.finds_damage(number, &error.to_string()) {
-            self.violated_for(Judge::Assertion, format!("n{} can't start: {error}", number + 1));
+            self.violated_for(Checker::Assertion, format!("n{} can't start: {error}", number + 1));
         }
     }
 
     /// A process starts on its data directory.
     pub(super) fn start(&mut self, number: usize) {
-        let absent = matches!(self.atlas.health(number), Health::Gone | Health::Outside);
+        let absent = matches!(self.fault_budget.health(number), Health::Gone | Health::Outside);
         if self.hosts[number].up() || absent {
             return;
         }
@@ -264,7 +264,7 @@ impl World<'_> {
             Ok(slice) => slice.rows,
             Err(error) => return self.refused_start(number, &error),
         };
-        self.open_beside(number, &rows);
+        self.open_shadow(number, &rows);
         let host = &mut self.hosts[number];
         let boot = Boot {
             boot,
@@ -288,7 +288,7 @@ impl World<'_> {
         });
         let linearizable = self.profile.linearizable;
         host.tree = ZooKeeper::new(zookeeper::Options { seed, linearizable, ..Default::default() });
-        let watched = self.watch.started(number, &boot.recovered);
+        let watched = self.observer.started(number, &boot.recovered);
         let time = host.clock.at(now);
         let (fresh, torn) = (boot.fresh, boot.recovered.torn.is_some());
         match Node::new(options, boot, time) {
@@ -299,7 +299,7 @@ impl World<'_> {
             self.hit(Mark::TornTailCut);
         }
         if let Err(wrong) = watched {
-            self.violated_for(Judge::Watch, wrong);
+            self.violated_for(Checker::Observer, wrong);
         }
         self.say(format!(
             "n{} starts{}",
@@ -355,7 +355,7 @@ impl World<'_> {
             }
             for from in asked.drain(..) {
                 let from = self.mutant.map_or(from.clone(), |mutant| mutant.asked(from));
-                self.watch.asked(number, &from);
+                self.observer.asked(number, &from);
                 if let Some(helpers) = &mut host.helpers {
                     helpers.asked(&from, full);
                 }
@@ -410,7 +410,7 @@ impl World<'_> {
                 self.answer_service(number, answer);
             }
             Effect::Answer(answer) => {
-                self.watch.answered(number, &answer);
+                self.observer.answered(number, &answer);
                 let answer = self.answered_on_full_disks(number, answer);
                 if answer.conn.0 >= OWN_CONNS {
                     return self.own_answer(answer);
@@ -422,7 +422,7 @@ impl World<'_> {
                 host.offer(time, conn, &mut asked);
                 for from in asked {
                     self.give(number, HostInput::Node(Input::Client(from.clone())));
-                    self.watch.asked(number, &from);
+                    self.observer.asked(number, &from);
                 }
             }
             Effect::Push(push) => {
@@ -451,7 +451,7 @@ impl World<'_> {
             Effect::Fatal(message) => {
                 if !self.finds_damage(number, &message) {
                     let what = format!("n{} can't go on: {message}", number + 1);
-                    self.violated_for(Judge::Assertion, what);
+                    self.violated_for(Checker::Assertion, what);
                 }
             }
         }
@@ -465,7 +465,7 @@ impl World<'_> {
         }
         host.node = None;
         host.wal = None;
-        host.beside.close();
+        host.shadow.close();
         host.life += 1;
         host.inbox.clear();
         host.turn_at = None;
@@ -489,7 +489,7 @@ impl World<'_> {
         if let Some(mutant) = self.mutant {
             self.hosts[number].after_death(mutant, end == End::PowerLoss);
         }
-        self.watch.ended(number);
+        self.observer.ended(number);
         self.ended_in_hiding(number);
         self.links_of_the_dead(number, end == End::PowerLoss);
         self.sockets_of_the_dead(number);
@@ -515,13 +515,13 @@ impl World<'_> {
             return self.queue_flush(number, job);
         }
         // In peace disks are what they should be.
-        let slow = if self.peace { 1 } else { self.profile.moods.slow_tables };
+        let slow = if self.peace { 1 } else { self.profile.scenarios.slow_tables };
         let pause = (self.helper_pause() * slow).min(SLOWEST_FLUSH);
         let host = &mut self.hosts[number];
         let mut rows = job.rows.rows();
         let prepared = host.tables.prepare(&mut rows);
         drop(rows);
-        host.beside.prepare(job.rows.rows());
+        host.shadow.prepare(job.rows.rows());
         assert!(host.flushing.is_none(), "one flush at a time");
         host.flushing = Some((job.id, prepared));
         let life = host.life;
@@ -538,7 +538,7 @@ impl World<'_> {
             host.older_tables = Some(host.tables.image());
         }
         let generation = host.tables.publish(prepared).expect("the tables have room");
-        self.flushed_beside(number, generation);
+        self.flush_shadow(number, generation);
         self.told_flushed(number, id, generation);
     }
 
@@ -578,7 +578,7 @@ impl World<'_> {
         let fetched = answer(&host.tables, fetch.clone());
         match fetched {
             Ok(fetched) => {
-                self.compare_beside(number, &fetch, &fetched);
+                self.compare_shadow(number, &fetch, &fetched);
                 self.give(number, HostInput::Node(Input::Fetched(id, fetched)));
             }
             Err(error) => {
@@ -610,7 +610,7 @@ impl World<'_> {
         let dead = dead.into_iter().collect();
         match host.tables.compact(oldest, &dead) {
             Ok(_) => {
-                self.compact_beside(number, oldest, &dead);
+                self.compact_shadow(number, oldest, &dead);
                 self.hit(Mark::Compacted);
             }
             Err(error) => self.refused_start(number, &error),

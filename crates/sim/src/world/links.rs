@@ -163,7 +163,7 @@ impl World<'_> {
     }
 
     pub(super) fn send(&mut self, from: usize, to: usize, bulk: bool, body: Bytes) {
-        self.spring_ambush(from, to, &body);
+        self.fire_targeted_fault(from, to, &body);
         let index = self.links.index(from, to, bulk);
         let link = &mut self.links.all[index];
         let is_jammed = self.now < link.jammed_until || !link.jammed.is_empty();

@@ -5,45 +5,45 @@
 //! decides everything, and the same seed is the same run.
 //!
 //! `hosts` are the machines with their process, disk, tables and clocks; `links` the network between
-//! them; `sockets` the clients' connections and `wires` what is between their ends; `faults` what goes wrong; `watch` what is true after
+//! them; `sockets` the clients' connections and `wires` what is between their ends; `faults` what goes wrong; `observer` what is true after
 //! each event.
 
-mod ambush;
-mod atlas;
-mod beside;
+mod targeted_faults;
+mod fault_budget;
+mod real_tables;
 mod damage;
 mod disks;
-mod ending;
+mod phases;
 mod faults;
 mod growth;
 mod helpers;
 mod hosts;
 mod layer;
 mod links;
-mod moods;
+mod scenarios;
 mod plan;
-mod room;
+mod full_disks;
 mod segments;
 mod sockets;
-mod watch;
+mod observer;
 mod wires;
 
-use crate::check::expiry::Judged;
+use crate::check::expiry::ExpiryCounts;
 use crate::check::levels::{NO_LEADER, WEAKER};
 use crate::clock::HostClock;
-use crate::judge::Judge;
+use crate::violation::Checker;
 use crate::marks::{Mark, Marks};
 use crate::mutant::Mutant;
 use crate::profile::Profile;
 use crate::script::{Kind, Script};
-use crate::stage::{Program, Stage};
+use crate::executor::{Program, Executor};
 use crate::trace::{Line, Trace};
 use crate::workload::{Client, Histories, levels};
-use ambush::Blow;
-use atlas::Atlas;
+use targeted_faults::Injection;
+use fault_budget::FaultBudget;
 use base::time::SECOND;
 use base::{Bytes, ClusterId, ConnId, Index, NodeId, Random};
-pub use beside::RealTables;
+pub use real_tables::RealTables;
 use faults::Faults;
 use hosts::{Host, HostInput};
 use links::Links;
@@ -53,7 +53,7 @@ use sockets::Sockets;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::rc::Rc;
-use watch::Watch;
+use observer::Observer;
 use wires::Wires;
 
 /// The cluster that every world holds.
@@ -64,7 +64,7 @@ const WIRES: u64 = 0x7769_7265_7300_0000;
 /// The same for those who want ids.
 const IDS: u64 = 0x6964_7300_0000_0000;
 /// Sets the generator of moods apart from all others. Kept scripts are of worlds without moods.
-const MOODS: u64 = 0x6d69_6e64;
+const SCENARIOS: u64 = 0x6d69_6e64;
 /// And these for a layer.
 const LAYERS: u64 = 0x6c61_7965_7273;
 /// And these for clients of the tree.
@@ -81,13 +81,13 @@ const SPREAD: u64 = 0x7370_7265_6164;
 const SHARDED_SEEDS: u64 = 1_000_000_000;
 
 /// How many clients of the tree there are: in one of four worlds some.
-fn climbers(draw: &mut Random) -> u64 {
+fn tree_clients(draw: &mut Random) -> u64 {
     if draw.chance(1, 4) { draw.between(2, 5) } else { 0 }
 }
 
 /// Whether the world of a seed has clients of the tree.
 pub fn has_trees(seed: u64) -> bool {
-    climbers(&mut Random::new(seed ^ TREES)) > 0
+    tree_clients(&mut Random::new(seed ^ TREES)) > 0
 }
 
 /// Something that happens at a moment of true time. Those of a process name its life, and are void
@@ -172,7 +172,7 @@ enum Event {
         link: usize,
     },
     /// An ambush strikes.
-    Blow(Blow),
+    Injection(Injection),
     /// A client does its next step.
     Client {
         client: usize,
@@ -260,7 +260,7 @@ struct Randoms {
     clients: Random,
     nodes: Random,
     wires: Random,
-    moods: Random,
+    scenarios: Random,
 }
 
 /// What was done, in numbers.
@@ -289,7 +289,7 @@ pub struct Totals {
     /// Requests by outcome: answered, not done, unknown.
     pub outcomes: [u64; 3],
     /// Histories too hard to judge.
-    pub unjudged: u64,
+    pub unchecked: u64,
     /// Leaders who ran on with shard time, who stepped to all clocks, and to a quorum's.
     pub time_sources: [u64; 3],
     /// Pairs of events that each guarantee of sessions had something to say about: read your writes,
@@ -306,7 +306,7 @@ pub struct Totals {
     /// Ids that clients were given.
     pub ids: u64,
     /// Keys that ended.
-    pub ends: Judged,
+    pub ends: ExpiryCounts,
     /// What was seen of all that should be.
     pub marks: Marks,
     /// Nanoseconds of true time.
@@ -329,7 +329,7 @@ impl Totals {
         for (outcome, more) in self.outcomes.iter_mut().zip(other.outcomes) {
             *outcome += more;
         }
-        self.unjudged += other.unjudged;
+        self.unchecked += other.unchecked;
         for (source, more) in self.time_sources.iter_mut().zip(other.time_sources) {
             *source += more;
         }
@@ -382,18 +382,18 @@ pub(crate) struct World<'a> {
     wires: Option<Wires>,
     real: Option<Rc<dyn RealTables>>,
     clients: Vec<Client>,
-    stage: Option<Stage>,
+    executor: Option<Executor>,
     faults: Faults,
-    atlas: Atlas,
+    fault_budget: FaultBudget,
     plan: Plan,
-    watch: Watch,
+    observer: Observer,
     pub trace: Trace<'a>,
     pub totals: Totals,
     /// No more faults; clients must get on.
     peace: bool,
     violation: Option<String>,
     /// Who found it.
-    pub judge: Judge,
+    pub checker: Checker,
     watched: bool,
     /// The answer to the world's own request.
     marked: Option<Option<Index>>,
@@ -418,10 +418,10 @@ impl<'a> World<'a> {
             nodes: root.fork(),
             // No fork of the root: worlds are what they were before there were wires.
             wires: Random::new(setup.seed ^ luck.rotate_left(17) ^ WIRES),
-            moods: Random::new(setup.seed ^ luck.rotate_left(17) ^ MOODS),
+            scenarios: Random::new(setup.seed ^ luck.rotate_left(17) ^ SCENARIOS),
         };
         let mut profile = Profile::draw(&mut draw, setup.nodes);
-        profile.be_moody(&mut Random::new(setup.seed ^ MOODS).fork());
+        profile.draw_scenarios(&mut Random::new(setup.seed ^ SCENARIOS).fork());
         let is_sharded = setup.seed / SHARDED_SEEDS == 1;
         if is_sharded {
             profile.suit_shards(&mut Random::new(setup.seed ^ SPREAD).fork());
@@ -480,8 +480,8 @@ impl<'a> World<'a> {
         let makers = if draw.chance(1, 8) { draw.between(2, 4) } else { 0 };
         clients.extend(Client::draw_makers(makers, &mut draw));
         let mut draw = Random::new(setup.seed ^ TREES);
-        let climbers = climbers(&mut draw);
-        clients.extend(Client::draw_climbers(climbers, &mut draw));
+        let tree_clients = tree_clients(&mut draw);
+        clients.extend(Client::draw_climbers(tree_clients, &mut draw));
         profile.linearizable = draw.chance(1, 2);
         let mut draw = Random::new(setup.seed ^ TRAVELS);
         let travellers = if draw.chance(1, 3) { draw.between(2, 3) } else { 0 };
@@ -503,12 +503,12 @@ impl<'a> World<'a> {
         if plan.script.clients.iter().any(|part| part.work == levels::NAME) {
             clients = levels::draw(&mut random.clients);
         }
-        let mut atlas = Atlas::new(setup.nodes as usize, setup.beyond);
+        let mut fault_budget = FaultBudget::new(setup.nodes as usize, setup.beyond);
         if spread + agreed > 0 || setup.layer.is_some() {
-            atlas.has_small_shards();
+            fault_budget.has_small_shards();
         }
         let draw = Random::new(setup.seed ^ luck.rotate_left(17) ^ LAYERS);
-        let stage = setup.layer.map(|layer| Stage::new(layer, setup.nodes as usize, draw));
+        let executor = setup.layer.map(|layer| Executor::new(layer, setup.nodes as usize, draw));
         let mut world = World {
             now: 0,
             queue: BinaryHeap::new(),
@@ -518,14 +518,14 @@ impl<'a> World<'a> {
             wires,
             real: setup.real.clone(),
             faults: Faults::new(setup.nodes as usize),
-            atlas,
+            fault_budget,
             plan,
-            watch: Watch::default(),
+            observer: Observer::default(),
             trace: Trace::new(reader),
             totals: Totals::default(),
             peace: false,
             violation: None,
-            judge: Judge::Client,
+            checker: Checker::Client,
             watched: setup.watched && !setup.beyond,
             marked: None,
             histories: Histories::default(),
@@ -533,7 +533,7 @@ impl<'a> World<'a> {
             random,
             hosts,
             clients,
-            stage,
+            executor,
             profile,
         };
         world.begin(setup.fault_ns, setup.script.is_some());
@@ -552,7 +552,7 @@ impl<'a> World<'a> {
         }
         self.at(fault_ns, Event::Peace);
         self.at(0, Event::Look);
-        if self.stage.is_some() {
+        if self.executor.is_some() {
             self.at(0, Event::Layer);
         }
     }
@@ -569,14 +569,14 @@ impl<'a> World<'a> {
 
     /// Something is not as clients were promised.
     fn violated(&mut self, what: String) {
-        self.violated_for(Judge::Client, what);
+        self.violated_for(Checker::Client, what);
     }
 
-    fn violated_for(&mut self, judge: Judge, what: String) {
-        if self.violation.is_none() && (self.watched || judge != Judge::Watch) {
+    fn violated_for(&mut self, checker: Checker, what: String) {
+        if self.violation.is_none() && (self.watched || checker != Checker::Observer) {
             self.trace.text(self.now, format!("VIOLATED: {what}"));
             self.violation = Some(what);
-            self.judge = judge;
+            self.checker = checker;
         }
     }
 
@@ -632,7 +632,7 @@ impl<'a> World<'a> {
             Event::NoticeBreak { link, life } => self.notice_break(link, life),
             Event::GiveUp { link, epoch } => self.give_up(link, epoch),
             Event::Unjam { link } => self.unjam(link),
-            Event::Blow(blow) => self.blow(blow),
+            Event::Injection(injection) => self.inject(injection),
             Event::Client { client, step } => self.client_step(client, step),
             Event::Layer => self.play_layer(),
             Event::ToHost { conn, bytes } => self.reach_host(conn, bytes),

@@ -93,8 +93,8 @@ impl World<'_> {
         let often = self.plan.aims.chance(1, 2);
         match fault {
             Fault::ClockStep => any,
-            Fault::LeaderAlone => self.watch.leader_of(KV).unwrap_or(any),
-            _ => self.watch.leader_of(shard).filter(|_| often).unwrap_or(any),
+            Fault::LeaderAlone => self.observer.leader_of(KV).unwrap_or(any),
+            _ => self.observer.leader_of(shard).filter(|_| often).unwrap_or(any),
         }
     }
 

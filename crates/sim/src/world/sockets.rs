@@ -301,7 +301,7 @@ impl World<'_> {
         let client = &mut self.clients[number];
         client.leaves |= which > 0 && client.random.chance(1, 2);
         client.work.outcome(self.now, outcome);
-        let lost = client.work.lost().filter(|_| !self.atlas.is_beyond());
+        let lost = client.work.lost().filter(|_| !self.fault_budget.is_beyond());
         if let Some(wrong) = client.work.wrong().or(lost) {
             return self.violated(format!("client {number}: {wrong}"));
         }

@@ -48,7 +48,7 @@ fn a_few_worlds_hold_and_do_what_they_are_for() {
     }
     assert!(sum.starts > 100 && sum.leaders > 60 && sum.flushes > 50, "{sum:?}");
     assert!(sum.fetches > 100 && sum.outcomes.iter().all(|count| *count > 20), "{sum:?}");
-    assert_eq!(sum.unjudged, 0, "{sum:?}");
+    assert_eq!(sum.unchecked, 0, "{sum:?}");
     assert!(sum.session_pairs.iter().all(|pairs| *pairs > 100), "{sum:?}");
     assert!(sum.looks > 100 && sum.walks > 10 && sum.ids > 1_000, "{sum:?}");
     assert!(sum.ends.ends > 150 && sum.ends.excused * 100 < sum.ends.ends, "{sum:?}");

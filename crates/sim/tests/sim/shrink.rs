@@ -1,6 +1,6 @@
 //! A run that fails under a bug becomes a short script, which fails under the bug and holds without.
 
-use underpin_sim::judge::Violation;
+use underpin_sim::violation::Violation;
 use underpin_sim::mutant::Mutant;
 use underpin_sim::script::Script;
 use underpin_sim::shrink::{Shrunk, shrink};
@@ -24,10 +24,10 @@ fn shrunk(script: &Script, violation: &Violation, watched: bool, runs: u64) -> S
 }
 
 /// A whole run of nodes that fails under a bug, after at least so many deeds.
-fn of_nodes(mutant: Mutant, first_seed: u64, deeds: usize) -> (Script, Violation) {
+fn of_nodes(mutant: Mutant, first_seed: u64, actions: usize) -> (Script, Violation) {
     let failing = (first_seed..first_seed + 60).find_map(|seed| {
         let report = run(Run { seconds: 6, mutant: Some(mutant), ..Run::of(seed) }, None);
-        let large = report.script.planned.len() >= deeds;
+        let large = report.script.planned.len() >= actions;
         report.finding().filter(|_| large).map(|violation| (report.script, violation))
     });
     failing.expect("some seed finds it")

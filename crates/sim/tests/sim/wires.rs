@@ -13,7 +13,7 @@ fn felt(expected: &[Mark]) {
         let report = run(Run { seconds: 6, ..Run::of(seed) }, None);
         let (violation, tail) = (&report.violation, report.tail.join("\n"));
         assert_eq!(*violation, None, "seed {seed}\n{tail}");
-        assert_eq!(report.totals.unjudged, 0, "seed {seed}");
+        assert_eq!(report.totals.unchecked, 0, "seed {seed}");
         marks.add(&report.totals.marks);
     }
     for mark in expected {
@@ -53,7 +53,7 @@ fn found(mutant: Mutant) -> String {
         .map(|seed| run(Run { seconds: 6, mutant: Some(mutant), ..Run::of(seed) }, None));
     let found = reports.into_iter().find_map(|report| report.finding());
     let found = found.unwrap_or_else(|| panic!("{mutant:?} lives on after {BUDGET} worlds"));
-    format!("{}: {}", found.judge, found.what)
+    format!("{}: {}", found.checker, found.what)
 }
 
 #[test]

@@ -11,7 +11,7 @@ use wire::resp::Value;
 pub const FIRST: u64 = 1_000;
 
 /// A client of these registers.
-pub struct Agreed {
+pub struct PaxosRegisters {
     work: Register,
     stage: Stage,
     answered: u64,
@@ -26,10 +26,10 @@ enum Stage {
     Works,
 }
 
-impl Agreed {
+impl PaxosRegisters {
     /// One of the clients of so many registers.
-    pub fn new(number: u64, keys: u64) -> Agreed {
-        Agreed {
+    pub fn new(number: u64, keys: u64) -> PaxosRegisters {
+        PaxosRegisters {
             work: Register::among(FIRST + number, FIRST, keys),
             stage: Stage::Creates,
             answered: 0,
@@ -37,7 +37,7 @@ impl Agreed {
     }
 }
 
-impl Work for Agreed {
+impl Work for PaxosRegisters {
     fn connected(&mut self) {
         if self.stage == Stage::Works {
             self.stage = Stage::Selects;

@@ -7,54 +7,54 @@
 //! the follower has gone on without it, a membership that is committed long before it is applied.
 //! A world may have several moods, or none.
 
-use super::profile::{Deed, Profile};
+use super::profile::{Action, Profile};
 use base::Random;
 use base::time::MILLISECOND;
 
 impl Profile {
     /// Gives the world its moods.
-    pub(super) fn be_moody(&mut self, random: &mut Random) {
+    pub(super) fn draw_scenarios(&mut self, random: &mut Random) {
         if random.chance(1, 4) {
-            self.be_restless(random);
+            self.churn_leaders(random);
         }
         if random.chance(1, 6) {
-            self.moods.repeats = random.between(2, 30);
-            self.moods.repeat_ns = random.between(50, 2000) * MILLISECOND;
+            self.scenarios.repeats = random.between(2, 30);
+            self.scenarios.repeat_ns = random.between(50, 2000) * MILLISECOND;
         }
         if random.chance(1, 8) {
-            self.moods.muffled = random.between(5, 60);
+            self.scenarios.muffled = random.between(5, 60);
         }
         if random.chance(1, 8) {
-            self.be_fragile(random);
+            self.crash_new_leaders(random);
         }
         if random.chance(1, 8) {
-            self.be_changeable(random);
+            self.churn_members(random);
         }
         if random.chance(1, 8) {
-            self.be_forgetful(random);
+            self.compact_early(random);
         }
         if random.chance(1, 5) {
-            self.be_haunted(random);
+            self.replay_old_messages(random);
         }
         if random.chance(1, 8) {
-            self.be_outrun(random);
+            self.delay_snapshots(random);
         }
     }
 
     /// Leaders come and go: many elections at once, short promises, slow disks that have not kept the
     /// last vote when the next candidate asks, and messages of elections that are long over.
-    fn be_restless(&mut self, random: &mut Random) {
+    fn churn_leaders(&mut self, random: &mut Random) {
         self.raft.election_ns_min = random.between(20, 60) * MILLISECOND;
         self.raft.election_ns_max = self.raft.election_ns_min + random.below(10 * MILLISECOND);
         self.liveness.heartbeat_ns = random.between(20, 40) * MILLISECOND;
         self.liveness.support_ns = 3 * self.liveness.heartbeat_ns;
         self.sync_ns_max = random.between(5, 40) * MILLISECOND;
         self.down_ns_max = random.between(30, 300) * MILLISECOND;
-        self.deed_ns_max = random.between(5, 40) * MILLISECOND;
+        self.action_ns_max = random.between(5, 40) * MILLISECOND;
         self.tails = random.between(4, 16);
-        self.weigh(&[Deed::Crash, Deed::Cut, Deed::Pause, Deed::Transfer], 3);
-        for (deed, weight) in &mut self.weights {
-            if matches!(deed, Deed::Append | Deed::Read) {
+        self.weigh(&[Action::Crash, Action::Cut, Action::Pause, Action::Transfer], 3);
+        for (action, weight) in &mut self.weights {
+            if matches!(action, Action::Append | Action::Read) {
                 *weight /= 2;
             }
         }
@@ -62,10 +62,10 @@ impl Profile {
 
     /// Who is elected dies when little of what it wrote has reached others: entries of several terms
     /// stand at the same place, each on a few disks.
-    fn be_fragile(&mut self, random: &mut Random) {
-        self.moods.fragile = random.between(30, 90);
-        self.moods.fragile_ns = random.between(2, 60) * MILLISECOND;
-        self.moods.muffled = random.between(5, 40);
+    fn crash_new_leaders(&mut self, random: &mut Random) {
+        self.scenarios.fragile = random.between(30, 90);
+        self.scenarios.fragile_ns = random.between(2, 60) * MILLISECOND;
+        self.scenarios.muffled = random.between(5, 40);
         self.raft.append_bytes_max = 64;
         self.raft.inflight_messages_max = 1;
         self.raft.election_ns_min = random.between(20, 60) * MILLISECOND;
@@ -77,38 +77,38 @@ impl Profile {
 
     /// Members come and go all the time, replicas learn late that they did, and some of them by a
     /// snapshot.
-    fn be_changeable(&mut self, random: &mut Random) {
+    fn churn_members(&mut self, random: &mut Random) {
         self.nodes = self.nodes.max(self.voters + 3);
-        self.moods.apply_ns_max = random.between(50, 800) * MILLISECOND;
-        self.weigh_at_least(Deed::Change, 40);
-        self.weigh_at_least(Deed::Transfer, 15);
-        self.weigh_at_least(Deed::Compact, 12);
+        self.scenarios.apply_ns_max = random.between(50, 800) * MILLISECOND;
+        self.weigh_at_least(Action::Change, 40);
+        self.weigh_at_least(Action::Transfer, 15);
+        self.weigh_at_least(Action::Compact, 12);
     }
 
     /// Logs are short, so that whoever was away needs a snapshot; that is under way for long, another
     /// may overtake it, and commit indexes travel slowly.
-    fn be_forgetful(&mut self, random: &mut Random) {
+    fn compact_early(&mut self, random: &mut Random) {
         self.raft.retain_bytes_max = random.below(200) as usize;
         self.raft.uncommitted_bytes_max = 8192;
         self.raft.commit_ns = random.between(1, 500) * MILLISECOND;
-        self.moods.stream_ns_max = random.between(50, 2500) * MILLISECOND;
-        self.moods.stream_patience_ns = random.between(50, 600) * MILLISECOND;
-        self.weigh_at_least(Deed::Compact, 40);
-        self.weigh_at_least(Deed::Cut, 6);
-        self.weigh_at_least(Deed::Mend, 6);
+        self.scenarios.stream_ns_max = random.between(50, 2500) * MILLISECOND;
+        self.scenarios.stream_patience_ns = random.between(50, 600) * MILLISECOND;
+        self.weigh_at_least(Action::Compact, 40);
+        self.weigh_at_least(Action::Cut, 6);
+        self.weigh_at_least(Action::Mend, 6);
     }
 
     /// What was said in one term is heard again in a later one: votes, answers and acknowledgements
     /// come long after the leader they were for, who may lead again by then, while some nodes hear
     /// each other only through others.
-    fn be_haunted(&mut self, random: &mut Random) {
-        self.be_restless(random);
-        self.moods.frayed = true;
-        self.moods.timeless = true;
-        self.moods.repeats = random.between(20, 60);
-        self.moods.repeat_ns = random.between(100, 2000) * MILLISECOND;
-        self.moods.echoes = random.between(1, 10);
-        self.moods.muffled = random.between(2, 30);
+    fn replay_old_messages(&mut self, random: &mut Random) {
+        self.churn_leaders(random);
+        self.scenarios.frayed = true;
+        self.scenarios.timeless = true;
+        self.scenarios.repeats = random.between(20, 60);
+        self.scenarios.repeat_ns = random.between(100, 2000) * MILLISECOND;
+        self.scenarios.echoes = random.between(1, 10);
+        self.scenarios.muffled = random.between(2, 30);
         if random.chance(1, 2) {
             // Two may hold what no majority does.
             self.voters = 5;
@@ -120,19 +120,19 @@ impl Profile {
     /// Snapshots are under way for longer than their senders lead. Whoever waits for one is fed by
     /// the next leader, whose log reaches further back, and who does not know yet how much of it is
     /// committed.
-    fn be_outrun(&mut self, random: &mut Random) {
-        self.be_forgetful(random);
-        self.moods.fragile = random.between(20, 80);
-        self.moods.fragile_ns = random.between(20, 500) * MILLISECOND;
-        self.moods.muffled = random.between(1, 30);
-        self.weigh(&[Deed::Crash, Deed::Pause], 2);
-        self.weigh(&[Deed::Mend], 3);
-        self.moods.timeless = true;
-        self.moods.repeats = random.between(2, 30);
-        self.moods.repeat_ns = random.between(50, 2000) * MILLISECOND;
+    fn delay_snapshots(&mut self, random: &mut Random) {
+        self.compact_early(random);
+        self.scenarios.fragile = random.between(20, 80);
+        self.scenarios.fragile_ns = random.between(20, 500) * MILLISECOND;
+        self.scenarios.muffled = random.between(1, 30);
+        self.weigh(&[Action::Crash, Action::Pause], 2);
+        self.weigh(&[Action::Mend], 3);
+        self.scenarios.timeless = true;
+        self.scenarios.repeats = random.between(2, 30);
+        self.scenarios.repeat_ns = random.between(50, 2000) * MILLISECOND;
         let compactions = random.between(6, 40);
-        self.weights.retain(|(deed, _)| *deed != Deed::Compact);
-        self.weights.push((Deed::Compact, compactions));
+        self.weights.retain(|(action, _)| *action != Action::Compact);
+        self.weights.push((Action::Compact, compactions));
         self.tails = random.between(2, 16);
         self.raft.append_bytes_max = 1024;
         self.raft.election_ns_min = random.between(20, 80) * MILLISECOND;
@@ -142,13 +142,13 @@ impl Profile {
         self.down_ns_max = random.between(20, 400) * MILLISECOND;
     }
 
-    fn weigh(&mut self, deeds: &[Deed], factor: u64) {
-        let chosen = self.weights.iter_mut().filter(|(deed, _)| deeds.contains(deed));
+    fn weigh(&mut self, actions: &[Action], factor: u64) {
+        let chosen = self.weights.iter_mut().filter(|(action, _)| actions.contains(action));
         chosen.for_each(|(_, weight)| *weight *= factor);
     }
 
-    fn weigh_at_least(&mut self, of: Deed, least: u64) {
-        let chosen = self.weights.iter_mut().filter(|(deed, _)| *deed == of);
+    fn weigh_at_least(&mut self, of: Action, least: u64) {
+        let chosen = self.weights.iter_mut().filter(|(action, _)| *action == of);
         chosen.for_each(|(_, weight)| *weight = (*weight).max(least));
     }
 }

@@ -1,9 +1,9 @@
 //! What clients, operators and fate do; and how a run ends.
 
 use super::node::{Asked, Pending};
-use super::profile::Deed;
+use super::profile::Action;
 use super::world::{Event, World};
-use crate::judge::Judge;
+use crate::violation::Checker;
 use base::time::{MILLISECOND, SECOND};
 use base::{Bytes, NodeId, ReplicaId};
 use protocols::raft::{Change, Role};
@@ -16,33 +16,33 @@ const RECOVERED: u64 = 20;
 
 impl World<'_> {
     /// Carries a deed out; what it leaves open is drawn.
-    pub(super) fn meddle(&mut self, deed: Deed, whom: Option<NodeId>) {
-        match (deed, whom) {
-            (Deed::Crash, Some(victim)) if self.is_up(victim) => self.crash(victim),
-            (Deed::CrashAll, _) => {
+    pub(super) fn perform(&mut self, action: Action, whom: Option<NodeId>) {
+        match (action, whom) {
+            (Action::Crash, Some(victim)) if self.is_up(victim) => self.crash(victim),
+            (Action::CrashAll, _) => {
                 let all = (1..=self.profile.nodes).map(NodeId);
                 all.filter(|id| self.is_up(*id))
                     .collect::<Vec<_>>()
                     .into_iter()
                     .for_each(|id| self.crash(id));
             }
-            (Deed::Pause, Some(victim)) if self.is_up(victim) => {
+            (Action::Pause, Some(victim)) if self.is_up(victim) => {
                 let pause = self.random.between(MILLISECOND, self.profile.down_ns_max);
                 self.node(victim).paused_until = self.t + pause;
                 self.log(|| format!("{victim} pauses for {} ms", pause / MILLISECOND));
             }
-            (Deed::Cut, alone) => self.cut(alone),
-            (Deed::Mend, _) => {
+            (Action::Cut, alone) => self.cut(alone),
+            (Action::Mend, _) => {
                 self.log(|| "all links are whole again".into());
                 self.blocked.clear();
             }
-            (Deed::Compact, Some(victim)) if self.is_up(victim) => self.compact(victim),
-            (deed, Some(node)) => {
+            (Action::Compact, Some(victim)) if self.is_up(victim) => self.compact(victim),
+            (action, Some(node)) => {
                 let leaders = self.leaders();
                 // In a script that was thinned out it may be another one that leads by now.
-                let there = leaders.iter().find(|(home, _)| *home == node).or(leaders.first());
+                let there = leaders.iter().find(|(host, _)| *host == node).or(leaders.first());
                 if let Some((node, replica)) = there.copied() {
-                    self.ask(deed, node, replica);
+                    self.ask(action, node, replica);
                 }
             }
             _ => {}
@@ -53,23 +53,23 @@ impl World<'_> {
     }
 
     /// Something for whoever believes to lead.
-    fn ask(&mut self, deed: Deed, node: NodeId, replica: ReplicaId) {
-        match deed {
-            Deed::Transfer => {
+    fn ask(&mut self, action: Action, node: NodeId, replica: ReplicaId) {
+        match action {
+            Action::Transfer => {
                 self.stats.transfers += 1;
                 self.log(|| format!("{replica} is asked to hand over"));
                 self.call(node, replica, |raft, ctx, effects| raft.transfer(ctx, None, effects));
             }
-            Deed::Change => self.change(node, replica),
-            Deed::Read => self.read(node, replica),
-            Deed::Append => self.append(node, replica),
+            Action::Change => self.change(node, replica),
+            Action::Read => self.read(node, replica),
+            Action::Append => self.append(node, replica),
             _ => {}
         }
     }
 
     /// Whoever was just elected may not live for long.
-    pub(super) fn doom(&mut self, id: NodeId) {
-        let (fragile, within) = (self.profile.moods.fragile, self.profile.moods.fragile_ns);
+    pub(super) fn plan_leader_crash(&mut self, id: NodeId) {
+        let (fragile, within) = (self.profile.scenarios.fragile, self.profile.scenarios.fragile_ns);
         if fragile > 0 && self.random.chance(fragile, 100) {
             let delay = self.random.below(within);
             self.at(self.t + delay, id, Event::Die);
@@ -93,7 +93,7 @@ impl World<'_> {
         self.stats.crashes += 1;
         self.log(|| format!("{id} crashes"));
         if let Some(refused) = refused {
-            self.fail(Judge::Assertion, refused);
+            self.fail(Checker::Assertion, refused);
         }
         let delay = self.random.between(MILLISECOND, self.profile.down_ns_max);
         self.restart_after(delay, id);
@@ -116,8 +116,8 @@ impl World<'_> {
     fn cut(&mut self, alone: Option<NodeId>) {
         self.blocked.clear();
         let all: Vec<NodeId> = (1..=self.profile.nodes).map(NodeId).collect();
-        if self.profile.moods.frayed && self.random.chance(1, 2) {
-            return self.fray(&all);
+        if self.profile.scenarios.frayed && self.random.chance(1, 2) {
+            return self.cut_pairs(&all);
         }
         let side: BTreeSet<NodeId> = match alone {
             Some(alone) => [alone].into(),
@@ -139,7 +139,7 @@ impl World<'_> {
     }
 
     /// Any pair may not hear each other.
-    fn fray(&mut self, all: &[NodeId]) {
+    fn cut_pairs(&mut self, all: &[NodeId]) {
         for (at, a) in all.iter().enumerate() {
             for b in &all[at + 1..] {
                 if self.random.chance(1, 3) {
@@ -207,13 +207,13 @@ impl World<'_> {
         let mut change = Change::default();
         let voters: Vec<ReplicaId> = now.voters.keys().copied().collect();
         let learners: Vec<ReplicaId> = now.learners.keys().copied().collect();
-        let homes: BTreeSet<NodeId> = now.all().into_values().collect();
+        let hosts: BTreeSet<NodeId> = now.all().into_values().collect();
         let free: Vec<NodeId> =
-            (1..=self.profile.nodes).map(NodeId).filter(|node| !homes.contains(node)).collect();
+            (1..=self.profile.nodes).map(NodeId).filter(|node| !hosts.contains(node)).collect();
         let mut left = voters.len();
-        if let Some(home) = self.random.pick(&free).copied().filter(|_| self.random.chance(1, 2)) {
+        if let Some(host) = self.random.pick(&free).copied().filter(|_| self.random.chance(1, 2)) {
             self.replicas += 1;
-            change.add_learners.insert(ReplicaId(self.replicas), home);
+            change.add_learners.insert(ReplicaId(self.replicas), host);
             if self.random.chance(1, 4) {
                 change.promote.insert(ReplicaId(self.replicas));
                 left += 1;
@@ -276,7 +276,7 @@ impl World<'_> {
         }
         // Messages from before may still be on their way for a while; and a snapshot that came, but whose
         // answer was lost, is given up and sent again.
-        let streams = 2 * self.profile.moods.stream_ns_max + self.profile.moods.stream_patience_ns;
+        let streams = 2 * self.profile.scenarios.stream_ns_max + self.profile.scenarios.stream_patience_ns;
         let calm = (streams + SECOND).max(3 * SECOND);
         self.run_until(self.t + calm);
         self.stats.appends = self.history.acknowledged;
@@ -285,14 +285,14 @@ impl World<'_> {
         }
         if self.history.acknowledged < enough {
             let what = "appends are not served after all faults were gone".into();
-            return self.fail(Judge::Client, what);
+            return self.fail(Checker::Client, what);
         }
         self.check_convergence();
         let sent = self.raft_messages;
         self.run_until(self.t + SECOND);
         if self.raft_messages != sent {
             let what = format!("an idle shard sends {} messages", self.raft_messages - sent);
-            self.fail(Judge::Watch, what);
+            self.fail(Checker::Observer, what);
         }
     }
 
@@ -302,21 +302,21 @@ impl World<'_> {
         let leaders = self.leaders();
         let highest = leaders.into_iter().max_by_key(|(node, id)| self.raft(*node, *id).term());
         let Some((node, id)) = highest else {
-            return self.fail(Judge::Client, "nobody leads after all faults are gone".into());
+            return self.fail(Checker::Client, "nobody leads after all faults are gone".into());
         };
         let leader = self.raft(node, id);
         if leader.membership().is_joint() {
-            return self.fail(Judge::Client, "a change of membership does not end".into());
+            return self.fail(Checker::Client, "a change of membership does not end".into());
         }
-        let held = |(replica, home): &(ReplicaId, NodeId)| {
-            let replica = self.nodes[home].replicas.get(replica);
+        let held = |(replica, host): &(ReplicaId, NodeId)| {
+            let replica = self.nodes[host].replicas.get(replica);
             replica.is_some_and(|replica| replica.machine.list == *self.history.longest())
         };
         let behind = leader.membership().all().into_iter().find(|member| !held(member));
         if let Some((replica, _)) = behind {
             let known = leader.status().progress.get(&replica).cloned();
             let what = format!("{replica} does not catch up: {known:?}");
-            return self.fail(Judge::Client, what);
+            return self.fail(Checker::Client, what);
         }
         self.check_time(node, id);
     }

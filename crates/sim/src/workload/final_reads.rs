@@ -7,7 +7,7 @@ use base::{Bytes, Random};
 use wire::resp::Value;
 
 /// The keys that are left to read, and what was found.
-pub struct Closer {
+pub struct FinalReader {
     left: Vec<Read>,
     invoked: u64,
     found: Vec<(Read, u64, u64, u64)>,
@@ -29,17 +29,17 @@ impl Read {
     }
 }
 
-impl Closer {
+impl FinalReader {
     /// Reads so many registers, and all counters.
-    pub fn new(registers: u64) -> Closer {
+    pub fn new(registers: u64) -> FinalReader {
         let mut left: Vec<Read> = (0..registers).map(Read::Register).collect();
         left.extend([0, 1].map(|key| Read::Counter(key, false)));
         left.extend([0, 1].map(|key| Read::Counter(key, true)));
-        Closer { left, invoked: 0, found: Vec::new(), wrong: None }
+        FinalReader { left, invoked: 0, found: Vec::new(), wrong: None }
     }
 }
 
-impl Work for Closer {
+impl Work for FinalReader {
     fn next(&mut self, now: u64, _: bool, _: &mut Random) -> Option<Vec<Bytes>> {
         let read = self.left.last()?;
         self.invoked = now;

@@ -39,23 +39,23 @@ impl World<'_> {
     }
 
     fn is_muffled(&mut self, event: &Event) -> bool {
-        let muffled = self.profile.moods.muffled;
+        let muffled = self.profile.scenarios.muffled;
         let hit = muffled > 0 && !self.healed && matches!(event, Event::Raft { .. });
         hit && self.random.chance(muffled, 100)
     }
 
     /// The message comes again when nobody thinks of it any more.
     pub(super) fn repeat(&mut self, to: NodeId, mut event: Event) {
-        let (repeats, repeat_ns) = (self.profile.moods.repeats, self.profile.moods.repeat_ns);
+        let (repeats, repeat_ns) = (self.profile.scenarios.repeats, self.profile.scenarios.repeat_ns);
         if repeats > 0 && !self.healed && self.random.chance(repeats, 100) {
             let mut delay = self.random.below(repeat_ns);
-            if let (true, Event::Raft { message, .. }) = (self.profile.moods.timeless, &mut event) {
+            if let (true, Event::Raft { message, .. }) = (self.profile.scenarios.timeless, &mut event) {
                 message.time = Reading::default();
             }
             if let Event::Raft { message, .. } = &event
                 && !matches!(message.body, Body::Append { .. })
             {
-                for _ in 1..self.profile.moods.echoes {
+                for _ in 1..self.profile.scenarios.echoes {
                     self.at(self.t + delay, to, event.clone());
                     delay = self.random.below(repeat_ns);
                 }

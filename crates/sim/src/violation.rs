@@ -10,21 +10,21 @@ use std::fmt;
 
 /// A kind of check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Judge {
+pub enum Checker {
     /// An assertion, or a panic, inside the code that is tested.
     Assertion,
     /// The observer of all logs.
-    Watch,
+    Observer,
     /// Something that a client could check by what it is answered, or by getting no answer.
     Client,
 }
 
-impl fmt::Display for Judge {
+impl fmt::Display for Checker {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Judge::Assertion => "assertion",
-            Judge::Watch => "watch",
-            Judge::Client => "client",
+            Checker::Assertion => "assertion",
+            Checker::Observer => "watch",
+            Checker::Client => "client",
         })
     }
 }
@@ -33,7 +33,7 @@ impl fmt::Display for Judge {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
     /// Who says so.
-    pub judge: Judge,
+    pub checker: Checker,
     /// What is wrong.
     pub what: String,
 }
@@ -45,7 +45,7 @@ impl Violation {
         let is_word = |word: &&str| word.len() > 1 && word.chars().all(|c| c.is_ascii_lowercase());
         let plain = first.split(|c: char| !c.is_alphanumeric()).filter(is_word);
         let words: Vec<&str> = plain.take(12).collect();
-        format!("{}: {}", self.judge, words.join(" "))
+        format!("{}: {}", self.checker, words.join(" "))
     }
 }
 
@@ -61,8 +61,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_kind_is_the_judge_and_the_words() {
-        let of = |what: &str| Violation { judge: Judge::Client, what: what.into() }.kind();
+    fn a_kind_is_the_checker_and_the_words() {
+        let of = |what: &str| Violation { checker: Checker::Client, what: what.into() }.kind();
         assert_eq!(
             of("register 3 is not linearizable near\n  7"),
             of("register 12 is not linearizable near")

@@ -32,7 +32,7 @@ const GRACE: Duration = Duration::from_millis(500);
 const LAYER_CONNS: u64 = 1 << 58;
 
 /// What a task wants of the world.
-pub enum Wish {
+pub enum IoRequest {
     /// The stage is to be played at this moment.
     Alarm(u64),
     Connect(ConnId, usize),
@@ -43,14 +43,14 @@ pub enum Wish {
 }
 
 /// A layer's tasks.
-pub struct Stage {
+pub struct Executor {
     seeded: Seeded,
     tasks: BTreeMap<u64, Later<()>>,
     woken: Arc<Mutex<BTreeSet<u64>>>,
     order: Random,
 }
 
-struct Desk {
+struct Shared {
     now: u64,
     /// Counts tasks, sleepers and connections.
     numbered: u64,
@@ -59,7 +59,7 @@ struct Desk {
     up: Vec<bool>,
     /// What their wall clocks show.
     walls: Vec<Duration>,
-    wishes: Vec<Wish>,
+    requests: Vec<IoRequest>,
     calls: BTreeMap<ConnId, Pending>,
     spawned: Vec<(u64, Later<()>)>,
     /// By their moment and number.
@@ -82,23 +82,23 @@ struct Inbox {
     reader: Option<Waker>,
 }
 
-impl Desk {
+impl Shared {
     fn number(&mut self) -> u64 {
         self.numbered += 1;
         self.numbered
     }
 }
 
-impl Stage {
+impl Executor {
     /// With the layer's first task, which has not run yet.
-    pub fn new(program: Program<'_>, nodes: usize, mut random: Random) -> Stage {
-        let seeded = Seeded(Arc::new(Mutex::new(Desk {
+    pub fn new(program: Program<'_>, nodes: usize, mut random: Random) -> Executor {
+        let seeded = Seeded(Arc::new(Mutex::new(Shared {
             now: 0,
             numbered: 0,
             random: random.fork(),
             up: vec![false; nodes],
             walls: vec![Duration::ZERO; nodes],
-            wishes: Vec::new(),
+            requests: Vec::new(),
             calls: BTreeMap::new(),
             spawned: Vec::new(),
             sleepers: BTreeMap::new(),
@@ -116,19 +116,19 @@ impl Stage {
         let told = seeded.clone();
         world.spawn(Box::pin(async move {
             let verdict = first.await;
-            told.desk().verdict = Some(verdict);
+            told.shared().verdict = Some(verdict);
         }));
-        Stage { seeded, tasks: BTreeMap::new(), woken: Arc::default(), order: random }
+        Executor { seeded, tasks: BTreeMap::new(), woken: Arc::default(), order: random }
     }
 
     /// What the first task ended with, once it has.
     pub fn verdict(&self) -> Option<Result<(), String>> {
-        self.seeded.desk().verdict.clone()
+        self.seeded.shared().verdict.clone()
     }
 
     /// Bytes came on a connection, or its end did.
     pub fn hear(&mut self, conn: ConnId, bytes: Option<Bytes>) {
-        if let Some(inbox) = self.seeded.desk().inboxes.get_mut(&conn) {
+        if let Some(inbox) = self.seeded.shared().inboxes.get_mut(&conn) {
             inbox.ended |= bytes.is_none();
             inbox.pieces.extend(bytes);
             inbox.reader.take().into_iter().for_each(Waker::wake);
@@ -137,22 +137,22 @@ impl Stage {
 
     /// A node answered a service's call.
     pub fn answer(&mut self, conn: ConnId, result: Result<Reply, Failure>) {
-        if let Some(pending) = self.seeded.desk().calls.get_mut(&conn) {
+        if let Some(pending) = self.seeded.shared().calls.get_mut(&conn) {
             pending.result = Some(result);
             pending.caller.take().into_iter().for_each(Waker::wake);
         }
     }
 
     /// Runs tasks until all wait; what they wish. All end with the first one.
-    pub fn play(&mut self, now: u64, up: Vec<bool>, walls: Vec<Duration>) -> Vec<Wish> {
-        let mut desk = self.seeded.desk();
-        (desk.now, desk.up, desk.walls) = (now, up, walls);
-        let later = desk.sleepers.split_off(&(now + 1, 0));
-        std::mem::replace(&mut desk.sleepers, later).into_values().for_each(Waker::wake);
-        drop(desk);
+    pub fn play(&mut self, now: u64, up: Vec<bool>, walls: Vec<Duration>) -> Vec<IoRequest> {
+        let mut shared = self.seeded.shared();
+        (shared.now, shared.up, shared.walls) = (now, up, walls);
+        let later = shared.sleepers.split_off(&(now + 1, 0));
+        std::mem::replace(&mut shared.sleepers, later).into_values().for_each(Waker::wake);
+        drop(shared);
         while let Some(number) = self.next_task() {
             let Some(task) = self.tasks.get_mut(&number) else { continue };
-            let waker = Waker::from(Arc::new(Bell { number, woken: Arc::clone(&self.woken) }));
+            let waker = Waker::from(Arc::new(TaskWaker { number, woken: Arc::clone(&self.woken) }));
             if task.as_mut().poll(&mut Context::from_waker(&waker)).is_ready() {
                 self.tasks.remove(&number);
             }
@@ -160,11 +160,11 @@ impl Stage {
         if self.verdict().is_some() {
             self.tasks.clear();
         }
-        std::mem::take(&mut self.seeded.desk().wishes)
+        std::mem::take(&mut self.seeded.shared().requests)
     }
 
     fn next_task(&mut self) -> Option<u64> {
-        let spawned = std::mem::take(&mut self.seeded.desk().spawned);
+        let spawned = std::mem::take(&mut self.seeded.shared().spawned);
         let mut woken = locked(&self.woken);
         woken.extend(spawned.iter().map(|(number, _)| number));
         self.tasks.extend(spawned);
@@ -175,12 +175,12 @@ impl Stage {
 }
 
 /// Wakes one task.
-struct Bell {
+struct TaskWaker {
     number: u64,
     woken: Arc<Mutex<BTreeSet<u64>>>,
 }
 
-impl Wake for Bell {
+impl Wake for TaskWaker {
     fn wake(self: Arc<Self>) {
         locked(&self.woken).insert(self.number);
     }
@@ -188,59 +188,59 @@ impl Wake for Bell {
 
 /// There is one thread; the lock is there because a layer's futures must be able to change threads elsewhere.
 #[derive(Clone)]
-struct Seeded(Arc<Mutex<Desk>>);
+struct Seeded(Arc<Mutex<Shared>>);
 
 impl Seeded {
-    fn desk(&self) -> MutexGuard<'_, Desk> {
+    fn shared(&self) -> MutexGuard<'_, Shared> {
         locked(&self.0)
     }
 }
 
 impl World for Seeded {
     fn now(&self) -> Duration {
-        Duration::from_nanos(self.desk().now)
+        Duration::from_nanos(self.shared().now)
     }
 
     fn sleep(&self, time: Duration) -> Later<()> {
-        let (seeded, mut desk) = (self.clone(), self.desk());
+        let (seeded, mut shared) = (self.clone(), self.shared());
         // Even no time is some, so that a task that only yields lets the world go on.
         let time_ns = u64::try_from(time.as_nanos()).unwrap_or(u64::MAX).max(1_000);
-        let (at, number) = (desk.now.saturating_add(time_ns), desk.number());
+        let (at, number) = (shared.now.saturating_add(time_ns), shared.number());
         Box::pin(poll_fn(move |context| {
-            let mut desk = seeded.desk();
-            if desk.now >= at {
+            let mut shared = seeded.shared();
+            if shared.now >= at {
                 return Poll::Ready(());
             }
-            if desk.sleepers.insert((at, number), context.waker().clone()).is_none() {
-                desk.wishes.push(Wish::Alarm(at));
+            if shared.sleepers.insert((at, number), context.waker().clone()).is_none() {
+                shared.requests.push(IoRequest::Alarm(at));
             }
             Poll::Pending
         }))
     }
 
     fn spawn(&self, task: Later<()>) {
-        let mut desk = self.desk();
-        let number = desk.number();
-        desk.spawned.push((number, task));
+        let mut shared = self.shared();
+        let number = shared.number();
+        shared.spawned.push((number, task));
     }
 
     fn random(&self) -> u64 {
-        self.desk().random.u64()
+        self.shared().random.u64()
     }
 
     fn endpoints(&self) -> Vec<String> {
-        (1..=self.desk().up.len()).map(|node| format!("n{node}")).collect()
+        (1..=self.shared().up.len()).map(|node| format!("n{node}")).collect()
     }
 
     fn connect(&self, host: usize) -> Later<Result<Box<dyn Line>, String>> {
-        let mut desk = self.desk();
-        if !desk.up[host] {
+        let mut shared = self.shared();
+        if !shared.up[host] {
             return Box::pin(ready(Err("connection refused".into())));
         }
-        let conn = ConnId(LAYER_CONNS + desk.number());
-        desk.inboxes.insert(conn, Inbox::default());
-        desk.wishes.push(Wish::Connect(conn, host));
-        Box::pin(ready(Ok(Box::new(Plug { conn, seeded: self.clone() }) as Box<dyn Line>)))
+        let conn = ConnId(LAYER_CONNS + shared.number());
+        shared.inboxes.insert(conn, Inbox::default());
+        shared.requests.push(IoRequest::Connect(conn, host));
+        Box::pin(ready(Ok(Box::new(Connection { conn, seeded: self.clone() }) as Box<dyn Line>)))
     }
 }
 
@@ -253,47 +253,47 @@ struct Host {
 impl adapter::Node for Host {
     fn call(&self, call: Call, timeout: Duration) -> Later<Result<Reply, Failure>> {
         let mut late = self.seeded.sleep(timeout + GRACE);
-        let (seeded, mut desk) = (self.seeded.clone(), self.seeded.desk());
-        if !desk.up[self.host] {
+        let (seeded, mut shared) = (self.seeded.clone(), self.seeded.shared());
+        if !shared.up[self.host] {
             return Box::pin(ready(Err(Failure::NotDone(NotDone::Stopping))));
         }
-        let conn = ConnId(SERVICE_CONNS + desk.number());
-        desk.calls.insert(conn, Pending::default());
-        desk.wishes.push(Wish::Call(conn, self.host, Box::new(call), timeout));
+        let conn = ConnId(SERVICE_CONNS + shared.number());
+        shared.calls.insert(conn, Pending::default());
+        shared.requests.push(IoRequest::Call(conn, self.host, Box::new(call), timeout));
         Box::pin(poll_fn(move |context| {
             let is_late = late.as_mut().poll(context).is_ready();
-            let mut desk = seeded.desk();
-            let pending = desk.calls.get_mut(&conn).expect("it stays until the call has ended");
+            let mut shared = seeded.shared();
+            let pending = shared.calls.get_mut(&conn).expect("it stays until the call has ended");
             pending.caller = Some(context.waker().clone());
             let Some(result) = pending.result.take().or(is_late.then_some(Err(Failure::Unknown)))
             else {
                 return Poll::Pending;
             };
-            desk.calls.remove(&conn);
+            shared.calls.remove(&conn);
             Poll::Ready(result)
         }))
     }
 
     fn wall_clock(&self) -> Duration {
-        self.seeded.desk().walls[self.host]
+        self.seeded.shared().walls[self.host]
     }
 }
 
 /// A layer's end of a connection.
-struct Plug {
+struct Connection {
     conn: ConnId,
     seeded: Seeded,
 }
 
-impl Line for Plug {
+impl Line for Connection {
     fn send(&mut self, bytes: Bytes) -> Result<(), String> {
-        self.seeded.desk().wishes.push(Wish::Send(self.conn, bytes));
+        self.seeded.shared().requests.push(IoRequest::Send(self.conn, bytes));
         Ok(())
     }
 
     fn poll_receive(&mut self, context: &mut Context<'_>) -> Poll<Result<Bytes, String>> {
-        let mut desk = self.seeded.desk();
-        let inbox = desk.inboxes.get_mut(&self.conn).expect("it goes with its plug");
+        let mut shared = self.seeded.shared();
+        let inbox = shared.inboxes.get_mut(&self.conn).expect("it goes with its plug");
         match inbox.pieces.pop_front() {
             Some(bytes) => Poll::Ready(Ok(bytes)),
             None if inbox.ended => Poll::Ready(Err("connection closed before the reply".into())),
@@ -305,11 +305,11 @@ impl Line for Plug {
     }
 }
 
-impl Drop for Plug {
+impl Drop for Connection {
     fn drop(&mut self) {
-        let mut desk = self.seeded.desk();
-        desk.inboxes.remove(&self.conn);
-        desk.wishes.push(Wish::Close(self.conn));
+        let mut shared = self.seeded.shared();
+        shared.inboxes.remove(&self.conn);
+        shared.requests.push(IoRequest::Close(self.conn));
     }
 }
 

@@ -19,7 +19,7 @@ use state::legs::Step;
 
 /// What an ambush waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Prey {
+enum Trigger {
     Prepare,
     Commit,
     Settle,
@@ -27,17 +27,17 @@ enum Prey {
     Split,
 }
 
-impl Prey {
+impl Trigger {
     /// Commits twice: between a pledge and its decision most can go wrong.
-    const ALL: [Prey; 5] = [Prey::Prepare, Prey::Commit, Prey::Commit, Prey::Settle, Prey::Split];
+    const ALL: [Trigger; 5] = [Trigger::Prepare, Trigger::Commit, Trigger::Commit, Trigger::Settle, Trigger::Split];
 
     /// What a step is, and another shard that takes part.
-    fn of(step: &Step, random: &mut Random) -> Option<(Prey, Option<ShardId>)> {
+    fn of(step: &Step, random: &mut Random) -> Option<(Trigger, Option<ShardId>)> {
         match step {
-            Step::Prepare { takes: Some(_), home, .. } => Some((Prey::Split, Some(*home))),
-            Step::Prepare { home, .. } => Some((Prey::Prepare, Some(*home))),
-            Step::Commit { others, .. } => Some((Prey::Commit, Some(*random.pick(others)?))),
-            Step::Settle { done: true, .. } => Some((Prey::Settle, None)),
+            Step::Prepare { takes: Some(_), home, .. } => Some((Trigger::Split, Some(*home))),
+            Step::Prepare { home, .. } => Some((Trigger::Prepare, Some(*home))),
+            Step::Commit { others, .. } => Some((Trigger::Commit, Some(*random.pick(others)?))),
+            Step::Settle { done: true, .. } => Some((Trigger::Settle, None)),
             _ => None,
         }
     }
@@ -45,15 +45,15 @@ impl Prey {
 
 /// One that lies in wait.
 #[derive(Debug)]
-pub struct Ambush {
+pub struct TargetedFault {
     host: usize,
-    prey: Prey,
+    trigger: Trigger,
     random: Random,
 }
 
 /// What comes a moment after the step was sent.
 #[derive(Clone, Copy, Debug)]
-pub enum Blow {
+pub enum Injection {
     /// The process dies.
     Kill(usize),
     /// Its links break, with what is in them.
@@ -64,56 +64,56 @@ pub enum Blow {
 
 impl World<'_> {
     /// From now on one more lies at this node.
-    pub(super) fn lay_ambush(&mut self, host: usize) {
+    pub(super) fn arm_targeted_fault(&mut self, host: usize) {
         let mut random = self.random.faults.fork();
-        let prey = Prey::ALL[random.below(Prey::ALL.len() as u64) as usize];
-        self.say(format!("the next {prey:?} from or to n{} is waited for", host + 1));
-        self.faults.ambushes.push(Ambush { host, prey, random });
+        let trigger = Trigger::ALL[random.below(Trigger::ALL.len() as u64) as usize];
+        self.say(format!("the next {trigger:?} from or to n{} is waited for", host + 1));
+        self.faults.targeted.push(TargetedFault { host, trigger, random });
     }
 
     /// A message is about to be sent.
-    pub(super) fn spring_ambush(&mut self, from: usize, to: usize, body: &Bytes) {
-        let is_near = |ambush: &Ambush| ambush.host == from || ambush.host == to;
-        if !self.faults.ambushes.iter().any(is_near) {
+    pub(super) fn fire_targeted_fault(&mut self, from: usize, to: usize, body: &Bytes) {
+        let is_near = |armed: &TargetedFault| armed.host == from || armed.host == to;
+        if !self.faults.targeted.iter().any(is_near) {
             return;
         }
         let Some((shard, step)) = node::step_in_message(body.clone()) else { return };
-        let sprung = self.faults.ambushes.iter_mut().enumerate().find_map(|(place, ambush)| {
-            let (prey, other) = Prey::of(&step, &mut ambush.random)?;
-            (is_near(ambush) && prey == ambush.prey).then_some((place, other))
+        let sprung = self.faults.targeted.iter_mut().enumerate().find_map(|(place, armed)| {
+            let (trigger, other) = Trigger::of(&step, &mut armed.random)?;
+            (is_near(armed) && trigger == armed.trigger).then_some((place, other))
         });
         let Some((place, other)) = sprung else { return };
-        let Ambush { prey, mut random, .. } = self.faults.ambushes.remove(place);
+        let TargetedFault { trigger, mut random, .. } = self.faults.targeted.remove(place);
         self.hit(Mark::Ambushed);
-        self.say(format!("{prey:?} from n{} for {shard} at n{} is ambushed", from + 1, to + 1));
+        self.say(format!("{trigger:?} from n{} for {shard} at n{} is ambushed", from + 1, to + 1));
         let long = random.between(300, 2_500) * MILLISECOND;
         let trip = 4 * (self.profile.latency_ns + self.profile.sync_ns);
         let soon = random.below(trip);
         match random.below(8) {
-            0 => self.after(soon, Event::Blow(Blow::Kill(from))),
-            1 => self.after(soon, Event::Blow(Blow::Kill(to))),
-            2 => self.after(soon, Event::Blow(Blow::Reset(from))),
+            0 => self.after(soon, Event::Injection(Injection::Kill(from))),
+            1 => self.after(soon, Event::Injection(Injection::Kill(to))),
+            2 => self.after(soon, Event::Injection(Injection::Reset(from))),
             3 => self.jam(to, from, long),
             _ => self.jam(from, to, long),
         }
         // Meanwhile a shard that takes part changes its leader, and may get the first one back.
         if random.chance(1, 2) {
             let (shard, asked) = (other.unwrap_or(shard), to);
-            let leader = self.watch.leader_of(shard);
-            self.after(soon, Event::Blow(Blow::Transfer { asked, shard, to: None }));
+            let leader = self.observer.leader_of(shard);
+            self.after(soon, Event::Injection(Injection::Transfer { asked, shard, to: None }));
             if random.chance(1, 2) {
-                let back = Blow::Transfer { asked, shard, to: leader };
-                self.after(soon + random.below(long), Event::Blow(back));
+                let back = Injection::Transfer { asked, shard, to: leader };
+                self.after(soon + random.below(long), Event::Injection(back));
             }
         }
     }
 
-    pub(super) fn blow(&mut self, blow: Blow) {
-        match blow {
+    pub(super) fn inject(&mut self, injection: Injection) {
+        match injection {
             _ if self.peace => {}
-            Blow::Kill(host) => self.end(host, End::Killed, None),
-            Blow::Reset(host) => self.reset_links(host),
-            Blow::Transfer { asked, shard, to } => self.hand_over(asked, shard, to),
+            Injection::Kill(host) => self.end(host, End::Killed, None),
+            Injection::Reset(host) => self.reset_links(host),
+            Injection::Transfer { asked, shard, to } => self.hand_over(asked, shard, to),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What moods do to a world of whole nodes while it runs; see `crate::moods`.
+//! What moods do to a world of whole nodes while it runs; see `crate::scenarios`.
 
 use super::hosts::End;
 use super::{Event, World};
@@ -10,8 +10,8 @@ impl World<'_> {
     /// Somebody was elected just now. Half of those who are cornered are so at once: their first
     /// messages are on the way, and arrive when nobody waits for them any more.
     pub(super) fn doom(&mut self, host: usize) {
-        let (cornered, within) = (self.profile.moods.cornered, self.profile.moods.cornered_ns);
-        let random = &mut self.random.moods;
+        let (cornered, within) = (self.profile.scenarios.cornered, self.profile.scenarios.cornered_ns);
+        let random = &mut self.random.scenarios;
         if cornered > 0 && !self.peace && random.chance(cornered, 100) {
             let pause = if random.chance(1, 2) { 0 } else { random.below(within) };
             self.after(pause, Event::Corner { host });
@@ -20,15 +20,15 @@ impl World<'_> {
 
     /// Whoever leads is left with one other node, or nobody, or nothing reaches it; or it dies.
     pub(super) fn corner(&mut self, host: usize) {
-        if self.peace || self.watch.leader_of(KV) != Some(host) {
+        if self.peace || self.observer.leader_of(KV) != Some(host) {
             return;
         }
         // Whoever led before has most to lose.
-        let former = self.watch.leader_before(KV);
-        let random = &mut self.random.moods;
+        let former = self.observer.leader_before(KV);
+        let random = &mut self.random.scenarios;
         let (how, any) = (random.below(6), random.below(self.hosts.len() as u64) as usize);
         let friend = former.filter(|_| random.chance(1, 2)).unwrap_or(any);
-        let pause = random.between(10 * MILLISECOND, self.profile.moods.corner_ns_max);
+        let pause = random.between(10 * MILLISECOND, self.profile.scenarios.corner_ns_max);
         let others = (0..self.hosts.len()).filter(|other| *other != host);
         let both = |other: usize| [(host, other), (other, host)];
         let (cut, mark, how): (Vec<(usize, usize)>, _, _) = match how {

@@ -1,5 +1,5 @@
 //! Moods of a world of whole nodes: what a seed adds to an average one, so that several things that
-//! are rare by themselves come together. Raft alone has its own (`raft::moods`).
+//! are rare by themselves come together. Raft alone has its own (`raft::scenarios`).
 //!
 //! * *Cornered* leaders soon hear few others, or nobody: what they wrote last is on one more disk, or
 //!   on all of them and they do not know; another leader replaces it, or a third one brings it back,
@@ -16,12 +16,12 @@ const MOODY: u64 = 16;
 
 impl Profile {
     /// Gives the world its moods.
-    pub(crate) fn be_moody(&mut self, random: &mut Random) {
+    pub(crate) fn draw_scenarios(&mut self, random: &mut Random) {
         if random.chance(1, MOODY) {
-            self.be_cornered(random);
+            self.isolate_leaders(random);
         }
         if random.chance(1, MOODY) {
-            self.be_forgetful(random);
+            self.compact_early(random);
         }
     }
 
@@ -35,19 +35,19 @@ impl Profile {
         self.down_ns_max = random.between(100, 2000) * MILLISECOND;
         self.faults.extend([Fault::Isolate, Fault::Kill, Fault::Pause, Fault::Reset]);
         // Up to two of three faults wait for their moment.
-        let ambushes = self.faults.len() * random.below(3) as usize;
-        self.faults.extend(std::iter::repeat_n(Fault::Ambush, ambushes));
+        let targeted = self.faults.len() * random.below(3) as usize;
+        self.faults.extend(std::iter::repeat_n(Fault::Ambush, targeted));
         self.hurry_elections(random);
-        self.be_patient(random);
+        self.make_clients_wait(random);
     }
 
     /// Nobody leads for long, and clients wait for what becomes of their requests.
-    fn be_cornered(&mut self, random: &mut Random) {
-        self.moods.cornered = random.between(40, 95);
-        self.moods.cornered_ns = random.between(50, 1500) * MILLISECOND;
-        self.moods.corner_ns_max = random.between(300, 3000) * MILLISECOND;
+    fn isolate_leaders(&mut self, random: &mut Random) {
+        self.scenarios.cornered = random.between(40, 95);
+        self.scenarios.cornered_ns = random.between(50, 1500) * MILLISECOND;
+        self.scenarios.corner_ns_max = random.between(300, 3000) * MILLISECOND;
         self.hurry_elections(random);
-        self.be_patient(random);
+        self.make_clients_wait(random);
     }
 
     /// Leaders are replaced within a moment.
@@ -60,26 +60,26 @@ impl Profile {
     }
 
     /// Clients ask often, and stay where they asked until they are told.
-    fn be_patient(&mut self, random: &mut Random) {
+    fn make_clients_wait(&mut self, random: &mut Random) {
         self.patience_ns = random.between(2, 8) * SECOND;
         self.think_ns_max = random.between(20, 100) * MILLISECOND;
     }
 
     /// Whoever misses a few entries needs all rows.
-    fn be_forgetful(&mut self, random: &mut Random) {
+    fn compact_early(&mut self, random: &mut Random) {
         let options = &mut self.options;
         options.raft.retain_bytes_max = random.between(0, 2048) as usize;
         options.flush_log_bytes = random.between(512, 8192);
         options.engine.memtable_bytes = random.between(2 << 10, 16 << 10) as usize;
         options.memtables_bytes_max =
             options.engine.memtable_bytes * random.between(8, 64) as usize;
-        self.moods.slow_tables = 1 << random.below(8);
+        self.scenarios.slow_tables = 1 << random.below(8);
         self.fault_every_ns = self.fault_every_ns.min(random.between(150, 1000) * MILLISECOND);
         self.down_ns_max = self.down_ns_max.min(random.between(50, 1000) * MILLISECOND);
         self.faults.extend([Fault::Isolate, Fault::Kill, Fault::Transfer]);
-        self.be_patient(random);
-        if self.moods.cornered == 0 && random.chance(1, 2) {
-            self.be_cornered(random);
+        self.make_clients_wait(random);
+        if self.scenarios.cornered == 0 && random.chance(1, 2) {
+            self.isolate_leaders(random);
         }
     }
 }

@@ -2,7 +2,7 @@
 
 /// Something that a client, an operator or fate does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Deed {
+pub enum Action {
     /// A process dies, and of what it was writing some prefix is on its disk.
     Crash,
     /// All processes die.
@@ -26,15 +26,15 @@ pub enum Deed {
 }
 
 /// All of them.
-pub const DEEDS: [Deed; 10] = [
-    Deed::Crash,
-    Deed::CrashAll,
-    Deed::Pause,
-    Deed::Cut,
-    Deed::Mend,
-    Deed::Transfer,
-    Deed::Change,
-    Deed::Compact,
-    Deed::Read,
-    Deed::Append,
+pub const ACTIONS: [Action; 10] = [
+    Action::Crash,
+    Action::CrashAll,
+    Action::Pause,
+    Action::Cut,
+    Action::Mend,
+    Action::Transfer,
+    Action::Change,
+    Action::Compact,
+    Action::Read,
+    Action::Append,
 ];

@@ -4,7 +4,7 @@ use super::World;
 use crate::check::{self, bank, counter, expiry, invented, linear, serial, tree};
 use crate::marks::Mark;
 use crate::workload::ids::NAMES;
-use crate::workload::{Client, Closer, Histories};
+use crate::workload::{Client, FinalReader, Histories};
 use api::{Answer, Call, Reply};
 use base::time::{MILLISECOND, SECOND};
 use base::{Failure, Index};
@@ -24,8 +24,8 @@ impl World<'_> {
     /// Runs to the end; what was violated, if anything.
     pub fn run(&mut self, fault_ns: u64) -> Option<String> {
         self.run_until(fault_ns, |_| false);
-        match self.atlas.is_beyond() {
-            true => self.judge_inventions(),
+        match self.fault_budget.is_beyond() {
+            true => self.check_invented_values(),
             false => self.come_right(fault_ns),
         }
         self.count();
@@ -44,14 +44,14 @@ impl World<'_> {
         self.close();
         self.expect_room();
         self.compare_states();
-        self.judge();
+        self.check_histories();
     }
 
     fn count(&mut self) {
-        self.totals.leaders = self.watch.leaders();
-        self.totals.time_sources = self.watch.source_counts();
-        self.totals.entries = self.watch.entries();
-        self.totals.marks.add(&self.watch.marks);
+        self.totals.leaders = self.observer.leaders();
+        self.totals.time_sources = self.observer.source_counts();
+        self.totals.entries = self.observer.entries();
+        self.totals.marks.add(&self.observer.marks);
         self.totals.marks.hits(Mark::TimeByAllClocks, self.totals.time_sources[1]);
         self.totals.marks.hits(Mark::TimeByQuorum, self.totals.time_sources[2]);
         self.totals.marks.add(&self.histories.marks);
@@ -96,7 +96,7 @@ impl World<'_> {
     /// Reads everything once more.
     fn close(&mut self) {
         let random = self.random.clients.fork();
-        let closer = Box::new(Closer::new(self.profile.registers));
+        let closer = Box::new(FinalReader::new(self.profile.registers));
         let closer = Client::new("closer", closer, None, random);
         self.clients.push(closer);
         let number = self.clients.len() - 1;
@@ -191,7 +191,7 @@ impl World<'_> {
     }
 
     /// Where nothing is promised, nothing may be made up all the same.
-    fn judge_inventions(&mut self) {
+    fn check_invented_values(&mut self) {
         let histories = self.told();
         for (key, ops) in &histories.registers {
             if let Err(wrong) = invented::check(ops, &histories.values) {
@@ -208,11 +208,11 @@ impl World<'_> {
     }
 
     /// What was asked for without waiting is linearizable too, and in the order of each connection.
-    fn judge_pipelines(&mut self, histories: &Histories) {
+    fn check_pipelines(&mut self, histories: &Histories) {
         for (key, ops) in &histories.pipelined {
             match linear::check_in_lines(ops) {
                 linear::Verdict::Fine => {}
-                linear::Verdict::TooHard => self.totals.unjudged += 1,
+                linear::Verdict::TooHard => self.totals.unchecked += 1,
                 linear::Verdict::Impossible(near) => {
                     let near: Vec<String> = near.iter().map(|op| format!("\n    {op}")).collect();
                     let near = near.concat();
@@ -224,7 +224,7 @@ impl World<'_> {
         }
     }
 
-    fn judge(&mut self) {
+    fn check_histories(&mut self) {
         if self.violation.is_some() {
             return;
         }
@@ -232,7 +232,7 @@ impl World<'_> {
         for (key, ops) in &histories.registers {
             match linear::check(ops) {
                 linear::Verdict::Fine => {}
-                linear::Verdict::TooHard => self.totals.unjudged += 1,
+                linear::Verdict::TooHard => self.totals.unchecked += 1,
                 linear::Verdict::Impossible(near) => {
                     let near: Vec<String> = near.iter().map(|op| format!("\n    {op}")).collect();
                     let near = near.concat();
@@ -240,7 +240,7 @@ impl World<'_> {
                 }
             }
         }
-        self.judge_pipelines(&histories);
+        self.check_pipelines(&histories);
         match tree::check(&histories.trees, self.profile.linearizable) {
             Ok(counts) => {
                 self.totals.marks.hits(Mark::TreeRead, counts.reads);
@@ -256,9 +256,9 @@ impl World<'_> {
                 self.violated(format!("{what} {key}: {wrong}"));
             }
         }
-        self.judge_ends(&mut histories);
-        self.judge_sessions(&histories);
-        self.judge_levels(&histories);
+        self.check_expiries(&mut histories);
+        self.check_sessions(&histories);
+        self.check_levels(&histories);
         match bank::check(&histories.looks) {
             Ok(looks) => self.totals.looks += looks,
             Err(wrong) => self.violated(wrong),
@@ -279,7 +279,7 @@ impl World<'_> {
 
     /// Sessions whose reads are all as strong as can be, and ones that read the nearest replica: these
     /// may be late, but never go back nor see things out of order.
-    fn judge_sessions(&mut self, histories: &Histories) {
+    fn check_sessions(&mut self, histories: &Histories) {
         let verdicts = check::of_sessions(&histories.sessions);
         for (number, (name, verdict)) in verdicts.into_iter().enumerate() {
             match verdict {
@@ -290,7 +290,7 @@ impl World<'_> {
     }
 
     /// No level's clients have read what it excludes, and strong ones nothing that any does.
-    fn judge_levels(&mut self, histories: &Histories) {
+    fn check_levels(&mut self, histories: &Histories) {
         let drift_ppm = self.profile.drift_ppm;
         let excluded =
             histories.levels.each_ref().map(|stories| check::levels::excluded(stories, drift_ppm));
@@ -307,22 +307,22 @@ impl World<'_> {
 
     /// Keys that end. A step makes up for a lag; one that no delay explains must come from slow clocks
     /// that a leader had to go by. Where most clocks are set at will it may go anywhere.
-    fn judge_ends(&mut self, histories: &mut Histories) {
-        let (few, right) = (self.watch.went_by_few_clocks(KV), self.most_clocks_are_right());
-        for spell in histories.spells.iter_mut().flatten() {
-            let until = spell.returned.unwrap_or(self.now);
-            let lag = self.watch.lag(KV, spell.invoked, until);
+    fn check_expiries(&mut self, histories: &mut Histories) {
+        let (few, right) = (self.observer.went_by_few_clocks(KV), self.most_clocks_are_right());
+        for lifetime in histories.lifetimes.iter_mut().flatten() {
+            let until = lifetime.returned.unwrap_or(self.now);
+            let lag = self.observer.lag(KV, lifetime.invoked, until);
             let known = right && (lag <= LAG_NS_MAX || !few);
-            spell.lag_ns = known.then_some(lag.min(LAG_NS_MAX));
+            lifetime.lag_ns = known.then_some(lag.min(LAG_NS_MAX));
         }
         let time = expiry::ShardTime {
             fast_ppm: raft::Options::default().clock_slew_ppm + self.profile.drift_ppm * 101 / 100,
-            steps: self.watch.steps(KV),
+            steps: self.observer.steps(KV),
             ahead_ns: 2 * self.profile.wall_spread_ns,
         };
-        for spells in &histories.spells {
-            match expiry::check(spells, &time) {
-                Ok(judged) => self.totals.ends.add(judged),
+        for lifetimes in &histories.lifetimes {
+            match expiry::check(lifetimes, &time) {
+                Ok(checked) => self.totals.ends.add(checked),
                 Err(wrong) => self.violated(format!("a key that ends: {wrong}")),
             }
         }

@@ -13,7 +13,7 @@
 
 use super::World;
 use crate::clock::EPOCH_NS;
-use crate::judge::Judge;
+use crate::violation::Checker;
 use crate::marks::{Mark, Marks};
 use api::{Answer, FromConn};
 use base::checksum::hash64;
@@ -120,7 +120,7 @@ struct Committed {
 
 /// Everything that is watched.
 #[derive(Debug, Default)]
-pub struct Watch {
+pub struct Observer {
     mirrors: BTreeMap<(usize, ShardId), Mirror>,
     seen: BTreeMap<(usize, ShardId), Seen>,
     leaders: BTreeMap<(ShardId, Term), usize>,
@@ -139,12 +139,12 @@ pub struct Watch {
     waiting: BTreeMap<usize, BTreeSet<(Mono, ConnId, u64)>>,
     deadlines: BTreeMap<(usize, ConnId, u64), Mono>,
     /// Leaders that were asked for since the last election.
-    wishes: BTreeMap<ShardId, Option<usize>>,
+    requested_leaders: BTreeMap<ShardId, Option<usize>>,
     /// States that were reached.
     pub marks: Marks,
 }
 
-impl Watch {
+impl Observer {
     /// A process starts from what its log held.
     pub fn started(&mut self, host: usize, recovered: &Recovered) -> Result<(), String> {
         let known: Vec<(ShardId, HardState)> = self
@@ -288,8 +288,8 @@ impl Watch {
     }
 
     /// Somebody wants another leader.
-    pub fn wished(&mut self, shard: ShardId, to: Option<usize>) {
-        self.wishes.insert(shard, to);
+    pub fn transfer_requested(&mut self, shard: ShardId, to: Option<usize>) {
+        self.requested_leaders.insert(shard, to);
     }
 
     /// Terms with a leader so far.
@@ -370,8 +370,8 @@ impl Watch {
                 Some(_) => {}
                 None => {
                     self.marks.hit(Mark::LeaderElected);
-                    let wish = self.wishes.remove(&shard);
-                    if wish.is_some_and(|to| to.is_none_or(|to| to == host)) {
+                    let requested = self.requested_leaders.remove(&shard);
+                    if requested.is_some_and(|to| to.is_none_or(|to| to == host)) {
                         self.marks.hit(Mark::TransferDone);
                     }
                     self.leaders.insert((shard, now.term), host);
@@ -530,15 +530,15 @@ impl World<'_> {
         let drift_ns = self.now / 1_000_000 * self.profile.drift_ppm;
         let sane = self.most_clocks_are_right();
         let ahead = sane.then_some(self.profile.wall_spread_ns + drift_ns + MILLISECOND);
-        let leaders = self.watch.leaders_of(KV);
+        let leaders = self.observer.leaders_of(KV);
         let mut wrong = None;
         for seen in node.observe() {
             // A node's own shard has its node's clock, and begins anew with its disk.
-            if node::is_local(seen.shard) || self.watch.is_as_before(number, &seen) {
+            if node::is_local(seen.shard) || self.observer.is_as_before(number, &seen) {
                 continue;
             }
-            let watched = self.watch.observe(number, &seen);
-            let watched = watched.and_then(|()| self.watch.check_stamp(&seen, self.now, ahead));
+            let watched = self.observer.observe(number, &seen);
+            let watched = watched.and_then(|()| self.observer.check_stamp(&seen, self.now, ahead));
             wrong = watched.err().or(wrong);
         }
         let now = host.clock.at(self.now).mono;
@@ -547,11 +547,11 @@ impl World<'_> {
                 self.totals.marks.hits(mark, 1);
             }
         }
-        let wrong = wrong.or_else(|| self.watch.overdue(number, now));
+        let wrong = wrong.or_else(|| self.observer.overdue(number, now));
         if let Some(what) = wrong {
-            self.violated_for(Judge::Watch, what);
+            self.violated_for(Checker::Observer, what);
         }
-        if self.watch.leaders_of(KV) > leaders {
+        if self.observer.leaders_of(KV) > leaders {
             self.doom(number);
         }
     }

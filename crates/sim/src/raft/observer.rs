@@ -2,7 +2,7 @@
 
 use super::node::Replica;
 use super::world::World;
-use crate::judge::Judge;
+use crate::violation::Checker;
 use base::codec::Reader;
 use base::{Entry, EntryKind, Index, Membership, NodeId, ReplicaId, Term};
 use protocols::raft::{Context, Role};
@@ -26,7 +26,7 @@ fn membership_in(entries: &[Entry]) -> Option<Membership> {
 impl World<'_> {
     fn observe(&mut self, fine: bool, what: impl FnOnce() -> String) {
         if !fine {
-            self.fail(Judge::Watch, what());
+            self.fail(Checker::Observer, what());
         }
     }
 

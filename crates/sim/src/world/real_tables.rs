@@ -12,7 +12,7 @@
 //! them, and they are not compared. Nor is what the model calls damaged.
 
 use super::World;
-use crate::judge::Judge;
+use crate::violation::Checker;
 use crate::marks::Mark;
 use base::{Bytes, Key, KeyRange};
 use node::{Boot, Fetch, Fetched};
@@ -27,7 +27,7 @@ pub trait RealTables {
 
 /// Those of one host.
 #[derive(Default)]
-pub struct Beside {
+pub struct ShadowTables {
     /// Open while the process runs.
     tables: Option<Box<dyn Tables>>,
     disk: u64,
@@ -41,7 +41,7 @@ pub struct Beside {
 /// Pieces of merging after which there must be an end to it.
 const PIECES_MAX: usize = 10_000;
 
-impl Beside {
+impl ShadowTables {
     /// Its real generation that holds what the model's has.
     fn real(&self, generation: u64) -> Option<u64> {
         self.generations.get(&generation).copied()
@@ -49,7 +49,7 @@ impl Beside {
 
     /// The disk is gone, and the next one is empty.
     pub fn replace(&mut self) {
-        *self = Beside { disk: self.disk + 1, ..Beside::default() };
+        *self = ShadowTables { disk: self.disk + 1, ..ShadowTables::default() };
     }
 
     /// The process ends; what was being written is lost.
@@ -125,69 +125,69 @@ fn all(tables: &dyn Tables, generation: u64) -> Result<Vec<(Key, Bytes)>, Tables
 
 impl World<'_> {
     /// A process starts: its real tables are opened, and say of the node's own rows what the model says.
-    pub(super) fn open_beside(&mut self, number: usize, rows: &[(Key, Bytes)]) {
+    pub(super) fn open_shadow(&mut self, number: usize, rows: &[(Key, Bytes)]) {
         // Where disks become full the model's tables need room, which real ones would not lack.
         let Some(real) = self.real.clone().filter(|_| !self.profile.fills) else { return };
         let host = &mut self.hosts[number];
         let generation = host.tables.generation();
-        let tables = match real.open(number, host.beside.disk) {
+        let tables = match real.open(number, host.shadow.disk) {
             Ok(tables) => tables,
-            Err(error) => return self.fails_beside(number, &error),
+            Err(error) => return self.shadow_failed(number, &error),
         };
-        host.beside.generations = [(generation, tables.generation())].into();
-        host.beside.tables = Some(tables);
+        host.shadow.generations = [(generation, tables.generation())].into();
+        host.shadow.tables = Some(tables);
         let everything = Fetch::Range {
             generation,
             range: Boot::system_range(),
             rows_max: usize::MAX,
             bytes_max: usize::MAX,
         };
-        self.compare_beside(number, &everything, &Fetched::Range(rows.to_vec(), None));
+        self.compare_shadow(number, &everything, &Fetched::Range(rows.to_vec(), None));
     }
 
     /// A run became a table of the model.
-    pub(super) fn flushed_beside(&mut self, number: usize, generation: u64) {
-        if let Err(error) = self.hosts[number].beside.publish(generation) {
-            self.fails_beside(number, &error);
+    pub(super) fn flush_shadow(&mut self, number: usize, generation: u64) {
+        if let Err(error) = self.hosts[number].shadow.publish(generation) {
+            self.shadow_failed(number, &error);
         }
     }
 
     /// The model merged; then both hold the same rows, but for dead ones.
-    pub(super) fn compact_beside(&mut self, number: usize, oldest: u64, dead: &BTreeSet<u64>) {
+    pub(super) fn compact_shadow(&mut self, number: usize, oldest: u64, dead: &BTreeSet<u64>) {
         let host = &mut self.hosts[number];
-        let merged = host.beside.compact(oldest, dead);
-        let Beside { tables: Some(real), generations, .. } = &host.beside else { return };
+        let merged = host.shadow.compact(oldest, dead);
+        let ShadowTables { tables: Some(real), generations, .. } = &host.shadow else { return };
         let Some((model, at)) = generations.last_key_value() else { return };
         let both = merged.and_then(|()| Ok((all(&host.tables, *model)?, all(&**real, *at)?)));
         match both {
             Ok((mut model, mut real)) => {
-                model.retain(|(key, _)| !host.beside.is_dead(key));
-                real.retain(|(key, _)| !host.beside.is_dead(key));
+                model.retain(|(key, _)| !host.shadow.is_dead(key));
+                real.retain(|(key, _)| !host.shadow.is_dead(key));
                 if model != real {
                     let what = format!("tables of n{} hold other rows once merged", number + 1);
-                    self.violated_for(Judge::Assertion, what);
+                    self.violated_for(Checker::Assertion, what);
                 }
             }
-            Err(error) => self.fails_beside(number, &error),
+            Err(error) => self.shadow_failed(number, &error),
         }
     }
 
     /// The model answered; the real tables must say the same.
-    pub(super) fn compare_beside(&mut self, number: usize, asked: &Fetch, model: &Fetched) {
-        match self.hosts[number].beside.answer(asked) {
+    pub(super) fn compare_shadow(&mut self, number: usize, asked: &Fetch, model: &Fetched) {
+        match self.hosts[number].shadow.answer(asked) {
             Ok(None) => {}
             Ok(Some(real)) if real == *model => self.hit(Mark::RealTables),
             Ok(Some(real)) => {
                 let n = number + 1;
                 let what = format!("tables of n{n} answer {asked:?} with {real:?}, not {model:?}");
-                self.violated_for(Judge::Assertion, what);
+                self.violated_for(Checker::Assertion, what);
             }
-            Err(error) => self.fails_beside(number, &error),
+            Err(error) => self.shadow_failed(number, &error),
         }
     }
 
-    fn fails_beside(&mut self, number: usize, error: &TablesError) {
+    fn shadow_failed(&mut self, number: usize, error: &TablesError) {
         let what = format!("real tables of n{} fail: {error}", number + 1);
-        self.violated_for(Judge::Assertion, what);
+        self.violated_for(Checker::Assertion, what);
     }
 }

@@ -15,11 +15,11 @@
 //! "the disk is full" did not happen (the judges of clients know it by that), and once there is room
 //! everybody is served without anybody's help.
 
-use super::atlas::Health;
+use super::fault_budget::Health;
 use super::helpers::{FullDisks, Helpers};
 use super::hosts::{Host, HostInput};
 use super::{Event, World};
-use crate::judge::Judge;
+use crate::violation::Checker;
 use crate::marks::Mark;
 use crate::mutant::Mutant;
 use api::Answer;
@@ -82,7 +82,7 @@ impl World<'_> {
             };
             let host = &mut self.hosts[number];
             // A directory that is still to be made would be a matter between operator and installer.
-            if !host.used || self.atlas.health(number) == Health::Gone {
+            if !host.used || self.fault_budget.health(number) == Health::Gone {
                 continue;
             }
             host.disk.set_capacity(Some(host.disk.used() + host.disk.beside() + little));
@@ -357,7 +357,7 @@ impl World<'_> {
         let without: Vec<String> = without.map(|host| format!("n{}", host.number + 1)).collect();
         if !without.is_empty() {
             let what = format!("{} found no room though there is some", without.join(" "));
-            self.violated_for(Judge::Assertion, what);
+            self.violated_for(Checker::Assertion, what);
         }
     }
 }

@@ -16,7 +16,7 @@
 //!
 //! A full disk has lost nothing, so it is not on this account: any number may be full at a time, all of
 //! them too. Service to writes that take space is promised again once there is room, which it is in
-//! peace at the latest; `world::room` says what is promised until then.
+//! peace at the latest; `world::full_disks` says what is promised until then.
 //!
 //! # Beyond
 //!
@@ -57,17 +57,17 @@ pub enum Health {
 
 /// The account.
 #[derive(Debug)]
-pub struct Atlas {
+pub struct FaultBudget {
     beyond: bool,
     /// So many disks may be anything but sound at a time.
     most: usize,
     health: Vec<Health>,
 }
 
-impl Atlas {
+impl FaultBudget {
     /// All disks are sound.
-    pub fn new(nodes: usize, beyond: bool) -> Atlas {
-        Atlas { beyond, most: (nodes - 1) / 2, health: vec![Health::Sound; nodes] }
+    pub fn new(nodes: usize, beyond: bool) -> FaultBudget {
+        FaultBudget { beyond, most: (nodes - 1) / 2, health: vec![Health::Sound; nodes] }
     }
 
     /// Some shards, or keys of a bucket without a leader, have three copies, however many nodes there are.
@@ -115,10 +115,10 @@ impl Atlas {
 impl World<'_> {
     /// A new disk is sound once all its node's replicas vote.
     pub(super) fn look_at_new_disks(&mut self) {
-        for host in self.atlas.those(Health::New) {
+        for host in self.fault_budget.those(Health::New) {
             if [META, KV, TREE].iter().all(|shard| self.votes(host, *shard)) && self.all_are_whole()
             {
-                self.atlas.set(host, Health::Sound);
+                self.fault_budget.set(host, Health::Sound);
                 self.hit(crate::marks::Mark::ReplacedVotes);
                 self.say(format!("n{} has a sound disk again", host + 1));
             }
@@ -177,23 +177,23 @@ mod tests {
 
     #[test]
     fn at_most_a_minority_of_disks_is_hit_until_new_ones_vote() {
-        let mut atlas = Atlas::new(5, false);
-        assert!(atlas.may_damage(0));
-        atlas.set(0, Health::Damaged);
-        assert!(!atlas.may_damage(0));
-        atlas.set(1, Health::New);
-        assert!(!atlas.may_damage(2));
-        atlas.set(1, Health::Sound);
-        assert!(atlas.may_damage(2));
-        assert!(!Atlas::new(2, false).may_damage(0), "two nodes stand no loss");
+        let mut fault_budget = FaultBudget::new(5, false);
+        assert!(fault_budget.may_damage(0));
+        fault_budget.set(0, Health::Damaged);
+        assert!(!fault_budget.may_damage(0));
+        fault_budget.set(1, Health::New);
+        assert!(!fault_budget.may_damage(2));
+        fault_budget.set(1, Health::Sound);
+        assert!(fault_budget.may_damage(2));
+        assert!(!FaultBudget::new(2, false).may_damage(0), "two nodes stand no loss");
     }
 
     #[test]
     fn beyond_everything_may_happen() {
-        let mut atlas = Atlas::new(3, true);
-        (0..3).for_each(|host| atlas.set(host, Health::Damaged));
-        assert!(atlas.may_damage(1) && !atlas.too_many_gone());
-        (0..2).for_each(|host| atlas.set(host, Health::Gone));
-        assert!(atlas.too_many_gone() && !atlas.may_damage(0));
+        let mut fault_budget = FaultBudget::new(3, true);
+        (0..3).for_each(|host| fault_budget.set(host, Health::Damaged));
+        assert!(fault_budget.may_damage(1) && !fault_budget.too_many_gone());
+        (0..2).for_each(|host| fault_budget.set(host, Health::Gone));
+        assert!(fault_budget.too_many_gone() && !fault_budget.may_damage(0));
     }
 }
