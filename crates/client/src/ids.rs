@@ -12,7 +12,7 @@
 use crate::{Client, Command, Options};
 use base::{Bytes, Mono};
 use handle::error::{Attempt, Error};
-use protocols::snowflake::{Recipe, Run, Short, Stock, Supply, Wish};
+use protocols::snowflake::{Recipe, Run, Short, Stock, Supply, Refill};
 use std::ops::Range;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread::{sleep, spawn};
@@ -44,7 +44,7 @@ pub struct Ids {
 /// A thread that asks for more while ids are made. It ends with its [`Ids`].
 #[derive(Debug)]
 struct Helper {
-    wishes: Sender<Wish>,
+    wishes: Sender<Refill>,
     answers: Receiver<Result<Answer, Error>>,
     /// An answer is under way.
     asked: bool,
@@ -143,7 +143,7 @@ impl Ids {
 
     /// Has more asked for, if the stock runs low and nobody asks yet.
     fn wish(&mut self, now: Mono) {
-        let wish = self.stock.as_ref().map_or(Some(Wish::FIRST), |stock| stock.wish(now));
+        let wish = self.stock.as_ref().map_or(Some(Refill::FIRST), |stock| stock.refill(now));
         let Some(wish) = wish else { return };
         let (options, namespace) = (&self.options, &self.namespace);
         let helper = self.helper.get_or_insert_with(|| Helper::start(options, namespace));
@@ -207,7 +207,7 @@ impl Ids {
 
 impl Helper {
     fn start(options: &Options, namespace: &Bytes) -> Helper {
-        let (wishes, asked) = channel::<Wish>();
+        let (wishes, asked) = channel::<Refill>();
         let (answer, answers) = channel();
         let (mut client, namespace) = (Client::new(options.clone()), namespace.clone());
         spawn(move || {
@@ -223,7 +223,7 @@ impl Helper {
 
 /// Asks the cluster for what a stock needs. What is lost on the way leaves a gap, so asking again does no
 /// harm.
-fn ask(client: &mut Client, namespace: &Bytes, wish: Wish) -> Result<Answer, Error> {
+fn ask(client: &mut Client, namespace: &Bytes, wish: Refill) -> Result<Answer, Error> {
     let mut words = vec!["ID.SUPPLY".into(), namespace.clone(), wish.count.to_string().into()];
     if let Some((worker, fence)) = wish.held {
         words.extend([worker.to_string().into(), fence.to_string().into()]);

@@ -20,7 +20,7 @@ use base::NodeId;
 /// Some way to place keys, given by their hash.
 pub trait Placing {
     /// The node of a key; there is at least one node.
-    fn home(&self, hash: u64) -> NodeId;
+    fn owner(&self, hash: u64) -> NodeId;
 }
 
 /// Node number `hash mod N`.
@@ -40,7 +40,7 @@ impl Modulo {
 }
 
 impl Placing for Modulo {
-    fn home(&self, hash: u64) -> NodeId {
+    fn owner(&self, hash: u64) -> NodeId {
         self.nodes[(hash % self.nodes.len() as u64) as usize]
     }
 }
@@ -64,17 +64,17 @@ impl Ring {
     }
 
     /// The nodes of a key's copies, the first first: so many, or all that there are.
-    pub fn homes(&self, hash: u64, copies: usize) -> Vec<NodeId> {
-        let mut homes = Vec::new();
+    pub fn owners(&self, hash: u64, replicas: usize) -> Vec<NodeId> {
+        let mut owners = Vec::new();
         for node in self.from(hash) {
-            if homes.len() == copies {
+            if owners.len() == replicas {
                 break;
             }
-            if !homes.contains(&node) {
-                homes.push(node);
+            if !owners.contains(&node) {
+                owners.push(node);
             }
         }
-        homes
+        owners
     }
 
     fn from(&self, hash: u64) -> impl Iterator<Item = NodeId> {
@@ -85,7 +85,7 @@ impl Ring {
 }
 
 impl Placing for Ring {
-    fn home(&self, hash: u64) -> NodeId {
+    fn owner(&self, hash: u64) -> NodeId {
         self.from(hash).next().expect("a ring has points")
     }
 }
@@ -98,7 +98,7 @@ pub fn mix(number: u64) -> u64 {
 
 /// How many of the keys with these hashes live elsewhere in another placing.
 pub fn moved(before: &dyn Placing, after: &dyn Placing, hashes: impl Iterator<Item = u64>) -> u64 {
-    hashes.filter(|hash| before.home(*hash) != after.home(*hash)).count() as u64
+    hashes.filter(|hash| before.owner(*hash) != after.owner(*hash)).count() as u64
 }
 
 #[cfg(test)]
@@ -120,7 +120,7 @@ mod tests {
     fn a_ring_moves_only_what_the_new_node_takes() {
         let (four, five) = (Ring::new(nodes(4), 256), Ring::new(nodes(5), 256));
         let moved = moved(&four, &five, keys());
-        let taken = keys().filter(|key| five.home(*key) == NodeId(5)).count() as u64;
+        let taken = keys().filter(|key| five.owner(*key) == NodeId(5)).count() as u64;
         assert_eq!(moved, taken, "nothing moves between the old nodes");
         assert!((KEYS / 6..KEYS / 4).contains(&moved), "about a fifth: {moved}");
     }
@@ -136,7 +136,7 @@ mod tests {
         let most = |points| {
             let ring = Ring::new(nodes(10), points);
             let mut counts: BTreeMap<NodeId, u64> = BTreeMap::new();
-            keys().for_each(|key| *counts.entry(ring.home(key)).or_default() += 1);
+            keys().for_each(|key| *counts.entry(ring.owner(key)).or_default() += 1);
             counts.values().max().copied().unwrap_or_default() * 10 * 100 / KEYS
         };
         assert!(most(1) > 200, "{} % of the fair share", most(1));
@@ -149,11 +149,11 @@ mod tests {
     fn copies_are_on_different_nodes_and_stay_when_one_leaves() {
         let (all, fewer) = (Ring::new(nodes(5), 64), Ring::new(nodes(4), 64));
         for key in keys().take(2_000) {
-            let (before, after) = (all.homes(key, 3), fewer.homes(key, 3));
+            let (before, after) = (all.owners(key, 3), fewer.owners(key, 3));
             assert_eq!((before.len(), after.len()), (3, 3));
             let left = before.iter().filter(|node| **node != NodeId(5));
             assert!(left.eq(after.iter().take(before.iter().filter(|n| n.0 != 5).count())));
         }
-        assert_eq!(all.homes(7, 9).len(), 5, "no more than there are nodes");
+        assert_eq!(all.owners(7, 9).len(), 5, "no more than there are nodes");
     }
 }

@@ -33,7 +33,7 @@ impl Method {
     pub fn spread(self, nodes: u64, keys: u64) -> (u64, u64) {
         let mut counts: BTreeMap<NodeId, u64> = (1..=nodes).map(|it| (NodeId(it), 0)).collect();
         let placing = self.place(counts.keys().copied());
-        hashes(keys).for_each(|hash| *counts.entry(placing.home(hash)).or_default() += 1);
+        hashes(keys).for_each(|hash| *counts.entry(placing.owner(hash)).or_default() += 1);
         let all = || counts.values().copied();
         (all().min().unwrap_or_default(), all().max().unwrap_or_default())
     }

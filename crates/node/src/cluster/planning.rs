@@ -4,7 +4,7 @@ use super::View;
 use crate::core::peer::Size;
 use base::{Incarnation, Mono, NodeId, ShardId};
 use protocols::placement::load::FULL_SHARE;
-use protocols::placement::{self, Machine, Move, Piece, Planned, Planner};
+use protocols::placement::{self, Machine, Move, ShardInfo, Planned, Planner};
 use state::meta::{self, SpanRecord};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,7 +16,7 @@ const CAPACITY: u64 = 1 << 40;
 /// What the planner is planner_input.
 pub(crate) struct Input {
     machines: BTreeMap<NodeId, Machine>,
-    pieces: BTreeMap<ShardId, Piece>,
+    pieces: BTreeMap<ShardId, ShardInfo>,
     under_way: Vec<Move>,
     copies: usize,
     now: Mono,
@@ -25,7 +25,7 @@ pub(crate) struct Input {
 impl Input {
     pub fn view(&self) -> placement::View<'_> {
         let Input { machines, pieces, under_way, copies, now } = self;
-        placement::View { machines, pieces, under_way, copies: *copies, now: *now }
+        placement::View { machines, pieces, under_way, replicas: *copies, now: *now }
     }
 }
 
@@ -102,13 +102,13 @@ impl View<'_> {
         self.map.sharded.values().map(|bucket| bucket.copies).chain(logs).collect()
     }
 
-    pub fn piece(&self, span: &SpanRecord) -> Piece {
+    pub fn piece(&self, span: &SpanRecord) -> ShardInfo {
         let Size { bytes, load, .. } = self.cluster.size_of(span.shard);
         // One whose node has lost its disk is none any more.
         let homes = span.copies.values().filter(|(node, life)| self.map.is_pinned(*node, *life));
         let leader = self.leader_of(span.shard).map(|(node, _)| node);
         let copies = homes.map(|(node, _)| *node).collect();
-        Piece { shard: span.shard, bytes, load, copies, leader, moved_at: None }
+        ShardInfo { shard: span.shard, bytes, load, replicas: copies, leader, moved_at: None }
     }
 
     /// The move that a shard's leader has not finished yet.

@@ -33,7 +33,7 @@ impl Cluster {
             self.rings.all = Some((self.map_at, Ring::new(nodes, POINTS)));
         }
         let (_, ring) = self.rings.all.as_ref().expect("just made");
-        ring.homes(mix(u64::from(part)), self.map.nodes.len().max(1))
+        ring.owners(mix(u64::from(part)), self.map.nodes.len().max(1))
     }
 
     /// The reachable nodes to ask for a part's keys, best first. This node comes before the other
@@ -71,7 +71,7 @@ impl Cluster {
             *known = (record.epoch, sets.map(ring).collect());
         }
         let hash = mix(u64::from(part));
-        known.1.iter().map(|ring| ring.homes(hash, usize::from(record.copies))).collect()
+        known.1.iter().map(|ring| ring.owners(hash, usize::from(record.copies))).collect()
     }
 
     /// The same for counting majorities. A node that has lost its disk will get replicas again, but

@@ -83,7 +83,7 @@ impl Controller {
         match step {
             Move::Copy { shard, from, to } => {
                 let Some(span) = cx.cluster.map.spans.get(&shard) else { return };
-                let homes = cx.view().piece(span).copies.into_iter();
+                let homes = cx.view().piece(span).replicas.into_iter();
                 let stays = homes.filter(|node| Some(*node) != from && Some(*node) != to);
                 propose(cx, meta::Command::PlaceSpan { shard, nodes: stays.chain(to).collect() });
             }

@@ -15,7 +15,7 @@ use crate::core::levels::TREE_LEVEL;
 use crate::core::{Caller, Origin};
 use api::{Call, Consistency, IdCounts, Reply, Request, Run};
 use base::{Bytes, Failure, Mono, NotDone};
-use protocols::snowflake::{self, Recipe, Short, Stock, Supply, Wish};
+use protocols::snowflake::{self, Recipe, Short, Stock, Supply, Refill};
 use state::id::{self, Answer};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -91,11 +91,11 @@ impl Source {
     }
 
     /// What to ask for, if the stock runs low.
-    fn wish(&self, now: Mono) -> Option<Wish> {
+    fn wish(&self, now: Mono) -> Option<Refill> {
         match &self.stock {
             _ if self.strict => None,
-            None => Some(Wish::FIRST),
-            Some(stock) => stock.wish(now),
+            None => Some(Refill::FIRST),
+            Some(stock) => stock.refill(now),
         }
     }
 
@@ -160,7 +160,7 @@ impl Ids {
         let source = self.sources.get(name)?;
         let wanted = !source.waiting.is_empty() || now.since(source.used) < IDLE.as_nanos() as u64;
         let may = !source.refills && source.again_at <= now && wanted;
-        let Wish { held, count } = source.wish(now).filter(|_| may)?;
+        let Refill { held, count } = source.wish(now).filter(|_| may)?;
         Some(id::Command::Supply { name: name.clone(), held, count })
     }
 

@@ -68,20 +68,20 @@ impl Ring {
 
 impl Balancer {
     pub(super) fn modulo(&self, client: u64, avoid: &[usize]) -> Option<usize> {
-        let weight = |at: usize| u64::from(self.seats[at].server.weight);
+        let weight = |at: usize| u64::from(self.backends[at].server.weight);
         let sum: u64 = self.candidates(avoid).map(weight).sum();
         self.at_share(client.checked_rem(sum)?, false, avoid)
     }
 
     /// The first on the ring that has room below 5/4 of its fair share.
     pub(super) fn bounded(&self, client: u64, avoid: &[usize]) -> Option<usize> {
-        let open = || self.candidates(avoid).map(|at| &self.seats[at]);
-        let requests = open().map(|seat| u64::from(seat.in_flight)).sum::<u64>() + 1;
-        let weights: u64 = open().map(|seat| u64::from(seat.server.weight)).sum();
+        let open = || self.candidates(avoid).map(|at| &self.backends[at]);
+        let requests = open().map(|backend| u64::from(backend.in_flight)).sum::<u64>() + 1;
+        let weights: u64 = open().map(|backend| u64::from(backend.server.weight)).sum();
         let has_room = |at: usize| {
-            let seat = &self.seats[at];
-            let share = (5 * requests * u64::from(seat.server.weight)).div_ceil(4 * weights);
-            u64::from(seat.in_flight) < share
+            let backend = &self.backends[at];
+            let share = (5 * requests * u64::from(backend.server.weight)).div_ceil(4 * weights);
+            u64::from(backend.in_flight) < share
         };
         self.ring.walk(client).find(|&at| self.may(at, avoid) && has_room(at))
     }

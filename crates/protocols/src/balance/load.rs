@@ -6,7 +6,7 @@
 //! (Wydrowski and others, NSDI 2024), which keeps away from crowded servers first and asks for speed
 //! second.
 
-use super::{Balancer, Micros, Outcome, Seat};
+use super::{Balancer, Micros, Outcome, Backend};
 
 /// How fast old latencies are forgotten.
 const DECAY: Micros = 10_000_000;
@@ -57,9 +57,9 @@ impl Latency {
 impl Balancer {
     pub(super) fn least_connections(&mut self, weighted: bool, avoid: &[usize]) -> Option<usize> {
         // One more request than now, so that idle servers are told apart by their weight too.
-        let load = |seat: &Seat| (u64::from(seat.in_flight) + 1, seat.share(weighted));
+        let load = |backend: &Backend| (u64::from(backend.in_flight) + 1, backend.share(weighted));
         let at = self.candidates(avoid).reduce(|best, at| {
-            let (this, that) = (load(&self.seats[at]), load(&self.seats[best]));
+            let (this, that) = (load(&self.backends[at]), load(&self.backends[best]));
             if is_less(this, that) { at } else { best }
         })?;
         self.turn = at + 1;
@@ -70,27 +70,27 @@ impl Balancer {
     pub(super) fn better_of_two(
         &mut self,
         avoid: &[usize],
-        load: impl Fn(&Seat) -> u64,
+        load: impl Fn(&Backend) -> u64,
     ) -> Option<usize> {
         let first = self.by_chance(avoid)?;
         let others: Vec<usize> = avoid.iter().copied().chain([first]).collect();
         let Some(second) = self.by_chance(&others) else { return Some(first) };
-        let measure = |at: usize| (load(&self.seats[at]), self.seats[at].share(true));
+        let measure = |at: usize| (load(&self.backends[at]), self.backends[at].share(true));
         Some(if is_less(measure(second), measure(first)) { second } else { first })
     }
 
     /// Who was forgotten, if anybody was.
     pub(super) fn neglected(&self, now: Micros, avoid: &[usize]) -> Option<usize> {
         self.candidates(avoid)
-            .filter(|&at| now.saturating_sub(self.seats[at].picked_at) > NEGLECTED)
-            .min_by_key(|&at| self.seats[at].picked_at)
+            .filter(|&at| now.saturating_sub(self.backends[at].picked_at) > NEGLECTED)
+            .min_by_key(|&at| self.backends[at].picked_at)
     }
 
     /// Prequal's rule: of a few by chance, the fastest that is not crowded; if all are, the one with
     /// the least under way.
     pub(super) fn cold_and_fast(&mut self, avoid: &[usize]) -> Option<usize> {
         let mut crowds: Vec<u32> =
-            self.candidates(avoid).map(|at| self.seats[at].in_flight).collect();
+            self.candidates(avoid).map(|at| self.backends[at].in_flight).collect();
         crowds.sort_unstable();
         let limit = *crowds.get(crowds.len().saturating_sub(1) * CROWDED_PERCENT / 100)?;
         let mut drawn = avoid.to_vec();
@@ -99,16 +99,16 @@ impl Balancer {
             drawn.push(at);
         }
         let sample = &drawn[avoid.len()..];
-        let seat = |at: usize| &self.seats[at];
-        let cold = |at: &usize| seat(*at).in_flight <= limit;
+        let backend = |at: usize| &self.backends[at];
+        let cold = |at: &usize| backend(*at).in_flight <= limit;
         // Half and double the time is the same speed here: what differs by less changes by the second,
         // and all would run after it. Among equals it is the one with less under way for its share.
         let slowness = |at: usize| {
-            let share = seat(at).share(true).max(1);
-            (seat(at).latency.micros.ilog2(), u64::from(seat(at).in_flight) * 1_000_000 / share)
+            let share = backend(at).share(true).max(1);
+            (backend(at).latency.micros.ilog2(), u64::from(backend(at).in_flight) * 1_000_000 / share)
         };
         let fastest = sample.iter().copied().filter(cold).min_by_key(|&at| slowness(at));
-        fastest.or_else(|| sample.iter().copied().min_by_key(|&at| seat(at).in_flight))
+        fastest.or_else(|| sample.iter().copied().min_by_key(|&at| backend(at).in_flight))
     }
 }
 

@@ -16,7 +16,7 @@
 //!
 //! Three families, a file each:
 //!
-//! * [`turns`]: round robin, plain and by weight; random.
+//! * [`round_robin`]: round robin, plain and by weight; random.
 //! * [`load`]: least connections, power of two choices, peak EWMA, Prequal. They look at what is
 //!   under way and at how long requests took.
 //! * [`hash`] and [`maglev`]: the same client, or key, goes to the same server. How much of that
@@ -33,7 +33,7 @@ mod maglev;
 pub mod spread;
 #[cfg(test)]
 mod tests;
-mod turns;
+mod round_robin;
 
 use base::random::Random;
 use hash::Ring;
@@ -159,7 +159,7 @@ pub enum Outcome {
 
 /// A server and what was seen of it.
 #[derive(Clone, Debug)]
-struct Seat {
+struct Backend {
     server: Server,
     /// Smooth round robin: what it is owed.
     credit: i64,
@@ -173,7 +173,7 @@ struct Seat {
 pub struct Balancer {
     algorithm: Algorithm,
     random: Random,
-    seats: Vec<Seat>,
+    backends: Vec<Backend>,
     /// Where the search begins among equals, so that they take turns.
     turn: usize,
     ring: Ring,
@@ -184,7 +184,7 @@ impl Balancer {
     /// A balancer without servers.
     pub fn new(algorithm: Algorithm, seed: u64) -> Balancer {
         let (ring, maglev) = Default::default();
-        Balancer { algorithm, random: Random::new(seed), seats: Vec::new(), turn: 0, ring, maglev }
+        Balancer { algorithm, random: Random::new(seed), backends: Vec::new(), turn: 0, ring, maglev }
     }
 
     /// How it chooses.
@@ -200,14 +200,14 @@ impl Balancer {
 
     /// These are the servers from now on. What was seen of those that stay is kept. Keys are unique.
     pub fn set(&mut self, now: Micros, servers: &[Server]) {
-        let mut before = std::mem::take(&mut self.seats);
-        self.seats = servers
+        let mut before = std::mem::take(&mut self.backends);
+        self.backends = servers
             .iter()
             .map(|&server| {
-                let known = before.iter().position(|seat| seat.server.key == server.key);
+                let known = before.iter().position(|backend| backend.server.key == server.key);
                 match known.map(|at| before.swap_remove(at)) {
-                    Some(seat) => Seat { server, ..seat },
-                    None => Seat {
+                    Some(backend) => Backend { server, ..backend },
+                    None => Backend {
                         server,
                         credit: 0,
                         in_flight: 0,
@@ -234,62 +234,62 @@ impl Balancer {
             Algorithm::Random => self.by_chance(avoid),
             Algorithm::LeastConnections => self.least_connections(false, avoid),
             Algorithm::WeightedLeastConnections => self.least_connections(true, avoid),
-            Algorithm::PowerOfTwo => self.better_of_two(avoid, |seat| u64::from(seat.in_flight)),
+            Algorithm::PowerOfTwo => self.better_of_two(avoid, |backend| u64::from(backend.in_flight)),
             Algorithm::PeakEwma => self
                 .neglected(now, avoid)
-                .or_else(|| self.better_of_two(avoid, |seat| seat.latency.cost(seat.in_flight))),
+                .or_else(|| self.better_of_two(avoid, |backend| backend.latency.cost(backend.in_flight))),
             Algorithm::Prequal => self.neglected(now, avoid).or_else(|| self.cold_and_fast(avoid)),
             Algorithm::SourceHash => self.modulo(client, avoid),
             Algorithm::ConsistentHash => self.ring.walk(client).find(|&at| self.may(at, avoid)),
             Algorithm::BoundedHash => self.bounded(client, avoid),
             Algorithm::Maglev => self.maglev.walk(client).find(|&at| self.may(at, avoid)),
         }?;
-        let seat = &mut self.seats[at];
-        seat.in_flight += 1;
-        seat.picked_at = now;
+        let backend = &mut self.backends[at];
+        backend.in_flight += 1;
+        backend.picked_at = now;
         Some(at)
     }
 
     /// Counts a request to a server that something else than the algorithm chose, a cookie say.
     pub fn began(&mut self, now: Micros, key: u64) {
-        if let Some(seat) = self.seat(key) {
-            seat.in_flight += 1;
-            seat.picked_at = now;
+        if let Some(backend) = self.backend(key) {
+            backend.in_flight += 1;
+            backend.picked_at = now;
         }
     }
 
     /// A request to the server of `key` ended.
     pub fn ended(&mut self, now: Micros, key: u64, outcome: Outcome) {
         // Its server may have left meanwhile.
-        if let Some(seat) = self.seat(key) {
-            seat.in_flight = seat.in_flight.saturating_sub(1);
-            seat.latency.saw(now, outcome);
+        if let Some(backend) = self.backend(key) {
+            backend.in_flight = backend.in_flight.saturating_sub(1);
+            backend.latency.saw(now, outcome);
         }
     }
 
     /// Requests under way at the server of `key`.
     pub fn in_flight(&self, key: u64) -> u32 {
-        self.seats.iter().find(|seat| seat.server.key == key).map_or(0, |seat| seat.in_flight)
+        self.backends.iter().find(|backend| backend.server.key == key).map_or(0, |backend| backend.in_flight)
     }
 
-    fn seat(&mut self, key: u64) -> Option<&mut Seat> {
-        self.seats.iter_mut().find(|seat| seat.server.key == key)
+    fn backend(&mut self, key: u64) -> Option<&mut Backend> {
+        self.backends.iter_mut().find(|backend| backend.server.key == key)
     }
 
     /// Whether the server at `at` may be chosen.
     fn may(&self, at: usize, avoid: &[usize]) -> bool {
-        self.seats[at].server.is_open() && !avoid.contains(&at)
+        self.backends[at].server.is_open() && !avoid.contains(&at)
     }
 
     /// The places that may be chosen, beginning with whose turn it is.
     fn candidates(&self, avoid: &[usize]) -> impl Iterator<Item = usize> {
-        let count = self.seats.len();
+        let count = self.backends.len();
         let turn = self.turn;
         (0..count).map(move |n| (turn + n) % count).filter(move |&at| self.may(at, avoid))
     }
 }
 
-impl Seat {
+impl Backend {
     /// Its share for now, in hundredths.
     fn share(&self, weighted: bool) -> u64 {
         let weight = if weighted { self.server.weight } else { 1 };

@@ -18,7 +18,7 @@ fn picks(balancer: &mut Balancer, count: u64) -> String {
     (0..count)
         .map(|client| {
             let at = balancer.pick(0, hash::mix(client), &[]).expect("a server is open");
-            let key = balancer.seats[at].server.key;
+            let key = balancer.backends[at].server.key;
             balancer.ended(0, key, Outcome::Unseen);
             char::from(b'a' + at as u8)
         })

@@ -1,6 +1,6 @@
 //! Who holds how many bytes: each machine in proportion to its capacity.
 
-use super::books::Books;
+use super::projection::Projection;
 use super::{Move, Options, Planned, Why};
 use base::random::Random;
 use base::time::Mono;
@@ -12,35 +12,35 @@ const SAMPLE: usize = 8;
 
 /// Moves copies from machines above their fair share to those below.
 pub(super) fn even(
-    books: &mut Books,
+    projection: &mut Projection,
     options: &Options,
     now: Mono,
     random: &mut Random,
     plan: &mut Vec<Planned>,
 ) {
-    let homes = 0..books.homes.len();
-    if !homes.clone().any(|home| books.bytes.is_off(home)) {
+    let hosts = 0..projection.hosts.len();
+    if !hosts.clone().any(|host| projection.bytes.is_off(host)) {
         return;
     }
     let mut givers: Vec<usize> =
-        homes.clone().filter(|home| books.bytes.excess(*home) > 0).collect();
-    givers.sort_by_key(|home| Reverse(books.bytes.fullness(*home)));
-    let stock = stock(books, |home| books.bytes.excess(home) > 0);
-    let takes = |home: &usize| {
-        books.bytes.lack(*home) > 0 && books.homes[*home].receiving < options.copies.at_once
+        hosts.clone().filter(|host| projection.bytes.excess(*host) > 0).collect();
+    givers.sort_by_key(|host| Reverse(projection.bytes.fullness(*host)));
+    let stock = stock(projection, |host| projection.bytes.excess(host) > 0);
+    let takes = |host: &usize| {
+        projection.bytes.lack(*host) > 0 && projection.hosts[*host].receiving < options.replicas.at_once
     };
-    let takers = homes.clone().filter(takes).collect();
+    let takers = hosts.clone().filter(takes).collect();
     let moving_max =
-        homes.map(|home| books.bytes.held(home)).sum::<u64>() / 100 * options.moving_percent;
-    Evening { books, options, now, plan, stock, takers, moving_max }.run(givers, random);
+        hosts.map(|host| projection.bytes.held(host)).sum::<u64>() / 100 * options.moving_percent;
+    Rebalancer { projection, options, now, plan, stock, takers, moving_max }.run(givers, random);
 }
 
 /// Of each such machine its shards by size.
-fn stock(books: &Books, of: impl Fn(usize) -> bool) -> Vec<Vec<(u64, usize)>> {
-    let mut stock = vec![Vec::new(); books.homes.len()];
-    for (place, shard) in books.shards.iter().enumerate().filter(|(_, shard)| !shard.busy) {
-        for home in books.copies(place).iter().filter(|home| of(**home)) {
-            stock[*home].push((shard.bytes, place));
+fn stock(projection: &Projection, of: impl Fn(usize) -> bool) -> Vec<Vec<(u64, usize)>> {
+    let mut stock = vec![Vec::new(); projection.hosts.len()];
+    for (place, shard) in projection.shards.iter().enumerate().filter(|(_, shard)| !shard.busy) {
+        for host in projection.replicas(place).iter().filter(|host| of(**host)) {
+            stock[*host].push((shard.bytes, place));
         }
     }
     stock.iter_mut().for_each(|shards| shards.sort_unstable());
@@ -48,8 +48,8 @@ fn stock(books: &Books, of: impl Fn(usize) -> bool) -> Vec<Vec<(u64, usize)>> {
 }
 
 /// One round of it.
-struct Evening<'a, 'b> {
-    books: &'a mut Books<'b>,
+struct Rebalancer<'a, 'b> {
+    projection: &'a mut Projection<'b>,
     options: &'a Options,
     now: Mono,
     plan: &'a mut Vec<Planned>,
@@ -71,7 +71,7 @@ enum Choice {
     Crossing,
 }
 
-impl Evening<'_, '_> {
+impl Rebalancer<'_, '_> {
     fn run(&mut self, givers: Vec<usize>, random: &mut Random) {
         let before = self.plan.len();
         let mut left = givers.clone();
@@ -86,7 +86,7 @@ impl Evening<'_, '_> {
         while !left.is_empty() {
             left.retain(|giver| self.give(*giver, self.takers.clone(), Choice::Any));
         }
-        if self.plan.len() == before && self.books.moving == 0 {
+        if self.plan.len() == before && self.projection.moving == 0 {
             self.cross();
         }
     }
@@ -94,11 +94,11 @@ impl Evening<'_, '_> {
     /// What none of the few large shards can do without crossing the mean. What one machine lacks may be on those
     /// that have just enough; they will get something else from those that have too much.
     fn cross(&mut self) {
-        let mut homes: Vec<usize> = self.books.takers(&[]).map(|(home, _)| home).collect();
-        homes.sort_by_key(|home| Reverse(self.books.bytes.fullness(*home)));
-        self.stock = stock(self.books, |home| self.books.homes[home].takes);
-        for giver in &homes {
-            self.give(*giver, homes.clone(), Choice::Crossing);
+        let mut hosts: Vec<usize> = self.projection.takers(&[]).map(|(host, _)| host).collect();
+        hosts.sort_by_key(|host| Reverse(self.projection.bytes.fullness(*host)));
+        self.stock = stock(self.projection, |host| self.projection.hosts[host].takes);
+        for giver in &hosts {
+            self.give(*giver, hosts.clone(), Choice::Crossing);
         }
     }
 
@@ -111,18 +111,18 @@ impl Evening<'_, '_> {
 
     /// Moves one shard from a machine to the emptiest of these that can have one. Tells whether there was any.
     fn give(&mut self, giver: usize, mut takers: Vec<usize>, choice: Choice) -> bool {
-        takers.sort_by_key(|taker| self.books.bytes.fullness(*taker));
+        takers.sort_by_key(|taker| self.projection.bytes.fullness(*taker));
         let found =
             takers.into_iter().find_map(|taker| Some((taker, self.find(giver, taker, choice)?)));
         let Some((taker, place)) = found else { return false };
-        let bytes = &self.books.bytes;
+        let bytes = &self.projection.bytes;
         let why = Why::Bytes(bytes.fullness(giver) / 10_000, bytes.fullness(taker) / 10_000);
-        let [from, to] = [giver, taker].map(|home| Some(self.books.homes[home].node));
-        let step = Move::Copy { shard: self.books.shards[place].id, from, to };
-        self.books.order(&step);
+        let [from, to] = [giver, taker].map(|host| Some(self.projection.hosts[host].node));
+        let step = Move::Copy { shard: self.projection.shards[place].id, from, to };
+        self.projection.order(&step);
         self.plan.push(Planned { step, why });
-        let busy = self.books.homes[taker].receiving >= self.options.copies.at_once;
-        if busy || self.books.bytes.lack(taker) == 0 {
+        let busy = self.projection.hosts[taker].receiving >= self.options.replicas.at_once;
+        if busy || self.projection.bytes.lack(taker) == 0 {
             self.takers.retain(|other| *other != taker);
         }
         true
@@ -131,12 +131,12 @@ impl Evening<'_, '_> {
     /// The largest shard that fits the gap between two machines; of those that don't, the smallest. Copies that lead
     /// come last: leadership would move with them.
     fn find(&self, giver: usize, taker: usize, choice: Choice) -> Option<usize> {
-        let gap = self.books.bytes.gap(giver, taker);
+        let gap = self.projection.bytes.gap(giver, taker);
         let stock = &self.stock[giver];
         let (fit, larger) = stock.split_at(stock.partition_point(|(bytes, _)| *bytes <= gap));
         let may = |place: &usize| self.may(giver, taker, *place, choice);
-        let leads = |place: &usize| self.books.shards[*place].leader == Some(giver);
-        let evens = |(bytes, _): &&(u64, usize)| self.books.bytes.evens(giver, taker, *bytes);
+        let leads = |place: &usize| self.projection.shards[*place].leader == Some(giver);
+        let evens = |(bytes, _): &&(u64, usize)| self.projection.bytes.evens(giver, taker, *bytes);
         let mut fit = fit.iter().rev().map(|(_, place)| *place).filter(may);
         let larger = larger.iter().take_while(evens).map(|(_, place)| *place).filter(may);
         match choice {
@@ -147,23 +147,23 @@ impl Evening<'_, '_> {
     }
 
     fn may(&self, giver: usize, taker: usize, place: usize, choice: Choice) -> bool {
-        let (books, shard) = (&*self.books, &self.books.shards[place]);
-        let copies = books.copies(place);
+        let (projection, shard) = (&*self.projection, &self.projection.shards[place]);
+        let replicas = projection.replicas(place);
         let rested =
-            || shard.piece.moved_at.is_none_or(|at| self.now >= at + self.options.copies.rest);
-        let sender = |leader: usize| books.homes[leader].sending < self.options.copies.at_once;
+            || shard.info.moved_at.is_none_or(|at| self.now >= at + self.options.replicas.rest);
+        let sender = |leader: usize| projection.hosts[leader].sending < self.options.replicas.at_once;
         // Without the giver's copy, the taker's zone has no more than the giver's.
         let apart = || {
-            let inside = books.neighbours(&[giver], taker);
-            books.neighbours(copies, taker) - inside < books.neighbours(copies, giver)
+            let inside = projection.neighbours(&[giver], taker);
+            projection.neighbours(replicas, taker) - inside < projection.neighbours(replicas, giver)
         };
         !shard.busy
-            && !copies.contains(&taker)
-            && !books.homes[taker].is_strained
-            && books.homes[taker].receiving < self.options.copies.at_once
+            && !replicas.contains(&taker)
+            && !projection.hosts[taker].is_strained
+            && projection.hosts[taker].receiving < self.options.replicas.at_once
             && shard.leader.is_some_and(sender)
             && (choice == Choice::Any || rested())
-            && (books.moving == 0 || books.moving + shard.bytes <= self.moving_max)
+            && (projection.moving == 0 || projection.moving + shard.bytes <= self.moving_max)
             && apart()
     }
 }

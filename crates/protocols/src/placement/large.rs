@@ -10,7 +10,7 @@ use std::time::Duration;
 /// A planner for which shards count what they weigh, so that sums are exact.
 fn exact() -> Planner {
     let mut options = Options::default();
-    options.copies.floor = 0;
+    options.replicas.floor = 0;
     Planner::new(options)
 }
 
@@ -66,14 +66,14 @@ fn steps_drain_the_excess_and_never_cross_the_mean() {
     for case in [Case::Skew, Case::Grow, Case::Zone] {
         let mut world = World::new(case, 60, 6_000, 7);
         let sizes: BTreeMap<ShardId, u64> =
-            world.pieces.iter().map(|(shard, piece)| (*shard, piece.bytes)).collect();
+            world.pieces.iter().map(|(shard, info)| (*shard, info.bytes)).collect();
         let (mut planner, mut ordered) = (exact(), Ordered::new(&world));
         let (least, most) = (world.least(), world.most_lacking());
         let mut rounds = 0;
         while world.round(&mut planner, |planned| ordered.order(planned, &sizes)) {
             rounds += 1;
             assert!(world.most_received() <= 4, "{case:?}: too many at once");
-            assert!(!world.pieces.values().any(|piece| world.is_crowded(piece)), "{case:?}");
+            assert!(!world.pieces.values().any(|info| world.is_crowded(info)), "{case:?}");
         }
         assert!(ordered.gave.is_disjoint(&ordered.took), "{case:?}: who gave took");
         assert_eq!(world.back, 0, "{case:?}: copies went back");
@@ -125,10 +125,10 @@ fn machines_and_controllers_come_and_go() {
             }
         }
         while world.round(&mut planner, |_| {}) {}
-        for piece in world.pieces.values() {
-            let stay = piece.copies.iter().filter(|node| world.machines[*node].takes).count();
-            assert_eq!((stay, piece.copies.len()), (3, 3), "seed {seed}: {piece:?}");
-            assert!(!world.is_crowded(piece), "seed {seed}: {piece:?}");
+        for info in world.pieces.values() {
+            let stay = info.replicas.iter().filter(|node| world.machines[*node].takes).count();
+            assert_eq!((stay, info.replicas.len()), (3, 3), "seed {seed}: {info:?}");
+            assert!(!world.is_crowded(info), "seed {seed}: {info:?}");
         }
         for (node, fair) in world.fair() {
             let held = world.held[&node].0;

@@ -28,20 +28,20 @@
 //!
 //! `underpin rebalance --simulate` shows what it does to a thousand machines.
 
-mod books;
+mod projection;
 mod bytes;
 mod leads;
 pub mod load;
 mod planner;
 mod repair;
-mod scale;
+mod shares;
 pub mod simulate;
 
 pub use planner::{Limits, Options, Planner};
 
 use base::time::Mono;
 use base::{NodeId, ShardId};
-use books::Books;
+use projection::Projection;
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -67,7 +67,7 @@ pub struct Machine {
 
 /// One shard.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Piece {
+pub struct ShardInfo {
     /// Which one.
     pub shard: ShardId,
     /// Size of one copy.
@@ -75,7 +75,7 @@ pub struct Piece {
     /// Requests a second, which its leader has to answer.
     pub load: u64,
     /// Who holds a copy, those that still learn included.
-    pub copies: Vec<NodeId>,
+    pub replicas: Vec<NodeId>,
     /// Who leads, by its own last report. Nothing about a shard changes without a leader, so none is planned.
     pub leader: Option<NodeId>,
     /// When one of its copies, or its leadership, last moved.
@@ -88,11 +88,11 @@ pub struct View<'a> {
     /// All machines. One that is missing here and has copies is lost.
     pub machines: &'a BTreeMap<NodeId, Machine>,
     /// All shards.
-    pub pieces: &'a BTreeMap<ShardId, Piece>,
+    pub pieces: &'a BTreeMap<ShardId, ShardInfo>,
     /// Steps that were begun and have not ended, whoever ordered them; one a shard.
     pub under_way: &'a [Move],
     /// How many copies each shard should have.
-    pub copies: usize,
+    pub replicas: usize,
     /// On the clock of `moved_at`.
     pub now: Mono,
 }
@@ -130,11 +130,11 @@ impl Move {
     }
 
     /// Whether a shard looks as it should after this step.
-    fn shows_in(&self, piece: &Piece) -> bool {
-        let has = |node: &NodeId| piece.copies.contains(node);
+    fn shows_in(&self, info: &ShardInfo) -> bool {
+        let has = |node: &NodeId| info.replicas.contains(node);
         match self {
             Move::Copy { from, to, .. } => to.iter().all(has) && !from.iter().any(has),
-            Move::Lead { to, .. } => piece.leader == Some(*to),
+            Move::Lead { to, .. } => info.leader == Some(*to),
         }
     }
 }
@@ -189,8 +189,8 @@ impl fmt::Display for Why {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Why::Leaving(node) => write!(f, "{node} is drained or lost"),
-            Why::Missing(copies) => write!(f, "only {copies} copies"),
-            Why::Spare(copies) => write!(f, "{copies} copies are too many"),
+            Why::Missing(replicas) => write!(f, "only {replicas} copies"),
+            Why::Spare(replicas) => write!(f, "{replicas} copies are too many"),
             Why::Zone(zone) => write!(f, "several copies in zone {zone:?}"),
             Why::Load(from, to) => write!(f, "they lead {from} % and {to} % of their share"),
             Why::Bytes(from, to) => write!(f, "they hold {from} % and {to} % of their share"),
@@ -202,23 +202,23 @@ impl fmt::Display for Why {
 /// the first. They are fewer than asked for if there are fewer machines.
 pub fn place(view: &View, new: usize) -> Vec<Vec<NodeId>> {
     let options = Options::default();
-    let mut books = Books::awaiting(view, &options, new as u64);
+    let mut projection = Projection::awaiting(view, &options, new as u64);
     let place = |_| {
         let mut chosen: Vec<usize> = Vec::new();
-        while chosen.len() < view.copies {
-            let rank = |home: usize, shared: usize| {
-                let full = !books.has_room(home, options.copies.floor);
-                (full, shared, books.homes[home].is_strained, books.bytes.fullness(home), home)
+        while chosen.len() < view.replicas {
+            let rank = |host: usize, shared: usize| {
+                let full = !projection.has_room(host, options.replicas.floor);
+                (full, shared, projection.hosts[host].is_strained, projection.bytes.fullness(host), host)
             };
-            let takers = books.takers(&chosen);
-            let best = takers.map(|(home, shared)| rank(home, shared)).min();
-            let Some((.., home)) = best else { break };
-            chosen.push(home);
+            let takers = projection.takers(&chosen);
+            let best = takers.map(|(host, shared)| rank(host, shared)).min();
+            let Some((.., host)) = best else { break };
+            chosen.push(host);
         }
-        chosen.sort_by_key(|home| books.leads.fullness(*home));
-        chosen.iter().for_each(|home| books.bytes.shift(None, Some(*home), options.copies.floor));
-        books.leads.shift(None, chosen.first().copied(), options.leads.floor);
-        chosen.into_iter().map(|home| books.homes[home].node).collect()
+        chosen.sort_by_key(|host| projection.leads.fullness(*host));
+        chosen.iter().for_each(|host| projection.bytes.shift(None, Some(*host), options.replicas.floor));
+        projection.leads.shift(None, chosen.first().copied(), options.leads.floor);
+        chosen.into_iter().map(|host| projection.hosts[host].node).collect()
     };
     (0..new).map(place).collect()
 }

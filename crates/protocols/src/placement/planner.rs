@@ -1,6 +1,6 @@
 //! The planner: what it may do at a time, and what it remembers between two rounds.
 
-use super::books::Books;
+use super::projection::Projection;
 use super::{Move, Planned, View, bytes, leads, repair};
 use base::ShardId;
 use base::random::Random;
@@ -12,7 +12,7 @@ use std::time::Duration;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Options {
     /// For copies. Default: 4 at once, within 2 %, a rest of 10 minutes, 1 MiB more than their bytes.
-    pub copies: Limits,
+    pub replicas: Limits,
     /// For leadership. Default: 8 at once, within 5 %, a rest of a minute, 10 requests more than their load.
     pub leads: Limits,
     /// Percent of all bytes that may be on their way to even machines out. Default: 5; one copy always may.
@@ -39,10 +39,10 @@ pub struct Limits {
 impl Default for Options {
     fn default() -> Options {
         let rest = Duration::from_secs(600);
-        let copies = Limits { at_once: 4, band_percent: 2, rest, floor: 1 << 20 };
+        let replicas = Limits { at_once: 4, band_percent: 2, rest, floor: 1 << 20 };
         let rest = Duration::from_secs(60);
         let leads = Limits { at_once: 8, band_percent: 5, rest, floor: 10 };
-        Options { copies, leads, moving_percent: 5, patience: Duration::from_secs(60) }
+        Options { replicas, leads, moving_percent: 5, patience: Duration::from_secs(60) }
     }
 }
 
@@ -64,14 +64,14 @@ impl Planner {
     /// What to do next. Whoever asks carries all of it out.
     pub fn plan(&mut self, view: &View, random: &mut Random) -> Vec<Planned> {
         self.recall(view);
-        let mut books = Books::new(view, &self.options);
-        self.ordered.values().for_each(|(step, _)| books.order(step));
+        let mut projection = Projection::new(view, &self.options);
+        self.ordered.values().for_each(|(step, _)| projection.order(step));
         let mut plan = Vec::new();
-        let waiting = repair::repair(&mut books, &self.options, &mut plan);
-        leads::even(&mut books, &self.options.leads, view.now, &mut plan);
+        let waiting = repair::repair(&mut projection, &self.options, &mut plan);
+        leads::even(&mut projection, &self.options.leads, view.now, &mut plan);
         // Copies that wait for their turn will fill the emptiest machines.
         if !waiting {
-            bytes::even(&mut books, &self.options, view.now, random, &mut plan);
+            bytes::even(&mut projection, &self.options, view.now, random, &mut plan);
         }
         self.remember(plan.iter().map(|planned| &planned.step), view.now);
         plan

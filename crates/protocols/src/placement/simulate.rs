@@ -4,8 +4,8 @@
 //! Shards have three copies and are of very different size and load. The planner is asked every ten seconds, copies
 //! travel at 16 MB a second each, and what was done is reported ten seconds late.
 
-use super::books::Books;
-use super::{Machine, Move, Options, Piece, Planned, Planner, View};
+use super::projection::Projection;
+use super::{Machine, Move, Options, ShardInfo, Planned, Planner, View};
 use base::random::Random;
 use base::time::{Mono, SECOND};
 use base::{NodeId, ShardId};
@@ -19,7 +19,7 @@ const PAUSE: Duration = Duration::from_secs(600);
 /// Bytes a second of one copy under way.
 const SPEED: u64 = 16_000_000;
 /// Copies of a shard.
-const COPIES: usize = 3;
+const REPLICAS: usize = 3;
 /// The most zones that there are.
 const ZONES: u64 = 10;
 
@@ -71,7 +71,7 @@ pub fn simulate(case: Case, machines: u64, shards: u64, seed: u64) -> Outcome {
     while world.round(&mut planner, |_| {}) {
         rounds.push(world.measure());
     }
-    let crowded = world.pieces.values().filter(|piece| world.is_crowded(piece)).count();
+    let crowded = world.pieces.values().filter(|info| world.is_crowded(info)).count();
     Outcome { rounds, copied: world.copied, least, back: world.back, crowded }
 }
 
@@ -80,7 +80,7 @@ pub fn simulate(case: Case, machines: u64, shards: u64, seed: u64) -> Outcome {
 pub(super) struct World {
     pub machines: BTreeMap<NodeId, Machine>,
     /// As they were reported.
-    pub pieces: BTreeMap<ShardId, Piece>,
+    pub pieces: BTreeMap<ShardId, ShardInfo>,
     now: Mono,
     random: Random,
     /// What each machine should hold in the end.
@@ -107,7 +107,7 @@ impl World {
         let mut random = Random::new(seed);
         let sizes: Vec<u64> = (0..shards).map(|_| skewed(&mut random, 96_000_000)).collect();
         // A quarter full, so that room is no question.
-        let capacity = 4 * COPIES as u64 * sizes.iter().sum::<u64>() / machines;
+        let capacity = 4 * REPLICAS as u64 * sizes.iter().sum::<u64>() / machines;
         let zones = machines.min(ZONES);
         let machine = |number: u64| Machine {
             lead_share: 100,
@@ -146,23 +146,23 @@ impl World {
     /// What each machine should hold.
     pub fn fair(&self) -> BTreeMap<NodeId, u64> {
         let mut options = Options::default();
-        options.copies.floor = 0;
-        let books = Books::new(&view(&self.machines, &self.pieces, &[], self.now), &options);
-        books
+        options.replicas.floor = 0;
+        let projection = Projection::new(&view(&self.machines, &self.pieces, &[], self.now), &options);
+        projection
             .takers(&[])
-            .map(|(home, _)| (books.homes[home].node, books.bytes.fair(home)))
+            .map(|(host, _)| (projection.hosts[host].node, projection.bytes.fair(host)))
             .collect()
     }
 
     /// Places a shard: on the emptiest of some machines, or, for skew, on the first of two.
     fn deal(&mut self, shard: ShardId, bytes: u64, skew: bool) {
-        let mut copies: Vec<NodeId> = Vec::new();
-        while copies.len() < COPIES {
+        let mut replicas: Vec<NodeId> = Vec::new();
+        while replicas.len() < REPLICAS {
             let mut some = Vec::new();
             while some.len() < if skew { 2 } else { 16 } {
                 let node = NodeId(self.random.between(1, self.machines.len() as u64));
                 let zone = |node: &NodeId| &self.machines[node].zone;
-                if !copies.iter().any(|copy| zone(copy) == zone(&node)) {
+                if !replicas.iter().any(|copy| zone(copy) == zone(&node)) {
                     some.push(node);
                 }
             }
@@ -170,16 +170,16 @@ impl World {
                 true => node.0,
                 false => self.held[node].0 / (self.machines[node].capacity / 1_000_000).max(1),
             };
-            copies.extend(some.into_iter().min_by_key(rank));
+            replicas.extend(some.into_iter().min_by_key(rank));
         }
         let load = skewed(&mut self.random, 200);
         let leader =
-            copies.iter().copied().min_by_key(|node| if skew { 0 } else { self.held[node].1 });
-        for node in &copies {
+            replicas.iter().copied().min_by_key(|node| if skew { 0 } else { self.held[node].1 });
+        for node in &replicas {
             self.hold(*node).0 += bytes;
         }
         leader.into_iter().for_each(|leader| self.hold(leader).1 += load);
-        self.pieces.insert(shard, Piece { shard, bytes, load, copies, leader, moved_at: None });
+        self.pieces.insert(shard, ShardInfo { shard, bytes, load, replicas, leader, moved_at: None });
     }
 
     /// These machines are lost for good; others lead now.
@@ -187,13 +187,13 @@ impl World {
         for machine in self.machines.values_mut().filter(|machine| lost(machine)) {
             (machine.takes, machine.leaving) = (false, true);
         }
-        for piece in self.pieces.values_mut() {
-            let next = piece.copies.iter().find(|node| !self.machines[*node].leaving).copied();
-            let lost = piece.leader.filter(|leader| self.machines[leader].leaving);
+        for info in self.pieces.values_mut() {
+            let next = info.replicas.iter().find(|node| !self.machines[*node].leaving).copied();
+            let lost = info.leader.filter(|leader| self.machines[leader].leaving);
             if let (Some(lost), Some(next)) = (lost, next) {
-                piece.leader = Some(next);
-                self.held.entry(lost).or_default().1 -= piece.load;
-                self.held.entry(next).or_default().1 += piece.load;
+                info.leader = Some(next);
+                self.held.entry(lost).or_default().1 -= info.load;
+                self.held.entry(next).or_default().1 += info.load;
             }
         }
     }
@@ -242,24 +242,24 @@ impl World {
     /// The report of a step that was done. A shard refuses what does not fit its copies, as a new planner may order
     /// that has not heard of everything.
     fn show(&mut self, step: Move) {
-        let piece = self.pieces.get_mut(&step.shard()).expect("shards stay");
-        piece.moved_at = Some(self.now);
-        let (bytes, load) = (piece.bytes, piece.load);
+        let info = self.pieces.get_mut(&step.shard()).expect("shards stay");
+        info.moved_at = Some(self.now);
+        let (bytes, load) = (info.bytes, info.load);
         let (from, to, copy) = match step {
             Move::Copy { from, to, .. } => (from, to, true),
             Move::Lead { from, to, .. } => (Some(from), Some(to), false),
         };
-        let has = |node: &NodeId| piece.copies.contains(node);
+        let has = |node: &NodeId| info.replicas.contains(node);
         if !from.iter().all(has) || copy && to.iter().any(has) {
             return;
         }
-        let leads = piece.leader == from;
+        let leads = info.leader == from;
         if copy {
-            piece.copies.retain(|node| Some(*node) != from);
-            piece.copies.extend(to);
+            info.replicas.retain(|node| Some(*node) != from);
+            info.replicas.extend(to);
         }
         if leads {
-            piece.leader = to;
+            info.leader = to;
         }
         for (node, sign) in [(from, false), (to, true)] {
             let Some(node) = node else { continue };
@@ -320,20 +320,20 @@ impl World {
     }
 
     /// Whether two copies are in one zone.
-    pub fn is_crowded(&self, piece: &Piece) -> bool {
+    pub fn is_crowded(&self, info: &ShardInfo) -> bool {
         let zones: BTreeSet<&str> =
-            piece.copies.iter().map(|node| self.machines[node].zone.as_str()).collect();
-        zones.len() < piece.copies.len()
+            info.replicas.iter().map(|node| self.machines[node].zone.as_str()).collect();
+        zones.len() < info.replicas.len()
     }
 }
 
 fn view<'a>(
     machines: &'a BTreeMap<NodeId, Machine>,
-    pieces: &'a BTreeMap<ShardId, Piece>,
+    pieces: &'a BTreeMap<ShardId, ShardInfo>,
     under_way: &'a [Move],
     now: Mono,
 ) -> View<'a> {
-    View { machines, pieces, under_way, copies: COPIES, now }
+    View { machines, pieces, under_way, replicas: REPLICAS, now }
 }
 
 /// A number whose logarithm is about normal: one in twenty is more than four times the middle one.

@@ -9,8 +9,8 @@ const GB: u64 = 1_000_000_000;
 /// Machines with a terabyte each, whose steps are done as soon as they are planned.
 struct Cluster {
     machines: BTreeMap<NodeId, Machine>,
-    pieces: BTreeMap<ShardId, Piece>,
-    copies: usize,
+    pieces: BTreeMap<ShardId, ShardInfo>,
+    replicas: usize,
     now: Mono,
     random: Random,
     planner: Planner,
@@ -19,19 +19,19 @@ struct Cluster {
 impl Cluster {
     /// A machine for each zone, and shards of one size; each is given by its machines' numbers, the leader first.
     fn new(zones: &str, shards: &[&str]) -> Cluster {
-        let copies = shards.iter().map(|shard| shard.len()).max().unwrap_or(1);
+        let replicas = shards.iter().map(|shard| shard.len()).max().unwrap_or(1);
         let mut cluster = Cluster {
             machines: BTreeMap::new(),
             pieces: BTreeMap::new(),
-            copies,
+            replicas,
             now: Mono(SECOND),
             random: Random::new(1),
             planner: Planner::default(),
         };
         zones.chars().for_each(|zone| cluster.join(zone));
         for shard in shards {
-            let copies = shard.chars().map(|node| NodeId(u64::from(node.to_digit(10).unwrap())));
-            cluster.add(copies.collect());
+            let replicas = shard.chars().map(|node| NodeId(u64::from(node.to_digit(10).unwrap())));
+            cluster.add(replicas.collect());
         }
         cluster
     }
@@ -53,11 +53,11 @@ impl Cluster {
         );
     }
 
-    fn add(&mut self, copies: Vec<NodeId>) {
+    fn add(&mut self, replicas: Vec<NodeId>) {
         let shard = ShardId(self.pieces.len() as u64 + 1);
-        let leader = copies.first().copied();
-        let piece = Piece { shard, bytes: GB, load: 1_000, copies, leader, moved_at: None };
-        self.pieces.insert(shard, piece);
+        let leader = replicas.first().copied();
+        let info = ShardInfo { shard, bytes: GB, load: 1_000, replicas, leader, moved_at: None };
+        self.pieces.insert(shard, info);
     }
 
     fn machine(&mut self, node: u64) -> &mut Machine {
@@ -71,34 +71,34 @@ impl Cluster {
 
     fn view<'a>(&'a self, under_way: &'a [Move]) -> View<'a> {
         let (machines, pieces) = (&self.machines, &self.pieces);
-        View { machines, pieces, under_way, copies: self.copies, now: self.now }
+        View { machines, pieces, under_way, replicas: self.replicas, now: self.now }
     }
 
     fn plan(&mut self) -> Vec<Planned> {
         let (machines, pieces) = (&self.machines, &self.pieces);
-        let view = View { machines, pieces, under_way: &[], copies: self.copies, now: self.now };
+        let view = View { machines, pieces, under_way: &[], replicas: self.replicas, now: self.now };
         self.planner.plan(&view, &mut self.random)
     }
 
     fn carry_out(&mut self, step: Move) {
-        let piece = self.pieces.get_mut(&step.shard()).unwrap();
-        piece.moved_at = Some(self.now);
+        let info = self.pieces.get_mut(&step.shard()).unwrap();
+        info.moved_at = Some(self.now);
         match step {
             Move::Copy { from, to, .. } => {
                 assert!(
-                    !to.is_some_and(|to| piece.copies.contains(&to)),
+                    !to.is_some_and(|to| info.replicas.contains(&to)),
                     "{step}: two on one machine"
                 );
-                piece.copies.retain(|node| Some(*node) != from);
-                piece.copies.extend(to);
-                assert!(!piece.copies.is_empty(), "{step}: the last one");
-                if piece.leader == from {
-                    piece.leader = to.or(piece.copies.first().copied());
+                info.replicas.retain(|node| Some(*node) != from);
+                info.replicas.extend(to);
+                assert!(!info.replicas.is_empty(), "{step}: the last one");
+                if info.leader == from {
+                    info.leader = to.or(info.replicas.first().copied());
                 }
             }
             Move::Lead { to, .. } => {
-                assert!(piece.copies.contains(&to), "{step}: without a copy");
-                piece.leader = Some(to);
+                assert!(info.replicas.contains(&to), "{step}: without a copy");
+                info.leader = Some(to);
             }
         }
     }
@@ -121,16 +121,16 @@ impl Cluster {
     /// How many copies each machine has, and how many shards it leads.
     fn counts(&self) -> (Vec<usize>, Vec<usize>) {
         let pieces = || self.pieces.values();
-        let copies = |node: &NodeId| pieces().filter(|piece| piece.copies.contains(node)).count();
-        let leads = |node: &NodeId| pieces().filter(|piece| piece.leader == Some(*node)).count();
-        (self.machines.keys().map(copies).collect(), self.machines.keys().map(leads).collect())
+        let replicas = |node: &NodeId| pieces().filter(|info| info.replicas.contains(node)).count();
+        let leads = |node: &NodeId| pieces().filter(|info| info.leader == Some(*node)).count();
+        (self.machines.keys().map(replicas).collect(), self.machines.keys().map(leads).collect())
     }
 }
 
 #[test]
 fn a_cluster_grows_from_one_machine_to_four() {
     let mut cluster = Cluster::new("a", &["1", "1", "1", "1"]);
-    cluster.copies = 3;
+    cluster.replicas = 3;
     assert_eq!(cluster.settle(), [""; 0], "there is nowhere else");
     cluster.join('b');
     assert!(cluster.settle().contains(&"s1: new copy on n2 (only 1 copies)".to_owned()));
@@ -155,17 +155,17 @@ fn two_of_four_shards_on_each_of_two_machines_give_a_third_one_one() {
 #[test]
 fn few_shards_of_one_size_end_within_one() {
     for machines in 1..=5 {
-        for copies in 1..=machines.min(3) {
+        for replicas in 1..=machines.min(3) {
             for shards in 3..=50 {
                 let zones: String = ('a'..).take(machines).collect();
                 let mut cluster = Cluster::new(&zones, &[]);
-                cluster.copies = copies;
+                cluster.replicas = replicas;
                 for _ in 0..shards {
-                    cluster.add((1..=copies as u64).map(NodeId).collect());
+                    cluster.add((1..=replicas as u64).map(NodeId).collect());
                 }
                 cluster.settle();
                 let (held, led) = cluster.counts();
-                let name = format!("{shards} shards, {copies} copies: {held:?}, led {led:?}");
+                let name = format!("{shards} shards, {replicas} copies: {held:?}, led {led:?}");
                 let spread = |of: &[usize]| of.iter().max().unwrap() - of.iter().min().unwrap();
                 assert!(spread(&held) <= 1, "{name}");
                 assert!(spread(&led) <= 2, "{name}");
@@ -182,9 +182,9 @@ fn what_changes_a_little_all_the_time_moves_nothing() {
     let mut moved = 0;
     for _ in 0..500 {
         cluster.now = cluster.now + std::time::Duration::from_secs(900);
-        for piece in cluster.pieces.values_mut() {
-            piece.bytes = cluster.random.between(97 * GB / 100, 103 * GB / 100);
-            piece.load = cluster.random.between(900, 1_100);
+        for info in cluster.pieces.values_mut() {
+            info.bytes = cluster.random.between(97 * GB / 100, 103 * GB / 100);
+            info.load = cluster.random.between(900, 1_100);
         }
         let plan = cluster.plan();
         moved += plan.len();
@@ -204,9 +204,9 @@ fn a_drained_machine_is_emptied_into_other_zones() {
     );
     assert_eq!(cluster.counts().0[0], 0);
     let zone = |node: &NodeId| cluster.machines[node].zone.clone();
-    for piece in cluster.pieces.values() {
-        let zones: std::collections::BTreeSet<String> = piece.copies.iter().map(zone).collect();
-        assert_eq!(zones.len(), 3, "{piece:?}");
+    for info in cluster.pieces.values() {
+        let zones: std::collections::BTreeSet<String> = info.replicas.iter().map(zone).collect();
+        assert_eq!(zones.len(), 3, "{info:?}");
     }
 }
 
@@ -235,7 +235,7 @@ fn copies_in_one_zone_part_when_there_is_another() {
 #[test]
 fn a_spare_copy_is_dropped_where_another_is_near() {
     let mut cluster = Cluster::new("abbc", &["1234"]);
-    cluster.copies = 3;
+    cluster.replicas = 3;
     assert_eq!(cluster.settle(), ["s1: drop n3's copy (4 copies are too many)"]);
 }
 
@@ -284,8 +284,8 @@ fn what_was_ordered_counts_until_it_shows_or_is_given_up() {
 #[test]
 fn the_last_gap_is_filled_by_what_moved_lately() {
     let mut cluster = Cluster::new("ab", &["1", "1", "1", "1"]);
-    for piece in cluster.pieces.values_mut() {
-        piece.moved_at = Some(cluster.now);
+    for info in cluster.pieces.values_mut() {
+        info.moved_at = Some(cluster.now);
     }
     assert_eq!(cluster.plan().len(), 1);
 }
@@ -293,10 +293,10 @@ fn the_last_gap_is_filled_by_what_moved_lately() {
 #[test]
 fn new_shards_go_where_there_is_room_and_to_different_zones() {
     let mut cluster = Cluster::new("aabbc", &[]);
-    let placed = place(&View { copies: 3, ..cluster.view(&[]) }, 5);
-    placed.into_iter().for_each(|copies| cluster.add(copies));
+    let placed = place(&View { replicas: 3, ..cluster.view(&[]) }, 5);
+    placed.into_iter().for_each(|replicas| cluster.add(replicas));
     assert_eq!(cluster.counts(), (vec![3, 2, 3, 2, 5], vec![1, 1, 1, 1, 1]));
-    let placed = place(&View { copies: 9, ..cluster.view(&[]) }, 1);
+    let placed = place(&View { replicas: 9, ..cluster.view(&[]) }, 1);
     assert_eq!(placed[0].len(), 5, "no more than there are machines");
 }
 

@@ -2,7 +2,7 @@
 //!
 //! A *stock* is a worker's window of time, or numbers of a range. Whoever gives them out
 //! (`state::id`, in a log) never gives anything out twice, so two stocks never make the same id. A
-//! stock says what it needs next ([`Stock::wish`]) before it runs out, and is told what came of it
+//! stock says what it needs next ([`Stock::refill`]) before it runs out, and is told what came of it
 //! ([`Stock::add`]); who asks whom in between is its owner's matter.
 //!
 //! ```text
@@ -75,16 +75,16 @@ pub enum Supply {
 
 /// What a stock needs next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Wish {
+pub struct Refill {
     /// The worker that is to go on, with its fence.
     pub held: Option<(u32, u64)>,
     /// How many numbers, where there are ranges.
     pub count: u64,
 }
 
-impl Wish {
+impl Refill {
     /// Of somebody who has nothing yet, and does not know what there is.
-    pub const FIRST: Wish = Wish { held: None, count: RANGE_MIN };
+    pub const FIRST: Refill = Refill { held: None, count: RANGE_MIN };
 }
 
 /// Why a stock gives nothing now.
@@ -187,15 +187,15 @@ impl Stock {
     }
 
     /// What to ask for, if the stock runs low.
-    pub fn wish(&self, now: Mono) -> Option<Wish> {
+    pub fn refill(&self, now: Mono) -> Option<Refill> {
         match self {
             Stock::Worker(worker) => {
                 let low = worker.generator.wants_more(worker.unix_ms(now), worker.ahead_ms);
-                low.then_some(Wish { held: Some(worker.held), count: 0 })
+                low.then_some(Refill { held: Some(worker.held), count: 0 })
             }
             Stock::Ranges(ranges) => {
                 let none = ranges.next.is_none();
-                none.then_some(Wish { held: None, count: ranges.count })
+                none.then_some(Refill { held: None, count: ranges.count })
             }
         }
     }

@@ -144,12 +144,12 @@ fn a_worker_asks_for_more_time_from_half_of_it_on() {
     let mut stock = Stock::new(at(0), worker(NOW, NOW + 3_000, 1), 1 << 20);
     let first = stock.take(at(10), 1).unwrap();
     assert_eq!(Layout::SNOWFLAKE.parts(first.first).unix_ms, NOW + 10);
-    assert_eq!(stock.wish(at(1_000)), None);
-    assert_eq!(stock.wish(at(1_500)), Some(Wish { held: Some((5, 1)), count: 0 }));
+    assert_eq!(stock.refill(at(1_000)), None);
+    assert_eq!(stock.refill(at(1_500)), Some(Refill { held: Some((5, 1)), count: 0 }));
     assert_eq!(stock.take(at(3_000), 1), Err(Short::Stock), "its time is over");
     stock.add(at(3_000), worker(NOW + 3_000, NOW + 6_000, 1));
     assert!(stock.take(at(3_001), 1).unwrap().first > first.first);
-    assert_eq!(stock.wish(at(3_001)), None);
+    assert_eq!(stock.refill(at(3_001)), None);
 }
 
 #[test]
@@ -159,12 +159,12 @@ fn ranges_come_one_ahead_and_grow_where_they_are_used_up_quickly() {
     let mut next = 1_001;
     let mut asked = Vec::new();
     for _ in 0..5 {
-        let wish = stock.wish(at(1)).expect("there is none ahead");
-        asked.push(wish.count);
-        stock.add(at(1), range(next, wish.count));
-        assert_eq!(stock.wish(at(1)), None);
-        next += wish.count;
-        while stock.wish(at(1)).is_none() {
+        let refill = stock.refill(at(1)).expect("there is none ahead");
+        asked.push(refill.count);
+        stock.add(at(1), range(next, refill.count));
+        assert_eq!(stock.refill(at(1)), None);
+        next += refill.count;
+        while stock.refill(at(1)).is_none() {
             stock.take(at(1), 700).unwrap();
         }
     }

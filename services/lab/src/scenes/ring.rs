@@ -73,7 +73,7 @@ impl Cache {
         members: &BTreeSet<Node>,
     ) -> usize {
         let placing = self.method.place(members.iter().map(|node| NodeId(*node as u64 + 1)));
-        let owner = |hash: u64| placing.home(hash).0 as Node - 1;
+        let owner = |hash: u64| placing.owner(hash).0 as Node - 1;
         let before =
             std::mem::replace(&mut self.owners, hashes.iter().map(|it| owner(*it)).collect());
         if self.method != Method::Modulo {

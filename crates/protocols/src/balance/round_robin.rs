@@ -9,26 +9,26 @@ impl Balancer {
     pub(super) fn next_in_turn(&mut self, weighted: bool, avoid: &[usize]) -> Option<usize> {
         let mut sum = 0;
         let mut best = None;
-        for at in 0..self.seats.len() {
+        for at in 0..self.backends.len() {
             if !self.may(at, avoid) {
                 continue;
             }
-            let seat = &mut self.seats[at];
-            let share = seat.share(weighted) as i64;
-            seat.credit += share;
+            let backend = &mut self.backends[at];
+            let share = backend.share(weighted) as i64;
+            backend.credit += share;
             sum += share;
-            if best.is_none_or(|(_, credit)| seat.credit > credit) {
-                best = Some((at, seat.credit));
+            if best.is_none_or(|(_, credit)| backend.credit > credit) {
+                best = Some((at, backend.credit));
             }
         }
         let (at, _) = best?;
-        self.seats[at].credit -= sum;
+        self.backends[at].credit -= sum;
         Some(at)
     }
 
     /// By chance and weight.
     pub(super) fn by_chance(&mut self, avoid: &[usize]) -> Option<usize> {
-        let sum: u64 = self.candidates(avoid).map(|at| self.seats[at].share(true)).sum();
+        let sum: u64 = self.candidates(avoid).map(|at| self.backends[at].share(true)).sum();
         if sum == 0 {
             return None;
         }
@@ -39,9 +39,9 @@ impl Balancer {
     /// Whose share `drawn` falls into when all shares lie side by side, in the order of the list.
     pub(super) fn at_share(&self, drawn: u64, by_opening: bool, avoid: &[usize]) -> Option<usize> {
         let mut left = drawn;
-        (0..self.seats.len()).filter(|&at| self.may(at, avoid)).find(|&at| {
-            let seat = &self.seats[at];
-            let share = if by_opening { seat.share(true) } else { u64::from(seat.server.weight) };
+        (0..self.backends.len()).filter(|&at| self.may(at, avoid)).find(|&at| {
+            let backend = &self.backends[at];
+            let share = if by_opening { backend.share(true) } else { u64::from(backend.server.weight) };
             let found = left < share;
             left = left.saturating_sub(share);
             found

@@ -2,7 +2,7 @@
 
 /// Weights on machines, which go by their place in a list.
 #[derive(Clone, Debug)]
-pub(super) struct Scale {
+pub(super) struct Shares {
     held: Vec<u64>,
     /// `None` for a machine that neither gives nor takes.
     fair: Vec<Option<u64>>,
@@ -10,11 +10,11 @@ pub(super) struct Scale {
     band: Vec<u64>,
 }
 
-impl Scale {
+impl Shares {
     /// Who holds what, and what would be fair. Near enough is within so many percent, and within `grain`.
-    pub fn new(held: Vec<u64>, fair: Vec<Option<u64>>, band_percent: u64, grain: u64) -> Scale {
+    pub fn new(held: Vec<u64>, fair: Vec<Option<u64>>, band_percent: u64, grain: u64) -> Shares {
         let band = |fair: &Option<u64>| (fair.unwrap_or_default() / 100 * band_percent).max(grain);
-        Scale { band: fair.iter().map(band).collect(), held, fair }
+        Shares { band: fair.iter().map(band).collect(), held, fair }
     }
 
     /// A weight moves, comes or goes.
@@ -28,34 +28,34 @@ impl Scale {
     }
 
     /// What it holds.
-    pub fn held(&self, home: usize) -> u64 {
-        self.held[home]
+    pub fn held(&self, host: usize) -> u64 {
+        self.held[host]
     }
 
     /// What would be fair.
-    pub fn fair(&self, home: usize) -> u64 {
-        self.fair[home].unwrap_or(self.held[home])
+    pub fn fair(&self, host: usize) -> u64 {
+        self.fair[host].unwrap_or(self.held[host])
     }
 
     /// Millionths of its fair share that it holds.
-    pub fn fullness(&self, home: usize) -> u64 {
-        let fullness = u128::from(self.held[home]) * 1_000_000 / u128::from(self.fair(home).max(1));
+    pub fn fullness(&self, host: usize) -> u64 {
+        let fullness = u128::from(self.held[host]) * 1_000_000 / u128::from(self.fair(host).max(1));
         fullness.min(u128::from(u64::MAX)) as u64
     }
 
     /// How much more than fair it has.
-    pub fn excess(&self, home: usize) -> u64 {
-        self.held[home].saturating_sub(self.fair(home))
+    pub fn excess(&self, host: usize) -> u64 {
+        self.held[host].saturating_sub(self.fair(host))
     }
 
     /// How much less than fair it has.
-    pub fn lack(&self, home: usize) -> u64 {
-        self.fair(home).saturating_sub(self.held[home])
+    pub fn lack(&self, host: usize) -> u64 {
+        self.fair(host).saturating_sub(self.held[host])
     }
 
     /// Whether it is too far from fair to be left so.
-    pub fn is_off(&self, home: usize) -> bool {
-        self.excess(home).max(self.lack(home)) > self.band[home]
+    pub fn is_off(&self, host: usize) -> bool {
+        self.excess(host).max(self.lack(host)) > self.band[host]
     }
 
     /// The largest weight that may move without either of the two crossing its fair share. One of them must be
@@ -69,8 +69,8 @@ impl Scale {
     /// equals the difference is at least one and a half times the weight, so that as much would have to change
     /// again before anything went back.
     pub fn evens(&self, from: usize, to: usize, weight: u64) -> bool {
-        let [one, other] = [from, to].map(|home| u128::from(self.fair(home)));
-        let [more, less] = [from, to].map(|home| u128::from(self.held[home]));
+        let [one, other] = [from, to].map(|host| u128::from(self.fair(host)));
+        let [more, less] = [from, to].map(|host| u128::from(self.held[host]));
         let difference = (more * other).saturating_sub(less * one);
         let matters = self.excess(from) > 0 && (self.is_off(from) || self.is_off(to));
         matters && 3 * u128::from(weight) * (one + other) <= 4 * difference
