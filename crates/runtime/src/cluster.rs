@@ -32,16 +32,16 @@ pub(crate) enum Command {
         reply: oneshot::Sender<Result<Reply, Failure>>,
     },
     /// What a client of one of the gateways says, a word that ends its connection last.
-    Talk { gateway: usize, visitor: Visitor, said: Bytes, trace: Option<Context>, reply: Answered },
+    Exchange { gateway: usize, visitor: Visitor, input: Bytes, trace: Option<Context>, reply: Answered },
     /// A conversation with a gateway begins that lasts until nobody hears it.
     Open {
         gateway: usize,
         visitor: Option<Visitor>,
-        hears: mpsc::UnboundedSender<Bytes>,
+        receiver: mpsc::UnboundedSender<Bytes>,
         opened: oneshot::Sender<ConnId>,
     },
     /// More is said in it.
-    Say { conn: ConnId, said: Bytes },
+    Send { conn: ConnId, input: Bytes },
     /// A client whose socket another thread serves.
     Accept(Box<Accepted>),
     /// A step of a trace, taken before anything came here.
@@ -131,15 +131,15 @@ impl Cluster {
     /// Speaks a client protocol to the node, by the number of its listener, as the client
     /// `visitor` would: everything at once, and last what has the gateway end the connection (Redis'
     /// `QUIT`). What was answered comes in pieces.
-    pub async fn talk(
+    pub async fn exchange(
         &self,
         gateway: usize,
         visitor: Visitor,
-        said: Bytes,
+        input: Bytes,
         within: Duration,
     ) -> Result<Vec<BytesMut>, Failure> {
         let (reply, answer) = oneshot::channel();
-        self.send(Command::Talk { gateway, visitor, said, trace: self.trace, reply })?;
+        self.send(Command::Exchange { gateway, visitor, input, trace: self.trace, reply })?;
         match tokio::time::timeout(within, answer).await {
             Ok(Ok(heard)) => heard,
             Ok(Err(_)) | Err(_) => Err(Failure::Unknown),

@@ -10,14 +10,14 @@ use std::path::Path;
 /// What is said of the file system below a path; nothing if all is well there.
 pub(crate) fn doubt(path: &Path) -> Option<String> {
     #[cfg(target_os = "linux")]
-    return judge(rustix::fs::statfs(path).ok()?.f_type as u32);
+    return warning_for(rustix::fs::statfs(path).ok()?.f_type as u32);
     #[cfg(not(target_os = "linux"))]
     return path.to_str().and(None);
 }
 
 /// Judges a file system by its number (`statfs(2)`).
 #[cfg(any(target_os = "linux", test))]
-fn judge(number: u32) -> Option<String> {
+fn warning_for(number: u32) -> Option<String> {
     const SUPPORTED: &str = "ext4 and XFS are supported";
     let copies = "needs room even to overwrite, so a full disk may stop the node for good";
     let (name, why) = match number {
@@ -42,9 +42,9 @@ mod tests {
 
     #[test]
     fn only_file_systems_that_were_not_tried_are_talked_about() {
-        assert_eq!(judge(0xef53), None);
-        assert!(judge(0x2fc1_2fc1).unwrap().starts_with("ZFS needs room"));
-        assert!(judge(0x1234).unwrap().contains("0x1234"));
+        assert_eq!(warning_for(0xef53), None);
+        assert!(warning_for(0x2fc1_2fc1).unwrap().starts_with("ZFS needs room"));
+        assert!(warning_for(0x1234).unwrap().contains("0x1234"));
         assert_eq!(doubt(Path::new("/nowhere/at/all")), None);
     }
 }

@@ -24,11 +24,11 @@
 //!
 //! | topic | files |
 //! | --- | --- |
-//! | TLS between nodes | `driver/links/line.rs` |
-//! | heartbeats that continue while a long script runs | `driver/links/pulse.rs` |
-//! | how HTTP requests reach a gateway | `driver/talks.rs` |
+//! | TLS between nodes | `driver/links/transport.rs` |
+//! | heartbeats that continue while a long script runs | `driver/links/heartbeats.rs` |
+//! | how HTTP requests reach a gateway | `driver/local_conns.rs` |
 //! | how clients with TLS reach a gateway | `streams.rs`, `pipe.rs` |
-//! | the handle inside a node's process | `inside.rs` |
+//! | the handle inside a node's process | `in_process.rs` |
 //! | calls between the services of different nodes | `service_calls/mod.rs` |
 //! | supported file systems | `filesystem.rs` |
 
@@ -37,7 +37,7 @@ mod cluster;
 mod driver;
 mod filesystem;
 mod helpers;
-mod inside;
+mod in_process;
 pub mod metrics;
 mod open;
 mod options;

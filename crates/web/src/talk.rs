@@ -63,7 +63,7 @@ impl Talk {
         write_request(["QUIT"].iter(), &mut said);
         let visitor = self.visitor.clone();
         let heard =
-            node.traced(self.client.trace).talk(GATEWAY, visitor, said.into(), WITHIN).await?;
+            node.traced(self.client.trace).exchange(GATEWAY, visitor, said.into(), WITHIN).await?;
         let odd = |why: String| Unanswered(StatusCode::BAD_GATEWAY, why);
         let (mut replies, mut answers) = (Replies::default(), Vec::new());
         heard.iter().for_each(|piece| replies.push(piece));

@@ -5,7 +5,7 @@
 //! one, whoever waits there is served once a descriptor is free, and everyone inside is served
 //! meanwhile.
 
-use super::seldom::Seldom;
+use super::log_throttle::LogThrottle;
 use base::NodeId;
 use std::io;
 use std::time::Duration;
@@ -17,17 +17,17 @@ pub(super) struct Trouble {
     node: NodeId,
     /// "a client", "a peer".
     who: &'static str,
-    seldom: Seldom,
+    throttle: LogThrottle,
 }
 
 impl Trouble {
     pub(super) fn new(node: NodeId, who: &'static str) -> Trouble {
-        Trouble { node, who, seldom: Seldom::default() }
+        Trouble { node, who, throttle: LogThrottle::default() }
     }
 
     /// A connection could not be accepted: says so now and then, and waits.
     pub(super) async fn pause(&mut self, error: &io::Error) {
-        if let Some(tries) = self.seldom.due() {
+        if let Some(tries) = self.throttle.due() {
             tracing::warn!(
                 node = %self.node, %error, tries,
                 "{} could not be accepted and waits; {}", self.who, advice(error)

@@ -64,7 +64,7 @@ impl Core {
     /// Tells a connection something that it did not ask for. A call has no place for that: it has one
     /// answer, which it still gets.
     pub(super) fn push(&mut self, now: Time, push: Push) {
-        if (self.conns.contains_key(&push.conn) || self.talks.has(push.conn))
+        if (self.conns.contains_key(&push.conn) || self.local_conns.has(push.conn))
             && let Some(gateway) = self.gateways.get_mut(gateway_of(push.conn))
         {
             gateway.push(now, push);

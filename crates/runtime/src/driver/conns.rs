@@ -353,7 +353,7 @@ impl Shared {
             gateway.answer(now, answer, &mut core.inputs.clients);
         }
         self.note_requests(core, now, from);
-        self.serve_talk(core, now, id);
+        self.serve_local(core, now, id);
         if let Some(conn) = core.conns.get(&id).cloned()
             && !conn.kept.borrow().is_empty()
         {
@@ -366,7 +366,7 @@ impl Shared {
     pub(super) fn serve(&self, core: &mut Core, now: Time, id: ConnId) {
         match core.conns.get(&id).cloned() {
             Some(conn) => self.serve_conn(core, now, &conn),
-            None => self.serve_talk(core, now, id),
+            None => self.serve_local(core, now, id),
         }
     }
 

@@ -42,10 +42,10 @@ mod conns;
 mod gauge;
 mod links;
 mod pace;
-mod seldom;
+mod log_throttle;
 mod stream;
-mod talks;
-mod tally;
+mod local_conns;
+mod turn_timer;
 
 use crate::clock::Clock;
 use crate::cluster::{Command, LinkStatus};
@@ -60,11 +60,11 @@ use base::{Bytes, ClusterId, ConnId, Incarnation, Mono, NodeId, ShardId, Term, T
 use calls::Calls;
 use conns::Conn;
 use gauge::Gauge;
-use links::{Computing, Incoming, Link, Pulse};
+use links::{Computing, Incoming, Link, MidTurnHeartbeats};
 pub(crate) use links::{decrypt, push};
 use node::{Effect, Input, Node, Room};
 use pace::{Pace, Share, some};
-use seldom::Seldom;
+use log_throttle::LogThrottle;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
@@ -72,9 +72,9 @@ use std::sync::mpsc::{SyncSender, TrySendError};
 use std::sync::{Arc, Mutex};
 use std::task::Context;
 use std::time::{Duration, Instant};
-pub(crate) use talks::Answered;
-use talks::Talks;
-use tally::{Part, Tally};
+pub(crate) use local_conns::Answered;
+use local_conns::LocalConns;
+use turn_timer::{Part, TurnTimer};
 use tokio::net::TcpListener;
 use tokio::sync::{Notify, mpsc};
 use tokio::task::AbortHandle;
@@ -149,7 +149,7 @@ pub(crate) struct Shared {
     world: World,
     link_status: Arc<Mutex<Vec<LinkStatus>>>,
     computing: Computing,
-    pulse: Pulse,
+    mid_turn: MidTurnHeartbeats,
     handover: links::Handover,
 }
 
@@ -186,16 +186,16 @@ struct Core {
     /// The one connection whose frame may grow although the budget for them is spent.
     grows_first: Option<ConnId>,
     calls: Calls,
-    talks: Talks,
+    local_conns: LocalConns,
     links: BTreeMap<(NodeId, LinkKind), Rc<Link>>,
     incoming: BTreeMap<(NodeId, LinkKind), Incoming>,
     /// Connections on the peer port that have proved nothing yet, the oldest first.
     handshakes: BTreeMap<u64, AbortHandle>,
     /// Strangers on the peer port that were refused.
-    strangers: Seldom,
+    refused_peers: LogThrottle,
     /// Messages that could not be read.
-    unreadable: Seldom,
-    tally: Tally,
+    unreadable: LogThrottle,
+    turn_timer: TurnTimer,
     share: Share,
     scratch: Box<[u8]>,
     /// Shards led from here, with the term, as last looked at.
@@ -227,13 +227,13 @@ async fn drive(setup: Setup) -> Exit {
         held: 0,
         grows_first: None,
         calls: Calls::default(),
-        talks: Talks::default(),
+        local_conns: LocalConns::default(),
         links: BTreeMap::new(),
         incoming: BTreeMap::new(),
         handshakes: BTreeMap::new(),
-        strangers: Seldom::default(),
-        unreadable: Seldom::default(),
-        tally: Tally::default(),
+        refused_peers: LogThrottle::default(),
+        unreadable: LogThrottle::default(),
+        turn_timer: TurnTimer::default(),
         share: Share::default(),
         scratch: vec![0; READ_BYTES].into_boxed_slice(),
         led: BTreeSet::new(),
@@ -246,7 +246,7 @@ async fn drive(setup: Setup) -> Exit {
         world,
         link_status: links,
         computing: Computing::default(),
-        pulse: Pulse::default(),
+        mid_turn: MidTurnHeartbeats::default(),
         handover: links::Handover::default(),
     });
     shared.time_scripts();
@@ -282,7 +282,7 @@ async fn turns(
     let mut leaves: Option<Instant> = None;
     let mut swept = Instant::now();
     let mut gauge = Gauge::new(shared.world.directory.clone());
-    shared.core.borrow_mut().tally.start(); // What it took to get here was no turn.
+    shared.core.borrow_mut().turn_timer.start(); // What it took to get here was no turn.
     loop {
         while let Ok(report) = reports.try_recv() {
             shared.reported(report);
@@ -291,7 +291,7 @@ async fn turns(
             shared.command(command, &mut stop_by);
         }
         shared.turn();
-        if shared.pulse.has_beaten() {
+        if shared.mid_turn.has_beaten() {
             // The support that came meanwhile is read before the node finds itself without.
             tokio::time::sleep(CATCH_UP).await;
         }
@@ -354,17 +354,17 @@ impl Shared {
         let due = core.node.deadline().is_some_and(|deadline| deadline <= now.mono);
         let busy = due || !core.inputs.is_empty();
         let mut worked = now;
-        core.tally.begin(started, self.pace.so_far());
-        self.pulse.turn_begins(now.mono);
+        core.turn_timer.begin(started, self.pace.so_far());
+        self.mid_turn.turn_begins(now.mono);
         if busy {
             core.step(now, due);
             let began = Instant::now();
             core.node.turn(now, &mut core.effects);
             core.turn_took = began.elapsed().min(pace::PEERS_MAX);
-            core.tally.over(Part::Node);
+            core.turn_timer.over(Part::Node);
             worked = self.now(); // Answers are told as late as they are.
             self.carry_out(core, worked);
-            core.tally.over(Part::Effects);
+            core.turn_timer.over(Part::Effects);
         }
         self.settle(core, now);
         if core.node.ends_traces() {
@@ -372,11 +372,11 @@ impl Shared {
             self.world.export(spans);
         }
         let sockets = self.pace.turn_over();
-        core.tally.over(Part::Answers);
+        core.turn_timer.over(Part::Answers);
         let wall = if busy { started.elapsed() } else { Duration::ZERO };
         let work = core.node.take_work();
         let full = work.full;
-        let cpu = core.tally.turn_over(self.world.node, wall, work);
+        let cpu = core.turn_timer.turn_over(self.world.node, wall, work);
         if busy || sockets {
             self.world.metrics.turn_cpu.observe(cpu);
         }
@@ -417,8 +417,8 @@ impl Shared {
     /// Sends out what the turn gathered: a write per link, a write per connection.
     fn settle(&self, core: &mut Core, now: Time) {
         self.flush_links(core);
-        core.tally.over(Part::Links);
-        self.serve_talks(core, now);
+        core.turn_timer.over(Part::Links);
+        self.serve_ready_local(core, now);
         loop {
             let gateways = core.gateways.iter_mut();
             let touched: Vec<ConnId> = gateways.flat_map(|gateway| gateway.touched()).collect();
@@ -490,14 +490,14 @@ impl Shared {
             Command::Call { call, consistency, within, reply } => {
                 self.call(call, consistency, within, reply);
             }
-            Command::Talk { gateway, visitor, said, trace, reply } => {
-                self.talk(gateway, (visitor, trace), said, reply);
+            Command::Exchange { gateway, visitor, input, trace, reply } => {
+                self.exchange(gateway, (visitor, trace), input, reply);
             }
-            Command::Open { gateway, visitor, hears, opened } => {
-                self.open_talk(gateway, visitor, hears, opened);
+            Command::Open { gateway, visitor, receiver, opened } => {
+                self.open_local(gateway, visitor, receiver, opened);
             }
             Command::Accept(accepted) => self.adopt(*accepted),
-            Command::Say { conn, said } => self.say_more(conn, said),
+            Command::Send { conn, input } => self.send_local(conn, input),
             Command::Span(span) => {
                 self.core.borrow_mut().node.note_span(span);
                 self.wake.notify_one();
@@ -528,7 +528,7 @@ impl Shared {
     fn sweep(self: &Rc<Self>) {
         let now = self.now();
         self.sweep_conns(now);
-        self.sweep_talks(now);
+        self.sweep_local(now);
         self.review_rights(now);
         let core = &mut *self.core.borrow_mut();
         core.gateways.iter_mut().for_each(|gateway| gateway.tend(now));
@@ -550,14 +550,14 @@ impl Inputs {
 impl Core {
     /// Consensus first, clients last; what there is no time for is left for the next turn.
     fn step(&mut self, now: Time, due: bool) {
-        let Core { inputs, node, effects, tally, turn_took, .. } = self;
+        let Core { inputs, node, effects, turn_timer, turn_took, .. } = self;
         for input in inputs.own.drain(..) {
             node.step(now, input, effects);
         }
         if due {
             node.step(now, Input::Tick, effects);
         }
-        tally.over(Part::Own);
+        turn_timer.over(Part::Own);
         for (from, body) in inputs.heartbeats.drain(..) {
             node.step(now, Input::Peer(from, body), effects);
         }
@@ -566,7 +566,7 @@ impl Core {
             some(queue, peers, |(from, body)| node.step(now, Input::Peer(from, body), effects));
         }
         node.set_behind(!inputs.normal.is_empty());
-        tally.over(Part::Peers);
+        turn_timer.over(Part::Peers);
         let clients = Instant::now() + pace::CLIENTS;
         inputs.waiting.extend(inputs.clients.drain(..));
         // Queueing a request takes about as long as reading the clock.
@@ -578,7 +578,7 @@ impl Core {
                 break;
             }
         }
-        tally.over(Part::Clients);
+        turn_timer.over(Part::Clients);
     }
 
     fn count_elections(&mut self, metrics: &Metrics) {

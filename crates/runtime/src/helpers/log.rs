@@ -3,14 +3,14 @@
 //! While a sync runs, the node's turns go on and queue more batches; the next sync takes them all.
 //! So under load each sync carries more, and its cost is shared by whoever came in between.
 //!
-//! What happens on a full disk is decided by the [`Line`] that batches wait in.
+//! What happens on a full disk is decided by the [`WriteQueue`] that batches wait in.
 
 use super::{Elapsed, Post, Report};
 use node::Room;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
-use storage::wal::line::{Line, cost};
+use storage::wal::queue::{WriteQueue, cost};
 use storage::wal::{Record, Wal, WalError};
 
 /// Bytes of entries that share a sync: a larger pile would make its first batch wait too long.
@@ -27,7 +27,7 @@ pub(super) struct Job {
 /// Serves the log until the node is gone.
 pub(super) fn run(wal: Wal, jobs: &Receiver<Job>, post: &Post) -> Result<(), String> {
     let mut log =
-        Log { wal, post, line: Line::default(), clock: Elapsed::start(), room: Room::Ample };
+        Log { wal, post, queue: WriteQueue::default(), clock: Elapsed::start(), room: Room::Ample };
     let mut tidy = false;
     loop {
         match jobs.recv_timeout(log.patience(tidy)) {
@@ -47,7 +47,7 @@ pub(super) fn run(wal: Wal, jobs: &Receiver<Job>, post: &Post) -> Result<(), Str
 struct Log<'a> {
     wal: Wal,
     post: &'a Post,
-    line: Line,
+    queue: WriteQueue,
     clock: Elapsed,
     /// As the node was told.
     room: Room,
@@ -56,7 +56,7 @@ struct Log<'a> {
 impl Log<'_> {
     /// How long to wait for news before looking after something else.
     fn patience(&self, tidy: bool) -> Duration {
-        match self.line.retry_at() {
+        match self.queue.retry_at() {
             Some(at) => self.clock.until(at),
             None if tidy => IDLE,
             None => Duration::ZERO,
@@ -74,13 +74,13 @@ impl Log<'_> {
             together.records.extend(job.records);
             together.ticket = job.ticket;
         }
-        self.line.take_up(together.ticket, together.records);
+        self.queue.take_up(together.ticket, together.records);
     }
 
     /// Writes what waits, as far as there is room, and makes it durable.
     fn write(&mut self) -> Result<(), String> {
         let started = Instant::now();
-        let ticket = self.line.write(&mut self.wal, self.clock.now()).map_err(stopped)?;
+        let ticket = self.queue.write(&mut self.wal, self.clock.now()).map_err(stopped)?;
         self.tell_room();
         if self.post.killed() {
             return Ok(());
@@ -99,13 +99,13 @@ impl Log<'_> {
     /// A piece of housekeeping. True: there is more to do.
     fn maintain(&mut self) -> Result<bool, String> {
         let tight = self.post.tables_full.load(Ordering::Relaxed);
-        let more = self.line.maintain(&mut self.wal, tight).map_err(stopped)?;
+        let more = self.queue.maintain(&mut self.wal, tight).map_err(stopped)?;
         self.tell_room();
         Ok(more)
     }
 
     fn tell_room(&mut self) {
-        let room = self.line.room();
+        let room = self.queue.room();
         if self.room != room {
             self.room = room;
             self.post.metrics.log_full.set(u64::from(room != Room::Ample));

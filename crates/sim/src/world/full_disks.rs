@@ -2,7 +2,7 @@
 //!
 //! In a world in which disks become full, a host's tables stand on the same disk as its log, with a
 //! reserve, and its log and tables are looked after by what looks after them in a real process:
-//! `Line` and `Upkeep`, which the runtime gives a thread each. Here they are given their time. What
+//! `WriteQueue` and `Upkeep`, which the runtime gives a thread each. Here they are given their time. What
 //! the runtime's `Helpers` do between the two is done here once more: a flush waits until the log is
 //! durable past its rows, the upkeep learns that the log is blocked, and the node how much room there
 //! is.

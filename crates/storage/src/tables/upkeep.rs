@@ -45,7 +45,7 @@ const MERGE_RETRY: Duration = Duration::from_secs(30);
 /// A pause between two pieces of a reserve that nobody waits for.
 const TEND_PAUSE: Duration = Duration::from_millis(20);
 /// On a full disk, the node's wish to merge comes this soon after a flush.
-const WISH_PAUSE: Duration = Duration::from_millis(100);
+const MERGE_REQUEST_PAUSE: Duration = Duration::from_millis(100);
 /// What a table takes besides its rows, at least.
 pub const TABLE_BYTES: u64 = 1 << 20;
 
@@ -295,7 +295,7 @@ impl AtWork<'_> {
             self.upkeep.flush_at = self.now() + FULL_PAUSE;
             return Ok(());
         }
-        self.upkeep.tend_at = self.now() + WISH_PAUSE;
+        self.upkeep.tend_at = self.now() + MERGE_REQUEST_PAUSE;
         written
     }
 

@@ -65,7 +65,7 @@
 //! opened again.
 
 mod format;
-pub mod line;
+pub mod queue;
 mod recover;
 mod shards;
 #[cfg(test)]

@@ -129,7 +129,7 @@ impl Checker {
                 for tables in versions {
                     tally.images += 1;
                     if failure.is_ok() {
-                        failure = self.judge(&run, &image, &tables, done, tally);
+                        failure = self.verify(&run, &image, &tables, done, tally);
                     }
                 }
             });
@@ -153,7 +153,7 @@ impl Checker {
         cut(&platter, ops.len(), tally)
     }
 
-    fn judge(
+    fn verify(
         &self,
         run: &Run,
         image: &Image,

@@ -48,7 +48,7 @@ pub fn campaign(wanted: u64) -> Result<Tally, String> {
         platter.images(&plan, |image| {
             tally.images += 1;
             if failure.is_ok() && tally.images <= wanted {
-                failure = judge(&scratch.folder("image"), &image, done >= formatted);
+                failure = verify(&scratch.folder("image"), &image, done >= formatted);
             }
         });
         failure.map_err(|why| format!("after {done} of {ops:#?}: {why}"))
@@ -64,7 +64,7 @@ pub fn campaign(wanted: u64) -> Result<Tally, String> {
     Ok(tally.end())
 }
 
-fn judge(folder: &Folder, image: &Image, formatted: bool) -> Result<(), String> {
+fn verify(folder: &Folder, image: &Image, formatted: bool) -> Result<(), String> {
     record::restore(&folder.0, image);
     let mut disk = RealDisk::new(&folder.0);
     match directory::read(&mut disk) {

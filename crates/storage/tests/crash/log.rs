@@ -339,7 +339,7 @@ pub fn check(
         let mut failure = Ok(());
         platter.images(plan, |image| {
             if failure.is_ok() {
-                failure = judge(&run, image, done, plan, defect, tally);
+                failure = verify(&run, image, done, plan, defect, tally);
             }
         });
         failure.map_err(|why| format!("{steps:?}, past {with_past}, after {done}: {why}"))
@@ -355,7 +355,7 @@ pub fn check(
     cut(&platter, ops.len(), tally)
 }
 
-fn judge(
+fn verify(
     run: &Run,
     mut image: Image,
     done: usize,

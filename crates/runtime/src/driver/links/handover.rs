@@ -2,7 +2,7 @@
 //! over to `service_calls`.
 
 use super::Link;
-use super::line::Line;
+use super::transport::Transport;
 use crate::driver::Shared;
 use crate::service_calls::Detached;
 use base::{Incarnation, NodeId};
@@ -26,8 +26,8 @@ impl Handover {
         *self.acceptor.borrow_mut() = Some(acceptor);
     }
 
-    pub(super) fn accepted(&self, peer: Peer, line: Line, input: BytesMut) {
-        let connection = self.detach(peer.node, peer.incarnation, line, input);
+    pub(super) fn accepted(&self, peer: Peer, transport: Transport, input: BytesMut) {
+        let connection = self.detach(peer.node, peer.incarnation, transport, input);
         // Otherwise the connection closes, and the peer's calls fail.
         if let (Some(acceptor), Ok(connection)) = (&*self.acceptor.borrow(), connection) {
             let _ = acceptor.send(connection);
@@ -43,10 +43,10 @@ impl Handover {
         &self,
         peer: NodeId,
         incarnation: Incarnation,
-        line: Line,
+        transport: Transport,
         input: BytesMut,
     ) -> Result<Detached, String> {
-        let (stream, tls) = line.into_parts().map_err(|error| error.to_string())?;
+        let (stream, tls) = transport.into_parts().map_err(|error| error.to_string())?;
         let (revoker, revoked) = oneshot::channel();
         let mut open = self.open.borrow_mut();
         open.retain(|(.., revoker)| !revoker.is_closed());
@@ -69,8 +69,8 @@ pub(in crate::driver) async fn dial_for_calls(
         }
         let (incarnation, address) = (normal.incarnation.get(), normal.address.clone());
         let link = Link::new(peer, LinkKind::Calls, incarnation, address, 0);
-        let line = shared.connect(&link).await.map_err(|trouble| trouble.text)?;
-        shared.handover.detach(peer, link.incarnation.get(), line, BytesMut::new())
+        let transport = shared.connect(&link).await.map_err(|trouble| trouble.text)?;
+        shared.handover.detach(peer, link.incarnation.get(), transport, BytesMut::new())
     };
     let _ = reply.send(dialed.await);
 }

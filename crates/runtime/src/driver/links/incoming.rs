@@ -1,9 +1,9 @@
 //! Connections that other nodes dialed, which they send on.
 
-use super::line::{Line, Reader};
+use super::transport::{Transport, Reader};
 use super::prepare;
-use super::shake::in_time;
-use super::trouble::Trouble;
+use super::handshake::in_time;
+use super::error::LinkError;
 use crate::driver::{Core, READ_BYTES, Shared, accept};
 use base::{Incarnation, NodeId};
 use bytes::BytesMut;
@@ -35,18 +35,18 @@ const TLS: u8 = 22;
 /// Accepts peers for as long as the node runs.
 pub(in crate::driver) async fn accept(shared: Rc<Shared>, listener: TcpListener) {
     let mut number = 0;
-    let mut trouble = accept::Trouble::new(shared.world.node, "a peer");
+    let mut trouble = accept::LinkError::new(shared.world.node, "a peer");
     loop {
         match listener.accept().await {
             Ok((stream, address)) => {
                 number += 1;
                 let welcome = Rc::clone(&shared).welcome(stream, address, number);
                 let welcome = tokio::task::spawn_local(welcome).abort_handle();
-                let strangers = &mut shared.core.borrow_mut().handshakes;
-                strangers.insert(number, welcome);
+                let refused_peers = &mut shared.core.borrow_mut().handshakes;
+                refused_peers.insert(number, welcome);
                 // A node proves itself within moments: it is the one that has taken longest that goes.
-                if strangers.len() > shared.world.limits.handshakes_max
-                    && let Some((_, slowest)) = strangers.pop_first()
+                if refused_peers.len() > shared.world.limits.handshakes_max
+                    && let Some((_, slowest)) = refused_peers.pop_first()
                 {
                     shared.world.metrics.links_refused.one();
                     slowest.abort();
@@ -63,13 +63,13 @@ impl Shared {
         let mut input = BytesMut::new();
         let proved = in_time(self.greet(stream, &mut input)).await;
         self.core.borrow_mut().handshakes.remove(&number);
-        let (peer, line) = match proved {
+        let (peer, transport) = match proved {
             Ok(proved) => proved,
-            Err(Trouble { refused, text, .. }) => {
+            Err(LinkError { refused, text, .. }) => {
                 let node = self.world.node;
                 if refused {
                     self.world.metrics.links_refused.one();
-                    if let Some(times) = self.core.borrow_mut().strangers.due() {
+                    if let Some(times) = self.core.borrow_mut().refused_peers.due() {
                         tracing::warn!(%node, %address, times, "a peer was refused: {text}");
                     }
                 } else {
@@ -79,11 +79,11 @@ impl Shared {
             }
         };
         if peer.link == LinkKind::Calls {
-            return self.handover.accepted(peer, line, input);
+            return self.handover.accepted(peer, transport, input);
         }
         let key = (peer.node, peer.link);
         let core = &mut *self.core.borrow_mut();
-        let task = tokio::task::spawn_local(Rc::clone(&self).listen_to(peer, line, input, number));
+        let task = tokio::task::spawn_local(Rc::clone(&self).listen_to(peer, transport, input, number));
         // A newer connection of the same peer takes the place of the older one.
         core.incoming.insert(key, Incoming { incarnation: peer.incarnation, task, number });
     }
@@ -92,37 +92,37 @@ impl Shared {
         &self,
         stream: TcpStream,
         input: &mut BytesMut,
-    ) -> Result<(Peer, Line), Trouble> {
+    ) -> Result<(Peer, Transport), LinkError> {
         prepare(&stream)
-            .map_err(|error| Trouble::away(format!("setting up the socket: {error}")))?;
+            .map_err(|error| LinkError::away(format!("setting up the socket: {error}")))?;
         let mut first = [0];
-        let begun = stream.peek(&mut first).await.map_err(|error| Trouble::broken(&error))?;
+        let begun = stream.peek(&mut first).await.map_err(|error| LinkError::broken(&error))?;
         let secure = begun > 0 && first[0] == TLS;
         let hello = self.hello(LinkKind::Normal);
         let refusal = match &self.world.tls {
             Some(tls) if secure => {
                 let keys = tls.keys().accepts;
-                let line = Line::accept(stream, keys, &self.computing, input).await;
-                let line = line.map_err(|error| Trouble::broken(&error))?;
-                let machine = Handshake::listen(hello, line.writer.secret(&self.world.secret));
-                return self.shake(line, machine, BytesMut::new(), input).await;
+                let transport = Transport::accept(stream, keys, &self.computing, input).await;
+                let transport = transport.map_err(|error| LinkError::broken(&error))?;
+                let machine = Handshake::listen(hello, transport.writer.secret(&self.world.secret));
+                return self.handshake(transport, machine, BytesMut::new(), input).await;
             }
-            Some(tls) if tls.required && begun > 0 => Trouble::refused(format!(
+            Some(tls) if tls.required && begun > 0 => LinkError::refused(format!(
                 "{} accepts only TLS connections from peers: set `[peer_tls] mode` on the \
                  connecting node",
                 self.world.node
             )),
-            None if secure => Trouble::away("it speaks TLS, and `[peer_tls] mode` is off here"),
+            None if secure => LinkError::away("it speaks TLS, and `[peer_tls] mode` is off here"),
             _ => {
                 let machine = Handshake::listen(hello, self.world.secret.clone());
-                return self.shake(Line::plain(stream), machine, BytesMut::new(), input).await;
+                return self.handshake(Transport::plain(stream), machine, BytesMut::new(), input).await;
             }
         };
-        let (mut line, mut out) = (Line::plain(stream), BytesMut::new());
+        let (mut transport, mut out) = (Transport::plain(stream), BytesMut::new());
         let machine = &mut Handshake::listen(hello, self.world.secret.clone());
         machine.refuse(refusal.text.clone(), &mut out);
-        if line.writer.send(&mut out).await.is_ok() {
-            line.leave().await;
+        if transport.writer.send(&mut out).await.is_ok() {
+            transport.leave().await;
         }
         Err(refusal)
     }
@@ -130,11 +130,11 @@ impl Shared {
     async fn listen_to(
         self: Rc<Self>,
         peer: Peer,
-        mut line: Line,
+        mut transport: Transport,
         mut input: BytesMut,
         number: u64,
     ) {
-        let reader = &mut line.reader;
+        let reader = &mut transport.reader;
         let trouble = poll_fn(|cx| self.poll_incoming(cx, peer, reader, &mut input)).await;
         let node = self.world.node;
         tracing::info!(%node, peer = %peer.node, kind = %peer.link, "a peer's link ended: {trouble}");

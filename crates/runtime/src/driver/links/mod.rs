@@ -10,26 +10,26 @@
 
 mod handover;
 mod incoming;
-mod line;
-mod pulse;
-mod shake;
-mod trouble;
+mod transport;
+mod heartbeats;
+mod handshake;
+mod error;
 
 pub(super) use handover::{Handover, dial_for_calls};
 pub(super) use incoming::{Incoming, accept};
-pub(super) use line::Computing;
-pub(crate) use line::{decrypt, push};
-pub(super) use pulse::Pulse;
+pub(super) use transport::Computing;
+pub(crate) use transport::{decrypt, push};
+pub(super) use heartbeats::MidTurnHeartbeats;
 
 use super::{Core, Inputs, Shared};
 use crate::cluster::LinkStatus;
 use crate::queue::SendQueue;
 use base::{Bytes, Incarnation, NodeId};
 use bytes::BytesMut;
-use line::{Line, Reader, Writer};
+use transport::{Transport, Reader, Writer};
 use node::Input;
 use rustls::ClientConfig;
-use shake::in_time;
+use handshake::in_time;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -40,7 +40,7 @@ use std::time::{Duration, Instant};
 use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
-use trouble::{Tls, Trouble};
+use error::{Tls, LinkError};
 use wire::peer::{Handshake, Kind, LinkKind, Peer, frame, handshake};
 
 const PAUSE_MIN: Duration = Duration::from_millis(20);
@@ -154,7 +154,7 @@ impl Shared {
                     .or_insert_with(|| self.dial(peer, kind, incarnation, address.clone()));
             }
         }
-        self.pulse.relink(core);
+        self.mid_turn.relink(core);
         self.publish(core);
     }
 
@@ -182,10 +182,10 @@ impl Shared {
         let mut told: Option<(String, Instant)> = None;
         loop {
             let trouble = match self.connect(&link).await {
-                Ok(line) => {
+                Ok(transport) => {
                     let since = Instant::now();
-                    self.up(&link, line.writer);
-                    let trouble = self.stay(&link, line.reader).await;
+                    self.up(&link, transport.writer);
+                    let trouble = self.stay(&link, transport.reader).await;
                     self.down(&mut self.core.borrow_mut(), &link);
                     // A link that the other side ends at once is no better than none.
                     if since.elapsed() >= STEADY_AFTER {
@@ -205,7 +205,7 @@ impl Shared {
         }
     }
 
-    fn tell(&self, link: &Link, trouble: &Trouble, told: &mut Option<(String, Instant)>) {
+    fn tell(&self, link: &Link, trouble: &LinkError, told: &mut Option<(String, Instant)>) {
         let repeated = told
             .as_ref()
             .is_some_and(|(text, when)| *text == trouble.text && when.elapsed() < REPEAT_AFTER);
@@ -223,38 +223,38 @@ impl Shared {
     }
 
     /// Dials by TLS if this node has it, and without where that is allowed and the other node has none.
-    async fn connect(&self, link: &Link) -> Result<Line, Trouble> {
+    async fn connect(&self, link: &Link) -> Result<Transport, LinkError> {
         let Some(tls) = &self.world.tls else { return self.reach(link, None).await };
         let trouble = match self.reach(link, Some(tls.keys().dials)).await {
             Err(trouble) if trouble.tls.is_some() && !tls.required => trouble,
             done => return done,
         };
-        let line = self.reach(link, None).await?;
+        let transport = self.reach(link, None).await?;
         if trouble.tls == Some(Tls::Certificate) {
             let (node, peer, kind) = (self.world.node, link.peer, link.kind);
             tracing::warn!(%node, %peer, %kind, "a peer connection does not use TLS: {}", trouble.text);
         }
-        Ok(line)
+        Ok(transport)
     }
 
-    async fn reach(&self, link: &Link, tls: Option<Arc<ClientConfig>>) -> Result<Line, Trouble> {
+    async fn reach(&self, link: &Link, tls: Option<Arc<ClientConfig>>) -> Result<Transport, LinkError> {
         let stream = timeout(CONNECT_MAX, TcpStream::connect(link.address.as_str()))
             .await
-            .map_err(|_| Trouble::away("no answer to a connection attempt"))?
-            .map_err(|error| Trouble::away(format!("connecting: {error}")))?;
+            .map_err(|_| LinkError::away("no answer to a connection attempt"))?
+            .map_err(|error| LinkError::away(format!("connecting: {error}")))?;
         prepare(&stream)
-            .map_err(|error| Trouble::away(format!("setting up the socket: {error}")))?;
-        let (peer, line) = in_time(self.introduce(link, stream, tls)).await.inspect_err(|it| {
+            .map_err(|error| LinkError::away(format!("setting up the socket: {error}")))?;
+        let (peer, transport) = in_time(self.introduce(link, stream, tls)).await.inspect_err(|it| {
             if it.refused {
                 self.world.metrics.links_refused.one();
             }
         })?;
         if !same_life(link.incarnation.get(), peer.incarnation) {
             // Admitted, so the cluster knows it; this link is about to be replaced.
-            return Err(Trouble::away("the node has a new incarnation"));
+            return Err(LinkError::away("the node has a new incarnation"));
         }
         link.incarnation.set(peer.incarnation);
-        Ok(line)
+        Ok(transport)
     }
 
     async fn introduce(
@@ -262,17 +262,17 @@ impl Shared {
         link: &Link,
         stream: TcpStream,
         tls: Option<Arc<ClientConfig>>,
-    ) -> Result<(Peer, Line), Trouble> {
+    ) -> Result<(Peer, Transport), LinkError> {
         let (mut out, mut input) = (BytesMut::new(), BytesMut::new());
-        let line = match tls {
-            None => Line::plain(stream),
-            Some(config) => Line::dial(stream, config, &self.computing, &mut input)
+        let transport = match tls {
+            None => Transport::plain(stream),
+            Some(config) => Transport::dial(stream, config, &self.computing, &mut input)
                 .await
-                .map_err(|error| Trouble::greeting(&error))?,
+                .map_err(|error| LinkError::greeting(&error))?,
         };
-        let secret = line.writer.secret(&self.world.secret);
+        let secret = transport.writer.secret(&self.world.secret);
         let machine = Handshake::dial(self.hello(link.kind), secret, link.peer, &mut out);
-        self.shake(line, machine, out, &mut input).await
+        self.handshake(transport, machine, out, &mut input).await
     }
 
     fn up(&self, link: &Link, writer: Writer) {
@@ -305,7 +305,7 @@ impl Shared {
     }
 
     /// Watches a link that is up until it breaks; says why it did.
-    async fn stay(&self, link: &Link, mut reader: Reader) -> Trouble {
+    async fn stay(&self, link: &Link, mut reader: Reader) -> LinkError {
         let mut input = BytesMut::new();
         poll_fn(|cx| self.poll_link(cx, link, &mut reader, &mut input)).await
     }
@@ -316,11 +316,11 @@ impl Shared {
         link: &Link,
         reader: &mut Reader,
         input: &mut BytesMut,
-    ) -> Poll<Trouble> {
+    ) -> Poll<LinkError> {
         let core = &mut *self.core.borrow_mut();
         if link.overflowed.get() {
             self.world.metrics.links_overflowed.one();
-            return Poll::Ready(Trouble::away("its queue was full: the peer reads too slowly"));
+            return Poll::Ready(LinkError::away("its queue was full: the peer reads too slowly"));
         }
         while link.blocked.get() {
             let writable = match &*link.writer.borrow() {
@@ -332,7 +332,7 @@ impl Shared {
             }
             link.blocked.set(false);
             if let Err(error) = self.flush(link) {
-                return Poll::Ready(Trouble::away(format!("sending: {error}")));
+                return Poll::Ready(LinkError::away(format!("sending: {error}")));
             }
             self.tell_backlog(&mut core.inputs, link);
         }
@@ -342,7 +342,7 @@ impl Shared {
             match came {
                 Ok(1..) => {}
                 Ok(0) | Err(_) => {
-                    return Poll::Ready(Trouble::away("the other side closed the link"));
+                    return Poll::Ready(LinkError::away("the other side closed the link"));
                 }
             }
             match frame::decode(input, frame::HANDSHAKE_BODY_MAX) {
@@ -352,7 +352,7 @@ impl Shared {
                     return Poll::Ready(self.dismissed(core, &refused));
                 }
                 Ok(Some(_)) | Err(_) => {
-                    return Poll::Ready(Trouble::refused("the other side broke the protocol"));
+                    return Poll::Ready(LinkError::refused("the other side broke the protocol"));
                 }
             }
         }

@@ -36,22 +36,22 @@ pub(in crate::driver) type Computing = Mutex<()>;
 type Tls = Rc<RefCell<Connection>>;
 
 /// A connection with a peer.
-pub(super) struct Line {
+pub(super) struct Transport {
     pub reader: Reader,
     pub writer: Writer,
 }
 
-impl Line {
+impl Transport {
     /// Without TLS.
-    pub fn plain(stream: TcpStream) -> Line {
-        Line::new(stream, None)
+    pub fn plain(stream: TcpStream) -> Transport {
+        Transport::new(stream, None)
     }
 
-    fn new(stream: TcpStream, tls: Option<Connection>) -> Line {
+    fn new(stream: TcpStream, tls: Option<Connection>) -> Transport {
         let tls = tls.map(|tls| Rc::new(RefCell::new(tls)));
         let (read, write) = stream.into_split();
         let reader = Reader { half: read, tls: tls.clone() };
-        Line { reader, writer: Writer { half: write, tls } }
+        Transport { reader, writer: Writer { half: write, tls } }
     }
 
     /// By TLS, as the side that dialed. What came behind the handshake goes to `input`.
@@ -60,11 +60,11 @@ impl Line {
         config: Arc<ClientConfig>,
         computing: &Computing,
         input: &mut BytesMut,
-    ) -> io::Result<Line> {
+    ) -> io::Result<Transport> {
         // Names are not looked at, but rustls wants one.
         let name = ServerName::try_from("underpin").map_err(io::Error::other)?;
         let tls = ClientConnection::new(config, name).map_err(broken)?;
-        Line::secure(stream, tls.into(), computing, input).await
+        Transport::secure(stream, tls.into(), computing, input).await
     }
 
     /// By TLS, as the side that was dialed.
@@ -73,9 +73,9 @@ impl Line {
         config: Arc<ServerConfig>,
         computing: &Computing,
         input: &mut BytesMut,
-    ) -> io::Result<Line> {
+    ) -> io::Result<Transport> {
         let tls = ServerConnection::new(config).map_err(broken)?;
-        Line::secure(stream, tls.into(), computing, input).await
+        Transport::secure(stream, tls.into(), computing, input).await
     }
 
     async fn secure(
@@ -83,11 +83,11 @@ impl Line {
         tls: Connection,
         computing: &Computing,
         input: &mut BytesMut,
-    ) -> io::Result<Line> {
-        match shake(&stream, tls, computing, input).await {
-            Ok(tls) => Ok(Line::new(stream, Some(tls))),
+    ) -> io::Result<Transport> {
+        match handshake(&stream, tls, computing, input).await {
+            Ok(tls) => Ok(Transport::new(stream, Some(tls))),
             Err(error) => {
-                Line::plain(stream).leave().await;
+                Transport::plain(stream).leave().await;
                 Err(error)
             }
         }
@@ -95,7 +95,7 @@ impl Line {
 
     /// The socket and the state of TLS, for use on another thread.
     pub fn into_parts(self) -> io::Result<(std::net::TcpStream, Option<Connection>)> {
-        let Line { reader, writer } = self;
+        let Transport { reader, writer } = self;
         drop(reader.tls);
         let tls = writer.tls.map(|tls| Rc::into_inner(tls).expect("only the halves share it"));
         let stream = reader.half.reunite(writer.half).map_err(io::Error::other)?;
@@ -207,7 +207,7 @@ impl Writer {
 }
 
 /// Shakes hands by TLS.
-async fn shake(
+async fn handshake(
     stream: &TcpStream,
     mut tls: Connection,
     computing: &Computing,

@@ -5,7 +5,7 @@ use std::io;
 
 /// Why a link is not up.
 #[derive(Debug)]
-pub(super) struct Trouble {
+pub(super) struct LinkError {
     /// Somebody said no, so an operator should look; otherwise the peer is just not there.
     pub refused: bool,
     /// It is because of TLS.
@@ -22,28 +22,28 @@ pub(super) enum Tls {
     Certificate,
 }
 
-impl Trouble {
-    pub fn away(text: impl Into<String>) -> Trouble {
-        Trouble { refused: false, tls: None, text: text.into() }
+impl LinkError {
+    pub fn away(text: impl Into<String>) -> LinkError {
+        LinkError { refused: false, tls: None, text: text.into() }
     }
 
-    pub fn refused(text: impl Into<String>) -> Trouble {
-        Trouble { refused: true, tls: None, text: text.into() }
+    pub fn refused(text: impl Into<String>) -> LinkError {
+        LinkError { refused: true, tls: None, text: text.into() }
     }
 
     /// A connection broke while hands were shaken.
-    pub fn broken(error: &io::Error) -> Trouble {
+    pub fn broken(error: &io::Error) -> LinkError {
         let tls = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>());
-        let Some(tls) = tls else { return Trouble::away(format!("shaking hands: {error}")) };
+        let Some(tls) = tls else { return LinkError::away(format!("shaking hands: {error}")) };
         match certificate(tls) {
-            Some(text) => Trouble { tls: Some(Tls::Certificate), ..Trouble::refused(text) },
-            None => Trouble::refused(format!("TLS: {tls}")),
+            Some(text) => LinkError { tls: Some(Tls::Certificate), ..LinkError::refused(text) },
+            None => LinkError::refused(format!("TLS: {tls}")),
         }
     }
 
     /// The same, as long as nothing has been heard that only TLS says.
-    pub fn greeting(error: &io::Error) -> Trouble {
-        let trouble = Trouble::broken(error);
+    pub fn greeting(error: &io::Error) -> LinkError {
+        let trouble = LinkError::broken(error);
         let tls = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>());
         let closed = [io::ErrorKind::UnexpectedEof, io::ErrorKind::ConnectionReset];
         let text = match tls {
@@ -53,7 +53,7 @@ impl Trouble {
             }
             _ => return trouble,
         };
-        Trouble { refused: tls.is_some(), tls: Some(Tls::Absent), text: text.to_owned() }
+        LinkError { refused: tls.is_some(), tls: Some(Tls::Absent), text: text.to_owned() }
     }
 }
 

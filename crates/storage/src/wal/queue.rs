@@ -17,7 +17,7 @@
 //! mark that does not lie below the waiting entries of its shard, or that stands behind a record
 //! which makes the shard's log anew, keeps its place.
 //!
-//! Whoever drives a [`Line`] brings the time: a thread of the runtime, or the simulator.
+//! Whoever drives a [`WriteQueue`] brings the time: a thread of the runtime, or the simulator.
 
 use super::{Record, Space, Wal, WalError};
 use crate::disk::Room;
@@ -42,14 +42,14 @@ struct Piece {
 
 /// What is not written yet, in order.
 #[derive(Debug, Default)]
-pub struct Line {
+pub struct WriteQueue {
     waiting: VecDeque<Piece>,
     /// The first of it did not fit, and is tried again then.
     retry_at: Option<Mono>,
     room: Room,
 }
 
-impl Line {
+impl WriteQueue {
     /// Puts records in line; once they are durable, so is everything up to this ticket.
     pub fn take_up(&mut self, ticket: u64, records: Vec<Record>) {
         let pieces = parts(records).into_iter();

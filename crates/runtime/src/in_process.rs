@@ -23,18 +23,18 @@ impl Cluster {
 
     /// The world of such a handle. The gateway is told that each of its connections is `visitor`'s.
     pub fn world(&self, gateway: usize, visitor: Option<Visitor>) -> Arc<dyn World> {
-        Arc::new(Inside { node: self.clone(), gateway, visitor, began: Instant::now() })
+        Arc::new(InProcess { node: self.clone(), gateway, visitor, began: Instant::now() })
     }
 }
 
-struct Inside {
+struct InProcess {
     node: Cluster,
     gateway: usize,
     visitor: Option<Visitor>,
     began: Instant,
 }
 
-impl World for Inside {
+impl World for InProcess {
     fn now(&self) -> Duration {
         self.began.elapsed()
     }
@@ -59,27 +59,27 @@ impl World for Inside {
         let (commands, gateway) = (self.node.commands.clone(), self.gateway);
         let visitor = self.visitor.clone();
         Box::pin(async move {
-            let ((hears, heard), (opened, conn)) = (mpsc::unbounded_channel(), oneshot::channel());
+            let ((receiver, replies), (opened, conn)) = (mpsc::unbounded_channel(), oneshot::channel());
             commands
-                .send(Command::Open { gateway, visitor, hears, opened })
+                .send(Command::Open { gateway, visitor, receiver, opened })
                 .await
                 .map_err(|_| GONE)?;
             let conn = conn.await.map_err(|_| format!("{GONE}, or has no listener {gateway}"))?;
-            Ok(Box::new(Conversation { conn, commands, heard }) as Box<dyn Line>)
+            Ok(Box::new(Connection { conn, commands, replies }) as Box<dyn Line>)
         })
     }
 }
 
-struct Conversation {
+struct Connection {
     conn: ConnId,
     commands: mpsc::Sender<Command>,
     /// It holds no more than the answers to what was sent last.
-    heard: mpsc::UnboundedReceiver<Bytes>,
+    replies: mpsc::UnboundedReceiver<Bytes>,
 }
 
-impl Line for Conversation {
-    fn send(&mut self, said: Bytes) -> Result<(), String> {
-        self.commands.try_send(Command::Say { conn: self.conn, said }).map_err(
+impl Line for Connection {
+    fn send(&mut self, input: Bytes) -> Result<(), String> {
+        self.commands.try_send(Command::Send { conn: self.conn, input }).map_err(
             |error| match error {
                 mpsc::error::TrySendError::Full(_) => "the node is busy".into(),
                 mpsc::error::TrySendError::Closed(_) => GONE.into(),
@@ -88,15 +88,15 @@ impl Line for Conversation {
     }
 
     fn poll_receive(&mut self, context: &mut Context<'_>) -> Poll<Result<Bytes, String>> {
-        self.heard
+        self.replies
             .poll_recv(context)
-            .map(|heard| heard.ok_or_else(|| "the node closed the connection".into()))
+            .map(|replies| replies.ok_or_else(|| "the node closed the connection".into()))
     }
 }
 
-impl Drop for Conversation {
+impl Drop for Connection {
     fn drop(&mut self) {
-        self.heard.close();
+        self.replies.close();
         // The node looks at it now; if it is too busy, at its next sweep.
         let _ = self.send(Bytes::new());
     }

@@ -18,7 +18,7 @@ use wire::peer::LinkKind;
 
 /// What is needed for that while the node is at work, and can't be asked.
 #[derive(Default)]
-pub(in crate::driver) struct Pulse {
+pub(in crate::driver) struct MidTurnHeartbeats {
     links: RefCell<Vec<Rc<Link>>>,
     /// When the turn began, or its last heartbeat went.
     since: Cell<Mono>,
@@ -28,7 +28,7 @@ pub(in crate::driver) struct Pulse {
     worked: Cell<Duration>,
 }
 
-impl Pulse {
+impl MidTurnHeartbeats {
     pub fn turn_begins(&self, now: Mono) {
         self.since.set(now);
         self.cpu.set(None);
@@ -56,20 +56,20 @@ impl Shared {
         state::redis::time_scripts_by(Box::new(move || {
             let Some(shared) = shared.upgrade() else { return Duration::ZERO };
             shared.beat(heartbeats);
-            shared.pulse.worked.get()
+            shared.mid_turn.worked.get()
         }));
     }
 
     fn beat(&self, heartbeats: Heartbeats) {
-        let (pulse, now) = (&self.pulse, self.now());
-        if now.mono < pulse.since.get() + heartbeats.period {
+        let (mid_turn, now) = (&self.mid_turn, self.now());
+        if now.mono < mid_turn.since.get() + heartbeats.period {
             return;
         }
-        pulse.since.set(now.mono);
+        mid_turn.since.set(now.mono);
         let cpu = thread_cpu();
-        let before = pulse.cpu.replace(Some(cpu)).unwrap_or(cpu);
-        pulse.worked.update(|worked| worked + cpu.saturating_sub(before));
-        for link in pulse.links.borrow().iter().filter(|link| link.writer.borrow().is_some()) {
+        let before = mid_turn.cpu.replace(Some(cpu)).unwrap_or(cpu);
+        mid_turn.worked.update(|worked| worked + cpu.saturating_sub(before));
+        for link in mid_turn.links.borrow().iter().filter(|link| link.writer.borrow().is_some()) {
             if link.queue.borrow_mut().message(heartbeats.at(now)) {
                 self.flush_or_end(link);
             }

@@ -7,22 +7,22 @@ const REPEAT_AFTER: Duration = Duration::from_secs(60);
 
 /// When something was last told of.
 #[derive(Debug)]
-pub(super) struct Seldom {
+pub(super) struct LogThrottle {
     every: Duration,
     told: Option<Instant>,
     untold: u64,
 }
 
-impl Default for Seldom {
-    fn default() -> Seldom {
-        Seldom::every(REPEAT_AFTER)
+impl Default for LogThrottle {
+    fn default() -> LogThrottle {
+        LogThrottle::every(REPEAT_AFTER)
     }
 }
 
-impl Seldom {
+impl LogThrottle {
     /// Told of so often at most.
-    pub(super) fn every(every: Duration) -> Seldom {
-        Seldom { every, told: None, untold: 0 }
+    pub(super) fn every(every: Duration) -> LogThrottle {
+        LogThrottle { every, told: None, untold: 0 }
     }
 
     /// It happened. If it is time to say so: how often it has since that was last said.
@@ -42,10 +42,10 @@ mod tests {
 
     #[test]
     fn the_same_is_told_once_a_minute_with_how_often_it_happened() {
-        let mut seldom = Seldom::default();
-        assert_eq!(seldom.due(), Some(1));
-        assert_eq!((seldom.due(), seldom.due()), (None, None));
-        seldom.told = Instant::now().checked_sub(REPEAT_AFTER);
-        assert_eq!(seldom.due(), Some(3));
+        let mut throttle = LogThrottle::default();
+        assert_eq!(throttle.due(), Some(1));
+        assert_eq!((throttle.due(), throttle.due()), (None, None));
+        throttle.told = Instant::now().checked_sub(REPEAT_AFTER);
+        assert_eq!(throttle.due(), Some(3));
     }
 }

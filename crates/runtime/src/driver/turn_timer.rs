@@ -10,7 +10,7 @@
 //!     did="messages 3, requests 512, entries 2, applied 517, answers 511" times=1
 //! ```
 
-use super::seldom::Seldom;
+use super::log_throttle::LogThrottle;
 use crate::clock::thread_cpu;
 use base::NodeId;
 use node::Work;
@@ -58,31 +58,31 @@ const PARTS: [(Part, &str); 8] = [
 
 /// The turn under way.
 #[derive(Debug)]
-pub(super) struct Tally {
+pub(super) struct TurnTimer {
     parts: Parts,
     /// When the last part was over.
     seen: Instant,
     /// The thread's processor time when the last turn was over.
     cpu_seen: Duration,
-    seldom: Seldom,
+    throttle: LogThrottle,
 }
 
 /// Time by part.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Parts([Duration; PARTS.len()]);
 
-impl Default for Tally {
-    fn default() -> Tally {
-        Tally {
+impl Default for TurnTimer {
+    fn default() -> TurnTimer {
+        TurnTimer {
             parts: Parts::default(),
             seen: Instant::now(),
             cpu_seen: thread_cpu(),
-            seldom: Seldom::every(REPEAT_AFTER),
+            throttle: LogThrottle::every(REPEAT_AFTER),
         }
     }
 }
 
-impl Tally {
+impl TurnTimer {
     /// What the thread did so far was no turn.
     pub fn start(&mut self) {
         (self.seen, self.cpu_seen) = (Instant::now(), thread_cpu());
@@ -112,7 +112,7 @@ impl Tally {
     }
 
     fn tell(&mut self, node: NodeId, wall: Duration, cpu: Duration, parts: Parts, work: Work) {
-        let Some(times) = self.seldom.due() else { return };
+        let Some(times) = self.throttle.due() else { return };
         let (ms, cpu_ms) = (wall.as_millis() as u64, cpu.as_millis() as u64);
         if wall > WALL_LONG {
             tracing::warn!(%node, ms, cpu_ms, %parts, did = %work, times, "one iteration of the event loop was slow");
@@ -153,16 +153,16 @@ mod tests {
 
     #[test]
     fn a_turn_is_the_sum_of_its_parts_and_leaves_nothing_behind() {
-        let mut tally = Tally::default();
+        let mut turn_timer = TurnTimer::default();
         let (spin, had, long) = (Instant::now(), thread_cpu(), Duration::from_millis(2));
-        tally.begin(spin, Duration::from_millis(1));
+        turn_timer.begin(spin, Duration::from_millis(1));
         // By both clocks: on a busy machine the thread has the processor for only a part of the time.
         while spin.elapsed() < long || thread_cpu() < had + long {}
-        tally.over(Part::Node);
-        assert!(tally.parts.0[Part::Node as usize] >= Duration::from_millis(2));
-        let cpu = tally.turn_over(NodeId(1), Duration::ZERO, Work::default());
+        turn_timer.over(Part::Node);
+        assert!(turn_timer.parts.0[Part::Node as usize] >= Duration::from_millis(2));
+        let cpu = turn_timer.turn_over(NodeId(1), Duration::ZERO, Work::default());
         assert!(cpu > Duration::from_millis(1), "{cpu:?}");
-        assert_eq!(tally.parts, Parts::default());
-        assert!(tally.turn_over(NodeId(1), Duration::ZERO, Work::default()) < cpu);
+        assert_eq!(turn_timer.parts, Parts::default());
+        assert!(turn_timer.turn_over(NodeId(1), Duration::ZERO, Work::default()) < cpu);
     }
 }

@@ -1,7 +1,7 @@
 //! Who is at the other end: the handshake of `wire::peer`, on a connection that may speak TLS.
 
-use super::line::Line;
-use super::trouble::Trouble;
+use super::transport::Transport;
+use super::error::LinkError;
 use crate::clock::entropy;
 use crate::driver::{Core, Exit, Shared};
 use bytes::BytesMut;
@@ -15,11 +15,11 @@ const PROTOCOL: (u16, u16) = (1, 1);
 
 /// Nobody has longer than this to prove who they are, TLS included.
 pub(super) async fn in_time<T>(
-    shaking: impl Future<Output = Result<T, Trouble>>,
-) -> Result<T, Trouble> {
+    shaking: impl Future<Output = Result<T, LinkError>>,
+) -> Result<T, LinkError> {
     timeout(Duration::from_millis(handshake::TIMEOUT_MS), shaking)
         .await
-        .unwrap_or_else(|_| Err(Trouble::away("the handshake took too long")))
+        .unwrap_or_else(|_| Err(LinkError::away("the handshake took too long")))
 }
 
 impl Shared {
@@ -36,23 +36,23 @@ impl Shared {
     }
 
     /// Goes on until the other side has proved who it is.
-    pub(super) async fn shake(
+    pub(super) async fn handshake(
         &self,
-        mut line: Line,
+        mut transport: Transport,
         mut machine: Handshake,
         mut out: BytesMut,
         input: &mut BytesMut,
-    ) -> Result<(Peer, Line), Trouble> {
-        let lost = |error: std::io::Error| Trouble::broken(&error);
+    ) -> Result<(Peer, Transport), LinkError> {
+        let lost = |error: std::io::Error| LinkError::broken(&error);
         let broken = |error: frame::FrameError| {
-            Trouble::refused(format!("this is not the peer port of an Underpin node: {error}"))
+            LinkError::refused(format!("this is not the peer port of an Underpin node: {error}"))
         };
         loop {
-            line.writer.send(&mut out).await.map_err(lost)?;
+            transport.writer.send(&mut out).await.map_err(lost)?;
             let Some(frame) = frame::decode(input, frame::HANDSHAKE_BODY_MAX).map_err(broken)?
             else {
-                if line.reader.receive(input).await.map_err(lost)? == 0 {
-                    return Err(Trouble::away("closed in the middle of the handshake"));
+                if transport.reader.receive(input).await.map_err(lost)? == 0 {
+                    return Err(LinkError::away("closed in the middle of the handshake"));
                 }
                 continue;
             };
@@ -61,11 +61,11 @@ impl Shared {
                 Ok(Step::Proven(peer)) => match self.admits(peer) {
                     Ok(()) => {
                         machine.admit(&mut out);
-                        line.writer.send(&mut out).await.map_err(lost)?;
+                        transport.writer.send(&mut out).await.map_err(lost)?;
                         if let Some(refused) = refused_after_all(input) {
                             return Err(self.dismissed(&mut self.core.borrow_mut(), &refused));
                         }
-                        return Ok((peer, line));
+                        return Ok((peer, transport));
                     }
                     Err(text) if self.is_over(peer) => {
                         // It stops on that, and must know that no stranger says so.
@@ -77,10 +77,10 @@ impl Shared {
                 Err(refused) => refused,
             };
             // The peer is told if it still listens.
-            if line.writer.send(&mut out).await.is_ok() {
-                line.leave().await;
+            if transport.writer.send(&mut out).await.is_ok() {
+                transport.leave().await;
             }
-            return Err(Trouble::refused(refused.to_string()));
+            return Err(LinkError::refused(refused.to_string()));
         }
     }
 
@@ -90,13 +90,13 @@ impl Shared {
 
     /// A peer that proved itself wants no link after all. If it knows that this node's data directory is over,
     /// the node stops: with others like it, it could still take itself for the cluster.
-    pub(super) fn dismissed(&self, core: &mut Core, refused: &Refused) -> Trouble {
+    pub(super) fn dismissed(&self, core: &mut Core, refused: &Refused) -> LinkError {
         // One that has heard of its removal ends in good order.
         if refused.for_good() && !core.node.is_stopping() {
             core.exit = Some(Exit::Fatal(refused.to_string()));
             self.wake.notify_one();
         }
-        Trouble::refused(refused.to_string())
+        LinkError::refused(refused.to_string())
     }
 
     fn admits(&self, peer: Peer) -> Result<(), String> {

@@ -16,36 +16,36 @@ use wire::visitor::Visitor;
 /// Bytes of answers that are fetched from a gateway before others have their turn.
 const HEARD_AT_ONCE: usize = 256 << 10;
 /// Bytes that one conversation may be answered.
-const HEARD_MAX: usize = 32 << 20;
+const REPLY_BYTES_MAX: usize = 32 << 20;
 
 /// Conversations under way.
 #[derive(Default)]
-pub(super) struct Talks {
-    all: BTreeMap<ConnId, Talk>,
+pub(super) struct LocalConns {
+    all: BTreeMap<ConnId, LocalConn>,
     /// These have more to hear than they had time for.
     left: Vec<ConnId>,
 }
 
-struct Talk {
+struct LocalConn {
     /// What the gateway has not taken yet.
-    said: Bytes,
-    heard: Vec<BytesMut>,
-    hearer: Hearer,
+    input: Bytes,
+    replies: Vec<BytesMut>,
+    sink: ReplySink,
 }
 
 /// Who hears a conversation.
-enum Hearer {
+enum ReplySink {
     /// All of it, at its end.
     Whole(Answered),
     /// Each piece as it comes.
     Pieces(mpsc::UnboundedSender<Bytes>),
 }
 
-impl Hearer {
+impl ReplySink {
     fn is_gone(&self) -> bool {
         match self {
-            Hearer::Whole(reply) => reply.is_closed(),
-            Hearer::Pieces(hears) => hears.is_closed(),
+            ReplySink::Whole(reply) => reply.is_closed(),
+            ReplySink::Pieces(receiver) => receiver.is_closed(),
         }
     }
 }
@@ -53,9 +53,9 @@ impl Hearer {
 /// Who waits for a conversation's end.
 pub(crate) type Answered = oneshot::Sender<Result<Vec<BytesMut>, Failure>>;
 
-impl Talk {
-    fn heard_bytes(&self) -> usize {
-        self.heard.iter().map(BytesMut::len).sum()
+impl LocalConn {
+    fn reply_bytes(&self) -> usize {
+        self.replies.iter().map(BytesMut::len).sum()
     }
 }
 
@@ -71,7 +71,7 @@ enum Stage {
     GivenUp,
 }
 
-impl Talks {
+impl LocalConns {
     /// Whether this connection is one of them.
     pub(super) fn has(&self, conn: ConnId) -> bool {
         self.all.contains_key(&conn)
@@ -80,11 +80,11 @@ impl Talks {
 
 impl Shared {
     /// Begins a conversation with a gateway. If there is none of that number, nobody is answered.
-    pub(super) fn talk(
+    pub(super) fn exchange(
         &self,
         gateway: usize,
         (visitor, trace): (Visitor, Option<Context>),
-        said: Bytes,
+        input: Bytes,
         reply: Answered,
     ) {
         let core = &mut *self.core.borrow_mut();
@@ -97,17 +97,17 @@ impl Shared {
         if let Some(context) = trace {
             core.gateways[gateway].trace(conn, context);
         }
-        core.talks.all.insert(conn, Talk { said, heard: Vec::new(), hearer: Hearer::Whole(reply) });
-        self.serve_talk(core, now, conn);
+        core.local_conns.all.insert(conn, LocalConn { input, replies: Vec::new(), sink: ReplySink::Whole(reply) });
+        self.serve_local(core, now, conn);
         self.wake.notify_one();
     }
 
     /// Begins one in which nothing is said yet.
-    pub(super) fn open_talk(
+    pub(super) fn open_local(
         &self,
         gateway: usize,
         visitor: Option<Visitor>,
-        hears: mpsc::UnboundedSender<Bytes>,
+        receiver: mpsc::UnboundedSender<Bytes>,
         opened: oneshot::Sender<ConnId>,
     ) {
         let core = &mut *self.core.borrow_mut();
@@ -119,96 +119,96 @@ impl Shared {
         if let Some(visitor) = visitor {
             core.gateways[gateway].introduce(self.now(), conn, visitor);
         }
-        let talk = Talk { said: Bytes::new(), heard: Vec::new(), hearer: Hearer::Pieces(hears) };
-        core.talks.all.insert(conn, talk);
+        let local = LocalConn { input: Bytes::new(), replies: Vec::new(), sink: ReplySink::Pieces(receiver) };
+        core.local_conns.all.insert(conn, local);
         // If nobody waits any more, the next sweep ends it.
         let _ = opened.send(conn);
     }
 
     /// More is said in a conversation, unless it is over.
-    pub(super) fn say_more(&self, conn: ConnId, said: Bytes) {
+    pub(super) fn send_local(&self, conn: ConnId, input: Bytes) {
         let core = &mut *self.core.borrow_mut();
-        let Some(talk) = core.talks.all.get_mut(&conn) else { return };
-        talk.said = match talk.said.is_empty() {
-            true => said,
-            false => [&talk.said[..], &said[..]].concat().into(),
+        let Some(local) = core.local_conns.all.get_mut(&conn) else { return };
+        local.input = match local.input.is_empty() {
+            true => input,
+            false => [&local.input[..], &input[..]].concat().into(),
         };
-        self.serve_talk(core, self.now(), conn);
+        self.serve_local(core, self.now(), conn);
         self.wake.notify_one();
     }
 
     /// Goes on with a conversation, if this is one.
-    pub(super) fn serve_talk(&self, core: &mut Core, now: Time, conn: ConnId) {
-        let Some(mut talk) = core.talks.all.remove(&conn) else { return };
-        let stage = self.go_on(core, now, conn, &mut talk);
-        if let Hearer::Pieces(hears) = &talk.hearer {
+    pub(super) fn serve_local(&self, core: &mut Core, now: Time, conn: ConnId) {
+        let Some(mut local) = core.local_conns.all.remove(&conn) else { return };
+        let stage = self.go_on(core, now, conn, &mut local);
+        if let ReplySink::Pieces(receiver) = &local.sink {
             // That nobody hears is noticed the next time.
-            talk.heard.drain(..).for_each(|piece| drop(hears.send(piece.freeze())));
+            local.replies.drain(..).for_each(|piece| drop(receiver.send(piece.freeze())));
         }
         match stage {
-            Stage::Waits => drop(core.talks.all.insert(conn, talk)),
+            Stage::Waits => drop(core.local_conns.all.insert(conn, local)),
             Stage::Goes => {
-                core.talks.all.insert(conn, talk);
-                core.talks.left.push(conn);
+                core.local_conns.all.insert(conn, local);
+                core.local_conns.left.push(conn);
                 self.wake.notify_one();
             }
             Stage::Over | Stage::GivenUp => {
                 core.gateways[gateway_of(conn)].close(conn, &mut core.inputs.clients);
-                let (seen, allowed) = (talk.heard_bytes() as u64, HEARD_MAX as u64);
+                let (seen, allowed) = (local.reply_bytes() as u64, REPLY_BYTES_MAX as u64);
                 let too_large = Refusal::TooLarge { what: "answer", seen, allowed };
-                let Hearer::Whole(reply) = talk.hearer else { return };
+                let ReplySink::Whole(reply) = local.sink else { return };
                 // Nobody waiting any more is fine.
                 let _ = reply.send(match stage {
-                    Stage::Over => Ok(talk.heard),
+                    Stage::Over => Ok(local.replies),
                     _ => Err(Failure::Refused(too_large)),
                 });
             }
         }
     }
 
-    fn go_on(&self, core: &mut Core, now: Time, conn: ConnId, talk: &mut Talk) -> Stage {
-        let heard_before = talk.heard_bytes();
+    fn go_on(&self, core: &mut Core, now: Time, conn: ConnId, local: &mut LocalConn) -> Stage {
+        let bytes_before = local.reply_bytes();
         loop {
             let from = core.inputs.clients.len();
             let gateway = &mut core.gateways[gateway_of(conn)];
-            let taken = match talk.said.is_empty() {
+            let taken = match local.input.is_empty() {
                 true => 0,
-                false => gateway.receive(now, conn, &talk.said, &mut core.inputs.clients),
+                false => gateway.receive(now, conn, &local.input, &mut core.inputs.clients),
             };
-            talk.said.advance(taken);
+            local.input.advance(taken);
             let output = gateway.output(conn).map(BytesMut::split).unwrap_or_default();
             let closing = gateway.closing(conn);
             self.note_requests(core, now, from);
-            let heard = output.len();
-            if heard > 0 {
-                self.world.metrics.client_bytes_sent.add(heard as u64);
-                talk.heard.push(output);
+            let replies = output.len();
+            if replies > 0 {
+                self.world.metrics.client_bytes_sent.add(replies as u64);
+                local.replies.push(output);
             }
-            let all = talk.heard_bytes();
-            let too_long = all > HEARD_MAX && matches!(talk.hearer, Hearer::Whole(_));
+            let all = local.reply_bytes();
+            let too_long = all > REPLY_BYTES_MAX && matches!(local.sink, ReplySink::Whole(_));
             match () {
-                () if talk.hearer.is_gone() || too_long => return Stage::GivenUp,
-                () if heard == 0 && closing => return Stage::Over,
-                () if heard == 0 && taken == 0 => return Stage::Waits,
-                () if all - heard_before >= HEARD_AT_ONCE => return Stage::Goes,
+                () if local.sink.is_gone() || too_long => return Stage::GivenUp,
+                () if replies == 0 && closing => return Stage::Over,
+                () if replies == 0 && taken == 0 => return Stage::Waits,
+                () if all - bytes_before >= HEARD_AT_ONCE => return Stage::Goes,
                 () => {}
             }
         }
     }
 
     /// Goes on with those that had no time.
-    pub(super) fn serve_talks(&self, core: &mut Core, now: Time) {
-        for conn in std::mem::take(&mut core.talks.left) {
-            self.serve_talk(core, now, conn);
+    pub(super) fn serve_ready_local(&self, core: &mut Core, now: Time) {
+        for conn in std::mem::take(&mut core.local_conns.left) {
+            self.serve_local(core, now, conn);
         }
     }
 
     /// Ends those for which nobody waits any more.
-    pub(super) fn sweep_talks(&self, now: Time) {
+    pub(super) fn sweep_local(&self, now: Time) {
         let core = &mut *self.core.borrow_mut();
-        let forsaken = core.talks.all.iter().filter(|(_, talk)| talk.hearer.is_gone());
+        let forsaken = core.local_conns.all.iter().filter(|(_, local)| local.sink.is_gone());
         for conn in forsaken.map(|(conn, _)| *conn).collect::<Vec<_>>() {
-            self.serve_talk(core, now, conn);
+            self.serve_local(core, now, conn);
         }
     }
 }
