@@ -35,7 +35,7 @@ fn links_with_lld() -> bool {
         return false;
     }
     let rustc = env::var("RUSTC").unwrap_or_else(|_| "rustc".into());
-    let sysroot = said(Command::new(rustc).args(["--print", "sysroot"]));
+    let sysroot = output_of(Command::new(rustc).args(["--print", "sysroot"]));
     sysroot.is_some_and(|root| {
         Path::new(&root).join("lib/rustlib").join(TARGET).join("bin/gcc-ld/ld.lld").exists()
     })
@@ -43,13 +43,13 @@ fn links_with_lld() -> bool {
 
 /// The version of this machine's C library.
 fn glibc() -> Option<(u32, u32)> {
-    let version = said(Command::new("getconf").arg("GNU_LIBC_VERSION"))?;
+    let version = output_of(Command::new("getconf").arg("GNU_LIBC_VERSION"))?;
     let (major, minor) = version.strip_prefix("glibc ")?.split_once('.')?;
     Some((major.parse().ok()?, minor.parse().ok()?))
 }
 
 /// What a program prints.
-fn said(command: &mut Command) -> Option<String> {
+fn output_of(command: &mut Command) -> Option<String> {
     let output = command.output().ok().filter(|output| output.status.success())?;
     Some(String::from_utf8(output.stdout).ok()?.trim().to_owned())
 }

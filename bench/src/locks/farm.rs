@@ -8,7 +8,7 @@ use lock::redlock::Redlock;
 use lock::sql::{MariaDb, Postgres, Sql};
 use lock::underpin::Underpin;
 use lock::zookeeper::ZooKeeper as ZooKeeperLock;
-use lock::{Keeper, Lock, Options, Settings};
+use lock::{Backend, Lock, Options, Settings};
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::net::SocketAddr;

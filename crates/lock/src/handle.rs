@@ -1,7 +1,7 @@
 //! What is the same for every kind of lock: the owner's count, its clock, and the threads that renew the
 //! lease and tell of a loss.
 
-use crate::{Error, Keeper, Lock};
+use crate::{Error, Backend, Lock};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::{sleep, spawn};
 use std::time::{Duration, Instant};
@@ -24,9 +24,9 @@ impl Default for Settings {
 
 /// A lock with its owner. Dropping it releases it.
 #[derive(Debug)]
-pub struct Handle<K: Keeper> {
-    keeper: Arc<Mutex<K>>,
-    hold: Arc<Hold>,
+pub struct Handle<K: Backend> {
+    backend: Arc<Mutex<K>>,
+    shared: Arc<Shared>,
     settings: Settings,
     /// Whether the thread that renews was started.
     renews: bool,
@@ -34,7 +34,7 @@ pub struct Handle<K: Keeper> {
 
 /// What the owner and its threads both know.
 #[derive(Debug)]
-struct Hold {
+struct Shared {
     state: Mutex<State>,
     changed: Condvar,
 }
@@ -65,7 +65,7 @@ const LOOKS: u32 = 8;
 /// The pause after a server that could not be reached.
 const PAUSE: Duration = Duration::from_millis(50);
 
-impl Hold {
+impl Shared {
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -94,9 +94,9 @@ impl Hold {
     }
 }
 
-impl<K: Keeper> Handle<K> {
-    /// The lock that `keeper` keeps.
-    pub fn new(keeper: K, settings: Settings) -> Handle<K> {
+impl<K: Backend> Handle<K> {
+    /// The lock that `backend` keeps.
+    pub fn new(backend: K, settings: Settings) -> Handle<K> {
         let state = State {
             turn: 0,
             count: 0,
@@ -106,8 +106,8 @@ impl<K: Keeper> Handle<K> {
             lost: false,
             closed: false,
         };
-        let hold = Arc::new(Hold { state: Mutex::new(state), changed: Condvar::new() });
-        Handle { keeper: Arc::new(Mutex::new(keeper)), hold, settings, renews: false }
+        let shared = Arc::new(Shared { state: Mutex::new(state), changed: Condvar::new() });
+        Handle { backend: Arc::new(Mutex::new(backend)), shared, settings, renews: false }
     }
 
     /// Takes the lock that this owner does not have, and starts what renews it.
@@ -115,7 +115,7 @@ impl<K: Keeper> Handle<K> {
         let deadline = Instant::now() + limit.min(client::WAIT_MAX);
         let lease = self.settings.lease;
         let grant = loop {
-            let taken = keeper(&self.keeper).take(lease, deadline);
+            let taken = backend(&self.backend).take(lease, deadline);
             match taken {
                 Err(Error::Unreachable(_)) if Instant::now() + PAUSE < deadline => sleep(PAUSE),
                 taken => break taken?,
@@ -123,30 +123,30 @@ impl<K: Keeper> Handle<K> {
         };
         let Some(grant) = grant else { return Ok(false) };
         {
-            let mut state = self.hold.state();
+            let mut state = self.shared.state();
             let (turn, given) = (state.turn + 1, left(grant.until));
             let crate::Grant { until, fence } = grant;
             *state =
                 State { turn, count: 1, until, lease: given, fence, lost: false, closed: false };
             if given < lease / 2 {
                 // Sooner than the threads would look.
-                self.hold.changed.notify_all();
+                self.shared.changed.notify_all();
             }
         }
         if self.settings.renewed && !self.renews {
             self.renews = true;
-            let (keeper, hold) = (Arc::clone(&self.keeper), Arc::clone(&self.hold));
-            spawn(move || renew(&keeper, &hold, lease));
+            let (backend, shared) = (Arc::clone(&self.backend), Arc::clone(&self.shared));
+            spawn(move || renew(&backend, &shared, lease));
         }
         Ok(true)
     }
 
     /// Has the lease begin again for an owner that has the lock so often. Whether it still has it.
     fn keep(&mut self, count: u32) -> Result<bool, Error> {
-        let until = keeper(&self.keeper).keep(self.settings.lease, count)?;
-        let kept = self.hold.renewed(until);
+        let until = backend(&self.backend).keep(self.settings.lease, count)?;
+        let kept = self.shared.renewed(until);
         if kept {
-            self.hold.state().count = count;
+            self.shared.state().count = count;
         }
         Ok(kept)
     }
@@ -157,14 +157,14 @@ fn left(until: Instant) -> Duration {
 }
 
 /// The keeper, alone. A keeper that panicked goes on: what it asks next brings it in step.
-fn keeper<K>(keeper: &Mutex<K>) -> MutexGuard<'_, K> {
-    keeper.lock().unwrap_or_else(PoisonError::into_inner)
+fn backend<K>(backend: &Mutex<K>) -> MutexGuard<'_, K> {
+    backend.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl<K: Keeper> Lock for Handle<K> {
+impl<K: Backend> Lock for Handle<K> {
     fn acquire(&mut self, limit: Duration) -> Result<bool, Error> {
         let (count, lost) = {
-            let state = self.hold.state();
+            let state = self.shared.state();
             (state.count, state.is_lost())
         };
         match count {
@@ -177,7 +177,7 @@ impl<K: Keeper> Lock for Handle<K> {
 
     fn renew(&mut self) -> Result<bool, Error> {
         let (count, lost) = {
-            let state = self.hold.state();
+            let state = self.shared.state();
             (state.count, state.is_lost())
         };
         if count == 0 || lost { Ok(false) } else { self.keep(count) }
@@ -185,7 +185,7 @@ impl<K: Keeper> Lock for Handle<K> {
 
     fn release(&mut self) -> Result<bool, Error> {
         let (count, lost) = {
-            let mut state = self.hold.state();
+            let mut state = self.shared.state();
             let before = (state.count, state.is_lost());
             // Nobody is to be told of a loss from here on.
             if before.0 == 1 || before.1 {
@@ -196,15 +196,15 @@ impl<K: Keeper> Lock for Handle<K> {
         match count {
             0 => Ok(false),
             // Others need not wait for what may be left of it; nothing depends on that.
-            1 if lost => Ok(keeper(&self.keeper).leave().is_ok_and(|_| false)),
+            1 if lost => Ok(backend(&self.backend).leave().is_ok_and(|_| false)),
             _ if lost => Ok(false),
-            1 => keeper(&self.keeper).leave(),
+            1 => backend(&self.backend).leave(),
             _ => self.keep(count - 1),
         }
     }
 
     fn remaining(&self) -> Duration {
-        let state = self.hold.state();
+        let state = self.shared.state();
         match state.count == 0 || state.lost {
             true => Duration::ZERO,
             false => left(state.until),
@@ -212,75 +212,75 @@ impl<K: Keeper> Lock for Handle<K> {
     }
 
     fn fence(&self) -> Option<u64> {
-        let state = self.hold.state();
+        let state = self.shared.state();
         state.fence.filter(|_| state.count > 0)
     }
 
     fn on_lost(&mut self, tell: Box<dyn FnMut() + Send>) {
-        let (hold, pause) = (Arc::clone(&self.hold), self.settings.lease / LOOKS);
-        spawn(move || watch(&hold, pause, tell));
+        let (shared, pause) = (Arc::clone(&self.shared), self.settings.lease / LOOKS);
+        spawn(move || watch(&shared, pause, tell));
     }
 }
 
-impl<K: Keeper> Drop for Handle<K> {
+impl<K: Backend> Drop for Handle<K> {
     fn drop(&mut self) {
         let held = {
-            let mut state = self.hold.state();
+            let mut state = self.shared.state();
             state.closed = true;
-            self.hold.changed.notify_all();
+            self.shared.changed.notify_all();
             std::mem::take(&mut state.count) > 0
         };
         if held {
             // Whoever wants to know how it went calls `release`; otherwise the lease ends it.
-            let _ = keeper(&self.keeper).leave();
+            let _ = backend(&self.backend).leave();
         }
     }
 }
 
 /// Renews the lease whenever a quarter of it is over, until the handle is gone.
-fn renew<K: Keeper>(kept: &Mutex<K>, hold: &Hold, lease: Duration) {
-    let mut state = hold.state();
+fn renew<K: Backend>(kept: &Mutex<K>, shared: &Shared, lease: Duration) {
+    let mut state = shared.state();
     while !state.closed {
         let (idle, pause) = (state.count == 0 || state.is_lost(), state.lease / LOOKS);
         if idle || left(state.until) > state.lease * 3 / 4 {
-            state = hold.wait(state, pause);
+            state = shared.wait(state, pause);
             continue;
         }
         let turn = state.turn;
         drop(state);
         let renewed = {
-            let mut keeper = keeper(kept);
+            let mut backend = backend(kept);
             // While this waited for the keeper, the owner may have given the lock back.
             let (count, now) = {
-                let state = hold.state();
+                let state = shared.state();
                 (state.count, state.turn)
             };
             (count > 0 && now == turn).then(|| {
-                let renewed = keeper.keep(lease, count);
-                renewed.map(|until| hold.renewed(until))
+                let renewed = backend.keep(lease, count);
+                renewed.map(|until| shared.renewed(until))
             })
         };
-        state = hold.state();
+        state = shared.state();
         if matches!(renewed, Some(Err(_))) {
             // It is tried again, and lost by the clock if it never works.
-            state = hold.wait(state, PAUSE.min(pause));
+            state = shared.wait(state, PAUSE.min(pause));
         }
     }
 }
 
 /// Tells of each loss once, until the handle is gone.
-fn watch(hold: &Hold, pause: Duration, mut tell: Box<dyn FnMut() + Send>) {
-    let (mut told, mut state) = (0, hold.state());
+fn watch(shared: &Shared, pause: Duration, mut tell: Box<dyn FnMut() + Send>) {
+    let (mut told, mut state) = (0, shared.state());
     while !state.closed {
         if state.count > 0 && state.is_lost() && told != state.turn {
             (told, state.lost) = (state.turn, true);
             drop(state);
             tell();
-            state = hold.state();
+            state = shared.state();
             continue;
         }
         let held = state.count > 0 && !state.is_lost();
         let limit = if held { left(state.until).min(pause) } else { pause };
-        state = hold.wait(state, limit);
+        state = shared.wait(state, limit);
     }
 }

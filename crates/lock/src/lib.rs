@@ -49,6 +49,9 @@ pub use client::Options;
 pub use error::Error;
 pub use handle::{Handle, Settings};
 
+/// The earlier name of [`Backend`].
+pub use self::Backend as Keeper;
+
 use std::time::{Duration, Instant};
 
 /// A lock as one owner sees it. Who owns this value is the owner: it may acquire again what it has, and
@@ -81,7 +84,7 @@ pub trait Lock: Send {
 
 /// What a kind of server knows of one lock and one owner. [`Handle`] makes a [`Lock`] of it: it counts
 /// acquisitions and the lease, renews, and tells of a loss.
-pub trait Keeper: Send + Sized + 'static {
+pub trait Backend: Send + Sized + 'static {
     /// Takes the lock for the first time, and waits for it until `deadline`. What is left of an earlier
     /// attempt of the same owner is its own.
     fn take(&mut self, lease: Duration, deadline: Instant) -> Result<Option<Grant>, Error>;

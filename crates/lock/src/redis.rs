@@ -15,7 +15,7 @@
 //! or a replica that took over before it had them, gives the lock away while it is held. Its clock decides
 //! when a lease is over.
 
-use crate::{Error, Grant, Keeper, end, owner};
+use crate::{Error, Grant, Backend, end, owner};
 use client::{Channel, Client, Command, Options, Value};
 use std::time::{Duration, Instant};
 
@@ -23,7 +23,7 @@ use std::time::{Duration, Instant};
 #[derive(Debug)]
 pub struct Redis {
     key: Key,
-    bell: Bell,
+    releases: ReleaseChannel,
 }
 
 impl Redis {
@@ -33,12 +33,12 @@ impl Redis {
     ///
     /// If the options have no endpoint.
     pub fn new(options: &Options, name: &str) -> Redis {
-        let (key, bell) = (Key::new(options, name, &owner()), Bell::new(options, name));
-        Redis { key, bell }
+        let (key, releases) = (Key::new(options, name, &owner()), ReleaseChannel::new(options, name));
+        Redis { key, releases }
     }
 }
 
-impl Keeper for Redis {
+impl Backend for Redis {
     fn take(&mut self, lease: Duration, deadline: Instant) -> Result<Option<Grant>, Error> {
         loop {
             let asked = Instant::now();
@@ -52,7 +52,7 @@ impl Keeper for Redis {
             }
             // What ends by itself is not published.
             let expires = if let Found::Taken { left } = found { left } else { lease };
-            self.bell.wait(left.min(expires))?;
+            self.releases.wait(left.min(expires))?;
         }
     }
 
@@ -132,8 +132,8 @@ impl Key {
 
     /// Deletes the key. `false`: it was not this owner's.
     pub fn leave(&mut self) -> Result<bool, Error> {
-        let bell = bell(&self.name);
-        let words = ["EVAL", LEAVE, "1", &self.name, &self.owner, &bell].map(str::to_owned);
+        let releases = releases(&self.name);
+        let words = ["EVAL", LEAVE, "1", &self.name, &self.owner, &releases].map(str::to_owned);
         match self.client.call(&Command::write(words.clone())) {
             // If it was deleted then, it was this owner's; whether it was is all that can't be told.
             Err(client::Error::Unknown { .. }) => {
@@ -146,13 +146,13 @@ impl Key {
 }
 
 /// Where a release is published.
-fn bell(name: &str) -> String {
+fn releases(name: &str) -> String {
     format!("{name}:free")
 }
 
 /// Hears of releases.
 #[derive(Debug)]
-pub(crate) struct Bell {
+pub(crate) struct ReleaseChannel {
     options: Options,
     channel: String,
     open: Option<Channel>,
@@ -165,9 +165,9 @@ const POLL: Duration = Duration::from_millis(50);
 /// How often a subscriber does, because the owner may not be allowed to publish.
 const LISTEN_MAX: Duration = Duration::from_secs(1);
 
-impl Bell {
-    pub fn new(options: &Options, name: &str) -> Bell {
-        Bell { options: options.clone(), channel: bell(name), open: None, is_denied: false }
+impl ReleaseChannel {
+    pub fn new(options: &Options, name: &str) -> ReleaseChannel {
+        ReleaseChannel { options: options.clone(), channel: releases(name), open: None, is_denied: false }
     }
 
     /// Waits for a release, no longer than `limit`. The first call returns at once: what was released

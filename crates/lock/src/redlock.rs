@@ -8,8 +8,8 @@
 //! counts who said yes never gets most of them. This one sees that the key is its own there already. It is
 //! the cluster's lock then, and [`Redis`](crate::redis::Redis) has it with one request instead of several.
 
-use crate::redis::{Bell, Found, Key};
-use crate::{Error, Grant, Keeper, end, owner};
+use crate::redis::{ReleaseChannel, Found, Key};
+use crate::{Error, Grant, Backend, end, owner};
 use client::Options;
 use std::hash::{BuildHasher, RandomState};
 use std::thread;
@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 pub struct Redlock {
     keys: Vec<Key>,
     /// Where releases are heard of: any will do, since they are published on all.
-    bells: Vec<Bell>,
+    bells: Vec<ReleaseChannel>,
     /// Whether the servers turned out to have the same keys.
     together: bool,
 }
@@ -58,7 +58,7 @@ impl Redlock {
         };
         let (servers, owner): (Vec<_>, _) = (servers.iter().map(hurried).collect(), owner());
         let keys = servers.iter().map(|options| Key::new(options, name, &owner)).collect();
-        let bells = servers.iter().map(|options| Bell::new(options, name)).collect();
+        let bells = servers.iter().map(|options| ReleaseChannel::new(options, name)).collect();
         Redlock { keys, bells, together: false }
     }
 
@@ -105,7 +105,7 @@ impl Redlock {
     }
 }
 
-impl Keeper for Redlock {
+impl Backend for Redlock {
     fn take(&mut self, lease: Duration, deadline: Instant) -> Result<Option<Grant>, Error> {
         loop {
             if let Some(grant) = self.attempt(lease)? {

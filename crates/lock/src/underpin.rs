@@ -1,7 +1,7 @@
 //! A lock of an Underpin cluster: it stands on a majority of its disks, has a line, and a fence that the
 //! cluster checks itself (`LOCK.FENCED name fence SET …`).
 
-use crate::{Error, Grant, Keeper};
+use crate::{Error, Grant, Backend};
 use client::{Claim, Options};
 use std::time::{Duration, Instant};
 
@@ -35,7 +35,7 @@ impl Underpin {
     }
 }
 
-impl Keeper for Underpin {
+impl Backend for Underpin {
     fn take(&mut self, lease: Duration, deadline: Instant) -> Result<Option<Grant>, Error> {
         let wait = deadline.saturating_duration_since(Instant::now());
         let grant = self.claim(lease).acquire(wait)?;

@@ -14,7 +14,7 @@
 //! A lost connection loses nothing yet. The keeper comes back to its session, on another server if need be,
 //! and only if that has ended is the lock lost.
 
-use crate::{Error, Grant, Keeper, end, owner};
+use crate::{Error, Grant, Backend, end, owner};
 use client::tree::{Acl, Mode, TreeClient, TreeError, code};
 use std::time::{Duration, Instant};
 
@@ -204,7 +204,7 @@ impl From<TreeError> for Failed {
     }
 }
 
-impl Keeper for ZooKeeper {
+impl Backend for ZooKeeper {
     fn take(&mut self, lease: Duration, deadline: Instant) -> Result<Option<Grant>, Error> {
         loop {
             match self.attempt(lease, deadline) {

@@ -37,7 +37,7 @@ pub fn run(args: &Args) -> Done {
     let answer = ask(&address, path, args.connect.timeout()).map_err(|why| {
         Failed::new(Exit::Unavailable, format!("{address} does not answer: {why}"))
     })?;
-    match judge(&answer) {
+    match check_answer(&answer) {
         Ok(()) => put(good),
         Err(why) => Err(Failed::new(Exit::Unavailable, format!("not {good}: {why}"))),
     }
@@ -101,7 +101,7 @@ fn ask(address: &Address, path: &str, timeout: Duration) -> Result<String, Strin
 }
 
 /// What an answer says; why not, if the node is not well.
-fn judge(answer: &str) -> Result<(), String> {
+fn check_answer(answer: &str) -> Result<(), String> {
     let (head, body) = answer.split_once("\r\n\r\n").unwrap_or((answer, ""));
     let status = head.lines().next().unwrap_or_default();
     if status.split(' ').nth(1) == Some("200") {
@@ -121,13 +121,13 @@ mod tests {
 
     #[test]
     fn the_first_reason_is_told() {
-        assert_eq!(judge("HTTP/1.1 200 OK\r\n\r\nok\n"), Ok(()));
+        assert_eq!(check_answer("HTTP/1.1 200 OK\r\n\r\nok\n"), Ok(()));
         let bad = "HTTP/1.1 503 Service Unavailable\r\n\r\n[+] n1 answers\n[-] n1 shard s1 (meta): no \
                    leader is known\n[-] n1 shard s2 (kv): no leader is known\nreadyz failed\n";
         let why = "n1 shard s1 (meta): no leader is known (and 1 more)";
-        assert_eq!(judge(bad), Err(why.to_owned()));
+        assert_eq!(check_answer(bad), Err(why.to_owned()));
         assert_eq!(
-            judge("HTTP/1.1 404 Not Found\r\n\r\n"),
+            check_answer("HTTP/1.1 404 Not Found\r\n\r\n"),
             Err("it answered `HTTP/1.1 404 Not Found`".into())
         );
     }

@@ -7,7 +7,7 @@ use crate::report::{Exit, Failed};
 use crate::services::{self, Access, Running, Sockets, Threads};
 use crate::sizing::{Sharing, Sizes};
 use crate::tls;
-use crate::users::{self, keeper, keeper::Keeper};
+use crate::users::{self, sync, sync::UserSync};
 use api::trace::Span;
 use base::time::MILLISECOND;
 use bytes::Bytes;
@@ -94,7 +94,7 @@ pub struct Local {
     /// The node.
     pub server: Arc<Server>,
     _services: Running,
-    _keeper: Keeper,
+    _user_sync: UserSync,
 }
 
 /// Starts it.
@@ -190,7 +190,7 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
     let server = runtime::start(options, gateways)
         .map_err(|error| Failed::new(Exit::No, error.to_string()))?;
     let server = Arc::new(server);
-    let keeper = keeper::start(&book, &server.cluster(), audit)
+    let user_sync = sync::start(&book, &server.cluster(), audit)
         .map_err(|error| Failed::new(Exit::No, format!("starting a thread: {error}")))?;
     let services = Running::start(services::Start {
         server: &server,
@@ -206,7 +206,7 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
         connections_max: service_connections_max,
         keepalive_s: keepalive.as_secs(),
     })?;
-    Ok(Local { server, _services: services, _keeper: keeper })
+    Ok(Local { server, _services: services, _user_sync: user_sync })
 }
 
 fn bind(listeners: BTreeMap<&'static str, Bind>) -> Result<Sockets, Failed> {

@@ -23,7 +23,7 @@ use axum::routing::get;
 use base::Bytes;
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
-use wire::resp::Value as Said;
+use wire::resp::Value as RespValue;
 
 /// Settings that are numbers, and those that are there or not.
 const NUMBERS: [&str; 5] = ["copies", "read", "write", "shards", "split"];
@@ -113,10 +113,10 @@ fn creation(name: &str, asked: &Value) -> Result<Words, String> {
 }
 
 /// The answer to one command; what Redis' clients are told of as an error is one here.
-async fn one(site: &Site, client: Client, login: &Login, command: Words) -> Result<Said, Response> {
+async fn one(site: &Site, client: Client, login: &Login, command: Words) -> Result<RespValue, Response> {
     let answers = ask(site, &site.nodes[0], client, login, &[command]).await;
     match answers.map_err(IntoResponse::into_response)?.remove(0) {
-        Said::Error(why) => {
+        RespValue::Error(why) => {
             let code = match why.split(' ').next().unwrap_or_default() {
                 "NOPERM" => StatusCode::FORBIDDEN,
                 "TRYAGAIN" | "CLUSTERDOWN" => StatusCode::SERVICE_UNAVAILABLE,
@@ -134,13 +134,13 @@ async fn one(site: &Site, client: Client, login: &Login, command: Words) -> Resu
 async fn all(site: &Site, client: Client, login: &Login) -> Result<Vec<Value>, Response> {
     let listed = one(site, client, login, words(["UNDERPIN.BUCKET", "LIST"])).await?;
     Ok(match listed {
-        Said::Array(buckets) => buckets.iter().map(object).collect(),
+        RespValue::Array(buckets) => buckets.iter().map(object).collect(),
         _ => Vec::new(),
     })
 }
 
 /// Names and values in turn, as an object.
-fn object(listed: &Said) -> Value {
+fn object(listed: &RespValue) -> Value {
     let listed = json_of(listed);
     let pairs = listed.as_array().map_or(&[][..], Vec::as_slice).chunks_exact(2);
     let pairs =

@@ -47,7 +47,7 @@ async fn command(State(site): State<Arc<Site>>, Path(asked): Path<String>) -> Re
         None => (&*asked, Err(format!("Unknown command: {asked}"))),
         // It asks whether the process is there, which this answers by itself.
         Some(("ruok", _)) => ("ruok", Ok(Map::new())),
-        Some((name, _)) => (*name, facts(&site).await.and_then(|facts| judge(name, &facts))),
+        Some((name, _)) => (*name, facts(&site).await.and_then(|facts| report(name, &facts))),
     };
     let error = told.as_ref().err().map_or(Value::Null, |error| json!(error));
     let mut object = told.unwrap_or_default();
@@ -76,7 +76,7 @@ async fn facts(site: &Site) -> Result<Facts, String> {
 const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving requests";
 
 /// Numbers are for everybody; who is connected and what is there only where all four letter words are.
-fn judge(name: &str, facts: &Facts) -> Result<Map<String, Value>, String> {
+fn report(name: &str, facts: &Facts) -> Result<Map<String, Value>, String> {
     let names = ["connections", "dump", "stats", "watches", "watches_by_path"].contains(&name);
     if !facts.serving && name != "environment" {
         return Err(NOT_SERVING.to_owned());

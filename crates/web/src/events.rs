@@ -2,7 +2,7 @@
 
 use crate::Site;
 use crate::redis::Words;
-use crate::talk::Talk;
+use crate::exchange::Exchange;
 use crate::watch::{ask_while_allowed, json_of};
 use api::watch::{Seen, Watch};
 use axum::body::HttpBody;
@@ -15,7 +15,7 @@ use std::task::{Context, Poll};
 
 type Asked = Pin<Box<dyn Future<Output = Option<Seen>> + Send>>;
 /// Who watches, and the command that it must still be allowed whenever there is something to tell.
-pub(crate) type Watcher = (Talk, Words);
+pub(crate) type Watcher = (Exchange, Words);
 
 /// Asks again and again; ends when no node answers, and the client comes again.
 pub(crate) struct Events {

@@ -70,7 +70,7 @@ async fn look_at(cluster: &Cluster) -> Vec<Check> {
     let status = cluster.status(ANSWER_MAX).await;
     let mut checks = vec![answers(cluster.node(), status.is_some())];
     if let Some(status) = status {
-        checks.extend(judge(&status, &cluster.links()));
+        checks.extend(checks_of(&status, &cluster.links()));
     }
     checks
 }
@@ -82,7 +82,7 @@ fn answers(node: impl std::fmt::Display, does: bool) -> Check {
     }
 }
 
-fn judge(status: &Status, links: &[LinkStatus]) -> Vec<Check> {
+fn checks_of(status: &Status, links: &[LinkStatus]) -> Vec<Check> {
     let node = status.node;
     let mut checks: Vec<Check> = status
         .shards
@@ -173,34 +173,34 @@ mod tests {
 
     #[test]
     fn a_node_with_a_leader_for_each_shard_is_ready() {
-        assert_eq!(bad(&judge(&status(), &[])), 0);
+        assert_eq!(bad(&checks_of(&status(), &[])), 0);
     }
 
     #[test]
     fn without_a_leader_or_far_behind_it_is_not() {
         let mut status = status();
         status.shards[0].leader = None;
-        assert_eq!(bad(&judge(&status, &[])), 1);
+        assert_eq!(bad(&checks_of(&status, &[])), 1);
         status.shards[0].leader = Some(NodeId(1));
         status.shards[0].commit = Index(APPLY_LAG_MAX + 1);
-        assert_eq!(bad(&judge(&status, &[])), 1);
+        assert_eq!(bad(&checks_of(&status, &[])), 1);
     }
 
     #[test]
     fn a_node_that_is_behind_its_leader_is_not_ready() {
         let mut status = status();
         status.shards[0].has_caught_up = false;
-        assert_eq!(bad(&judge(&status, &[])), 1);
+        assert_eq!(bad(&checks_of(&status, &[])), 1);
         status.shards[0].has_caught_up = true;
         status.shards[0].leader_commit = Index(5_412);
-        assert_eq!(bad(&judge(&status, &[])), 1);
+        assert_eq!(bad(&checks_of(&status, &[])), 1);
     }
 
     #[test]
     fn a_shard_that_elects_its_first_leader_leaves_the_node_ready() {
         let mut status = status();
         status.shards.push(ShardStatus { is_forming: true, ..ShardStatus::default() });
-        assert_eq!(bad(&judge(&status, &[])), 0);
+        assert_eq!(bad(&checks_of(&status, &[])), 0);
     }
 
     #[test]
@@ -215,7 +215,7 @@ mod tests {
             tls: false,
             trouble: "connecting: refused".into(),
         };
-        let checks = judge(&status, &[link]);
+        let checks = checks_of(&status, &[link]);
         assert_eq!(bad(&checks), 0);
         assert_eq!(checks.iter().filter(|check| matches!(check, Check::Poor(_))).count(), 2);
     }

@@ -16,7 +16,7 @@
 
 use crate::password::{self, Login};
 use crate::redis::{Unanswered, words};
-use crate::talk::Talk;
+use crate::exchange::Exchange;
 use crate::{Client, Site};
 use api::snowflake::ulid;
 use api::{Call, Consistency, IDS_MAX, Reply};
@@ -143,7 +143,7 @@ async fn new(
 ) -> Result<Vec<u64>, Refused> {
     if !site.ids_open.load(Ordering::Acquire) {
         let login = password::admit(site, headers).unwrap_or(Login::Guest);
-        let allowed = Talk::new(site, client, &login).rehearse(site, words(["ID.NEXT", namespace]));
+        let allowed = Exchange::new(site, client, &login).rehearse(site, words(["ID.NEXT", namespace]));
         allowed.await.map_err(|Unanswered(code, why)| Refused(code, why))?;
     }
     let name = Bytes::copy_from_slice(namespace.as_bytes());

@@ -32,7 +32,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use wire::resp::Value as Said;
+use wire::resp::Value as RespValue;
 
 /// The header that says what was read.
 const TOKEN: &str = "x-garage-causality-token";
@@ -95,24 +95,24 @@ fn wrong(text: &str) -> Unanswered {
 type Asker<'a> = (&'a Site, Client, &'a Login);
 
 /// Carries out commands in a bucket; one answer for each.
-async fn talk(
+async fn run_commands(
     (site, client, login): Asker<'_>,
     bucket: &Bucket,
     commands: Vec<Vec<Bytes>>,
-) -> Result<Vec<Said>, Response> {
+) -> Result<Vec<RespValue>, Response> {
     let (opening, bucket) = (bucket.opening(), &bucket.name);
     let first = opening.len();
     let all: Vec<Vec<Bytes>> = opening.into_iter().chain(commands).collect();
     let answers = ask(site, &site.nodes[0], client, login, &all).await;
     let mut answers = answers.map_err(IntoResponse::into_response)?;
-    if let Said::Error(_) = answers[0] {
+    if let RespValue::Error(_) = answers[0] {
         let text =
             format!("{bucket}: there is no such bucket; `underpin bucket create` makes one\n");
         return Err((StatusCode::NOT_FOUND, text).into_response());
     }
     match answers
         .iter()
-        .find_map(|answer| if let Said::Error(text) = answer { Some(text) } else { None })
+        .find_map(|answer| if let RespValue::Error(text) = answer { Some(text) } else { None })
     {
         None => Ok(answers.split_off(first)),
         Some(text) if text.starts_with("UNKNOWN") => {
@@ -136,7 +136,7 @@ struct Item {
 }
 
 async fn look(asker: Asker<'_>, bucket: &Bucket, key: &Bytes) -> Result<Option<Item>, Response> {
-    let answers = talk(asker, bucket, vec![versions(key)]).await?;
+    let answers = run_commands(asker, bucket, vec![versions(key)]).await?;
     Ok(answers.into_iter().next().and_then(Item::of))
 }
 
@@ -174,15 +174,15 @@ async fn read_item(
 
 impl Item {
     /// What UNDERPIN.VERSIONS answers; nothing if nobody has ever written it.
-    fn of(answer: Said) -> Option<Item> {
-        let Said::Array(parts) = answer else { return None };
-        let bytes = |said: &Said| match said {
-            Said::Bulk(bytes) => Some(bytes.clone()),
+    fn of(answer: RespValue) -> Option<Item> {
+        let RespValue::Array(parts) = answer else { return None };
+        let bytes = |said: &RespValue| match said {
+            RespValue::Bulk(bytes) => Some(bytes.clone()),
             _ => None,
         };
         let token = parts.first().and_then(bytes).unwrap_or_default();
         let values = match parts.get(1) {
-            Some(Said::Array(values)) => values.iter().filter_map(bytes).collect(),
+            Some(RespValue::Array(values)) => values.iter().filter_map(bytes).collect(),
             _ => Vec::new(),
         };
         Some(Item { token: String::from_utf8_lossy(&token).into_owned(), values })
@@ -242,7 +242,7 @@ async fn insert_item(
         (StatusCode::PAYLOAD_TOO_LARGE, format!("the body: {error}\n")).into_response()
     })?;
     let command = put(key, Some(value), token_of(&headers).unwrap_or_default());
-    talk((&site, client, &login), &bucket, vec![command]).await?;
+    run_commands((&site, client, &login), &bucket, vec![command]).await?;
     Ok(StatusCode::OK.into_response())
 }
 
@@ -259,7 +259,7 @@ async fn delete_item(
                  with the delete";
         return Err(wrong(text).into_response());
     };
-    talk((&site, client, &login), &bucket, vec![put(key, None, token)]).await?;
+    run_commands((&site, client, &login), &bucket, vec![put(key, None, token)]).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 

@@ -45,7 +45,7 @@ mod process;
 mod redis;
 pub mod serve;
 mod status;
-mod talk;
+mod exchange;
 mod traced;
 mod tree;
 mod watch;

@@ -10,7 +10,7 @@
 //! declared to be JSON, for which a browser asks first whether it may, and no answer ever says so; and if
 //! they name the page that they come from, it is one of this server.
 
-use crate::talk::Talk;
+use crate::exchange::Exchange;
 use crate::{Client, Site, arrival};
 use axum::extract::Request;
 use axum::http::{HeaderMap, StatusCode, header};
@@ -91,11 +91,11 @@ impl Login {
 fn check(own: Option<&Bytes>, users: bool, headers: &HeaderMap) -> Result<Login, Denied> {
     let (default, name) = (Bytes::from_static(DEFAULT), arrival::certified(headers));
     let nobody = own.is_none().then_some(Login::Nobody);
-    let (user, password) = match said(headers) {
+    let (user, password) = match credentials(headers) {
         None => return name.map(Login::Certificate).or(nobody).ok_or(Denied),
-        Some((_, said)) if own.is_some_and(|own| same(&said, own)) => (default, said),
+        Some((_, credentials)) if own.is_some_and(|own| same(&credentials, own)) => (default, credentials),
         Some(_) if !users => return nobody.ok_or(Denied),
-        Some((Some(user), said)) => (if user.is_empty() { default } else { user }, said),
+        Some((Some(user), credentials)) => (if user.is_empty() { default } else { user }, credentials),
         Some((None, token)) => parted(&token).unwrap_or((default, token)),
     };
     Ok(Login::Password { user, password, certified: name.is_some() })
@@ -108,9 +108,9 @@ fn parted(pair: &Bytes) -> Option<(Bytes, Bytes)> {
 }
 
 /// The user, if one is named, and the password that a request says.
-fn said(headers: &HeaderMap) -> Option<(Option<Bytes>, Bytes)> {
-    let said = headers.get(header::AUTHORIZATION)?.to_str().ok()?;
-    match said.split_once(' ')? {
+fn credentials(headers: &HeaderMap) -> Option<(Option<Bytes>, Bytes)> {
+    let credentials = headers.get(header::AUTHORIZATION)?.to_str().ok()?;
+    match credentials.split_once(' ')? {
         (kind, token) if kind.eq_ignore_ascii_case("bearer") => {
             Some((None, Bytes::copy_from_slice(token.as_bytes())))
         }
@@ -159,7 +159,7 @@ impl IntoResponse for Barred {
     }
 }
 
-/// Who a request for stored data says that it is. That is yet to be judged, by [`permit`] or in a [`Talk`].
+/// Who a request for stored data says that it is. That is yet to be judged, by [`permit`] or in a [`Exchange`].
 pub(crate) fn admit(site: &Site, headers: &HeaderMap) -> Result<Login, Barred> {
     let login =
         check(site.password.as_ref(), site.has_users, headers).map_err(|Denied| Barred::Unknown)?;
@@ -178,7 +178,7 @@ pub(crate) async fn permit(
     login: &Login,
     command: Vec<Bytes>,
 ) -> Result<(), Response> {
-    Talk::new(site, client, login)
+    Exchange::new(site, client, login)
         .rehearse(site, command)
         .await
         .map_err(IntoResponse::into_response)
@@ -186,8 +186,8 @@ pub(crate) async fn permit(
 
 /// Lets a request pass that no foreign page can have a browser make.
 pub(crate) fn own_page(headers: &HeaderMap) -> Result<(), Barred> {
-    let said = |name: header::HeaderName| headers.get(name).and_then(|value| value.to_str().ok());
-    let kind = said(header::CONTENT_TYPE).unwrap_or_default();
+    let credentials = |name: header::HeaderName| headers.get(name).and_then(|value| value.to_str().ok());
+    let kind = credentials(header::CONTENT_TYPE).unwrap_or_default();
     if kind.split(';').next().is_none_or(|kind| kind.trim() != "application/json") {
         return Err(Barred::Kind(kind.to_owned()));
     }
@@ -227,7 +227,7 @@ fn same(a: &[u8], b: &[u8]) -> bool {
 mod tests {
     use super::*;
 
-    fn said(value: &str) -> HeaderMap {
+    fn credentials(value: &str) -> HeaderMap {
         let mut headers = HeaderMap::new();
         headers.insert(header::AUTHORIZATION, value.parse().unwrap());
         headers
@@ -255,17 +255,17 @@ mod tests {
     #[test]
     fn only_the_password_opens_and_no_password_needs_none() {
         let password = Bytes::from_static(b"a:secret");
-        let basic = |pair: &str| said(&format!("Basic {}", base::base64::encode(pair.as_bytes())));
+        let basic = |pair: &str| credentials(&format!("Basic {}", base::base64::encode(pair.as_bytes())));
         let login = |headers: &HeaderMap, users| {
             let login = check(Some(&password), users, headers).ok()?.words()?;
             Some([&login[1][..], b"/", &login[2]].concat())
         };
         let default = Some(b"default/a:secret".to_vec());
-        for right in [said("Bearer a:secret"), basic("any:a:secret")] {
+        for right in [credentials("Bearer a:secret"), basic("any:a:secret")] {
             assert_eq!(login(&right, false), default);
             assert_eq!(login(&right, true), default);
         }
-        for wrong in [said("Bearer secret"), said("Bearer"), said("Basic !"), basic("a:secret")] {
+        for wrong in [credentials("Bearer secret"), credentials("Bearer"), credentials("Basic !"), basic("a:secret")] {
             assert_eq!(login(&wrong, false), None, "{wrong:?}");
         }
         assert_eq!(login(&basic("a:secret"), true), Some(b"a/secret".to_vec()), "a user's own");

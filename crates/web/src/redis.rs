@@ -21,12 +21,12 @@
 //!   Bearer PASSWORD`), 403 and 415 for requests of foreign web pages (see `password`), 503 if it was not
 //!   done, 504 if that can't be told.
 //!
-//! The words go through the gateway of Redis' clients ([`runtime::Cluster::talk`]), so every command is
+//! The words go through the gateway of Redis' clients ([`runtime::Cluster::exchange`]), so every command is
 //! there, with the same meaning, errors and bounds. What needs a connection that stays (`SUBSCRIBE`,
 //! `MONITOR`) has no use here.
 
 use crate::password::Login;
-use crate::talk::Talk;
+use crate::exchange::Exchange;
 use crate::watch::text_or_base64;
 use crate::{Client, Site, password};
 use axum::Router;
@@ -40,7 +40,7 @@ use runtime::Cluster;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use wire::resp::Value as Said;
+use wire::resp::Value as RespValue;
 
 /// Bytes of a request's body: a value as large as any may be, in base64, and some more.
 pub(crate) const BODY_BYTES_MAX: usize = 8 << 20;
@@ -68,24 +68,24 @@ async fn redis(
     let (login, asked) = read(&site, &headers, body).await?;
     let wrong = |text: String| (StatusCode::BAD_REQUEST, text + "\n").into_response();
     let (mut commands, list) = commands(&asked).map_err(wrong)?;
-    let mut talk = Talk::new(&site, client, &login);
+    let mut exchange = Exchange::new(&site, client, &login);
     for (name, command) in [(CONSISTENCY, "UNDERPIN.CONSISTENCY"), (TOKEN, "UNDERPIN.TOKEN")] {
         if let Some(value) = headers.get(name) {
             let said =
                 value.as_bytes().split(u8::is_ascii_whitespace).filter(|word| !word.is_empty());
             let all = [command.as_bytes()].into_iter().chain(said);
-            talk.first(format!("the header {name}"), all.map(Bytes::copy_from_slice).collect());
+            exchange.first(format!("the header {name}"), all.map(Bytes::copy_from_slice).collect());
         }
     }
     if let Some(db) = query.get("db").filter(|db| *db != "0") {
-        talk.first(format!("db={db} can't be selected"), words(["SELECT", db]));
+        exchange.first(format!("db={db} can't be selected"), words(["SELECT", db]));
     }
     commands.push(words(["UNDERPIN.TOKEN"]));
-    let answers = talk.ask(&site.nodes[0], &commands).await;
+    let answers = exchange.ask(&site.nodes[0], &commands).await;
     let mut answers = answers.map_err(IntoResponse::into_response)?;
     let token = answers.pop();
-    let answer = |said: &Said| match said {
-        Said::Error(_) => json_of(said),
+    let answer = |said: &RespValue| match said {
+        RespValue::Error(_) => json_of(said),
         said => json!({ "answer": json_of(said) }),
     };
     let told = match (list, &answers[..]) {
@@ -93,7 +93,7 @@ async fn redis(
         _ => answers.iter().map(answer).collect(),
     };
     let mut response = json_response(&told);
-    if let Some(Said::Bulk(token)) = token
+    if let Some(RespValue::Bulk(token)) = token
         && let Ok(token) = HeaderValue::from_bytes(&token)
     {
         response.headers_mut().insert(TOKEN, token);
@@ -214,24 +214,24 @@ pub(crate) async fn ask(
     client: Client,
     login: &Login,
     commands: &[Words],
-) -> Result<Vec<Said>, Unanswered> {
-    Talk::new(site, client, login).ask(node, commands).await
+) -> Result<Vec<RespValue>, Unanswered> {
+    Exchange::new(site, client, login).ask(node, commands).await
 }
 
 /// An answer as JSON.
-pub(crate) fn json_of(said: &Said) -> Value {
+pub(crate) fn json_of(said: &RespValue) -> Value {
     match said {
-        Said::Null => Value::Null,
-        Said::Bulk(bytes) => text_or_base64(bytes),
-        Said::Simple(text) | Said::Decimal(text) => json!(text),
-        Said::Integer(number) if number.unsigned_abs() < 1 << 53 => json!(number),
-        Said::Integer(number) => json!(number.to_string()),
-        Said::Boolean(truth) => json!(truth),
-        Said::Array(items) => items.iter().map(json_of).collect(),
-        Said::Map(pairs) => {
+        RespValue::Null => Value::Null,
+        RespValue::Bulk(bytes) => text_or_base64(bytes),
+        RespValue::Simple(text) | RespValue::Decimal(text) => json!(text),
+        RespValue::Integer(number) if number.unsigned_abs() < 1 << 53 => json!(number),
+        RespValue::Integer(number) => json!(number.to_string()),
+        RespValue::Boolean(truth) => json!(truth),
+        RespValue::Array(items) => items.iter().map(json_of).collect(),
+        RespValue::Map(pairs) => {
             pairs.iter().flat_map(|(key, value)| [key, value]).map(json_of).collect()
         }
-        Said::Error(text) => json!({ "error": text }),
+        RespValue::Error(text) => json!({ "error": text }),
     }
 }
 
@@ -262,12 +262,12 @@ mod tests {
 
     #[test]
     fn numbers_that_would_be_rounded_are_texts() {
-        let list = Said::Array(vec![
-            Said::Integer((1 << 53) - 1),
-            Said::Integer(1 << 53),
-            Said::Integer(i64::MIN),
-            Said::Bulk(Bytes::from_static(b"\xff")),
-            Said::Error("ERR no".into()),
+        let list = RespValue::Array(vec![
+            RespValue::Integer((1 << 53) - 1),
+            RespValue::Integer(1 << 53),
+            RespValue::Integer(i64::MIN),
+            RespValue::Bulk(Bytes::from_static(b"\xff")),
+            RespValue::Error("ERR no".into()),
         ]);
         let expected = r#"[9007199254740991,"9007199254740992","-9223372036854775808",{"base64":"/w=="},{"error":"ERR no"}]"#;
         assert_eq!(json_of(&list).to_string(), expected);

@@ -69,7 +69,7 @@ async fn tree(
     // The login was right, so the tree's gateway may take our word for it.
     let visitor = Visitor { user: Some(login.user()), ..login.visitor(&site, client) };
     let heard =
-        site.nodes[0].traced(client.trace).exchange(GATEWAY, visitor, ask.said().into(), WITHIN).await;
+        site.nodes[0].traced(client.trace).exchange(GATEWAY, visitor, ask.encoded().into(), WITHIN).await;
     let heard = heard.map_err(|failure| Unanswered::from(failure).into_response())?;
     let told = ask.told(heard.concat().into()).map_err(|Malformed| {
         let text = "the tree is unavailable: this node cannot reach its leader; try again";
@@ -117,7 +117,7 @@ impl Ask {
     }
 
     /// All that a client says for it: that it wants a session, the request, and that it leaves.
-    fn said(&self) -> Vec<u8> {
+    fn encoded(&self) -> Vec<u8> {
         let mut out = Vec::new();
         let timeout_ms = WITHIN.as_millis() as i32;
         Connect::new(timeout_ms).write(&mut out);

@@ -18,7 +18,7 @@
 use crate::events::Watcher;
 use crate::password::{Barred, Denied, admit};
 use crate::redis::words;
-use crate::talk::Talk;
+use crate::exchange::Exchange;
 use crate::{Client, Site};
 use api::watch::{KeyChange, Seen, Watch, Watched};
 use api::{Call, Consistency, Reply};
@@ -106,17 +106,17 @@ async fn watch(
     };
     let mut like_it = words(["UNDERPIN.WATCH", kind]);
     like_it.push(name.clone());
-    let mut talk = Talk::new(&site, client, &login);
+    let mut exchange = Exchange::new(&site, client, &login);
     if let Bucket(number @ 1..) = watch.bucket {
-        talk.first(format!("bucket={number}"), words(["SELECT", &number.to_string()]));
+        exchange.first(format!("bucket={number}"), words(["SELECT", &number.to_string()]));
     }
-    talk.clone().rehearse(&site, like_it.clone()).await.map_err(|refused| match refused.0 {
+    exchange.clone().rehearse(&site, like_it.clone()).await.map_err(|refused| match refused.0 {
         StatusCode::UNAUTHORIZED => Denied.into_response(),
         _ => refused.into_response(),
     })?;
     let said = |name: header::HeaderName| headers.get(name).and_then(|value| value.to_str().ok());
     if !said(header::ACCEPT).is_some_and(|kinds| kinds.contains("text/event-stream")) {
-        let seen = ask_while_allowed(&site, watch, (talk, like_it)).await?;
+        let seen = ask_while_allowed(&site, watch, (exchange, like_it)).await?;
         let kind = [(header::CONTENT_TYPE, "application/json")];
         return Ok((kind, format!("{}\n", json_of(&seen))).into_response());
     }
@@ -125,19 +125,19 @@ async fn watch(
     }
     watch.wait_ms = SILENCE_S * 1_000;
     let kinds = [(header::CONTENT_TYPE, "text/event-stream"), (header::CACHE_CONTROL, "no-store")];
-    Ok((kinds, Body::new(crate::events::Events::new(site, watch, (talk, like_it)))).into_response())
+    Ok((kinds, Body::new(crate::events::Events::new(site, watch, (exchange, like_it)))).into_response())
 }
 
 /// Waits for changes for as long as the watcher is allowed to see them.
 pub(crate) async fn ask_while_allowed(
     site: &Site,
     watch: Watch,
-    (talk, command): Watcher,
+    (exchange, command): Watcher,
 ) -> Result<Seen, Response> {
     let mut asked = std::pin::pin!(ask(site, watch));
     loop {
         let seen = tokio::time::timeout(RECHECK, &mut asked).await;
-        talk.clone().rehearse(site, command.clone()).await.map_err(IntoResponse::into_response)?;
+        exchange.clone().rehearse(site, command.clone()).await.map_err(IntoResponse::into_response)?;
         if let Ok(seen) = seen {
             return seen.map_err(IntoResponse::into_response);
         }

@@ -2,7 +2,7 @@
 
 use lock::redis::Redis as RedisLock;
 use lock::sql::{self, MariaDb, Postgres, Sql};
-use lock::{Keeper, Lock, Options, Settings};
+use lock::{Backend, Lock, Options, Settings};
 use std::time::Duration;
 use underpin_e2e::cluster::Servers;
 use underpin_e2e::database::{Database, Kind};
@@ -10,9 +10,9 @@ use underpin_e2e::redis::Redis;
 use underpin_e2e::{resp, wait};
 
 /// One owner waits in vain, and gets the lock once the other has released it.
-fn take_turns<K: Keeper>(keeper: impl Fn() -> K) {
+fn take_turns<K: Backend>(backend: impl Fn() -> K) {
     let settings = Settings { lease: Duration::from_secs(600), ..Settings::default() };
-    let [mut first, mut second] = [(); 2].map(|()| keeper().lock(settings.clone()));
+    let [mut first, mut second] = [(); 2].map(|()| backend().lock(settings.clone()));
     assert_eq!(first.acquire(wait::READY), Ok(true));
     assert_eq!(second.acquire(Duration::from_millis(200)), Ok(false));
     assert_eq!(first.release(), Ok(true));

@@ -6,7 +6,7 @@ use lock::redlock::Redlock;
 use lock::sql::{MariaDb, Postgres, Sql, Version};
 use lock::underpin::Underpin;
 use lock::zookeeper::ZooKeeper;
-use lock::{Error, Keeper, Lock, Options, Settings};
+use lock::{Error, Backend, Lock, Options, Settings};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::channel;
 use std::thread;
@@ -198,7 +198,7 @@ fn in_zookeeper() {
 }
 
 /// Readers are inside together, and no writer with them.
-fn readers_together<K: Keeper>(make: &Make, shared: &dyn Fn(&str) -> lock::Handle<K>) {
+fn readers_together<K: Backend>(make: &Make, shared: &dyn Fn(&str) -> lock::Handle<K>) {
     let (mut a, mut b, mut writer) = (shared("read"), shared("read"), make("read", held(LONG)));
     assert_eq!(
         (a.try_acquire(), b.try_acquire(), writer.try_acquire()),

@@ -30,7 +30,7 @@ pub use mariadb::MariaDb;
 pub use postgres::Postgres;
 pub use version::Version;
 
-use crate::{Error, Grant, Keeper, end, owner};
+use crate::{Error, Grant, Backend, end, owner};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -184,7 +184,7 @@ fn micros(lease: Duration) -> String {
     lease.as_micros().to_string()
 }
 
-impl<D: Database> Keeper for Sql<D> {
+impl<D: Database> Backend for Sql<D> {
     fn take(&mut self, lease: Duration, deadline: Instant) -> Result<Option<Grant>, Error> {
         if self.name.is_empty() || self.name.chars().count() > NAME_MAX {
             let length = self.name.chars().count();

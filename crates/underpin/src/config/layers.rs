@@ -356,7 +356,7 @@ impl Loaded {
     /// The listeners with TLS. Outside loopback they need the same protection as the plain ones.
     fn tls(&self, password: bool, problems: &mut Vec<Problem>) -> Option<Tls> {
         let names = ["tls.resp", "tls.zookeeper", "tls.http"];
-        let doors = names.map(|name| match self.values.get(name) {
+        let addresses = names.map(|name| match self.values.get(name) {
             Some((Value::Address(address), _)) => Some(address.clone()),
             _ => None,
         });
@@ -378,8 +378,8 @@ impl Loaded {
             ),
             (self.text("listen.http_open_to") == "anyone", "set `listen.http_open_to`"),
         ];
-        for ((name, door), (safe, help)) in names.iter().zip(&doors).zip(safe) {
-            if door.as_ref().is_some_and(|door| !door.is_loopback()) && !safe {
+        for ((name, address), (safe, help)) in names.iter().zip(&addresses).zip(safe) {
+            if address.as_ref().is_some_and(|address| !address.is_loopback()) && !safe {
                 let what = format!(
                     "`{name}` can be reached by other machines, and no authentication is \
                  configured"

@@ -30,7 +30,7 @@ pub use together::conflicts;
 pub use value::{Address, Value, bytes, quoted};
 
 /// A setting by `section.key=value`, as a file would have it: its full name and its value.
-pub fn wish(flag: &str) -> Result<(&'static str, Value), String> {
+pub fn parse_override(flag: &str) -> Result<(&'static str, Value), String> {
     let (name, text) = flag.split_once('=').ok_or("write SECTION.KEY=VALUE")?;
     let setting =
         name.trim().split_once('.').and_then(|(section, key)| settings::find(section, key));

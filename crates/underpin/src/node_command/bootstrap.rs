@@ -127,7 +127,7 @@ fn ask(config: &Config, options: &Options, endpoint: &str) -> Witness {
     let error = match Client::new(options).call(&Command::read(["UNDERPIN.STATUS", "JSON"])) {
         Ok(answer) => {
             let status = answer.text().and_then(|text| serde_json::from_str(text).ok());
-            return judge(&status.unwrap_or_default(), &config.cluster.to_string(), config.node.0);
+            return classify(&status.unwrap_or_default(), &config.cluster.to_string(), config.node.0);
         }
         Err(Error::NotDone { mut tried, .. }) => {
             tried.pop().map(|it| it.reason).unwrap_or_default()
@@ -139,7 +139,7 @@ fn ask(config: &Config, options: &Options, endpoint: &str) -> Witness {
 }
 
 /// What the status of a running node says about `node`.
-fn judge(status: &Value, cluster: &str, node: u64) -> Witness {
+fn classify(status: &Value, cluster: &str, node: u64) -> Witness {
     let Some(witness) = status["node"].as_u64().filter(|_| status["cluster"] == cluster) else {
         return Witness::Unsure("it belongs to another cluster".into());
     };

@@ -6,7 +6,7 @@
 
 use super::token::Token;
 use crate::cli::Done;
-use crate::config::{Address, Loaded, Sources, Value, quoted, template, wish};
+use crate::config::{Address, Loaded, Sources, Value, quoted, template, parse_override};
 use crate::format::{draw_incarnation, format_joining};
 use crate::init::{SECRET, write};
 use crate::report::{Exit, Failed, put};
@@ -50,11 +50,11 @@ pub fn run(args: &Args) -> Done {
         Some("-") => stdin()?,
         token => token.unwrap_or_default().to_owned(),
     })?;
-    let wishes = args.set.iter().map(|flag| wish(flag).map_err(|why| (flag, why)));
-    let wishes = wishes
+    let overrides = args.set.iter().map(|flag| parse_override(flag).map_err(|why| (flag, why)));
+    let overrides = overrides
         .collect::<Result<Vec<_>, _>>()
         .map_err(|(flag, why)| Failed::new(Exit::Usage, format!("--set {flag}: {why}")))?;
-    let tls = tls(args.certificate.as_deref(), &token, &wishes)?;
+    let tls = tls(args.certificate.as_deref(), &token, &overrides)?;
     for name in [CONFIG, SECRET, "data"] {
         let path = args.dir.join(name);
         if path.exists() {
@@ -78,7 +78,7 @@ pub fn run(args: &Args) -> Done {
         Some(host) => host.clone(),
         None => way_to(peers.values().next())?,
     };
-    let ports = Ports::free(&host, token.password.is_some(), &wishes)?;
+    let ports = Ports::free(&host, token.password.is_some(), &overrides)?;
     let incarnation = draw_incarnation()?;
     let command =
         ["UNDERPIN.NODE".into(), "JOIN".into(), incarnation.to_string(), ports.peer.to_string()];
@@ -87,7 +87,7 @@ pub fn run(args: &Args) -> Done {
         Failed::new(Exit::No, format!("the cluster answered {answer:?} instead of a number"))
     })?;
     let mut set = tls;
-    set.extend(settings(node, &token, peers, &ports, &wishes));
+    set.extend(settings(node, &token, peers, &ports, &overrides));
     let made =
         make(&args.dir, &token, &set).and_then(|config| format_joining(&config, incarnation));
     made.map_err(|failed| {
@@ -103,11 +103,11 @@ pub fn run(args: &Args) -> Done {
 fn tls(
     certificate: Option<&Path>,
     token: &Token,
-    wishes: &[(&'static str, Value)],
+    overrides: &[(&'static str, Value)],
 ) -> Result<BTreeMap<&'static str, String>, Failed> {
     let Some(certificate) = certificate else {
-        let wished = wishes.iter().any(|(name, _)| *name == "peer_tls.certificate");
-        return match token.tls && !wished {
+        let overridden = overrides.iter().any(|(name, _)| *name == "peer_tls.certificate");
+        return match token.tls && !overridden {
             false => Ok(BTreeMap::new()),
             true => Err(Failed::new(Exit::Usage, "the nodes of this cluster accept only TLS connections from peers")
                 .help(
@@ -168,11 +168,11 @@ struct Ports {
 
 impl Ports {
     /// The usual ports, or the first free ones behind them. What asks for no password stays on loopback.
-    fn free(host: &str, password: bool, wishes: &[(&'static str, Value)]) -> Result<Ports, Failed> {
+    fn free(host: &str, password: bool, overrides: &[(&'static str, Value)]) -> Result<Ports, Failed> {
         const LOOPBACK: &str = "127.0.0.1";
         let mut taken = Vec::new();
         let mut free = |name: &str, host: &str, usual: u16| {
-            let wish = wishes.iter().rev().find(|(wished, _)| *wished == name);
+            let wish = overrides.iter().rev().find(|(overridden, _)| *overridden == name);
             if let Some((_, Value::Address(address))) = wish {
                 return Ok::<_, Failed>(address.clone());
             }
@@ -201,7 +201,7 @@ fn settings(
     token: &Token,
     mut peers: BTreeMap<u64, String>,
     ports: &Ports,
-    wishes: &[(&'static str, Value)],
+    overrides: &[(&'static str, Value)],
 ) -> BTreeMap<&'static str, String> {
     peers.insert(node, ports.peer.to_string());
     let peers: Vec<_> =
@@ -220,7 +220,7 @@ fn settings(
     if let Some(password) = &token.password {
         set.insert("auth.password", quoted(password));
     }
-    set.extend(wishes.iter().map(|(name, value)| match value {
+    set.extend(overrides.iter().map(|(name, value)| match value {
         Value::Secret(secret) => (*name, quoted(secret)),
         value => (*name, value.to_string()),
     }));

@@ -4,7 +4,7 @@ use super::host::{Access, NodeHost};
 use super::nodes::{Advertised, Listeners};
 use super::{ALL, Threads};
 use crate::report::{Exit, Failed};
-use crate::tls::{self, Behind, Door, Speaks};
+use crate::tls::{self, Handler, ListenerConfig, Protocol};
 use axum::Router;
 use kit::{Connection, Context, GRPC, Host, Peers, Settings, StreamHandler};
 use std::collections::BTreeMap;
@@ -106,22 +106,22 @@ fn serve(start: Start, tasks: &mut JoinSet<()>) -> Result<(), Failed> {
         tasks.spawn(accept(listener, handler, Arc::new(Semaphore::new(share)), keepalive_s));
     }
     let Some(tls) = tls else { return Ok(()) };
-    let door = |(name, listen): (&&str, &SocketAddr)| {
-        let gateway = |place: usize| Behind::Gateway(server.cluster(), place);
+    let config = |(name, listen): (&&str, &SocketAddr)| {
+        let gateway = |place: usize| Handler::Gateway(server.cluster(), place);
         let service = || match preambles.get(name) {
-            Some(preamble) => Behind::Preamble(Arc::clone(preamble)),
-            None => Behind::Service(Arc::clone(&handlers[name])),
+            Some(preamble) => Handler::Preamble(Arc::clone(preamble)),
+            None => Handler::Service(Arc::clone(&handlers[name])),
         };
-        let (speaks, behind) = match *name {
-            "resp" => (Speaks::Redis, gateway(0)),
-            "zookeeper" => (Speaks::ZooKeeper, gateway(1)),
-            name if name == HTTP || name == GRPC.name => (Speaks::Http, service()),
-            _ => (Speaks::Other, service()),
+        let (protocol, handler) = match *name {
+            "resp" => (Protocol::Redis, gateway(0)),
+            "zookeeper" => (Protocol::ZooKeeper, gateway(1)),
+            name if name == HTTP || name == GRPC.name => (Protocol::Http, service()),
+            _ => (Protocol::Other, service()),
         };
-        Door { speaks, listen: *listen, behind }
+        ListenerConfig { protocol, listen: *listen, handler }
     };
-    let doors = tls.listeners.iter().map(door).collect();
-    tls::start(tls.files, doors, tls.options, tasks)
+    let configs = tls.listeners.iter().map(config).collect();
+    tls::start(tls.files, configs, tls.options, tasks)
         .map_err(|why| Failed::new(Exit::Usage, format!("TLS: {why}")))
 }
 

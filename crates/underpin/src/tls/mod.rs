@@ -15,14 +15,14 @@
 
 pub mod create;
 mod files;
-mod gate;
-mod lobby;
+mod listener;
+mod pending;
 mod name;
 pub mod peers;
 
 pub use files::Files;
 
-use gate::Gate;
+use listener::TlsListener;
 use kit::{Preamble, StreamHandler};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -35,7 +35,7 @@ use tokio::time::sleep;
 
 /// How long a client may take until it has shown that it speaks TLS.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(5);
-/// Clients that may be at it at one door; see [`lobby`] for those beyond.
+/// Clients that may be at it at one door; see [`pending`] for those beyond.
 const HANDSHAKES_MAX: usize = 256;
 /// How often the certificates' files are looked at.
 const LOOK: Duration = Duration::from_secs(1);
@@ -65,17 +65,17 @@ pub struct Options {
 }
 
 /// A door with TLS.
-pub struct Door {
+pub struct ListenerConfig {
     /// What speaks behind it.
-    pub speaks: Speaks,
+    pub protocol: Protocol,
     /// Where it listens.
     pub listen: SocketAddr,
     /// Who serves its clients.
-    pub behind: Behind,
+    pub handler: Handler,
 }
 
 /// Who serves a client after the handshake.
-pub enum Behind {
+pub enum Handler {
     /// The node's gateway with this number.
     Gateway(runtime::Cluster, usize),
     /// HTTP or a service.
@@ -86,7 +86,7 @@ pub enum Behind {
 
 /// A protocol, for those who come without TLS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Speaks {
+pub enum Protocol {
     /// Redis'.
     Redis,
     /// HTTP, and gRPC on top of it.
@@ -97,27 +97,27 @@ pub enum Speaks {
     Other,
 }
 
-impl Speaks {
+impl Protocol {
     /// What a client is told that is one too many.
     fn full(self) -> &'static [u8] {
         match self {
-            Speaks::Redis => b"-ERR max number of clients reached\r\n",
-            Speaks::Http => b"HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\n\r\n",
-            Speaks::ZooKeeper | Speaks::Other => b"",
+            Protocol::Redis => b"-ERR max number of clients reached\r\n",
+            Protocol::Http => b"HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\n\r\n",
+            Protocol::ZooKeeper | Protocol::Other => b"",
         }
     }
 
     /// What a client is told that does not speak TLS, in words that it can read.
     fn refusal(self) -> &'static [u8] {
         match self {
-            Speaks::Redis => {
+            Protocol::Redis => {
                 b"-ERR this port speaks TLS: use rediss://, or --tls with redis-cli\r\n"
             }
-            Speaks::Http => {
+            Protocol::Http => {
                 b"HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nConnection: close\r\n\
                   Content-Length: 35\r\n\r\nthis port speaks TLS: use https://\n"
             }
-            Speaks::ZooKeeper | Speaks::Other => b"",
+            Protocol::ZooKeeper | Protocol::Other => b"",
         }
     }
 }
@@ -125,19 +125,19 @@ impl Speaks {
 /// Opens the listeners, and adds the tasks that serve them to `tasks`.
 pub fn start(
     files: Files,
-    doors: Vec<Door>,
+    configs: Vec<ListenerConfig>,
     options: Options,
     tasks: &mut JoinSet<()>,
 ) -> Result<(), String> {
     let acceptors = Arc::new(Mutex::new(files.acceptors()?));
     let room = Arc::new(Semaphore::new(options.connections_max));
-    for door in doors {
-        let listener = listen(door.listen);
+    for config in configs {
+        let listener = listen(config.listen);
         let listener =
-            listener.map_err(|error| format!("listening on {}: {error}", door.listen))?;
-        let gate =
-            Gate { door, acceptors: Arc::clone(&acceptors), room: Arc::clone(&room), options };
-        tasks.spawn(Arc::new(gate).serve(listener));
+            listener.map_err(|error| format!("listening on {}: {error}", config.listen))?;
+        let tls_listener =
+            TlsListener { config, acceptors: Arc::clone(&acceptors), room: Arc::clone(&room), options };
+        tasks.spawn(Arc::new(tls_listener).serve(listener));
     }
     tasks.spawn(renew(files, acceptors, Files::acceptors));
     Ok(())

@@ -1,7 +1,7 @@
 //! Users: what serves them in a node, and `underpin user`.
 
 mod access_keys;
-pub mod keeper;
+pub mod sync;
 pub mod seal;
 
 use crate::cli::Done;

@@ -6,7 +6,7 @@
 //! POST /v1/k2v/BUCKET?delete    the same                                                DeleteBatch
 //! ```
 
-use super::{Asker, Bucket, Item, key, put, talk, versions, wrong};
+use super::{Asker, Bucket, Item, key, put, run_commands, versions, wrong};
 use crate::redis::{BODY_BYTES_MAX, Unanswered, json_response};
 use crate::{Client, Site, password};
 use axum::body::{Body, to_bytes};
@@ -59,7 +59,7 @@ pub(super) async fn carry_out(
 
 async fn insert(asker: Asker<'_>, bucket: &Bucket, items: &[Value]) -> Result<Response, Response> {
     let commands = items.iter().map(written).collect::<Result<Vec<_>, Unanswered>>();
-    talk(asker, bucket, commands.map_err(IntoResponse::into_response)?).await?;
+    run_commands(asker, bucket, commands.map_err(IntoResponse::into_response)?).await?;
     Ok(StatusCode::OK.into_response())
 }
 
@@ -95,7 +95,7 @@ async fn found(
     });
     let keys: Vec<Bytes> =
         keys.collect::<Result<_, Unanswered>>().map_err(IntoResponse::into_response)?;
-    let answers = talk(asker, bucket, keys.iter().map(versions).collect()).await?;
+    let answers = run_commands(asker, bucket, keys.iter().map(versions).collect()).await?;
     Ok(keys.into_iter().zip(answers.into_iter().map(Item::of)).collect())
 }
 
@@ -137,6 +137,6 @@ async fn delete(
     let told = told.collect::<Value>();
     let known = found.into_iter().filter(|(_, item)| there(item));
     let commands = known.filter_map(|(key, item)| Some(put(key, None, item?.token.into())));
-    talk(asker, bucket, commands.collect()).await?;
+    run_commands(asker, bucket, commands.collect()).await?;
     Ok(json_response(&told))
 }

@@ -1,9 +1,9 @@
 //! One listener with TLS: does the handshake, and hands the decrypted stream to a service or a gateway.
 
 use super::files::Acceptors;
-use super::lobby::{Lobby, Place};
+use super::pending::{PendingHandshakes, Slot};
 use super::name::common_name;
-use super::{Behind, Door, HANDSHAKE_MAX, HANDSHAKES_MAX, Options, Speaks};
+use super::{Handler, ListenerConfig, HANDSHAKE_MAX, HANDSHAKES_MAX, Options, Protocol};
 use base::Bytes;
 use kit::{Connection, StreamHandler};
 use std::io;
@@ -24,8 +24,8 @@ const HANDSHAKE: u8 = 22;
 const LINGER: Duration = Duration::from_secs(2);
 
 /// What a door needs for each client.
-pub(super) struct Gate {
-    pub(super) door: Door,
+pub(super) struct TlsListener {
+    pub(super) config: ListenerConfig,
     pub(super) options: Options,
     pub(super) acceptors: Arc<Mutex<Acceptors>>,
     /// For those who have shaken hands.
@@ -38,9 +38,9 @@ enum Next {
     Service(StreamHandler),
 }
 
-impl Gate {
+impl TlsListener {
     pub(super) async fn serve(self: Arc<Self>, listener: TcpListener) {
-        let lobby = Lobby::new(HANDSHAKES_MAX);
+        let pending = PendingHandshakes::new(HANDSHAKES_MAX);
         loop {
             let (stream, from) = match listener.accept().await {
                 Ok(accepted) => accepted,
@@ -50,31 +50,31 @@ impl Gate {
                     continue;
                 }
             };
-            let (gate, place) = (Arc::clone(&self), lobby.enter(from.ip()).await);
+            let (tls_listener, slot) = (Arc::clone(&self), pending.enter(from.ip()).await);
             tokio::spawn(async move {
-                if let Err(error) = gate.attend(stream, from, place).await {
+                if let Err(error) = tls_listener.attend(stream, from, slot).await {
                     tracing::debug!(%from, %error, "a TLS connection was closed");
                 }
             });
         }
     }
 
-    async fn attend(&self, stream: TcpStream, from: SocketAddr, place: Place) -> io::Result<()> {
+    async fn attend(&self, stream: TcpStream, from: SocketAddr, slot: Slot) -> io::Result<()> {
         let local = runtime::prepare_socket(&stream, self.options.keepalive_s)?;
-        let (mut outside, behind) = tokio::select! {
+        let (mut outside, handler) = tokio::select! {
             greeted = timeout(HANDSHAKE_MAX, self.greet(stream)) => greeted??,
-            () = place.lost() => return Err(io::Error::other("too many TLS handshakes are in progress")),
+            () = slot.lost() => return Err(io::Error::other("too many TLS handshakes are in progress")),
         };
         let Ok(_inside) = self.room.try_acquire() else {
-            return timeout(LINGER, outside.write_all(self.door.speaks.full())).await?;
+            return timeout(LINGER, outside.write_all(self.config.protocol.full())).await?;
         };
         let visitor = self.visitor(&outside, from);
-        match behind {
+        match handler {
             Next::Gateway(node, gateway) => {
                 node.serve_stream(gateway, visitor, local, outside).await
             }
             Next::Service(handler) => {
-                let exposed = !self.door.listen.ip().is_loopback();
+                let exposed = !self.config.listen.ip().is_loopback();
                 let Visitor { address, user: certified_user, .. } = visitor;
                 let connection = Connection { address, certified_user, exposed, tls: true };
                 handler(Box::new(outside), connection).await;
@@ -85,22 +85,22 @@ impl Gate {
 
     /// Shakes hands, or says what is expected here.
     async fn greet(&self, mut stream: TcpStream) -> io::Result<(TlsStream<TcpStream>, Next)> {
-        let next = match &self.door.behind {
-            Behind::Gateway(node, gateway) => Next::Gateway(node.clone(), *gateway),
-            Behind::Service(handler) => Next::Service(Arc::clone(handler)),
-            Behind::Preamble(preamble) => Next::Service(preamble.exchange(&mut stream).await?),
+        let next = match &self.config.handler {
+            Handler::Gateway(node, gateway) => Next::Gateway(node.clone(), *gateway),
+            Handler::Service(handler) => Next::Service(Arc::clone(handler)),
+            Handler::Preamble(preamble) => Next::Service(preamble.exchange(&mut stream).await?),
         };
         let mut first = [0];
         stream.peek(&mut first).await?;
         if first[0] != HANDSHAKE {
-            stream.write_all(self.door.speaks.refusal()).await?;
+            stream.write_all(self.config.protocol.refusal()).await?;
             stream.shutdown().await?;
             timeout(LINGER, copy(&mut stream, &mut sink())).await??;
             return Err(io::Error::other("the client does not speak TLS"));
         }
         let acceptor = {
             let acceptors = self.acceptors.lock().expect("nobody panics with it");
-            if self.door.speaks == Speaks::Http { &acceptors.http } else { &acceptors.other }
+            if self.config.protocol == Protocol::Http { &acceptors.http } else { &acceptors.other }
                 .clone()
         };
         Ok((acceptor.accept(stream).await?, next))

@@ -24,17 +24,17 @@ const PAUSE: Duration = Duration::from_millis(50);
 
 /// Ends the threads when it is dropped.
 #[derive(Debug)]
-pub struct Keeper(Arc<Book>);
+pub struct UserSync(Arc<Book>);
 
-impl Drop for Keeper {
+impl Drop for UserSync {
     fn drop(&mut self) {
         self.0.close();
     }
 }
 
 /// Serves the book from now on; who does what is written to a file, if there is one.
-pub fn start(book: &Arc<Book>, cluster: &Cluster, audit: Option<File>) -> io::Result<Keeper> {
-    let keeper = Keeper(Arc::clone(book));
+pub fn start(book: &Arc<Book>, cluster: &Cluster, audit: Option<File>) -> io::Result<UserSync> {
+    let user_sync = UserSync(Arc::clone(book));
     let runtime = || Builder::new_current_thread().enable_time().build();
     let (reader, watcher) = (runtime()?, runtime()?);
     let spawn = |name: &str, work: Box<dyn FnOnce() + Send>| {
@@ -50,7 +50,7 @@ pub fn start(book: &Arc<Book>, cluster: &Cluster, audit: Option<File>) -> io::Re
     }
     let to_hash = Arc::clone(book);
     spawn("passwords", Box::new(move || hash(&to_hash)))?;
-    Ok(keeper)
+    Ok(user_sync)
 }
 
 fn read(book: &Book, cluster: &Cluster, runtime: &Runtime) {

@@ -15,13 +15,13 @@ const GRACE: Duration = Duration::from_millis(500);
 const LOOK: Duration = Duration::from_millis(5);
 
 /// The places of a door.
-pub(super) struct Lobby {
+pub(super) struct PendingHandshakes {
     room: usize,
-    guests: Mutex<Guests>,
+    clients: Mutex<Clients>,
 }
 
 #[derive(Default)]
-struct Guests {
+struct Clients {
     /// By address and number: since when each is here, and what sends it away by being dropped.
     all: BTreeMap<IpAddr, BTreeMap<u64, (Instant, oneshot::Sender<()>)>>,
     count: usize,
@@ -29,50 +29,50 @@ struct Guests {
 }
 
 /// One of them; dropping it frees it.
-pub(super) struct Place {
-    lobby: Arc<Lobby>,
-    guest: (IpAddr, u64),
+pub(super) struct Slot {
+    pending: Arc<PendingHandshakes>,
+    client: (IpAddr, u64),
     lost: oneshot::Receiver<()>,
 }
 
-impl Lobby {
-    pub(super) fn new(room: usize) -> Arc<Lobby> {
-        Arc::new(Lobby { room: room.max(1), guests: Mutex::default() })
+impl PendingHandshakes {
+    pub(super) fn new(room: usize) -> Arc<PendingHandshakes> {
+        Arc::new(PendingHandshakes { room: room.max(1), clients: Mutex::default() })
     }
 
     /// A place for a client at this address.
-    pub(super) async fn enter(self: &Arc<Self>, from: IpAddr) -> Place {
+    pub(super) async fn enter(self: &Arc<Self>, from: IpAddr) -> Slot {
         loop {
             match self.try_enter(from) {
-                Some(place) => return place,
+                Some(slot) => return slot,
                 None => tokio::time::sleep(LOOK).await,
             }
         }
     }
 
-    fn try_enter(self: &Arc<Self>, from: IpAddr) -> Option<Place> {
-        let (mut guests, now) = (self.guests(), Instant::now());
-        if guests.count >= self.room {
-            let oldest = guests.all.iter().filter_map(|(address, places)| {
+    fn try_enter(self: &Arc<Self>, from: IpAddr) -> Option<Slot> {
+        let (mut clients, now) = (self.clients(), Instant::now());
+        if clients.count >= self.room {
+            let oldest = clients.all.iter().filter_map(|(address, places)| {
                 let (number, (since, _)) = places.first_key_value()?;
                 Some((places.len(), now - *since, (*address, *number)))
             });
-            let (_, _, guest) = oldest.max().filter(|(_, age, _)| *age >= GRACE)?;
-            guests.remove(guest);
+            let (_, _, client) = oldest.max().filter(|(_, age, _)| *age >= GRACE)?;
+            clients.remove(client);
         }
-        let (number, (stays, lost)) = (guests.last + 1, oneshot::channel());
-        guests.all.entry(from).or_default().insert(number, (now, stays));
-        guests.last = number;
-        guests.count += 1;
-        Some(Place { lobby: Arc::clone(self), guest: (from, number), lost })
+        let (number, (stays, lost)) = (clients.last + 1, oneshot::channel());
+        clients.all.entry(from).or_default().insert(number, (now, stays));
+        clients.last = number;
+        clients.count += 1;
+        Some(Slot { pending: Arc::clone(self), client: (from, number), lost })
     }
 
-    fn guests(&self) -> MutexGuard<'_, Guests> {
-        self.guests.lock().expect("nobody panics with it")
+    fn clients(&self) -> MutexGuard<'_, Clients> {
+        self.clients.lock().expect("nobody panics with it")
     }
 }
 
-impl Guests {
+impl Clients {
     fn remove(&mut self, (address, number): (IpAddr, u64)) {
         let Some(places) = self.all.get_mut(&address) else { return };
         self.count -= usize::from(places.remove(&number).is_some());
@@ -82,15 +82,15 @@ impl Guests {
     }
 }
 
-impl Place {
+impl Slot {
     /// Waits until it has gone to somebody else.
     pub(super) async fn lost(mut self) {
         let _ = (&mut self.lost).await;
     }
 }
 
-impl Drop for Place {
+impl Drop for Slot {
     fn drop(&mut self) {
-        self.lobby.guests().remove(self.guest);
+        self.pending.clients().remove(self.client);
     }
 }

@@ -9,7 +9,7 @@ use crate::{Client, Site};
 use axum::http::StatusCode;
 use runtime::Cluster;
 use std::time::Duration;
-use wire::resp::{Replies, Value as Said, write_request};
+use wire::resp::{Replies, Value as RespValue, write_request};
 use wire::visitor::Visitor;
 
 /// How long all commands may take, those that wait for others' writes too.
@@ -19,17 +19,17 @@ const GATEWAY: usize = 0;
 
 /// Who speaks, and what comes first.
 #[derive(Clone)]
-pub(crate) struct Talk {
+pub(crate) struct Exchange {
     client: Client,
     visitor: Visitor,
     /// Each with the part of the request that it stands for.
     preface: Vec<(String, Words)>,
 }
 
-impl Talk {
-    pub(crate) fn new(site: &Site, client: Client, login: &Login) -> Talk {
+impl Exchange {
+    pub(crate) fn new(site: &Site, client: Client, login: &Login) -> Exchange {
         let auth = login.words().map(|words| ("Authorization".to_owned(), words));
-        Talk { client, visitor: login.visitor(site, client), preface: auth.into_iter().collect() }
+        Exchange { client, visitor: login.visitor(site, client), preface: auth.into_iter().collect() }
     }
 
     /// This must succeed first. `what` names it in an error.
@@ -44,7 +44,7 @@ impl Talk {
         }
         self.visitor.rehearsal = true;
         match self.ask(&site.nodes[0], &[command]).await?.remove(0) {
-            Said::Error(why) => Err(Unanswered(status(&why), why)),
+            RespValue::Error(why) => Err(Unanswered(status(&why), why)),
             _ => Ok(()),
         }
     }
@@ -54,7 +54,7 @@ impl Talk {
         mut self,
         node: &Cluster,
         commands: &[Words],
-    ) -> Result<Vec<Said>, Unanswered> {
+    ) -> Result<Vec<RespValue>, Unanswered> {
         self.visitor.preface = u8::try_from(self.preface.len()).expect("a preface is short");
         let mut said = Vec::new();
         for command in self.preface.iter().map(|(_, command)| command).chain(commands) {
@@ -82,12 +82,12 @@ impl Talk {
     }
 
     /// Whether the client came in, and all of the preface succeeded.
-    fn check(&self, answers: &[Said]) -> Result<(), Unanswered> {
+    fn check(&self, answers: &[RespValue]) -> Result<(), Unanswered> {
         let unknown = |why: &str| {
             why.starts_with("NOAUTH") || why.starts_with("ERR Protocol error: unauthenticated")
         };
         match answers.first() {
-            Some(Said::Error(why)) if unknown(why) => {
+            Some(RespValue::Error(why)) if unknown(why) => {
                 return Err(Unanswered(StatusCode::UNAUTHORIZED, crate::password::HOW.into()));
             }
             None if self.visitor.user.is_some() => {
@@ -97,7 +97,7 @@ impl Talk {
             _ => {}
         }
         self.preface.iter().zip(answers).try_for_each(|((what, _), answer)| match answer {
-            Said::Error(why) => Err(Unanswered(status(why), format!("{what}: {why}"))),
+            RespValue::Error(why) => Err(Unanswered(status(why), format!("{what}: {why}"))),
             _ => Ok(()),
         })
     }
