@@ -23,7 +23,7 @@ pub fn write(folder: &Path, results: &Results) -> io::Result<String> {
     let kills = recovery::read(folder)?;
     let mut verdicts = vec![];
     if results.turns.iter().any(|turn| turn.part == plan::SPEED) {
-        verdicts = verdict::judge(&results.turns);
+        verdicts = verdict::evaluate(&results.turns);
         verdicts.extend(recovery::verdicts(&kills));
         verdicts.retain(|verdict| verdict.got.is_some());
     }

@@ -22,11 +22,11 @@ const CASES: [(&str, &str, usize); 3] = [
     ("GET", "-t get", 10_000),
     ("GET, 16 in a pipeline", "-t get -P 16", 50_000),
 ];
-const DOORS: [&str; 4] = ["underpin", "underpin, TLS", "redis", "redis, TLS"];
+const LISTENERS: [&str; 4] = ["underpin", "underpin, TLS", "redis", "redis, TLS"];
 const USER: [&str; 7] = ["ACL", "SETUSER", "app", "on", ">secret", "~key:*", "+@all"];
 
 /// Requests a second, by case and door.
-type Round = [[f64; DOORS.len()]; CASES.len()];
+type Round = [[f64; LISTENERS.len()]; CASES.len()];
 
 /// Measures everything in turn, and writes the table.
 pub fn run(options: &Options) -> io::Result<()> {
@@ -35,16 +35,16 @@ pub fn run(options: &Options) -> io::Result<()> {
     let ports = [servers.address(0).port(), secure, redis.address.port(), secure + 1];
     let authority = servers.home(0).join("certs/ca.pem");
     let seconds = options.seconds as f64 / CASES.len() as f64;
-    let progress = Progress::new((options.rounds * DOORS.len()) as u64);
+    let progress = Progress::new((options.rounds * LISTENERS.len()) as u64);
     let mut rounds = vec![Round::default(); options.rounds];
     for (number, round) in rounds.iter_mut().enumerate() {
-        for door in if number % 2 == 0 { [0, 1, 2, 3] } else { [3, 2, 1, 0] } {
-            let trusted = (door % 2 == 1).then_some(authority.as_path());
+        for listener in if number % 2 == 0 { [0, 1, 2, 3] } else { [3, 2, 1, 0] } {
+            let trusted = (listener % 2 == 1).then_some(authority.as_path());
             for (rates, (_, words, first)) in round.iter_mut().zip(CASES) {
-                let count = (ask(ports[door], trusted, words, first)? * seconds) as usize;
-                rates[door] = ask(ports[door], trusted, words, count.max(first))?;
+                let count = (ask(ports[listener], trusted, words, first)? * seconds) as usize;
+                rates[listener] = ask(ports[listener], trusted, words, count.max(first))?;
             }
-            progress.step(&format!("round {} {}", number + 1, DOORS[door]));
+            progress.step(&format!("round {} {}", number + 1, LISTENERS[listener]));
         }
     }
     progress.end();
@@ -101,14 +101,14 @@ fn page(facts: &[(&str, String)], rounds: &[Round]) -> String {
          [lowest–highest] of {} rounds. Ratios are taken within a round.\n\n\
          | | {} | underpin keeps | redis keeps | ours over theirs, TLS |\n|{}\n",
         rounds.len(),
-        DOORS.join(" | "),
+        LISTENERS.join(" | "),
         " --- |".repeat(8),
     );
     for (case, (name, ..)) in CASES.iter().enumerate() {
         let spread = |of: &dyn Fn([f64; 4]) -> f64| {
             Spread::of(rounds.iter().map(|round| of(round[case]))).unwrap_or_default()
         };
-        let rates = [0, 1, 2, 3].map(|door| format!("{:.0}", spread(&|rates| rates[door])));
+        let rates = [0, 1, 2, 3].map(|listener| format!("{:.0}", spread(&|rates| rates[listener])));
         let ratios = [(1, 0), (3, 2), (1, 3)].map(|(a, b)| spread(&|it| it[a] / it[b]).to_string());
         let _ = writeln!(page, "| {name} | {} | {} |", rates.join(" | "), ratios.join(" | "));
     }

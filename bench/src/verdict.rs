@@ -60,7 +60,7 @@ impl fmt::Display for Verdict {
 }
 
 /// Goals 1 to 7; the eighth is judged by the recovery benchmark.
-pub fn judge(turns: &[Turn]) -> Vec<Verdict> {
+pub fn evaluate(turns: &[Turn]) -> Vec<Verdict> {
     let mut verdicts = vec![];
     for at in At::ALL {
         speed(turns, at, &mut verdicts);
@@ -196,7 +196,7 @@ mod tests {
             within(SPEED, turn(Subject::Etcd, 1, 100)),
             within(SPEED, turn(Subject::Redis, 1, 501)),
         ];
-        let verdicts = judge(&turns);
+        let verdicts = evaluate(&turns);
         let etcd = find(&verdicts, 1, "spread, closed, underpin / etcd");
         assert!(etcd.holds(), "{etcd}");
         assert!(!find(&verdicts, 1, "/ redis").holds());
@@ -216,10 +216,10 @@ mod tests {
             turn.latency_us[3] = p99;
             turn
         };
-        let fine = judge(&[at(1, 100, 100), at(4, 350, 120), at(16, 300, 600)]);
+        let fine = evaluate(&[at(1, 100, 100), at(4, 350, 120), at(16, 300, 600)]);
         assert!(find(&fine, 7, "set by connections, the worst step of operations").holds());
         assert!(find(&fine, 7, "set by connections, the worst step of p99").holds());
-        let cliff = judge(&[at(1, 100, 100), at(4, 350, 120), at(16, 200, 900)]);
+        let cliff = evaluate(&[at(1, 100, 100), at(4, 350, 120), at(16, 200, 900)]);
         assert!(!find(&cliff, 7, "set by connections, the worst step of operations").holds());
         assert!(!find(&cliff, 7, "set by connections, the worst step of p99").holds());
     }

@@ -43,7 +43,7 @@ pub struct Crowd {
     thread: Option<JoinHandle<()>>,
 }
 
-struct Stranger {
+struct Client {
     stream: TcpStream,
     sent: usize,
 }
@@ -60,13 +60,13 @@ impl Crowd {
             let connect = |_| {
                 let stream = TcpStream::connect(address).ok()?;
                 stream.set_nonblocking(true).ok()?;
-                Some(Stranger { stream, sent: 0 })
+                Some(Client { stream, sent: 0 })
             };
-            let mut strangers: Vec<Stranger> = (0..count).filter_map(connect).collect();
+            let mut clients: Vec<Client> = (0..count).filter_map(connect).collect();
             while !stop.load(Ordering::Relaxed) {
-                let before = strangers.len();
-                strangers.retain_mut(|stranger| stranger.go_on(&script, &total));
-                away.fetch_add((before - strangers.len()) as u64, Ordering::Relaxed);
+                let before = clients.len();
+                clients.retain_mut(|client| client.go_on(&script, &total));
+                away.fetch_add((before - clients.len()) as u64, Ordering::Relaxed);
                 thread::sleep(Duration::from_millis(10));
             }
         });
@@ -74,7 +74,7 @@ impl Crowd {
     }
 }
 
-impl Stranger {
+impl Client {
     /// Sends more, if the server takes it. False: the server closed the connection.
     fn go_on(&mut self, script: &Script, total: &AtomicU64) -> bool {
         let rest = &script.bytes[self.sent..];

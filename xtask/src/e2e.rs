@@ -109,7 +109,7 @@ const NPM: Package = ("npm", &["--version"], "npm");
 
 /// Where the tests find what they need.
 #[derive(Clone, Debug)]
-pub struct Strangers {
+pub struct TestTools {
     /// Our binary.
     underpin: PathBuf,
     /// Redis.
@@ -122,7 +122,7 @@ pub struct Strangers {
     curator: String,
 }
 
-impl Strangers {
+impl TestTools {
     /// Hands the places to a program.
     pub fn tell(&self, command: &mut Command) {
         command
@@ -135,9 +135,9 @@ impl Strangers {
 }
 
 /// Finds or installs everything, or says what is missing and how to get it.
-pub fn prepare() -> Result<Strangers, String> {
+pub fn prepare() -> Result<TestTools, String> {
     need_all(&[PROGRAMS, DATABASES, JAVA, &[PYTHON, NPM]].concat())?;
-    Ok(Strangers {
+    Ok(TestTools {
         underpin: target().join("debug/underpin"),
         redis_server: "redis-server".into(),
         python: python()?,

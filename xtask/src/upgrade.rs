@@ -31,7 +31,7 @@ pub fn run(commit: Option<&str>) -> ExitCode {
 
 /// Builds `underpin` as it was at a commit, after everything else that the machine has to do.
 fn earlier(commit: &str) -> Result<PathBuf, String> {
-    let id = said(git(&["rev-parse", "--verify", "--quiet", &format!("{commit}^{{commit}}")]))
+    let id = output_of(git(&["rev-parse", "--verify", "--quiet", &format!("{commit}^{{commit}}")]))
         .map_err(|_| format!("there is no commit {commit} here: \"git fetch --unshallow\"?"))?;
     let folder = target().join("upgrade").join(&id[..12]);
     let binary = folder.join("target/debug/underpin");
@@ -40,10 +40,10 @@ fn earlier(commit: &str) -> Result<PathBuf, String> {
     }
     if !folder.exists() {
         // Of a worktree whose folder was deleted, git still knows.
-        said(git(&["worktree", "prune"]))?;
+        output_of(git(&["worktree", "prune"]))?;
         let mut add = git(&["worktree", "add", "--detach"]);
         add.arg(&folder).arg(&id);
-        said(add)?;
+        output_of(add)?;
     }
     let mut build = Command::new("nice");
     build.arg("cargo").args(["build", "--locked", "--package", "underpin"]).current_dir(&folder);
@@ -62,7 +62,7 @@ fn git(words: &[&str]) -> Command {
 }
 
 /// What a command printed; the error is what it complained of.
-fn said(mut command: Command) -> Result<String, String> {
+fn output_of(mut command: Command) -> Result<String, String> {
     let output = command.output().map_err(|error| format!("{command:?}: {error}"))?;
     match output.status.success() {
         true => Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned()),

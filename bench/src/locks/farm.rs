@@ -105,7 +105,7 @@ impl Kind {
 }
 
 /// Running servers of a kind.
-pub struct Farm {
+pub struct LockServers {
     /// Which.
     pub kind: Kind,
     running: Running,
@@ -121,9 +121,9 @@ enum Running {
 /// Sessions may be as short as two ticks, and as long as twenty.
 const ZOOKEEPER: [(&str, u32); 3] = [("tickTime", 500), ("initLimit", 40), ("syncLimit", 20)];
 
-impl Farm {
+impl LockServers {
     /// Starts them, perhaps with clocks that can be moved.
-    pub fn start(kind: Kind, clocks: Option<&Clocks>) -> Farm {
+    pub fn start(kind: Kind, clocks: Option<&Clocks>) -> LockServers {
         let environment = |server: usize| -> BTreeMap<String, OsString> {
             clocks
                 .map(|clocks| clocks.environment(server).into_iter().collect())
@@ -152,7 +152,7 @@ impl Farm {
             Kind::Redlock => redis(5, &[]),
             Kind::ZooKeeper => Running::ZooKeeper(ZooKeeper::start_with(&ZOOKEEPER, environment)),
         };
-        Farm { kind, running }
+        LockServers { kind, running }
     }
 
     /// Where clients connect.

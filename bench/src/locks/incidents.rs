@@ -2,7 +2,7 @@
 //! time another owner asks for the lock, and what counts is whether two have it.
 
 use super::clocks::Clocks;
-use super::farm::{Farm, Kind};
+use super::farm::{LockServers, Kind};
 use super::holder::Holder;
 use super::relay::Relay;
 use lock::{Lock, Settings};
@@ -87,7 +87,7 @@ impl Outcome {
 }
 
 /// Lets everything happen to a kind of lock.
-pub fn all(kind: Kind, farm: &mut Farm) -> io::Result<Vec<(Incident, Outcome)>> {
+pub fn all(kind: Kind, farm: &mut LockServers) -> io::Result<Vec<(Incident, Outcome)>> {
     let named = |incident: Incident, outcome: io::Result<Outcome>| {
         let wrong =
             |error| io::Error::other(format!("{}, {}: {error}", kind.name(), incident.name()));
@@ -98,7 +98,7 @@ pub fn all(kind: Kind, farm: &mut Farm) -> io::Result<Vec<(Incident, Outcome)>> 
     outcomes.push(named(Incident::Cut, cut(farm))?);
     outcomes.push(named(Incident::Restart, restart(farm))?);
     let clocks = Clocks::new(kind);
-    let farm = Farm::start(kind, Some(&clocks));
+    let farm = LockServers::start(kind, Some(&clocks));
     let first = farm.first();
     outcomes.push(named(Incident::Clock, jump(&farm, "one clock", &|| clocks.jump(first)))?);
     let everywhere = || (0..farm.addresses().len()).for_each(|server| clocks.jump(server));
@@ -135,7 +135,7 @@ impl Place {
 }
 
 /// A holder that stands still between look and write, while the next one has the lock and writes.
-fn pause(farm: &Farm) -> io::Result<(Outcome, Outcome)> {
+fn pause(farm: &LockServers) -> io::Result<(Outcome, Outcome)> {
     let (mut holder, old) = Holder::start(farm.kind, &farm.addresses(), "pause", LEASE)?;
     holder.signal("STOP")?;
     let stopped = Instant::now();
@@ -155,7 +155,7 @@ fn pause(farm: &Farm) -> io::Result<(Outcome, Outcome)> {
 }
 
 /// A holder whose packets go nowhere. It renews in vain.
-fn cut(farm: &Farm) -> io::Result<Outcome> {
+fn cut(farm: &LockServers) -> io::Result<Outcome> {
     let relays: Vec<Relay> = farm.addresses().into_iter().map(Relay::to).collect();
     let through: Vec<_> = relays.iter().map(|relay| relay.address).collect();
     let mut holder = farm.kind.lock(&through, "cut", settings(LEASE));
@@ -172,14 +172,14 @@ fn silent() -> Settings {
 }
 
 /// All servers lose what is not on their disks.
-fn restart(farm: &mut Farm) -> io::Result<Outcome> {
+fn restart(farm: &mut LockServers) -> io::Result<Outcome> {
     let mut holder = farm.lock("restart", silent());
     take(holder.as_mut(), PATIENCE)?;
     farm.kill_and_restart();
     ask(farm, "restart", holder.as_ref())
 }
 
-fn jump(farm: &Farm, name: &str, jump: &dyn Fn()) -> io::Result<Outcome> {
+fn jump(farm: &LockServers, name: &str, jump: &dyn Fn()) -> io::Result<Outcome> {
     let mut holder = farm.lock(name, silent());
     take(holder.as_mut(), PATIENCE)?;
     jump();
@@ -189,7 +189,7 @@ fn jump(farm: &Farm, name: &str, jump: &dyn Fn()) -> io::Result<Outcome> {
 }
 
 /// Another one asks for a lock that is held.
-fn ask(farm: &Farm, name: &str, holder: &dyn Lock) -> io::Result<Outcome> {
+fn ask(farm: &LockServers, name: &str, holder: &dyn Lock) -> io::Result<Outcome> {
     let mut next = farm.lock(name, settings(LONG));
     let had = next.acquire(GLIMPSE).map_err(io::Error::other)?;
     if !had && holder.remaining().is_zero() {

@@ -18,7 +18,7 @@ use crate::machine;
 use crate::options::Locks as Options;
 use crate::progress::Progress;
 use crate::run;
-use farm::Farm;
+use farm::LockServers;
 use incidents::{Incident, Outcome};
 use serde_json::json;
 use speed::{CROWD, Speed};
@@ -47,7 +47,7 @@ pub fn run(options: &Options) -> io::Result<()> {
     for kind in &options.kinds {
         let name = kind.name();
         progress.say(name);
-        let mut farm = Farm::start(*kind, None);
+        let mut farm = LockServers::start(*kind, None);
         let (mut alone, mut crowd) = (vec![], vec![]);
         for _ in 0..options.rounds {
             alone.push(speed::measure(&farm, 1, each)?);

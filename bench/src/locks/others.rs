@@ -1,6 +1,6 @@
 //! Locks of other libraries: on the servers that they were made for, and on Underpin.
 
-use super::farm::{Farm, Kind};
+use super::farm::{LockServers, Kind};
 use std::fmt::Write;
 use std::io;
 use std::net::SocketAddr;
@@ -30,7 +30,7 @@ pub fn measure(each: Duration) -> io::Result<Vec<Rates>> {
             Library::RedlockPy => Kind::Redlock,
             Library::Kazoo | Library::Curator => Kind::ZooKeeper,
         };
-        let theirs = run(library, &Farm::start(kind, None).addresses(), each)?;
+        let theirs = run(library, &LockServers::start(kind, None).addresses(), each)?;
         all.push(Rates { library, theirs: (kind, theirs), ours });
     }
     Ok(all)

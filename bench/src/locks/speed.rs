@@ -1,6 +1,6 @@
 //! What a lock costs: one owner by itself, and fifty that all want it.
 
-use super::farm::Farm;
+use super::farm::LockServers;
 use crate::machine;
 use crate::spread::Spread;
 use lock::{Lock, Settings};
@@ -40,7 +40,7 @@ struct Owner {
 }
 
 /// So many owners take the lock and give it back, again and again.
-pub fn measure(farm: &Farm, owners: usize, each: Duration) -> io::Result<Speed> {
+pub fn measure(farm: &LockServers, owners: usize, each: Duration) -> io::Result<Speed> {
     let addresses = farm.addresses();
     let name = format!("speed of {owners}");
     let mut locks: Vec<Box<dyn Lock>> = (0..owners)

@@ -7,7 +7,7 @@
 
 use super::{NODES, Trio};
 use crate::wire::Wire;
-use crate::wire::nats::{Nats as Client, SUBJECT, Said, said};
+use crate::wire::nats::{Nats as Client, SUBJECT, Frame, parse_frame};
 use serde_json::Value;
 use std::env;
 use std::ffi::OsString;
@@ -111,8 +111,8 @@ fn ask(address: SocketAddr, subject: &str, body: &[u8]) -> io::Result<Value> {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
         input.extend_from_slice(&buffer[..count]);
-        while let Some((length, what)) = said(&input)? {
-            if let Said::Message { body, .. } = what {
+        while let Some((length, what)) = parse_frame(&input)? {
+            if let Frame::Message { body, .. } = what {
                 return serde_json::from_slice(body).map_err(io::Error::other);
             }
             input.drain(..length);

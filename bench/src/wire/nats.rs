@@ -69,13 +69,13 @@ impl Wire for Nats {
         answers: &mut Vec<(u32, Answer)>,
     ) -> io::Result<usize> {
         let mut used = 0;
-        while let Some((length, said)) = said(&input[used..])? {
+        while let Some((length, parse_frame)) = parse_frame(&input[used..])? {
             used += length;
-            match said {
-                Said::Ping => out.extend_from_slice(b"PONG\r\n"),
-                Said::Pong => self.ready = true,
-                Said::Nothing => {}
-                Said::Message { subject, body, plain } => {
+            match parse_frame {
+                Frame::Ping => out.extend_from_slice(b"PONG\r\n"),
+                Frame::Pong => self.ready = true,
+                Frame::Nothing => {}
+                Frame::Message { subject, body, plain } => {
                     let ticket = subject.rsplit_once('.').and_then(|(_, last)| last.parse().ok());
                     let ticket = ticket.ok_or_else(|| strange("a message of no inbox"))?;
                     // JetStream's errors are `{"error":{…},…}`; without a responder there are only headers.
@@ -90,7 +90,7 @@ impl Wire for Nats {
 
 /// What a server says.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Said<'a> {
+pub enum Frame<'a> {
     /// It wants to hear that we are there.
     Ping,
     /// An answer to our ping.
@@ -109,14 +109,14 @@ pub enum Said<'a> {
 }
 
 /// What stands at the start of `bytes`, if it is whole, and its length.
-pub fn said(bytes: &[u8]) -> io::Result<Option<(usize, Said<'_>)>> {
+pub fn parse_frame(bytes: &[u8]) -> io::Result<Option<(usize, Frame<'_>)>> {
     let Some(end) = bytes.windows(2).position(|pair| pair == b"\r\n") else { return Ok(None) };
     let line = std::str::from_utf8(&bytes[..end]).map_err(|_| strange("a line of no text"))?;
     let mut words = line.split(' ');
-    let said = match words.next().unwrap_or_default() {
-        "PING" => Said::Ping,
-        "PONG" => Said::Pong,
-        "INFO" | "+OK" => Said::Nothing,
+    let parse_frame = match words.next().unwrap_or_default() {
+        "PING" => Frame::Ping,
+        "PONG" => Frame::Pong,
+        "INFO" | "+OK" => Frame::Nothing,
         verb @ ("MSG" | "HMSG") => {
             let subject = words.next().ok_or_else(|| strange("a message without a subject"))?;
             let length = words.next_back().and_then(|word| word.parse::<usize>().ok());
@@ -124,12 +124,12 @@ pub fn said(bytes: &[u8]) -> io::Result<Option<(usize, Said<'_>)>> {
             let start = end + 2;
             let Some(body) = bytes.get(start..start + length) else { return Ok(None) };
             let whole = start + length + 2;
-            let message = Said::Message { subject, body, plain: verb == "MSG" };
+            let message = Frame::Message { subject, body, plain: verb == "MSG" };
             return Ok((bytes.len() >= whole).then_some((whole, message)));
         }
         _ => return Err(strange(line)),
     };
-    Ok(Some((end + 2, said)))
+    Ok(Some((end + 2, parse_frame)))
 }
 
 #[cfg(test)]

@@ -8,8 +8,8 @@
 
 use crate::net::{Net, between};
 use crate::options::Kind;
-use crate::servers::{self, Breed, Place, Servers};
-use crate::speak::Speaker;
+use crate::servers::{self, Driver, Place, Servers};
+use crate::connection::Connection;
 use sim::workload::{Outcome, command};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -46,7 +46,7 @@ pub fn run() -> Result<(), String> {
 
 struct Story {
     place: Place,
-    breed: Box<dyn Breed>,
+    driver: Box<dyn Driver>,
     write: usize,
 }
 
@@ -57,11 +57,11 @@ impl Story {
     fn new(write: usize, folder: &std::path::Path) -> Result<Story, String> {
         let net = Net::make(0, NODES, false)?;
         let place = Place { folder: folder.into(), net, nodes: NODES, small_disks: false };
-        Ok(Story { place, breed: servers::breed(Kind::Underpin), write })
+        Ok(Story { place, driver: servers::driver(Kind::Underpin), write })
     }
 
     fn tell(&self, lost: &[usize]) -> Result<String, String> {
-        let mut servers = Servers::prepare(&self.place, &*self.breed)?;
+        let mut servers = Servers::prepare(&self.place, &*self.driver)?;
         (0..NODES).for_each(|node| servers.start(node));
         servers.ready(LIMIT)?;
         let write = self.write.to_string();
@@ -202,8 +202,8 @@ impl Story {
         if values == titles { Ok(()) } else { Err(format!("{values:?}, not {titles:?}")) }
     }
 
-    fn open(&self, node: usize) -> Result<Box<dyn Speaker>, String> {
-        let conn = self.breed.dial(&self.place, node, PATIENCE);
+    fn open(&self, node: usize) -> Result<Box<dyn Connection>, String> {
+        let conn = self.driver.dial(&self.place, node, PATIENCE);
         let mut conn = conn.map_err(|error| error.to_string())?;
         say(&mut *conn, &["SELECT", "carts"])?;
         Ok(conn)
@@ -216,7 +216,7 @@ impl Story {
 
     /// In the first of the sixteen databases, which have one.
     fn strong(&self, node: usize, words: &[&str]) -> Result<Value, String> {
-        let conn = self.breed.dial(&self.place, node, PATIENCE);
+        let conn = self.driver.dial(&self.place, node, PATIENCE);
         say(&mut *conn.map_err(|error| error.to_string())?, words)
     }
 
@@ -231,7 +231,7 @@ impl Story {
             match ask() {
                 Ok(done) => return Ok(done),
                 Err(why) if Instant::now() > until => {
-                    let nodes = self.breed.describe(&self.place);
+                    let nodes = self.driver.describe(&self.place);
                     return Err(format!("{what}: not within {LIMIT:?}: {why}\n{nodes}"));
                 }
                 Err(_) => thread::sleep(Duration::from_millis(50)),
@@ -249,7 +249,7 @@ fn text(value: &Value) -> Option<String> {
 }
 
 /// Only what was done is fine.
-fn say(conn: &mut dyn Speaker, words: &[&str]) -> Result<Value, String> {
+fn say(conn: &mut dyn Connection, words: &[&str]) -> Result<Value, String> {
     let reply = conn.call(&command(words)).map_err(|error| error.to_string())?;
     match Outcome::of(reply) {
         Outcome::Reply(Value::Error(text)) => Err(text.to_string()),

@@ -19,17 +19,17 @@
 //! | module | what it gives |
 //! | --- | --- |
 //! | [`options`] | the command line; workloads and faults, and which of them go together |
-//! | [`room`] | namespaces for all of it, which end with this program however it ends |
+//! | [`sandbox`] | namespaces for all of it, which end with this program however it ends |
 //! | [`net`] | a run's network: namespaces, bridges, who may hear whom |
 //! | [`tun`], [`relay`] | a network of packets that are late, lost, doubled and out of order |
 //! | [`servers`] | Underpin; etcd and Redis as strangers; their processes |
-//! | [`speak`] | a client's connection: a command in, a reply or nothing out |
+//! | [`connection`] | a client's connection: a command in, a reply or nothing out |
 //! | [`load`] | the simulator's clients in threads, and what they saw |
-//! | [`stuffer`] | a client that fills disks |
+//! | [`disk_filler`] | a client that fills disks |
 //! | [`nemesis`] | what is done to the servers, drawn from a seed |
 //! | [`run`] | one run from start to verdict |
 //! | [`cut`] | a network that is cut in two, and disks that are lost, under buckets without a leader |
-//! | [`judge`] | histories to violations |
+//! | [`verdict`] | histories to violations |
 //! | [`report`] | lines, results, the page |
 //!
 //! What a run promises to notice is shown with servers that break their word: Redis with
@@ -44,16 +44,16 @@
 #![allow(clippy::print_stdout, clippy::print_stderr)]
 
 pub mod cut;
-pub mod judge;
+pub mod verdict;
 pub mod load;
 pub mod nemesis;
 pub mod net;
 pub mod options;
 pub mod relay;
 pub mod report;
-pub mod room;
+pub mod sandbox;
 pub mod run;
 pub mod servers;
-pub mod speak;
-pub mod stuffer;
+pub mod connection;
+pub mod disk_filler;
 pub mod tun;

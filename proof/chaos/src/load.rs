@@ -1,9 +1,9 @@
 //! The simulator's clients on real sockets: a thread each.
 
 use crate::options::{Case, Fault, Kind, Workload};
-use crate::servers::{Breed, Place};
-use crate::speak::Speaker;
-use crate::stuffer::Stuffer;
+use crate::servers::{Driver, Place};
+use crate::connection::Connection;
+use crate::disk_filler::DiskFiller;
 use base::Random;
 use sim::workload::{
     CLIENTS_PER_KEY, Histories, Outcome, Work, bank, counter, expiry, ids, probe, register, scan,
@@ -81,7 +81,7 @@ fn parts(case: &Case) -> Vec<Part> {
         parts.extend((0..count).map(|number| (Box::new(work(number)) as _, None)));
     }
     if case.fault == Fault::Full {
-        parts.extend((0..2).map(|_| (Box::new(Stuffer) as _, None)));
+        parts.extend((0..2).map(|_| (Box::new(DiskFiller) as _, None)));
     }
     // A replica of Redis never serves a write.
     let probed = if kind == Kind::Redis { 1 } else { nodes };
@@ -135,7 +135,7 @@ pub struct Target {
     /// Where nodes are.
     pub place: Arc<Place>,
     /// How they are spoken to.
-    pub breed: Arc<dyn Breed>,
+    pub driver: Arc<dyn Driver>,
 }
 
 /// Clients at work.
@@ -231,7 +231,7 @@ struct Client {
     random: Random,
     patience: Duration,
     think: Duration,
-    conn: Option<Box<dyn Speaker>>,
+    conn: Option<Box<dyn Connection>>,
     answered: Vec<u64>,
     counts: Counts,
     wrong: Option<String>,
@@ -289,7 +289,7 @@ impl Client {
     fn connect(&mut self, target: &Target) -> bool {
         let nodes = target.place.nodes as u64;
         let node = self.pinned.unwrap_or_else(|| self.random.below(nodes) as usize);
-        let dialled = target.breed.dial(&target.place, node, self.patience);
+        let dialled = target.driver.dial(&target.place, node, self.patience);
         self.conn = dialled.ok();
         if self.conn.is_some() {
             self.work.connected();

@@ -26,16 +26,16 @@ fn main() -> ExitCode {
             return ExitCode::from(2);
         }
     };
-    if !room::entered() {
-        if let Some(why) = room::missing() {
+    if !sandbox::entered() {
+        if let Some(why) = sandbox::missing() {
             eprintln!("chaos can't run here: {why}");
             return ExitCode::from(CANNOT);
         }
         // Outside, where cargo can write what it builds.
         place::underpin();
-        return room::enter();
+        return sandbox::enter();
     }
-    let ended = room::furnish().and_then(|()| match options.quick {
+    let ended = sandbox::furnish().and_then(|()| match options.quick {
         true => cut::run().and_then(|()| quick()),
         false if options.cut => cut::run(),
         false => full(&options),

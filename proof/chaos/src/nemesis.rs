@@ -2,7 +2,7 @@
 
 use crate::net::{Link, between};
 use crate::options::{Case, Fault};
-use crate::relay::{Relay, Weather};
+use crate::relay::{Relay, Impairment};
 use crate::servers::{Clock, Servers};
 use base::Random;
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,7 +30,7 @@ pub struct Nemesis<'a, 'b> {
     /// Nodes whose wall clocks may be wrong: a minority.
     wrong: Vec<usize>,
     /// What was done, with its time.
-    pub deeds: Vec<String>,
+    pub actions: Vec<String>,
     /// Faults so far.
     pub faults: u64,
     /// When a majority began anew within a few seconds, in ns since the start.
@@ -56,7 +56,7 @@ impl<'a, 'b> Nemesis<'a, 'b> {
             relay,
             started,
             wrong,
-            deeds: Vec::new(),
+            actions: Vec::new(),
             faults: 0,
             fresh_starts: Vec::new(),
             started_at: BTreeMap::new(),
@@ -83,8 +83,8 @@ impl<'a, 'b> Nemesis<'a, 'b> {
             // In a storm, often bad weather besides.
             let besides = self.case.fault == Fault::Storm && self.random.chance(1, 2);
             if besides {
-                let weather = if self.random.chance(1, 2) { Fault::Delay } else { Fault::Loss };
-                self.weather(weather);
+                let impairment = if self.random.chance(1, 2) { Fault::Delay } else { Fault::Loss };
+                self.impairment(impairment);
             }
             self.strike(fault, hold)?;
             if besides {
@@ -120,7 +120,7 @@ impl<'a, 'b> Nemesis<'a, 'b> {
             Fault::Clock => self.bend(),
             Fault::Full => self.fill(hold),
             Fault::Delay | Fault::Loss => {
-                self.weather(fault);
+                self.impairment(fault);
                 thread::sleep(hold);
                 self.fair();
                 Ok(())
@@ -139,7 +139,7 @@ impl<'a, 'b> Nemesis<'a, 'b> {
 
     fn note(&mut self, what: &str) {
         let at = self.started.elapsed().as_secs_f64();
-        self.deeds.push(format!("{at:9.3} {what}"));
+        self.actions.push(format!("{at:9.3} {what}"));
     }
 
     /// Mostly the leader.
@@ -242,16 +242,16 @@ impl<'a, 'b> Nemesis<'a, 'b> {
     }
 
     /// Bad weather on all links, or on those of one node.
-    fn weather(&mut self, fault: Fault) {
+    fn impairment(&mut self, fault: Fault) {
         let Some(relay) = self.relay else { return };
         let random = &mut self.random;
-        let weather = match fault {
-            Fault::Delay => Weather {
+        let impairment = match fault {
+            Fault::Delay => Impairment {
                 delay: Duration::from_millis(random.between(1, 120)),
                 jitter: Duration::from_millis(random.between(0, 60)),
-                ..Weather::default()
+                ..Impairment::default()
             },
-            _ => Weather {
+            _ => Impairment {
                 delay: Duration::from_micros(random.between(0, 2000)),
                 jitter: Duration::from_millis(random.between(0, 30)),
                 reorders: true,
@@ -263,9 +263,9 @@ impl<'a, 'b> Nemesis<'a, 'b> {
         let one = random.chance(1, 2).then(|| random.below(nodes as u64) as usize);
         let all = (0..nodes).flat_map(|a| (0..nodes).map(move |b| (a, b)));
         let bad = all.filter(|(a, b)| a != b && one.is_none_or(|one| *a == one || *b == one));
-        relay.set(bad.map(|link| (link, weather)).collect());
+        relay.set(bad.map(|link| (link, impairment)).collect());
         let where_to = one.map_or("all links".into(), |one| format!("links of {}", one + 1));
-        self.note(&format!("{where_to}: {weather:?}"));
+        self.note(&format!("{where_to}: {impairment:?}"));
     }
 
     fn fair(&mut self) {

@@ -4,7 +4,7 @@
 //! Clients always reach every node that runs: partitions are between peers only. That is the harder
 //! case, for a node that is cut off from its peers and still talks to clients can tell them old news.
 
-use crate::room::{run, run_with};
+use crate::sandbox::{run, run_with};
 use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::net::Ipv4Addr;

@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 
 /// What a link does to packets.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Weather {
+pub struct Impairment {
     /// Every packet takes at least so long.
     pub delay: Duration,
     /// And up to so much longer.
@@ -48,7 +48,7 @@ pub struct Counts {
 /// A network that runs.
 #[derive(Debug)]
 pub struct Relay {
-    weather: Arc<Mutex<BTreeMap<Link, Weather>>>,
+    impairment: Arc<Mutex<BTreeMap<Link, Impairment>>>,
     ends: Arc<AtomicBool>,
     thread: Option<JoinHandle<Counts>>,
 }
@@ -62,18 +62,18 @@ impl Relay {
             devices.push(opened.map_err(|error| format!("a TUN device: {error}"))?);
             net.relayed(node)?;
         }
-        let (weather, ends) = (Arc::default(), Arc::new(AtomicBool::new(false)));
-        let (forecast, end) = (Arc::clone(&weather), Arc::clone(&ends));
+        let (impairment, ends) = (Arc::default(), Arc::new(AtomicBool::new(false)));
+        let (forecast, end) = (Arc::clone(&impairment), Arc::clone(&ends));
         let carry = move || {
-            let sky = Sky::new(seed);
-            carry(devices, sky, &forecast, &end)
+            let in_flight = InFlight::new(seed);
+            carry(devices, in_flight, &forecast, &end)
         };
-        Ok(Relay { weather, ends, thread: Some(std::thread::spawn(carry)) })
+        Ok(Relay { impairment, ends, thread: Some(std::thread::spawn(carry)) })
     }
 
     /// From now on these links are so, and all others fair.
-    pub fn set(&self, weather: BTreeMap<Link, Weather>) {
-        *self.weather.lock().unwrap_or_else(PoisonError::into_inner) = weather;
+    pub fn set(&self, impairment: BTreeMap<Link, Impairment>) {
+        *self.impairment.lock().unwrap_or_else(PoisonError::into_inner) = impairment;
     }
 
     /// Ends it; what it did.
@@ -100,37 +100,37 @@ const PACKET_BYTES_MAX: usize = 65_536;
 
 fn carry(
     mut devices: Vec<File>,
-    mut sky: Sky,
-    weather: &Mutex<BTreeMap<Link, Weather>>,
+    mut in_flight: InFlight,
+    impairment: &Mutex<BTreeMap<Link, Impairment>>,
     ends: &AtomicBool,
 ) -> Counts {
     let mut buffer = vec![0; PACKET_BYTES_MAX];
     let started = Instant::now();
     while !ends.load(Ordering::Relaxed) {
-        let wait = sky.due().map_or(NAP, |due| due.saturating_sub(started.elapsed()).min(NAP));
+        let wait = in_flight.due().map_or(NAP, |due| due.saturating_sub(started.elapsed()).min(NAP));
         let wait = Timespec { tv_sec: 0, tv_nsec: wait.as_nanos() as i64 };
         let mut waited: Vec<PollFd> =
             devices.iter().map(|device| PollFd::new(device, PollFlags::IN)).collect();
         // Interrupted or not: what is readable is read below.
         let _ = poll(&mut waited, Some(&wait));
-        let links = weather.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let links = impairment.lock().unwrap_or_else(PoisonError::into_inner).clone();
         for (from, device) in devices.iter().enumerate() {
             let mut device = device;
             for _ in 0..BURST {
                 let Ok(length) = device.read(&mut buffer) else { break };
                 let packet = &buffer[..length];
                 let Some(to) = addressee(packet).filter(|to| *to < devices.len()) else { continue };
-                let fair = Weather::default();
+                let fair = Impairment::default();
                 let link = links.get(&(from, to)).copied().unwrap_or(fair);
-                sky.send((from, to), link, started.elapsed(), packet);
+                in_flight.send((from, to), link, started.elapsed(), packet);
             }
         }
-        while let Some((to, packet)) = sky.deliver(started.elapsed()) {
+        while let Some((to, packet)) = in_flight.deliver(started.elapsed()) {
             // A device that takes nothing now loses it, as networks do.
             let _ = devices[to].write(&packet);
         }
     }
-    sky.counts
+    in_flight.counts
 }
 
 /// The node that an IPv4 packet is for, by the last part of its address.
@@ -141,7 +141,7 @@ fn addressee(packet: &[u8]) -> Option<usize> {
 }
 
 /// Packets under way.
-struct Sky {
+struct InFlight {
     /// When due, in which order taken in, on which link.
     flying: BinaryHeap<Reverse<(Duration, u64, Link)>>,
     packets: BTreeMap<u64, Vec<u8>>,
@@ -154,9 +154,9 @@ struct Sky {
     counts: Counts,
 }
 
-impl Sky {
-    fn new(seed: u64) -> Sky {
-        Sky {
+impl InFlight {
+    fn new(seed: u64) -> InFlight {
+        InFlight {
             flying: BinaryHeap::new(),
             packets: BTreeMap::new(),
             taken: 0,
@@ -173,23 +173,23 @@ impl Sky {
     }
 
     /// Takes a packet in.
-    fn send(&mut self, link: Link, weather: Weather, now: Duration, packet: &[u8]) {
+    fn send(&mut self, link: Link, impairment: Impairment, now: Duration, packet: &[u8]) {
         self.counts.packets += 1;
-        if self.random.chance(weather.lost, 1000) {
+        if self.random.chance(impairment.lost, 1000) {
             self.counts.lost += 1;
             return;
         }
-        self.fly(link, weather, now, packet);
-        if self.random.chance(weather.doubled, 1000) {
+        self.fly(link, impairment, now, packet);
+        if self.random.chance(impairment.doubled, 1000) {
             self.counts.doubled += 1;
-            self.fly(link, weather, now, packet);
+            self.fly(link, impairment, now, packet);
         }
     }
 
-    fn fly(&mut self, link: Link, weather: Weather, now: Duration, packet: &[u8]) {
-        let jitter = self.random.below(weather.jitter.as_nanos() as u64 + 1);
-        let mut due = now + weather.delay + Duration::from_nanos(jitter);
-        if !weather.reorders {
+    fn fly(&mut self, link: Link, impairment: Impairment, now: Duration, packet: &[u8]) {
+        let jitter = self.random.below(impairment.jitter.as_nanos() as u64 + 1);
+        let mut due = now + impairment.delay + Duration::from_nanos(jitter);
+        if !impairment.reorders {
             due = due.max(self.last_due.get(&link).copied().unwrap_or_default());
         }
         self.last_due.insert(link, due);
@@ -219,47 +219,47 @@ mod tests {
 
     const MS: Duration = Duration::from_millis(1);
 
-    fn all(sky: &mut Sky, at: Duration) -> Vec<u8> {
-        std::iter::from_fn(|| sky.deliver(at)).map(|(_, packet)| packet[0]).collect()
+    fn all(in_flight: &mut InFlight, at: Duration) -> Vec<u8> {
+        std::iter::from_fn(|| in_flight.deliver(at)).map(|(_, packet)| packet[0]).collect()
     }
 
     #[test]
     fn in_fair_weather_packets_come_at_once_and_in_order() {
-        let mut sky = Sky::new(1);
+        let mut in_flight = InFlight::new(1);
         for number in 0..100 {
-            sky.send((0, 1), Weather::default(), MS, &[number]);
+            in_flight.send((0, 1), Impairment::default(), MS, &[number]);
         }
-        assert_eq!(all(&mut sky, MS), (0..100).collect::<Vec<u8>>());
-        assert_eq!(sky.counts, Counts { packets: 100, ..Counts::default() });
+        assert_eq!(all(&mut in_flight, MS), (0..100).collect::<Vec<u8>>());
+        assert_eq!(in_flight.counts, Counts { packets: 100, ..Counts::default() });
     }
 
     #[test]
     fn a_late_link_keeps_order_unless_it_is_told_not_to() {
-        let late = Weather { delay: 10 * MS, jitter: 50 * MS, ..Weather::default() };
-        let mut sky = Sky::new(1);
+        let late = Impairment { delay: 10 * MS, jitter: 50 * MS, ..Impairment::default() };
+        let mut in_flight = InFlight::new(1);
         for number in 0..100 {
-            sky.send((0, 1), late, u32::from(number) * MS, &[number]);
+            in_flight.send((0, 1), late, u32::from(number) * MS, &[number]);
         }
-        assert!(all(&mut sky, 9 * MS).is_empty());
-        assert_eq!(all(&mut sky, 500 * MS), (0..100).collect::<Vec<u8>>());
+        assert!(all(&mut in_flight, 9 * MS).is_empty());
+        assert_eq!(all(&mut in_flight, 500 * MS), (0..100).collect::<Vec<u8>>());
         for number in 0..100 {
-            let mixed = Weather { reorders: true, ..late };
-            sky.send((0, 1), mixed, (600 + u32::from(number)) * MS, &[number]);
+            let mixed = Impairment { reorders: true, ..late };
+            in_flight.send((0, 1), mixed, (600 + u32::from(number)) * MS, &[number]);
         }
-        assert_ne!(all(&mut sky, 900 * MS), (0..100).collect::<Vec<u8>>());
-        assert!(sky.counts.overtaken > 10, "{:?}", sky.counts);
+        assert_ne!(all(&mut in_flight, 900 * MS), (0..100).collect::<Vec<u8>>());
+        assert!(in_flight.counts.overtaken > 10, "{:?}", in_flight.counts);
     }
 
     #[test]
     fn some_are_lost_and_some_come_twice() {
-        let bad = Weather { lost: 300, doubled: 200, ..Weather::default() };
-        let mut sky = Sky::new(1);
+        let bad = Impairment { lost: 300, doubled: 200, ..Impairment::default() };
+        let mut in_flight = InFlight::new(1);
         for _ in 0..1000 {
-            sky.send((0, 1), bad, MS, &[0]);
+            in_flight.send((0, 1), bad, MS, &[0]);
         }
-        let Counts { lost, doubled, .. } = sky.counts;
-        assert!((200..400).contains(&lost) && (70..230).contains(&doubled), "{:?}", sky.counts);
-        assert_eq!(all(&mut sky, MS).len() as u64, 1000 - lost + doubled);
+        let Counts { lost, doubled, .. } = in_flight.counts;
+        assert!((200..400).contains(&lost) && (70..230).contains(&doubled), "{:?}", in_flight.counts);
+        assert_eq!(all(&mut in_flight, MS).len() as u64, 1000 - lost + doubled);
     }
 
     #[test]

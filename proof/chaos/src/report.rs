@@ -96,14 +96,14 @@ fn kept(outcome: &Outcome) -> Json {
 /// The results of one campaign.
 pub fn results(outcomes: &[Outcome], jobs: usize) -> Json {
     json!({
-        "commit": said("git", &["describe", "--always", "--dirty", "--exclude", "*"]),
-        "date": said("date", &["-u", "+%F"]),
+        "commit": output_of("git", &["describe", "--always", "--dirty", "--exclude", "*"]),
+        "date": output_of("date", &["-u", "+%F"]),
         "jobs": jobs,
         "runs": outcomes.iter().map(kept).collect::<Vec<Json>>(),
     })
 }
 
-fn said(program: &str, words: &[&str]) -> String {
+fn output_of(program: &str, words: &[&str]) -> String {
     let output = Command::new(program).args(words).current_dir(root()).output();
     output.map(|it| String::from_utf8_lossy(&it.stdout).trim().to_owned()).unwrap_or_default()
 }

@@ -1,6 +1,6 @@
 //! One run: servers, clients, faults, peace, judgement.
 
-use crate::judge::{self, Facts};
+use crate::verdict::{self, Facts};
 use crate::load::{Counts, Load, REGISTERS, Seen, Target};
 use crate::nemesis::Nemesis;
 use crate::net::Net;
@@ -97,12 +97,12 @@ fn carry_out(
     let net = Net::make(slot, case.nodes, case.fault.needs_relay())?;
     let small_disks = case.fault == Fault::Full;
     let place = Place { folder: folder.into(), net, nodes: case.nodes, small_disks };
-    let target = Target { place: Arc::new(place), breed: servers::breed(case.kind).into() };
+    let target = Target { place: Arc::new(place), driver: servers::driver(case.kind).into() };
     let relay = match case.fault.needs_relay() {
         true => Some(Relay::start(&target.place.net, case.nodes, case.seed)?),
         false => None,
     };
-    let mut servers = Servers::prepare(&target.place, &*target.breed)?;
+    let mut servers = Servers::prepare(&target.place, &*target.driver)?;
     Nemesis::first_clocks(case, &mut servers);
     (0..case.nodes).for_each(|node| servers.start(node));
     servers.ready(UP_MAX)?;
@@ -114,7 +114,7 @@ fn carry_out(
     nemesis.rage(started + Duration::from_secs(case.seconds))?;
     nemesis.mend()?;
     let until = started.elapsed();
-    let (deeds, fresh_starts) = (nemesis.deeds, nemesis.fresh_starts);
+    let (actions, fresh_starts) = (nemesis.actions, nemesis.fresh_starts);
     outcome.faults = nemesis.faults;
 
     let mut seen = Seen::default();
@@ -128,10 +128,10 @@ fn carry_out(
     outcome.violations.append(&mut seen.wrong);
     outcome.violations.extend(servers.deaths());
     if outcome.violations.is_empty() {
-        outcome.violations.extend(target.breed.agree(&target.place, RECOVERY_MAX).err());
+        outcome.violations.extend(target.driver.agree(&target.place, RECOVERY_MAX).err());
     }
     if !outcome.violations.is_empty() {
-        let _ = writeln!(story, "{}", target.breed.describe(&target.place));
+        let _ = writeln!(story, "{}", target.driver.describe(&target.place));
         if small_disks {
             let _ = writeln!(story, "{}", target.place.files());
         }
@@ -141,10 +141,10 @@ fn carry_out(
         drift_ppm: if case.fault.bends_clocks() { DRIFT_PPM } else { 0 },
         wrong_clocks: case.fault.bends_clocks(),
     };
-    let verdict = judge::judge(&mut seen.histories, &facts);
+    let verdict = verdict::check(&mut seen.histories, &facts);
     outcome.violations.extend(verdict.violations);
     (outcome.checked, outcome.unchecked) = (verdict.checked, verdict.unchecked);
-    let _ = writeln!(story, "{}\n\n{:#?}", deeds.join("\n"), seen.histories);
+    let _ = writeln!(story, "{}\n\n{:#?}", actions.join("\n"), seen.histories);
     drop(servers);
     outcome.packets = relay.map(Relay::end).unwrap_or_default();
     Ok(())

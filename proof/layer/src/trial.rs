@@ -12,7 +12,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 /// Tasks that send guests, one after the other.
-const DOORS: u64 = 4;
+const WORKERS: u64 = 4;
 
 /// What happened in a trial that found nothing wrong.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -56,12 +56,12 @@ pub async fn run(
     let watcher = cluster.spawn(look_on(cluster.clone(), watch, Arc::clone(&last)));
     // Each has a handle of its own, as if it were another process, and some give up early.
     let own = |number: u64| cluster.bucket(bucket).with_timeout(Duration::from_secs(1 + number));
-    let door = |number| Door { cluster: own(number), number, tally: Tally::default() };
-    let doors: Vec<_> =
-        (0..DOORS).map(|number| cluster.spawn(door(number).run(open.clone()))).collect();
+    let worker = |number| Worker { cluster: own(number), number, tally: Tally::default() };
+    let workers: Vec<_> =
+        (0..WORKERS).map(|number| cluster.spawn(worker(number).run(open.clone()))).collect();
     let (mut tally, mut told) = (Tally::default(), BTreeMap::new());
-    for door in doors {
-        let (more, receipts) = door.await?;
+    for worker in workers {
+        let (more, receipts) = worker.await?;
         tally.add(more);
         told.extend(receipts);
     }
@@ -70,13 +70,13 @@ pub async fn run(
     Ok(Tally { watched: watcher.await?, ..tally })
 }
 
-struct Door {
+struct Worker {
     cluster: Cluster,
     number: u64,
     tally: Tally,
 }
 
-impl Door {
+impl Worker {
     async fn run(mut self, open: impl Fn() -> bool) -> Result<(Tally, Vec<(String, u64)>), String> {
         let (cluster, mut receipts) = (self.cluster.clone(), Vec::new());
         while receipts.is_empty() || open() {

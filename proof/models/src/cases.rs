@@ -4,7 +4,7 @@
 //! The small bounds are for every change, the large ones for a command. Each is explored breadth
 //! first, whole or up to a number of steps.
 
-use crate::law::{Law, Mark};
+use crate::invariant::{Invariant, Mark};
 use crate::world::{Bounds, Budget, Mutation, Time};
 use base::ReplicaId;
 use protocols::raft::Change;
@@ -28,7 +28,7 @@ pub struct Case {
     /// Steps after which the large ones are.
     pub steps_max_large: usize,
     /// Mistakes, each with the law by which it must be found within the small bounds.
-    pub mutations: Vec<(Mutation, Law)>,
+    pub mutations: Vec<(Mutation, Invariant)>,
 }
 
 /// All models.
@@ -93,7 +93,7 @@ fn elections() -> Case {
         marks: vec![Mark::FirstLeader, Mark::LostWrites],
         steps_max_small: SMALL,
         steps_max_large: 14_500_000,
-        mutations: vec![(Mutation::ForgetsVotes, Law::ElectionSafety)],
+        mutations: vec![(Mutation::ForgetsVotes, Invariant::ElectionSafety)],
     }
 }
 
@@ -122,7 +122,7 @@ fn replication() -> Case {
         marks: vec![Mark::LaterLeader, Mark::TwoLeaders, Mark::Truncated, Mark::LostWrites],
         steps_max_small: SMALL,
         steps_max_large: 17_500_000,
-        mutations: vec![(Mutation::ReportsEarly, Law::LeaderCompleteness)],
+        mutations: vec![(Mutation::ReportsEarly, Invariant::LeaderCompleteness)],
     }
 }
 
@@ -156,7 +156,7 @@ fn membership() -> Case {
         marks: vec![Mark::LaterLeader, Mark::JointCommitted, Mark::JointLeft, Mark::Promoted],
         steps_max_small: SMALL,
         steps_max_large: 20_500_000,
-        mutations: vec![(Mutation::ForgetsOthers, Law::LeaderCompleteness)],
+        mutations: vec![(Mutation::ForgetsOthers, Invariant::LeaderCompleteness)],
     }
 }
 
@@ -184,7 +184,7 @@ fn snapshots() -> Case {
         marks: vec![Mark::SnapshotInstalled],
         steps_max_small: SMALL,
         steps_max_large: 19_000_000,
-        mutations: vec![(Mutation::SnapshotAhead, Law::StateMachineSafety)],
+        mutations: vec![(Mutation::SnapshotAhead, Invariant::StateMachineSafety)],
     }
 }
 
@@ -209,7 +209,7 @@ fn reads() -> Case {
         marks: vec![Mark::LaterLeader, Mark::TwoLeaders, Mark::RoundRead],
         steps_max_small: SMALL,
         steps_max_large: 27_000_000,
-        mutations: vec![(Mutation::AnswersAnyRound, Law::NoStaleRead)],
+        mutations: vec![(Mutation::AnswersAnyRound, Invariant::NoStaleRead)],
     }
 }
 
@@ -247,8 +247,8 @@ fn leases() -> Case {
         steps_max_small: SMALL,
         steps_max_large: 18_500_000,
         mutations: vec![
-            (Mutation::IgnoresDrift, Law::NoStaleRead),
-            (Mutation::ForgetsPromises, Law::NoStaleRead),
+            (Mutation::IgnoresDrift, Invariant::NoStaleRead),
+            (Mutation::ForgetsPromises, Invariant::NoStaleRead),
         ],
     }
 }
@@ -277,7 +277,7 @@ fn transfer() -> Case {
         marks: vec![Mark::LeaseRead, Mark::LaterLeader, Mark::Transferred],
         steps_max_small: SMALL,
         steps_max_large: 16_000_000,
-        mutations: vec![(Mutation::BypassesLeader, Law::NoStaleRead)],
+        mutations: vec![(Mutation::BypassesLeader, Invariant::NoStaleRead)],
     }
 }
 
@@ -307,6 +307,6 @@ fn late() -> Case {
         marks: vec![Mark::LeaseRead],
         steps_max_small: 2 * SMALL,
         steps_max_large: 24_000_000,
-        mutations: vec![(Mutation::BypassesLeader, Law::NoStaleRead)],
+        mutations: vec![(Mutation::BypassesLeader, Invariant::NoStaleRead)],
     }
 }

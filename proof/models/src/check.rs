@@ -1,6 +1,6 @@
 //! The observer: what each step shows is held against the laws.
 
-use crate::law::{Law, Mark};
+use crate::invariant::{Invariant, Mark};
 use crate::node::{Disk, Node};
 use crate::turn::Turn;
 use base::{Index, Membership, NodeId, ReplicaId, Term};
@@ -32,7 +32,7 @@ impl Turn<'_> {
         let index = machine.at.index;
         if self.truth.digest_at(index.0) != Some(machine.digest) {
             let seen = format!("replica {id} applied something else up to {index}");
-            self.breaks(Law::StateMachineSafety, seen);
+            self.breaks(Invariant::StateMachineSafety, seen);
         }
     }
 
@@ -56,11 +56,11 @@ impl Turn<'_> {
         let lacks = lacks.map(|(_, index)| index);
         if leader.0 != id {
             let seen = format!("{leader} and {id} lead in term {term}");
-            self.breaks(Law::ElectionSafety, seen);
+            self.breaks(Invariant::ElectionSafety, seen);
         }
         if let Some(index) = lacks {
             let seen = format!("leader {id} of term {term} lacks committed entry {index}");
-            self.breaks(Law::LeaderCompleteness, seen);
+            self.breaks(Invariant::LeaderCompleteness, seen);
         }
     }
 
@@ -68,7 +68,7 @@ impl Turn<'_> {
         self.cluster.reached.note(Mark::RoundRead);
         if index < floor {
             let seen = format!("a read at {id} that began after {floor} sees only {index}");
-            self.breaks(Law::NoStaleRead, seen);
+            self.breaks(Invariant::NoStaleRead, seen);
         }
     }
 
@@ -85,7 +85,7 @@ impl Turn<'_> {
         };
         if !durable {
             let seen = format!("{from} says {:?} before it is durable", message.body);
-            self.breaks(Law::DurableFirst, seen);
+            self.breaks(Invariant::DurableFirst, seen);
         }
     }
 
@@ -97,7 +97,7 @@ impl Turn<'_> {
             for other in nodes.clone().filter(|other| touched && *other != id) {
                 if let Some(index) = mismatch(self.node(id), self.node(other)) {
                     let seen = format!("{id} and {other} differ at {index} and agree after it");
-                    self.breaks(Law::LogMatching, seen);
+                    self.breaks(Invariant::LogMatching, seen);
                 }
             }
         }
@@ -117,7 +117,7 @@ impl Turn<'_> {
             self.note_lease(id, deposed, lease);
             if lease.is_some_and(|index| index < committed) {
                 let seen = format!("{id} would read {lease:?} from its lease, not {committed}");
-                self.breaks(Law::NoStaleRead, seen);
+                self.breaks(Invariant::NoStaleRead, seen);
             }
         }
     }

@@ -1,7 +1,7 @@
 //! The model that the checker explores: what can happen in a state, and what must hold.
 
 use crate::idle::Idle;
-use crate::law::{LAWS, Law, MARKS, Mark, Reached, Truth};
+use crate::invariant::{LAWS, Invariant, MARKS, Mark, Reached, Truth};
 use crate::node::{Disk, Machine, Node};
 use crate::shared::{Pool, Shared};
 use crate::turn::{Turn, is_due, started};
@@ -27,7 +27,7 @@ pub struct Cluster {
     /// What goes wrong on purpose.
     pub mutation: Option<Mutation>,
     /// The laws that are watched; all but for a mutation, which has to be caught by a certain one.
-    pub laws: Vec<Law>,
+    pub invariants: Vec<Invariant>,
     /// What must be reached.
     pub marks: Vec<Mark>,
     /// What was reached.
@@ -92,7 +92,7 @@ impl Cluster {
     pub fn new(bounds: Bounds, marks: &[Mark], mutation: Option<Mutation>) -> Cluster {
         let mut cluster = Cluster {
             mutation: None,
-            laws: LAWS.iter().map(|(law, _)| *law).collect(),
+            invariants: LAWS.iter().map(|(invariant, _)| *invariant).collect(),
             marks: marks.to_vec(),
             reached: Arc::default(),
             pools: Arc::default(),
@@ -393,17 +393,17 @@ impl Model for Cluster {
             let mut truth = (*world.truth).clone();
             let text = panic.downcast_ref::<String>().cloned();
             let text = text.or_else(|| panic.downcast_ref::<&str>().map(ToString::to_string));
-            truth.breaks(Law::Assertions, text.unwrap_or_default());
+            truth.breaks(Invariant::Assertions, text.unwrap_or_default());
             Some(World { truth: self.pools.truths.share(truth), ..world.clone() })
         })
     }
 
     fn properties(&self) -> Vec<Property<Cluster>> {
-        let laws = LAWS.iter().filter(|(law, _)| self.laws.contains(law));
-        let laws = laws.map(|(law, name)| Property::always(name, watch(*law)));
+        let invariants = LAWS.iter().filter(|(invariant, _)| self.invariants.contains(invariant));
+        let invariants = invariants.map(|(invariant, name)| Property::always(name, watch(*invariant)));
         let marks = MARKS.iter().filter(|(mark, _)| self.marks.contains(mark));
         let marks = marks.map(|(mark, name)| Property::sometimes(name, look_for(*mark)));
-        laws.chain(marks).collect()
+        invariants.chain(marks).collect()
     }
 
     fn within_boundary(&self, world: &World) -> bool {
@@ -414,16 +414,16 @@ impl Model for Cluster {
 type Condition = fn(&Cluster, &World) -> bool;
 
 /// Properties are plain functions, one for each law.
-fn watch(law: Law) -> Condition {
-    match law {
-        Law::ElectionSafety => |_, world| world.truth.keeps(Law::ElectionSafety),
-        Law::LeaderCompleteness => |_, world| world.truth.keeps(Law::LeaderCompleteness),
-        Law::LogMatching => |_, world| world.truth.keeps(Law::LogMatching),
-        Law::StateMachineSafety => |_, world| world.truth.keeps(Law::StateMachineSafety),
-        Law::CommitStands => |_, world| world.truth.keeps(Law::CommitStands),
-        Law::DurableFirst => |_, world| world.truth.keeps(Law::DurableFirst),
-        Law::NoStaleRead => |_, world| world.truth.keeps(Law::NoStaleRead),
-        Law::Assertions => |_, world| world.truth.keeps(Law::Assertions),
+fn watch(invariant: Invariant) -> Condition {
+    match invariant {
+        Invariant::ElectionSafety => |_, world| world.truth.keeps(Invariant::ElectionSafety),
+        Invariant::LeaderCompleteness => |_, world| world.truth.keeps(Invariant::LeaderCompleteness),
+        Invariant::LogMatching => |_, world| world.truth.keeps(Invariant::LogMatching),
+        Invariant::StateMachineSafety => |_, world| world.truth.keeps(Invariant::StateMachineSafety),
+        Invariant::CommitStands => |_, world| world.truth.keeps(Invariant::CommitStands),
+        Invariant::DurableFirst => |_, world| world.truth.keeps(Invariant::DurableFirst),
+        Invariant::NoStaleRead => |_, world| world.truth.keeps(Invariant::NoStaleRead),
+        Invariant::Assertions => |_, world| world.truth.keeps(Invariant::Assertions),
     }
 }
 

@@ -45,7 +45,7 @@
 //! | [`world`], [`node`] | a state |
 //! | [`turn`] | a step |
 //! | [`paxos`] | another model: agreement without a leader |
-//! | [`law`], `check` | what must hold, and the observer who knows |
+//! | [`invariant`], `check` | what must hold, and the observer who knows |
 //! | [`run`] | running one, and what came of it |
 //! | [`shared`], [`idle`] | what makes millions of states fit |
 
@@ -53,7 +53,7 @@ pub mod cases;
 mod check;
 pub mod cluster;
 pub mod idle;
-pub mod law;
+pub mod invariant;
 pub mod node;
 pub mod paxos;
 pub mod run;

@@ -26,7 +26,7 @@ pub struct Agreement {
 
 /// What was said.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-enum Said {
+enum Message {
     Prepare(Ballot),
     Promise(usize, Ballot, Ballot, Value),
     Accept(Ballot, Value),
@@ -64,7 +64,7 @@ const LAWS: [&str; 3] =
 pub struct State {
     acceptors: Vec<Acceptor>,
     proposers: Vec<Proposer>,
-    said: BTreeSet<Said>,
+    messages: BTreeSet<Message>,
 }
 
 /// What happens next.
@@ -80,30 +80,30 @@ pub enum Action {
 
 impl Agreement {
     fn promises(&self, state: &State, ballot: Ballot) -> Vec<(Ballot, Value)> {
-        let of = |said: &Said| match said {
-            Said::Promise(_, to, accepted, value) if *to == ballot => {
+        let of = |messages: &Message| match messages {
+            Message::Promise(_, to, accepted, value) if *to == ballot => {
                 Some((*accepted, value.clone()))
             }
             _ => None,
         };
         // The first ones that there are: which they are, orders of hearing decide.
-        state.said.iter().filter_map(of).take(self.majority).collect()
+        state.messages.iter().filter_map(of).take(self.majority).collect()
     }
 
     fn is_accepted(&self, state: &State, ballot: Ballot) -> bool {
-        let by = |said: &&Said| matches!(said, Said::Accepted(_, of) if *of == ballot);
-        state.said.iter().filter(by).count() >= self.majority
+        let by = |messages: &&Message| matches!(messages, Message::Accepted(_, of) if *of == ballot);
+        state.messages.iter().filter(by).count() >= self.majority
     }
 
     /// Values that a true majority has accepted, in order of their ballots.
     fn chosen(&self, state: &State) -> Vec<Vec<u8>> {
-        let accepts = state.said.iter().filter_map(|said| match said {
-            Said::Accept(ballot, (_, value)) => Some((*ballot, value)),
+        let accepts = state.messages.iter().filter_map(|messages| match messages {
+            Message::Accept(ballot, (_, value)) => Some((*ballot, value)),
             _ => None,
         });
         let votes = |ballot: Ballot| {
-            let by = |said: &&Said| matches!(said, Said::Accepted(_, of) if *of == ballot);
-            state.said.iter().filter(by).count()
+            let by = |messages: &&Message| matches!(messages, Message::Accepted(_, of) if *of == ballot);
+            state.messages.iter().filter(by).count()
         };
         let chosen = accepts.filter(|(ballot, _)| 2 * votes(*ballot) > self.acceptors);
         chosen.map(|(_, value)| value.clone()).collect()
@@ -122,13 +122,13 @@ impl Model for Agreement {
             done: false,
         };
         let proposers: Vec<Proposer> = (1..=self.proposers).map(proposer).collect();
-        let said = proposers.iter().map(|it| Said::Prepare(it.ballot)).collect();
-        vec![State { acceptors: vec![Acceptor::default(); self.acceptors], proposers, said }]
+        let messages = proposers.iter().map(|it| Message::Prepare(it.ballot)).collect();
+        vec![State { acceptors: vec![Acceptor::default(); self.acceptors], proposers, messages }]
     }
 
     fn actions(&self, state: &State, actions: &mut Vec<Action>) {
-        for (place, said) in state.said.iter().enumerate() {
-            if matches!(said, Said::Prepare(_) | Said::Accept(..)) {
+        for (place, messages) in state.messages.iter().enumerate() {
+            if matches!(messages, Message::Prepare(_) | Message::Accept(..)) {
                 actions.extend((0..self.acceptors).map(|at| Action::Hear(at, place)));
             }
         }
@@ -151,19 +151,19 @@ impl Model for Agreement {
         match action {
             Action::Hear(at, place) => {
                 let acceptor = &mut next.acceptors[at];
-                let answer = match state.said.iter().nth(place)? {
-                    Said::Prepare(ballot) => {
+                let answer = match state.messages.iter().nth(place)? {
+                    Message::Prepare(ballot) => {
                         let held = (acceptor.accepted, value(&acceptor.register));
                         acceptor.prepare(*ballot).ok()?;
-                        Said::Promise(at, *ballot, held.0, held.1)
+                        Message::Promise(at, *ballot, held.0, held.1)
                     }
-                    Said::Accept(ballot, to) => {
+                    Message::Accept(ballot, to) => {
                         acceptor.accept(*ballot, register(to)).ok()?;
-                        Said::Accepted(at, *ballot)
+                        Message::Accepted(at, *ballot)
                     }
                     _ => return None,
                 };
-                next.said.insert(answer);
+                next.messages.insert(answer);
             }
             Action::GoOn(at) => {
                 let it = &mut next.proposers[at];
@@ -186,13 +186,13 @@ impl Model for Agreement {
                     }
                 };
                 it.accepts = true;
-                next.said.insert(Said::Accept(it.ballot, value(&after)));
+                next.messages.insert(Message::Accept(it.ballot, value(&after)));
             }
             Action::Again(at) => {
                 let it = &mut next.proposers[at];
                 it.ballot.number += 1;
                 it.accepts = false;
-                next.said.insert(Said::Prepare(it.ballot));
+                next.messages.insert(Message::Prepare(it.ballot));
             }
         }
         (next != *state).then_some(next)
@@ -246,7 +246,7 @@ mod tests {
     }
 
     fn is_broken(checker: &impl Checker<Agreement>) -> bool {
-        LAWS.iter().any(|law| checker.discovery(law).is_some())
+        LAWS.iter().any(|invariant| checker.discovery(invariant).is_some())
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Runs a model and says what came of it.
 
 use crate::cluster::{Action, Cluster};
-use crate::law::{LAWS, Law, MARKS};
+use crate::invariant::{LAWS, Invariant, MARKS};
 use crate::world::World;
 use stateright::{Checker, HasDiscoveries, Model, Path};
 use std::collections::BTreeMap;
@@ -45,8 +45,8 @@ pub fn run(cluster: Cluster, threads: usize, steps_max: usize) -> Outcome {
     let builder = cluster.checker().threads(threads).target_state_count(steps_max);
     let checker = builder.finish_when(HasDiscoveries::AnyFailures).spawn_bfs().join();
     let time = started.elapsed();
-    let laws = LAWS.iter().map(|(_, name)| *name);
-    let broken = laws.filter_map(|name| Some((name, told(&checker.discovery(name)?)))).collect();
+    let invariants = LAWS.iter().map(|(_, name)| *name);
+    let broken = invariants.filter_map(|name| Some((name, told(&checker.discovery(name)?)))).collect();
     let missed = MARKS.iter().filter(|(mark, _)| marks.contains(mark) && !reached.has(*mark));
     Outcome {
         unique: checker.unique_state_count(),
@@ -61,8 +61,8 @@ pub fn run(cluster: Cluster, threads: usize, steps_max: usize) -> Outcome {
 }
 
 /// Watches one law only.
-pub fn watching(mut cluster: Cluster, law: Law) -> Cluster {
-    cluster.laws = vec![law];
+pub fn watching(mut cluster: Cluster, invariant: Invariant) -> Cluster {
+    cluster.invariants = vec![invariant];
     cluster.marks.clear();
     cluster
 }
@@ -92,8 +92,8 @@ impl fmt::Display for Outcome {
             self.parts[2],
             self.parts[3]
         )?;
-        for (law, way) in &self.broken {
-            writeln!(f, "BROKEN: {law}\n{way}")?;
+        for (invariant, way) in &self.broken {
+            writeln!(f, "BROKEN: {invariant}\n{way}")?;
         }
         for mark in &self.missed {
             writeln!(f, "NOT REACHED: {mark}")?;

@@ -1,7 +1,7 @@
 //! One step from a state to the next: what an action does to the cores, and what follows.
 
 use crate::cluster::Cluster;
-use crate::law::{Committed, Law, Mark, Truth, quorum_has};
+use crate::invariant::{Committed, Invariant, Mark, Truth, quorum_has};
 use crate::node::{Disk, Machine, Node, Write, membership_in};
 use crate::shared::Shared;
 use crate::world::{Mutation, Packet, World};
@@ -69,9 +69,9 @@ impl<'a> Turn<'a> {
     }
 
     /// Notes a broken law, if it is one to watch.
-    pub fn breaks(&mut self, law: Law, seen: String) {
-        if self.cluster.laws.contains(&law) {
-            self.truth.breaks(law, seen);
+    pub fn breaks(&mut self, invariant: Invariant, seen: String) {
+        if self.cluster.invariants.contains(&invariant) {
+            self.truth.breaks(invariant, seen);
         }
     }
 
@@ -111,7 +111,7 @@ impl<'a> Turn<'a> {
         node.raft.reseed(seed);
         node.note_log();
         if node.raft.commit() < before {
-            self.breaks(Law::CommitStands, format!("replica {id} goes back from {before}"));
+            self.breaks(Invariant::CommitStands, format!("replica {id} goes back from {before}"));
         }
         for effect in effects {
             self.carry_out(id, effect);
@@ -428,7 +428,7 @@ impl<'a> Turn<'a> {
             if !quorum_has(&membership, |id| self.node(id.0).disk.holds(entry.index, entry.term)) {
                 let seen =
                     format!("{} is committed by {id}, and on no quorum's disks", entry.index);
-                self.breaks(Law::DurableFirst, seen);
+                self.breaks(Invariant::DurableFirst, seen);
             }
         }
         self.check_machine(id);

@@ -1,6 +1,6 @@
 //! A state: the nodes, what is under way between them, and what may still happen.
 
-use crate::law::Truth;
+use crate::invariant::Truth;
 use crate::node::{Machine, Node};
 use crate::shared::Shared;
 use base::{Index, NodeId, ReplicaId};

@@ -6,7 +6,7 @@
 //! is healed; then both must serve, have lost nothing that they acknowledged, hold the same log on
 //! every replica, and have the same voters.
 
-use crate::differences::{Differences, Mischief};
+use crate::differences::{Differences, InjectedBug};
 use crate::ours::{self, Letter, Ours};
 use crate::theirs::{self, Theirs};
 use base::Random;
@@ -235,7 +235,7 @@ impl<R: Replica> Cluster<R> {
     }
 
     /// What must hold when all is well.
-    fn judge(&self, voters: &[u64]) -> Result<(), String> {
+    fn check(&self, voters: &[u64]) -> Result<(), String> {
         let leader = self.replicas.values().find(|replica| replica.leads()).ok_or("no leader")?;
         let values = leader.values();
         let distinct: BTreeSet<u64> = values.iter().copied().collect();
@@ -267,13 +267,13 @@ struct Pair {
     ids: u64,
     values: u64,
     told: Vec<String>,
-    mischief: Option<Mischief>,
+    injected_bug: Option<InjectedBug>,
 }
 
 /// Runs one schedule. The error tells what differs and why it should not.
 pub fn run(
     seed: u64,
-    mischief: Option<Mischief>,
+    injected_bug: Option<InjectedBug>,
     differences: &mut Differences,
 ) -> Result<(), String> {
     let mut random = Random::new(seed);
@@ -290,11 +290,11 @@ pub fn run(
         ids,
         values: 0,
         told: Vec::new(),
-        mischief,
+        injected_bug,
     };
     let told = |pair: &Pair, what: String| format!("{what}\n{}", pair.told.join("\n"));
     for _ in 0..12 {
-        pair.deed(&mut random, differences).map_err(|what| told(&pair, what))?;
+        pair.action(&mut random, differences).map_err(|what| told(&pair, what))?;
         let ms = random.between(1, SETTLE_MS);
         pair.run(ms);
         if random.chance(1, 2) {
@@ -303,7 +303,7 @@ pub fn run(
     }
     pair.heal();
     pair.compare(differences).map_err(|what| told(&pair, what))?;
-    pair.judge().map_err(|what| told(&pair, what))
+    pair.check().map_err(|what| told(&pair, what))
 }
 
 impl Pair {
@@ -316,7 +316,7 @@ impl Pair {
         *random.pick(&self.voters).expect("there are voters")
     }
 
-    fn deed(&mut self, random: &mut Random, differences: &mut Differences) -> Result<(), String> {
+    fn action(&mut self, random: &mut Random, differences: &mut Differences) -> Result<(), String> {
         match random.below(9) {
             0 | 1 => {
                 let id = self.pick(random);
@@ -324,7 +324,7 @@ impl Pair {
                 self.ours.crash(id);
                 self.theirs.crash(id);
                 self.down.insert(id);
-                if self.mischief == Some(Mischief::EntryLost)
+                if self.injected_bug == Some(InjectedBug::EntryLost)
                     && let Some(disk) = self.ours.disks.get_mut(&id)
                 {
                     disk.lose_entry();
@@ -470,8 +470,8 @@ impl Pair {
         self.voters = next;
     }
 
-    fn judge(&self) -> Result<(), String> {
-        self.ours.judge(&self.voters).map_err(|what| format!("ours: {what}"))?;
-        self.theirs.judge(&self.voters).map_err(|what| format!("theirs: {what}"))
+    fn check(&self) -> Result<(), String> {
+        self.ours.check(&self.voters).map_err(|what| format!("ours: {what}"))?;
+        self.theirs.check(&self.voters).map_err(|what| format!("theirs: {what}"))
     }
 }

@@ -13,7 +13,7 @@ pub struct Differences {
 
 /// Something to do wrong on purpose, in ours: a comparison that can't fail compares nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Mischief {
+pub enum InjectedBug {
     /// A restart forgets the vote.
     VoteForgotten,
     /// What is being written counts as durable.

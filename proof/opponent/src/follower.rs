@@ -1,7 +1,7 @@
 //! One replica hears the same messages in both cores; what it holds and what it answers is compared
 //! after each.
 
-use crate::differences::{Differences, Mischief};
+use crate::differences::{Differences, InjectedBug};
 use crate::history::{History, LISTENER, VOTERS};
 use crate::ours::{self, Ours};
 use crate::theirs::{self, Theirs};
@@ -17,7 +17,7 @@ pub fn patient() -> Options {
 /// Runs one schedule. The error tells what differs and why it should not.
 pub fn run(
     seed: u64,
-    mischief: Option<Mischief>,
+    injected_bug: Option<InjectedBug>,
     differences: &mut Differences,
 ) -> Result<(), String> {
     let mut random = Random::new(seed);
@@ -29,7 +29,7 @@ pub fn run(
         if random.chance(1, 12) {
             told.push("restart".to_string());
             let mut disk = ours.stop();
-            if mischief == Some(Mischief::VoteForgotten) {
+            if injected_bug == Some(InjectedBug::VoteForgotten) {
                 disk.forget_vote();
             }
             ours = start_ours(disk);

@@ -1,7 +1,7 @@
 //! One replica leads in both cores: it proposes, its disk is slow, its followers acknowledge and
 //! refuse in any order, late and twice, also in terms that are over. When does it commit what?
 
-use crate::differences::{Differences, Mischief};
+use crate::differences::{Differences, InjectedBug};
 use crate::ours::{self, BRISK_NS, Ours};
 use crate::theirs::{self, Theirs};
 use crate::words::{Asked, Content, Entry, Held, Position};
@@ -36,7 +36,7 @@ fn draw_held(random: &mut Random) -> Held {
 /// Runs one schedule. The error tells what differs and why it should not.
 pub fn run(
     seed: u64,
-    mischief: Option<Mischief>,
+    injected_bug: Option<InjectedBug>,
     differences: &mut Differences,
 ) -> Result<(), String> {
     let mut random = Random::new(seed);
@@ -53,7 +53,7 @@ pub fn run(
         let leads = (ours.leads(), theirs.leads());
         return Err(format!("leads: {leads:?}\n{}", told.join("\n")));
     }
-    (ours.prompt, theirs.prompt) = (mischief == Some(Mischief::DurableTooEarly), false);
+    (ours.prompt, theirs.prompt) = (injected_bug == Some(InjectedBug::DurableTooEarly), false);
     let joint = !outgoing.is_empty();
     for value in 1..=60 {
         let (a, b) = (ours.held(), theirs.held());

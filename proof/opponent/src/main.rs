@@ -25,7 +25,7 @@ mod ours;
 mod theirs;
 mod words;
 
-use differences::{Differences, Mischief};
+use differences::{Differences, InjectedBug};
 use std::process::ExitCode;
 
 const HELP: &str = "\
@@ -36,7 +36,7 @@ cargo xtask opponent [OPTIONS]
   --from S         beginning with this seed; default 1
 ";
 
-type Run = fn(u64, Option<Mischief>, &mut Differences) -> Result<(), String>;
+type Run = fn(u64, Option<InjectedBug>, &mut Differences) -> Result<(), String>;
 
 fn main() -> ExitCode {
     let words: Vec<String> = std::env::args().skip(1).collect();
@@ -81,23 +81,23 @@ mod tests {
     use super::*;
 
     /// The seed at which a mistake was found.
-    fn found(run: Run, mischief: Mischief) -> Option<u64> {
-        (1..=200).find(|seed| run(*seed, Some(mischief), &mut Differences::default()).is_err())
+    fn found(run: Run, injected_bug: InjectedBug) -> Option<u64> {
+        (1..=200).find(|seed| run(*seed, Some(injected_bug), &mut Differences::default()).is_err())
     }
 
     #[test]
     fn a_forgotten_vote_is_found() {
-        assert!(found(follower::run, Mischief::VoteForgotten).is_some());
+        assert!(found(follower::run, InjectedBug::VoteForgotten).is_some());
     }
 
     #[test]
     fn a_commit_before_the_own_copy_is_durable_is_found() {
-        assert!(found(leader::run, Mischief::DurableTooEarly).is_some());
+        assert!(found(leader::run, InjectedBug::DurableTooEarly).is_some());
     }
 
     #[test]
     fn a_lost_entry_is_found() {
-        let caught = std::panic::catch_unwind(|| found(cluster::run, Mischief::EntryLost));
+        let caught = std::panic::catch_unwind(|| found(cluster::run, InjectedBug::EntryLost));
         assert!(caught.is_err() || caught.is_ok_and(|seed| seed.is_some()));
     }
 

@@ -4,7 +4,7 @@
 //! if anything does fail, all stays as it was. Then services, ports and rules are replaced one by one.
 //! No request is cut. The next request on an open HTTP connection follows the new routes.
 
-use crate::address::{Keeper, prepare};
+use crate::address::{FloatingIp, prepare};
 use crate::api::Api;
 use crate::cluster::Cluster;
 use crate::config::{Config, ServerTls};
@@ -53,7 +53,7 @@ pub struct Balance {
     cluster: Option<Arc<dyn Cluster>>,
     /// Telling balancers beside us, and listening to them.
     sharing: Option<Task>,
-    keepers: Vec<Keeper>,
+    floating_ips: Vec<FloatingIp>,
     _checks: Task,
     open: Arc<AtomicUsize>,
 }
@@ -125,7 +125,7 @@ impl Balance {
             kernel: None,
             cluster,
             sharing: None,
-            keepers: Vec::new(),
+            floating_ips: Vec::new(),
             _checks: checks,
             open: Arc::default(),
         };
@@ -231,10 +231,10 @@ impl Balance {
             self.sharing = sharing.map(|sharing| Task::spawn(sharing.keep()));
         }
         // Addresses that stay don't move because of others.
-        self.keepers.retain(|keeper| config.address.contains(keeper.about()));
+        self.floating_ips.retain(|floating_ip| config.address.contains(floating_ip.about()));
         for address in &config.address {
-            if !self.keepers.iter().any(|keeper| keeper.about() == address) {
-                self.keepers.push(Keeper::start(address, &**cluster)?);
+            if !self.floating_ips.iter().any(|floating_ip| floating_ip.about() == address) {
+                self.floating_ips.push(FloatingIp::start(address, &**cluster)?);
             }
         }
         Ok(())
@@ -317,7 +317,7 @@ impl Balance {
     /// Takes no new connections, and waits for those that are open to end, for `patience` at most.
     pub async fn stop(mut self, patience: Duration) {
         // Another balancer can have our addresses at once.
-        self.keepers.clear();
+        self.floating_ips.clear();
         self.ports.clear();
         let until = tokio::time::Instant::now() + patience;
         while self.open.load(Relaxed) > 0 && tokio::time::Instant::now() < until {

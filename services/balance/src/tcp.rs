@@ -6,7 +6,7 @@ use crate::net::io::{Io, Stream};
 use crate::net::listen::{About, Serve, Served};
 use crate::net::relay::relay;
 use crate::net::{proxy_protocol, tls};
-use crate::registry::{Registry, Service, Wish};
+use crate::registry::{Registry, Service, Preference};
 use protocols::balance::hash;
 use std::io::{Error, ErrorKind, Result};
 use std::sync::Arc;
@@ -56,7 +56,7 @@ impl Pipe {
         let mut tried = Vec::new();
         // Nothing was sent yet, so any server will do.
         while let Some(mut ticket) =
-            self.service.pick(Wish { client: hash, server: None, tried: &tried })
+            self.service.pick(Preference { client: hash, server: None, tried: &tried })
         {
             tried.push(ticket.server.key);
             let server = &ticket.server;

@@ -2,8 +2,8 @@
 //! same there: a version is a key's modification revision, compare-and-set a transaction.
 
 use super::base64::{decode, encode};
-use super::{Breed, Clock, Place};
-use crate::speak::{Speaker, dial};
+use super::{Driver, Clock, Place};
+use crate::connection::{Connection, dial};
 use base::Bytes;
 use serde_json::{Value as Json, json};
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -18,7 +18,7 @@ pub struct Etcd;
 const CLIENT: u16 = 2379;
 const PEER: u16 = 2380;
 
-impl Breed for Etcd {
+impl Driver for Etcd {
     fn prepare(&self, _: &Place) -> Result<(), String> {
         Ok(())
     }
@@ -37,7 +37,7 @@ impl Breed for Etcd {
         command
     }
 
-    fn dial(&self, place: &Place, node: usize, patience: Duration) -> io::Result<Box<dyn Speaker>> {
+    fn dial(&self, place: &Place, node: usize, patience: Duration) -> io::Result<Box<dyn Connection>> {
         Ok(Box::new(Conn::open(place, node, patience)?))
     }
 
@@ -81,7 +81,7 @@ impl Conn {
     }
 }
 
-impl Speaker for Conn {
+impl Connection for Conn {
     fn call(&mut self, words: &[Bytes]) -> io::Result<Value> {
         let unknown = || io::Error::other(format!("etcd has no word for {words:?}"));
         let (path, body) = request(words).ok_or_else(unknown)?;

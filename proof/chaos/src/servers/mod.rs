@@ -7,7 +7,7 @@ pub mod underpin;
 
 use crate::net::Net;
 use crate::options::Kind;
-use crate::speak::Speaker;
+use crate::connection::Connection;
 use std::fmt::Write as _;
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -46,7 +46,7 @@ impl Place {
             fs::create_dir_all(&disk).map_err(|error| format!("{}: {error}", disk.display()))?;
             if self.small_disks {
                 let tmpfs = ["-t", "tmpfs", "-o", SMALL, "underpin-chaos"];
-                crate::room::run(Command::new("mount").args(tmpfs).arg(&disk))?;
+                crate::sandbox::run(Command::new("mount").args(tmpfs).arg(&disk))?;
             }
         }
         Ok(())
@@ -89,7 +89,7 @@ impl Drop for Place {
         for node in 0..self.nodes {
             if self.small_disks {
                 let mut unmount = Command::new("umount");
-                let _ = crate::room::run(unmount.arg("--lazy").arg(self.disk(node)));
+                let _ = crate::sandbox::run(unmount.arg("--lazy").arg(self.disk(node)));
             }
         }
     }
@@ -114,7 +114,7 @@ pub struct Clock {
 }
 
 /// What is special of a kind of server.
-pub trait Breed: Send + Sync {
+pub trait Driver: Send + Sync {
     /// Writes configurations and makes data directories.
     fn prepare(&self, place: &Place) -> Result<(), String>;
 
@@ -122,7 +122,7 @@ pub trait Breed: Send + Sync {
     fn command(&self, place: &Place, node: usize, clock: Clock) -> Command;
 
     /// Connects to a node.
-    fn dial(&self, place: &Place, node: usize, patience: Duration) -> io::Result<Box<dyn Speaker>>;
+    fn dial(&self, place: &Place, node: usize, patience: Duration) -> io::Result<Box<dyn Connection>>;
 
     /// Who leads, as far as can be told.
     fn leader(&self, place: &Place) -> Option<usize>;
@@ -139,7 +139,7 @@ pub trait Breed: Send + Sync {
 }
 
 /// What is special of a kind of server.
-pub fn breed(kind: Kind) -> Box<dyn Breed> {
+pub fn driver(kind: Kind) -> Box<dyn Driver> {
     match kind {
         Kind::Underpin => Box::new(underpin::Underpin),
         Kind::Etcd => Box::new(etcd::Etcd),
@@ -151,7 +151,7 @@ pub fn breed(kind: Kind) -> Box<dyn Breed> {
 pub struct Servers<'a> {
     /// Where they are.
     pub place: &'a Place,
-    breed: &'a dyn Breed,
+    driver: &'a dyn Driver,
     processes: Vec<Option<Process>>,
     frozen: Vec<bool>,
     full: Vec<bool>,
@@ -163,12 +163,12 @@ pub struct Servers<'a> {
 
 impl<'a> Servers<'a> {
     /// Makes data directories and starts nothing.
-    pub fn prepare(place: &'a Place, breed: &'a dyn Breed) -> Result<Servers<'a>, String> {
+    pub fn prepare(place: &'a Place, driver: &'a dyn Driver) -> Result<Servers<'a>, String> {
         place.make()?;
-        breed.prepare(place)?;
+        driver.prepare(place)?;
         Ok(Servers {
             place,
-            breed,
+            driver,
             processes: (0..place.nodes).map(|_| None).collect(),
             frozen: vec![false; place.nodes],
             full: vec![false; place.nodes],
@@ -179,13 +179,13 @@ impl<'a> Servers<'a> {
 
     /// Who leads.
     pub fn leader(&self) -> Option<usize> {
-        self.breed.leader(self.place)
+        self.driver.leader(self.place)
     }
 
     /// Starts a node that does not run.
     pub fn start(&mut self, node: usize) {
         if self.processes[node].is_none() {
-            let mut command = self.breed.command(self.place, node, self.clocks[node]);
+            let mut command = self.driver.command(self.place, node, self.clocks[node]);
             let log = self.place.home(node).join("log");
             self.processes[node] = Some(Process::start(&mut command, &log));
         }
@@ -264,7 +264,7 @@ impl<'a> Servers<'a> {
 
     fn serves(&self, node: usize) -> bool {
         let patience = Duration::from_secs(2);
-        let Ok(mut conn) = self.breed.dial(self.place, node, patience) else { return false };
+        let Ok(mut conn) = self.driver.dial(self.place, node, patience) else { return false };
         let reply = conn.call(&sim::workload::command(&["GET", "chaos:ready"]));
         reply.is_ok_and(|reply| !matches!(reply, wire::resp::Value::Error(_)))
     }

@@ -5,8 +5,8 @@
 //! Redis knows no versions. Values are used once, so a value's own number serves as one, and
 //! compare-and-set is a script.
 
-use super::{Breed, Clock, Place};
-use crate::speak::{Resp, Speaker};
+use super::{Driver, Clock, Place};
+use crate::connection::{Resp, Connection};
 use base::Bytes;
 use sim::workload::{command, number_in};
 use std::io;
@@ -28,7 +28,7 @@ end
 redis.call('SET', KEYS[1], ARGV[2])
 return 1";
 
-impl Breed for Redis {
+impl Driver for Redis {
     fn prepare(&self, _: &Place) -> Result<(), String> {
         Ok(())
     }
@@ -47,7 +47,7 @@ impl Breed for Redis {
         redis
     }
 
-    fn dial(&self, place: &Place, node: usize, patience: Duration) -> io::Result<Box<dyn Speaker>> {
+    fn dial(&self, place: &Place, node: usize, patience: Duration) -> io::Result<Box<dyn Connection>> {
         let address = SocketAddr::from((place.net.client_address(node), PORT));
         Ok(Box::new(Conn(Resp::open(address, patience)?)))
     }
@@ -59,7 +59,7 @@ impl Breed for Redis {
 
 struct Conn(Resp);
 
-impl Speaker for Conn {
+impl Connection for Conn {
     fn call(&mut self, words: &[Bytes]) -> io::Result<Value> {
         let reply = self.0.call(&translated(words))?;
         Ok(match reply {

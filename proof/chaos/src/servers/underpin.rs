@@ -1,8 +1,8 @@
 //! Ours: `underpin server`, configured so that much happens in a minute: small memtables, a log that
 //! forgets soon, so that who was away comes back by snapshot.
 
-use super::{Breed, Clock, Place};
-use crate::speak::{Resp, Speaker};
+use super::{Driver, Clock, Place};
+use crate::connection::{Resp, Connection};
 use serde_json::Value as Json;
 use std::fs;
 use std::io;
@@ -22,7 +22,7 @@ const PASSWORD: &str = "chaos";
 const SETTINGS: &str = "[log]\nsegment_bytes = \"10 MiB\"\nretention_bytes = \"256 KiB\"\n\
                         [storage]\nmemtable_bytes = \"256 KiB\"\nflush_log_bytes = \"512 KiB\"\n";
 
-impl Breed for Underpin {
+impl Driver for Underpin {
     fn prepare(&self, place: &Place) -> Result<(), String> {
         for node in 0..place.nodes {
             let home = place.home(node);
@@ -32,7 +32,7 @@ impl Breed for Underpin {
             };
             write("underpin.secret", "chaos, not a secret: 0123456789abcdef\n")?;
             write("underpin.toml", &configuration(place, node))?;
-            crate::room::run(&mut underpin(place, node, "format"))?;
+            crate::sandbox::run(&mut underpin(place, node, "format"))?;
         }
         Ok(())
     }
@@ -47,7 +47,7 @@ impl Breed for Underpin {
         command
     }
 
-    fn dial(&self, place: &Place, node: usize, patience: Duration) -> io::Result<Box<dyn Speaker>> {
+    fn dial(&self, place: &Place, node: usize, patience: Duration) -> io::Result<Box<dyn Connection>> {
         Ok(Box::new(open(place, node, patience)?))
     }
 

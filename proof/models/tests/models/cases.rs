@@ -18,9 +18,9 @@ fn holds(name: &str) {
 fn finds_mistakes(name: &str) {
     let case = case(name);
     assert!(!case.mutations.is_empty(), "nothing shows that {name} can find anything");
-    for (mutation, law) in case.mutations {
+    for (mutation, invariant) in case.mutations {
         let cluster = Cluster::new(case.small.clone(), &[], Some(mutation));
-        let outcome = run(watching(cluster, law), 1, 8 * case.steps_max_small);
+        let outcome = run(watching(cluster, invariant), 1, 8 * case.steps_max_small);
         assert!(!outcome.broken.is_empty(), "{name} does not notice {mutation:?}: {outcome}");
     }
 }

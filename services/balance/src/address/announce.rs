@@ -10,22 +10,22 @@ const ARP: u16 = 0x0806;
 
 /// A network interface to speak at.
 #[derive(Debug)]
-pub struct Voice {
+pub struct ArpSocket {
     socket: OwnedFd,
     interface: u32,
     card: [u8; 6],
 }
 
-impl Voice {
+impl ArpSocket {
     /// One at `interface`, whose network card has the address `card`. It needs `CAP_NET_RAW`.
-    pub fn new(interface: &str, card: &str) -> Result<Voice> {
+    pub fn new(interface: &str, card: &str) -> Result<ArpSocket> {
         let mut bytes = [0; 6];
         for (byte, digits) in bytes.iter_mut().zip(card.split(':')) {
             *byte = u8::from_str_radix(digits, 16).map_err(Error::other)?;
         }
         let socket = socket(AddressFamily::PACKET, SocketType::DGRAM, None)?;
         let interface = netdevice::name_to_index(&socket, interface)?;
-        Ok(Voice { socket, interface, card: bytes })
+        Ok(ArpSocket { socket, interface, card: bytes })
     }
 
     /// Tells everybody that `address` is here.

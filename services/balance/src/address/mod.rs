@@ -14,7 +14,7 @@ mod announce;
 
 use crate::cluster::{Claim, Cluster};
 use crate::config::Address;
-use announce::Voice;
+use announce::ArpSocket;
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
@@ -32,29 +32,29 @@ const MARGIN: Duration = Duration::from_secs(1);
 
 /// Stands ready for an address while it lives. Dropping it gives the address away.
 #[derive(Debug)]
-pub struct Keeper {
+pub struct FloatingIp {
     about: Address,
     stop: Option<Sender<()>>,
     has: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
 }
 
-impl Keeper {
+impl FloatingIp {
     /// Stands in line for `about`.
-    pub fn start(about: &Address, cluster: &dyn Cluster) -> Result<Keeper, String> {
-        let voice = prepare(about)?;
+    pub fn start(about: &Address, cluster: &dyn Cluster) -> Result<FloatingIp, String> {
+        let arp = prepare(about)?;
         let (stop, stopped) = channel();
         let has = Arc::new(AtomicBool::new(false));
         let turn = Turn {
             about: about.clone(),
             claim: cluster.claim(&lock(about), about.lease.0),
-            voice,
+            arp,
             stopped,
             has: Arc::clone(&has),
         };
         let thread = std::thread::Builder::new().name("address".into()).spawn(|| turn.keep());
         let thread = thread.map_err(|error| format!("cannot start a thread: {error}"))?;
-        Ok(Keeper { about: about.clone(), stop: Some(stop), has, thread: Some(thread) })
+        Ok(FloatingIp { about: about.clone(), stop: Some(stop), has, thread: Some(thread) })
     }
 
     /// What it was made of.
@@ -63,7 +63,7 @@ impl Keeper {
     }
 }
 
-impl Drop for Keeper {
+impl Drop for FloatingIp {
     fn drop(&mut self) {
         self.stop = None;
         // Who only stands in line has nothing to undo that the lease would not.
@@ -76,12 +76,12 @@ impl Drop for Keeper {
 }
 
 /// What is needed to have `about` and tell of it, or why it never could be had.
-pub fn prepare(about: &Address) -> Result<Voice, String> {
+pub fn prepare(about: &Address) -> Result<ArpSocket, String> {
     let Address { address, interface, .. } = about;
     let card = Path::new("/sys/class/net").join(interface).join("address");
     let card = std::fs::read_to_string(card)
         .map_err(|_| format!("{address}: there is no network interface \"{interface}\""))?;
-    let voice = Voice::new(interface, card.trim()).map_err(|error| {
+    let arp = ArpSocket::new(interface, card.trim()).map_err(|error| {
         format!(
             "cannot prepare to take over {address}: {error}; moving an address needs root \
              (CAP_NET_ADMIN and CAP_NET_RAW), and --dry-run shows what would be done"
@@ -95,7 +95,7 @@ pub fn prepare(about: &Address) -> Result<Voice, String> {
              system's network settings, and run: ip address del {address}/32 dev {interface}"
         ));
     }
-    Ok(voice)
+    Ok(arp)
 }
 
 /// What would be done for `about`, to look at.
@@ -141,7 +141,7 @@ fn ip<T: AsRef<std::ffi::OsStr>>(words: &[T]) -> Result<String, String> {
 struct Turn {
     about: Address,
     claim: Box<dyn Claim>,
-    voice: Voice,
+    arp: ArpSocket,
     /// Closed when the address is to be given away.
     stopped: Receiver<()>,
     has: Arc<AtomicBool>,
@@ -190,7 +190,7 @@ impl Turn {
             };
             if announcements > 0 {
                 announcements -= 1;
-                let said = self.voice.announce(self.about.address);
+                let said = self.arp.announce(self.about.address);
                 said.map_err(|error| format!("cannot announce it: {error}"))?;
             }
             if self.is_over(pause) {

@@ -20,7 +20,7 @@ impl Shared {
 
     fn call(&self, command: &Command) -> Result<Value, String> {
         let mut client = self.client.lock().unwrap_or_else(PoisonError::into_inner);
-        client.call(command).map_err(|error| said(&error))
+        client.call(command).map_err(|error| describe(&error))
     }
 }
 
@@ -67,19 +67,19 @@ struct Standing(client::Claim);
 
 impl Claim for Standing {
     fn acquire(&mut self, wait: Duration) -> Result<Option<Instant>, String> {
-        let granted = self.0.acquire(wait).map_err(|error| said(&error))?;
+        let granted = self.0.acquire(wait).map_err(|error| describe(&error))?;
         Ok(granted.map(|grant| grant.until))
     }
 
     fn renew(&mut self) -> Result<Option<Instant>, String> {
-        self.0.renew().map_err(|error| said(&error))
+        self.0.renew().map_err(|error| describe(&error))
     }
 
     fn release(&mut self) -> Result<(), String> {
-        self.0.release().map(drop).map_err(|error| said(&error))
+        self.0.release().map(drop).map_err(|error| describe(&error))
     }
 }
 
-fn said(error: &Error) -> String {
+fn describe(error: &Error) -> String {
     format!("the cluster: {error}")
 }

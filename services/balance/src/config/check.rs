@@ -12,7 +12,7 @@ impl Config {
         self.service.iter().try_for_each(|(name, service)| service.check(name))?;
         self.references()?;
         self.listeners()?;
-        self.check_beside()?;
+        self.check_sharing()?;
         if let Some(api) = self.api
             && !api.ip().is_loopback()
             && self.api_token_file.is_none()

@@ -10,7 +10,7 @@
 //! are a service of their own, `http-8080` here; services that several listeners share get a table,
 //! `[service.NAME]`. A field that nobody knows is an error, not a surprise later.
 
-mod beside;
+mod sharing;
 mod check;
 mod listeners;
 mod rewrite;
@@ -20,7 +20,7 @@ mod syntax;
 mod units;
 mod values;
 
-pub use beside::Address;
+pub use sharing::Address;
 pub use listeners::{Answer, Certificate, Dns, Forward, Http, Limit, Route, Tcp};
 pub use listeners::{PacketMode, Packets, Transport};
 pub use rewrite::HeaderRules;

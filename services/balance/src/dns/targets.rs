@@ -3,7 +3,7 @@
 //! Stub resolvers do not follow a CNAME into another zone. So the host names of servers are
 //! resolved here, in the background, and answers carry their addresses.
 
-use crate::registry::{Registry, Server, Service, Status, View, Wish};
+use crate::registry::{Registry, Server, Service, Status, View, Preference};
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -73,7 +73,7 @@ impl Selection<'_> {
                 others.push(view.server.key);
             }
         }
-        if let Some(first) = service.pick(Wish { tried: &others, ..Wish::default() }) {
+        if let Some(first) = service.pick(Preference { tried: &others, ..Preference::default() }) {
             let first = found.iter().position(|target| target.server.key == first.server.key);
             found.rotate_left(first.unwrap_or_default());
         }

@@ -2,7 +2,7 @@
 //! passes here.
 
 use super::{Body, Route, Source, host, text};
-use crate::registry::Wish;
+use crate::registry::Preference;
 use hyper::header::{CACHE_CONTROL, HeaderValue, LOCATION};
 use hyper::{Request, Response, StatusCode, Uri};
 use protocols::balance::hash;
@@ -10,7 +10,7 @@ use protocols::balance::hash;
 /// Tells the client which server to ask. 307 and 308 keep the method and the body.
 pub fn answer(route: &Route, request: &Request<Source>, status: StatusCode) -> Response<Body> {
     let client = hash::of(request.uri().path().as_bytes());
-    let Some(ticket) = route.service.pick(Wish { client, ..Wish::default() }) else {
+    let Some(ticket) = route.service.pick(Preference { client, ..Preference::default() }) else {
         return text(StatusCode::SERVICE_UNAVAILABLE, "no server of this service is available\n");
     };
     let about = &ticket.server.about;

@@ -5,7 +5,7 @@
 //! choice or a note and never while anything is awaited. [`Service::pick`] hands out a [`Ticket`]:
 //! while it lives, its request counts as under way; what it learned is noted when it is dropped.
 
-mod beside;
+mod sharing;
 mod checks;
 mod counts;
 mod health;
@@ -15,14 +15,14 @@ mod probe;
 mod retry;
 mod ticket;
 
-pub(crate) use beside::{Record, Topic};
+pub(crate) use sharing::{Record, Topic};
 pub use checks::keep_checking;
 pub use counts::{Counts, LATENCY_BOUNDS_MS, ServerCounts};
 pub use health::micros;
 pub use instance::{CheckSpec, CheckState, Instance, Schedule, Status};
 pub use member::Server;
 pub use probe::{HttpRequest, Probe, Question};
-pub use ticket::{Ticket, Wish};
+pub use ticket::{Ticket, Preference};
 
 use crate::config;
 use crate::net::dial::{Dialer, Dialers};
@@ -246,10 +246,10 @@ impl Service {
     }
 
     /// The server for a request, or `None` if nobody is left.
-    pub fn pick(self: &Arc<Self>, wish: Wish<'_>) -> Option<Ticket> {
+    pub fn pick(self: &Arc<Self>, preference: Preference<'_>) -> Option<Ticket> {
         let now = self.shared.now();
         let mut state = self.lock();
-        let server = state.pick(now, wish)?;
+        let server = state.pick(now, preference)?;
         drop(state);
         Some(Ticket { service: Arc::clone(self), server, began: now, outcome: Outcome::Unseen })
     }
@@ -437,8 +437,8 @@ impl Service {
         let mut state = self.lock();
         state.balancer.ended(now, server.key, outcome);
         let changed = match outcome {
-            Outcome::Answered(_) => state.judge(now, server.key, true),
-            Outcome::Failed => state.judge(now, server.key, false),
+            Outcome::Answered(_) => state.record_health(now, server.key, true),
+            Outcome::Failed => state.record_health(now, server.key, false),
             Outcome::Unseen => false,
         };
         drop(state);
@@ -449,24 +449,24 @@ impl Service {
 }
 
 impl State {
-    fn pick(&mut self, now: Micros, wish: Wish<'_>) -> Option<Arc<Server>> {
+    fn pick(&mut self, now: Micros, preference: Preference<'_>) -> Option<Arc<Server>> {
         let place = |key: &u64| self.members.iter().position(|member| member.server.key == *key);
         // A drained server keeps the browsers that it has, an ill one does not.
-        let wished = wish.server.filter(|key| !wish.tried.contains(key)).as_ref().and_then(place);
-        if let Some(at) = wished
+        let preferred = preference.server.filter(|key| !preference.tried.contains(key)).as_ref().and_then(place);
+        if let Some(at) = preferred
             && self.members[at].health.is_well(now)
         {
             let server = Arc::clone(&self.members[at].server);
             self.balancer.began(now, server.key);
             return Some(server);
         }
-        let tried: Vec<usize> = wish.tried.iter().filter_map(place).collect();
-        let at = self.balancer.pick(now, wish.client, &tried)?;
+        let tried: Vec<usize> = preference.tried.iter().filter_map(place).collect();
+        let at = self.balancer.pick(now, preference.client, &tried)?;
         Some(Arc::clone(&self.members[at].server))
     }
 
     /// Notes how a request to a server went. Returns whether anything changed for the others.
-    fn judge(&mut self, now: Micros, key: u64, good: bool) -> bool {
+    fn record_health(&mut self, now: Micros, key: u64, good: bool) -> bool {
         let rules = &self.rules.eject;
         let Some(at) = self.members.iter().position(|member| member.server.key == key) else {
             return false;

@@ -15,14 +15,14 @@ fn services(web: &str) -> BTreeMap<String, config::Service> {
 
 /// Who gets the next requests, each of which ends at once.
 fn picks(service: &Arc<Service>, count: usize) -> Vec<String> {
-    let pick = |_| service.pick(Wish::default()).map(|ticket| ticket.server.about.id.clone());
+    let pick = |_| service.pick(Preference::default()).map(|ticket| ticket.server.about.id.clone());
     (0..count).filter_map(pick).collect()
 }
 
 #[test]
 fn a_drained_server_gets_nothing_new_and_keeps_what_it_has() {
     let (_, web) = registry("servers = [\"a:1\", \"b:1\"]");
-    let held = web.pick(Wish::default()).expect("both are there");
+    let held = web.pick(Preference::default()).expect("both are there");
     assert_eq!(held.server.about.id, "a:1");
     assert!(web.drain("a:1", true));
     assert_eq!(picks(&web, 3), ["b:1", "b:1", "b:1"]);
@@ -40,8 +40,8 @@ fn a_cookie_leads_to_a_drained_server_but_not_to_an_ill_one() {
     let (_, web) = registry("servers = [\"a:1\", \"b:1\"]\npanic-percent = 0");
     let key = web.view()[0].server.key;
     let pick = || {
-        let wish = Wish { server: Some(key), ..Wish::default() };
-        web.pick(wish).map(|ticket| ticket.server.about.id.clone())
+        let preference = Preference { server: Some(key), ..Preference::default() };
+        web.pick(preference).map(|ticket| ticket.server.about.id.clone())
     };
     web.drain("a:1", true);
     assert_eq!(pick().as_deref(), Some("a:1"));
@@ -53,7 +53,7 @@ fn a_cookie_leads_to_a_drained_server_but_not_to_an_ill_one() {
 fn failures_in_a_row_take_a_server_out_but_never_more_than_half() {
     let (_, web) = registry("servers = [\"a:1\", \"b:1\"]\neject = { failures = 2 }");
     for _ in 0..20 {
-        web.pick(Wish::default()).expect("somebody is always left").failed();
+        web.pick(Preference::default()).expect("somebody is always left").failed();
     }
     let out: Vec<bool> = web.view().iter().map(|view| view.ejected).collect();
     assert_eq!(out.iter().filter(|out| **out).count(), 1, "{out:?}");
@@ -62,7 +62,7 @@ fn failures_in_a_row_take_a_server_out_but_never_more_than_half() {
 #[test]
 fn a_new_configuration_keeps_servers_that_stay_and_those_that_registered() {
     let (registry, web) = registry("servers = [\"a:1\", \"b:1\"]");
-    let held = web.pick(Wish::default()).expect("both are there");
+    let held = web.pick(Preference::default()).expect("both are there");
     let server = config::Server::at("c:1");
     let registration = Registration { server, lease: None, ttl: None, instance: None };
     registry.register("web", registration);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 /// Which server a request would like.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Wish<'a> {
+pub struct Preference<'a> {
     /// The hash of what should stay together.
     pub client: u64,
     /// The key of the server that a cookie names.

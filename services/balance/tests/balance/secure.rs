@@ -16,20 +16,20 @@ use tokio_rustls::rustls::{RootCertStore, ServerConfig};
 
 /// An authority `ca.pem`, and a certificate of it for `web.internal`, `leaf.pem`, in a folder that
 /// vanishes.
-struct Papers(PathBuf);
+struct Certificates(PathBuf);
 
-impl Papers {
-    fn new(name: &str) -> Papers {
+impl Certificates {
+    fn new(name: &str) -> Certificates {
         let folder = format!("underpin-balance-{name}-{}", std::process::id());
-        let papers = Papers(std::env::temp_dir().join(folder));
-        std::fs::create_dir_all(&papers.0).expect("a folder");
+        let certificates = Certificates(std::env::temp_dir().join(folder));
+        std::fs::create_dir_all(&certificates.0).expect("a folder");
         let config = "[req]\ndistinguished_name=dn\nprompt=no\n[dn]\nCN=test\n\
                       [ca]\nbasicConstraints=critical,CA:TRUE\n\
                       [leaf]\nbasicConstraints=critical,CA:FALSE\nsubjectAltName=DNS:web.internal\n";
-        std::fs::write(papers.0.join("conf"), config).expect("a file");
-        papers.make("ca", &[]);
-        papers.make("leaf", &["-CA", "ca.pem", "-CAkey", "ca.key"]);
-        papers
+        std::fs::write(certificates.0.join("conf"), config).expect("a file");
+        certificates.make("ca", &[]);
+        certificates.make("leaf", &["-CA", "ca.pem", "-CAkey", "ca.key"]);
+        certificates
     }
 
     fn make(&self, name: &str, by: &[&str]) {
@@ -50,15 +50,15 @@ impl Papers {
     }
 }
 
-impl Drop for Papers {
+impl Drop for Certificates {
     fn drop(&mut self) {
         let _ = std::fs::remove_dir_all(&self.0);
     }
 }
 
 /// TLS before the server at `behind`; `asks` for the client's certificate if told.
-async fn secure(papers: &Path, behind: SocketAddr, asks: bool) -> (SocketAddr, JoinSet<()>) {
-    let read = |name: &str| CertificateDer::from_pem_file(papers.join(name)).expect("it was made");
+async fn secure(certificates: &Path, behind: SocketAddr, asks: bool) -> (SocketAddr, JoinSet<()>) {
+    let read = |name: &str| CertificateDer::from_pem_file(certificates.join(name)).expect("it was made");
     let mut roots = RootCertStore::empty();
     roots.add(read("ca.pem")).expect("an authority");
     let provider = Arc::new(provider());
@@ -71,7 +71,7 @@ async fn secure(papers: &Path, behind: SocketAddr, asks: bool) -> (SocketAddr, J
         true => config.with_client_cert_verifier(verifier.build().expect("a verifier")),
         false => config.with_no_client_auth(),
     };
-    let key = PrivateKeyDer::from_pem_file(papers.join("leaf.key")).expect("it was made");
+    let key = PrivateKeyDer::from_pem_file(certificates.join("leaf.key")).expect("it was made");
     let mut config = config.with_single_cert(vec![read("leaf.pem")], key).expect("they fit");
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     let acceptor = TlsAcceptor::from(Arc::new(config));
@@ -98,12 +98,12 @@ fn provider() -> tokio_rustls::rustls::crypto::CryptoProvider {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn servers_are_reached_and_checked_by_tls() {
-    let papers = Papers::new("secure");
+    let certificates = Certificates::new("secure");
     let (one, two) = (Server::start("one").await, Server::start_http2("two").await);
-    let (first, _first) = secure(&papers.0, one.address, false).await;
-    let (second, _second) = secure(&papers.0, two.address, false).await;
+    let (first, _first) = secure(&certificates.0, one.address, false).await;
+    let (second, _second) = secure(&certificates.0, two.address, false).await;
     let [http1, http2, tcp, wrong] = [free(), free(), free(), free()];
-    let ca = papers.path("ca.pem");
+    let ca = certificates.path("ca.pem");
     let tls = format!("tls = {{ ca = \"{ca}\", name = \"web.internal\" }}");
     let balance = start(&format!(
         "[service.one]\nservers = [\"{first}\"]\n{tls}\n\
@@ -129,11 +129,11 @@ async fn servers_are_reached_and_checked_by_tls() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn we_show_our_certificate_to_servers_that_ask() {
-    let papers = Papers::new("asked");
+    let certificates = Certificates::new("asked");
     let one = Server::start("one").await;
-    let (server, _serving) = secure(&papers.0, one.address, true).await;
+    let (server, _serving) = secure(&certificates.0, one.address, true).await;
     let [known, unknown] = [free(), free()];
-    let (ca, leaf, key) = (papers.path("ca.pem"), papers.path("leaf.pem"), papers.path("leaf.key"));
+    let (ca, leaf, key) = (certificates.path("ca.pem"), certificates.path("leaf.pem"), certificates.path("leaf.key"));
     let _balance = start(&format!(
         "[service.known]\nservers = [\"{server}\"]\n\
          tls = {{ ca = \"{ca}\", name = \"web.internal\", certificate = \"{leaf}\", key = \"{key}\" }}\n\

@@ -36,7 +36,7 @@ pub struct Verdict {
 }
 
 /// Judges a run.
-pub fn judge(histories: &mut Histories, facts: &Facts) -> Verdict {
+pub fn check(histories: &mut Histories, facts: &Facts) -> Verdict {
     let mut verdict = Verdict::default();
     registers(histories, &mut verdict);
     counters(histories, &mut verdict);
@@ -135,11 +135,11 @@ mod tests {
     use sim::check::linear::{Kind, Op};
 
     fn found(histories: &mut Histories) -> Vec<String> {
-        judge(histories, &Facts::default()).violations
+        check(histories, &Facts::default()).violations
     }
 
     #[test]
-    fn every_judge_is_asked() {
+    fn every_checker_runs() {
         assert_eq!(found(&mut Histories::default()), [""; 0]);
 
         let op = |kind, invoked| Op { kind, invoked, returned: invoked + 1 };
@@ -169,6 +169,6 @@ mod tests {
         let histories = || Histories { lifetimes: vec![vec![lifetime.clone()]], ..Histories::default() };
         assert_eq!(found(&mut histories()).len(), 1);
         let facts = Facts { fresh_starts: vec![second / 2], ..Facts::default() };
-        assert_eq!(judge(&mut histories(), &facts).violations, [""; 0]);
+        assert_eq!(check(&mut histories(), &facts).violations, [""; 0]);
     }
 }

@@ -10,9 +10,9 @@ const VALUE_BYTES: usize = 64 << 10;
 
 /// Writes large values, and wants to know nothing.
 #[derive(Default)]
-pub struct Stuffer;
+pub struct DiskFiller;
 
-impl Work for Stuffer {
+impl Work for DiskFiller {
     fn next(&mut self, _: u64, peace: bool, random: &mut Random) -> Option<Vec<Bytes>> {
         let key = format!("stuff{}", random.below(KEYS));
         (!peace).then(|| command(&["SET", &key, &"x".repeat(VALUE_BYTES)]))

@@ -34,7 +34,7 @@ impl Config {
         self.address.iter().any(|it| IpAddr::V4(it.address) == listen.ip())
     }
 
-    pub(super) fn check_beside(&self) -> Result<(), String> {
+    pub(super) fn check_sharing(&self) -> Result<(), String> {
         for (at, Address { address, interface, lease }) in self.address.iter().enumerate() {
             if *lease < Span::seconds(5) {
                 return Err(format!(

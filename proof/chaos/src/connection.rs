@@ -8,7 +8,7 @@ use std::time::Duration;
 use wire::resp::{Replies, Value};
 
 /// A connection on which commands are asked one after the other.
-pub trait Speaker: Send {
+pub trait Connection: Send {
     /// Asks. After an error nobody knows whether the command was carried out, and the connection is
     /// of no more use.
     fn call(&mut self, words: &[Bytes]) -> io::Result<Value>;
@@ -53,7 +53,7 @@ impl Resp {
     }
 }
 
-impl Speaker for Resp {
+impl Connection for Resp {
     fn call(&mut self, words: &[Bytes]) -> io::Result<Value> {
         self.stream.write_all(&encode(words))?;
         let mut buffer = [0; 4096];

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 /// What must hold in every state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Law {
+pub enum Invariant {
     /// One leader in a term.
     ElectionSafety,
     /// A new leader holds everything that was ever committed.
@@ -27,15 +27,15 @@ pub enum Law {
 }
 
 /// All laws with their names.
-pub const LAWS: [(Law, &str); 8] = [
-    (Law::ElectionSafety, "election safety"),
-    (Law::LeaderCompleteness, "leader completeness"),
-    (Law::LogMatching, "log matching"),
-    (Law::StateMachineSafety, "state machine safety"),
-    (Law::CommitStands, "commit never goes back"),
-    (Law::DurableFirst, "durable before acknowledged"),
-    (Law::NoStaleRead, "no stale read"),
-    (Law::Assertions, "assertions of the cores"),
+pub const LAWS: [(Invariant, &str); 8] = [
+    (Invariant::ElectionSafety, "election safety"),
+    (Invariant::LeaderCompleteness, "leader completeness"),
+    (Invariant::LogMatching, "log matching"),
+    (Invariant::StateMachineSafety, "state machine safety"),
+    (Invariant::CommitStands, "commit never goes back"),
+    (Invariant::DurableFirst, "durable before acknowledged"),
+    (Invariant::NoStaleRead, "no stale read"),
+    (Invariant::Assertions, "assertions of the cores"),
 ];
 
 /// What a model must reach, or else it proves nothing.
@@ -130,13 +130,13 @@ pub struct Truth {
 
 impl Truth {
     /// Notes a broken law.
-    pub fn breaks(&mut self, law: Law, seen: String) {
-        self.broken.push((law as u8, seen));
+    pub fn breaks(&mut self, invariant: Invariant, seen: String) {
+        self.broken.push((invariant as u8, seen));
     }
 
     /// Whether a law was never broken.
-    pub fn keeps(&self, law: Law) -> bool {
-        self.broken.iter().all(|(broken, _)| *broken != law as u8)
+    pub fn keeps(&self, invariant: Invariant) -> bool {
+        self.broken.iter().all(|(broken, _)| *broken != invariant as u8)
     }
 
     /// The digest of everything up to `index`, if that is committed.
