@@ -5,7 +5,7 @@
 
 use super::file::{Bucket, DUMP, Key, Output, Part, VERSIONS};
 use super::hooks::Hooks;
-use super::{keys, moment, rows, written};
+use super::{keys, snapshot_read, rows, written};
 use client::{Client, Command, Error, Options, Value};
 use cmdline::progress::Progress;
 use cmdline::remote::system_buckets;
@@ -83,7 +83,7 @@ pub fn save(
             let ask = Command::read(["UNDERPIN.COPY", &cursor, "0"]);
             let answer = client.call(&ask).map_err(Failed::call)?;
             let page = match answer.items() {
-                Some([_, _, next, found]) => next.text().zip(moment::keys(found)),
+                Some([_, _, next, found]) => next.text().zip(snapshot_read::keys(found)),
                 _ => None,
             };
             let (next, mut found) = page.ok_or_else(|| {

@@ -2,7 +2,7 @@
 
 use super::buckets::selected;
 use super::file::{DUMP, Key, STRING, VERSIONS};
-use super::moment::Moment;
+use super::snapshot_read::SnapshotRead;
 use super::{Writing, written};
 use crate::redis::ordered::{Complaints, Ordered};
 use crate::redis::pieces::of_whole;
@@ -76,11 +76,11 @@ pub fn save<S: Sink>(
     let mut client = Client::new(options.clone());
     let place = output.place();
     for _ in 0..=RESTARTS_MAX {
-        let mut moment = Moment::open(&mut client)?;
+        let mut snapshot_read = SnapshotRead::open(&mut client)?;
         // Whatever the moment has, its bucket is there by now, or gone for good.
         let buckets = output.buckets(&mut client)?;
         let (mut keys, mut whole) = (0, true);
-        for shard in moment.shards.clone() {
+        for shard in snapshot_read.shards.clone() {
             let databases = match shard.2 {
                 0 => 0..DATABASES.into(),
                 made => made..made + 1,
@@ -91,7 +91,7 @@ pub fn save<S: Sink>(
                 while let Some(place) = from.take()
                     && whole
                 {
-                    let Some((found, next)) = moment.page(&mut client, shard, bucket, &place)?
+                    let Some((found, next)) = snapshot_read.page(&mut client, shard, bucket, &place)?
                     else {
                         whole = false;
                         break;
@@ -103,8 +103,8 @@ pub fn save<S: Sink>(
                 }
             }
         }
-        let left_out = std::mem::take(&mut moment.left_out);
-        moment.end(&mut client);
+        let left_out = std::mem::take(&mut snapshot_read.left_out);
+        snapshot_read.end(&mut client);
         if whole {
             return Ok(Saved { buckets, left_out });
         }

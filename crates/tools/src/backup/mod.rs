@@ -1,7 +1,7 @@
 //! `underpin backup` and `underpin restore`: a whole cluster in one file, while it goes on working.
 //!
 //! The file has every key of every database and bucket, functions, namespaces of ids, users, and the
-//! tree. All that lies on shards with a leader is in it as of one [`moment`]; [`buckets`] without one, and the tree, are read
+//! tree. All that lies on shards with a leader is in it as of one [`snapshot_read`]; [`buckets`] without one, and the tree, are read
 //! afterwards. Services add what they keep outside of buckets through their [`Hooks`]. [`file`] says how it is
 //! written. A [`restore`](mod@restore) first compares it with the cluster ([`merge`]).
 
@@ -13,7 +13,7 @@ mod hooks;
 mod ids;
 mod keys;
 mod merge;
-mod moment;
+mod snapshot_read;
 mod restore;
 mod rows;
 mod snapshot;
@@ -49,7 +49,7 @@ pub struct Args {
     /// Where to write; - is stdout
     file: PathBuf,
     #[command(flatten)]
-    doors: Doors,
+    connect: ConnectArgs,
 }
 
 /// Store a backup's content in a cluster that has none yet
@@ -67,12 +67,12 @@ pub struct Restore {
     #[arg(long)]
     merge: bool,
     #[command(flatten)]
-    doors: Doors,
+    connect: ConnectArgs,
 }
 
 /// How a cluster's content is reached.
 #[derive(Debug, clap::Args)]
-struct Doors {
+struct ConnectArgs {
     /// Leave the coordination tree out
     #[arg(long)]
     without_tree: bool,
@@ -90,14 +90,14 @@ struct Doors {
     auth: Vec<String>,
 }
 
-impl Doors {
+impl ConnectArgs {
     fn options(&self) -> Result<Options, Failed> {
         let options = self.connect.options(0)?;
         // An election may take its time; a backup need not end for it.
         Ok(Options { timeout: options.timeout.max(Duration::from_secs(30)), ..options })
     }
 
-    fn tree(&self, options: &Options) -> Result<Option<tree::Door>, Failed> {
+    fn tree(&self, options: &Options) -> Result<Option<tree::Access>, Failed> {
         if self.without_tree {
             return Ok(None);
         }
@@ -124,9 +124,9 @@ impl Doors {
             endpoints = options.endpoints.iter().filter_map(ask).collect();
             endpoints.dedup();
         }
-        let door = tree::Door { endpoints, proofs: self.auth.clone(), timeout: options.timeout };
-        door.check_cluster(&cluster)?;
-        Ok(Some(door))
+        let tree_access = tree::Access { endpoints, proofs: self.auth.clone(), timeout: options.timeout };
+        tree_access.check_cluster(&cluster)?;
+        Ok(Some(tree_access))
     }
 }
 
@@ -139,7 +139,7 @@ fn written(error: io::Error) -> Failed {
 
 /// Writes a backup.
 pub fn run(args: &Args, hooks: &Hooks) -> Done {
-    let options = args.doors.options()?;
+    let options = args.connect.options()?;
     let mut client = Client::new(options.clone());
     let head = head(&mut client)?;
     if args.file == Path::new("-") {
@@ -230,9 +230,9 @@ fn save(
     client: &mut Client,
     mut output: Output,
 ) -> Result<(Totals, u64, keys::Saved), Failed> {
-    let tree = args.doors.tree(options)?;
-    if let Some(door) = &tree {
-        door.open()?; // Nobody waits for the keys to be told that it can't be reached.
+    let tree = args.connect.tree(options)?;
+    if let Some(tree_access) = &tree {
+        tree_access.open()?; // Nobody waits for the keys to be told that it can't be reached.
     }
     let mut progress = Progress::new("saved", None);
     let saved = snapshot::save(options, hooks, &mut output, &mut progress)?;
@@ -243,10 +243,10 @@ fn save(
     functions::save(client, &mut output)?;
     // Later than the moment, so that no key has an id that would be given out again.
     ids::save(client, &mut output)?;
-    if let Some(door) = &tree {
-        tree::save(door, &mut output)?;
+    if let Some(tree_access) = &tree {
+        tree::save(tree_access, &mut output)?;
     }
-    if !args.doors.without_users {
+    if !args.connect.without_users {
         users::save(client, &mut output)?;
     }
     let bytes = output.bytes();

@@ -182,7 +182,7 @@ struct Target<'a> {
     args: &'a Restore,
     hooks: &'a Hooks,
     client: Client,
-    door: Option<tree::Door>,
+    tree_access: Option<tree::Access>,
     tree: Option<TreeClient>,
     writing: Writing,
     session: Session,
@@ -196,9 +196,9 @@ struct Target<'a> {
 
 impl<'a> Target<'a> {
     fn open(args: &'a Restore, hooks: &'a Hooks) -> Result<(Target<'a>, Comparison), Failed> {
-        let options = args.doors.options()?;
-        let door = args.doors.tree(&options)?;
-        let mut tree = door.as_ref().map(tree::Door::open).transpose()?;
+        let options = args.connect.options()?;
+        let tree_access = args.connect.tree(&options)?;
+        let mut tree = tree_access.as_ref().map(tree::Access::open).transpose()?;
         if !args.merge {
             check_empty(&options, tree.as_mut())?;
         }
@@ -207,7 +207,7 @@ impl<'a> Target<'a> {
         let writing = Writing { options, buckets: BTreeMap::new(), client: None };
         let (backup, claims, deferred) = Default::default();
         let target =
-            Target { args, hooks, client, door, tree, writing, session, backup, claims, deferred };
+            Target { args, hooks, client, tree_access, tree, writing, session, backup, claims, deferred };
         Ok((target, comparison))
     }
 
@@ -220,7 +220,7 @@ impl<'a> Target<'a> {
     ) -> Done {
         let (args, hooks) = (self.args, self.hooks);
         buckets::check_free(&self.writing.options, hooks, &contents.buckets, args.merge)?;
-        if contents.users > 0 && !args.doors.without_users {
+        if contents.users > 0 && !args.connect.without_users {
             users::check_allowed(&mut self.client)?;
         }
         let (mut users, mut skipped) = (Vec::new(), Vec::new());
@@ -273,8 +273,8 @@ impl<'a> Target<'a> {
 
     fn make_nodes(&mut self, rest: &mut tree::Rest, nodes: Vec<Node>) -> Done {
         // The first session may have ended while the keys were stored.
-        if let Some(door) = self.door.take() {
-            self.tree = Some(door.open()?);
+        if let Some(tree_access) = self.tree_access.take() {
+            self.tree = Some(tree_access.open()?);
         }
         self.tree.as_mut().map_or(Ok(()), |tree| rest.load(tree, nodes))
     }
@@ -312,7 +312,7 @@ impl<'a> Target<'a> {
         // Until here, an interrupted restore can be repeated. Users come last all the same, because
         // they may take this user's rights away.
         self.claims.into_values().try_for_each(Claim::finish)?;
-        if users.is_empty() || self.args.doors.without_users {
+        if users.is_empty() || self.args.connect.without_users {
             return Ok(());
         }
         users::load(&mut self.client, users, self.writing.options.user.as_deref(), self.args.merge)

@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 
 /// How the tree is reached.
 #[derive(Clone, Debug)]
-pub struct Door {
+pub struct Access {
     /// Where, in the order in which it is tried.
     pub endpoints: Vec<String>,
     /// Who one is: `digest:USER:PASSWORD`.
@@ -33,7 +33,7 @@ const BLOCK_BYTES: usize = 1 << 20;
 /// Once it was read whole, so long a tree may change faster than it can be read.
 const RESTLESS_MAX: Duration = Duration::from_secs(60);
 
-impl Door {
+impl Access {
     /// Fails if an endpoint belongs to another cluster, or to a real ZooKeeper.
     pub fn check_cluster(&self, cluster: &str) -> Result<(), Failed> {
         for endpoint in &self.endpoints {
@@ -101,9 +101,9 @@ struct Copy {
 }
 
 /// Copies the tree.
-pub fn save(door: &Door, output: &mut Output) -> Result<(), Failed> {
+pub fn save(tree_access: &Access, output: &mut Output) -> Result<(), Failed> {
     let mut progress = Progress::new("saved", None).of("node");
-    let mut client = door.open()?;
+    let mut client = tree_access.open()?;
     client.watch("/", true).and_then(|()| client.sync()).map_err(|error| failed("/", error))?;
     let mut copy = Copy::default();
     copy.left.insert("/".to_owned());

@@ -18,7 +18,7 @@ const VALUES: usize = 4;
 const SLICE_BYTES: usize = 2 << 20;
 
 /// See the [module](self).
-pub struct Moment {
+pub struct SnapshotRead {
     name: String,
     /// Shards, each with the node that keeps it and its bucket; 0 stands for all databases.
     pub shards: Vec<(i64, i64, u16)>,
@@ -30,9 +30,9 @@ pub struct Moment {
 /// A page, and where the next one begins.
 pub type Page = (Vec<Key>, Option<Bytes>);
 
-impl Moment {
+impl SnapshotRead {
     /// Everything as it is now.
-    pub fn open(client: &mut Client) -> Result<Moment, Failed> {
+    pub fn open(client: &mut Client) -> Result<SnapshotRead, Failed> {
         let answer = client.call(&Command::read(["UNDERPIN.MOMENT", "OPEN"]));
         let answer = answer.map_err(|error| match error {
             Error::Refused { message, .. } if message.starts_with("unknown command") => {
@@ -41,20 +41,20 @@ impl Moment {
             }
             error => Failed::call(error),
         })?;
-        let moment = || {
+        let snapshot_read = || {
             let (name, rest) = answer.items()?.split_first()?;
             let shard = |of: &[Value]| {
                 Some((of[0].integer()?, of[1].integer()?, of[2].integer()?.try_into().ok()?))
             };
             let shards = rest.chunks_exact(3).map(shard).collect::<Option<_>>()?;
-            Some(Moment {
+            Some(SnapshotRead {
                 name: name.text()?.to_owned(),
                 shards,
                 left_out: Vec::new(),
                 kept: Instant::now(),
             })
         };
-        moment().ok_or_else(|| Failed::new(Exit::Usage, "the cluster did not return a snapshot"))
+        snapshot_read().ok_or_else(|| Failed::new(Exit::Usage, "the cluster did not return a snapshot"))
     }
 
     fn nodes(&self) -> BTreeSet<i64> {
