@@ -127,7 +127,7 @@ impl Executor {
     }
 
     /// Bytes came on a connection, or its end did.
-    pub fn hear(&mut self, conn: ConnId, bytes: Option<Bytes>) {
+    pub fn receive(&mut self, conn: ConnId, bytes: Option<Bytes>) {
         if let Some(inbox) = self.seeded.shared().inboxes.get_mut(&conn) {
             inbox.ended |= bytes.is_none();
             inbox.pieces.extend(bytes);
@@ -144,7 +144,7 @@ impl Executor {
     }
 
     /// Runs tasks until all wait; what they wish. All end with the first one.
-    pub fn play(&mut self, now: u64, up: Vec<bool>, walls: Vec<Duration>) -> Vec<IoRequest> {
+    pub fn run_tasks(&mut self, now: u64, up: Vec<bool>, walls: Vec<Duration>) -> Vec<IoRequest> {
         let mut shared = self.seeded.shared();
         (shared.now, shared.up, shared.walls) = (now, up, walls);
         let later = shared.sleepers.split_off(&(now + 1, 0));
@@ -293,7 +293,7 @@ impl Line for Connection {
 
     fn poll_receive(&mut self, context: &mut Context<'_>) -> Poll<Result<Bytes, String>> {
         let mut shared = self.seeded.shared();
-        let inbox = shared.inboxes.get_mut(&self.conn).expect("it goes with its plug");
+        let inbox = shared.inboxes.get_mut(&self.conn).expect("it goes with its connection");
         match inbox.pieces.pop_front() {
             Some(bytes) => Poll::Ready(Ok(bytes)),
             None if inbox.ended => Poll::Ready(Err("connection closed before the reply".into())),

@@ -1,7 +1,7 @@
 //! The model that the checker explores: what can happen in a state, and what must hold.
 
 use crate::idle::Idle;
-use crate::invariant::{LAWS, Invariant, MARKS, Mark, Reached, Truth};
+use crate::invariant::{INVARIANTS, Invariant, MARKS, Mark, Reached, Truth};
 use crate::node::{Disk, Machine, Node};
 use crate::shared::{Pool, Shared};
 use crate::turn::{Turn, is_due, started};
@@ -92,7 +92,7 @@ impl Cluster {
     pub fn new(bounds: Bounds, marks: &[Mark], mutation: Option<Mutation>) -> Cluster {
         let mut cluster = Cluster {
             mutation: None,
-            invariants: LAWS.iter().map(|(invariant, _)| *invariant).collect(),
+            invariants: INVARIANTS.iter().map(|(invariant, _)| *invariant).collect(),
             marks: marks.to_vec(),
             reached: Arc::default(),
             pools: Arc::default(),
@@ -399,7 +399,7 @@ impl Model for Cluster {
     }
 
     fn properties(&self) -> Vec<Property<Cluster>> {
-        let invariants = LAWS.iter().filter(|(invariant, _)| self.invariants.contains(invariant));
+        let invariants = INVARIANTS.iter().filter(|(invariant, _)| self.invariants.contains(invariant));
         let invariants = invariants.map(|(invariant, name)| Property::always(name, watch(*invariant)));
         let marks = MARKS.iter().filter(|(mark, _)| self.marks.contains(mark));
         let marks = marks.map(|(mark, name)| Property::sometimes(name, look_for(*mark)));

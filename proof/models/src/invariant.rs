@@ -27,7 +27,7 @@ pub enum Invariant {
 }
 
 /// All laws with their names.
-pub const LAWS: [(Invariant, &str); 8] = [
+pub const INVARIANTS: [(Invariant, &str); 8] = [
     (Invariant::ElectionSafety, "election safety"),
     (Invariant::LeaderCompleteness, "leader completeness"),
     (Invariant::LogMatching, "log matching"),

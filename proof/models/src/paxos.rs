@@ -56,7 +56,7 @@ struct Proposer {
 }
 
 /// What must always hold.
-const LAWS: [&str; 3] =
+const INVARIANTS: [&str; 3] =
     ["what was chosen is built upon", "a change counts once", "what is done is in the value"];
 
 /// How everything is.
@@ -200,17 +200,17 @@ impl Model for Agreement {
 
     fn properties(&self) -> Vec<Property<Agreement>> {
         vec![
-            Property::always(LAWS[0], |model: &Agreement, state| {
+            Property::always(INVARIANTS[0], |model: &Agreement, state| {
                 model.chosen(state).windows(2).all(|pair| pair[1].starts_with(&pair[0]))
             }),
-            Property::always(LAWS[1], |model: &Agreement, state| {
+            Property::always(INVARIANTS[1], |model: &Agreement, state| {
                 let once = |value: &Vec<u8>| {
                     let ids: BTreeSet<&u8> = value.iter().collect();
                     ids.len() == value.len()
                 };
                 model.chosen(state).iter().all(once)
             }),
-            Property::always(LAWS[2], |model: &Agreement, state| {
+            Property::always(INVARIANTS[2], |model: &Agreement, state| {
                 let chosen = model.chosen(state);
                 let last = chosen.last();
                 let there = |it: &Proposer| {
@@ -246,7 +246,7 @@ mod tests {
     }
 
     fn is_broken(checker: &impl Checker<Agreement>) -> bool {
-        LAWS.iter().any(|invariant| checker.discovery(invariant).is_some())
+        INVARIANTS.iter().any(|invariant| checker.discovery(invariant).is_some())
     }
 
     #[test]

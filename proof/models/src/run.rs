@@ -1,7 +1,7 @@
 //! Runs a model and says what came of it.
 
 use crate::cluster::{Action, Cluster};
-use crate::invariant::{LAWS, Invariant, MARKS};
+use crate::invariant::{INVARIANTS, Invariant, MARKS};
 use crate::world::World;
 use stateright::{Checker, HasDiscoveries, Model, Path};
 use std::collections::BTreeMap;
@@ -45,7 +45,7 @@ pub fn run(cluster: Cluster, threads: usize, steps_max: usize) -> Outcome {
     let builder = cluster.checker().threads(threads).target_state_count(steps_max);
     let checker = builder.finish_when(HasDiscoveries::AnyFailures).spawn_bfs().join();
     let time = started.elapsed();
-    let invariants = LAWS.iter().map(|(_, name)| *name);
+    let invariants = INVARIANTS.iter().map(|(_, name)| *name);
     let broken = invariants.filter_map(|name| Some((name, told(&checker.discovery(name)?)))).collect();
     let missed = MARKS.iter().filter(|(mark, _)| marks.contains(mark) && !reached.has(*mark));
     Outcome {

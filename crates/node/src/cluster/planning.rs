@@ -25,7 +25,7 @@ pub(crate) struct Input {
 impl Input {
     pub fn view(&self) -> placement::View<'_> {
         let Input { machines, pieces, under_way, copies, now } = self;
-        placement::View { machines, pieces, under_way, replicas: *copies, now: *now }
+        placement::View { machines, shard_infos: pieces, under_way, replicas: *copies, now: *now }
     }
 }
 

@@ -66,14 +66,14 @@ fn steps_drain_the_excess_and_never_cross_the_mean() {
     for case in [Case::Skew, Case::Grow, Case::Zone] {
         let mut world = World::new(case, 60, 6_000, 7);
         let sizes: BTreeMap<ShardId, u64> =
-            world.pieces.iter().map(|(shard, info)| (*shard, info.bytes)).collect();
+            world.shard_infos.iter().map(|(shard, info)| (*shard, info.bytes)).collect();
         let (mut planner, mut ordered) = (exact(), Ordered::new(&world));
         let (least, most) = (world.least(), world.most_lacking());
         let mut rounds = 0;
         while world.round(&mut planner, |planned| ordered.order(planned, &sizes)) {
             rounds += 1;
             assert!(world.most_received() <= 4, "{case:?}: too many at once");
-            assert!(!world.pieces.values().any(|info| world.is_crowded(info)), "{case:?}");
+            assert!(!world.shard_infos.values().any(|info| world.is_crowded(info)), "{case:?}");
         }
         assert!(ordered.gave.is_disjoint(&ordered.took), "{case:?}: who gave took");
         assert_eq!(world.back, 0, "{case:?}: copies went back");
@@ -125,7 +125,7 @@ fn machines_and_controllers_come_and_go() {
             }
         }
         while world.round(&mut planner, |_| {}) {}
-        for info in world.pieces.values() {
+        for info in world.shard_infos.values() {
             let stay = info.replicas.iter().filter(|node| world.machines[*node].takes).count();
             assert_eq!((stay, info.replicas.len()), (3, 3), "seed {seed}: {info:?}");
             assert!(!world.is_crowded(info), "seed {seed}: {info:?}");

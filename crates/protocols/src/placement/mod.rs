@@ -88,7 +88,7 @@ pub struct View<'a> {
     /// All machines. One that is missing here and has copies is lost.
     pub machines: &'a BTreeMap<NodeId, Machine>,
     /// All shards.
-    pub pieces: &'a BTreeMap<ShardId, ShardInfo>,
+    pub shard_infos: &'a BTreeMap<ShardId, ShardInfo>,
     /// Steps that were begun and have not ended, whoever ordered them; one a shard.
     pub under_way: &'a [Move],
     /// How many copies each shard should have.

@@ -85,8 +85,8 @@ impl<'a> Projection<'a> {
             });
         }
         let mut projection = Projection {
-            shards: Vec::with_capacity(view.pieces.len()),
-            replicas: Vec::with_capacity(view.pieces.len() * view.replicas),
+            shards: Vec::with_capacity(view.shard_infos.len()),
+            replicas: Vec::with_capacity(view.shard_infos.len() * view.replicas),
             bytes: Shares::new(Vec::new(), Vec::new(), 0, 0),
             leads: Shares::new(Vec::new(), Vec::new(), 0, 0),
             hosts,
@@ -95,7 +95,7 @@ impl<'a> Projection<'a> {
             wanted: view.replicas,
             known: view.machines.keys().copied().collect(),
         };
-        for info in view.pieces.values() {
+        for info in view.shard_infos.values() {
             projection.add(info, options);
         }
         projection.bytes = projection.weigh_bytes(&options.replicas, new * options.replicas.floor);

@@ -71,7 +71,7 @@ pub fn simulate(case: Case, machines: u64, shards: u64, seed: u64) -> Outcome {
     while world.round(&mut planner, |_| {}) {
         rounds.push(world.measure());
     }
-    let crowded = world.pieces.values().filter(|info| world.is_crowded(info)).count();
+    let crowded = world.shard_infos.values().filter(|info| world.is_crowded(info)).count();
     Outcome { rounds, copied: world.copied, least, back: world.back, crowded }
 }
 
@@ -80,7 +80,7 @@ pub fn simulate(case: Case, machines: u64, shards: u64, seed: u64) -> Outcome {
 pub(super) struct World {
     pub machines: BTreeMap<NodeId, Machine>,
     /// As they were reported.
-    pub pieces: BTreeMap<ShardId, ShardInfo>,
+    pub shard_infos: BTreeMap<ShardId, ShardInfo>,
     now: Mono,
     random: Random,
     /// What each machine should hold in the end.
@@ -121,7 +121,7 @@ impl World {
         let all = |count: u64| (1..=count).map(|number| (NodeId(number), machine(number)));
         let mut world = World {
             machines: all(machines).collect(),
-            pieces: BTreeMap::new(),
+            shard_infos: BTreeMap::new(),
             now: Mono(SECOND),
             held: all(2 * machines).map(|(node, _)| (node, (0, 0))).collect(),
             fair: BTreeMap::new(),
@@ -147,7 +147,7 @@ impl World {
     pub fn fair(&self) -> BTreeMap<NodeId, u64> {
         let mut options = Options::default();
         options.replicas.floor = 0;
-        let projection = Projection::new(&view(&self.machines, &self.pieces, &[], self.now), &options);
+        let projection = Projection::new(&view(&self.machines, &self.shard_infos, &[], self.now), &options);
         projection
             .takers(&[])
             .map(|(host, _)| (projection.hosts[host].node, projection.bytes.fair(host)))
@@ -179,7 +179,7 @@ impl World {
             self.hold(*node).0 += bytes;
         }
         leader.into_iter().for_each(|leader| self.hold(leader).1 += load);
-        self.pieces.insert(shard, ShardInfo { shard, bytes, load, replicas, leader, moved_at: None });
+        self.shard_infos.insert(shard, ShardInfo { shard, bytes, load, replicas, leader, moved_at: None });
     }
 
     /// These machines are lost for good; others lead now.
@@ -187,7 +187,7 @@ impl World {
         for machine in self.machines.values_mut().filter(|machine| lost(machine)) {
             (machine.takes, machine.leaving) = (false, true);
         }
-        for info in self.pieces.values_mut() {
+        for info in self.shard_infos.values_mut() {
             let next = info.replicas.iter().find(|node| !self.machines[*node].leaving).copied();
             let lost = info.leader.filter(|leader| self.machines[leader].leaving);
             if let (Some(lost), Some(next)) = (lost, next) {
@@ -218,10 +218,10 @@ impl World {
         let seen = |flight: &&Flight| flight.begun + ROUND < now && now < flight.ends;
         let under_way: Vec<Move> = self.flights.iter().filter(seen).map(|f| f.step).collect();
         let plan =
-            planner.plan(&view(&self.machines, &self.pieces, &under_way, now), &mut self.random);
+            planner.plan(&view(&self.machines, &self.shard_infos, &under_way, now), &mut self.random);
         for planned in &plan {
             let takes = match planned.step {
-                Move::Copy { shard, to: Some(_), .. } => self.pieces[&shard].bytes * 1_000 / SPEED,
+                Move::Copy { shard, to: Some(_), .. } => self.shard_infos[&shard].bytes * 1_000 / SPEED,
                 Move::Copy { .. } | Move::Lead { .. } => 0,
             };
             let ends = now + Duration::from_millis(takes);
@@ -242,7 +242,7 @@ impl World {
     /// The report of a step that was done. A shard refuses what does not fit its copies, as a new planner may order
     /// that has not heard of everything.
     fn show(&mut self, step: Move) {
-        let info = self.pieces.get_mut(&step.shard()).expect("shards stay");
+        let info = self.shard_infos.get_mut(&step.shard()).expect("shards stay");
         info.moved_at = Some(self.now);
         let (bytes, load) = (info.bytes, info.load);
         let (from, to, copy) = match step {
@@ -329,11 +329,11 @@ impl World {
 
 fn view<'a>(
     machines: &'a BTreeMap<NodeId, Machine>,
-    pieces: &'a BTreeMap<ShardId, ShardInfo>,
+    shard_infos: &'a BTreeMap<ShardId, ShardInfo>,
     under_way: &'a [Move],
     now: Mono,
 ) -> View<'a> {
-    View { machines, pieces, under_way, replicas: REPLICAS, now }
+    View { machines, shard_infos, under_way, replicas: REPLICAS, now }
 }
 
 /// A number whose logarithm is about normal: one in twenty is more than four times the middle one.

@@ -9,7 +9,7 @@ const GB: u64 = 1_000_000_000;
 /// Machines with a terabyte each, whose steps are done as soon as they are planned.
 struct Cluster {
     machines: BTreeMap<NodeId, Machine>,
-    pieces: BTreeMap<ShardId, ShardInfo>,
+    shard_infos: BTreeMap<ShardId, ShardInfo>,
     replicas: usize,
     now: Mono,
     random: Random,
@@ -22,7 +22,7 @@ impl Cluster {
         let replicas = shards.iter().map(|shard| shard.len()).max().unwrap_or(1);
         let mut cluster = Cluster {
             machines: BTreeMap::new(),
-            pieces: BTreeMap::new(),
+            shard_infos: BTreeMap::new(),
             replicas,
             now: Mono(SECOND),
             random: Random::new(1),
@@ -54,10 +54,10 @@ impl Cluster {
     }
 
     fn add(&mut self, replicas: Vec<NodeId>) {
-        let shard = ShardId(self.pieces.len() as u64 + 1);
+        let shard = ShardId(self.shard_infos.len() as u64 + 1);
         let leader = replicas.first().copied();
         let info = ShardInfo { shard, bytes: GB, load: 1_000, replicas, leader, moved_at: None };
-        self.pieces.insert(shard, info);
+        self.shard_infos.insert(shard, info);
     }
 
     fn machine(&mut self, node: u64) -> &mut Machine {
@@ -70,18 +70,18 @@ impl Cluster {
     }
 
     fn view<'a>(&'a self, under_way: &'a [Move]) -> View<'a> {
-        let (machines, pieces) = (&self.machines, &self.pieces);
-        View { machines, pieces, under_way, replicas: self.replicas, now: self.now }
+        let (machines, shard_infos) = (&self.machines, &self.shard_infos);
+        View { machines, shard_infos, under_way, replicas: self.replicas, now: self.now }
     }
 
     fn plan(&mut self) -> Vec<Planned> {
-        let (machines, pieces) = (&self.machines, &self.pieces);
-        let view = View { machines, pieces, under_way: &[], replicas: self.replicas, now: self.now };
+        let (machines, shard_infos) = (&self.machines, &self.shard_infos);
+        let view = View { machines, shard_infos, under_way: &[], replicas: self.replicas, now: self.now };
         self.planner.plan(&view, &mut self.random)
     }
 
     fn carry_out(&mut self, step: Move) {
-        let info = self.pieces.get_mut(&step.shard()).unwrap();
+        let info = self.shard_infos.get_mut(&step.shard()).unwrap();
         info.moved_at = Some(self.now);
         match step {
             Move::Copy { from, to, .. } => {
@@ -120,9 +120,9 @@ impl Cluster {
 
     /// How many copies each machine has, and how many shards it leads.
     fn counts(&self) -> (Vec<usize>, Vec<usize>) {
-        let pieces = || self.pieces.values();
-        let replicas = |node: &NodeId| pieces().filter(|info| info.replicas.contains(node)).count();
-        let leads = |node: &NodeId| pieces().filter(|info| info.leader == Some(*node)).count();
+        let shard_infos = || self.shard_infos.values();
+        let replicas = |node: &NodeId| shard_infos().filter(|info| info.replicas.contains(node)).count();
+        let leads = |node: &NodeId| shard_infos().filter(|info| info.leader == Some(*node)).count();
         (self.machines.keys().map(replicas).collect(), self.machines.keys().map(leads).collect())
     }
 }
@@ -182,7 +182,7 @@ fn what_changes_a_little_all_the_time_moves_nothing() {
     let mut moved = 0;
     for _ in 0..500 {
         cluster.now = cluster.now + std::time::Duration::from_secs(900);
-        for info in cluster.pieces.values_mut() {
+        for info in cluster.shard_infos.values_mut() {
             info.bytes = cluster.random.between(97 * GB / 100, 103 * GB / 100);
             info.load = cluster.random.between(900, 1_100);
         }
@@ -204,7 +204,7 @@ fn a_drained_machine_is_emptied_into_other_zones() {
     );
     assert_eq!(cluster.counts().0[0], 0);
     let zone = |node: &NodeId| cluster.machines[node].zone.clone();
-    for info in cluster.pieces.values() {
+    for info in cluster.shard_infos.values() {
         let zones: std::collections::BTreeSet<String> = info.replicas.iter().map(zone).collect();
         assert_eq!(zones.len(), 3, "{info:?}");
     }
@@ -259,7 +259,7 @@ fn a_machine_that_was_silent_for_a_moment_is_left_alone() {
 fn a_shard_without_a_leader_waits_for_one() {
     let mut cluster = Cluster::new("abcd", &["123"]);
     cluster.leave(3);
-    cluster.pieces.get_mut(&ShardId(1)).unwrap().leader = None;
+    cluster.shard_infos.get_mut(&ShardId(1)).unwrap().leader = None;
     assert_eq!(cluster.settle(), [""; 0]);
 }
 
@@ -284,7 +284,7 @@ fn what_was_ordered_counts_until_it_shows_or_is_given_up() {
 #[test]
 fn the_last_gap_is_filled_by_what_moved_lately() {
     let mut cluster = Cluster::new("ab", &["1", "1", "1", "1"]);
-    for info in cluster.pieces.values_mut() {
+    for info in cluster.shard_infos.values_mut() {
         info.moved_at = Some(cluster.now);
     }
     assert_eq!(cluster.plan().len(), 1);

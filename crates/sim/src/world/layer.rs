@@ -19,7 +19,7 @@ impl World<'_> {
         let up = self.hosts.iter().map(|host| host.up()).collect();
         let walls =
             self.hosts.iter().map(|host| Duration::from_nanos(host.clock.at(self.now).wall.0));
-        let requests = executor.play(self.now, up, walls.collect());
+        let requests = executor.run_tasks(self.now, up, walls.collect());
         if let Some(Err(wrong)) = executor.verdict() {
             return self.violated(format!("layer: {wrong}"));
         }
@@ -47,7 +47,7 @@ impl World<'_> {
     /// Bytes reach the layer, or the end of their connection does.
     pub(super) fn reach_layer(&mut self, conn: ConnId, bytes: Option<Bytes>) {
         if let Some(executor) = &mut self.executor {
-            executor.hear(conn, bytes);
+            executor.receive(conn, bytes);
         }
         self.play_layer();
     }

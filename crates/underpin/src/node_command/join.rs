@@ -172,8 +172,8 @@ impl Ports {
         const LOOPBACK: &str = "127.0.0.1";
         let mut taken = Vec::new();
         let mut free = |name: &str, host: &str, usual: u16| {
-            let wish = overrides.iter().rev().find(|(overridden, _)| *overridden == name);
-            if let Some((_, Value::Address(address))) = wish {
+            let given = overrides.iter().rev().find(|(overridden, _)| *overridden == name);
+            if let Some((_, Value::Address(address))) = given {
                 return Ok::<_, Failed>(address.clone());
             }
             let mut ports = usual..usual + PORTS_TRIED;

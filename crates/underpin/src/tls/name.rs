@@ -31,8 +31,8 @@ fn items(mut bytes: &[u8]) -> impl Iterator<Item = (u8, &[u8])> {
             [tag, 0x82, high, low, rest @ ..] => (*tag, u16::from_be_bytes([*high, *low]), rest),
             _ => return None,
         };
-        let (content, handler) = rest.split_at_checked(length.into())?;
-        bytes = handler;
+        let (content, behind) = rest.split_at_checked(length.into())?;
+        bytes = behind;
         Some((tag, content))
     })
 }

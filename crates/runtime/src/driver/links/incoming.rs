@@ -2,7 +2,7 @@
 
 use super::transport::{Transport, Reader};
 use super::prepare;
-use super::handshake::in_time;
+use super::authentication::in_time;
 use super::error::LinkError;
 use crate::driver::{Core, READ_BYTES, Shared, accept};
 use base::{Incarnation, NodeId};
@@ -105,7 +105,7 @@ impl Shared {
                 let transport = Transport::accept(stream, keys, &self.computing, input).await;
                 let transport = transport.map_err(|error| LinkError::broken(&error))?;
                 let machine = Handshake::listen(hello, transport.writer.secret(&self.world.secret));
-                return self.handshake(transport, machine, BytesMut::new(), input).await;
+                return self.authenticate(transport, machine, BytesMut::new(), input).await;
             }
             Some(tls) if tls.required && begun > 0 => LinkError::refused(format!(
                 "{} accepts only TLS connections from peers: set `[peer_tls] mode` on the \
@@ -115,7 +115,7 @@ impl Shared {
             None if secure => LinkError::away("it speaks TLS, and `[peer_tls] mode` is off here"),
             _ => {
                 let machine = Handshake::listen(hello, self.world.secret.clone());
-                return self.handshake(Transport::plain(stream), machine, BytesMut::new(), input).await;
+                return self.authenticate(Transport::plain(stream), machine, BytesMut::new(), input).await;
             }
         };
         let (mut transport, mut out) = (Transport::plain(stream), BytesMut::new());

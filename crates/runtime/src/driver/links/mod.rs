@@ -12,7 +12,7 @@ mod handover;
 mod incoming;
 mod transport;
 mod heartbeats;
-mod handshake;
+mod authentication;
 mod error;
 
 pub(super) use handover::{Handover, dial_for_calls};
@@ -29,7 +29,7 @@ use bytes::BytesMut;
 use transport::{Transport, Reader, Writer};
 use node::Input;
 use rustls::ClientConfig;
-use handshake::in_time;
+use authentication::in_time;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -272,7 +272,7 @@ impl Shared {
         };
         let secret = transport.writer.secret(&self.world.secret);
         let machine = Handshake::dial(self.hello(link.kind), secret, link.peer, &mut out);
-        self.handshake(transport, machine, out, &mut input).await
+        self.authenticate(transport, machine, out, &mut input).await
     }
 
     fn up(&self, link: &Link, writer: Writer) {

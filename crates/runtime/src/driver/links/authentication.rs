@@ -36,7 +36,7 @@ impl Shared {
     }
 
     /// Goes on until the other side has proved who it is.
-    pub(super) async fn handshake(
+    pub(super) async fn authenticate(
         &self,
         mut transport: Transport,
         mut machine: Handshake,
