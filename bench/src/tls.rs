@@ -25,7 +25,7 @@ const CASES: [(&str, &str, usize); 3] = [
 const LISTENERS: [&str; 4] = ["underpin", "underpin, TLS", "redis", "redis, TLS"];
 const USER: [&str; 7] = ["ACL", "SETUSER", "app", "on", ">secret", "~key:*", "+@all"];
 
-/// Requests a second, by case and door.
+/// Requests a second, by case and listener.
 type Round = [[f64; LISTENERS.len()]; CASES.len()];
 
 /// Measures everything in turn, and writes the table.

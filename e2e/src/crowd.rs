@@ -1,4 +1,5 @@
-//! Crowds of strangers: many connections that all send the same, at their own pace, and never read.
+//! Crowds of unauthenticated clients: many connections that send the same bytes at their own pace,
+//! and never read.
 //!
 //! One thread keeps a crowd going: it writes to whichever sockets take something, so a server that
 //! stops reading costs the test nothing either.

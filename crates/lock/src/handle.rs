@@ -1,5 +1,5 @@
-//! What is the same for every kind of lock: the owner's count, its clock, and the threads that renew the
-//! lease and tell of a loss.
+//! What all kinds of lock share: the count of acquisitions, the lease by the owner's clock, and the
+//! threads that renew the lease and report its loss.
 
 use crate::{Error, Backend, Lock};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -76,7 +76,7 @@ impl Shared {
         waited.unwrap_or_else(PoisonError::into_inner).0
     }
 
-    /// What the keeper said about a renewal. Whether the lock is still had.
+    /// What the backend said about a renewal. Whether the lock is still had.
     fn renewed(&self, until: Option<Instant>) -> bool {
         let mut state = self.state();
         match until {
@@ -156,7 +156,7 @@ fn left(until: Instant) -> Duration {
     until.saturating_duration_since(Instant::now())
 }
 
-/// The keeper, alone. A keeper that panicked goes on: what it asks next brings it in step.
+/// The backend, alone. A backend that panicked goes on: what it asks next brings it in step.
 fn backend<K>(backend: &Mutex<K>) -> MutexGuard<'_, K> {
     backend.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -250,7 +250,7 @@ fn renew<K: Backend>(kept: &Mutex<K>, shared: &Shared, lease: Duration) {
         drop(state);
         let renewed = {
             let mut backend = backend(kept);
-            // While this waited for the keeper, the owner may have given the lock back.
+            // While this waited for the backend, the owner may have given the lock back.
             let (count, now) = {
                 let state = shared.state();
                 (state.count, state.turn)

@@ -3,7 +3,7 @@
 //!
 //! ```no_run
 //! use std::time::Duration;
-//! use underpin_lock::{Keeper, Lock, Options, Settings, redis::Redis};
+//! use underpin_lock::{Backend, Lock, Options, Settings, redis::Redis};
 //!
 //! let server = Options::new(["127.0.0.1:6379"]);
 //! let mut lock = Redis::new(&server, "reports").lock(Settings::default());

@@ -11,7 +11,7 @@
 //! last writer before it.
 //!
 //! Nodes end with their owner's session, which is the lease: the server bounds how long or short it may be.
-//! A lost connection loses nothing yet. The keeper comes back to its session, on another server if need be,
+//! A lost connection loses nothing yet. The backend comes back to its session, on another server if need be,
 //! and only if that has ended is the lock lost.
 
 use crate::{Error, Grant, Backend, end, owner};

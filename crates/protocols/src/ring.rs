@@ -6,7 +6,7 @@
 //! One point a node spreads badly, so each has many of them (virtual nodes):
 //!
 //! ```text
-//!        n1            a key's first copy is at the next point, its second at the next point
+//!        n1            a key's first replica is at the next point, its second at the next point
 //!    n3      n2        of another node, and so on
 //!  n2    k →   n1
 //!    n1      n3
@@ -63,7 +63,7 @@ impl Ring {
         Ring { points }
     }
 
-    /// The nodes of a key's copies, the first first: so many, or all that there are.
+    /// The nodes of a key's replicas, the first first: so many, or all that there are.
     pub fn owners(&self, hash: u64, replicas: usize) -> Vec<NodeId> {
         let mut owners = Vec::new();
         for node in self.from(hash) {
@@ -143,7 +143,7 @@ mod tests {
         assert!(most(512) < 125, "{} % of the fair share", most(512));
     }
 
-    /// When a node is lost, the copies of its keys are where they were, and the next node has the missing
+    /// When a node is lost, the replicas of its keys are where they were, and the next node has the missing
     /// one.
     #[test]
     fn copies_are_on_different_nodes_and_stay_when_one_leaves() {

@@ -15,7 +15,7 @@ pub(crate) fn doubt(path: &Path) -> Option<String> {
     return path.to_str().and(None);
 }
 
-/// Judges a file system by its number (`statfs(2)`).
+/// Checks a file system by its number (`statfs(2)`).
 #[cfg(any(target_os = "linux", test))]
 fn warning_for(number: u32) -> Option<String> {
     const SUPPORTED: &str = "ext4 and XFS are supported";

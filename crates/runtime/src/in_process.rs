@@ -1,5 +1,5 @@
-//! The world of a layer in a node's own process: its connections are conversations with the gateway
-//! that no socket carries.
+//! The handle's `World` inside a node's own process. Its connections reach the gateway without a
+//! socket.
 
 use crate::clock::entropy_u64;
 use crate::cluster::{Cluster, Command};

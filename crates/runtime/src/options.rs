@@ -60,7 +60,7 @@ pub struct ServerOptions {
 /// + connections with TLS * 128 KiB             two pipes, while they are full
 /// + input_bytes_all                            frames that a gateway leaves to the driver; RESP: none
 /// + (n - 1) * (link_bytes + link_bulk_bytes + 96 MiB)   what waits for other nodes
-/// + handshakes_max * 100 KiB                   strangers on the peer port; without TLS 4 KiB each
+/// + handshakes_max * 100 KiB                   handshakes on the peer port; without TLS 4 KiB each
 /// ```
 ///
 /// With the defaults, three nodes and 10,000 clients that is 2.3 GiB, and without clients that mean

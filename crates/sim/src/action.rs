@@ -1,4 +1,5 @@
-//! What can happen in the world of Raft alone, as scripts name it.
+//! The client requests, operator commands and faults of the Raft-only simulation. Scripts refer to
+//! them by name.
 
 /// Something that a client, an operator or fate does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

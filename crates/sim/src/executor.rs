@@ -1,5 +1,7 @@
-//! The world as a layer sees it in the simulator: tasks that take turns in an order drawn from the
-//! seed, and a desk on which they leave what they wish of time and of the network.
+//! The async executor for services and other code on the handle in the simulator.
+//!
+//! It runs ready tasks in an order that is drawn from the seed. Tasks queue their timers and
+//! network operations as [`IoRequest`]s, which the simulated world carries out.
 
 use api::{Call, Reply};
 use base::{Bytes, ConnId, Failure, NotDone, Random};
@@ -11,7 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
-/// A layer with those who use and judge it: it ends with what is wrong, if anything is.
+/// A layer with those who use and check it: it ends with what is wrong, if anything is.
 pub type Layer<'a> = &'a dyn Fn(Cluster) -> Later<Result<(), String>>;
 
 /// The same for a service on the typed handle. It gets one database for each node.
@@ -143,7 +145,7 @@ impl Executor {
         }
     }
 
-    /// Runs tasks until all wait; what they wish. All end with the first one.
+    /// Runs tasks until all wait; what they request. All end with the first one.
     pub fn run_tasks(&mut self, now: u64, up: Vec<bool>, walls: Vec<Duration>) -> Vec<IoRequest> {
         let mut shared = self.seeded.shared();
         (shared.now, shared.up, shared.walls) = (now, up, walls);

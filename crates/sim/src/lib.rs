@@ -12,7 +12,7 @@
 //! 3. *Judgement*: what each client saw is checked by [`check`]: registers are linearizable, sessions
 //!    keep their guarantees (also those that read the nearest replica, as far as they apply),
 //!    acknowledged increments counted once, keys that end neither early nor come back. The harness for
-//!    real processes (`proof/chaos`) has the same clients ([`workload`]) and asks the same judges.
+//!    real processes (`proof/chaos`) has the same clients ([`workload`]) and asks the same checkers.
 //!
 //! Throughout, after every turn of a node, the invariants of Raft and of requests are looked at from
 //! outside. The first violation, or a panic of an assertion inside, ends the run with the last events.
@@ -91,7 +91,7 @@ pub struct Run {
     pub mutant: Option<Mutant>,
     /// Whether more may go wrong than is promised to be stood; see `world::fault_budget`.
     pub beyond: bool,
-    /// Whether the observer of all logs looks on; without it only clients judge.
+    /// Whether the observer of all logs looks on; without it only clients check.
     pub watched: bool,
 }
 

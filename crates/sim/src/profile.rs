@@ -176,7 +176,7 @@ fn log_between(random: &mut Random, low: u64, high: u64) -> u64 {
     random.between(scaled.min(high), (scaled * 2).min(high))
 }
 
-/// What moods add; an average world has none of it.
+/// What scenarios add; an average world has none of it.
 #[derive(Clone, Debug)]
 pub struct Scenarios {
     /// Of a hundred new leaders so many are cornered, half of them at once.

@@ -1,21 +1,22 @@
-//! Moods of a world of whole nodes: what a seed adds to an average one, so that several things that
-//! are rare by themselves come together. Raft alone has its own (`raft::scenarios`).
+//! Scenarios for the simulation of whole nodes. A scenario biases a seed's profile so that several
+//! rare conditions occur together. The Raft-only simulation has its own (`raft::scenarios`).
 //!
-//! * *Cornered* leaders soon hear few others, or nobody: what they wrote last is on one more disk, or
-//!   on all of them and they do not know; another leader replaces it, or a third one brings it back,
-//!   while clients still wait for the first one's answer (figure 8 of the Raft paper).
-//! * *Forgetful* nodes drop their logs early, so that who was away for a moment comes back by a
-//!   snapshot; and tables are written slowly, so that much can happen while one is made durable.
+//! * *Isolated leaders* lose contact with most or all other nodes soon after their election. Their
+//!   last entries are then on one more disk, or on all disks without their knowledge. A second
+//!   leader overwrites these entries, or a third one restores them, while clients still wait for
+//!   the first leader's answer (figure 8 of the Raft paper).
+//! * With *early compaction*, nodes drop their logs early, so a replica that was briefly away needs
+//!   a snapshot. Tables are written slowly, so much can happen while one becomes durable.
 
 use crate::profile::{Fault, Profile};
 use base::Random;
 use base::time::{MILLISECOND, SECOND};
 
-/// Of so many worlds one has a mood; such worlds cost several times what others do.
+/// Of so many worlds one has a scenario; such worlds cost several times what others do.
 const MOODY: u64 = 16;
 
 impl Profile {
-    /// Gives the world its moods.
+    /// Gives the world its scenarios.
     pub(crate) fn draw_scenarios(&mut self, random: &mut Random) {
         if random.chance(1, MOODY) {
             self.isolate_leaders(random);

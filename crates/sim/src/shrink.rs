@@ -1,7 +1,7 @@
 //! Makes a failing run small: what is left when everything is gone that the failure does without.
 //!
 //! A run that fails is full of things that have nothing to do with it. So things are left out, many
-//! at a time and then fewer, and the run is repeated: if the same judge still says the same, they are
+//! at a time and then fewer, and the run is repeated: if the same checker still says the same, they are
 //! not needed ("delta debugging", Zeller and Hildebrandt, 2002). First what goes wrong, then clients,
 //! then the requests of those who are left, then time and nodes.
 //!

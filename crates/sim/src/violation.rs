@@ -1,10 +1,10 @@
-//! Who found out that something is wrong.
+//! A violated invariant, and the kind of checker that found it.
 //!
-//! A bug can be noticed from three distances. An assertion inside a core notices it at once and
-//! knows the most. An observer who sees every log and every commit index notices it soon. A client
-//! sees only answers, long after, but what it notices is what users would suffer from. Each has to
-//! be able to stand alone: assertions are code that can be wrong or missing, and an observer knows
-//! only the rules that somebody thought of.
+//! The simulator has three kinds of checkers. An assertion inside a core finds a bug at once and
+//! has the most detail. The observer sees every log and commit index, and finds it soon. A client
+//! sees only answers and finds it late, but what it finds is what users would suffer from. Each
+//! kind must work alone, because an assertion can be wrong or missing, and the observer knows only
+//! the invariants that someone wrote down.
 
 use std::fmt;
 
@@ -39,7 +39,7 @@ pub struct Violation {
 }
 
 impl Violation {
-    /// Findings of one kind are told by the same judge in the same words, but for names and numbers.
+    /// Findings of one kind are told by the same checker in the same words, but for names and numbers.
     pub fn kind(&self) -> String {
         let first = self.what.lines().next().unwrap_or_default();
         let is_word = |word: &&str| word.len() > 1 && word.chars().all(|c| c.is_ascii_lowercase());

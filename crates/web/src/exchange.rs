@@ -1,7 +1,8 @@
-//! One conversation with the gateway of Redis' clients, on behalf of an HTTP request.
+//! Sends the commands of one HTTP request to the Redis gateway, and returns their replies.
 //!
-//! All is said at once. What sets the scene (the login, the bucket, the level of consistency) is a *preface*:
-//! the gateway reads nothing behind a part of it that fails, so no command runs as somebody else or elsewhere.
+//! All commands are sent at once. Those that set up the connection (login, bucket and consistency
+//! level) form the *preface*. The gateway reads nothing after a preface command that fails, so no
+//! command runs as another user or in another bucket.
 
 use crate::password::Login;
 use crate::redis::{Unanswered, Words};

@@ -11,7 +11,7 @@
 //!
 //! - `?db=3` is another database than 0, `?db=orders` a bucket.
 //! - The header `Underpin-Consistency` takes a level of `UNDERPIN.CONSISTENCY` (`session`, `bounded 500`), and
-//!   `Underpin-Token` a token from any door. The answer has the new one in its own `Underpin-Token`, where the
+//!   `Underpin-Token` a token from any API. The answer has the new one in its own `Underpin-Token`, where the
 //!   bucket has tokens.
 //! - If the login, the database or one of these headers is refused, no command is run.
 //! - Answers have the forms of RESP2: texts, numbers, lists, null. What is no UTF-8 is

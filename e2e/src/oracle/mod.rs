@@ -1,4 +1,4 @@
-//! Redis as the judge: the same random requests to Redis and to Underpin, and every byte of the
+//! Redis as the oracle: the same random requests to Redis and to Underpin, and every byte of the
 //! replies compared.
 //!
 //! [`generate`] makes requests from a seed: each command of ours with arguments that mostly fit,

@@ -53,7 +53,7 @@ pub struct Counts {
     pub time_ns: u64,
     pub events: u64,
     pub unchecked: u64,
-    /// Faults and deeds that came.
+    /// Faults and actions that came.
     pub faults: BTreeMap<String, u64>,
     /// States that some run should reach.
     pub marks: BTreeMap<String, u64>,

@@ -1,4 +1,5 @@
-//! A client's connection: one command in, one reply out, or nothing that could be relied on.
+//! A client's connection. It sends one command and returns one reply, or an error after which the
+//! outcome is unknown.
 
 use base::Bytes;
 use sim::workload::encode;

@@ -1,5 +1,5 @@
-//! A client that only takes room. Logs keep some ahead, so that a full disk is noticed by nobody
-//! until somebody writes more than that.
+//! A client that only uses up disk space. Logs allocate space ahead, so a node notices a full disk
+//! only when a client writes more than that.
 
 use base::{Bytes, Random};
 use sim::workload::{Histories, Outcome, Work, command};

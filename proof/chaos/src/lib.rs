@@ -3,7 +3,7 @@
 //! The simulator drives the very code of a node, but its disks, sockets, clocks and processes are
 //! made up. Here they are Linux's. A run takes three or five servers, each in a network namespace of
 //! its own, lets the simulator's clients ([`sim::workload`]) work on them over real sockets, hurts
-//! them for a minute, mends everything, and asks the simulator's judges ([`sim::check`]) whether what
+//! them for a minute, mends everything, and asks the simulator's checkers ([`sim::check`]) whether what
 //! the clients saw can be true.
 //!
 //! ```text
@@ -22,7 +22,7 @@
 //! | [`sandbox`] | namespaces for all of it, which end with this program however it ends |
 //! | [`net`] | a run's network: namespaces, bridges, who may hear whom |
 //! | [`tun`], [`relay`] | a network of packets that are late, lost, doubled and out of order |
-//! | [`servers`] | Underpin; etcd and Redis as strangers; their processes |
+//! | [`servers`] | Underpin; etcd and Redis for comparison; their processes |
 //! | [`connection`] | a client's connection: a command in, a reply or nothing out |
 //! | [`load`] | the simulator's clients in threads, and what they saw |
 //! | [`disk_filler`] | a client that fills disks |

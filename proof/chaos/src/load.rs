@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-/// Registers of a run: with few clients on each at a time, histories stay easy to judge.
+/// Registers of a run: with few clients on each at a time, histories stay easy to check.
 pub const REGISTERS: u64 = 12;
 /// Largest padding of a value, exclusive.
 const VALUE_BYTES_MAX: u64 = 600;
@@ -105,7 +105,7 @@ pub struct Counts {
 /// What all clients brought home.
 #[derive(Debug, Default)]
 pub struct Seen {
-    /// For the judges.
+    /// For the checkers.
     pub histories: Histories,
     /// When requests were answered, in order, in ns since the start.
     pub answered: Vec<u64>,

@@ -20,7 +20,7 @@ const OFFSET_MS_MAX: u64 = 3_600_000;
 /// The drift that leases allow for.
 const DRIFT_PPM: u64 = 1000;
 
-/// Somebody who wishes the servers ill.
+/// Injects faults into the servers.
 pub struct Nemesis<'a, 'b> {
     case: Case,
     random: Random,
@@ -80,7 +80,7 @@ impl<'a, 'b> Nemesis<'a, 'b> {
             let left = until.saturating_duration_since(Instant::now());
             let (low, high) = HOLD_MS;
             let hold = Duration::from_millis(self.random.between(low, high)).min(left);
-            // In a storm, often bad weather besides.
+            // In a storm, often a bad network as well.
             let besides = self.case.fault == Fault::Storm && self.random.chance(1, 2);
             if besides {
                 let impairment = if self.random.chance(1, 2) { Fault::Delay } else { Fault::Loss };
@@ -241,7 +241,7 @@ impl<'a, 'b> Nemesis<'a, 'b> {
         Ok(())
     }
 
-    /// Bad weather on all links, or on those of one node.
+    /// Impairs all links, or those of one node.
     fn impairment(&mut self, fault: Fault) {
         let Some(relay) = self.relay else { return };
         let random = &mut self.random;

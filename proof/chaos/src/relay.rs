@@ -54,7 +54,7 @@ pub struct Relay {
 }
 
 impl Relay {
-    /// Gives each node a device and carries packets between them, at first in fair weather.
+    /// Gives each node a device and carries packets between them, at first without impairment.
     pub fn start(net: &Net, nodes: usize, seed: u64) -> Result<Relay, String> {
         let mut devices = Vec::new();
         for node in 0..nodes {

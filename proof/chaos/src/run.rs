@@ -40,9 +40,9 @@ pub struct Outcome {
     pub recovery: Duration,
     /// What the relay did.
     pub packets: relay::Counts,
-    /// How much there was to judge.
+    /// How much there was to check.
     pub checked: Vec<(&'static str, u64)>,
-    /// Histories too hard to judge.
+    /// Histories too hard to check.
     pub unchecked: u64,
     /// What is wrong.
     pub violations: Vec<String>,

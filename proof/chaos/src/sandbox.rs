@@ -1,9 +1,9 @@
-//! A room of its own for everything that a run leaves lying about.
+//! Runs the harness in its own namespaces, so that it leaves nothing behind.
 //!
-//! Namespaces, bridges, mounts and processes outlive the program that made them, and a harness that
-//! is killed cleans up nothing. So the whole program runs in fresh namespaces: of network, of mounts,
-//! and of processes. When its first process ends, however it ends, the kernel kills all others, and
-//! with the last of them network and mounts are gone. Outside nothing was ever changed.
+//! Namespaces, bridges, mounts and processes outlive the program that made them, and a killed
+//! harness cannot clean up. The whole program therefore runs in new network, mount and process
+//! namespaces. When its first process ends, the kernel kills all others, and the network and mounts
+//! disappear with the last one. Nothing outside is ever changed.
 
 use std::os::unix::process::CommandExt;
 use std::path::Path;

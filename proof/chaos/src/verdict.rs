@@ -1,4 +1,4 @@
-//! What clients saw, put to the simulator's judges.
+//! Checks the clients' histories with the simulator's checkers.
 
 use sim::check::{self, bank, counter, expiry, linear, serial};
 use sim::workload::Histories;
@@ -28,14 +28,14 @@ pub struct Facts {
 pub struct Verdict {
     /// What can't be true.
     pub violations: Vec<String>,
-    /// Histories of registers that were too hard to judge.
+    /// Histories of registers that were too hard to check.
     pub unchecked: u64,
-    /// How much there was to judge: operations on registers, increments, looks at the bank that saw
+    /// How much there was to check: operations on registers, increments, looks at the bank that saw
     /// money moved, pairs of events in sessions, ends of keys, walks.
     pub checked: Vec<(&'static str, u64)>,
 }
 
-/// Judges a run.
+/// Checks a run.
 pub fn check(histories: &mut Histories, facts: &Facts) -> Verdict {
     let mut verdict = Verdict::default();
     registers(histories, &mut verdict);

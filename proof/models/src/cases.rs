@@ -27,7 +27,7 @@ pub struct Case {
     pub steps_max_small: usize,
     /// Steps after which the large ones are.
     pub steps_max_large: usize,
-    /// Mistakes, each with the law by which it must be found within the small bounds.
+    /// Mistakes, each with the invariant by which it must be found within the small bounds.
     pub mutations: Vec<(Mutation, Invariant)>,
 }
 

@@ -1,4 +1,4 @@
-//! The observer: what each step shows is held against the laws.
+//! The observer: what each step shows is held against the invariants.
 
 use crate::invariant::{Invariant, Mark};
 use crate::node::{Disk, Node};

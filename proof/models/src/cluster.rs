@@ -26,7 +26,7 @@ pub struct Cluster {
     pub bounds: Bounds,
     /// What goes wrong on purpose.
     pub mutation: Option<Mutation>,
-    /// The laws that are watched; all but for a mutation, which has to be caught by a certain one.
+    /// The invariants that are watched; all but for a mutation, which has to be caught by a certain one.
     pub invariants: Vec<Invariant>,
     /// What must be reached.
     pub marks: Vec<Mark>,
@@ -413,7 +413,7 @@ impl Model for Cluster {
 
 type Condition = fn(&Cluster, &World) -> bool;
 
-/// Properties are plain functions, one for each law.
+/// Properties are plain functions, one for each invariant.
 fn watch(invariant: Invariant) -> Condition {
     match invariant {
         Invariant::ElectionSafety => |_, world| world.truth.keeps(Invariant::ElectionSafety),

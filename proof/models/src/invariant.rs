@@ -1,4 +1,5 @@
-//! What must always hold, what must be reached, and the observer who knows.
+//! The invariants of every state, the states that a model must reach, and the history that is
+//! needed to check them.
 
 use base::{Membership, ReplicaId, Term};
 use std::collections::BTreeMap;
@@ -26,7 +27,7 @@ pub enum Invariant {
     Assertions,
 }
 
-/// All laws with their names.
+/// All invariants with their names.
 pub const INVARIANTS: [(Invariant, &str); 8] = [
     (Invariant::ElectionSafety, "election safety"),
     (Invariant::LeaderCompleteness, "leader completeness"),
@@ -124,17 +125,17 @@ pub struct Truth {
     pub leaders: BTreeMap<Term, ReplicaId>,
     /// The committed entries.
     pub committed: Vec<Committed>,
-    /// The laws that were broken, with what was seen.
+    /// The invariants that were broken, with what was seen.
     pub broken: Vec<(u8, String)>,
 }
 
 impl Truth {
-    /// Notes a broken law.
+    /// Notes a broken invariant.
     pub fn breaks(&mut self, invariant: Invariant, seen: String) {
         self.broken.push((invariant as u8, seen));
     }
 
-    /// Whether a law was never broken.
+    /// Whether an invariant was never broken.
     pub fn keeps(&self, invariant: Invariant) -> bool {
         self.broken.iter().all(|(broken, _)| *broken != invariant as u8)
     }

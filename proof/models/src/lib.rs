@@ -21,7 +21,7 @@
 //! itself; where leases do, all go on together, as fast and as slow as the bound on drift allows.
 //!
 //! That a model finds anything at all is shown by mistakes that are made in the harness on purpose
-//! ([`world::Mutation`]): each has to be found, by the law that it breaks.
+//! ([`world::Mutation`]): each has to be found, by the invariant that it breaks.
 //!
 //! # What is left out
 //!

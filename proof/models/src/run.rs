@@ -23,14 +23,14 @@ pub struct Outcome {
     pub whole: bool,
     /// Different nodes, messages, observations, and sets of messages.
     pub parts: [usize; 4],
-    /// Laws that were broken: the way there and what was seen.
+    /// Invariants that were broken: the way there and what was seen.
     pub broken: BTreeMap<&'static str, String>,
     /// Marks that were not reached.
     pub missed: Vec<&'static str>,
 }
 
 impl Outcome {
-    /// Whether all laws held and everything was reached.
+    /// Whether all invariants held and everything was reached.
     pub fn is_good(&self) -> bool {
         self.broken.is_empty() && self.missed.is_empty()
     }
@@ -60,7 +60,7 @@ pub fn run(cluster: Cluster, threads: usize, steps_max: usize) -> Outcome {
     }
 }
 
-/// Watches one law only.
+/// Watches one invariant only.
 pub fn watching(mut cluster: Cluster, invariant: Invariant) -> Cluster {
     cluster.invariants = vec![invariant];
     cluster.marks.clear();
@@ -102,7 +102,7 @@ impl fmt::Display for Outcome {
     }
 }
 
-/// A core's assertion that fails is a broken law, and told as one: no need to print it each time.
+/// A core's assertion that fails is a broken invariant, and told as one: no need to print it each time.
 fn quiet_checkers() {
     static ONCE: std::sync::Once = std::sync::Once::new();
     ONCE.call_once(|| {

@@ -68,7 +68,7 @@ impl<'a> Turn<'a> {
         &mut self.world
     }
 
-    /// Notes a broken law, if it is one to watch.
+    /// Notes a broken invariant, if it is one to watch.
     pub fn breaks(&mut self, invariant: Invariant, seen: String) {
         if self.cluster.invariants.contains(&invariant) {
             self.truth.breaks(invariant, seen);

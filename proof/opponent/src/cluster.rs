@@ -1,7 +1,7 @@
 //! Whole clusters, one of each core, under the same schedule: crashes, cuts, changes of membership,
 //! handovers. Their elections are their own; what a client sees once things have settled is compared.
 //!
-//! After each deed both clusters get time. Then each replica that leads is given a value, and after
+//! After each action both clusters get time. Then each replica that leads is given a value, and after
 //! a while both must have come to the same: either some replica serves, or none does. In the end all
 //! is healed; then both must serve, have lost nothing that they acknowledged, hold the same log on
 //! every replica, and have the same voters.
@@ -14,7 +14,7 @@ use base::time::MILLISECOND;
 use protocols::raft::Options;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// How long both clusters get after a deed: support, an election and a second one.
+/// How long both clusters get after an action: support, an election and a second one.
 const SETTLE_MS: u64 = 4000;
 
 /// How long a value gets to be committed where somebody serves.

@@ -128,7 +128,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     ("fuzz-targets", &["fuzz"]),
     // Beside the shipped crates: it explores two cores.
     ("models", &["base", "protocols"]),
-    // A workspace of its own: it feeds one core beside a stranger's.
+    // A workspace of its own: it feeds one core beside raft-rs.
     ("opponent", &["base", "protocols"]),
     // Real tables for a few of the simulator's worlds come from here, since they are files.
     ("campaign", &["base", "storage", "sim"]),
@@ -145,7 +145,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     // The harness that starts and stops clusters is e2e's; how fast the SDK makes ids and locks is asked
     // here.
     ("bench", &["client", "lock", "schemas", "e2e"]),
-    // It sees processes, with the simulator's clients and judges.
+    // It sees processes, with the simulator's clients and checkers.
     ("chaos", &["base", "wire", "sim", "e2e"]),
 ];
 

@@ -22,7 +22,7 @@ pub struct Hunt {
 /// All that is known of a mutant.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Line {
-    /// With all judges.
+    /// With all checkers.
     pub all: Hunt,
     /// With clients only.
     pub clients: Hunt,

@@ -33,7 +33,7 @@ impl Maglev {
     }
 
     fn fill(&mut self, servers: &[Server], heaviest: u64) {
-        // Each server's next wish, its step to the one after, and what it has saved for a turn.
+        // Each server's next preferred slot, its step to the one after, and what it has saved for a turn.
         let mut wishes: Vec<(u32, u64, u64, u64, u64)> = (0..)
             .zip(servers)
             .filter(|(_, server)| server.is_open())

@@ -1,4 +1,4 @@
-//! Those that look at nothing but whose turn it is, or at nothing at all.
+//! Algorithms that ignore load: round robin, weighted round robin and random choice.
 
 use super::Balancer;
 

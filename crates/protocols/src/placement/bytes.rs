@@ -1,4 +1,4 @@
-//! Who holds how many bytes: each machine in proportion to its capacity.
+//! Moves replicas so that each machine stores bytes in proportion to its capacity.
 
 use super::projection::Projection;
 use super::{Move, Options, Planned, Why};
@@ -10,7 +10,7 @@ use std::cmp::Reverse;
 /// don't all choose the emptiest.
 const SAMPLE: usize = 8;
 
-/// Moves copies from machines above their fair share to those below.
+/// Moves replicas from machines above their fair share to those below.
 pub(super) fn even(
     projection: &mut Projection,
     options: &Options,
@@ -55,12 +55,12 @@ struct Rebalancer<'a, 'b> {
     plan: &'a mut Vec<Planned>,
     /// Of each machine that gives, its shards by size.
     stock: Vec<Vec<(u64, usize)>>,
-    /// Machines below their fair share that may receive another copy.
+    /// Machines below their fair share that may receive another replica.
     takers: Vec<usize>,
     moving_max: u64,
 }
 
-/// Which copies may go.
+/// Which replicas may go.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Choice {
     /// Those that fit the gap, have rested, and don't lead.
@@ -128,7 +128,7 @@ impl Rebalancer<'_, '_> {
         true
     }
 
-    /// The largest shard that fits the gap between two machines; of those that don't, the smallest. Copies that lead
+    /// The largest shard that fits the gap between two machines; of those that don't, the smallest. Replicas that lead
     /// come last: leadership would move with them.
     fn find(&self, giver: usize, taker: usize, choice: Choice) -> Option<usize> {
         let gap = self.projection.bytes.gap(giver, taker);
@@ -152,7 +152,7 @@ impl Rebalancer<'_, '_> {
         let rested =
             || shard.info.moved_at.is_none_or(|at| self.now >= at + self.options.replicas.rest);
         let sender = |leader: usize| projection.hosts[leader].sending < self.options.replicas.at_once;
-        // Without the giver's copy, the taker's zone has no more than the giver's.
+        // Without the giver's replica, the taker's zone has no more than the giver's.
         let apart = || {
             let inside = projection.neighbours(&[giver], taker);
             projection.neighbours(replicas, taker) - inside < projection.neighbours(replicas, giver)

@@ -79,7 +79,7 @@ fn steps_drain_the_excess_and_never_cross_the_mean() {
         assert_eq!(world.back, 0, "{case:?}: copies went back");
         // Shares are rounded down.
         assert!(world.copied < least + 100, "{case:?}: {} of {least}", world.copied);
-        // As if the machine that lacks most were always given four copies of middling size, in three rounds each.
+        // As if the machine that lacks most were always given four replicas of middling size, in three rounds each.
         let size = sizes.values().sum::<u64>() / sizes.len() as u64;
         assert!(rounds <= most / (4 * size) * 3, "{case:?}: {rounds} rounds for {most} bytes");
         for (node, fair) in &world.fair {

@@ -51,7 +51,7 @@ fn led(projection: &Projection, limits: &Limits, now: Mono) -> Vec<Vec<(Reverse<
     led
 }
 
-/// Makes the copy on the machine that leads least the leader, if that is fair. Tells whether it was.
+/// Makes the replica on the machine that leads least the leader, if that is fair. Tells whether it was.
 fn hand_on(
     projection: &mut Projection,
     limits: &Limits,
@@ -72,7 +72,7 @@ fn hand_on(
     else {
         return false;
     };
-    // One that leads enough may hand something else on, but copies on their way may serve better.
+    // One that leads enough may hand something else on, but replicas on their way may serve better.
     let helps = leads.lack(to) > 0 || projection.moving == 0;
     let fair = shard.load <= leads.gap(leader, to)
         || crossing && helps && leads.evens(leader, to, shard.load);

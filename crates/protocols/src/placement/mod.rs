@@ -1,9 +1,10 @@
-//! Which machines hold which shards' copies, and what moves when machines come, go or fill up.
+//! Decides which machines hold each shard's replicas, and what moves when machines join, leave or
+//! fill up.
 //!
 //! A [`Planner`] sees the cluster as it is now and says what to move next: a few steps at a time, since copying
 //! costs the machines their work. Three things count, in this order:
 //!
-//! 1. Every shard has its copies, on machines that stay, in different zones as far as there are enough.
+//! 1. Every shard has its replicas, on machines that stay, in different zones as far as there are enough.
 //! 2. Each machine leads its share of the load. A node is one thread, whatever its disk, so the shares
 //!    are equal unless one is overloaded ([`load`]).
 //! 3. Each machine holds bytes in proportion to its capacity.
@@ -22,7 +23,7 @@
 //! shows it: otherwise the same gap would be filled twice while reports are on their way.
 //!
 //! Where shards are few and large, no step may fit: of 2, 2 and 0 shards one should move, and yet nobody has
-//! more than two thirds of a shard too much. Then, and only once no copy is under way, a step may cross the mean if it
+//! more than two thirds of a shard too much. Then, and only once no move is under way, a step may cross the mean if it
 //! leaves the two machines clearly closer to each other than before. That lessens the distance, too, so it ends. A
 //! small shard may go back where a large one left; a difference of one shard rests.
 //!
@@ -70,28 +71,28 @@ pub struct Machine {
 pub struct ShardInfo {
     /// Which one.
     pub shard: ShardId,
-    /// Size of one copy.
+    /// Size of one replica.
     pub bytes: u64,
     /// Requests a second, which its leader has to answer.
     pub load: u64,
-    /// Who holds a copy, those that still learn included.
+    /// Who holds a replica, those that still learn included.
     pub replicas: Vec<NodeId>,
     /// Who leads, by its own last report. Nothing about a shard changes without a leader, so none is planned.
     pub leader: Option<NodeId>,
-    /// When one of its copies, or its leadership, last moved.
+    /// When one of its replicas, or its leadership, last moved.
     pub moved_at: Option<Mono>,
 }
 
 /// The cluster as it is known now.
 #[derive(Clone, Copy, Debug)]
 pub struct View<'a> {
-    /// All machines. One that is missing here and has copies is lost.
+    /// All machines. One that is missing here and has replicas is lost.
     pub machines: &'a BTreeMap<NodeId, Machine>,
     /// All shards.
     pub shard_infos: &'a BTreeMap<ShardId, ShardInfo>,
     /// Steps that were begun and have not ended, whoever ordered them; one a shard.
     pub under_way: &'a [Move],
-    /// How many copies each shard should have.
+    /// How many replicas each shard should have.
     pub replicas: usize,
     /// On the clock of `moved_at`.
     pub now: Mono,
@@ -100,17 +101,17 @@ pub struct View<'a> {
 /// A step towards a better placement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Move {
-    /// A copy is made on `to`; once it and the others have caught up, the one on `from` is dropped. Either may be
+    /// A replica is made on `to`; once it and the others have caught up, the one on `from` is dropped. Either may be
     /// missing. If `from` leads, it hands that to `to`.
     Copy {
-        /// Whose copy.
+        /// Whose replica.
         shard: ShardId,
         /// Who loses it.
         from: Option<NodeId>,
         /// Who gets it.
         to: Option<NodeId>,
     },
-    /// Leadership changes hands; both have a copy.
+    /// Leadership changes hands; both have a replica.
     Lead {
         /// Of which shard.
         shard: ShardId,
@@ -173,11 +174,11 @@ impl fmt::Display for Planned {
 pub enum Why {
     /// The machine is drained or lost.
     Leaving(NodeId),
-    /// So many copies are left, and the shard should have more.
+    /// So many replicas are left, and the shard should have more.
     Missing(usize),
-    /// The shard has so many copies, which are too many.
+    /// The shard has so many replicas, which are too many.
     Spare(usize),
-    /// Several copies are in one zone, and another one has fewer.
+    /// Several replicas are in one zone, and another one has fewer.
     Zone(String),
     /// One machine leads so many percent of its fair share, another one so many.
     Load(u64, u64),
@@ -198,7 +199,7 @@ impl fmt::Display for Why {
     }
 }
 
-/// Where the copies of new shards go: to the least full machines, zones kept apart. The one that leads least is
+/// Where the replicas of new shards go: to the least full machines, zones kept apart. The one that leads least is
 /// the first. They are fewer than asked for if there are fewer machines.
 pub fn place(view: &View, new: usize) -> Vec<Vec<NodeId>> {
     let options = Options::default();

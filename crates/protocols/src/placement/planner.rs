@@ -11,11 +11,11 @@ use std::time::Duration;
 /// What a planner may do.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Options {
-    /// For copies. Default: 4 at once, within 2 %, a rest of 10 minutes, 1 MiB more than their bytes.
+    /// For replicas. Default: 4 at once, within 2 %, a rest of 10 minutes, 1 MiB more than their bytes.
     pub replicas: Limits,
     /// For leadership. Default: 8 at once, within 5 %, a rest of a minute, 10 requests more than their load.
     pub leads: Limits,
-    /// Percent of all bytes that may be on their way to even machines out. Default: 5; one copy always may.
+    /// Percent of all bytes that may be on their way to even machines out. Default: 5; one replica always may.
     pub moving_percent: u64,
     /// How long a step counts as done though neither the shard nor the steps under way show it. Default: a minute,
     /// several reports of a node. Then it was lost or failed, and may be planned again.
@@ -69,7 +69,7 @@ impl Planner {
         let mut plan = Vec::new();
         let waiting = repair::repair(&mut projection, &self.options, &mut plan);
         leads::even(&mut projection, &self.options.leads, view.now, &mut plan);
-        // Copies that wait for their turn will fill the emptiest machines.
+        // Replicas that wait for their turn will fill the emptiest machines.
         if !waiting {
             bytes::even(&mut projection, &self.options, view.now, random, &mut plan);
         }

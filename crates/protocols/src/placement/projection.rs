@@ -1,4 +1,5 @@
-//! The view, numbered and added up, with every step counted as done once it is ordered.
+//! The cluster as it will be once all ordered moves have finished. Machines and shards are
+//! numbered, and their bytes and load are summed up.
 
 use super::shares::{Shares, split};
 use super::{Limits, Move, Options, ShardInfo, View};
@@ -17,15 +18,15 @@ pub(super) struct Projection<'a> {
     pub bytes: Shares,
     /// Who leads how much.
     pub leads: Shares,
-    /// Of each shard in turn, who has a copy.
+    /// Of each shard in turn, who has a replica.
     replicas: Vec<usize>,
-    /// Copies on their way, in bytes.
+    /// Replicas on their way, in bytes.
     pub moving: u64,
     /// Changes of leaders on their way.
     pub leading: usize,
-    /// How many copies a shard should have.
+    /// How many replicas a shard should have.
     pub wanted: usize,
-    /// The machines that the view names; they come first, in order. Others with copies are lost.
+    /// The machines that the view names; they come first, in order. Others with replicas are lost.
     known: Vec<NodeId>,
 }
 
@@ -40,9 +41,9 @@ pub(super) struct Host {
     pub is_strained: bool,
     pub takes: bool,
     pub leaving: bool,
-    /// Copies on their way to it.
+    /// Replicas on their way to it.
     pub receiving: usize,
-    /// Copies that it sends, as their leader.
+    /// Replicas that it sends, as their leader.
     pub sending: usize,
     /// Leaderships that it gains or hands on.
     pub leading: usize,
@@ -135,8 +136,8 @@ impl<'a> Projection<'a> {
         Shares::new(held, fair, limits.band_percent, once / (2 * self.shards.len() as u64).max(1))
     }
 
-    /// What each machine should hold once all shards have their copies: in proportion to its capacity, as far as
-    /// copies can be kept apart. The only machine of one of three zones has a copy of every shard, whatever its
+    /// What each machine should hold once all shards have their replicas: in proportion to its capacity, as far as
+    /// replicas can be kept apart. The only machine of one of three zones has a replica of every shard, whatever its
     /// capacity.
     fn fair_bytes(&self, once: u64, held: &[u64]) -> Vec<Option<u64>> {
         let mut zones: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
@@ -180,12 +181,12 @@ impl<'a> Projection<'a> {
         Shares::new(held, fair, limits.band_percent, load / (2 * self.shards.len() as u64).max(1))
     }
 
-    /// Who has a copy of a shard.
+    /// Who has a replica of a shard.
     pub fn replicas(&self, shard: usize) -> &[usize] {
         &self.replicas[self.shards[shard].replicas.clone()]
     }
 
-    /// Those that could take another copy beside these, each with how many of these are in its zone.
+    /// Those that could take another replica beside these, each with how many of these are in its zone.
     pub fn takers(&self, replicas: &[usize]) -> impl Iterator<Item = (usize, usize)> {
         let free = |(place, host): &(usize, &Host)| host.takes && !replicas.contains(place);
         let hosts = self.hosts.iter().enumerate().filter(free);

@@ -1,4 +1,4 @@
-//! Copies that a shard lacks, or that are where they should not be.
+//! Adds the replicas that a shard lacks, and moves or drops those that are misplaced.
 
 use super::projection::Projection;
 use super::{Move, Options, Planned, Why};
@@ -6,16 +6,16 @@ use std::cmp::Reverse;
 
 /// What a shard needs.
 struct Need {
-    /// A copy to drop.
+    /// A replica to drop.
     from: Option<usize>,
     /// Whether a new one must be made first.
     makes: bool,
-    /// How many copies the new one's zone may have at most.
+    /// How many replicas the new one's zone may have at most.
     beside: usize,
     why: Why,
 }
 
-/// Plans them, those of the shards with the fewest copies first. Tells whether some wait for their turn.
+/// Plans them, those of the shards with the fewest replicas first. Tells whether some wait for their turn.
 pub(super) fn repair(projection: &mut Projection, options: &Options, plan: &mut Vec<Planned>) -> bool {
     let constraints = Constraints::new(projection, options);
     let mut needs: Vec<(usize, Reverse<u64>, usize, Need)> = Vec::new();
@@ -71,7 +71,7 @@ impl Constraints {
         let staying = replicas.iter().filter(|host| !projection.hosts[**host].leaving).count();
         let anywhere = usize::MAX;
         if let Some(from) = leaving {
-            // With too few machines, the others' copies must do.
+            // With too few machines, the others' replicas must do.
             let makes = staying < self.possible.max(1);
             let why = Why::Leaving(projection.hosts[from].node);
             return Some((staying, Need { from: Some(from), makes, beside: anywhere, why }));
@@ -94,7 +94,7 @@ impl Constraints {
         Some((usize::MAX, need))
     }
 
-    /// Of a shard's copies the one with the most others in its zone, itself included, that is best missed.
+    /// Of a shard's replicas the one with the most others in its zone, itself included, that is best missed.
     fn crowded(&self, projection: &Projection, place: usize) -> Option<(usize, usize)> {
         let replicas = projection.replicas(place);
         let leader = projection.shards[place].leader;
@@ -105,7 +105,7 @@ impl Constraints {
     }
 }
 
-/// Where a new copy goes.
+/// Where a new replica goes.
 enum Target {
     Host(usize),
     /// The machines that could take it, or send it, have enough to do.
@@ -113,7 +113,7 @@ enum Target {
     Nowhere,
 }
 
-/// Of the machines with room those whose zone has the fewest copies, and of these the free one that lacks most: it
+/// Of the machines with room those whose zone has the fewest replicas, and of these the free one that lacks most: it
 /// will take longest to fill.
 fn target(projection: &Projection, place: usize, need: &Need, options: &Options) -> Target {
     let shard = &projection.shards[place];

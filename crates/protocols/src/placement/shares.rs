@@ -1,4 +1,4 @@
-//! Who has how much of something, and what would be fair.
+//! How much of one resource each machine has, compared with its fair share.
 
 /// Weights on machines, which go by their place in a list.
 #[derive(Clone, Debug)]

@@ -1,7 +1,7 @@
 //! A [`Planner`] at work on machines that exist only here: what it copies, and how long that takes. Each case runs
 //! under a seed; nothing is sent anywhere.
 //!
-//! Shards have three copies and are of very different size and load. The planner is asked every ten seconds, copies
+//! Shards have three replicas and are of very different size and load. The planner is asked every ten seconds, replicas
 //! travel at 16 MB a second each, and what was done is reported ten seconds late.
 
 use super::projection::Projection;
@@ -12,13 +12,13 @@ use base::{NodeId, ShardId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// From one question to the planner to the next, and from a deed to its report.
+/// From one question to the planner to the next, and from a move to its report.
 const ROUND: Duration = Duration::from_secs(10);
 /// Long enough for every shard to have rested.
 const PAUSE: Duration = Duration::from_secs(600);
-/// Bytes a second of one copy under way.
+/// Bytes a second of one replica under way.
 const SPEED: u64 = 16_000_000;
-/// Copies of a shard.
+/// Replicas of a shard.
 const REPLICAS: usize = 3;
 /// The most zones that there are.
 const ZONES: u64 = 10;
@@ -26,7 +26,7 @@ const ZONES: u64 = 10;
 /// What happens to the machines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Case {
-    /// Copies were dealt without a look at what machines hold: some have far too much.
+    /// Replicas were dealt without a look at what machines hold: some have far too much.
     Skew,
     /// One machine in a hundred, or one, joins others that are even.
     Grow,
@@ -43,9 +43,9 @@ pub struct Outcome {
     pub copied: u64,
     /// The least that could have been, for every machine to hold its fair share.
     pub least: u64,
-    /// Copies that went back the way that one of their shard had come.
+    /// Replicas that went back the way that one of their shard had come.
     pub back: usize,
-    /// Shards with two copies in one zone.
+    /// Shards with two replicas in one zone.
     pub crowded: usize,
 }
 
@@ -89,7 +89,7 @@ pub(super) struct World {
     pub held: BTreeMap<NodeId, (u64, u64)>,
     flights: Vec<Flight>,
     pub copied: u64,
-    /// From where to where which shard's copies went.
+    /// From where to where which shard's replicas went.
     ways: BTreeSet<(ShardId, Option<NodeId>, Option<NodeId>)>,
     pub back: usize,
 }
@@ -239,7 +239,7 @@ impl World {
         done.into_iter().for_each(|flight| self.show(flight.step));
     }
 
-    /// The report of a step that was done. A shard refuses what does not fit its copies, as a new planner may order
+    /// The report of a step that was done. A shard refuses what does not fit its replicas, as a new planner may order
     /// that has not heard of everything.
     fn show(&mut self, step: Move) {
         let info = self.shard_infos.get_mut(&step.shard()).expect("shards stay");
@@ -295,7 +295,7 @@ impl World {
         self.shares().map(|(held, fair)| fair.saturating_sub(held)).max().unwrap_or_default()
     }
 
-    /// The most copies that are on their way to one machine.
+    /// The most replicas that are on their way to one machine.
     #[cfg(test)]
     pub fn most_received(&self) -> usize {
         let mut to: BTreeMap<NodeId, usize> = BTreeMap::new();
@@ -319,7 +319,7 @@ impl World {
         }
     }
 
-    /// Whether two copies are in one zone.
+    /// Whether two replicas are in one zone.
     pub fn is_crowded(&self, info: &ShardInfo) -> bool {
         let zones: BTreeSet<&str> =
             info.replicas.iter().map(|node| self.machines[node].zone.as_str()).collect();

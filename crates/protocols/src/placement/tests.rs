@@ -118,7 +118,7 @@ impl Cluster {
         panic!("it never rests: {:?}", &steps[steps.len() - 20..]);
     }
 
-    /// How many copies each machine has, and how many shards it leads.
+    /// How many replicas each machine has, and how many shards it leads.
     fn counts(&self) -> (Vec<usize>, Vec<usize>) {
         let shard_infos = || self.shard_infos.values();
         let replicas = |node: &NodeId| shard_infos().filter(|info| info.replicas.contains(node)).count();
@@ -280,7 +280,7 @@ fn what_was_ordered_counts_until_it_shows_or_is_given_up() {
     assert_eq!(planner.plan(&view, &mut Random::new(1)), []);
 }
 
-/// Rest is a wish: if nothing else fits, what moved just now moves again.
+/// Rest is only a preference: if nothing else fits, what moved just now moves again.
 #[test]
 fn the_last_gap_is_filled_by_what_moved_lately() {
     let mut cluster = Cluster::new("ab", &["1", "1", "1", "1"]);

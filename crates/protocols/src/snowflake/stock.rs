@@ -6,8 +6,8 @@
 //! ([`Stock::add`]); who asks whom in between is its owner's matter.
 //!
 //! ```text
-//! add   worker 7, until 4000    take -> ids of worker 7      wish -> worker 7 again, from half on
-//! add   numbers 1 to 1000       take -> 1, 2, 3 ..           wish -> more numbers, at once
+//! add   worker 7, until 4000    take -> ids of worker 7      refill -> worker 7 again, from half on
+//! add   numbers 1 to 1000       take -> 1, 2, 3 ..           refill -> more numbers, at once
 //! ```
 
 use super::{Generator, Recipe, Refused, Window};

@@ -1,9 +1,9 @@
-//! Conversations that come from this process: a client protocol's bytes that no socket brought.
+//! Client connections from within this process, which reach a gateway without a socket.
 //!
-//! HTTP speaks to the gateways this way. It says all that it has to say at once, a word that ends the
-//! connection last, and gets all that was answered until then. So what is asked over HTTP means what it
-//! means from any other client, in the same order, under the same bounds, and is allowed or refused in
-//! the same place. A layer does so too, but hears each answer as it comes and may then say more.
+//! HTTP uses them for one *exchange*: it sends all its commands at once, the last of which closes
+//! the connection, and receives all replies together. A request over HTTP therefore has the same
+//! meaning, order, limits and permission checks as one from any other client. The in-process handle
+//! keeps its connection open instead. It receives each reply as it arrives, and may then send more.
 
 use super::{Core, Shared, gateway_of};
 use api::trace::Context;

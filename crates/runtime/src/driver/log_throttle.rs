@@ -1,4 +1,5 @@
-//! Things that strangers can make happen as often as they like, told of now and then.
+//! Limits how often a log message is written, for events that unauthenticated clients can cause at
+//! will.
 
 use std::time::{Duration, Instant};
 

@@ -191,7 +191,7 @@ struct Core {
     incoming: BTreeMap<(NodeId, LinkKind), Incoming>,
     /// Connections on the peer port that have proved nothing yet, the oldest first.
     handshakes: BTreeMap<u64, AbortHandle>,
-    /// Strangers on the peer port that were refused.
+    /// Unauthenticated connections to the peer port that were refused.
     refused_peers: LogThrottle,
     /// Messages that could not be read.
     unreadable: LogThrottle,

@@ -1,9 +1,9 @@
-//! What a turn's time went to, so that a turn that took long can be explained.
+//! Measures the parts of a turn, so that a slow turn can be explained.
 //!
-//! What a turn took of the processor is asked once, since that is a system call. Its parts are
-//! measured by the monotonic clock, which is not; together they may exceed it by what others had of
-//! the processor meanwhile. All that is kept for the turn under way only: a long one is told of in
-//! the log, with its parts and what the node did in it, and then forgotten.
+//! A turn's processor time is read only once, because that takes a system call. Its parts are timed
+//! with the monotonic clock, so their sum also includes time in which other threads had the
+//! processor. Only the current turn's figures are kept. A slow turn is logged with its parts and
+//! the work that the node did:
 //!
 //! ```text
 //! a turn took long ms=7 cpu_ms=6 parts="sockets 812 us, peers 1003 us, node 3120 us, answers 1402 us"

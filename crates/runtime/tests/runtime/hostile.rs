@@ -1,4 +1,4 @@
-//! What strangers send, and what it costs: bounded memory, and nobody else notices.
+//! What unauthenticated clients send, and what it costs: bounded memory, and nobody else notices.
 
 use crate::common::{Client, Trio, until};
 use base::{ClusterId, Incarnation, NodeId, Random};

@@ -11,7 +11,7 @@ pub struct Increment {
     pub value: u64,
 }
 
-/// Judges the increments of one counter and its last value. Without sessions an unanswered one may
+/// Checks the increments of one counter and its last value. Without sessions an unanswered one may
 /// count or not.
 pub fn check(increments: &[Increment], last: u64) -> Result<(), String> {
     let answered = increments.iter().filter(|one| one.returned.is_some()).count() as u64;

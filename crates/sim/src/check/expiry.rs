@@ -70,7 +70,7 @@ impl ExpiryCounts {
     }
 }
 
-/// Judges the spells of one key, in order.
+/// Checks the lifetimes of one key, in order.
 pub fn check(lifetimes: &[Lifetime], time: &ShardTime) -> Result<ExpiryCounts, String> {
     let mut checked = ExpiryCounts::default();
     for (number, lifetime) in lifetimes.iter().enumerate() {
@@ -129,7 +129,7 @@ fn check_gone(lifetimes: &[Lifetime], number: usize) -> Result<(), String> {
     Ok(())
 }
 
-/// A look in this spell saw another spell's value.
+/// A look in this lifetime saw another lifetime's value.
 fn check_older(lifetimes: &[Lifetime], number: usize, value: u64) -> Result<(), String> {
     let Some(origin) = lifetimes[..number].iter().position(|lifetime| lifetime.value == value) else {
         return Err(format!("value {value} was never set"));

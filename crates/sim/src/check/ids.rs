@@ -11,7 +11,7 @@ pub struct Taken {
     pub ids: Vec<u64>,
 }
 
-/// Judges all ids of a namespace; how many there were. In a strict one, ids that were asked for after
+/// Checks all ids of a namespace; how many there were. In a strict one, ids that were asked for after
 /// others had come are larger.
 pub fn check(taken: &[Taken], strict: bool) -> Result<u64, String> {
     let mut all: Vec<u64> = taken.iter().flat_map(|taken| &taken.ids).copied().collect();

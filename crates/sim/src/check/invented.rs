@@ -11,7 +11,7 @@ pub fn value(client: u64, number: u64) -> u64 {
     (client + 1) << 32 | number
 }
 
-/// Judges reads of one register; `asked` has how many values each client used so far.
+/// Checks reads of one register; `asked` has how many values each client used so far.
 pub fn check(ops: &[Op], asked: &BTreeMap<u64, u64>) -> Result<(), String> {
     for op in ops {
         let Kind::Read(seen) = op.kind else { continue };

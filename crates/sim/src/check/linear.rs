@@ -27,7 +27,7 @@ use std::fmt;
 /// The return of an operation that was never answered.
 pub const OPEN: u64 = u64::MAX;
 
-/// Steps after which a history counts as too hard to judge.
+/// Steps after which a history counts as too hard to check.
 const STEPS_MAX: usize = 2_000_000;
 
 /// What an operation did, as its client saw it. Zero is the value of a key that is not there.
@@ -107,7 +107,7 @@ pub enum Verdict {
     TooHard,
 }
 
-/// Judges the history of one register, which begins as zero.
+/// Checks the history of one register, which begins as zero.
 pub fn check(history: &[Op]) -> Verdict {
     let alone: Vec<(Op, u64)> = history.iter().map(|op| (*op, ALONE)).collect();
     check_in_lines(&alone)

@@ -2,7 +2,7 @@
 //! every session's events keep their places (Lamport 1979). Unlike linearizability it says nothing of
 //! events in different sessions: everybody may be late, but all see one film.
 //!
-//! In general that is hard to judge; with versions it is one walk. The writes have an order already,
+//! In general that is hard to check; with versions it is one walk. The writes have an order already,
 //! their versions'. A read belongs between the write that it saw and the next write of its key. So each
 //! session goes along the versions, and is never allowed to go back:
 //!
@@ -15,7 +15,7 @@
 use super::session::{Event, Session, Verdict};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Judges sessions whose values are used once and whose keys are never deleted.
+/// Checks sessions whose values are used once and whose keys are never deleted.
 pub fn check(sessions: &[Session]) -> Verdict {
     let versions = versions_of(sessions);
     let mut steps = 0;

@@ -77,7 +77,7 @@ pub struct Counts {
     pub numbers: u64,
 }
 
-/// Judges what all clients saw; `linearizable` says that reads were to see everything that was told
+/// Checks what all clients saw; `linearizable` says that reads were to see everything that was told
 /// before.
 pub fn check(clients: &[Vec<Seen>], linearizable: bool) -> Result<Counts, String> {
     let mut counts = Counts::default();

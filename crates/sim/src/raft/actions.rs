@@ -1,4 +1,5 @@
-//! What clients, operators and fate do; and how a run ends.
+//! Performs the actions of clients and operators, injects faults, and checks at the end of a run
+//! that the shard recovers.
 
 use super::node::{Asked, Pending};
 use super::profile::Action;
@@ -15,7 +16,7 @@ const RECOVERY_TENTHS: u64 = 80;
 const RECOVERED: u64 = 20;
 
 impl World<'_> {
-    /// Carries a deed out; what it leaves open is drawn.
+    /// Carries an action out; what it leaves open is drawn.
     pub(super) fn perform(&mut self, action: Action, whom: Option<NodeId>) {
         match (action, whom) {
             (Action::Crash, Some(victim)) if self.is_up(victim) => self.crash(victim),

@@ -4,7 +4,7 @@
 //! times faster and nastier: messages overtake each other and come twice, and memberships change
 //! all the time.
 //!
-//! Three judges look on ([`crate::violation`]). The cores' own assertions are one. An observer who sees
+//! Three checkers look on ([`crate::violation`]). The cores' own assertions are one. An observer who sees
 //! everything is the second (`observer.rs`):
 //!
 //! * election safety: one leader per term, elected by a quorum of the membership in its log, of whom
@@ -61,7 +61,7 @@ pub struct Run {
 }
 
 impl Run {
-    /// A few seconds with all judges.
+    /// A few seconds with all checkers.
     pub fn of(seed: u64) -> Run {
         Run { seed, seconds: None, mutant: None, watched: true }
     }

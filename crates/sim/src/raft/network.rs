@@ -1,4 +1,5 @@
-//! What becomes of a message on its way: it may be lost, late, doubled, or come again long after.
+//! The simulated network. It may lose, delay or duplicate a message, or deliver it again much
+//! later.
 
 use super::world::{Event, World};
 use base::NodeId;

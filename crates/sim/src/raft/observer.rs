@@ -1,4 +1,4 @@
-//! The observer: sees every log, every commit index, every disk, and knows Raft's invariants.
+//! The observer checks Raft's invariants against every log, commit index and disk.
 
 use super::node::Replica;
 use super::world::World;

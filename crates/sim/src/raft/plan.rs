@@ -1,7 +1,7 @@
-//! What is done to a world, one deed after the other: drawn on the way, or read from a script.
+//! The sequence of actions in a run, which is drawn from the seed or read from a script.
 //!
-//! Each deed draws its own details from a number that stands in the script, so that a deed can be
-//! left out without changing what the others are.
+//! Each action draws its details from its own number in the script. Removing one action therefore
+//! does not change the others.
 
 use super::profile::Action;
 use super::world::World;
@@ -59,7 +59,7 @@ impl World<'_> {
         self.random = others;
     }
 
-    /// Whom a deed hits: whoever leads, if it is for a leader, and more often than others if not.
+    /// Whom an action hits: whoever leads, if it is for a leader, and more often than others if not.
     fn aim(&mut self, action: Action) -> Option<NodeId> {
         let leaders = self.leaders();
         let leader = self.plans.pick(&leaders).map(|(node, _)| *node);

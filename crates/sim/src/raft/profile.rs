@@ -33,9 +33,9 @@ pub struct Profile {
     pub voters: u64,
     /// Nodes; replicas move among them.
     pub nodes: u64,
-    /// How often each deed is done.
+    /// How often each action is done.
     pub weights: Vec<(Action, u64)>,
-    /// Longest pause between two deeds.
+    /// Longest pause between two actions.
     pub action_ns_max: u64,
     /// Longest time that a process stays down, or stands still.
     pub down_ns_max: u64,
@@ -57,7 +57,7 @@ fn log_between(random: &mut Random, low: u64, high: u64) -> u64 {
     random.between(scaled, (scaled * 2).min(high).max(scaled))
 }
 
-/// What moods add; an average world has none of it.
+/// What scenarios add; an average world has none of it.
 #[derive(Clone, Debug)]
 pub struct Scenarios {
     /// Of a hundred messages so many are delivered again, up to `repeat_ns` later.
@@ -129,7 +129,7 @@ impl Profile {
         profile
     }
 
-    /// A deed by its weight.
+    /// An action by its weight.
     pub fn action(&self, random: &mut Random) -> Action {
         let all: u64 = self.weights.iter().map(|(_, weight)| weight).sum();
         let mut left = random.below(all);

@@ -1,18 +1,19 @@
-//! Moods of a world: what a seed adds to an average one, so that several things that are rare by
-//! themselves come together.
+//! Scenarios for the Raft-only simulation. A scenario biases a seed's profile so that several rare
+//! conditions occur together. A run may have several scenarios, or none.
 //!
-//! Each mood is a kind of trouble that a bug of some Raft needed to show: a leader that dies when its
-//! first entries have reached one follower (figure 8 of the Raft paper), an acknowledgement that
-//! comes when its sender has lost what it spoke of, a snapshot that is on its way for so long that
-//! the follower has gone on without it, a membership that is committed long before it is applied.
-//! A world may have several moods, or none.
+//! Each scenario creates the conditions that a known bug of some Raft implementation needed:
+//!
+//! * A leader dies when its first entries have reached one follower (figure 8 of the Raft paper).
+//! * An acknowledgement arrives after its sender has lost the acknowledged entries.
+//! * A snapshot is in transit for so long that the follower has caught up without it.
+//! * A membership change is committed long before it is applied.
 
 use super::profile::{Action, Profile};
 use base::Random;
 use base::time::MILLISECOND;
 
 impl Profile {
-    /// Gives the world its moods.
+    /// Gives the world its scenarios.
     pub(super) fn draw_scenarios(&mut self, random: &mut Random) {
         if random.chance(1, 4) {
             self.churn_leaders(random);

@@ -80,7 +80,7 @@ pub struct World<'a> {
     pub plans: Random,
     /// What was done so far.
     pub planned: Vec<Planned>,
-    /// The first words about the deed that is being done, if readers want to know.
+    /// The first words about the action that is being done, if readers want to know.
     pub telling: Option<String>,
     /// When all was healed.
     pub faults_end: u64,

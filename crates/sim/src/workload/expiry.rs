@@ -11,13 +11,13 @@ use wire::resp::Value;
 pub struct Expiring {
     number: u64,
     keys: u64,
-    /// The SET of the last spell was not answered.
+    /// The SET of the last lifetime was not answered.
     doubtful: bool,
     used: u64,
     done: Vec<Vec<Lifetime>>,
     lifetimes: Vec<Lifetime>,
     under_way: Option<(Asked, u64)>,
-    /// Looks that are left for this spell once the key was seen to be gone.
+    /// Looks that are left for this lifetime once the key was seen to be gone.
     left: u64,
     wrong: Option<String>,
 }
@@ -99,7 +99,7 @@ impl Work for Expiring {
                 self.lifetimes.last_mut().expect("begun").returned = Some(now);
             }
             (Asked::Set, Outcome::NotDone) => {
-                // The spell before it goes on.
+                // The lifetime before it goes on.
                 self.lifetimes.pop();
                 self.left = u64::from(!self.lifetimes.is_empty());
             }

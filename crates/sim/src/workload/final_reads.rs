@@ -1,4 +1,4 @@
-//! Reads everything once more when all is over.
+//! A client that reads every key once more at the end of a run.
 
 use super::{Histories, Outcome, Work, command, counter, number_in, register};
 use crate::check::linear::{Kind, Op};

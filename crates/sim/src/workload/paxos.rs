@@ -1,5 +1,5 @@
-//! The same registers in a bucket whose copies agree without a leader: whatever happens to nodes and disks,
-//! each of them is one value.
+//! The register workload in a leaderless bucket that uses Paxos. Each register must behave as one
+//! value, whatever happens to nodes and disks.
 
 use super::register::Register;
 use super::{Histories, Outcome, Work, command};

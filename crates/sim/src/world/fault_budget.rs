@@ -1,38 +1,38 @@
-//! Which faults are still within what is promised.
+//! Limits disk faults to those that Underpin guarantees to survive.
 //!
-//! Underpin promises that nothing acknowledged is lost and that service comes back as long as at most
-//! a minority of disks is lost or damaged at a time, where a disk counts from the moment that it was
-//! hit until the node that got a new one votes again, in every shard, by a committed membership. Any
-//! number of processes may die, and any number of machines may lose their power, at once and again:
-//! what was synced is there afterwards. The atlas keeps the account of disks, and says no to a fault
-//! that would go further. It also knows which damage nobody can be asked to notice, and has the
-//! operator replace such a disk at once:
+//! No acknowledged write is lost, and service returns, as long as at most a minority of disks is
+//! lost or damaged at a time. A disk counts from the time it is hit until the node with its
+//! replacement votes again in every shard, by a committed membership. Any number of processes may
+//! die and any number of machines may lose power, together and repeatedly, because synced data
+//! survives that. The [`FaultBudget`] tracks the state of each disk and refuses a fault that would
+//! exceed the limit. It also knows which damage a node cannot detect, and has the operator replace
+//! such a disk at once:
 //!
-//! - a bit that flips in the newest batch of a log looks like a torn tail; bits flip only in what a
-//!   later batch vouches for;
-//! - a write that landed elsewhere is found once two more syncs are through; a process that ends
-//!   before has lost its disk;
-//! - a disk that is put back to an old image has forgotten what it promised. That happens only beyond.
+//! - A flipped bit in the newest batch of a log looks like a torn tail. Bits therefore flip only in
+//!   data that a later batch vouches for.
+//! - A misdirected write is detected after two more syncs. If the process ends before that, its
+//!   disk counts as lost.
+//! - A disk that is rolled back to an old image has forgotten its promises. This happens only with
+//!   `--beyond`.
 //!
-//! A full disk has lost nothing, so it is not on this account: any number may be full at a time, all of
-//! them too. Service to writes that take space is promised again once there is room, which it is in
-//! peace at the latest; `world::full_disks` says what is promised until then.
+//! A full disk has lost nothing and does not count, so all disks may be full at once. Writes that
+//! need space must succeed again once there is space, which is after the fault phase at the latest.
+//! `world::full_disks` lists the guarantees until then.
 //!
-//! # Beyond
+//! # Beyond the guarantees
 //!
-//! With `--beyond` the atlas says yes to everything: disks are lost by majorities, and old images
-//! come back. Data and service may be gone then, so the run is judged by less, and ends when the
-//! faults do, without a demand for service:
+//! With `--beyond`, every fault is allowed: a majority of disks may be lost, and old images come
+//! back. Data and service may then be gone. The run ends with the fault phase, and only these
+//! invariants are checked:
 //!
-//! - no assertion fails and nothing panics, in whatever state disks are: what comes from a disk is
-//!   read or refused;
-//! - a node that can't start or go on has a disk that was tampered with, and says what the operator
-//!   is to do;
-//! - no client reads a value that nobody ever asked to write (`check::invented`), and none gets an
-//!   answer that does not fit its question.
+//! - No assertion fails and nothing panics, whatever the disks contain. Data from a disk is either
+//!   read or refused.
+//! - A node that cannot start or continue has a damaged disk, and tells the operator what to do.
+//! - No client reads a value that no client tried to write (`check::invented`), and every answer
+//!   fits its request.
 //!
-//! Not checked then: what is committed stays so, linearizability and sessions, that requests are
-//! answered in time, that replicas agree.
+//! Durability of committed entries, linearizability, session guarantees, deadlines and agreement
+//! between replicas are not checked.
 
 use super::World;
 use base::{NodeId, ReplicaId, ShardId};

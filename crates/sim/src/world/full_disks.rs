@@ -1,19 +1,18 @@
-//! Full disks: what takes a node's room, and what the node's helpers make of it.
+//! Simulates full disks, and the helper threads that deal with them.
 //!
-//! In a world in which disks become full, a host's tables stand on the same disk as its log, with a
-//! reserve, and its log and tables are looked after by what looks after them in a real process:
-//! `WriteQueue` and `Upkeep`, which the runtime gives a thread each. Here they are given their time. What
-//! the runtime's `Helpers` do between the two is done here once more: a flush waits until the log is
-//! durable past its rows, the upkeep learns that the log is blocked, and the node how much room there
-//! is.
+//! When a run has full disks, a host's tables share one disk with its log, and the disk has a
+//! reserve. The log and the tables are managed by the same code as in a real process, `WriteQueue`
+//! and `Upkeep`, which here run in virtual time instead of on threads. This module repeats what the
+//! runtime's `Helpers` do between the two: a flush waits until the log is durable past its rows,
+//! the upkeep learns that the log is blocked, and the node learns how much space is left.
 //!
-//! A disk becomes full because others take all its room, but for a little at times. They leave after
-//! some seconds, at the latest when peace comes. What the node gives up meanwhile is its own again, so
-//! deletes of clients (`workload::filler`) may end it sooner.
+//! A disk becomes full because other programs take all or nearly all of its space. They release it
+//! after some seconds, at the latest when the fault phase ends. The node can reuse space that it
+//! frees meanwhile, so deletes by clients (`workload::filler`) may end the fault sooner.
 //!
-//! What must hold besides everything else: no process ends for want of room, what was refused with
-//! "the disk is full" did not happen (the judges of clients know it by that), and once there is room
-//! everybody is served without anybody's help.
+//! Three more invariants are checked. No process exits for lack of space. A request that was
+//! refused with "the disk is full" had no effect. Once there is space, every client is served
+//! without an operator's help.
 
 use super::fault_budget::Health;
 use super::helpers::{FullDisks, Helpers};

@@ -1,4 +1,4 @@
-//! What a process keeps beside its node where disks become full; `room` works with it.
+//! The state of a process's helper threads in runs with full disks; `full_disks` drives it.
 
 use api::{Call, FromConn};
 use base::{ConnId, Mono};

@@ -13,7 +13,7 @@ use std::time::Duration;
 pub const LAYER: usize = 1_000;
 
 impl World<'_> {
-    /// Lets the layer's tasks run, and does what they wish.
+    /// Lets the layer's tasks run, and does what they request.
     pub(super) fn play_layer(&mut self) {
         let Some(executor) = &mut self.executor else { return };
         let up = self.hosts.iter().map(|host| host.up()).collect();

@@ -4,9 +4,9 @@
 //! order of time, each changes something and may put further events into the queue. So a seed
 //! decides everything, and the same seed is the same run.
 //!
-//! `hosts` are the machines with their process, disk, tables and clocks; `links` the network between
-//! them; `sockets` the clients' connections and `wires` what is between their ends; `faults` what goes wrong; `observer` what is true after
-//! each event.
+//! `hosts` has the machines with their process, disk, tables and clocks, and `links` the network
+//! between them. `sockets` has the clients' connections, and `wires` fragments and breaks them.
+//! `faults` injects faults, and `observer` checks the invariants after each event.
 
 mod targeted_faults;
 mod fault_budget;
@@ -63,7 +63,7 @@ const CLUSTER: ClusterId = ClusterId(0x5eed);
 const WIRES: u64 = 0x7769_7265_7300_0000;
 /// The same for those who want ids.
 const IDS: u64 = 0x6964_7300_0000_0000;
-/// Sets the generator of moods apart from all others. Kept scripts are of worlds without moods.
+/// Sets the generator of scenarios apart from all others. Kept scripts are of worlds without scenarios.
 const SCENARIOS: u64 = 0x6d69_6e64;
 /// And these for a layer.
 const LAYERS: u64 = 0x6c61_7965_7273;
@@ -171,7 +171,7 @@ enum Event {
     Unjam {
         link: usize,
     },
-    /// An ambush strikes.
+    /// A targeted fault is injected.
     Injection(Injection),
     /// A client does its next step.
     Client {
@@ -288,7 +288,7 @@ pub struct Totals {
     pub bulk: u64,
     /// Requests by outcome: answered, not done, unknown.
     pub outcomes: [u64; 3],
-    /// Histories too hard to judge.
+    /// Histories too hard to check.
     pub unchecked: u64,
     /// Leaders who ran on with shard time, who stepped to all clocks, and to a quorum's.
     pub time_sources: [u64; 3],
@@ -356,7 +356,7 @@ pub(crate) struct Setup<'a> {
     /// How long things go wrong.
     pub fault_ns: u64,
     pub mutant: Option<Mutant>,
-    /// Whether the atlas lets everything happen.
+    /// Whether the fault budget lets everything happen.
     pub beyond: bool,
     /// Whether the observer's findings count.
     pub watched: bool,

@@ -1,4 +1,4 @@
-//! What must hold after every event, looked at from outside.
+//! The observer checks these invariants after every event, from outside the nodes:
 //!
 //! - One leader at most per shard and term.
 //! - Terms and commit indexes of a replica never go back while its process lives, and its applied

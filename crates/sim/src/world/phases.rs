@@ -1,4 +1,4 @@
-//! How a run goes: faults, peace, and then everything must come right.
+//! The phases of a run: faults, recovery, and the final checks of replicas and client histories.
 
 use super::World;
 use crate::check::{self, bank, counter, expiry, invented, linear, serial, tree};

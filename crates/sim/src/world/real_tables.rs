@@ -1,15 +1,14 @@
-//! Real tables beside the model's.
+//! Compares real LSM tables with the simulator's model of them.
 //!
-//! What nodes see comes from the model, in virtual time, in every world. In a few of them real tables
-//! (`lsm-tree`, on files that lie outside of this crate) are kept beside it: whatever is flushed goes
-//! into both, both are merged when the node asks for it, every read is made of both, and the answers
-//! are compared. Real tables decide nothing and take no time of this world, so a seed is the same run
-//! with and without them. A process that ends closes them, a start opens what is on their files, a new
-//! disk is an empty directory.
+//! Nodes always read from the model, in virtual time. Some runs also keep real tables as a shadow
+//! (`lsm-tree`, on files outside this crate). Every flush, compaction and read goes to both, and
+//! the answers are compared. The real tables decide nothing and take no virtual time, so a seed
+//! gives the same run with and without them. They are closed when a process ends and reopened when
+//! it starts. A new disk is an empty directory.
 //!
-//! Their generations have other numbers; `generations` says which is which. Of data that are dead the
-//! model drops every row at once, the real tables where a file happens to be merged; nobody may read
-//! them, and they are not compared. Nor is what the model calls damaged.
+//! The two number their generations differently, and `generations` maps one to the other. Dead rows
+//! are not compared: the model drops them at once, the real tables only when their file is merged,
+//! and nothing may read them. Data that the model marks as damaged is not compared either.
 
 use super::World;
 use crate::violation::Checker;

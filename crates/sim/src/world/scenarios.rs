@@ -1,4 +1,4 @@
-//! What moods do to a world of whole nodes while it runs; see `crate::scenarios`.
+//! Injects the faults that a run's scenarios call for; see `crate::scenarios`.
 
 use super::hosts::End;
 use super::{Event, World};

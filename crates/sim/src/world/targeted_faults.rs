@@ -1,13 +1,14 @@
-//! Faults that wait for their moment: a step of a transaction over several shards, or of a split.
+//! Faults that are aimed at one step of a cross-shard transaction or a split.
 //!
-//! Such a step is under way for a millisecond, so a fault at a drawn time hardly ever meets one. An ambush
-//! lies at a node until the next step of a drawn kind is sent from or to it, and strikes then:
+//! Such a step takes about a millisecond, so a fault at a random time rarely hits one. A targeted
+//! fault (`ambush` in scripts) is armed at a node, and fires when the next step of a randomly
+//! chosen kind is sent from or to that node:
 //!
 //! ```text
-//! n1 ── Prepare ──▶ n2      pledged
-//! n1 ── Commit ─╳   n3      jammed for 1.8 s; n1's heartbeats pass, so n3 keeps what n1 holds
-//! n2 ── Ask ──────▶ n3      no decision: n2 drops its pledge
-//!       Commit ───▶ n3      late, and must be refused
+//! n1 ── Prepare ──▶ n2      n2 stores a prepare record
+//! n1 ── Commit ─╳   n3      blocked for 1.8 s; n1's heartbeats pass, so n3 keeps n1's key locks
+//! n2 ── Ask ──────▶ n3      no commit record: n2 drops its prepare record
+//!       Commit ───▶ n3      arrives late, and must be refused
 //! ```
 
 use super::hosts::End;
@@ -17,18 +18,18 @@ use base::time::MILLISECOND;
 use base::{Bytes, Random, ShardId};
 use state::legs::Step;
 
-/// What an ambush waits for.
+/// What a targeted fault waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Trigger {
     Prepare,
     Commit,
     Settle,
-    /// A new shard is asked to pledge a bit of a split.
+    /// A new shard is asked to prepare a part of a split.
     Split,
 }
 
 impl Trigger {
-    /// Commits twice: between a pledge and its decision most can go wrong.
+    /// Commits twice: most can go wrong between the prepare record and the commit record.
     const ALL: [Trigger; 5] = [Trigger::Prepare, Trigger::Commit, Trigger::Commit, Trigger::Settle, Trigger::Split];
 
     /// What a step is, and another shard that takes part.

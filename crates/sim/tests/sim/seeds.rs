@@ -102,7 +102,7 @@ fn of_levels(seed: u64) -> Script {
     text.parse().unwrap()
 }
 
-/// Each world judges that no level is violated.
+/// Each world checks that no level is violated.
 #[test]
 fn each_level_excludes_what_it_says_and_the_next_one_does_not() {
     let mut sum = underpin_sim::Totals::default();

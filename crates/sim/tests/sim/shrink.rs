@@ -23,7 +23,7 @@ fn shrunk(script: &Script, violation: &Violation, watched: bool, runs: u64) -> S
     small
 }
 
-/// A whole run of nodes that fails under a bug, after at least so many deeds.
+/// A whole run of nodes that fails under a bug, after at least so many actions.
 fn of_nodes(mutant: Mutant, first_seed: u64, actions: usize) -> (Script, Violation) {
     let failing = (first_seed..first_seed + 60).find_map(|seed| {
         let report = run(Run { seconds: 6, mutant: Some(mutant), ..Run::of(seed) }, None);

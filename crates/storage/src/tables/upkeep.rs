@@ -44,7 +44,7 @@ const MERGE_PAUSE: Duration = Duration::from_millis(100);
 const MERGE_RETRY: Duration = Duration::from_secs(30);
 /// A pause between two pieces of a reserve that nobody waits for.
 const TEND_PAUSE: Duration = Duration::from_millis(20);
-/// On a full disk, the node's wish to merge comes this soon after a flush.
+/// On a full disk, the node's request to merge comes this soon after a flush.
 const MERGE_REQUEST_PAUSE: Duration = Duration::from_millis(100);
 /// What a table takes besides its rows, at least.
 pub const TABLE_BYTES: u64 = 1 << 20;
@@ -119,7 +119,7 @@ pub struct Upkeep {
     /// What a table takes besides its rows.
     table_bytes: u64,
     flushes: VecDeque<FlushJob>,
-    /// The newest wish; it covers the ones before.
+    /// The newest request; it covers the ones before.
     compact: Option<Merge>,
     /// A merge runs on another thread.
     is_merging: bool,

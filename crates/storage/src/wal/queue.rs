@@ -1,4 +1,5 @@
-//! What waits to be written to a log, in order, and what may overtake it on a full disk.
+//! The queue of records that wait to be written to the log, and the rule by which a record may
+//! overtake others on a full disk.
 //!
 //! What the node has taken up may use the log's reserve, and it takes up no more once it hears that
 //! the log is full. If even the reserve does not suffice, records wait here, in order, until there

@@ -1,6 +1,7 @@
-//! All databases and buckets with shards as they were at one moment, page by page.
+//! Reads one snapshot of all databases and sharded buckets, page by page.
 //!
-//! Nodes keep the moment for whoever goes on asking. If one is lost, all must be read anew, as of a later one.
+//! Nodes keep the snapshot as long as the client keeps renewing it. If a node loses its part,
+//! everything must be read again from a later snapshot.
 
 use super::file::{DUMP, Key, STRING};
 use base::Bytes;

@@ -78,13 +78,13 @@ pub struct Config {
     pub audit: Option<PathBuf>,
     /// Where the steps of traced requests go.
     pub collector: Option<Collector>,
-    /// Doors with TLS.
+    /// TLS listeners.
     pub tls: Option<Tls>,
     /// TLS between nodes.
     pub peer_tls: Option<PeerTls>,
     /// What clients must say.
     pub password: Option<String>,
-    /// Whether every client of every door needs a password or a certificate.
+    /// Whether every client of every listener needs a password or a certificate.
     pub login_required: bool,
     /// Passwords of ZooKeeper's clients that say who they are by SASL.
     pub zookeeper_users: BTreeMap<String, String>,
@@ -110,7 +110,7 @@ pub struct Config {
     pub log_level: tracing::Level,
 }
 
-/// Doors with TLS.
+/// TLS listeners.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tls {
     /// Certificates and keys.

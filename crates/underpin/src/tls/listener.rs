@@ -23,7 +23,7 @@ const HANDSHAKE: u8 = 22;
 /// and its client may never see the last answer.
 const LINGER: Duration = Duration::from_secs(2);
 
-/// What a door needs for each client.
+/// What a listener needs for each client.
 pub(super) struct TlsListener {
     pub(super) config: ListenerConfig,
     pub(super) options: Options,

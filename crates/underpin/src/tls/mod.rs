@@ -9,9 +9,10 @@
 //! Nodes among themselves encrypt their links where they make them, which is faster: [`peers`] has their
 //! certificates.
 //!
-//! What a stranger can cost is bounded: [`HANDSHAKES_MAX`] at a door, each for [`HANDSHAKE_MAX`], and as many
-//! connections as clients may have. Certificates are read again when their files change; if they can't be
-//! used, those before stay, and the log says why.
+//! The cost of unauthenticated clients is bounded. A listener allows [`HANDSHAKES_MAX`] handshakes
+//! at a time, each for at most [`HANDSHAKE_MAX`], and its connections count against the limit for
+//! clients. Certificates are reloaded when their files change. If the new ones are unusable, the
+//! old ones stay in use and the log says why.
 
 pub mod create;
 mod files;
@@ -35,7 +36,7 @@ use tokio::time::sleep;
 
 /// How long a client may take until it has shown that it speaks TLS.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(5);
-/// Clients that may be at it at one door; see [`pending`] for those beyond.
+/// Handshakes in progress at one listener; [`pending`] says what happens to further clients.
 const HANDSHAKES_MAX: usize = 256;
 /// How often the certificates' files are looked at.
 const LOOK: Duration = Duration::from_secs(1);
@@ -53,7 +54,7 @@ pub struct Setup {
     pub options: Options,
 }
 
-/// What all doors share.
+/// What all listeners share.
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
     /// Clients at a time.
@@ -64,9 +65,9 @@ pub struct Options {
     pub names_users: bool,
 }
 
-/// A door with TLS.
+/// A listener with TLS.
 pub struct ListenerConfig {
-    /// What speaks behind it.
+    /// The protocol that it serves.
     pub protocol: Protocol,
     /// Where it listens.
     pub listen: SocketAddr,

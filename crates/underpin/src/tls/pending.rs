@@ -1,7 +1,8 @@
-//! Clients that have connected and not yet shaken hands.
+//! Limits the number of clients that have connected but not finished their TLS handshake.
 //!
-//! There is room for so many. If newcomers had to wait for a place, a few silent sockets would keep everybody
-//! out. So the address that holds most places gives up its oldest, once that has had its [`GRACE`].
+//! If new clients had to wait for a free slot, a few silent sockets could keep everyone out. When
+//! all slots are taken, the address with the most slots therefore loses its oldest one, once that
+//! is older than [`GRACE`].
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -14,7 +15,7 @@ const GRACE: Duration = Duration::from_millis(500);
 /// How long a newcomer waits while all places are safe.
 const LOOK: Duration = Duration::from_millis(5);
 
-/// The places of a door.
+/// The handshake slots of one listener.
 pub(super) struct PendingHandshakes {
     room: usize,
     clients: Mutex<Clients>,
@@ -28,7 +29,7 @@ struct Clients {
     last: u64,
 }
 
-/// One of them; dropping it frees it.
+/// One slot; dropping it frees it.
 pub(super) struct Slot {
     pending: Arc<PendingHandshakes>,
     client: (IpAddr, u64),
@@ -40,7 +41,7 @@ impl PendingHandshakes {
         Arc::new(PendingHandshakes { room: room.max(1), clients: Mutex::default() })
     }
 
-    /// A place for a client at this address.
+    /// A slot for a client at this address.
     pub(super) async fn enter(self: &Arc<Self>, from: IpAddr) -> Slot {
         loop {
             match self.try_enter(from) {
@@ -53,9 +54,9 @@ impl PendingHandshakes {
     fn try_enter(self: &Arc<Self>, from: IpAddr) -> Option<Slot> {
         let (mut clients, now) = (self.clients(), Instant::now());
         if clients.count >= self.room {
-            let oldest = clients.all.iter().filter_map(|(address, places)| {
-                let (number, (since, _)) = places.first_key_value()?;
-                Some((places.len(), now - *since, (*address, *number)))
+            let oldest = clients.all.iter().filter_map(|(address, slots)| {
+                let (number, (since, _)) = slots.first_key_value()?;
+                Some((slots.len(), now - *since, (*address, *number)))
             });
             let (_, _, client) = oldest.max().filter(|(_, age, _)| *age >= GRACE)?;
             clients.remove(client);
@@ -74,9 +75,9 @@ impl PendingHandshakes {
 
 impl Clients {
     fn remove(&mut self, (address, number): (IpAddr, u64)) {
-        let Some(places) = self.all.get_mut(&address) else { return };
-        self.count -= usize::from(places.remove(&number).is_some());
-        if places.is_empty() {
+        let Some(slots) = self.all.get_mut(&address) else { return };
+        self.count -= usize::from(slots.remove(&number).is_some());
+        if slots.is_empty() {
             self.all.remove(&address);
         }
     }

@@ -1,5 +1,5 @@
-//! The threads behind a node's [`Book`]: one reads the users when they have changed, one hears of changes,
-//! one hashes passwords. None of them ever stands in the node's way.
+//! The threads that keep a node's [`Book`] of users current. One reloads the users after a change,
+//! one listens for changes, and one hashes passwords. None of them blocks the node's thread.
 
 use super::seal;
 use api::watch::{Watch, Watched};

@@ -1,4 +1,4 @@
-//! A stranger: etcd 3.4, asked by its gateway for JSON over HTTP. The register's commands say the
+//! For comparison: etcd 3.4, asked by its gateway for JSON over HTTP. The register's commands say the
 //! same there: a version is a key's modification revision, compare-and-set a transaction.
 
 use super::base64::{decode, encode};

@@ -1,4 +1,4 @@
-//! Files of Redis and payloads of DUMP, which come from strangers.
+//! Files of Redis and payloads of DUMP, which come from untrusted sources.
 
 use crate::allocation::taken;
 use base::Bytes;

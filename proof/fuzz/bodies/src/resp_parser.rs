@@ -70,7 +70,7 @@ fn written_again(args: &[Bytes], trusted: bool, limits: &Limits) {
     out.array(args.len());
     args.iter().for_each(|arg| out.bulk(arg));
     let seen = read([&request[..]].into_iter(), trusted, limits);
-    // What an inline request may hold can be too large for an array of a stranger.
+    // What an inline request may hold can be too large for an array of an unauthenticated client.
     if let [(Step::Request(_), again)] = &seen[..] {
         assert_eq!(again, args);
     } else {

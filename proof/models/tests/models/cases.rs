@@ -1,5 +1,5 @@
 //! The small bounds of every model hold and reach what they must; and every deliberate mistake of
-//! the harness is found, by the law that it breaks.
+//! the harness is found, by the invariant that it breaks.
 
 use underpin_models::cases::{self, Case};
 use underpin_models::cluster::Cluster;

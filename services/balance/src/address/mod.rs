@@ -1,4 +1,4 @@
-//! An address that several balancers stand ready for, and one has.
+//! A floating IP address, which one of several balancers holds at a time.
 //!
 //! Whoever holds the cluster's lock for it adds the address to its interface and tells the network by
 //! gratuitous ARP; the others stand in line for the lock. Two must never have it, also when one stalls

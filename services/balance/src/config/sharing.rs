@@ -1,4 +1,4 @@
-//! What balancers that stand side by side share, by a cluster.
+//! The settings for what several balancers share through a cluster, such as floating addresses.
 
 use super::{Config, Span};
 use serde::Deserialize;

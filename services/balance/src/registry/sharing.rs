@@ -1,7 +1,7 @@
-//! What a registry tells balancers that stand beside this one, and what it is told by them.
+//! The state that a registry shares with the other balancers of a cluster.
 //!
-//! A server that registered is a *record*; that it is drained is a *mark* of its own, so that the
-//! server's next renewal elsewhere can't undo it.
+//! A registered server is a *record*. Whether it is drained is a separate *mark*, so that the
+//! server's next renewal at another balancer cannot undo the drain.
 
 use super::{CheckSpec, HttpRequest, Instance, Lease, Probe, Question};
 use super::{Registration, Registry, Schedule, Service, Status};

@@ -1,4 +1,4 @@
-//! A request's hold on a server.
+//! A request's preference for a server, and the ticket that counts it as in flight there.
 
 use super::{Server, Service};
 use protocols::balance::{Micros, Outcome};

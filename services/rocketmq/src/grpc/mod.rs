@@ -60,7 +60,7 @@ async fn dispatch(
     head: &Parts,
     mut input: Streaming<Bytes>,
 ) -> Result<Responses> {
-    // The login comes first, so that a stranger's message is never buffered.
+    // The login comes first, so that an unauthenticated client's message is never buffered.
     let caller = login::login(&broker.context, head).await?;
     let client = (caller.user.clone(), login::header(head, "x-mq-client-id").to_owned());
     if client.1.is_empty() {

@@ -37,7 +37,7 @@ pub fn routes(server: &Arc<Server>) -> std::result::Result<Router, String> {
 
 async fn serve(State(server): State<Arc<Server>>, request: Request) -> Response<Body> {
     let (head, body) = request.into_parts();
-    // The login comes first, so that a stranger's message is never buffered.
+    // The login comes first, so that an unauthenticated client's message is never buffered.
     let accepted = async {
         let name = head.uri.path().rsplit('/').next().unwrap_or_default();
         let method = Method::find(name).ok_or_else(|| methods::unknown_method(name))?;

@@ -1,4 +1,4 @@
-//! Who is at the other end: the handshake of `wire::peer`, on a connection that may speak TLS.
+//! Authenticates a peer with the handshake of `wire::peer`, on a connection with or without TLS.
 
 use super::transport::Transport;
 use super::error::LinkError;
@@ -68,7 +68,7 @@ impl Shared {
                         return Ok((peer, transport));
                     }
                     Err(text) if self.is_over(peer) => {
-                        // It stops on that, and must know that no stranger says so.
+                        // It stops on that, and must know that an authenticated peer says so.
                         machine.admit(&mut out);
                         machine.refuse(text + handshake::FOR_GOOD, &mut out)
                     }

@@ -1,4 +1,4 @@
-//! Why there is no link, in words for an operator.
+//! The reasons why a link is down, with messages for the operator.
 
 use rustls::{AlertDescription, CertificateError, Error};
 use std::io;

@@ -1,10 +1,11 @@
-//! Heartbeats from the middle of a turn.
+//! Sends heartbeats in the middle of a long turn.
 //!
-//! A script can't be cut into slices, and may take longer than other nodes' support lasts. They would elect
-//! another leader, the script's outcome would be lost, and its client would try the next leader in vain. But a
-//! script looks at its stopwatch all the time, and here that look keeps the heartbeats going. A node that is
-//! stopped or hangs looks at nothing, and is replaced as soon as ever. Other large commands report
-//! their progress ([`state::progress`]) to the same effect.
+//! A script cannot be interrupted, and may run longer than the other nodes' support lasts. They
+//! would elect another leader, the script's result would be lost, and its client would retry on the
+//! next leader in vain. A running script checks its time limit often, and each check sends the
+//! heartbeats that are due. A node that is stopped or hangs makes no such checks, so it is replaced
+//! as quickly as ever. Other large commands report their progress ([`state::progress`]) for the
+//! same purpose.
 
 use super::Link;
 use crate::clock::thread_cpu;

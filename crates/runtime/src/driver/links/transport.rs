@@ -1,9 +1,9 @@
-//! The bytes of a link: as they are, or by TLS.
+//! The byte stream of a link, with or without TLS.
 //!
-//! Once a connection is made, the node's thread encrypts what it sends and decrypts what comes: to have
-//! another one woken would cost more. A TLS handshake costs as much as hundreds of messages, and strangers
-//! may ask for many. So this thread only moves its bytes, and another one computes, for one handshake at
-//! a time.
+//! The node's thread encrypts and decrypts the traffic of an established connection itself, because
+//! waking another thread would cost more. A TLS handshake costs as much as hundreds of messages,
+//! and unauthenticated clients can start many. The node's thread therefore only moves a handshake's
+//! bytes, and another thread does the computation, for one handshake at a time.
 
 use bytes::{Buf, BytesMut};
 use rustls::pki_types::ServerName;
