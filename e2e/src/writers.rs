@@ -37,7 +37,7 @@ pub enum Kind {
 
 /// What a writer remembers.
 #[derive(Clone, Debug)]
-pub struct Diary {
+pub struct WriteHistory {
     /// What it did.
     pub kind: Kind,
     /// Its name, a part of its keys.
@@ -56,7 +56,7 @@ pub struct Diary {
 
 /// Running writers.
 pub struct Writers {
-    threads: Vec<JoinHandle<Diary>>,
+    threads: Vec<JoinHandle<WriteHistory>>,
     progress: Vec<Arc<AtomicU64>>,
     stop: Arc<AtomicBool>,
 }
@@ -78,7 +78,7 @@ impl Writers {
                 stop: stop.clone(),
                 progress,
                 counted: 0,
-                diary: Diary {
+                diary: WriteHistory {
                     kind,
                     name: format!("{kind:?}{index}").to_lowercase(),
                     acknowledged: vec![],
@@ -105,7 +105,7 @@ impl Writers {
     }
 
     /// Stops them. Numbered requests are first repeated until they are answered.
-    pub fn finish(self) -> Vec<Diary> {
+    pub fn finish(self) -> Vec<WriteHistory> {
         self.stop.store(true, Ordering::Relaxed);
         self.threads.into_iter().map(|thread| thread.join().expect("a writer")).collect()
     }
@@ -122,11 +122,11 @@ struct Writer {
     stop: Arc<AtomicBool>,
     progress: Arc<AtomicU64>,
     counted: i64,
-    diary: Diary,
+    diary: WriteHistory,
 }
 
 impl Writer {
-    fn run(mut self) -> Diary {
+    fn run(mut self) -> WriteHistory {
         match self.diary.kind {
             Kind::Keys | Kind::Counter => self.write_plainly(),
             Kind::Once => self.write_once(),
@@ -246,13 +246,13 @@ impl Writer {
 }
 
 /// Compares what the writers were told with what the cluster holds; the complaints.
-pub fn verify(address: SocketAddr, diaries: &[Diary]) -> Vec<String> {
+pub fn verify(address: SocketAddr, diaries: &[WriteHistory]) -> Vec<String> {
     let mut conn = Conn::open(address, Duration::from_secs(30)).expect("a connection to verify by");
     diaries.iter().flat_map(|diary| verify_one(&mut conn, diary)).collect()
 }
 
 /// One writer's complaints.
-fn verify_one(conn: &mut Conn, diary: &Diary) -> Vec<String> {
+fn verify_one(conn: &mut Conn, diary: &WriteHistory) -> Vec<String> {
     let mut wrong: Vec<String> =
         diary.wrong.iter().map(|what| format!("{}: {what}", diary.name)).collect();
     match diary.kind {
@@ -286,7 +286,7 @@ fn missing(name: &str, numbers: &[u64], values: &[Option<i64>]) -> Vec<String> {
 }
 
 /// Whether a counter lies where it must.
-fn miscounted(diary: &Diary, value: Option<i64>) -> Option<String> {
+fn miscounted(diary: &WriteHistory, value: Option<i64>) -> Option<String> {
     let acknowledged = diary.acknowledged.len() as i64;
     let most = match diary.kind {
         Kind::Once => acknowledged,
@@ -300,8 +300,8 @@ fn miscounted(diary: &Diary, value: Option<i64>) -> Option<String> {
 }
 
 /// A line on what the writers met.
-pub fn summary(diaries: &[Diary]) -> String {
-    let sum = |of: fn(&Diary) -> u64| diaries.iter().map(of).sum::<u64>();
+pub fn summary(diaries: &[WriteHistory]) -> String {
+    let sum = |of: fn(&WriteHistory) -> u64| diaries.iter().map(of).sum::<u64>();
     format!(
         "{} writers: {} acknowledged, {} not done, {} unknown",
         diaries.len(),
@@ -315,8 +315,8 @@ pub fn summary(diaries: &[Diary]) -> String {
 mod tests {
     use super::*;
 
-    fn diary(kind: Kind, acknowledged: u64, unknown: u64) -> Diary {
-        Diary {
+    fn diary(kind: Kind, acknowledged: u64, unknown: u64) -> WriteHistory {
+        WriteHistory {
             kind,
             name: "w".into(),
             acknowledged: (1..=acknowledged).collect(),

@@ -95,7 +95,7 @@ fn family(process: u32) -> Vec<u32> {
 }
 
 /// What a program says, if it ends well.
-fn said(command: &mut Command) -> io::Result<String> {
+fn output_of(command: &mut Command) -> io::Result<String> {
     let output = command.output()?;
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     match output.status.success() {
@@ -119,7 +119,7 @@ fn wrk(url: &str, seconds: usize, connections: usize, more: &[&str]) -> io::Resu
     let mut command = Command::new("wrk");
     command.args(["-t1", "--latency", "--timeout", "10s"]);
     command.args([format!("-c{connections}"), format!("-d{seconds}")]).args(more).arg(url);
-    let text = said(&mut command)?;
+    let text = output_of(&mut command)?;
     if text.contains("Non-2xx") || text.contains("Socket errors") {
         return Err(io::Error::other(format!("{url}: requests failed:\n{text}")));
     }

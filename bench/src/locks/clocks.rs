@@ -1,7 +1,7 @@
 //! Wall clocks of servers that can be moved while they run, by Debian's libfaketime. The machine's own clock
 //! stays as it is, and so do the clocks that only run forwards.
 
-use super::farm::Kind;
+use super::lock_servers::Kind;
 use std::ffi::OsString;
 use std::fs;
 use std::path::PathBuf;

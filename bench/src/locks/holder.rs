@@ -3,7 +3,7 @@
 //! It takes the lock and looks whether it has it still, as a careful program does before it writes. Between
 //! that look and its write it is stopped.
 
-use super::farm::Kind;
+use super::lock_servers::Kind;
 use lock::Settings;
 use std::io::{self, BufRead, BufReader, Write};
 use std::net::SocketAddr;

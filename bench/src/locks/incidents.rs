@@ -2,7 +2,7 @@
 //! time another owner asks for the lock, and what counts is whether two have it.
 
 use super::clocks::Clocks;
-use super::farm::{LockServers, Kind};
+use super::lock_servers::{LockServers, Kind};
 use super::holder::Holder;
 use super::relay::Relay;
 use lock::{Lock, Settings};
@@ -87,22 +87,22 @@ impl Outcome {
 }
 
 /// Lets everything happen to a kind of lock.
-pub fn all(kind: Kind, farm: &mut LockServers) -> io::Result<Vec<(Incident, Outcome)>> {
+pub fn all(kind: Kind, lock_servers: &mut LockServers) -> io::Result<Vec<(Incident, Outcome)>> {
     let named = |incident: Incident, outcome: io::Result<Outcome>| {
         let wrong =
             |error| io::Error::other(format!("{}, {}: {error}", kind.name(), incident.name()));
         Ok::<_, io::Error>((incident, outcome.map_err(wrong)?))
     };
-    let (plain, fenced) = pause(farm)?;
+    let (plain, fenced) = pause(lock_servers)?;
     let mut outcomes = vec![(Incident::Pause, plain), (Incident::PauseFenced, fenced)];
-    outcomes.push(named(Incident::Cut, cut(farm))?);
-    outcomes.push(named(Incident::Restart, restart(farm))?);
+    outcomes.push(named(Incident::Cut, cut(lock_servers))?);
+    outcomes.push(named(Incident::Restart, restart(lock_servers))?);
     let clocks = Clocks::new(kind);
-    let farm = LockServers::start(kind, Some(&clocks));
-    let first = farm.first();
-    outcomes.push(named(Incident::Clock, jump(&farm, "one clock", &|| clocks.jump(first)))?);
-    let everywhere = || (0..farm.addresses().len()).for_each(|server| clocks.jump(server));
-    outcomes.push(named(Incident::Clocks, jump(&farm, "all clocks", &everywhere))?);
+    let lock_servers = LockServers::start(kind, Some(&clocks));
+    let first = lock_servers.first();
+    outcomes.push(named(Incident::Clock, jump(&lock_servers, "one clock", &|| clocks.jump(first)))?);
+    let everywhere = || (0..lock_servers.addresses().len()).for_each(|server| clocks.jump(server));
+    outcomes.push(named(Incident::Clocks, jump(&lock_servers, "all clocks", &everywhere))?);
     Ok(outcomes)
 }
 
@@ -135,11 +135,11 @@ impl Place {
 }
 
 /// A holder that stands still between look and write, while the next one has the lock and writes.
-fn pause(farm: &LockServers) -> io::Result<(Outcome, Outcome)> {
-    let (mut holder, old) = Holder::start(farm.kind, &farm.addresses(), "pause", LEASE)?;
+fn pause(lock_servers: &LockServers) -> io::Result<(Outcome, Outcome)> {
+    let (mut holder, old) = Holder::start(lock_servers.kind, &lock_servers.addresses(), "pause", LEASE)?;
     holder.signal("STOP")?;
     let stopped = Instant::now();
-    let mut next = farm.lock("pause", settings(LEASE));
+    let mut next = lock_servers.lock("pause", settings(LEASE));
     take(next.as_mut(), PATIENCE)?;
     let mut places = [false, true].map(|compares| Place { compares, newest: None, writer: "" });
     places.iter_mut().for_each(|place| place.write("next", next.fence()));
@@ -155,13 +155,13 @@ fn pause(farm: &LockServers) -> io::Result<(Outcome, Outcome)> {
 }
 
 /// A holder whose packets go nowhere. It renews in vain.
-fn cut(farm: &LockServers) -> io::Result<Outcome> {
-    let relays: Vec<Relay> = farm.addresses().into_iter().map(Relay::to).collect();
+fn cut(lock_servers: &LockServers) -> io::Result<Outcome> {
+    let relays: Vec<Relay> = lock_servers.addresses().into_iter().map(Relay::to).collect();
     let through: Vec<_> = relays.iter().map(|relay| relay.address).collect();
-    let mut holder = farm.kind.lock(&through, "cut", settings(LEASE));
+    let mut holder = lock_servers.kind.lock(&through, "cut", settings(LEASE));
     take(holder.as_mut(), PATIENCE)?;
     relays.iter().for_each(Relay::cut);
-    let mut next = farm.lock("cut", settings(LEASE));
+    let mut next = lock_servers.lock("cut", settings(LEASE));
     take(next.as_mut(), PATIENCE)?;
     Ok(Outcome::two(!holder.remaining().is_zero()))
 }
@@ -172,25 +172,25 @@ fn silent() -> Settings {
 }
 
 /// All servers lose what is not on their disks.
-fn restart(farm: &mut LockServers) -> io::Result<Outcome> {
-    let mut holder = farm.lock("restart", silent());
+fn restart(lock_servers: &mut LockServers) -> io::Result<Outcome> {
+    let mut holder = lock_servers.lock("restart", silent());
     take(holder.as_mut(), PATIENCE)?;
-    farm.kill_and_restart();
-    ask(farm, "restart", holder.as_ref())
+    lock_servers.kill_and_restart();
+    ask(lock_servers, "restart", holder.as_ref())
 }
 
-fn jump(farm: &LockServers, name: &str, jump: &dyn Fn()) -> io::Result<Outcome> {
-    let mut holder = farm.lock(name, silent());
+fn jump(lock_servers: &LockServers, name: &str, jump: &dyn Fn()) -> io::Result<Outcome> {
+    let mut holder = lock_servers.lock(name, silent());
     take(holder.as_mut(), PATIENCE)?;
     jump();
     // Some servers look at what has expired only now and then.
     sleep(GLIMPSE);
-    ask(farm, name, holder.as_ref())
+    ask(lock_servers, name, holder.as_ref())
 }
 
 /// Another one asks for a lock that is held.
-fn ask(farm: &LockServers, name: &str, holder: &dyn Lock) -> io::Result<Outcome> {
-    let mut next = farm.lock(name, settings(LONG));
+fn ask(lock_servers: &LockServers, name: &str, holder: &dyn Lock) -> io::Result<Outcome> {
+    let mut next = lock_servers.lock(name, settings(LONG));
     let had = next.acquire(GLIMPSE).map_err(io::Error::other)?;
     if !had && holder.remaining().is_zero() {
         return Err(io::Error::other("the lease was over before anybody could ask"));

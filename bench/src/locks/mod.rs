@@ -3,7 +3,7 @@
 //! Each kind runs by itself, on the SDK's lock for it. Its servers share the machine with whoever asks them.
 
 mod clocks;
-mod farm;
+mod lock_servers;
 mod holder;
 mod incidents;
 mod others;
@@ -11,14 +11,14 @@ mod page;
 mod relay;
 mod speed;
 
-pub use farm::Kind;
+pub use lock_servers::Kind;
 pub use holder::hold;
 
 use crate::machine;
 use crate::options::Locks as Options;
 use crate::progress::Progress;
 use crate::run;
-use farm::LockServers;
+use lock_servers::LockServers;
 use incidents::{Incident, Outcome};
 use serde_json::json;
 use speed::{CROWD, Speed};
@@ -47,11 +47,11 @@ pub fn run(options: &Options) -> io::Result<()> {
     for kind in &options.kinds {
         let name = kind.name();
         progress.say(name);
-        let mut farm = LockServers::start(*kind, None);
+        let mut lock_servers = LockServers::start(*kind, None);
         let (mut alone, mut crowd) = (vec![], vec![]);
         for _ in 0..options.rounds {
-            alone.push(speed::measure(&farm, 1, each)?);
-            crowd.push(speed::measure(&farm, CROWD, each)?);
+            alone.push(speed::measure(&lock_servers, 1, each)?);
+            crowd.push(speed::measure(&lock_servers, CROWD, each)?);
             let rates =
                 [&alone, &crowd].map(|speeds| speeds.last().map_or(0.0, |speed| speed.rate));
             progress.step(&format!(
@@ -59,7 +59,7 @@ pub fn run(options: &Options) -> io::Result<()> {
                 rates[0], rates[1]
             ));
         }
-        let outcomes = incidents::all(*kind, &mut farm)?;
+        let outcomes = incidents::all(*kind, &mut lock_servers)?;
         let told: Vec<String> = outcomes
             .iter()
             .map(|(incident, outcome)| format!("{}: {}", incident.name(), outcome.name()))

@@ -106,7 +106,7 @@ fn matrix(svg: &mut Svg, all: &[Found]) {
 
 #[cfg(test)]
 mod tests {
-    use super::super::farm::Kind;
+    use super::super::lock_servers::Kind;
     use super::*;
     use crate::chart::tests::assert_well_formed;
 

@@ -1,6 +1,6 @@
 //! What a lock costs: one owner by itself, and fifty that all want it.
 
-use super::farm::LockServers;
+use super::lock_servers::LockServers;
 use crate::machine;
 use crate::spread::Spread;
 use lock::{Lock, Settings};
@@ -40,15 +40,15 @@ struct Owner {
 }
 
 /// So many owners take the lock and give it back, again and again.
-pub fn measure(farm: &LockServers, owners: usize, each: Duration) -> io::Result<Speed> {
-    let addresses = farm.addresses();
+pub fn measure(lock_servers: &LockServers, owners: usize, each: Duration) -> io::Result<Speed> {
+    let addresses = lock_servers.addresses();
     let name = format!("speed of {owners}");
     let mut locks: Vec<Box<dyn Lock>> = (0..owners)
         .map(|owner| {
             // Clients go to the first server that is there, and not all to the same. Redlock's go to all.
             let mut at = addresses.clone();
             at.rotate_left(owner % addresses.len());
-            farm.kind.lock(&at, &name, Settings::default())
+            lock_servers.kind.lock(&at, &name, Settings::default())
         })
         .collect();
     for lock in &mut locks {
@@ -56,7 +56,7 @@ pub fn measure(farm: &LockServers, owners: usize, each: Duration) -> io::Result<
         once(lock.as_mut())?;
     }
     let (done, released) = (AtomicBool::new(false), AtomicU64::new(0));
-    let (cpu, started) = (machine::cpu_seconds(&farm.processes()), Instant::now());
+    let (cpu, started) = (machine::cpu_seconds(&lock_servers.processes()), Instant::now());
     let work = |lock: &mut dyn Lock| -> io::Result<Owner> {
         let mut owner = Owner::default();
         while !done.load(Ordering::Relaxed) {
@@ -82,7 +82,7 @@ pub fn measure(farm: &LockServers, owners: usize, each: Duration) -> io::Result<
             locks.iter_mut().map(|lock| scope.spawn(move || work(lock.as_mut()))).collect();
         thread::sleep(each);
         // Before connections end, and their processes with them.
-        let (elapsed, cpu) = (started.elapsed(), machine::cpu_seconds(&farm.processes()) - cpu);
+        let (elapsed, cpu) = (started.elapsed(), machine::cpu_seconds(&lock_servers.processes()) - cpu);
         done.store(true, Ordering::Relaxed);
         let joined = threads.into_iter().map(|thread| thread.join().expect("an owner"));
         (joined.collect::<io::Result<Vec<Owner>>>(), elapsed, cpu)

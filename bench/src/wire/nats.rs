@@ -69,9 +69,9 @@ impl Wire for Nats {
         answers: &mut Vec<(u32, Answer)>,
     ) -> io::Result<usize> {
         let mut used = 0;
-        while let Some((length, parse_frame)) = parse_frame(&input[used..])? {
+        while let Some((length, frame)) = parse_frame(&input[used..])? {
             used += length;
-            match parse_frame {
+            match frame {
                 Frame::Ping => out.extend_from_slice(b"PONG\r\n"),
                 Frame::Pong => self.ready = true,
                 Frame::Nothing => {}
@@ -113,7 +113,7 @@ pub fn parse_frame(bytes: &[u8]) -> io::Result<Option<(usize, Frame<'_>)>> {
     let Some(end) = bytes.windows(2).position(|pair| pair == b"\r\n") else { return Ok(None) };
     let line = std::str::from_utf8(&bytes[..end]).map_err(|_| strange("a line of no text"))?;
     let mut words = line.split(' ');
-    let parse_frame = match words.next().unwrap_or_default() {
+    let frame = match words.next().unwrap_or_default() {
         "PING" => Frame::Ping,
         "PONG" => Frame::Pong,
         "INFO" | "+OK" => Frame::Nothing,
@@ -129,7 +129,7 @@ pub fn parse_frame(bytes: &[u8]) -> io::Result<Option<(usize, Frame<'_>)>> {
         }
         _ => return Err(strange(line)),
     };
-    Ok(Some((end + 2, parse_frame)))
+    Ok(Some((end + 2, frame)))
 }
 
 #[cfg(test)]

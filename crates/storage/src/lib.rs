@@ -19,7 +19,7 @@
 //! | the log's format, torn writes and corruption | `wal/format.rs`, `wal/recover.rs` |
 //! | memtables, read views and the row cache | `engine/` |
 //! | the files that hold the batches of `log` shards | `segments.rs` |
-//! | what happens on a full disk | `wal/queue.rs`, `tables/upkeep.rs`, `tables/squeeze.rs` |
+//! | what happens on a full disk | `wal/queue.rs`, `tables/upkeep.rs`, `tables/reclaim.rs` |
 //! | what a disk guarantees, and the worst disk that complies | `disk/mod.rs`, `disk/sim.rs` |
 //! | recovery from every state that a crash can leave | `../tests/crash/` |
 

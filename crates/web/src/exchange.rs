@@ -57,14 +57,14 @@ impl Exchange {
         commands: &[Words],
     ) -> Result<Vec<RespValue>, Unanswered> {
         self.visitor.preface = u8::try_from(self.preface.len()).expect("a preface is short");
-        let mut said = Vec::new();
+        let mut request_bytes = Vec::new();
         for command in self.preface.iter().map(|(_, command)| command).chain(commands) {
-            write_request(command.iter(), &mut said);
+            write_request(command.iter(), &mut request_bytes);
         }
-        write_request(["QUIT"].iter(), &mut said);
+        write_request(["QUIT"].iter(), &mut request_bytes);
         let visitor = self.visitor.clone();
         let heard =
-            node.traced(self.client.trace).exchange(GATEWAY, visitor, said.into(), WITHIN).await?;
+            node.traced(self.client.trace).exchange(GATEWAY, visitor, request_bytes.into(), WITHIN).await?;
         let odd = |why: String| Unanswered(StatusCode::BAD_GATEWAY, why);
         let (mut replies, mut answers) = (Replies::default(), Vec::new());
         heard.iter().for_each(|piece| replies.push(piece));

@@ -176,7 +176,7 @@ impl Item {
     /// What UNDERPIN.VERSIONS answers; nothing if nobody has ever written it.
     fn of(answer: RespValue) -> Option<Item> {
         let RespValue::Array(parts) = answer else { return None };
-        let bytes = |said: &RespValue| match said {
+        let bytes = |resp_value: &RespValue| match resp_value {
             RespValue::Bulk(bytes) => Some(bytes.clone()),
             _ => None,
         };

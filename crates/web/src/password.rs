@@ -93,9 +93,9 @@ fn check(own: Option<&Bytes>, users: bool, headers: &HeaderMap) -> Result<Login,
     let nobody = own.is_none().then_some(Login::Nobody);
     let (user, password) = match credentials(headers) {
         None => return name.map(Login::Certificate).or(nobody).ok_or(Denied),
-        Some((_, credentials)) if own.is_some_and(|own| same(&credentials, own)) => (default, credentials),
+        Some((_, given)) if own.is_some_and(|own| same(&given, own)) => (default, given),
         Some(_) if !users => return nobody.ok_or(Denied),
-        Some((Some(user), credentials)) => (if user.is_empty() { default } else { user }, credentials),
+        Some((Some(user), given)) => (if user.is_empty() { default } else { user }, given),
         Some((None, token)) => parted(&token).unwrap_or((default, token)),
     };
     Ok(Login::Password { user, password, certified: name.is_some() })
@@ -109,8 +109,8 @@ fn parted(pair: &Bytes) -> Option<(Bytes, Bytes)> {
 
 /// The user, if one is named, and the password that a request says.
 fn credentials(headers: &HeaderMap) -> Option<(Option<Bytes>, Bytes)> {
-    let credentials = headers.get(header::AUTHORIZATION)?.to_str().ok()?;
-    match credentials.split_once(' ')? {
+    let value = headers.get(header::AUTHORIZATION)?.to_str().ok()?;
+    match value.split_once(' ')? {
         (kind, token) if kind.eq_ignore_ascii_case("bearer") => {
             Some((None, Bytes::copy_from_slice(token.as_bytes())))
         }
@@ -159,7 +159,7 @@ impl IntoResponse for Barred {
     }
 }
 
-/// Who a request for stored data says that it is. That is yet to be judged, by [`permit`] or in a [`Exchange`].
+/// Who a request for stored data says that it is. That is yet to be judged, by [`permit`] or in an [`Exchange`].
 pub(crate) fn admit(site: &Site, headers: &HeaderMap) -> Result<Login, Barred> {
     let login =
         check(site.password.as_ref(), site.has_users, headers).map_err(|Denied| Barred::Unknown)?;
@@ -186,8 +186,8 @@ pub(crate) async fn permit(
 
 /// Lets a request pass that no foreign page can have a browser make.
 pub(crate) fn own_page(headers: &HeaderMap) -> Result<(), Barred> {
-    let credentials = |name: header::HeaderName| headers.get(name).and_then(|value| value.to_str().ok());
-    let kind = credentials(header::CONTENT_TYPE).unwrap_or_default();
+    let header_text = |name: header::HeaderName| headers.get(name).and_then(|value| value.to_str().ok());
+    let kind = header_text(header::CONTENT_TYPE).unwrap_or_default();
     if kind.split(';').next().is_none_or(|kind| kind.trim() != "application/json") {
         return Err(Barred::Kind(kind.to_owned()));
     }
@@ -227,7 +227,7 @@ fn same(a: &[u8], b: &[u8]) -> bool {
 mod tests {
     use super::*;
 
-    fn credentials(value: &str) -> HeaderMap {
+    fn authorization(value: &str) -> HeaderMap {
         let mut headers = HeaderMap::new();
         headers.insert(header::AUTHORIZATION, value.parse().unwrap());
         headers
@@ -255,17 +255,17 @@ mod tests {
     #[test]
     fn only_the_password_opens_and_no_password_needs_none() {
         let password = Bytes::from_static(b"a:secret");
-        let basic = |pair: &str| credentials(&format!("Basic {}", base::base64::encode(pair.as_bytes())));
+        let basic = |pair: &str| authorization(&format!("Basic {}", base::base64::encode(pair.as_bytes())));
         let login = |headers: &HeaderMap, users| {
             let login = check(Some(&password), users, headers).ok()?.words()?;
             Some([&login[1][..], b"/", &login[2]].concat())
         };
         let default = Some(b"default/a:secret".to_vec());
-        for right in [credentials("Bearer a:secret"), basic("any:a:secret")] {
+        for right in [authorization("Bearer a:secret"), basic("any:a:secret")] {
             assert_eq!(login(&right, false), default);
             assert_eq!(login(&right, true), default);
         }
-        for wrong in [credentials("Bearer secret"), credentials("Bearer"), credentials("Basic !"), basic("a:secret")] {
+        for wrong in [authorization("Bearer secret"), authorization("Bearer"), authorization("Basic !"), basic("a:secret")] {
             assert_eq!(login(&wrong, false), None, "{wrong:?}");
         }
         assert_eq!(login(&basic("a:secret"), true), Some(b"a/secret".to_vec()), "a user's own");

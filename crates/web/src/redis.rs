@@ -71,9 +71,9 @@ async fn redis(
     let mut exchange = Exchange::new(&site, client, &login);
     for (name, command) in [(CONSISTENCY, "UNDERPIN.CONSISTENCY"), (TOKEN, "UNDERPIN.TOKEN")] {
         if let Some(value) = headers.get(name) {
-            let said =
+            let resp_value =
                 value.as_bytes().split(u8::is_ascii_whitespace).filter(|word| !word.is_empty());
-            let all = [command.as_bytes()].into_iter().chain(said);
+            let all = [command.as_bytes()].into_iter().chain(resp_value);
             exchange.first(format!("the header {name}"), all.map(Bytes::copy_from_slice).collect());
         }
     }
@@ -84,9 +84,9 @@ async fn redis(
     let answers = exchange.ask(&site.nodes[0], &commands).await;
     let mut answers = answers.map_err(IntoResponse::into_response)?;
     let token = answers.pop();
-    let answer = |said: &RespValue| match said {
-        RespValue::Error(_) => json_of(said),
-        said => json!({ "answer": json_of(said) }),
+    let answer = |resp_value: &RespValue| match resp_value {
+        RespValue::Error(_) => json_of(resp_value),
+        resp_value => json!({ "answer": json_of(resp_value) }),
     };
     let told = match (list, &answers[..]) {
         (false, [one]) => answer(one),
@@ -219,8 +219,8 @@ pub(crate) async fn ask(
 }
 
 /// An answer as JSON.
-pub(crate) fn json_of(said: &RespValue) -> Value {
-    match said {
+pub(crate) fn json_of(resp_value: &RespValue) -> Value {
+    match resp_value {
         RespValue::Null => Value::Null,
         RespValue::Bulk(bytes) => text_or_base64(bytes),
         RespValue::Simple(text) | RespValue::Decimal(text) => json!(text),

@@ -9,14 +9,14 @@ use std::time::{Duration, Instant};
 use underpin_e2e::cluster::{self, Cluster, Servers};
 use underpin_e2e::outage::Outages;
 use underpin_e2e::place::number;
-use underpin_e2e::writers::{self, Diary, Writers};
+use underpin_e2e::writers::{self, WriteHistory, Writers};
 
 const WRITERS: usize = 32;
 /// How long a leader is frozen: longer than any lease.
 const FROZEN: Duration = Duration::from_secs(5);
 
 /// Asserts that the cluster kept its word, asked at every node.
-fn kept(cluster: &dyn Cluster, diaries: &[Diary]) {
+fn kept(cluster: &dyn Cluster, diaries: &[WriteHistory]) {
     println!("{}", writers::summary(diaries));
     for address in cluster.addresses() {
         let wrong = writers::verify(address, diaries);

@@ -8,7 +8,7 @@ use std::process::Command;
 use underpin_e2e::cluster::{self, Cluster, Servers, Setup};
 use underpin_e2e::place::Folder;
 use underpin_e2e::wait;
-use underpin_e2e::writers::{self, Diary, Writers};
+use underpin_e2e::writers::{self, WriteHistory, Writers};
 
 /// Compiles the library that makes syncs of the log fail in a server it is loaded into.
 fn failing_sync(folder: &Folder) -> PathBuf {
@@ -59,7 +59,7 @@ fn tear(segment: &Path) {
 }
 
 /// Asserts that nothing acknowledged is lost, wherever one asks.
-fn kept(cluster: &Servers, diaries: Vec<Diary>) {
+fn kept(cluster: &Servers, diaries: Vec<WriteHistory>) {
     println!("{}", writers::summary(&diaries));
     for address in cluster.addresses() {
         let wrong = writers::verify(address, &diaries);

@@ -28,7 +28,7 @@
 //! | [`disk_filler`] | a client that fills disks |
 //! | [`nemesis`] | what is done to the servers, drawn from a seed |
 //! | [`run`] | one run from start to verdict |
-//! | [`cut`] | a network that is cut in two, and disks that are lost, under buckets without a leader |
+//! | [`network_partition`] | a network that is cut in two, and disks that are lost, under buckets without a leader |
 //! | [`verdict`] | histories to violations |
 //! | [`report`] | lines, results, the page |
 //!
@@ -43,7 +43,7 @@
 
 #![allow(clippy::print_stdout, clippy::print_stderr)]
 
-pub mod cut;
+pub mod network_partition;
 pub mod verdict;
 pub mod load;
 pub mod nemesis;

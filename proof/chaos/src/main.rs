@@ -7,7 +7,7 @@ use std::sync::Mutex;
 use std::thread;
 use underpin_chaos::options::{Case, Fault, HELP, Kind, Options, Workload};
 use underpin_chaos::run::{self, Outcome};
-use underpin_chaos::{cut, report, room};
+use underpin_chaos::{network_partition, report, sandbox};
 use underpin_e2e::place;
 
 /// This machine can't do it.
@@ -36,8 +36,8 @@ fn main() -> ExitCode {
         return sandbox::enter();
     }
     let ended = sandbox::furnish().and_then(|()| match options.quick {
-        true => cut::run().and_then(|()| quick()),
-        false if options.cut => cut::run(),
+        true => network_partition::run().and_then(|()| quick()),
+        false if options.cut => network_partition::run(),
         false => full(&options),
     });
     match ended {

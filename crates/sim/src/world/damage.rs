@@ -6,7 +6,7 @@
 //! up. [`super::fault_budget`] says how much of this may go on at a time.
 
 use super::fault_budget::Health;
-use super::hosts::{End, Harm};
+use super::hosts::{End, DiskDamage};
 use super::{Event, World};
 use crate::violation::Checker;
 use crate::marks::Mark;
@@ -29,7 +29,7 @@ impl World<'_> {
             return;
         }
         let host = &self.hosts[number];
-        let vouched = host.harm.vouched;
+        let vouched = host.disk_damage.vouched;
         let segment = |path: &String| {
             let name = path.strip_prefix(WAL_DIRECTORY)?.strip_prefix('/')?;
             name.strip_suffix(".log")?.parse::<u64>().ok()
@@ -72,7 +72,7 @@ impl World<'_> {
         let disk = &self.hosts[number].disk;
         disk.set_faults(faults);
         disk.misdirect_next_write(WAL_DIRECTORY);
-        self.hosts[number].harm.hidden = VOUCHING_SYNCS;
+        self.hosts[number].disk_damage.hidden = VOUCHING_SYNCS;
         self.damaged(number, Mark::MisdirectedFound);
         self.say(format!("the next write of n{} lands elsewhere", number + 1));
     }
@@ -91,8 +91,8 @@ impl World<'_> {
     /// The next read of the log's disk fails.
     pub(super) fn fail_read(&mut self, number: usize) {
         let host = &mut self.hosts[number];
-        if host.harm.failing.is_none() && host.used {
-            host.harm.failing = Some(Mark::ReadFailed);
+        if host.disk_damage.failing.is_none() && host.used {
+            host.disk_damage.failing = Some(Mark::ReadFailed);
             host.disk.fail_next_read(WAL_DIRECTORY);
             self.say(format!("the next read of n{} fails", number + 1));
         }
@@ -104,13 +104,13 @@ impl World<'_> {
             return;
         }
         let host = &mut self.hosts[number];
-        if host.harm.failing.is_some() {
+        if host.disk_damage.failing.is_some() {
             return; // The disk is about to fail: an image would have that in it.
         }
-        let Some((disk, tables, incarnation)) = host.harm.image.take() else {
+        let Some((disk, tables, incarnation)) = host.disk_damage.image.take() else {
             let image =
                 host.used.then(|| (host.disk.image(), host.tables.image(), host.incarnation));
-            host.harm.image = image;
+            host.disk_damage.image = image;
             return self.say(format!("an image of n{}'s disk is taken", number + 1));
         };
         self.say(format!("an old image comes back on n{}", number + 1));
@@ -127,7 +127,7 @@ impl World<'_> {
 
     fn damaged(&mut self, number: usize, mark: Mark) {
         self.fault_budget.set(number, Health::Damaged);
-        self.hosts[number].harm.mark = Some(mark);
+        self.hosts[number].disk_damage.mark = Some(mark);
     }
 
     /// A node does not go on, or does not start: its disk is not what it was. True if it is right.
@@ -140,7 +140,7 @@ impl World<'_> {
             let what = format!("n{} finds damage and does not say what to do: {says}", number + 1);
             self.violated_for(Checker::Assertion, what);
         }
-        if let Some(mark) = self.hosts[number].harm.mark.take() {
+        if let Some(mark) = self.hosts[number].disk_damage.mark.take() {
             self.hit(mark);
         }
         self.hit(Mark::DamagedReplaced);
@@ -151,7 +151,7 @@ impl World<'_> {
 
     /// A process ended. What of its disk could not be noticed is as good as lost.
     pub(super) fn ended_in_hiding(&mut self, number: usize) {
-        let hidden = std::mem::take(&mut self.hosts[number].harm.hidden);
+        let hidden = std::mem::take(&mut self.hosts[number].disk_damage.hidden);
         if hidden > 0 && self.fault_budget.health(number) == Health::Damaged && !self.fault_budget.is_beyond() {
             self.gone(number);
         }
@@ -160,14 +160,14 @@ impl World<'_> {
     /// A log was synced: what was durable before is vouched for now.
     pub(super) fn note_synced(&mut self, number: usize) {
         let host = &mut self.hosts[number];
-        host.harm.hidden = host.harm.hidden.saturating_sub(1);
+        host.disk_damage.hidden = host.disk_damage.hidden.saturating_sub(1);
         if !self.profile.damages {
             return;
         }
         let Some(wal) = &host.wal else { return };
         let durable = wal.stats().durable;
-        if durable != host.harm.durable {
-            host.harm.vouched = std::mem::replace(&mut host.harm.durable, durable);
+        if durable != host.disk_damage.durable {
+            host.disk_damage.vouched = std::mem::replace(&mut host.disk_damage.durable, durable);
         }
     }
 
@@ -179,7 +179,7 @@ impl World<'_> {
         }
         self.observer.forget(number);
         let host = &mut self.hosts[number];
-        host.harm = Harm::default();
+        host.disk_damage = DiskDamage::default();
         host.disk = SimDisk::new();
         host.tables = ModelTables::new();
         host.shadow.replace();

@@ -56,7 +56,7 @@ impl World<'_> {
             pause = pause.saturating_mul(factor).min(2_000 * MILLISECOND);
         }
         let life = host.life;
-        if host.harm.cut_in_sync {
+        if host.disk_damage.cut_in_sync {
             let before = self.random.disks.below(pause);
             self.after(before, Event::PowerCut { host: number, life });
         }
@@ -65,7 +65,7 @@ impl World<'_> {
 
     pub(super) fn power_cut(&mut self, number: usize, life: u64) {
         let host = &mut self.hosts[number];
-        if host.life == life && std::mem::take(&mut host.harm.cut_in_sync) {
+        if host.life == life && std::mem::take(&mut host.disk_damage.cut_in_sync) {
             self.end(number, End::PowerLoss, None);
         }
     }
@@ -136,7 +136,7 @@ impl World<'_> {
 
     /// After an I/O error the process ends, as the runtime's does; anything else is a bug.
     pub(super) fn log_failed(&mut self, number: usize, error: &WalError) {
-        let failing = self.hosts[number].harm.failing.take();
+        let failing = self.hosts[number].disk_damage.failing.take();
         let Some(mark) = failing.filter(|_| matches!(error, WalError::Io { .. })) else {
             if self.finds_damage(number, &error.to_string()) {
                 return;
@@ -155,10 +155,10 @@ impl World<'_> {
 
     /// The next sync of this host's log fails.
     pub(super) fn fail_sync(&mut self, number: usize) {
-        if self.hosts[number].harm.failing.is_some() || !self.hosts[number].used {
+        if self.hosts[number].disk_damage.failing.is_some() || !self.hosts[number].used {
             return;
         }
-        self.hosts[number].harm.failing = Some(Mark::SyncFailed);
+        self.hosts[number].disk_damage.failing = Some(Mark::SyncFailed);
         let (faults, readable) = (self.random.disks.fork(), self.random.faults.chance(1, 2));
         let disk = &self.hosts[number].disk;
         disk.set_faults(faults);

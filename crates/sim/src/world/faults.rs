@@ -114,7 +114,7 @@ impl World<'_> {
                 self.fail_sync(host);
             }
             Fault::PowerLossInSync => {
-                self.hosts[host].harm.cut_in_sync = true;
+                self.hosts[host].disk_damage.cut_in_sync = true;
                 self.say(format!("n{} is to lose its power during a sync", host + 1));
             }
             Fault::ReadError => self.fail_read(host),
@@ -265,7 +265,7 @@ impl World<'_> {
             let host = &mut self.hosts[number];
             host.slow = (1, 0);
             host.doomed = None;
-            host.harm.cut_in_sync = false;
+            host.disk_damage.cut_in_sync = false;
             if host.paused_until > self.now {
                 host.paused_until = self.now;
                 self.wake(number, self.now);

@@ -86,7 +86,7 @@ pub struct Host {
     /// As they were before the last flush, for a mutant.
     pub older_tables: Option<ModelTables>,
     /// What was done to its disk.
-    pub harm: Harm,
+    pub disk_damage: DiskDamage,
     /// Its directory is one of those that the cluster began with.
     pub founder: bool,
     /// Dies after so many effects.
@@ -101,7 +101,7 @@ pub struct Host {
 
 /// What was done to a disk.
 #[derive(Debug, Default)]
-pub struct Harm {
+pub struct DiskDamage {
     /// The mark that its discovery sets.
     pub mark: Option<Mark>,
     /// The next read or sync fails; the mark that this sets.
@@ -148,7 +148,7 @@ impl Host {
             segments: None,
             helpers: None,
             older_tables: None,
-            harm: Harm::default(),
+            disk_damage: DiskDamage::default(),
             founder: true,
             doomed: None,
             unread: BTreeMap::new(),
@@ -250,8 +250,8 @@ impl World<'_> {
         let opened = Wal::open(Box::new(host.disk.clone()), host.wal_options.clone());
         let (wal, recovered) = match opened {
             Ok(opened) => opened,
-            Err(WalError::Io { .. }) if host.harm.failing.is_some() => {
-                let mark = host.harm.failing.take().expect("just seen");
+            Err(WalError::Io { .. }) if host.disk_damage.failing.is_some() => {
+                let mark = host.disk_damage.failing.take().expect("just seen");
                 self.hit(mark);
                 self.say(format!("n{} can't start: its log's disk fails", number + 1));
                 return self.after(100 * MILLISECOND, Event::Start { host: number });

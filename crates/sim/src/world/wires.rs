@@ -49,7 +49,7 @@ impl Wires {
 }
 
 /// What becomes of one write.
-struct Fate {
+struct Delivery {
     /// Its pieces, each with the pause before it.
     pieces: Vec<(u64, Bytes)>,
     /// After so many bytes the connection ends, and this long after the last piece the client knows.
@@ -57,9 +57,9 @@ struct Fate {
 }
 
 impl World<'_> {
-    fn fate(&mut self, mut bytes: Bytes) -> Fate {
+    fn delivery(&mut self, mut bytes: Bytes) -> Delivery {
         let Some(wires) = self.wires else {
-            return Fate { pieces: vec![(0, bytes)], broken: None };
+            return Delivery { pieces: vec![(0, bytes)], broken: None };
         };
         let random = &mut self.random.wires;
         let breaks = random.chance(1, wires.breaks_one_in) && !self.peace;
@@ -82,13 +82,13 @@ impl World<'_> {
         if let Some((pause, _)) = pieces.first_mut() {
             *pause = 0;
         }
-        Fate { pieces, broken }
+        Delivery { pieces, broken }
     }
 
     /// A client's requests go to its node, from `at` on.
     pub(super) fn carry_to_host(&mut self, conn: ConnId, mut at: u64, frames: &[Bytes]) {
         let all = Bytes::from(frames.concat());
-        let Fate { pieces, broken } = self.fate(all.clone());
+        let Delivery { pieces, broken } = self.delivery(all.clone());
         for (pause, bytes) in pieces {
             at += pause;
             self.at(at, Event::ToHost { conn, bytes });
@@ -108,7 +108,7 @@ impl World<'_> {
 
     /// What a node's gateway wrote goes to its client, from `at` on.
     pub(super) fn carry_to_client(&mut self, conn: ConnId, mut at: u64, bytes: Bytes) {
-        let Fate { pieces, broken } = self.fate(bytes);
+        let Delivery { pieces, broken } = self.delivery(bytes);
         for (pause, bytes) in pieces {
             at += pause;
             self.at(at, Event::ToClient { conn, bytes });

@@ -23,7 +23,7 @@
 //! and for what a merge leaves. That is what the [`reserve`](super::reserve) is lent for. As long as
 //! some of it is missing, merging goes for space instead of speed: files of dead ids alone go first,
 //! which takes no more room than the list of all files; then every delete meets what it deletes, in
-//! merges of few files, as [`squeeze`] says. What that can't do, since it covers too much or a
+//! merges of few files, as [`reclaim`] says. What that can't do, since it covers too much or a
 //! reader had still to see what was deleted, rewriting everything may: it leaves what is live, and
 //! on a full disk that may be little.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
@@ -33,7 +33,7 @@ use super::reserve::Reserve;
 use super::writeback::{TableFiles, Writeback};
 use super::{
     Compacted, DATA_ID_BYTES, RangeLimit, RangeSlice, Reserved, Run, Tables, TablesError,
-    TablesStats, blocks, data_id, squeeze,
+    TablesStats, blocks, data_id, reclaim,
 };
 use crate::disk::is_full;
 use base::key::prefix_end;
@@ -357,7 +357,7 @@ impl LsmTables {
         // The merge may need the room that they leave.
         self.give_up_old()?;
         if self.is_short() {
-            self.squeeze_once()?;
+            self.reclaim_once()?;
         } else {
             self.merge_levels(self.options.fresh_runs, self.options.table_bytes)?;
         }
@@ -378,11 +378,11 @@ impl LsmTables {
     }
 
     /// Brings deletes nearer to what they delete.
-    fn squeeze_once(&self) -> Result<(), Error> {
-        if squeeze::must_be_cut(&self.tree) {
+    fn reclaim_once(&self) -> Result<(), Error> {
+        if reclaim::must_be_cut(&self.tree) {
             self.cover_fresh()?;
         }
-        squeeze::step(&self.tree, self.options.table_bytes, self.watermark()).map(drop)
+        reclaim::step(&self.tree, self.options.table_bytes, self.watermark()).map(drop)
     }
 
     /// Writes a row of the fresh run once more, as it is. Two runs with a row in common are merged,
@@ -405,10 +405,10 @@ impl LsmTables {
 
     /// Rewrites everything, if that isn't too much and there is something to gain.
     fn rewrite(&self) -> Result<bool, Error> {
-        let worth = squeeze::is_worth_rewriting(&self.tree)
+        let worth = reclaim::is_worth_rewriting(&self.tree)
             && self.tree.disk_space() <= self.options.rewrite_bytes_max;
         if worth {
-            let table_bytes = squeeze::table_bytes(self.options.table_bytes);
+            let table_bytes = reclaim::table_bytes(self.options.table_bytes);
             self.tree.major_compact(table_bytes, self.watermark())?;
             self.give_up_old()?;
         }
@@ -423,7 +423,7 @@ impl LsmTables {
         }
         self.sweep_unless_ingesting(first);
         // Fresh deletes may end fresh rows before they come to the others.
-        let table_bytes = squeeze::roomy_table_bytes(&self.tree, self.options.table_bytes);
+        let table_bytes = reclaim::roomy_table_bytes(&self.tree, self.options.table_bytes);
         let fresh = self.merge_levels(1, table_bytes);
         if !(has_no_room(&fresh) || matches!(fresh, Ok(false))) {
             return fresh;

@@ -20,7 +20,7 @@ mod garbage;
 mod lsm;
 mod model;
 mod reserve;
-mod squeeze;
+mod reclaim;
 #[cfg(test)]
 mod tests;
 pub mod upkeep;

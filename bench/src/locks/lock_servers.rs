@@ -1,4 +1,4 @@
-//! Where locks are kept: servers of each kind, and the SDK's lock for them.
+//! Starts the servers of each kind that stores locks, and creates the SDK's lock for them.
 
 use super::clocks::Clocks;
 use crate::machine;

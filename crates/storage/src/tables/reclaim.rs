@@ -1,4 +1,4 @@
-//! Merging on a full disk: every delete meets what it deletes.
+//! Compaction on a full disk, which merges every tombstone with the rows that it deletes.
 //!
 //! Levels are there to make writes cheap: what is in one of them is merged with the next when the
 //! level has become too large, so deletes may rest above what they delete for good. On a full disk

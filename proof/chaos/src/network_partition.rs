@@ -1,4 +1,4 @@
-//! Five servers on a network that is cut in two: what buckets without a leader promise then.
+//! Checks the guarantees of leaderless buckets on five servers during a network partition.
 //!
 //! ```text
 //! n1 n2 | n3 n4 n5      both sides write; strong requests are carried out on the right alone
