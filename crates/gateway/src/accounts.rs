@@ -6,7 +6,7 @@ use base::{Bytes, ConnId, Wall};
 use state::users::{DEFAULT, User};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use wire::visitor::Strangers;
+use wire::visitor::AnonymousAccess;
 
 /// The users of a node, for code that is not a gateway.
 #[derive(Debug)]
@@ -73,15 +73,15 @@ impl Accounts {
         attempt: ConnId,
         user: &[u8],
         proof: &Proof,
-        strangers: Strangers,
+        anonymous: AnonymousAccess,
     ) -> Login {
         let guard = self.current();
         let accepted = match proof {
             _ if !guard.knows() => return Login::Pending,
-            Proof::None => user == DEFAULT && guard.is_open(user, strangers),
+            Proof::None => user == DEFAULT && guard.is_open(user, anonymous),
             Proof::Certificate => guard.is_on(user),
-            Proof::Password(password) if guard.is_judged(attempt, (user, password), strangers) => {
-                guard.is_right(user, password, strangers)
+            Proof::Password(password) if guard.is_judged(attempt, (user, password), anonymous) => {
+                guard.is_right(user, password, anonymous)
             }
             Proof::Password(_) => return Login::Pending,
         };
@@ -114,8 +114,8 @@ impl Accounts {
     }
 
     /// Whether a client is taken for this user without any proof.
-    pub fn is_open(&mut self, name: &[u8], strangers: Strangers) -> bool {
-        self.current().is_open(name, strangers)
+    pub fn is_open(&mut self, name: &[u8], anonymous: AnonymousAccess) -> bool {
+        self.current().is_open(name, anonymous)
     }
 
     /// The user and the secret of an access key.

@@ -7,7 +7,7 @@ use base::{Bytes, ConnId};
 use state::users::{DEFAULT, User};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use wire::visitor::Strangers;
+use wire::visitor::AnonymousAccess;
 
 /// How long a client waits for the book before it is looked at again.
 pub(crate) const LOOK_MS: u64 = 5;
@@ -92,21 +92,21 @@ impl Guard {
     }
 
     /// Whether a client is taken for this user without any proof.
-    pub(crate) fn is_open(&self, name: &[u8], strangers: Strangers) -> bool {
-        let allowed = match strangers {
-            Strangers::Usual => self.password.is_none() || name != DEFAULT,
-            Strangers::Welcome => true,
-            Strangers::Barred => false,
+    pub(crate) fn is_open(&self, name: &[u8], anonymous: AnonymousAccess) -> bool {
+        let allowed = match anonymous {
+            AnonymousAccess::Usual => self.password.is_none() || name != DEFAULT,
+            AnonymousAccess::Welcome => true,
+            AnonymousAccess::Barred => false,
         };
         allowed && !self.policy.required && self.user(name).is_some_and(|it| it.on && it.open)
     }
 
     /// Whether this is known to be the user's password. One that [`Guard::is_judged`] and is not, is wrong.
-    pub(crate) fn is_right(&self, name: &[u8], password: &[u8], strangers: Strangers) -> bool {
+    pub(crate) fn is_right(&self, name: &[u8], password: &[u8], anonymous: AnonymousAccess) -> bool {
         let Some(user) = self.user(name).filter(|user| user.on) else { return false };
         let seen = |book: &Arc<Book>| user.seals.iter().any(|seal| book.is_proven(seal, password));
         name == DEFAULT && self.password.as_ref().is_some_and(|own| same(own, password))
-            || self.knows() && self.is_open(name, strangers)
+            || self.knows() && self.is_open(name, anonymous)
             || self.policy.book.as_ref().is_some_and(seen)
     }
 
@@ -115,9 +115,9 @@ impl Guard {
         &self,
         conn: ConnId,
         (name, password): (&[u8], &Bytes),
-        strangers: Strangers,
+        anonymous: AnonymousAccess,
     ) -> bool {
-        if self.is_right(name, password, strangers) {
+        if self.is_right(name, password, anonymous) {
             return true;
         }
         let Some(book) = self.policy.book.as_ref().filter(|_| self.ruled) else {

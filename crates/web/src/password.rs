@@ -19,7 +19,7 @@ use axum::response::{IntoResponse, Response};
 use base::Bytes;
 use state::users::DEFAULT;
 use std::sync::atomic::Ordering;
-use wire::visitor::{Strangers, Visitor};
+use wire::visitor::{AnonymousAccess, Visitor};
 
 /// What is told to whoever has not said who it is.
 pub(crate) const HOW: &str = "this needs a login: `Authorization: Bearer PASSWORD` with the cluster's \
@@ -68,17 +68,17 @@ impl Login {
 
     /// How it is introduced to a gateway.
     pub(crate) fn visitor(&self, site: &Site, client: Client) -> Visitor {
-        let strangers = match self {
-            Login::Guest => Strangers::Welcome,
+        let anonymous = match self {
+            Login::Guest => AnonymousAccess::Welcome,
             Login::Nobody | Login::Password { certified: false, .. } if site.guarded => {
-                Strangers::Usual
+                AnonymousAccess::Usual
             }
-            Login::Nobody | Login::Password { .. } | Login::Certificate(_) => Strangers::Barred,
+            Login::Nobody | Login::Password { .. } | Login::Certificate(_) => AnonymousAccess::Barred,
         };
         let user = matches!(self, Login::Certificate(_)).then(|| self.user());
         Visitor {
             user,
-            strangers,
+            anonymous,
             http: true,
             background: client.background,
             ..Visitor::at(client.from)

@@ -7,9 +7,9 @@
 use base::{Bytes, ConnId, Time};
 use std::net::SocketAddr;
 
-/// What becomes of a client that proves nothing.
+/// How a client without credentials is treated.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Strangers {
+pub enum AnonymousAccess {
     /// It is `default`, if that user needs no password and the configuration has none.
     #[default]
     Usual,
@@ -26,8 +26,8 @@ pub struct Visitor {
     pub address: SocketAddr,
     /// Who it has proven to be.
     pub user: Option<Bytes>,
-    /// What becomes of it without a proof.
-    pub strangers: Strangers,
+    /// How it is treated without credentials.
+    pub anonymous: AnonymousAccess,
     /// It came by HTTP.
     pub http: bool,
     /// So many requests come first that must succeed: nothing is read behind one that fails.
@@ -48,11 +48,11 @@ impl Visitor {
     /// One of which only the address is known.
     pub fn at(address: SocketAddr) -> Visitor {
         let address = SocketAddr::new(address.ip().to_canonical(), address.port());
-        let strangers = Strangers::Usual;
+        let anonymous = AnonymousAccess::Usual;
         Visitor {
             address,
             user: None,
-            strangers,
+            anonymous,
             http: false,
             preface: 0,
             rehearsal: false,

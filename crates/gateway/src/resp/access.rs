@@ -42,7 +42,7 @@ impl Resp {
                 // It came before anybody knew.
                 conn.state.known = match conn.state.proven {
                     true => self.guard.is_on(&conn.state.user),
-                    false => self.guard.is_open(DEFAULT, conn.arrival.strangers),
+                    false => self.guard.is_open(DEFAULT, conn.arrival.anonymous),
                 };
             }
             match (before.get(&conn.state.user), self.guard.user(&conn.state.user)) {
@@ -190,7 +190,7 @@ pub(super) fn ready(
     }
     if !about_users
         && let Some((user, password)) = said(args)
-        && !resp.guard.is_judged(conn.id, (&user, &password), conn.arrival.strangers)
+        && !resp.guard.is_judged(conn.id, (&user, &password), conn.arrival.anonymous)
     {
         return Ok(Ready::Later);
     }

@@ -4,12 +4,12 @@ use super::conn::Conn;
 use super::{Resp, access, audit};
 use base::{Bytes, Time};
 use state::users::DEFAULT;
-use wire::visitor::{Strangers, Visitor};
+use wire::visitor::{AnonymousAccess, Visitor};
 
 /// What its introduction said; all is off for a connection without one.
 #[derive(Debug, Default)]
 pub(super) struct Arrival {
-    pub(super) strangers: Strangers,
+    pub(super) anonymous: AnonymousAccess,
     pub(super) http: bool,
     /// Whom its certificate names.
     certified: Option<Bytes>,
@@ -51,7 +51,7 @@ pub(super) fn introduce(conn: &mut Conn, resp: &Resp, now: Time, visitor: Visito
     }
     conn.address = visitor.address.to_string();
     conn.arrival = Arrival {
-        strangers: visitor.strangers,
+        anonymous: visitor.anonymous,
         http: visitor.http,
         certified: visitor.user,
         preface: visitor.preface,
@@ -69,6 +69,6 @@ pub(super) fn introduce(conn: &mut Conn, resp: &Resp, now: Time, visitor: Visito
 pub(super) fn let_in(conn: &mut Conn, resp: &Resp) {
     match &conn.arrival.certified {
         Some(name) if resp.guard.is_on(name) => access::enter(&mut conn.state, name),
-        _ => conn.state.known = resp.guard.is_open(DEFAULT, conn.arrival.strangers),
+        _ => conn.state.known = resp.guard.is_open(DEFAULT, conn.arrival.anonymous),
     }
 }

@@ -13,7 +13,7 @@ use bytes::BytesMut;
 use state::redis::args::{database, integer, is};
 use state::users::DEFAULT;
 use wire::resp::Out;
-use wire::visitor::Strangers;
+use wire::visitor::AnonymousAccess;
 
 /// The Redis version whose behaviour this is.
 pub(super) const REDIS_VERSION: &str = "7.4.0";
@@ -68,11 +68,11 @@ pub(super) fn auth(
     args: &[Bytes],
     buffer: &mut BytesMut,
 ) {
-    let strangers = conn.arrival.strangers;
+    let anonymous = conn.arrival.anonymous;
     let result = match &args[1..] {
-        [_] if resp.guard.is_open(DEFAULT, strangers) => Err(NO_PASSWORD),
-        [password] => prove(strangers, resp, DEFAULT, password).map(|()| DEFAULT),
-        [user, password] => prove(strangers, resp, user, password).map(|()| &user[..]),
+        [_] if resp.guard.is_open(DEFAULT, anonymous) => Err(NO_PASSWORD),
+        [password] => prove(anonymous, resp, DEFAULT, password).map(|()| DEFAULT),
+        [user, password] => prove(anonymous, resp, user, password).map(|()| &user[..]),
         _ => Err(SYNTAX),
     };
     let name = if args.len() == 3 { &args[1][..] } else { DEFAULT };
@@ -87,8 +87,8 @@ pub(super) fn auth(
 }
 
 /// Whether a client knows what it must know. A password that was new has been hashed while it waited.
-fn prove(strangers: Strangers, resp: &Resp, user: &[u8], password: &[u8]) -> Result<(), Wrong> {
-    if resp.guard.is_right(user, password, strangers) { Ok(()) } else { Err(WRONG_PASS) }
+fn prove(anonymous: AnonymousAccess, resp: &Resp, user: &[u8], password: &[u8]) -> Result<(), Wrong> {
+    if resp.guard.is_right(user, password, anonymous) { Ok(()) } else { Err(WRONG_PASS) }
 }
 
 /// Notes how a login went.
@@ -107,7 +107,7 @@ pub(super) fn hello(
     args: &[Bytes],
     buffer: &mut BytesMut,
 ) {
-    let greeted = greet(&mut conn.state, conn.arrival.strangers, resp, args);
+    let greeted = greet(&mut conn.state, conn.arrival.anonymous, resp, args);
     if let Some((name, _)) = access::said(args)
         && (greeted.is_ok() || greeted == Err(WRONG_PASS))
     {
@@ -123,7 +123,7 @@ pub(super) fn hello(
 /// that was given is kept, as in Redis.
 fn greet(
     state: &mut State,
-    strangers: Strangers,
+    anonymous: AnonymousAccess,
     resp: &Resp,
     args: &[Bytes],
 ) -> Result<(), Wrong> {
@@ -155,7 +155,7 @@ fn greet(
         };
     }
     if let Some((user, password)) = proof {
-        prove(strangers, resp, user, password)?;
+        prove(anonymous, resp, user, password)?;
         access::enter(state, user);
     }
     if !state.known {

@@ -15,7 +15,7 @@ use state::tree::Op;
 use state::tree::query::Query;
 use state::users::{DEFAULT, Reach, User};
 use std::sync::Arc;
-use wire::visitor::{Strangers, Visitor};
+use wire::visitor::{AnonymousAccess, Visitor};
 
 /// Who is at the other end of a connection.
 pub(super) struct Who {
@@ -37,7 +37,7 @@ impl Who {
     }
 
     pub(super) fn of(visitor: Visitor) -> Who {
-        let (barred, http) = (visitor.strangers == Strangers::Barred, visitor.http);
+        let (barred, http) = (visitor.anonymous == AnonymousAccess::Barred, visitor.http);
         Who { vouched: visitor.user, barred, http, ..Who::at(visitor.address.to_string()) }
     }
 
@@ -50,7 +50,7 @@ impl Who {
         match asked {
             Request::Auth { scheme, proof } if scheme == "digest" => login(shared, proof)
                 .is_none_or(|(name, password)| {
-                    shared.guard.is_judged(conn, (&name, &password), self.strangers())
+                    shared.guard.is_judged(conn, (&name, &password), self.anonymous())
                 }),
             _ => true,
         }
@@ -59,7 +59,7 @@ impl Who {
     /// Takes `name:password`; false if that names a user and is wrong.
     pub(super) fn digest(&mut self, shared: &Shared, proof: &Bytes) -> bool {
         let Some((name, password)) = login(shared, proof) else { return true };
-        self.enter(shared, &name, shared.guard.is_right(&name, &password, self.strangers()))
+        self.enter(shared, &name, shared.guard.is_right(&name, &password, self.anonymous()))
     }
 
     /// Takes a name that SASL has proven; false if that is a user who may not come in.
@@ -78,8 +78,8 @@ impl Who {
         right
     }
 
-    fn strangers(&self) -> Strangers {
-        if self.barred { Strangers::Barred } else { Strangers::Usual }
+    fn anonymous(&self) -> AnonymousAccess {
+        if self.barred { AnonymousAccess::Barred } else { AnonymousAccess::Usual }
     }
 
     /// Whether its user has been deleted.
@@ -90,7 +90,7 @@ impl Who {
     fn user<'a>(&self, guard: &'a Guard) -> Option<&'a Arc<User>> {
         match &self.name {
             Some(name) => guard.user(name),
-            None if !self.barred && guard.is_open(DEFAULT, Strangers::Welcome) => {
+            None if !self.barred && guard.is_open(DEFAULT, AnonymousAccess::Welcome) => {
                 guard.user(DEFAULT)
             }
             None => None,

@@ -12,7 +12,7 @@ const LIMITS: Limits = Limits {
     arg_bytes_max: 512 << 20,
     request_bytes_max: 2 << 30,
     announced_bytes_max: 512 << 20,
-    stranger: (0, 0),
+    unauthenticated: (0, 0),
 };
 
 /// Where one is in the changes.

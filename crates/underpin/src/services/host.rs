@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
-use wire::visitor::{Strangers, Visitor};
+use wire::visitor::{AnonymousAccess, Visitor};
 
 /// The place of the Redis gateway among a node's gateways.
 const REDIS_GATEWAY: usize = 0;
@@ -148,14 +148,14 @@ impl kit::Host for NodeHost {
 
     fn login(&self, connection: &Connection, with: Credentials) -> Later<Result<Caller, Denied>> {
         let (user, proof) = self.claim(connection, with);
-        let strangers = strangers(connection);
+        let anonymous = anonymous(connection);
         let id = ConnId(self.next_attempt.fetch_sub(1, Ordering::Relaxed));
         let mut attempt = Attempt { accounts: self.accounts.clone(), id, waited: false };
         let caller = Caller { user, address: connection.address };
         Box::pin(async move {
             let began = tokio::time::Instant::now();
             loop {
-                let login = attempt.accounts.locked().login(id, &caller.user, &proof, strangers);
+                let login = attempt.accounts.locked().login(id, &caller.user, &proof, anonymous);
                 match login {
                     Login::Accepted => return Ok(caller),
                     Login::Refused => {
@@ -206,16 +206,16 @@ impl kit::Host for NodeHost {
 }
 
 /// Whether users without a password are accepted on a connection.
-pub(super) fn strangers(connection: &Connection) -> Strangers {
+pub(super) fn anonymous(connection: &Connection) -> AnonymousAccess {
     // With a certificate, a client must not shed its rules by naming a user without a password.
     let barred = connection.exposed || connection.certified_user.is_some();
-    if barred { Strangers::Barred } else { Strangers::Usual }
+    if barred { AnonymousAccess::Barred } else { AnonymousAccess::Usual }
 }
 
 /// Connections to the Redis gateway that are logged in as the caller.
 pub(super) fn redis_world(node: &runtime::Cluster, caller: &Caller) -> Arc<dyn World> {
     let user = Some(caller.user.clone());
-    let visitor = Visitor { user, strangers: Strangers::Barred, ..Visitor::at(caller.address) };
+    let visitor = Visitor { user, anonymous: AnonymousAccess::Barred, ..Visitor::at(caller.address) };
     node.world(REDIS_GATEWAY, Some(visitor))
 }
 

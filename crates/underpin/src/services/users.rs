@@ -1,6 +1,6 @@
 //! The users as services see them: verifiers, access keys, and changes through the Redis gateway.
 
-use super::host::{Access, LOGIN_MAX, LOGIN_POLL, SharedAccounts, redis_world, strangers};
+use super::host::{Access, LOGIN_MAX, LOGIN_POLL, SharedAccounts, redis_world, anonymous};
 use crate::users::seal;
 use base::Bytes;
 use handle::{Command, Later, Value};
@@ -10,7 +10,7 @@ use kit::{
 use ring::hmac;
 use state::users::DEFAULT;
 use std::sync::{Arc, OnceLock};
-use wire::visitor::Strangers;
+use wire::visitor::AnonymousAccess;
 
 /// The access key of `default` in `underpin dev`, for as long as that user needs no password.
 pub const DEV_KEY: (&str, &str) = ("underpin", "underpin-secret");
@@ -80,10 +80,10 @@ impl NodeUsers {
 }
 
 impl Shared {
-    fn verifiers(&self, name: &[u8], strangers: Strangers) -> Verifiers {
+    fn verifiers(&self, name: &[u8], anonymous: AnonymousAccess) -> Verifiers {
         let (user, open) = {
             let mut accounts = self.accounts.locked();
-            (accounts.user(name).filter(|user| user.on), accounts.is_open(name, strangers))
+            (accounts.user(name).filter(|user| user.on), accounts.is_open(name, anonymous))
         };
         let seals = user.as_ref().map_or(&[][..], |user| &user.seals);
         let mut passwords: Vec<Verifier> =
@@ -111,7 +111,7 @@ impl Shared {
     fn access_key(&self, id: String) -> Option<AccessKey> {
         let mut accounts = self.accounts.locked();
         let (user, secret) = accounts.access_key(&id).or_else(|| {
-            let open = self.dev && id == DEV_KEY.0 && accounts.is_open(DEFAULT, Strangers::Usual);
+            let open = self.dev && id == DEV_KEY.0 && accounts.is_open(DEFAULT, AnonymousAccess::Usual);
             open.then(|| (Bytes::from_static(DEFAULT), DEV_KEY.1.to_owned()))
         })?;
         Some(AccessKey { id, secret, user })
@@ -120,19 +120,19 @@ impl Shared {
 
 impl kit::Users for NodeUsers {
     fn login_required(&self, connection: &Connection) -> Later<Result<bool, Denied>> {
-        let (certified, strangers) = (connection.certified_user.clone(), strangers(connection));
+        let (certified, anonymous) = (connection.certified_user.clone(), anonymous(connection));
         self.when_known(move |shared| {
             let mut accounts = shared.accounts.locked();
             match certified {
                 Some(name) => !accounts.user(&name).is_some_and(|user| user.on),
-                None => !accounts.is_open(DEFAULT, strangers),
+                None => !accounts.is_open(DEFAULT, anonymous),
             }
         })
     }
 
     fn verifiers(&self, connection: &Connection, user: &[u8]) -> Later<Result<Verifiers, Denied>> {
-        let (name, strangers) = (user.to_vec(), strangers(connection));
-        self.when_known(move |shared| shared.verifiers(&name, strangers))
+        let (name, anonymous) = (user.to_vec(), anonymous(connection));
+        self.when_known(move |shared| shared.verifiers(&name, anonymous))
     }
 
     fn access_key(&self, id: &str) -> Later<Result<Option<AccessKey>, Denied>> {

@@ -15,7 +15,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::server::TlsStream;
-use wire::visitor::{Strangers, Visitor};
+use wire::visitor::{AnonymousAccess, Visitor};
 
 /// What the first byte of every TLS connection is.
 const HANDSHAKE: u8 = 22;
@@ -113,7 +113,7 @@ impl TlsListener {
         let own = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
         let name = own.and_then(|certificate| common_name(certificate)).unwrap_or_default();
         // Or it could leave its rules behind by saying to be a user who has no password.
-        let strangers = Strangers::Barred;
-        Visitor { user: Some(Bytes::copy_from_slice(name)), strangers, ..Visitor::at(from) }
+        let anonymous = AnonymousAccess::Barred;
+        Visitor { user: Some(Bytes::copy_from_slice(name)), anonymous, ..Visitor::at(from) }
     }
 }

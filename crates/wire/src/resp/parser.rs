@@ -24,7 +24,7 @@ pub struct Limits {
     /// Bytes of one argument that may even be announced: beyond it the input is no RESP.
     pub announced_bytes_max: i64,
     /// Arguments and bytes of one argument from a client that has not said who it is.
-    pub stranger: (usize, usize),
+    pub unauthenticated: (usize, usize),
 }
 
 impl Default for Limits {
@@ -35,7 +35,7 @@ impl Default for Limits {
             arg_bytes_max: base::key::VALUE_BYTES_MAX,
             request_bytes_max: 64 << 20,
             announced_bytes_max: 512 << 20,
-            stranger: (10, 16 << 10),
+            unauthenticated: (10, 16 << 10),
         }
     }
 }
@@ -82,10 +82,10 @@ pub enum Broken {
     InlineLine,
     /// An inline request whose quotes don't match.
     Quotes,
-    /// More arguments than a stranger may send.
-    StrangerArray,
-    /// A longer argument than a stranger may send.
-    StrangerArgument,
+    /// More arguments than an unauthenticated client may send.
+    UnauthenticatedArray,
+    /// A longer argument than an unauthenticated client may send.
+    UnauthenticatedArgument,
 }
 
 impl Broken {
@@ -101,8 +101,8 @@ impl Broken {
             Broken::ArgumentLine => "too big bulk count string",
             Broken::InlineLine => "too big inline request",
             Broken::Quotes => "unbalanced quotes in request",
-            Broken::StrangerArray => "unauthenticated multibulk length",
-            Broken::StrangerArgument => "unauthenticated bulk length",
+            Broken::UnauthenticatedArray => "unauthenticated multibulk length",
+            Broken::UnauthenticatedArgument => "unauthenticated bulk length",
         };
         format!("ERR Protocol error: {text}")
     }
@@ -215,7 +215,7 @@ impl Parser {
     fn whole(&mut self, input: &[u8], trusted: bool, limits: &Limits) -> Option<usize> {
         let (b'*', mut at) = (*input.first()?, 1) else { return None };
         let count = short_number(input, &mut at)?;
-        let allowed = if trusted { limits.args_max } else { limits.stranger.0 };
+        let allowed = if trusted { limits.args_max } else { limits.unauthenticated.0 };
         if count == 0 || count > allowed {
             return None;
         }
@@ -229,7 +229,7 @@ impl Parser {
             let length = short_number(input, &mut at)?;
             let end = at.checked_add(length)?;
             bytes += length;
-            let allowed = if trusted { limits.arg_bytes_max } else { limits.stranger.1 };
+            let allowed = if trusted { limits.arg_bytes_max } else { limits.unauthenticated.1 };
             if end + 2 > input.len() || length > allowed || bytes > limits.request_bytes_max {
                 return None;
             }
@@ -276,8 +276,8 @@ impl Parser {
                 let count = integer(self.line.get(1..).unwrap_or_default())
                     .filter(|&count| count <= limits.args_max as i64)
                     .ok_or(Broken::ArrayLength)?;
-                if !trusted && count > limits.stranger.0 as i64 {
-                    return Err(Broken::StrangerArray);
+                if !trusted && count > limits.unauthenticated.0 as i64 {
+                    return Err(Broken::UnauthenticatedArray);
                 }
                 self.clear_line();
                 Ok(self.after_argument(count.max(0) as usize))
@@ -348,8 +348,8 @@ impl Parser {
         let length = integer(&self.line[1..])
             .filter(|&length| (0..=limits.announced_bytes_max).contains(&length))
             .ok_or(Broken::ArgumentLength)?;
-        if !trusted && length > limits.stranger.1 as i64 {
-            return Err(Broken::StrangerArgument);
+        if !trusted && length > limits.unauthenticated.1 as i64 {
+            return Err(Broken::UnauthenticatedArgument);
         }
         Ok(length as usize)
     }
@@ -640,7 +640,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stranger_gets_little_room() {
+    fn an_unauthenticated_client_has_small_limits() {
         let limits = Limits::default();
         assert_eq!(
             read(b"*11\r\n", 99, false, &limits),

@@ -23,7 +23,7 @@ fn requests(input: &[u8], seed: u8, what: u8) -> bool {
         arg_bytes_max: 64,
         request_bytes_max: 128,
         announced_bytes_max: 1024,
-        stranger: (3, 16),
+        unauthenticated: (3, 16),
     };
     let limits = if what == 0 { Limits::default() } else { small };
     let trusted = what < 2;
