@@ -1,6 +1,6 @@
 //! DNS beside nsd, which does nothing else: three addresses for a name, by UDP.
 
-use super::{Turn, Turns, family, said, start_ours, word, write};
+use super::{Turn, Turns, family, output_of, start_ours, word, write};
 use crate::machine;
 use crate::options::Timed as Options;
 use crate::progress::Progress;
@@ -33,7 +33,7 @@ pub fn measure(folder: &Folder, options: &Options, progress: &Progress) -> io::R
             let mut load = Command::new("dnsperf");
             load.args(["-s", "127.0.0.1", "-d", &questions, "-c", "8", "-q", "100"]);
             load.args(["-p", &port.to_string(), "-l", &options.seconds.to_string()]);
-            let text = said(&mut load)?;
+            let text = output_of(&mut load)?;
             let cpu = machine::cpu_seconds(&processes) - before;
             let answers: f64 =
                 word(&text, "Queries completed:", 2)?.parse().map_err(io::Error::other)?;

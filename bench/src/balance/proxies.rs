@@ -1,6 +1,6 @@
 //! HTTP through one thread of each proxy, to three servers that answer at once.
 
-use super::{Turn, Turns, family, said, start, start_ours, write, wrk};
+use super::{Turn, Turns, family, output_of, start, start_ours, write, wrk};
 use crate::machine;
 use crate::options::Timed as Options;
 use crate::progress::Progress;
@@ -60,7 +60,7 @@ pub fn measure(folder: &Folder, options: &Options, progress: &Progress) -> io::R
 fn certificate(folder: &Folder) -> io::Result<()> {
     let words = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 30 \
                  -subj /CN=localhost -keyout key.pem -out cert.pem";
-    said(Command::new("openssl").args(words.split_whitespace()).current_dir(folder.path()))?;
+    output_of(Command::new("openssl").args(words.split_whitespace()).current_dir(folder.path()))?;
     let [cert, key] =
         ["cert.pem", "key.pem"].map(|name| std::fs::read_to_string(folder.join(name)));
     write(folder, "both.pem", &(cert? + &key?)).map(drop)

@@ -2,8 +2,8 @@
 //! time another owner asks for the lock, and what counts is whether two have it.
 
 use super::clocks::Clocks;
-use super::lock_servers::{LockServers, Kind};
 use super::holder::Holder;
+use super::lock_servers::{Kind, LockServers};
 use super::relay::Relay;
 use lock::{Lock, Settings};
 use std::io;
@@ -100,7 +100,8 @@ pub fn all(kind: Kind, lock_servers: &mut LockServers) -> io::Result<Vec<(Incide
     let clocks = Clocks::new(kind);
     let lock_servers = LockServers::start(kind, Some(&clocks));
     let first = lock_servers.first();
-    outcomes.push(named(Incident::Clock, jump(&lock_servers, "one clock", &|| clocks.jump(first)))?);
+    outcomes
+        .push(named(Incident::Clock, jump(&lock_servers, "one clock", &|| clocks.jump(first)))?);
     let everywhere = || (0..lock_servers.addresses().len()).for_each(|server| clocks.jump(server));
     outcomes.push(named(Incident::Clocks, jump(&lock_servers, "all clocks", &everywhere))?);
     Ok(outcomes)
@@ -136,7 +137,8 @@ impl Place {
 
 /// A holder that stands still between look and write, while the next one has the lock and writes.
 fn pause(lock_servers: &LockServers) -> io::Result<(Outcome, Outcome)> {
-    let (mut holder, old) = Holder::start(lock_servers.kind, &lock_servers.addresses(), "pause", LEASE)?;
+    let (mut holder, old) =
+        Holder::start(lock_servers.kind, &lock_servers.addresses(), "pause", LEASE)?;
     holder.signal("STOP")?;
     let stopped = Instant::now();
     let mut next = lock_servers.lock("pause", settings(LEASE));

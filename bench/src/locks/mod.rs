@@ -3,23 +3,23 @@
 //! Each kind runs by itself, on the SDK's lock for it. Its servers share the machine with whoever asks them.
 
 mod clocks;
-mod lock_servers;
 mod holder;
 mod incidents;
+mod lock_servers;
 mod others;
 mod page;
 mod relay;
 mod speed;
 
-pub use lock_servers::Kind;
 pub use holder::hold;
+pub use lock_servers::Kind;
 
 use crate::machine;
 use crate::options::Locks as Options;
 use crate::progress::Progress;
 use crate::run;
-use lock_servers::LockServers;
 use incidents::{Incident, Outcome};
+use lock_servers::LockServers;
 use serde_json::json;
 use speed::{CROWD, Speed};
 use std::fs;

@@ -1,6 +1,6 @@
 //! Locks of other libraries: on the servers that they were made for, and on Underpin.
 
-use super::lock_servers::{LockServers, Kind};
+use super::lock_servers::{Kind, LockServers};
 use std::fmt::Write;
 use std::io;
 use std::net::SocketAddr;

@@ -82,7 +82,8 @@ pub fn measure(lock_servers: &LockServers, owners: usize, each: Duration) -> io:
             locks.iter_mut().map(|lock| scope.spawn(move || work(lock.as_mut()))).collect();
         thread::sleep(each);
         // Before connections end, and their processes with them.
-        let (elapsed, cpu) = (started.elapsed(), machine::cpu_seconds(&lock_servers.processes()) - cpu);
+        let (elapsed, cpu) =
+            (started.elapsed(), machine::cpu_seconds(&lock_servers.processes()) - cpu);
         done.store(true, Ordering::Relaxed);
         let joined = threads.into_iter().map(|thread| thread.join().expect("an owner"));
         (joined.collect::<io::Result<Vec<Owner>>>(), elapsed, cpu)

@@ -7,7 +7,7 @@
 
 use super::{NODES, Trio};
 use crate::wire::Wire;
-use crate::wire::nats::{Nats as Client, SUBJECT, Frame, parse_frame};
+use crate::wire::nats::{Frame, Nats as Client, SUBJECT, parse_frame};
 use serde_json::Value;
 use std::env;
 use std::ffi::OsString;

@@ -12,7 +12,7 @@
 use crate::{Client, Command, Options};
 use base::{Bytes, Mono};
 use handle::error::{Attempt, Error};
-use protocols::snowflake::{Recipe, Run, Short, Stock, Supply, Refill};
+use protocols::snowflake::{Recipe, Refill, Run, Short, Stock, Supply};
 use std::ops::Range;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread::{sleep, spawn};

@@ -102,7 +102,12 @@ impl Guard {
     }
 
     /// Whether this is known to be the user's password. One that [`Guard::is_judged`] and is not, is wrong.
-    pub(crate) fn is_right(&self, name: &[u8], password: &[u8], anonymous: AnonymousAccess) -> bool {
+    pub(crate) fn is_right(
+        &self,
+        name: &[u8],
+        password: &[u8],
+        anonymous: AnonymousAccess,
+    ) -> bool {
         let Some(user) = self.user(name).filter(|user| user.on) else { return false };
         let seen = |book: &Arc<Book>| user.seals.iter().any(|seal| book.is_proven(seal, password));
         name == DEFAULT && self.password.as_ref().is_some_and(|own| same(own, password))

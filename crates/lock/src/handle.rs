@@ -1,7 +1,7 @@
 //! What all kinds of lock share: the count of acquisitions, the lease by the owner's clock, and the
 //! threads that renew the lease and report its loss.
 
-use crate::{Error, Backend, Lock};
+use crate::{Backend, Error, Lock};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::{sleep, spawn};
 use std::time::{Duration, Instant};

@@ -15,7 +15,7 @@
 //! or a replica that took over before it had them, gives the lock away while it is held. Its clock decides
 //! when a lease is over.
 
-use crate::{Error, Grant, Backend, end, owner};
+use crate::{Backend, Error, Grant, end, owner};
 use client::{Channel, Client, Command, Options, Value};
 use std::time::{Duration, Instant};
 
@@ -33,7 +33,8 @@ impl Redis {
     ///
     /// If the options have no endpoint.
     pub fn new(options: &Options, name: &str) -> Redis {
-        let (key, releases) = (Key::new(options, name, &owner()), ReleaseChannel::new(options, name));
+        let (key, releases) =
+            (Key::new(options, name, &owner()), ReleaseChannel::new(options, name));
         Redis { key, releases }
     }
 }
@@ -167,7 +168,12 @@ const LISTEN_MAX: Duration = Duration::from_secs(1);
 
 impl ReleaseChannel {
     pub fn new(options: &Options, name: &str) -> ReleaseChannel {
-        ReleaseChannel { options: options.clone(), channel: releases(name), open: None, is_denied: false }
+        ReleaseChannel {
+            options: options.clone(),
+            channel: releases(name),
+            open: None,
+            is_denied: false,
+        }
     }
 
     /// Waits for a release, no longer than `limit`. The first call returns at once: what was released

@@ -8,8 +8,8 @@
 //! counts who said yes never gets most of them. This one sees that the key is its own there already. It is
 //! the cluster's lock then, and [`Redis`](crate::redis::Redis) has it with one request instead of several.
 
-use crate::redis::{ReleaseChannel, Found, Key};
-use crate::{Error, Grant, Backend, end, owner};
+use crate::redis::{Found, Key, ReleaseChannel};
+use crate::{Backend, Error, Grant, end, owner};
 use client::Options;
 use std::hash::{BuildHasher, RandomState};
 use std::thread;

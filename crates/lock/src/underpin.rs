@@ -1,7 +1,7 @@
 //! A lock of an Underpin cluster: it stands on a majority of its disks, has a line, and a fence that the
 //! cluster checks itself (`LOCK.FENCED name fence SET …`).
 
-use crate::{Error, Grant, Backend};
+use crate::{Backend, Error, Grant};
 use client::{Claim, Options};
 use std::time::{Duration, Instant};
 

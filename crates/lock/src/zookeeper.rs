@@ -14,7 +14,7 @@
 //! A lost connection loses nothing yet. The backend comes back to its session, on another server if need be,
 //! and only if that has ended is the lock lost.
 
-use crate::{Error, Grant, Backend, end, owner};
+use crate::{Backend, Error, Grant, end, owner};
 use client::tree::{Acl, Mode, TreeClient, TreeError, code};
 use std::time::{Duration, Instant};
 

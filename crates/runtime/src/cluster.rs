@@ -32,7 +32,13 @@ pub(crate) enum Command {
         reply: oneshot::Sender<Result<Reply, Failure>>,
     },
     /// What a client of one of the gateways says, a word that ends its connection last.
-    Exchange { gateway: usize, visitor: Visitor, input: Bytes, trace: Option<Context>, reply: Answered },
+    Exchange {
+        gateway: usize,
+        visitor: Visitor,
+        input: Bytes,
+        trace: Option<Context>,
+        reply: Answered,
+    },
     /// A conversation with a gateway begins that lasts until nobody hears it.
     Open {
         gateway: usize,

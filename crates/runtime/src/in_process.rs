@@ -59,7 +59,8 @@ impl World for InProcess {
         let (commands, gateway) = (self.node.commands.clone(), self.gateway);
         let visitor = self.visitor.clone();
         Box::pin(async move {
-            let ((receiver, replies), (opened, conn)) = (mpsc::unbounded_channel(), oneshot::channel());
+            let ((receiver, replies), (opened, conn)) =
+                (mpsc::unbounded_channel(), oneshot::channel());
             commands
                 .send(Command::Open { gateway, visitor, receiver, opened })
                 .await

@@ -49,21 +49,21 @@
 //! | the handle inside the simulator | `executor.rs` |
 //! | shrinking a failing seed to a script | `shrink.rs`, `script/` |
 
+mod action;
 pub mod check;
 mod clock;
-mod action;
+mod executor;
 pub mod ids;
-pub mod violation;
 pub mod marks;
-pub mod scenarios;
 pub mod mutant;
 pub mod profile;
 pub mod raft;
 mod rerun;
+pub mod scenarios;
 pub mod script;
 pub mod shrink;
-mod executor;
 mod trace;
+pub mod violation;
 pub mod workload;
 mod world;
 
@@ -71,11 +71,11 @@ use executor::Program;
 pub use executor::{Layer, Service};
 pub use world::{RealTables, Totals, has_trees};
 
-use violation::{Checker, Violation, panicked};
 use mutant::Mutant;
 use script::Script;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
+use violation::{Checker, Violation, panicked};
 use world::{Setup, World};
 
 /// What to run.

@@ -1,7 +1,7 @@
 //! A script is run in the world that it is of.
 
-use crate::violation::Violation;
 use crate::script::{Kind, Script};
+use crate::violation::Violation;
 
 impl Script {
     /// Runs it; what was violated, and what happened until then.

@@ -10,8 +10,8 @@
 //! left out counts as needed.
 
 use crate::action::Action;
-use crate::violation::Violation;
 use crate::script::{Kind, Script, What};
+use crate::violation::Violation;
 use base::time::{MILLISECOND, SECOND};
 
 /// A smaller script that fails alike.

@@ -113,7 +113,12 @@ fn creation(name: &str, asked: &Value) -> Result<Words, String> {
 }
 
 /// The answer to one command; what Redis' clients are told of as an error is one here.
-async fn one(site: &Site, client: Client, login: &Login, command: Words) -> Result<RespValue, Response> {
+async fn one(
+    site: &Site,
+    client: Client,
+    login: &Login,
+    command: Words,
+) -> Result<RespValue, Response> {
     let answers = ask(site, &site.nodes[0], client, login, &[command]).await;
     match answers.map_err(IntoResponse::into_response)?.remove(0) {
         RespValue::Error(why) => {

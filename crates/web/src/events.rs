@@ -1,8 +1,8 @@
 //! A body that never ends by itself: what watchers are told, as server-sent events.
 
 use crate::Site;
-use crate::redis::Words;
 use crate::exchange::Exchange;
+use crate::redis::Words;
 use crate::watch::{ask_while_allowed, json_of};
 use api::watch::{Seen, Watch};
 use axum::body::HttpBody;

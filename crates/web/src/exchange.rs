@@ -30,7 +30,11 @@ pub(crate) struct Exchange {
 impl Exchange {
     pub(crate) fn new(site: &Site, client: Client, login: &Login) -> Exchange {
         let auth = login.words().map(|words| ("Authorization".to_owned(), words));
-        Exchange { client, visitor: login.visitor(site, client), preface: auth.into_iter().collect() }
+        Exchange {
+            client,
+            visitor: login.visitor(site, client),
+            preface: auth.into_iter().collect(),
+        }
     }
 
     /// This must succeed first. `what` names it in an error.
@@ -63,8 +67,10 @@ impl Exchange {
         }
         write_request(["QUIT"].iter(), &mut request_bytes);
         let visitor = self.visitor.clone();
-        let heard =
-            node.traced(self.client.trace).exchange(GATEWAY, visitor, request_bytes.into(), WITHIN).await?;
+        let heard = node
+            .traced(self.client.trace)
+            .exchange(GATEWAY, visitor, request_bytes.into(), WITHIN)
+            .await?;
         let odd = |why: String| Unanswered(StatusCode::BAD_GATEWAY, why);
         let (mut replies, mut answers) = (Replies::default(), Vec::new());
         heard.iter().for_each(|piece| replies.push(piece));

@@ -14,9 +14,9 @@
 //! A namespace is for those who may run `ID.NEXT` on it. Without a login that is `default`, of whom the password
 //! in the configuration is not asked here: Leaf's clients have none.
 
+use crate::exchange::Exchange;
 use crate::password::{self, Login};
 use crate::redis::{Unanswered, words};
-use crate::exchange::Exchange;
 use crate::{Client, Site};
 use api::snowflake::ulid;
 use api::{Call, Consistency, IDS_MAX, Reply};
@@ -143,7 +143,8 @@ async fn new(
 ) -> Result<Vec<u64>, Refused> {
     if !site.ids_open.load(Ordering::Acquire) {
         let login = password::admit(site, headers).unwrap_or(Login::Guest);
-        let allowed = Exchange::new(site, client, &login).rehearse(site, words(["ID.NEXT", namespace]));
+        let allowed =
+            Exchange::new(site, client, &login).rehearse(site, words(["ID.NEXT", namespace]));
         allowed.await.map_err(|Unanswered(code, why)| Refused(code, why))?;
     }
     let name = Bytes::copy_from_slice(namespace.as_bytes());

@@ -73,7 +73,9 @@ impl Login {
             Login::Nobody | Login::Password { certified: false, .. } if site.guarded => {
                 AnonymousAccess::Usual
             }
-            Login::Nobody | Login::Password { .. } | Login::Certificate(_) => AnonymousAccess::Barred,
+            Login::Nobody | Login::Password { .. } | Login::Certificate(_) => {
+                AnonymousAccess::Barred
+            }
         };
         let user = matches!(self, Login::Certificate(_)).then(|| self.user());
         Visitor {
@@ -186,7 +188,8 @@ pub(crate) async fn permit(
 
 /// Lets a request pass that no foreign page can have a browser make.
 pub(crate) fn own_page(headers: &HeaderMap) -> Result<(), Barred> {
-    let header_text = |name: header::HeaderName| headers.get(name).and_then(|value| value.to_str().ok());
+    let header_text =
+        |name: header::HeaderName| headers.get(name).and_then(|value| value.to_str().ok());
     let kind = header_text(header::CONTENT_TYPE).unwrap_or_default();
     if kind.split(';').next().is_none_or(|kind| kind.trim() != "application/json") {
         return Err(Barred::Kind(kind.to_owned()));
@@ -255,7 +258,8 @@ mod tests {
     #[test]
     fn only_the_password_opens_and_no_password_needs_none() {
         let password = Bytes::from_static(b"a:secret");
-        let basic = |pair: &str| authorization(&format!("Basic {}", base::base64::encode(pair.as_bytes())));
+        let basic =
+            |pair: &str| authorization(&format!("Basic {}", base::base64::encode(pair.as_bytes())));
         let login = |headers: &HeaderMap, users| {
             let login = check(Some(&password), users, headers).ok()?.words()?;
             Some([&login[1][..], b"/", &login[2]].concat())
@@ -265,7 +269,12 @@ mod tests {
             assert_eq!(login(&right, false), default);
             assert_eq!(login(&right, true), default);
         }
-        for wrong in [authorization("Bearer secret"), authorization("Bearer"), authorization("Basic !"), basic("a:secret")] {
+        for wrong in [
+            authorization("Bearer secret"),
+            authorization("Bearer"),
+            authorization("Basic !"),
+            basic("a:secret"),
+        ] {
             assert_eq!(login(&wrong, false), None, "{wrong:?}");
         }
         assert_eq!(login(&basic("a:secret"), true), Some(b"a/secret".to_vec()), "a user's own");

@@ -25,8 +25,8 @@
 //! there, with the same meaning, errors and bounds. What needs a connection that stays (`SUBSCRIBE`,
 //! `MONITOR`) has no use here.
 
-use crate::password::Login;
 use crate::exchange::Exchange;
+use crate::password::Login;
 use crate::watch::text_or_base64;
 use crate::{Client, Site, password};
 use axum::Router;

@@ -68,8 +68,10 @@ async fn tree(
     permit(&site, client, &login, like_it).await?;
     // The login was right, so the tree's gateway may take our word for it.
     let visitor = Visitor { user: Some(login.user()), ..login.visitor(&site, client) };
-    let heard =
-        site.nodes[0].traced(client.trace).exchange(GATEWAY, visitor, ask.encoded().into(), WITHIN).await;
+    let heard = site.nodes[0]
+        .traced(client.trace)
+        .exchange(GATEWAY, visitor, ask.encoded().into(), WITHIN)
+        .await;
     let heard = heard.map_err(|failure| Unanswered::from(failure).into_response())?;
     let told = ask.told(heard.concat().into()).map_err(|Malformed| {
         let text = "the tree is unavailable: this node cannot reach its leader; try again";

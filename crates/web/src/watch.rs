@@ -16,9 +16,9 @@
 //! numbers in JSON lose what lies beyond 53 bits; what is not UTF-8 comes as `{"base64": "…"}`.
 
 use crate::events::Watcher;
+use crate::exchange::Exchange;
 use crate::password::{Barred, Denied, admit};
 use crate::redis::words;
-use crate::exchange::Exchange;
 use crate::{Client, Site};
 use api::watch::{KeyChange, Seen, Watch, Watched};
 use api::{Call, Consistency, Reply};
@@ -125,7 +125,8 @@ async fn watch(
     }
     watch.wait_ms = SILENCE_S * 1_000;
     let kinds = [(header::CONTENT_TYPE, "text/event-stream"), (header::CACHE_CONTROL, "no-store")];
-    Ok((kinds, Body::new(crate::events::Events::new(site, watch, (exchange, like_it)))).into_response())
+    Ok((kinds, Body::new(crate::events::Events::new(site, watch, (exchange, like_it))))
+        .into_response())
 }
 
 /// Waits for changes for as long as the watcher is allowed to see them.
@@ -137,7 +138,11 @@ pub(crate) async fn ask_while_allowed(
     let mut asked = std::pin::pin!(ask(site, watch));
     loop {
         let seen = tokio::time::timeout(RECHECK, &mut asked).await;
-        exchange.clone().rehearse(site, command.clone()).await.map_err(IntoResponse::into_response)?;
+        exchange
+            .clone()
+            .rehearse(site, command.clone())
+            .await
+            .map_err(IntoResponse::into_response)?;
         if let Ok(seen) = seen {
             return seen.map_err(IntoResponse::into_response);
         }

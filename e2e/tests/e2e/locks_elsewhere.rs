@@ -6,7 +6,7 @@ use lock::redlock::Redlock;
 use lock::sql::{MariaDb, Postgres, Sql, Version};
 use lock::underpin::Underpin;
 use lock::zookeeper::ZooKeeper;
-use lock::{Error, Backend, Lock, Options, Settings};
+use lock::{Backend, Error, Lock, Options, Settings};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::channel;
 use std::thread;

@@ -21,9 +21,9 @@ mod worlds;
 
 use options::{HELP, Options};
 use record::Origin;
-use sim::violation::Violation;
 use sim::script::Script;
 use sim::shrink::{Shrunk, shrink};
+use sim::violation::Violation;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -208,7 +208,12 @@ fn failed(outcome: &Outcome) {
     println!();
     outcome.tail.iter().for_each(|line| println!("  {line}"));
     let Job { kind, seed } = outcome.job;
-    println!("\n{}, seed {seed} failed ({}): {}", sum::name(kind), violation.checker, violation.what);
+    println!(
+        "\n{}, seed {seed} failed ({}): {}",
+        sum::name(kind),
+        violation.checker,
+        violation.what
+    );
     if violation.what.starts_with("panic") {
         println!("  at {}", PLACE.with(|last| last.borrow().clone()));
     }

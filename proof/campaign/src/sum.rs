@@ -99,8 +99,8 @@ pub fn name(kind: Kind) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim::violation::{Checker, Violation};
     use sim::script::Script;
+    use sim::violation::{Checker, Violation};
 
     fn outcome(kind: Kind, what: Option<&str>) -> Outcome {
         let violation = what.map(|what| Violation { checker: Checker::Client, what: what.into() });

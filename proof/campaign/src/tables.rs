@@ -142,7 +142,8 @@ mod tests {
     fn real_tables_that_lose_a_run_are_found() {
         let found = (1..=10).any(|seed| {
             let run = sim::Run { seconds: 8, ..sim::Run::of(seed) };
-            let report = sim::run_with_real_tables(run, Rc::new(Forgetful(Directory::new(seed))), None);
+            let report =
+                sim::run_with_real_tables(run, Rc::new(Forgetful(Directory::new(seed))), None);
             report.violation.is_some_and(|what| what.contains("tables of n"))
         });
         assert!(found, "ten worlds believe tables that lose what they are given");

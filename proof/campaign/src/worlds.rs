@@ -2,9 +2,9 @@
 
 use crate::tables::{self, Directory};
 use sim::Totals;
-use sim::violation::Violation;
 use sim::raft::Stats;
 use sim::script::{Script, What};
+use sim::violation::Violation;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 

@@ -43,17 +43,17 @@
 
 #![allow(clippy::print_stdout, clippy::print_stderr)]
 
-pub mod network_partition;
-pub mod verdict;
+pub mod connection;
+pub mod disk_filler;
 pub mod load;
 pub mod nemesis;
 pub mod net;
+pub mod network_partition;
 pub mod options;
 pub mod relay;
 pub mod report;
-pub mod sandbox;
 pub mod run;
+pub mod sandbox;
 pub mod servers;
-pub mod connection;
-pub mod disk_filler;
 pub mod tun;
+pub mod verdict;

@@ -1,9 +1,9 @@
 //! The simulator's clients on real sockets: a thread each.
 
-use crate::options::{Case, Fault, Kind, Workload};
-use crate::servers::{Driver, Place};
 use crate::connection::Connection;
 use crate::disk_filler::DiskFiller;
+use crate::options::{Case, Fault, Kind, Workload};
+use crate::servers::{Driver, Place};
 use base::Random;
 use sim::workload::{
     CLIENTS_PER_KEY, Histories, Outcome, Work, bank, counter, expiry, ids, probe, register, scan,

@@ -2,7 +2,7 @@
 
 use crate::net::{Link, between};
 use crate::options::{Case, Fault};
-use crate::relay::{Relay, Impairment};
+use crate::relay::{Impairment, Relay};
 use crate::servers::{Clock, Servers};
 use base::Random;
 use std::collections::{BTreeMap, BTreeSet};

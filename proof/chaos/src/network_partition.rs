@@ -6,10 +6,10 @@
 //! n1      n3 n4 n5      whole again: nothing acknowledged is missing, and all nodes say the same
 //! ```
 
+use crate::connection::Connection;
 use crate::net::{Net, between};
 use crate::options::Kind;
 use crate::servers::{self, Driver, Place, Servers};
-use crate::connection::Connection;
 use sim::workload::{Outcome, command};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;

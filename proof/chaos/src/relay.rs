@@ -107,7 +107,8 @@ fn carry(
     let mut buffer = vec![0; PACKET_BYTES_MAX];
     let started = Instant::now();
     while !ends.load(Ordering::Relaxed) {
-        let wait = in_flight.due().map_or(NAP, |due| due.saturating_sub(started.elapsed()).min(NAP));
+        let wait =
+            in_flight.due().map_or(NAP, |due| due.saturating_sub(started.elapsed()).min(NAP));
         let wait = Timespec { tv_sec: 0, tv_nsec: wait.as_nanos() as i64 };
         let mut waited: Vec<PollFd> =
             devices.iter().map(|device| PollFd::new(device, PollFlags::IN)).collect();
@@ -258,7 +259,11 @@ mod tests {
             in_flight.send((0, 1), bad, MS, &[0]);
         }
         let Counts { lost, doubled, .. } = in_flight.counts;
-        assert!((200..400).contains(&lost) && (70..230).contains(&doubled), "{:?}", in_flight.counts);
+        assert!(
+            (200..400).contains(&lost) && (70..230).contains(&doubled),
+            "{:?}",
+            in_flight.counts
+        );
         assert_eq!(all(&mut in_flight, MS).len() as u64, 1000 - lost + doubled);
     }
 

@@ -1,12 +1,12 @@
 //! One run: servers, clients, faults, peace, judgement.
 
-use crate::verdict::{self, Facts};
 use crate::load::{Counts, Load, REGISTERS, Seen, Target};
 use crate::nemesis::Nemesis;
 use crate::net::Net;
 use crate::options::{Case, Fault};
 use crate::relay::{self, Relay};
 use crate::servers::{self, Place, Servers};
+use crate::verdict::{self, Facts};
 use base::Random;
 use sim::workload::FinalReader;
 use std::fmt::Write;

@@ -131,7 +131,7 @@ fn ends(histories: &mut Histories, facts: &Facts, verdict: &mut Verdict) {
 mod tests {
     use super::*;
     use sim::check::counter::Increment;
-    use sim::check::expiry::{Look, Lifetime};
+    use sim::check::expiry::{Lifetime, Look};
     use sim::check::linear::{Kind, Op};
 
     fn found(histories: &mut Histories) -> Vec<String> {
@@ -166,7 +166,8 @@ mod tests {
             lag_ns: None,
             looks: vec![Look { invoked: 2 * second, returned: 2 * second + 1, value: None }],
         };
-        let histories = || Histories { lifetimes: vec![vec![lifetime.clone()]], ..Histories::default() };
+        let histories =
+            || Histories { lifetimes: vec![vec![lifetime.clone()]], ..Histories::default() };
         assert_eq!(found(&mut histories()).len(), 1);
         let facts = Facts { fresh_starts: vec![second / 2], ..Facts::default() };
         assert_eq!(check(&mut histories(), &facts).violations, [""; 0]);

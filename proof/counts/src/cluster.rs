@@ -14,7 +14,7 @@ use node::{Boot, Effect, Fetch, Fetched, Identity, Input, KV, Node, Options};
 use std::collections::BTreeMap;
 use storage::disk::SimDisk;
 use storage::tables::{ModelTables, RangeLimit, Tables};
-use storage::wal::line::Line;
+use storage::wal::queue::WriteQueue;
 use storage::wal::{Wal, WalOptions};
 
 /// Nodes, and replicas of each shard.
@@ -31,7 +31,7 @@ struct Member {
     node: Node,
     gateway: Resp,
     wal: Wal,
-    line: Line,
+    line: WriteQueue,
     tables: ModelTables,
     inbox: Vec<Input>,
     /// What a sync under way makes durable, and when it is done.
@@ -201,7 +201,7 @@ impl Member {
             node,
             gateway: Resp::new(resp::Options::default()),
             wal,
-            line: Line::default(),
+            line: WriteQueue::default(),
             tables: ModelTables::new(),
             inbox: others.map(|other| Input::PeerUp(node_id(other))).collect(),
             syncing: None,

@@ -8,7 +8,7 @@ use gateway::resp::Resp;
 use node::{Effect, Input, Node};
 use std::hint::black_box;
 use storage::wal::Wal;
-use storage::wal::line::Line;
+use storage::wal::queue::WriteQueue;
 
 /// The stages by the names of their functions, with what they are.
 pub const STAGES: [(&str, &str); 6] = [
@@ -52,7 +52,7 @@ fn turn(node: &mut Node, now: Time, inbox: &mut Vec<Input>, effects: &mut Vec<Ef
 
 /// What waits goes into the log and is synced; the last ticket that is durable then.
 #[inline(never)]
-pub fn log(line: &mut Line, wal: &mut Wal, now: Time) -> Option<u64> {
+pub fn log(line: &mut WriteQueue, wal: &mut Wal, now: Time) -> Option<u64> {
     let ticket = line.write(wal, now.mono).expect("a log in memory takes everything");
     if wal.needs_sync() {
         wal.sync().expect("so do its syncs");

@@ -399,8 +399,10 @@ impl Model for Cluster {
     }
 
     fn properties(&self) -> Vec<Property<Cluster>> {
-        let invariants = INVARIANTS.iter().filter(|(invariant, _)| self.invariants.contains(invariant));
-        let invariants = invariants.map(|(invariant, name)| Property::always(name, watch(*invariant)));
+        let invariants =
+            INVARIANTS.iter().filter(|(invariant, _)| self.invariants.contains(invariant));
+        let invariants =
+            invariants.map(|(invariant, name)| Property::always(name, watch(*invariant)));
         let marks = MARKS.iter().filter(|(mark, _)| self.marks.contains(mark));
         let marks = marks.map(|(mark, name)| Property::sometimes(name, look_for(*mark)));
         invariants.chain(marks).collect()
@@ -417,9 +419,13 @@ type Condition = fn(&Cluster, &World) -> bool;
 fn watch(invariant: Invariant) -> Condition {
     match invariant {
         Invariant::ElectionSafety => |_, world| world.truth.keeps(Invariant::ElectionSafety),
-        Invariant::LeaderCompleteness => |_, world| world.truth.keeps(Invariant::LeaderCompleteness),
+        Invariant::LeaderCompleteness => {
+            |_, world| world.truth.keeps(Invariant::LeaderCompleteness)
+        }
         Invariant::LogMatching => |_, world| world.truth.keeps(Invariant::LogMatching),
-        Invariant::StateMachineSafety => |_, world| world.truth.keeps(Invariant::StateMachineSafety),
+        Invariant::StateMachineSafety => {
+            |_, world| world.truth.keeps(Invariant::StateMachineSafety)
+        }
         Invariant::CommitStands => |_, world| world.truth.keeps(Invariant::CommitStands),
         Invariant::DurableFirst => |_, world| world.truth.keeps(Invariant::DurableFirst),
         Invariant::NoStaleRead => |_, world| world.truth.keeps(Invariant::NoStaleRead),

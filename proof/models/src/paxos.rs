@@ -91,7 +91,8 @@ impl Agreement {
     }
 
     fn is_accepted(&self, state: &State, ballot: Ballot) -> bool {
-        let by = |messages: &&Message| matches!(messages, Message::Accepted(_, of) if *of == ballot);
+        let by =
+            |messages: &&Message| matches!(messages, Message::Accepted(_, of) if *of == ballot);
         state.messages.iter().filter(by).count() >= self.majority
     }
 
@@ -102,7 +103,8 @@ impl Agreement {
             _ => None,
         });
         let votes = |ballot: Ballot| {
-            let by = |messages: &&Message| matches!(messages, Message::Accepted(_, of) if *of == ballot);
+            let by =
+                |messages: &&Message| matches!(messages, Message::Accepted(_, of) if *of == ballot);
             state.messages.iter().filter(by).count()
         };
         let chosen = accepts.filter(|(ballot, _)| 2 * votes(*ballot) > self.acceptors);

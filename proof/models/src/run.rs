@@ -46,7 +46,8 @@ pub fn run(cluster: Cluster, threads: usize, steps_max: usize) -> Outcome {
     let checker = builder.finish_when(HasDiscoveries::AnyFailures).spawn_bfs().join();
     let time = started.elapsed();
     let invariants = INVARIANTS.iter().map(|(_, name)| *name);
-    let broken = invariants.filter_map(|name| Some((name, told(&checker.discovery(name)?)))).collect();
+    let broken =
+        invariants.filter_map(|name| Some((name, told(&checker.discovery(name)?)))).collect();
     let missed = MARKS.iter().filter(|(mark, _)| marks.contains(mark) && !reached.has(*mark));
     Outcome {
         unique: checker.unique_state_count(),

@@ -118,7 +118,9 @@ fn main() -> ExitCode {
     match caught {
         Some((seed, Violation { checker, what })) => {
             let what = what.lines().next().unwrap_or_default();
-            println!("caught by {checker} after {seeds} seeds, {seconds:.3} s, seed {seed}: {what}");
+            println!(
+                "caught by {checker} after {seeds} seeds, {seconds:.3} s, seed {seed}: {what}"
+            );
         }
         None => println!("alive after {seeds} seeds, {seconds:.3} s"),
     }

@@ -6,7 +6,7 @@ use crate::net::io::{Io, Stream};
 use crate::net::listen::{About, Serve, Served};
 use crate::net::relay::relay;
 use crate::net::{proxy_protocol, tls};
-use crate::registry::{Registry, Service, Preference};
+use crate::registry::{Preference, Registry, Service};
 use protocols::balance::hash;
 use std::io::{Error, ErrorKind, Result};
 use std::sync::Arc;

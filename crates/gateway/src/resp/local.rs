@@ -87,7 +87,12 @@ pub(super) fn auth(
 }
 
 /// Whether a client knows what it must know. A password that was new has been hashed while it waited.
-fn prove(anonymous: AnonymousAccess, resp: &Resp, user: &[u8], password: &[u8]) -> Result<(), Wrong> {
+fn prove(
+    anonymous: AnonymousAccess,
+    resp: &Resp,
+    user: &[u8],
+    password: &[u8],
+) -> Result<(), Wrong> {
     if resp.guard.is_right(user, password, anonymous) { Ok(()) } else { Err(WRONG_PASS) }
 }
 

@@ -30,7 +30,7 @@ pub use mariadb::MariaDb;
 pub use postgres::Postgres;
 pub use version::Version;
 
-use crate::{Error, Grant, Backend, end, owner};
+use crate::{Backend, Error, Grant, end, owner};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 

@@ -4,7 +4,7 @@ use super::View;
 use crate::core::peer::Size;
 use base::{Incarnation, Mono, NodeId, ShardId};
 use protocols::placement::load::FULL_SHARE;
-use protocols::placement::{self, Machine, Move, ShardInfo, Planned, Planner};
+use protocols::placement::{self, Machine, Move, Planned, Planner, ShardInfo};
 use state::meta::{self, SpanRecord};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

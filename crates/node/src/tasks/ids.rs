@@ -15,7 +15,7 @@ use crate::core::levels::TREE_LEVEL;
 use crate::core::{Caller, Origin};
 use api::{Call, Consistency, IdCounts, Reply, Request, Run};
 use base::{Bytes, Failure, Mono, NotDone};
-use protocols::snowflake::{self, Recipe, Short, Stock, Supply, Refill};
+use protocols::snowflake::{self, Recipe, Refill, Short, Stock, Supply};
 use state::id::{self, Answer};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;

@@ -6,7 +6,7 @@
 //! (Wydrowski and others, NSDI 2024), which keeps away from crowded servers first and asks for speed
 //! second.
 
-use super::{Balancer, Micros, Outcome, Backend};
+use super::{Backend, Balancer, Micros, Outcome};
 
 /// How fast old latencies are forgotten.
 const DECAY: Micros = 10_000_000;
@@ -105,7 +105,10 @@ impl Balancer {
         // and all would run after it. Among equals it is the one with less under way for its share.
         let slowness = |at: usize| {
             let share = backend(at).share(true).max(1);
-            (backend(at).latency.micros.ilog2(), u64::from(backend(at).in_flight) * 1_000_000 / share)
+            (
+                backend(at).latency.micros.ilog2(),
+                u64::from(backend(at).in_flight) * 1_000_000 / share,
+            )
         };
         let fastest = sample.iter().copied().filter(cold).min_by_key(|&at| slowness(at));
         fastest.or_else(|| sample.iter().copied().min_by_key(|&at| backend(at).in_flight))

@@ -30,10 +30,10 @@
 pub mod hash;
 mod load;
 mod maglev;
+mod round_robin;
 pub mod spread;
 #[cfg(test)]
 mod tests;
-mod round_robin;
 
 use base::random::Random;
 use hash::Ring;
@@ -184,7 +184,14 @@ impl Balancer {
     /// A balancer without servers.
     pub fn new(algorithm: Algorithm, seed: u64) -> Balancer {
         let (ring, maglev) = Default::default();
-        Balancer { algorithm, random: Random::new(seed), backends: Vec::new(), turn: 0, ring, maglev }
+        Balancer {
+            algorithm,
+            random: Random::new(seed),
+            backends: Vec::new(),
+            turn: 0,
+            ring,
+            maglev,
+        }
     }
 
     /// How it chooses.
@@ -234,10 +241,12 @@ impl Balancer {
             Algorithm::Random => self.by_chance(avoid),
             Algorithm::LeastConnections => self.least_connections(false, avoid),
             Algorithm::WeightedLeastConnections => self.least_connections(true, avoid),
-            Algorithm::PowerOfTwo => self.better_of_two(avoid, |backend| u64::from(backend.in_flight)),
-            Algorithm::PeakEwma => self
-                .neglected(now, avoid)
-                .or_else(|| self.better_of_two(avoid, |backend| backend.latency.cost(backend.in_flight))),
+            Algorithm::PowerOfTwo => {
+                self.better_of_two(avoid, |backend| u64::from(backend.in_flight))
+            }
+            Algorithm::PeakEwma => self.neglected(now, avoid).or_else(|| {
+                self.better_of_two(avoid, |backend| backend.latency.cost(backend.in_flight))
+            }),
             Algorithm::Prequal => self.neglected(now, avoid).or_else(|| self.cold_and_fast(avoid)),
             Algorithm::SourceHash => self.modulo(client, avoid),
             Algorithm::ConsistentHash => self.ring.walk(client).find(|&at| self.may(at, avoid)),
@@ -269,7 +278,10 @@ impl Balancer {
 
     /// Requests under way at the server of `key`.
     pub fn in_flight(&self, key: u64) -> u32 {
-        self.backends.iter().find(|backend| backend.server.key == key).map_or(0, |backend| backend.in_flight)
+        self.backends
+            .iter()
+            .find(|backend| backend.server.key == key)
+            .map_or(0, |backend| backend.in_flight)
     }
 
     fn backend(&mut self, key: u64) -> Option<&mut Backend> {

@@ -41,7 +41,8 @@ impl Balancer {
         let mut left = drawn;
         (0..self.backends.len()).filter(|&at| self.may(at, avoid)).find(|&at| {
             let backend = &self.backends[at];
-            let share = if by_opening { backend.share(true) } else { u64::from(backend.server.weight) };
+            let share =
+                if by_opening { backend.share(true) } else { u64::from(backend.server.weight) };
             let found = left < share;
             left = left.saturating_sub(share);
             found

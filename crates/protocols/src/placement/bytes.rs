@@ -27,7 +27,8 @@ pub(super) fn even(
     givers.sort_by_key(|host| Reverse(projection.bytes.fullness(*host)));
     let stock = stock(projection, |host| projection.bytes.excess(host) > 0);
     let takes = |host: &usize| {
-        projection.bytes.lack(*host) > 0 && projection.hosts[*host].receiving < options.replicas.at_once
+        projection.bytes.lack(*host) > 0
+            && projection.hosts[*host].receiving < options.replicas.at_once
     };
     let takers = hosts.clone().filter(takes).collect();
     let moving_max =
@@ -151,7 +152,8 @@ impl Rebalancer<'_, '_> {
         let replicas = projection.replicas(place);
         let rested =
             || shard.info.moved_at.is_none_or(|at| self.now >= at + self.options.replicas.rest);
-        let sender = |leader: usize| projection.hosts[leader].sending < self.options.replicas.at_once;
+        let sender =
+            |leader: usize| projection.hosts[leader].sending < self.options.replicas.at_once;
         // Without the giver's replica, the taker's zone has no more than the giver's.
         let apart = || {
             let inside = projection.neighbours(&[giver], taker);

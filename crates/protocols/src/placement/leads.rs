@@ -6,7 +6,12 @@ use base::time::Mono;
 use std::cmp::Reverse;
 
 /// Hands leadership on, from machines that are leaving and from those that lead too much.
-pub(super) fn even(projection: &mut Projection, limits: &Limits, now: Mono, plan: &mut Vec<Planned>) {
+pub(super) fn even(
+    projection: &mut Projection,
+    limits: &Limits,
+    now: Mono,
+    plan: &mut Vec<Planned>,
+) {
     let hosts = 0..projection.hosts.len();
     let much = |host: &usize| projection.leads.excess(*host) > 0;
     let leaving = |host: usize| projection.hosts[host].leaving;
@@ -37,10 +42,12 @@ pub(super) fn even(projection: &mut Projection, limits: &Limits, now: Mono, plan
 fn led(projection: &Projection, limits: &Limits, now: Mono) -> Vec<Vec<(Reverse<u64>, usize)>> {
     let mut led = vec![Vec::new(); projection.hosts.len()];
     for (place, shard) in projection.shards.iter().enumerate().filter(|(_, shard)| !shard.busy) {
-        let Some(leader) = shard.leader.filter(|leader| projection.leads.excess(*leader) > 0) else {
+        let Some(leader) = shard.leader.filter(|leader| projection.leads.excess(*leader) > 0)
+        else {
             continue;
         };
-        let lacks = |host: &usize| projection.leads.is_off(*host) && projection.leads.lack(*host) > 0;
+        let lacks =
+            |host: &usize| projection.leads.is_off(*host) && projection.leads.lack(*host) > 0;
         let helps = projection.leads.is_off(leader) || projection.replicas(place).iter().any(lacks);
         let rested = || shard.info.moved_at.is_none_or(|at| now >= at + limits.rest);
         if projection.hosts[leader].leaving || helps && rested() {
@@ -68,7 +75,8 @@ fn hand_on(
     }
     let others = projection.replicas(place).iter().copied();
     let may = others.filter(|host| *host != leader && projection.hosts[*host].takes && free(*host));
-    let Some(to) = may.min_by_key(|host| leads.held(*host) * 100 / projection.hosts[*host].lead_share)
+    let Some(to) =
+        may.min_by_key(|host| leads.held(*host) * 100 / projection.hosts[*host].lead_share)
     else {
         return false;
     };

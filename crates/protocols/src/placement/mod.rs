@@ -29,11 +29,11 @@
 //!
 //! `underpin rebalance --simulate` shows what it does to a thousand machines.
 
-mod projection;
 mod bytes;
 mod leads;
 pub mod load;
 mod planner;
+mod projection;
 mod repair;
 mod shares;
 pub mod simulate;
@@ -209,7 +209,13 @@ pub fn place(view: &View, new: usize) -> Vec<Vec<NodeId>> {
         while chosen.len() < view.replicas {
             let rank = |host: usize, shared: usize| {
                 let full = !projection.has_room(host, options.replicas.floor);
-                (full, shared, projection.hosts[host].is_strained, projection.bytes.fullness(host), host)
+                (
+                    full,
+                    shared,
+                    projection.hosts[host].is_strained,
+                    projection.bytes.fullness(host),
+                    host,
+                )
             };
             let takers = projection.takers(&chosen);
             let best = takers.map(|(host, shared)| rank(host, shared)).min();
@@ -217,7 +223,9 @@ pub fn place(view: &View, new: usize) -> Vec<Vec<NodeId>> {
             chosen.push(host);
         }
         chosen.sort_by_key(|host| projection.leads.fullness(*host));
-        chosen.iter().for_each(|host| projection.bytes.shift(None, Some(*host), options.replicas.floor));
+        chosen
+            .iter()
+            .for_each(|host| projection.bytes.shift(None, Some(*host), options.replicas.floor));
         projection.leads.shift(None, chosen.first().copied(), options.leads.floor);
         chosen.into_iter().map(|host| projection.hosts[host].node).collect()
     };

@@ -89,7 +89,8 @@ impl Planner {
 
     /// Forgets what the view shows to be done, and what it has not shown for too long.
     fn recall(&mut self, view: &View) {
-        let shown = |step: &Move| view.shard_infos.get(&step.shard()).is_none_or(|p| step.shows_in(p));
+        let shown =
+            |step: &Move| view.shard_infos.get(&step.shard()).is_none_or(|p| step.shows_in(p));
         self.ordered.retain(|_, (step, until)| view.now < *until && !shown(step));
         self.remember(view.under_way.iter(), view.now);
     }

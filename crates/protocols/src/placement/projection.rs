@@ -129,7 +129,9 @@ impl<'a> Projection<'a> {
     fn weigh_bytes(&self, limits: &Limits, new: u64) -> Shares {
         let mut held = vec![0; self.hosts.len()];
         for shard in &self.shards {
-            self.replicas[shard.replicas.clone()].iter().for_each(|host| held[*host] += shard.bytes);
+            self.replicas[shard.replicas.clone()]
+                .iter()
+                .for_each(|host| held[*host] += shard.bytes);
         }
         let once: u64 = self.shards.iter().map(|shard| shard.bytes).sum::<u64>() + new;
         let fair = self.fair_bytes(once, &held);

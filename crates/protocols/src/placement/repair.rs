@@ -16,7 +16,11 @@ struct Need {
 }
 
 /// Plans them, those of the shards with the fewest replicas first. Tells whether some wait for their turn.
-pub(super) fn repair(projection: &mut Projection, options: &Options, plan: &mut Vec<Planned>) -> bool {
+pub(super) fn repair(
+    projection: &mut Projection,
+    options: &Options,
+    plan: &mut Vec<Planned>,
+) -> bool {
     let constraints = Constraints::new(projection, options);
     let mut needs: Vec<(usize, Reverse<u64>, usize, Need)> = Vec::new();
     for (place, shard) in projection.shards.iter().enumerate().filter(|(_, shard)| !shard.busy) {
@@ -56,7 +60,9 @@ impl Constraints {
     fn new(projection: &Projection, options: &Options) -> Constraints {
         let mut open: Vec<usize> = Vec::new();
         for (host, _) in projection.takers(&[]) {
-            if projection.has_room(host, options.replicas.floor) && projection.neighbours(&open, host) == 0 {
+            if projection.has_room(host, options.replicas.floor)
+                && projection.neighbours(&open, host) == 0
+            {
                 open.push(host);
             }
         }
@@ -125,11 +131,19 @@ fn target(projection: &Projection, place: usize, need: &Need, options: &Options)
     let stays: Vec<usize> =
         replicas.iter().copied().filter(|host| need.from != Some(*host)).collect();
     let fits = |(host, beside): &(usize, usize)| {
-        *beside <= need.beside && need.from != Some(*host) && projection.has_room(*host, shard.bytes)
+        *beside <= need.beside
+            && need.from != Some(*host)
+            && projection.has_room(*host, shard.bytes)
     };
     let lack = |host| (Reverse(projection.bytes.lack(host)), projection.bytes.fullness(host));
     let rank = |(host, beside): (usize, usize)| {
-        (beside, busy(projection.hosts[host].receiving), projection.hosts[host].is_strained, lack(host), host)
+        (
+            beside,
+            busy(projection.hosts[host].receiving),
+            projection.hosts[host].is_strained,
+            lack(host),
+            host,
+        )
     };
     match projection.takers(&stays).filter(fits).map(rank).min() {
         None => Target::Nowhere,

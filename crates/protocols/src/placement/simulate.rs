@@ -5,7 +5,7 @@
 //! travel at 16 MB a second each, and what was done is reported ten seconds late.
 
 use super::projection::Projection;
-use super::{Machine, Move, Options, ShardInfo, Planned, Planner, View};
+use super::{Machine, Move, Options, Planned, Planner, ShardInfo, View};
 use base::random::Random;
 use base::time::{Mono, SECOND};
 use base::{NodeId, ShardId};
@@ -147,7 +147,8 @@ impl World {
     pub fn fair(&self) -> BTreeMap<NodeId, u64> {
         let mut options = Options::default();
         options.replicas.floor = 0;
-        let projection = Projection::new(&view(&self.machines, &self.shard_infos, &[], self.now), &options);
+        let projection =
+            Projection::new(&view(&self.machines, &self.shard_infos, &[], self.now), &options);
         projection
             .takers(&[])
             .map(|(host, _)| (projection.hosts[host].node, projection.bytes.fair(host)))
@@ -179,7 +180,8 @@ impl World {
             self.hold(*node).0 += bytes;
         }
         leader.into_iter().for_each(|leader| self.hold(leader).1 += load);
-        self.shard_infos.insert(shard, ShardInfo { shard, bytes, load, replicas, leader, moved_at: None });
+        self.shard_infos
+            .insert(shard, ShardInfo { shard, bytes, load, replicas, leader, moved_at: None });
     }
 
     /// These machines are lost for good; others lead now.
@@ -217,11 +219,13 @@ impl World {
         let now = self.now;
         let seen = |flight: &&Flight| flight.begun + ROUND < now && now < flight.ends;
         let under_way: Vec<Move> = self.flights.iter().filter(seen).map(|f| f.step).collect();
-        let plan =
-            planner.plan(&view(&self.machines, &self.shard_infos, &under_way, now), &mut self.random);
+        let plan = planner
+            .plan(&view(&self.machines, &self.shard_infos, &under_way, now), &mut self.random);
         for planned in &plan {
             let takes = match planned.step {
-                Move::Copy { shard, to: Some(_), .. } => self.shard_infos[&shard].bytes * 1_000 / SPEED,
+                Move::Copy { shard, to: Some(_), .. } => {
+                    self.shard_infos[&shard].bytes * 1_000 / SPEED
+                }
                 Move::Copy { .. } | Move::Lead { .. } => 0,
             };
             let ends = now + Duration::from_millis(takes);

@@ -76,7 +76,8 @@ impl Cluster {
 
     fn plan(&mut self) -> Vec<Planned> {
         let (machines, shard_infos) = (&self.machines, &self.shard_infos);
-        let view = View { machines, shard_infos, under_way: &[], replicas: self.replicas, now: self.now };
+        let view =
+            View { machines, shard_infos, under_way: &[], replicas: self.replicas, now: self.now };
         self.planner.plan(&view, &mut self.random)
     }
 
@@ -121,7 +122,8 @@ impl Cluster {
     /// How many replicas each machine has, and how many shards it leads.
     fn counts(&self) -> (Vec<usize>, Vec<usize>) {
         let shard_infos = || self.shard_infos.values();
-        let replicas = |node: &NodeId| shard_infos().filter(|info| info.replicas.contains(node)).count();
+        let replicas =
+            |node: &NodeId| shard_infos().filter(|info| info.replicas.contains(node)).count();
         let leads = |node: &NodeId| shard_infos().filter(|info| info.leader == Some(*node)).count();
         (self.machines.keys().map(replicas).collect(), self.machines.keys().map(leads).collect())
     }

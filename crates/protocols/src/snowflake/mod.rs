@@ -31,4 +31,4 @@ pub mod ulid;
 pub use generator::{Generator, Places, Policy, Refused, Window};
 pub use layout::{EPOCHS, Layout, Parts};
 pub use recipe::Recipe;
-pub use stock::{RANGE_MIN, Run, Short, Stock, Supply, Refill};
+pub use stock::{RANGE_MIN, Refill, Run, Short, Stock, Supply};

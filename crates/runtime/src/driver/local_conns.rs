@@ -97,7 +97,9 @@ impl Shared {
         if let Some(context) = trace {
             core.gateways[gateway].trace(conn, context);
         }
-        core.local_conns.all.insert(conn, LocalConn { input, replies: Vec::new(), sink: ReplySink::Whole(reply) });
+        core.local_conns
+            .all
+            .insert(conn, LocalConn { input, replies: Vec::new(), sink: ReplySink::Whole(reply) });
         self.serve_local(core, now, conn);
         self.wake.notify_one();
     }
@@ -119,7 +121,11 @@ impl Shared {
         if let Some(visitor) = visitor {
             core.gateways[gateway].introduce(self.now(), conn, visitor);
         }
-        let local = LocalConn { input: Bytes::new(), replies: Vec::new(), sink: ReplySink::Pieces(receiver) };
+        let local = LocalConn {
+            input: Bytes::new(),
+            replies: Vec::new(),
+            sink: ReplySink::Pieces(receiver),
+        };
         core.local_conns.all.insert(conn, local);
         // If nobody waits any more, the next sweep ends it.
         let _ = opened.send(conn);

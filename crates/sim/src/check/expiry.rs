@@ -82,7 +82,11 @@ pub fn check(lifetimes: &[Lifetime], time: &ShardTime) -> Result<ExpiryCounts, S
 
 /// Not gone before its time. The SET's stamp is not before the moment it was asked for; the look's
 /// not after its answer came.
-fn check_early(lifetime: &Lifetime, time: &ShardTime, checked: &mut ExpiryCounts) -> Result<(), String> {
+fn check_early(
+    lifetime: &Lifetime,
+    time: &ShardTime,
+    checked: &mut ExpiryCounts,
+) -> Result<(), String> {
     if lifetime.returned.is_none() {
         return Ok(());
     }
@@ -131,12 +135,14 @@ fn check_gone(lifetimes: &[Lifetime], number: usize) -> Result<(), String> {
 
 /// A look in this lifetime saw another lifetime's value.
 fn check_older(lifetimes: &[Lifetime], number: usize, value: u64) -> Result<(), String> {
-    let Some(origin) = lifetimes[..number].iter().position(|lifetime| lifetime.value == value) else {
+    let Some(origin) = lifetimes[..number].iter().position(|lifetime| lifetime.value == value)
+    else {
         return Err(format!("value {value} was never set"));
     };
     // Every SET since then was unanswered, or else it took this value's place. Unless this value's
     // own SET was never answered: then it may have been late.
-    let replaced = lifetimes[origin + 1..=number].iter().any(|lifetime| lifetime.returned.is_some());
+    let replaced =
+        lifetimes[origin + 1..=number].iter().any(|lifetime| lifetime.returned.is_some());
     let first = &lifetimes[origin];
     if replaced && first.returned.is_some() {
         return Err(format!("value {value} was replaced and came back"));

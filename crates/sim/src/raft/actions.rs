@@ -277,7 +277,8 @@ impl World<'_> {
         }
         // Messages from before may still be on their way for a while; and a snapshot that came, but whose
         // answer was lost, is given up and sent again.
-        let streams = 2 * self.profile.scenarios.stream_ns_max + self.profile.scenarios.stream_patience_ns;
+        let streams =
+            2 * self.profile.scenarios.stream_ns_max + self.profile.scenarios.stream_patience_ns;
         let calm = (streams + SECOND).max(3 * SECOND);
         self.run_until(self.t + calm);
         self.stats.appends = self.history.acknowledged;

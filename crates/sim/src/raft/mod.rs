@@ -28,22 +28,22 @@
 //! Every seed draws its own weights of what happens ([`profile`]) and its [`scenarios`], and is the same
 //! run each time.
 
-mod history;
 mod actions;
-pub mod scenarios;
-mod node;
-mod plan;
+mod history;
 mod network;
+mod node;
+mod observer;
+mod plan;
 pub mod profile;
 mod queue;
+pub mod scenarios;
 mod time;
 mod truth;
-mod observer;
 mod world;
 
-use crate::violation::{Checker, Violation};
 use crate::mutant::Mutant;
 use crate::script::Script;
+use crate::violation::{Checker, Violation};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use world::World;
 
@@ -148,9 +148,10 @@ fn play(run: &Run, script: Option<&Script>, reader: Option<&mut dyn FnMut(&str)>
     }));
     let violation = match ended {
         Ok(()) => world.violation.take(),
-        Err(panic) => {
-            Some(Violation { checker: Checker::Assertion, what: crate::violation::panicked(&*panic) })
-        }
+        Err(panic) => Some(Violation {
+            checker: Checker::Assertion,
+            what: crate::violation::panicked(&*panic),
+        }),
     };
     Report {
         seed: run.seed,

@@ -47,10 +47,13 @@ impl World<'_> {
 
     /// The message comes again when nobody thinks of it any more.
     pub(super) fn repeat(&mut self, to: NodeId, mut event: Event) {
-        let (repeats, repeat_ns) = (self.profile.scenarios.repeats, self.profile.scenarios.repeat_ns);
+        let (repeats, repeat_ns) =
+            (self.profile.scenarios.repeats, self.profile.scenarios.repeat_ns);
         if repeats > 0 && !self.healed && self.random.chance(repeats, 100) {
             let mut delay = self.random.below(repeat_ns);
-            if let (true, Event::Raft { message, .. }) = (self.profile.scenarios.timeless, &mut event) {
+            if let (true, Event::Raft { message, .. }) =
+                (self.profile.scenarios.timeless, &mut event)
+            {
                 message.time = Reading::default();
             }
             if let Event::Raft { message, .. } = &event

@@ -6,10 +6,10 @@ use super::profile::Profile;
 use super::queue::Queue;
 use super::truth::Truth;
 use super::{Run, Stats};
-use crate::violation::{Checker, Violation};
 use crate::mutant::Mutant;
 use crate::script::{Planned, Script};
 use crate::trace::Mixer;
+use crate::violation::{Checker, Violation};
 use base::time::{MILLISECOND, SECOND};
 use base::{Index, LogStart, Membership, Mono, NodeId, Random, ReplicaId};
 use protocols::liveness::{self, Liveness};
@@ -488,7 +488,8 @@ impl<'a> World<'a> {
             Effect::Commit { index } => {
                 self.see_commit(id, replica, index);
                 let boot = self.nodes[&id].boot;
-                let lag = [0, 0, 0, self.profile.scenarios.apply_ns_max][self.random.below(4) as usize];
+                let lag =
+                    [0, 0, 0, self.profile.scenarios.apply_ns_max][self.random.below(4) as usize];
                 let delay = self.random.below(lag + 1);
                 self.at(self.t + delay, id, Event::Apply { boot, replica, index });
             }
@@ -557,7 +558,8 @@ impl<'a> World<'a> {
         }
         let entries = self.raft(id, replica).entries(from, index, usize::MAX);
         if entries.last().map(|entry| entry.index) != Some(index) {
-            return self.fail(Checker::Observer, format!("{replica} has no entry {index} to apply"));
+            return self
+                .fail(Checker::Observer, format!("{replica} has no entry {index} to apply"));
         }
         for entry in &entries {
             self.see_applied(replica, entry);

@@ -146,7 +146,8 @@ impl Script {
         from: &str,
         requests: Option<u64>,
     ) -> Result<(), String> {
-        let (client, from, work) = (number(client)? as usize, parse_seconds(from)?, work.to_string());
+        let (client, from, work) =
+            (number(client)? as usize, parse_seconds(from)?, work.to_string());
         self.clients.push(Part { client, work, from, requests, made: 0 });
         Ok(())
     }
@@ -163,7 +164,9 @@ impl Script {
             Kind::Nodes => {
                 FAULTS.into_iter().find(|fault| hyphened(fault) == what).map(What::Fault)
             }
-            Kind::Raft => ACTIONS.into_iter().find(|action| hyphened(action) == what).map(What::Action),
+            Kind::Raft => {
+                ACTIONS.into_iter().find(|action| hyphened(action) == what).map(What::Action)
+            }
         };
         let what = what.ok_or("no such thing happens in this world")?;
         let draw = u64::from_str_radix(draw, 16).map_err(|_| "what is drawn is 16 digits")?;

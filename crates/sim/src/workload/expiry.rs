@@ -1,7 +1,7 @@
 //! Keys that end: SET PX, then GET until it is gone, and a few times more.
 
 use super::{Histories, Outcome, Work, command, number_in};
-use crate::check::expiry::{Look, Lifetime};
+use crate::check::expiry::{Lifetime, Look};
 use base::time::MILLISECOND;
 use base::{Bytes, Random};
 use wire::resp::Value;

@@ -5,15 +5,15 @@
 //! run out of patience, come back on another node, and try again where that is safe. What it saw is
 //! written down in true time, and judged when the run is over (`crate::check`).
 
-pub mod paxos;
 pub mod bank;
-pub mod final_reads;
 pub mod counter;
 pub mod expiry;
 pub mod filler;
+pub mod final_reads;
 pub mod ids;
 pub mod levels;
 pub mod mover;
+pub mod paxos;
 pub mod pipeline;
 pub mod probe;
 pub mod register;
@@ -304,7 +304,12 @@ impl Client {
     /// Those of registers whose copies agree without a leader.
     pub fn draw_agreed(count: u64, random: &mut Random) -> Vec<Client> {
         let of = |number| {
-            Client::new("agreed", Box::new(paxos::PaxosRegisters::new(number, 2)), None, random.fork())
+            Client::new(
+                "agreed",
+                Box::new(paxos::PaxosRegisters::new(number, 2)),
+                None,
+                random.fork(),
+            )
         };
         (0..count).map(of).collect()
     }

@@ -273,7 +273,8 @@ mod tests {
     fn a_pipeline_is_answered_one_by_one_and_what_is_not_stays_open() {
         let (mut pipeline, mut random) = (Pipeline::new(0, 1, 1), Random::new(3));
         pipeline.connected();
-        pipeline.unsent = [KeyOp::Set(0, 5), KeyOp::Get(0), KeyOp::Set(0, 6)].map(Asked::Alone).into();
+        pipeline.unsent =
+            [KeyOp::Set(0, 5), KeyOp::Get(0), KeyOp::Set(0, 6)].map(Asked::Alone).into();
         while pipeline.behind(10, &mut random).is_some() {}
         pipeline.outcome(20, Outcome::Reply(Value::Simple("OK".into())));
         pipeline.outcome(30, Outcome::Reply(Value::Bulk(Bytes::from_static(b"5:"))));

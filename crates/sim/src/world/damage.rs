@@ -6,10 +6,10 @@
 //! up. [`super::fault_budget`] says how much of this may go on at a time.
 
 use super::fault_budget::Health;
-use super::hosts::{End, DiskDamage};
+use super::hosts::{DiskDamage, End};
 use super::{Event, World};
-use crate::violation::Checker;
 use crate::marks::Mark;
+use crate::violation::Checker;
 use api::Call;
 use base::Incarnation;
 use base::time::{MILLISECOND, SECOND};
@@ -152,7 +152,10 @@ impl World<'_> {
     /// A process ended. What of its disk could not be noticed is as good as lost.
     pub(super) fn ended_in_hiding(&mut self, number: usize) {
         let hidden = std::mem::take(&mut self.hosts[number].disk_damage.hidden);
-        if hidden > 0 && self.fault_budget.health(number) == Health::Damaged && !self.fault_budget.is_beyond() {
+        if hidden > 0
+            && self.fault_budget.health(number) == Health::Damaged
+            && !self.fault_budget.is_beyond()
+        {
             self.gone(number);
         }
     }

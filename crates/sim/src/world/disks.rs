@@ -2,9 +2,9 @@
 
 use super::hosts::{End, HostInput};
 use super::{Event, World};
-use crate::violation::Checker;
 use crate::marks::Mark;
 use crate::mutant::Mutant;
+use crate::violation::Checker;
 use base::time::MILLISECOND;
 use node::Input;
 use storage::wal::{Record, WAL_DIRECTORY, WalError};

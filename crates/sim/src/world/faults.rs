@@ -1,7 +1,7 @@
 //! What goes wrong, and how it ends.
 
-use super::targeted_faults::TargetedFault;
 use super::hosts::End;
+use super::targeted_faults::TargetedFault;
 use super::{Event, World};
 use crate::marks::Mark;
 use crate::profile::Fault;

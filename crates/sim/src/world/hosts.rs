@@ -5,17 +5,17 @@
 //! they gather too.
 
 use super::fault_budget::Health;
-use super::real_tables::ShadowTables;
 use super::helpers::Helpers;
+use super::real_tables::ShadowTables;
 use super::segments::SegmentsThread;
 use super::{CLUSTER, Event, World};
 use crate::clock::HostClock;
-use crate::violation::Checker;
+use crate::executor::SERVICE_CONNS;
 use crate::marks::Mark;
 use crate::mutant::Mutant;
 use crate::profile::Profile;
-use crate::executor::SERVICE_CONNS;
 use crate::trace::Line;
+use crate::violation::Checker;
 use api::{FromConn, Gateway};
 use base::time::{MILLISECOND, SECOND};
 use base::{Bytes, ConnId, Incarnation, NodeId};

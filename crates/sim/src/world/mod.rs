@@ -8,52 +8,52 @@
 //! between them. `sockets` has the clients' connections, and `wires` fragments and breaks them.
 //! `faults` injects faults, and `observer` checks the invariants after each event.
 
-mod targeted_faults;
-mod fault_budget;
-mod real_tables;
 mod damage;
 mod disks;
-mod phases;
+mod fault_budget;
 mod faults;
+mod full_disks;
 mod growth;
 mod helpers;
 mod hosts;
 mod layer;
 mod links;
-mod scenarios;
+mod observer;
+mod phases;
 mod plan;
-mod full_disks;
+mod real_tables;
+mod scenarios;
 mod segments;
 mod sockets;
-mod observer;
+mod targeted_faults;
 mod wires;
 
 use crate::check::expiry::ExpiryCounts;
 use crate::check::levels::{NO_LEADER, WEAKER};
 use crate::clock::HostClock;
-use crate::violation::Checker;
+use crate::executor::{Executor, Program};
 use crate::marks::{Mark, Marks};
 use crate::mutant::Mutant;
 use crate::profile::Profile;
 use crate::script::{Kind, Script};
-use crate::executor::{Program, Executor};
 use crate::trace::{Line, Trace};
+use crate::violation::Checker;
 use crate::workload::{Client, Histories, levels};
-use targeted_faults::Injection;
-use fault_budget::FaultBudget;
 use base::time::SECOND;
 use base::{Bytes, ClusterId, ConnId, Index, NodeId, Random};
-pub use real_tables::RealTables;
+use fault_budget::FaultBudget;
 use faults::Faults;
 use hosts::{Host, HostInput};
 use links::Links;
 use node::FetchId;
+use observer::Observer;
 use plan::Plan;
+pub use real_tables::RealTables;
 use sockets::Sockets;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::rc::Rc;
-use observer::Observer;
+use targeted_faults::Injection;
 use wires::Wires;
 
 /// The cluster that every world holds.

@@ -13,8 +13,8 @@
 
 use super::World;
 use crate::clock::EPOCH_NS;
-use crate::violation::Checker;
 use crate::marks::{Mark, Marks};
+use crate::violation::Checker;
 use api::{Answer, FromConn};
 use base::checksum::hash64;
 use base::codec::Writer;

@@ -11,8 +11,8 @@
 //! and nothing may read them. Data that the model marks as damaged is not compared either.
 
 use super::World;
-use crate::violation::Checker;
 use crate::marks::Mark;
+use crate::violation::Checker;
 use base::{Bytes, Key, KeyRange};
 use node::{Boot, Fetch, Fetched};
 use std::collections::{BTreeMap, BTreeSet};

@@ -10,7 +10,8 @@ impl World<'_> {
     /// Somebody was elected just now. Half of those who are cornered are so at once: their first
     /// messages are on the way, and arrive when nobody waits for them any more.
     pub(super) fn doom(&mut self, host: usize) {
-        let (cornered, within) = (self.profile.scenarios.cornered, self.profile.scenarios.cornered_ns);
+        let (cornered, within) =
+            (self.profile.scenarios.cornered, self.profile.scenarios.cornered_ns);
         let random = &mut self.random.scenarios;
         if cornered > 0 && !self.peace && random.chance(cornered, 100) {
             let pause = if random.chance(1, 2) { 0 } else { random.below(within) };

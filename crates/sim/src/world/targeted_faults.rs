@@ -30,7 +30,8 @@ enum Trigger {
 
 impl Trigger {
     /// Commits twice: most can go wrong between the prepare record and the commit record.
-    const ALL: [Trigger; 5] = [Trigger::Prepare, Trigger::Commit, Trigger::Commit, Trigger::Settle, Trigger::Split];
+    const ALL: [Trigger; 5] =
+        [Trigger::Prepare, Trigger::Commit, Trigger::Commit, Trigger::Settle, Trigger::Split];
 
     /// What a step is, and another shard that takes part.
     fn of(step: &Step, random: &mut Random) -> Option<(Trigger, Option<ShardId>)> {

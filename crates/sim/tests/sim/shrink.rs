@@ -1,9 +1,9 @@
 //! A run that fails under a bug becomes a short script, which fails under the bug and holds without.
 
-use underpin_sim::violation::Violation;
 use underpin_sim::mutant::Mutant;
 use underpin_sim::script::Script;
 use underpin_sim::shrink::{Shrunk, shrink};
+use underpin_sim::violation::Violation;
 use underpin_sim::{Run, raft, run};
 
 /// Shrinks a run with at most so many others.

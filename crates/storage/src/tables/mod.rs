@@ -19,8 +19,8 @@ mod full;
 mod garbage;
 mod lsm;
 mod model;
-mod reserve;
 mod reclaim;
+mod reserve;
 #[cfg(test)]
 mod tests;
 pub mod upkeep;

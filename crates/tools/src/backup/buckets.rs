@@ -5,7 +5,7 @@
 
 use super::file::{Bucket, DUMP, Key, Output, Part, VERSIONS};
 use super::hooks::Hooks;
-use super::{keys, snapshot_read, rows, written};
+use super::{keys, rows, snapshot_read, written};
 use client::{Client, Command, Error, Options, Value};
 use cmdline::progress::Progress;
 use cmdline::remote::system_buckets;

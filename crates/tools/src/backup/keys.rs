@@ -91,7 +91,8 @@ pub fn save<S: Sink>(
                 while let Some(place) = from.take()
                     && whole
                 {
-                    let Some((found, next)) = snapshot_read.page(&mut client, shard, bucket, &place)?
+                    let Some((found, next)) =
+                        snapshot_read.page(&mut client, shard, bucket, &place)?
                     else {
                         whole = false;
                         break;

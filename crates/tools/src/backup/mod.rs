@@ -13,10 +13,10 @@ mod hooks;
 mod ids;
 mod keys;
 mod merge;
-mod snapshot_read;
 mod restore;
 mod rows;
 mod snapshot;
+mod snapshot_read;
 mod tree;
 mod users;
 
@@ -124,7 +124,8 @@ impl ConnectArgs {
             endpoints = options.endpoints.iter().filter_map(ask).collect();
             endpoints.dedup();
         }
-        let tree_access = tree::Access { endpoints, proofs: self.auth.clone(), timeout: options.timeout };
+        let tree_access =
+            tree::Access { endpoints, proofs: self.auth.clone(), timeout: options.timeout };
         tree_access.check_cluster(&cluster)?;
         Ok(Some(tree_access))
     }

@@ -206,8 +206,18 @@ impl<'a> Target<'a> {
         let (client, session) = (Client::new(options.clone()), Session::new(options.clone()));
         let writing = Writing { options, buckets: BTreeMap::new(), client: None };
         let (backup, claims, deferred) = Default::default();
-        let target =
-            Target { args, hooks, client, tree_access, tree, writing, session, backup, claims, deferred };
+        let target = Target {
+            args,
+            hooks,
+            client,
+            tree_access,
+            tree,
+            writing,
+            session,
+            backup,
+            claims,
+            deferred,
+        };
         Ok((target, comparison))
     }
 

@@ -55,7 +55,8 @@ impl SnapshotRead {
                 kept: Instant::now(),
             })
         };
-        snapshot_read().ok_or_else(|| Failed::new(Exit::Usage, "the cluster did not return a snapshot"))
+        snapshot_read()
+            .ok_or_else(|| Failed::new(Exit::Usage, "the cluster did not return a snapshot"))
     }
 
     fn nodes(&self) -> BTreeSet<i64> {

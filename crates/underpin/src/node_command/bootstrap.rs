@@ -127,7 +127,11 @@ fn ask(config: &Config, options: &Options, endpoint: &str) -> Witness {
     let error = match Client::new(options).call(&Command::read(["UNDERPIN.STATUS", "JSON"])) {
         Ok(answer) => {
             let status = answer.text().and_then(|text| serde_json::from_str(text).ok());
-            return classify(&status.unwrap_or_default(), &config.cluster.to_string(), config.node.0);
+            return classify(
+                &status.unwrap_or_default(),
+                &config.cluster.to_string(),
+                config.node.0,
+            );
         }
         Err(Error::NotDone { mut tried, .. }) => {
             tried.pop().map(|it| it.reason).unwrap_or_default()

@@ -6,7 +6,7 @@
 
 use super::token::Token;
 use crate::cli::Done;
-use crate::config::{Address, Loaded, Sources, Value, quoted, template, parse_override};
+use crate::config::{Address, Loaded, Sources, Value, parse_override, quoted, template};
 use crate::format::{draw_incarnation, format_joining};
 use crate::init::{SECRET, write};
 use crate::report::{Exit, Failed, put};
@@ -168,7 +168,11 @@ struct Ports {
 
 impl Ports {
     /// The usual ports, or the first free ones behind them. What asks for no password stays on loopback.
-    fn free(host: &str, password: bool, overrides: &[(&'static str, Value)]) -> Result<Ports, Failed> {
+    fn free(
+        host: &str,
+        password: bool,
+        overrides: &[(&'static str, Value)],
+    ) -> Result<Ports, Failed> {
         const LOOPBACK: &str = "127.0.0.1";
         let mut taken = Vec::new();
         let mut free = |name: &str, host: &str, usual: u16| {

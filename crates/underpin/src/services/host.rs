@@ -215,7 +215,8 @@ pub(super) fn anonymous(connection: &Connection) -> AnonymousAccess {
 /// Connections to the Redis gateway that are logged in as the caller.
 pub(super) fn redis_world(node: &runtime::Cluster, caller: &Caller) -> Arc<dyn World> {
     let user = Some(caller.user.clone());
-    let visitor = Visitor { user, anonymous: AnonymousAccess::Barred, ..Visitor::at(caller.address) };
+    let visitor =
+        Visitor { user, anonymous: AnonymousAccess::Barred, ..Visitor::at(caller.address) };
     node.world(REDIS_GATEWAY, Some(visitor))
 }
 

@@ -1,6 +1,6 @@
 //! The users as services see them: verifiers, access keys, and changes through the Redis gateway.
 
-use super::host::{Access, LOGIN_MAX, LOGIN_POLL, SharedAccounts, redis_world, anonymous};
+use super::host::{Access, LOGIN_MAX, LOGIN_POLL, SharedAccounts, anonymous, redis_world};
 use crate::users::seal;
 use base::Bytes;
 use handle::{Command, Later, Value};
@@ -111,7 +111,8 @@ impl Shared {
     fn access_key(&self, id: String) -> Option<AccessKey> {
         let mut accounts = self.accounts.locked();
         let (user, secret) = accounts.access_key(&id).or_else(|| {
-            let open = self.dev && id == DEV_KEY.0 && accounts.is_open(DEFAULT, AnonymousAccess::Usual);
+            let open =
+                self.dev && id == DEV_KEY.0 && accounts.is_open(DEFAULT, AnonymousAccess::Usual);
             open.then(|| (Bytes::from_static(DEFAULT), DEV_KEY.1.to_owned()))
         })?;
         Some(AccessKey { id, secret, user })

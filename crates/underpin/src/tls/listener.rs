@@ -1,9 +1,9 @@
 //! One listener with TLS: does the handshake, and hands the decrypted stream to a service or a gateway.
 
 use super::files::Acceptors;
-use super::pending::{PendingHandshakes, Slot};
 use super::name::common_name;
-use super::{Handler, ListenerConfig, HANDSHAKE_MAX, HANDSHAKES_MAX, Options, Protocol};
+use super::pending::{PendingHandshakes, Slot};
+use super::{HANDSHAKE_MAX, HANDSHAKES_MAX, Handler, ListenerConfig, Options, Protocol};
 use base::Bytes;
 use kit::{Connection, StreamHandler};
 use std::io;

@@ -17,14 +17,14 @@
 pub mod create;
 mod files;
 mod listener;
-mod pending;
 mod name;
 pub mod peers;
+mod pending;
 
 pub use files::Files;
 
-use listener::TlsListener;
 use kit::{Preamble, StreamHandler};
+use listener::TlsListener;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
@@ -136,8 +136,12 @@ pub fn start(
         let listener = listen(config.listen);
         let listener =
             listener.map_err(|error| format!("listening on {}: {error}", config.listen))?;
-        let tls_listener =
-            TlsListener { config, acceptors: Arc::clone(&acceptors), room: Arc::clone(&room), options };
+        let tls_listener = TlsListener {
+            config,
+            acceptors: Arc::clone(&acceptors),
+            room: Arc::clone(&room),
+            options,
+        };
         tasks.spawn(Arc::new(tls_listener).serve(listener));
     }
     tasks.spawn(renew(files, acceptors, Files::acceptors));

@@ -1,8 +1,8 @@
 //! Users: what serves them in a node, and `underpin user`.
 
 mod access_keys;
-pub mod sync;
 pub mod seal;
+pub mod sync;
 
 use crate::cli::Done;
 use crate::connect::Connect;

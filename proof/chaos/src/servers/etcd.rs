@@ -2,7 +2,7 @@
 //! same there: a version is a key's modification revision, compare-and-set a transaction.
 
 use super::base64::{decode, encode};
-use super::{Driver, Clock, Place};
+use super::{Clock, Driver, Place};
 use crate::connection::{Connection, dial};
 use base::Bytes;
 use serde_json::{Value as Json, json};
@@ -37,7 +37,12 @@ impl Driver for Etcd {
         command
     }
 
-    fn dial(&self, place: &Place, node: usize, patience: Duration) -> io::Result<Box<dyn Connection>> {
+    fn dial(
+        &self,
+        place: &Place,
+        node: usize,
+        patience: Duration,
+    ) -> io::Result<Box<dyn Connection>> {
         Ok(Box::new(Conn::open(place, node, patience)?))
     }
 

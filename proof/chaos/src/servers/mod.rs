@@ -5,9 +5,9 @@ pub mod etcd;
 pub mod redis;
 pub mod underpin;
 
+use crate::connection::Connection;
 use crate::net::Net;
 use crate::options::Kind;
-use crate::connection::Connection;
 use std::fmt::Write as _;
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -122,7 +122,12 @@ pub trait Driver: Send + Sync {
     fn command(&self, place: &Place, node: usize, clock: Clock) -> Command;
 
     /// Connects to a node.
-    fn dial(&self, place: &Place, node: usize, patience: Duration) -> io::Result<Box<dyn Connection>>;
+    fn dial(
+        &self,
+        place: &Place,
+        node: usize,
+        patience: Duration,
+    ) -> io::Result<Box<dyn Connection>>;
 
     /// Who leads, as far as can be told.
     fn leader(&self, place: &Place) -> Option<usize>;

@@ -5,8 +5,8 @@
 //! Redis knows no versions. Values are used once, so a value's own number serves as one, and
 //! compare-and-set is a script.
 
-use super::{Driver, Clock, Place};
-use crate::connection::{Resp, Connection};
+use super::{Clock, Driver, Place};
+use crate::connection::{Connection, Resp};
 use base::Bytes;
 use sim::workload::{command, number_in};
 use std::io;
@@ -47,7 +47,12 @@ impl Driver for Redis {
         redis
     }
 
-    fn dial(&self, place: &Place, node: usize, patience: Duration) -> io::Result<Box<dyn Connection>> {
+    fn dial(
+        &self,
+        place: &Place,
+        node: usize,
+        patience: Duration,
+    ) -> io::Result<Box<dyn Connection>> {
         let address = SocketAddr::from((place.net.client_address(node), PORT));
         Ok(Box::new(Conn(Resp::open(address, patience)?)))
     }

@@ -1,8 +1,8 @@
 //! Ours: `underpin server`, configured so that much happens in a minute: small memtables, a log that
 //! forgets soon, so that who was away comes back by snapshot.
 
-use super::{Driver, Clock, Place};
-use crate::connection::{Resp, Connection};
+use super::{Clock, Driver, Place};
+use crate::connection::{Connection, Resp};
 use serde_json::Value as Json;
 use std::fs;
 use std::io;
@@ -47,7 +47,12 @@ impl Driver for Underpin {
         command
     }
 
-    fn dial(&self, place: &Place, node: usize, patience: Duration) -> io::Result<Box<dyn Connection>> {
+    fn dial(
+        &self,
+        place: &Place,
+        node: usize,
+        patience: Duration,
+    ) -> io::Result<Box<dyn Connection>> {
         Ok(Box::new(open(place, node, patience)?))
     }
 

@@ -10,22 +10,22 @@
 //! are a service of their own, `http-8080` here; services that several listeners share get a table,
 //! `[service.NAME]`. A field that nobody knows is an error, not a surprise later.
 
-mod sharing;
 mod check;
 mod listeners;
 mod rewrite;
 mod secure;
 mod service;
+mod sharing;
 mod syntax;
 mod units;
 mod values;
 
-pub use sharing::Address;
 pub use listeners::{Answer, Certificate, Dns, Forward, Http, Limit, Route, Tcp};
 pub use listeners::{PacketMode, Packets, Transport};
 pub use rewrite::HeaderRules;
 pub use secure::ServerTls;
 pub use service::{Check, Eject, HashBy, Protocol, Retry, Server, Service, Timeouts};
+pub use sharing::Address;
 pub use values::{Network, Span};
 
 use serde::Deserialize;

@@ -3,7 +3,7 @@
 //! Stub resolvers do not follow a CNAME into another zone. So the host names of servers are
 //! resolved here, in the background, and answers carry their addresses.
 
-use crate::registry::{Registry, Server, Service, Status, View, Preference};
+use crate::registry::{Preference, Registry, Server, Service, Status, View};
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};

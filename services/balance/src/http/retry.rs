@@ -6,7 +6,7 @@
 //! The response of a busy server (502 to 504) stands unless another server answers.
 
 use crate::config;
-use crate::registry::{Service, Ticket, Preference};
+use crate::registry::{Preference, Service, Ticket};
 use hyper::StatusCode;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -45,7 +45,8 @@ impl<'a> Attempts<'a> {
     /// The next server for a client with this hash, which prefers the server with the key `preferred`.
     pub fn pick(&mut self, client: u64, preferred: Option<u64>) -> Result<Ticket, Refusal> {
         let counts = &self.service.counts;
-        let ticket = self.service.pick(Preference { client, server: preferred, tried: &self.tried });
+        let ticket =
+            self.service.pick(Preference { client, server: preferred, tried: &self.tried });
         match &ticket {
             None => drop(counts.without_server.fetch_add(1, Relaxed)),
             Some(_) if !self.tried.is_empty() => drop(counts.retries.fetch_add(1, Relaxed)),

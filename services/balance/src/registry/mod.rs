@@ -5,7 +5,6 @@
 //! choice or a note and never while anything is awaited. [`Service::pick`] hands out a [`Ticket`]:
 //! while it lives, its request counts as under way; what it learned is noted when it is dropped.
 
-mod sharing;
 mod checks;
 mod counts;
 mod health;
@@ -13,16 +12,17 @@ mod instance;
 mod member;
 mod probe;
 mod retry;
+mod sharing;
 mod ticket;
 
-pub(crate) use sharing::{Record, Topic};
 pub use checks::keep_checking;
 pub use counts::{Counts, LATENCY_BOUNDS_MS, ServerCounts};
 pub use health::micros;
 pub use instance::{CheckSpec, CheckState, Instance, Schedule, Status};
 pub use member::Server;
 pub use probe::{HttpRequest, Probe, Question};
-pub use ticket::{Ticket, Preference};
+pub(crate) use sharing::{Record, Topic};
+pub use ticket::{Preference, Ticket};
 
 use crate::config;
 use crate::net::dial::{Dialer, Dialers};
@@ -452,7 +452,11 @@ impl State {
     fn pick(&mut self, now: Micros, preference: Preference<'_>) -> Option<Arc<Server>> {
         let place = |key: &u64| self.members.iter().position(|member| member.server.key == *key);
         // A drained server keeps the browsers that it has, an ill one does not.
-        let preferred = preference.server.filter(|key| !preference.tried.contains(key)).as_ref().and_then(place);
+        let preferred = preference
+            .server
+            .filter(|key| !preference.tried.contains(key))
+            .as_ref()
+            .and_then(place);
         if let Some(at) = preferred
             && self.members[at].health.is_well(now)
         {

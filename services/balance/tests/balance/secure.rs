@@ -58,7 +58,8 @@ impl Drop for Certificates {
 
 /// TLS before the server at `behind`; `asks` for the client's certificate if told.
 async fn secure(certificates: &Path, behind: SocketAddr, asks: bool) -> (SocketAddr, JoinSet<()>) {
-    let read = |name: &str| CertificateDer::from_pem_file(certificates.join(name)).expect("it was made");
+    let read =
+        |name: &str| CertificateDer::from_pem_file(certificates.join(name)).expect("it was made");
     let mut roots = RootCertStore::empty();
     roots.add(read("ca.pem")).expect("an authority");
     let provider = Arc::new(provider());
@@ -133,7 +134,8 @@ async fn we_show_our_certificate_to_servers_that_ask() {
     let one = Server::start("one").await;
     let (server, _serving) = secure(&certificates.0, one.address, true).await;
     let [known, unknown] = [free(), free()];
-    let (ca, leaf, key) = (certificates.path("ca.pem"), certificates.path("leaf.pem"), certificates.path("leaf.key"));
+    let (ca, leaf, key) =
+        (certificates.path("ca.pem"), certificates.path("leaf.pem"), certificates.path("leaf.key"));
     let _balance = start(&format!(
         "[service.known]\nservers = [\"{server}\"]\n\
          tls = {{ ca = \"{ca}\", name = \"web.internal\", certificate = \"{leaf}\", key = \"{key}\" }}\n\

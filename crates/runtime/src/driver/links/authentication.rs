@@ -1,7 +1,7 @@
 //! Authenticates a peer with the handshake of `wire::peer`, on a connection with or without TLS.
 
-use super::transport::Transport;
 use super::error::LinkError;
+use super::transport::Transport;
 use crate::clock::entropy;
 use crate::driver::{Core, Exit, Shared};
 use bytes::BytesMut;

@@ -1,9 +1,9 @@
 //! Connections that other nodes dialed, which they send on.
 
-use super::transport::{Transport, Reader};
-use super::prepare;
 use super::authentication::in_time;
 use super::error::LinkError;
+use super::prepare;
+use super::transport::{Reader, Transport};
 use crate::driver::{Core, READ_BYTES, Shared, accept};
 use base::{Incarnation, NodeId};
 use bytes::BytesMut;
@@ -35,7 +35,7 @@ const TLS: u8 = 22;
 /// Accepts peers for as long as the node runs.
 pub(in crate::driver) async fn accept(shared: Rc<Shared>, listener: TcpListener) {
     let mut number = 0;
-    let mut trouble = accept::LinkError::new(shared.world.node, "a peer");
+    let mut trouble = accept::Trouble::new(shared.world.node, "a peer");
     loop {
         match listener.accept().await {
             Ok((stream, address)) => {
@@ -83,7 +83,8 @@ impl Shared {
         }
         let key = (peer.node, peer.link);
         let core = &mut *self.core.borrow_mut();
-        let task = tokio::task::spawn_local(Rc::clone(&self).listen_to(peer, transport, input, number));
+        let task =
+            tokio::task::spawn_local(Rc::clone(&self).listen_to(peer, transport, input, number));
         // A newer connection of the same peer takes the place of the older one.
         core.incoming.insert(key, Incoming { incarnation: peer.incarnation, task, number });
     }
@@ -115,7 +116,9 @@ impl Shared {
             None if secure => LinkError::away("it speaks TLS, and `[peer_tls] mode` is off here"),
             _ => {
                 let machine = Handshake::listen(hello, self.world.secret.clone());
-                return self.authenticate(Transport::plain(stream), machine, BytesMut::new(), input).await;
+                return self
+                    .authenticate(Transport::plain(stream), machine, BytesMut::new(), input)
+                    .await;
             }
         };
         let (mut transport, mut out) = (Transport::plain(stream), BytesMut::new());

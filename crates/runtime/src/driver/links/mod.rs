@@ -8,28 +8,28 @@
 //! A message for a link that is down, or whose queue is full, is dropped: the protocols above send
 //! again, and a message that waits for minutes helps nobody.
 
-mod handover;
-mod incoming;
-mod transport;
-mod heartbeats;
 mod authentication;
 mod error;
+mod handover;
+mod heartbeats;
+mod incoming;
+mod transport;
 
 pub(super) use handover::{Handover, dial_for_calls};
+pub(super) use heartbeats::MidTurnHeartbeats;
 pub(super) use incoming::{Incoming, accept};
 pub(super) use transport::Computing;
 pub(crate) use transport::{decrypt, push};
-pub(super) use heartbeats::MidTurnHeartbeats;
 
 use super::{Core, Inputs, Shared};
 use crate::cluster::LinkStatus;
 use crate::queue::SendQueue;
+use authentication::in_time;
 use base::{Bytes, Incarnation, NodeId};
 use bytes::BytesMut;
-use transport::{Transport, Reader, Writer};
+use error::{LinkError, Tls};
 use node::Input;
 use rustls::ClientConfig;
-use authentication::in_time;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -40,7 +40,7 @@ use std::time::{Duration, Instant};
 use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
-use error::{Tls, LinkError};
+use transport::{Reader, Transport, Writer};
 use wire::peer::{Handshake, Kind, LinkKind, Peer, frame, handshake};
 
 const PAUSE_MIN: Duration = Duration::from_millis(20);
@@ -237,18 +237,23 @@ impl Shared {
         Ok(transport)
     }
 
-    async fn reach(&self, link: &Link, tls: Option<Arc<ClientConfig>>) -> Result<Transport, LinkError> {
+    async fn reach(
+        &self,
+        link: &Link,
+        tls: Option<Arc<ClientConfig>>,
+    ) -> Result<Transport, LinkError> {
         let stream = timeout(CONNECT_MAX, TcpStream::connect(link.address.as_str()))
             .await
             .map_err(|_| LinkError::away("no answer to a connection attempt"))?
             .map_err(|error| LinkError::away(format!("connecting: {error}")))?;
         prepare(&stream)
             .map_err(|error| LinkError::away(format!("setting up the socket: {error}")))?;
-        let (peer, transport) = in_time(self.introduce(link, stream, tls)).await.inspect_err(|it| {
-            if it.refused {
-                self.world.metrics.links_refused.one();
-            }
-        })?;
+        let (peer, transport) =
+            in_time(self.introduce(link, stream, tls)).await.inspect_err(|it| {
+                if it.refused {
+                    self.world.metrics.links_refused.one();
+                }
+            })?;
         if !same_life(link.incarnation.get(), peer.incarnation) {
             // Admitted, so the cluster knows it; this link is about to be replaced.
             return Err(LinkError::away("the node has a new incarnation"));
