@@ -75,13 +75,13 @@ mod watch;
 pub use channel::Channel;
 pub use claim::{Claim, Grant, WAIT_MAX};
 pub use client::{Client, Transaction};
-pub use resp_client::{Attempt, Change, Cluster, Command, Error, Range, Seen, Watched, Word};
 pub use ids::Ids;
 pub use level::Level;
 pub use lock::{Lock, Wish};
 pub use options::Options;
 /// What ids look like, to take them apart without asking anybody.
 pub use protocols::snowflake;
+pub use resp_client::{Attempt, Change, Cluster, Command, Error, Range, Seen, Watched, Word};
 pub use sockets::connect;
 pub use stream::{Stream, secure, tls_config};
 pub use watch::Watcher;

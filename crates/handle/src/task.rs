@@ -22,10 +22,7 @@ struct Running<T>(Arc<Mutex<State<T>>>);
 
 impl<T: Send + 'static> Task<T> {
     /// Runs `work` as a task of `world`.
-    pub fn spawn(
-        world: &dyn World,
-        work: impl Future<Output = T> + Send + 'static,
-    ) -> Task<T> {
+    pub fn spawn(world: &dyn World, work: impl Future<Output = T> + Send + 'static) -> Task<T> {
         let state = Arc::new(Mutex::new(State { result: None, over: false, waiting: None }));
         let running = Running(Arc::clone(&state));
         world.spawn(Box::pin(async move {

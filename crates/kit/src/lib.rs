@@ -33,9 +33,9 @@ pub mod testing;
 mod users;
 mod verifier;
 
+pub use ::handle::peers::{Address, CallError, Node, Peers};
 pub use caller::{Caller, Connection, Credentials, Denied};
 pub use context::{Context, Host, Settings};
-pub use ::handle::peers::{Address, CallError, Node, Peers};
 pub use service::{
     Action, Drain, GRPC, Listener, Preamble, Service, Setting, SettingKind, Started, Stream,
     StreamHandler, Tab,

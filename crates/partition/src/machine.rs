@@ -92,7 +92,8 @@ pub(crate) enum Table {
 }
 
 impl Table {
-    const ALL: [Table; 5] = [Table::Header, Table::Blocks, Table::Producers, Table::Aborts, Table::ConfigVersion];
+    const ALL: [Table; 5] =
+        [Table::Header, Table::Blocks, Table::Producers, Table::Aborts, Table::ConfigVersion];
 
     fn key(self, number: u64) -> Bytes {
         [&[self as u8][..], &number.to_be_bytes()].concat().into()

@@ -7,7 +7,7 @@ use crate::command::Command;
 use crate::error::{Error, Failure};
 use base::KeyRange;
 use bytes::Bytes;
-use handle::{Range};
+use handle::Range;
 use std::collections::BTreeMap;
 use wire::resp::Value;
 
@@ -150,7 +150,12 @@ pub fn conflict() -> Error {
 }
 
 /// The first keys of a range in order, and where it goes on.
-async fn page(on: &mut impl Ask, keys: &KeyRange, prefix: &[u8], limit: usize) -> Result<(Vec<Bytes>, Option<Bytes>), Error> {
+async fn page(
+    on: &mut impl Ask,
+    keys: &KeyRange,
+    prefix: &[u8],
+    limit: usize,
+) -> Result<(Vec<Bytes>, Option<Bytes>), Error> {
     let start = [b"[", &keys.start[..]].concat();
     let end = keys.end.as_ref().map_or(b"+".to_vec(), |end| [b"(", &end[..]].concat());
     let count = limit.min(KEYS_AT_ONCE).to_string();

@@ -4,7 +4,7 @@ use crate::command::Command;
 use crate::error::Error;
 use crate::pool::Pool;
 use bytes::Bytes;
-use handle::{Word};
+use handle::Word;
 use std::sync::Arc;
 use std::time::Duration;
 use wire::resp::Value;

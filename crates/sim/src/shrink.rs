@@ -1,7 +1,7 @@
 //! Makes a failing run small: what is left when everything is gone that the failure does without.
 //!
 //! A run that fails is full of things that have nothing to do with it. So things are left out, many
-//! at a time and then fewer, and the run is repeated: if the same judge still says the same, they are
+//! at a time and then fewer, and the run is repeated: if the same checker still says the same, they are
 //! not needed ("delta debugging", Zeller and Hildebrandt, 2002). First what goes wrong, then clients,
 //! then the requests of those who are left, then time and nodes.
 //!
@@ -9,9 +9,9 @@
 //! luck, a smaller script is tried with several draws of all that no script holds, before what was
 //! left out counts as needed.
 
-use crate::deed::Deed;
-use crate::judge::Violation;
+use crate::action::Action;
 use crate::script::{Kind, Script, What};
+use crate::violation::Violation;
 use base::time::{MILLISECOND, SECOND};
 
 /// A smaller script that fails alike.
@@ -42,7 +42,7 @@ pub fn shrink(
     small.accept(script);
     loop {
         let before = small.size();
-        small.drop_deeds();
+        small.drop_actions();
         small.drop_clients();
         small.drop_requests();
         small.end_early();
@@ -64,8 +64,8 @@ fn comment(large: &Script, small: &Script, violation: &Violation) -> Vec<String>
         Kind::Raft => String::new(),
         Kind::Nodes => format!(" and {} of {} clients", small.clients.len(), large.clients.len()),
     };
-    let (left, all, judge) = (small.planned.len(), large.planned.len(), violation.judge);
-    comment.push(format!("(found by: {judge}; left are {left} of {all} events{clients})"));
+    let (left, all, checker) = (small.planned.len(), large.planned.len(), violation.checker);
+    comment.push(format!("(found by: {checker}; left are {left} of {all} events{clients})"));
     comment
 }
 
@@ -105,7 +105,7 @@ impl Smaller<'_> {
         false
     }
 
-    fn drop_deeds(&mut self) {
+    fn drop_actions(&mut self) {
         let cut = |script: &mut Script, from, to| drop(script.planned.drain(from..to));
         self.thin(|script| script.planned.len(), cut);
     }
@@ -184,7 +184,7 @@ fn part_of(script: &mut Script, client: usize) -> &mut crate::script::Part {
 impl Script {
     /// Events other than what clients of Raft alone ask for.
     pub fn faults(&self) -> usize {
-        let asked = |what: &What| matches!(what, What::Deed(Deed::Append | Deed::Read));
+        let asked = |what: &What| matches!(what, What::Action(Action::Append | Action::Read));
         self.planned.iter().filter(|planned| !asked(&planned.what)).count()
     }
 }

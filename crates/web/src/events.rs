@@ -1,8 +1,8 @@
 //! A body that never ends by itself: what watchers are told, as server-sent events.
 
 use crate::Site;
+use crate::exchange::Exchange;
 use crate::redis::Words;
-use crate::talk::Talk;
 use crate::watch::{ask_while_allowed, json_of};
 use api::watch::{Seen, Watch};
 use axum::body::HttpBody;
@@ -15,7 +15,7 @@ use std::task::{Context, Poll};
 
 type Asked = Pin<Box<dyn Future<Output = Option<Seen>> + Send>>;
 /// Who watches, and the command that it must still be allowed whenever there is something to tell.
-pub(crate) type Watcher = (Talk, Words);
+pub(crate) type Watcher = (Exchange, Words);
 
 /// Asks again and again; ends when no node answers, and the client comes again.
 pub(crate) struct Events {

@@ -259,7 +259,12 @@ fn a_merge_of_a_diverged_topic_keeps_its_settings_and_says_that_records_are_miss
         tell(&one.servers, &format!("topic {line}"));
     }
     tell(&other.servers, &format!("restore {} --without-tree", backup(&one.servers, "first")));
-    for line in ["produce t skipped", "produce t beyond", "set t --partitions 2", "produce t more --partition 1"] {
+    for line in [
+        "produce t skipped",
+        "produce t beyond",
+        "set t --partitions 2",
+        "produce t more --partition 1",
+    ] {
         tell(&one.servers, &format!("topic {line}"));
     }
     one.query(0, SHOP);

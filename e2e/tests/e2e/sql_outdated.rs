@@ -86,7 +86,9 @@ fn outdated_indexes_give_right_results_and_are_repaired_when_all_nodes_are_up() 
 
     let gtids = query(&nodes, "SELECT @@gtid_executed");
     nodes.servers.start(2);
-    for (select, index) in [(codes, "code"), (doubled, "doubled"), (by_email, "email"), (words, "ss")] {
+    for (select, index) in
+        [(codes, "code"), (doubled, "doubled"), (by_email, "email"), (words, "ss")]
+    {
         await_index(&nodes, select, index);
     }
     ["words", "codes", "users"].into_iter().for_each(|table| assert_sound(&nodes, table));

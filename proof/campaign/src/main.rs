@@ -1,7 +1,7 @@
 //! Runs simulated clusters by the thousand: `cargo xtask sim --help`.
 //!
 //! The simulator (`crates/sim`) is pure: a seed in, a report out. This program gives it seeds, on as
-//! many threads as are wanted, and keeps the books: what failed, shrunk to a script that a person can
+//! many threads as are wanted, and records the results: what failed, shrunk to a script that a person can
 //! read ([`sim::shrink`]), and what was seen of all that should be seen (`record`). `twice` compares
 //! two processes, since a seed that is not the same run everywhere proves nothing.
 //!
@@ -21,9 +21,9 @@ mod worlds;
 
 use options::{HELP, Options};
 use record::Origin;
-use sim::judge::Violation;
 use sim::script::Script;
 use sim::shrink::{Shrunk, shrink};
+use sim::violation::Violation;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -170,7 +170,7 @@ fn ended(
     if options.quiet {
         tail.iter().for_each(|line| println!("  {line}"));
     }
-    println!("failed ({}): {}", violation.judge, violation.what);
+    println!("failed ({}): {}", violation.checker, violation.what);
     if options.shrink {
         keep(script, violation);
     }
@@ -208,7 +208,12 @@ fn failed(outcome: &Outcome) {
     println!();
     outcome.tail.iter().for_each(|line| println!("  {line}"));
     let Job { kind, seed } = outcome.job;
-    println!("\n{}, seed {seed} failed ({}): {}", sum::name(kind), violation.judge, violation.what);
+    println!(
+        "\n{}, seed {seed} failed ({}): {}",
+        sum::name(kind),
+        violation.checker,
+        violation.what
+    );
     if violation.what.starts_with("panic") {
         println!("  at {}", PLACE.with(|last| last.borrow().clone()));
     }
@@ -230,8 +235,8 @@ fn many(options: &Options) -> ExitCode {
         if sum.take(&outcome, started.elapsed()) {
             failed(&outcome);
         }
-        if outcome.counts.unjudged > 0 {
-            println!("seed {}: {} histories were not judged", job.seed, outcome.counts.unjudged);
+        if outcome.counts.unchecked > 0 {
+            println!("seed {}: {} histories were not judged", job.seed, outcome.counts.unchecked);
         }
         if sum.worlds.values().map(|world| world.seeds).sum::<u64>().is_multiple_of(250) {
             println!("{}", sum.progress());

@@ -7,7 +7,7 @@ use std::sync::Mutex;
 use std::thread;
 use underpin_chaos::options::{Case, Fault, HELP, Kind, Options, Workload};
 use underpin_chaos::run::{self, Outcome};
-use underpin_chaos::{cut, report, room};
+use underpin_chaos::{network_partition, report, sandbox};
 use underpin_e2e::place;
 
 /// This machine can't do it.
@@ -26,18 +26,18 @@ fn main() -> ExitCode {
             return ExitCode::from(2);
         }
     };
-    if !room::entered() {
-        if let Some(why) = room::missing() {
+    if !sandbox::entered() {
+        if let Some(why) = sandbox::missing() {
             eprintln!("chaos can't run here: {why}");
             return ExitCode::from(CANNOT);
         }
         // Outside, where cargo can write what it builds.
         place::underpin();
-        return room::enter();
+        return sandbox::enter();
     }
-    let ended = room::furnish().and_then(|()| match options.quick {
-        true => cut::run().and_then(|()| quick()),
-        false if options.cut => cut::run(),
+    let ended = sandbox::furnish().and_then(|()| match options.quick {
+        true => network_partition::run().and_then(|()| quick()),
+        false if options.cut => network_partition::run(),
         false => full(&options),
     });
     match ended {

@@ -21,7 +21,7 @@
 //! itself; where leases do, all go on together, as fast and as slow as the bound on drift allows.
 //!
 //! That a model finds anything at all is shown by mistakes that are made in the harness on purpose
-//! ([`world::Mutation`]): each has to be found, by the law that it breaks.
+//! ([`world::Mutation`]): each has to be found, by the invariant that it breaks.
 //!
 //! # What is left out
 //!
@@ -45,7 +45,7 @@
 //! | [`world`], [`node`] | a state |
 //! | [`turn`] | a step |
 //! | [`paxos`] | another model: agreement without a leader |
-//! | [`law`], `check` | what must hold, and the observer who knows |
+//! | [`invariant`], `check` | what must hold, and the observer who knows |
 //! | [`run`] | running one, and what came of it |
 //! | [`shared`], [`idle`] | what makes millions of states fit |
 
@@ -53,7 +53,7 @@ pub mod cases;
 mod check;
 pub mod cluster;
 pub mod idle;
-pub mod law;
+pub mod invariant;
 pub mod node;
 pub mod paxos;
 pub mod run;

@@ -1,7 +1,7 @@
 //! Runs a model and says what came of it.
 
 use crate::cluster::{Action, Cluster};
-use crate::law::{LAWS, Law, MARKS};
+use crate::invariant::{INVARIANTS, Invariant, MARKS};
 use crate::world::World;
 use stateright::{Checker, HasDiscoveries, Model, Path};
 use std::collections::BTreeMap;
@@ -23,14 +23,14 @@ pub struct Outcome {
     pub whole: bool,
     /// Different nodes, messages, observations, and sets of messages.
     pub parts: [usize; 4],
-    /// Laws that were broken: the way there and what was seen.
+    /// Invariants that were broken: the way there and what was seen.
     pub broken: BTreeMap<&'static str, String>,
     /// Marks that were not reached.
     pub missed: Vec<&'static str>,
 }
 
 impl Outcome {
-    /// Whether all laws held and everything was reached.
+    /// Whether all invariants held and everything was reached.
     pub fn is_good(&self) -> bool {
         self.broken.is_empty() && self.missed.is_empty()
     }
@@ -45,8 +45,9 @@ pub fn run(cluster: Cluster, threads: usize, steps_max: usize) -> Outcome {
     let builder = cluster.checker().threads(threads).target_state_count(steps_max);
     let checker = builder.finish_when(HasDiscoveries::AnyFailures).spawn_bfs().join();
     let time = started.elapsed();
-    let laws = LAWS.iter().map(|(_, name)| *name);
-    let broken = laws.filter_map(|name| Some((name, told(&checker.discovery(name)?)))).collect();
+    let invariants = INVARIANTS.iter().map(|(_, name)| *name);
+    let broken =
+        invariants.filter_map(|name| Some((name, told(&checker.discovery(name)?)))).collect();
     let missed = MARKS.iter().filter(|(mark, _)| marks.contains(mark) && !reached.has(*mark));
     Outcome {
         unique: checker.unique_state_count(),
@@ -60,9 +61,9 @@ pub fn run(cluster: Cluster, threads: usize, steps_max: usize) -> Outcome {
     }
 }
 
-/// Watches one law only.
-pub fn watching(mut cluster: Cluster, law: Law) -> Cluster {
-    cluster.laws = vec![law];
+/// Watches one invariant only.
+pub fn watching(mut cluster: Cluster, invariant: Invariant) -> Cluster {
+    cluster.invariants = vec![invariant];
     cluster.marks.clear();
     cluster
 }
@@ -92,8 +93,8 @@ impl fmt::Display for Outcome {
             self.parts[2],
             self.parts[3]
         )?;
-        for (law, way) in &self.broken {
-            writeln!(f, "BROKEN: {law}\n{way}")?;
+        for (invariant, way) in &self.broken {
+            writeln!(f, "BROKEN: {invariant}\n{way}")?;
         }
         for mark in &self.missed {
             writeln!(f, "NOT REACHED: {mark}")?;
@@ -102,7 +103,7 @@ impl fmt::Display for Outcome {
     }
 }
 
-/// A core's assertion that fails is a broken law, and told as one: no need to print it each time.
+/// A core's assertion that fails is a broken invariant, and told as one: no need to print it each time.
 fn quiet_checkers() {
     static ONCE: std::sync::Once = std::sync::Once::new();
     ONCE.call_once(|| {

@@ -180,15 +180,16 @@ fn restore_rows(session: &dyn Session, rows: &[Row]) -> Result<(), Failed> {
 struct Pieces;
 
 impl Restorer for Pieces {
-fn store(&mut self, session: &dyn Session, block: Bytes) -> Result<(), Failed> {
-    let malformed = |why| Failed::new(Exit::No, format!("a piece of a file is malformed: {why}"));
-    let Piece { info, offset, bytes } = Piece::decode(block).map_err(malformed)?;
-    let BlobInfo { id, size, redundancy } = info;
-    let redundancy = kit::cli::escape(&redundancy.to_string());
-    let target =
-        format!("/v1/files/blobs/{id}?size={size}&offset={offset}&redundancy={redundancy}");
-    send(session, Method::PUT, &target, bytes).map(drop)
-}
+    fn store(&mut self, session: &dyn Session, block: Bytes) -> Result<(), Failed> {
+        let malformed =
+            |why| Failed::new(Exit::No, format!("a piece of a file is malformed: {why}"));
+        let Piece { info, offset, bytes } = Piece::decode(block).map_err(malformed)?;
+        let BlobInfo { id, size, redundancy } = info;
+        let redundancy = kit::cli::escape(&redundancy.to_string());
+        let target =
+            format!("/v1/files/blobs/{id}?size={size}&offset={offset}&redundancy={redundancy}");
+        send(session, Method::PUT, &target, bytes).map(drop)
+    }
 }
 
 fn send(session: &dyn Session, method: Method, target: &str, body: Bytes) -> Result<Bytes, Failed> {

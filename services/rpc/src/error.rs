@@ -5,8 +5,8 @@
 //! and has no request id gets `UNKNOWN`, which nothing retries by default.
 
 use crate::proto::Method;
-use resp_client::Value;
 use kit::Denied;
+use resp_client::Value;
 use tonic::Code;
 
 /// The result of a call.

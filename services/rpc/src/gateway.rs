@@ -5,8 +5,8 @@
 
 use crate::error::{Error, Result};
 use handle::Line;
-use resp_client::{Command, Value};
 use kit::{Caller, Context};
+use resp_client::{Command, Value};
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -1,7 +1,7 @@
 //! The entry points: parse a statement, plan it, and run the plan.
 
-use std::collections::HashMap;
 use std::collections::BTreeSet;
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -124,7 +124,8 @@ impl Engine {
     async fn reserve_snowflakes(&self, floor: u64) -> std::result::Result<u64, sql_store::Error> {
         let txn = self.store.begin(Isolation::ReadCommitted);
         txn.raise_counter(SNOWFLAKE_COUNTER, floor).await?;
-        let first = txn.next_ids(SNOWFLAKE_COUNTER, (1 << SNOWFLAKE_SHIFT) + SNOWFLAKE_BLOCK).await?;
+        let first =
+            txn.next_ids(SNOWFLAKE_COUNTER, (1 << SNOWFLAKE_SHIFT) + SNOWFLAKE_BLOCK).await?;
         match txn.commit().await {
             // The block stays unused, so the client's statement has had no effect.
             Err(sql_store::Error::Unknown(why)) => Err(sql_store::Error::Unavailable(why)),

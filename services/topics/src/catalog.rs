@@ -161,7 +161,16 @@ impl Topic {
             let has_active_segment = config.0.remove(ACTIVE_SEGMENT_KEY).is_some();
             let [ahead_ms, config_version] = [AHEAD_KEY, CONFIG_VERSION_KEY]
                 .map(|key| config.0.remove(key).and_then(|it| it.parse().ok()).unwrap_or(0));
-            Ok(Topic { name, id, partitions, config, pending, has_active_segment, ahead_ms, config_version })
+            Ok(Topic {
+                name,
+                id,
+                partitions,
+                config,
+                pending,
+                has_active_segment,
+                ahead_ms,
+                config_version,
+            })
         })
     }
 }
@@ -286,8 +295,7 @@ impl Catalog {
             let has_active_segment = before.has_active_segment
                 || is_changed("segment.ms")
                 || is_changed("segment.bytes");
-            let after =
-                Topic { partitions, config, has_active_segment, ahead_ms, ..before };
+            let after = Topic { partitions, config, has_active_segment, ahead_ms, ..before };
             txn.set(&TOPICS, name_key(name), after.following(before.config_version).encode());
             Ok(())
         };

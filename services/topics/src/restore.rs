@@ -13,11 +13,7 @@ pub const RULES: &[Rule] = &[
     Rule::Mixed(Mixed {
         bucket: TOPICS,
         role: |key| if key.starts_with(b"name/") { Role::Data } else { Role::Auxiliary },
-        conflicts: Some(Conflicts {
-            what: "some topics",
-            unit: |_| None,
-            choose: choose_topic,
-        }),
+        conflicts: Some(Conflicts { what: "some topics", unit: |_| None, choose: choose_topic }),
     }),
     // The other buckets have data only if there is a topic.
     Rule::Mixed(Mixed {

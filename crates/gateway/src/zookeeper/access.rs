@@ -15,7 +15,7 @@ use state::tree::Op;
 use state::tree::query::Query;
 use state::users::{DEFAULT, Reach, User};
 use std::sync::Arc;
-use wire::visitor::{Strangers, Visitor};
+use wire::visitor::{AnonymousAccess, Visitor};
 
 /// Who is at the other end of a connection.
 pub(super) struct Identity {
@@ -37,7 +37,7 @@ impl Identity {
     }
 
     pub(super) fn of(visitor: Visitor) -> Identity {
-        let (barred, http) = (visitor.strangers == Strangers::Barred, visitor.http);
+        let (barred, http) = (visitor.anonymous == AnonymousAccess::Barred, visitor.http);
         Identity {
             vouched: visitor.user,
             barred,
@@ -55,7 +55,7 @@ impl Identity {
         match asked {
             Request::Auth { scheme, proof } if scheme == "digest" => login(shared, proof)
                 .is_none_or(|(name, password)| {
-                    shared.guard.is_judged(conn, (&name, &password), self.strangers())
+                    shared.guard.is_judged(conn, (&name, &password), self.anonymous())
                 }),
             _ => true,
         }
@@ -64,7 +64,7 @@ impl Identity {
     /// Takes `name:password`; false if that names a user and is wrong.
     pub(super) fn digest(&mut self, shared: &Shared, proof: &Bytes) -> bool {
         let Some((name, password)) = login(shared, proof) else { return true };
-        self.enter(shared, &name, shared.guard.is_right(&name, &password, self.strangers()))
+        self.enter(shared, &name, shared.guard.is_right(&name, &password, self.anonymous()))
     }
 
     /// Takes a name that SASL has proven; false if that is a user who may not come in.
@@ -83,8 +83,8 @@ impl Identity {
         right
     }
 
-    fn strangers(&self) -> Strangers {
-        if self.barred { Strangers::Barred } else { Strangers::Usual }
+    fn anonymous(&self) -> AnonymousAccess {
+        if self.barred { AnonymousAccess::Barred } else { AnonymousAccess::Usual }
     }
 
     /// Whether its user has been deleted.
@@ -95,7 +95,7 @@ impl Identity {
     fn user<'a>(&self, guard: &'a Guard) -> Option<&'a Arc<User>> {
         match &self.name {
             Some(name) => guard.user(name),
-            None if !self.barred && guard.is_open(DEFAULT, Strangers::Welcome) => {
+            None if !self.barred && guard.is_open(DEFAULT, AnonymousAccess::Welcome) => {
                 guard.user(DEFAULT)
             }
             None => None,

@@ -125,7 +125,11 @@ impl Log {
 
     /// Appends a batch if the log ends at `offset`, and else fails with [`Rejection::OutOfRange`].
     /// While the cluster has nodes of an earlier version, it is appended wherever the log ends.
-    pub fn append_at(&self, offset: u64, append: Append) -> Pending<'_, Result<Appended, LogError>> {
+    pub fn append_at(
+        &self,
+        offset: u64,
+        append: Append,
+    ) -> Pending<'_, Result<Appended, LogError>> {
         self.send_batch(Write::AppendAt(offset, append))
     }
 

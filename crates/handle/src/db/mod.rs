@@ -48,9 +48,9 @@ pub use memory::Memory;
 pub use transaction::Transaction;
 pub use watch::{Change, Watch};
 
-use crate::word::Word;
 use crate::backoff::Tries;
 use crate::task::{Task, locked};
+use crate::word::Word;
 use crate::world::{Later, Pending, World, until};
 use bytes::Bytes;
 use std::borrow::Cow;

@@ -1,9 +1,10 @@
-//! Which machines hold which shards' copies, and what moves when machines come, go or fill up.
+//! Decides which machines hold each shard's replicas, and what moves when machines join, leave or
+//! fill up.
 //!
 //! A [`Planner`] sees the cluster as it is now and says what to move next: a few steps at a time, since copying
 //! costs the machines their work. Three things count, in this order:
 //!
-//! 1. Every shard has its copies, on machines that stay, in different zones as far as there are enough.
+//! 1. Every shard has its replicas, on machines that stay, in different zones as far as there are enough.
 //! 2. Each machine leads its share of the load. A node is one thread, whatever its disk, so the shares
 //!    are equal unless one is overloaded ([`load`]).
 //! 3. Each machine holds bytes in proportion to its capacity.
@@ -22,26 +23,26 @@
 //! shows it: otherwise the same gap would be filled twice while reports are on their way.
 //!
 //! Where shards are few and large, no step may fit: of 2, 2 and 0 shards one should move, and yet nobody has
-//! more than two thirds of a shard too much. Then, and only once no copy is under way, a step may cross the mean if it
+//! more than two thirds of a shard too much. Then, and only once no move is under way, a step may cross the mean if it
 //! leaves the two machines clearly closer to each other than before. That lessens the distance, too, so it ends. A
 //! small shard may go back where a large one left; a difference of one shard rests.
 //!
 //! `underpin rebalance --simulate` shows what it does to a thousand machines.
 
-mod books;
 mod bytes;
 mod leads;
 pub mod load;
 mod planner;
+mod projection;
 mod repair;
-mod scale;
+mod shares;
 pub mod simulate;
 
 pub use planner::{Limits, Options, Planner};
 
 use base::time::Mono;
 use base::{NodeId, ShardId};
-use books::Books;
+use projection::Projection;
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -67,32 +68,32 @@ pub struct Machine {
 
 /// One shard.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Piece {
+pub struct ShardInfo {
     /// Which one.
     pub shard: ShardId,
-    /// Size of one copy.
+    /// Size of one replica.
     pub bytes: u64,
     /// Requests a second, which its leader has to answer.
     pub load: u64,
-    /// Who holds a copy, those that still learn included.
-    pub copies: Vec<NodeId>,
+    /// Who holds a replica, those that still learn included.
+    pub replicas: Vec<NodeId>,
     /// Who leads, by its own last report. Nothing about a shard changes without a leader, so none is planned.
     pub leader: Option<NodeId>,
-    /// When one of its copies, or its leadership, last moved.
+    /// When one of its replicas, or its leadership, last moved.
     pub moved_at: Option<Mono>,
 }
 
 /// The cluster as it is known now.
 #[derive(Clone, Copy, Debug)]
 pub struct View<'a> {
-    /// All machines. One that is missing here and has copies is lost.
+    /// All machines. One that is missing here and has replicas is lost.
     pub machines: &'a BTreeMap<NodeId, Machine>,
     /// All shards.
-    pub pieces: &'a BTreeMap<ShardId, Piece>,
+    pub shard_infos: &'a BTreeMap<ShardId, ShardInfo>,
     /// Steps that were begun and have not ended, whoever ordered them; one a shard.
     pub under_way: &'a [Move],
-    /// How many copies each shard should have.
-    pub copies: usize,
+    /// How many replicas each shard should have.
+    pub replicas: usize,
     /// On the clock of `moved_at`.
     pub now: Mono,
 }
@@ -100,17 +101,17 @@ pub struct View<'a> {
 /// A step towards a better placement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Move {
-    /// A copy is made on `to`; once it and the others have caught up, the one on `from` is dropped. Either may be
+    /// A replica is made on `to`; once it and the others have caught up, the one on `from` is dropped. Either may be
     /// missing. If `from` leads, it hands that to `to`.
     Copy {
-        /// Whose copy.
+        /// Whose replica.
         shard: ShardId,
         /// Who loses it.
         from: Option<NodeId>,
         /// Who gets it.
         to: Option<NodeId>,
     },
-    /// Leadership changes hands; both have a copy.
+    /// Leadership changes hands; both have a replica.
     Lead {
         /// Of which shard.
         shard: ShardId,
@@ -130,11 +131,11 @@ impl Move {
     }
 
     /// Whether a shard looks as it should after this step.
-    fn shows_in(&self, piece: &Piece) -> bool {
-        let has = |node: &NodeId| piece.copies.contains(node);
+    fn shows_in(&self, info: &ShardInfo) -> bool {
+        let has = |node: &NodeId| info.replicas.contains(node);
         match self {
             Move::Copy { from, to, .. } => to.iter().all(has) && !from.iter().any(has),
-            Move::Lead { to, .. } => piece.leader == Some(*to),
+            Move::Lead { to, .. } => info.leader == Some(*to),
         }
     }
 }
@@ -173,11 +174,11 @@ impl fmt::Display for Planned {
 pub enum Why {
     /// The machine is drained or lost.
     Leaving(NodeId),
-    /// So many copies are left, and the shard should have more.
+    /// So many replicas are left, and the shard should have more.
     Missing(usize),
-    /// The shard has so many copies, which are too many.
+    /// The shard has so many replicas, which are too many.
     Spare(usize),
-    /// Several copies are in one zone, and another one has fewer.
+    /// Several replicas are in one zone, and another one has fewer.
     Zone(String),
     /// One machine leads so many percent of its fair share, another one so many.
     Load(u64, u64),
@@ -189,8 +190,8 @@ impl fmt::Display for Why {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Why::Leaving(node) => write!(f, "{node} is drained or lost"),
-            Why::Missing(copies) => write!(f, "only {copies} copies"),
-            Why::Spare(copies) => write!(f, "{copies} copies are too many"),
+            Why::Missing(replicas) => write!(f, "only {replicas} copies"),
+            Why::Spare(replicas) => write!(f, "{replicas} copies are too many"),
             Why::Zone(zone) => write!(f, "several copies in zone {zone:?}"),
             Why::Load(from, to) => write!(f, "they lead {from} % and {to} % of their share"),
             Why::Bytes(from, to) => write!(f, "they hold {from} % and {to} % of their share"),
@@ -198,27 +199,35 @@ impl fmt::Display for Why {
     }
 }
 
-/// Where the copies of new shards go: to the least full machines, zones kept apart. The one that leads least is
+/// Where the replicas of new shards go: to the least full machines, zones kept apart. The one that leads least is
 /// the first. They are fewer than asked for if there are fewer machines.
 pub fn place(view: &View, new: usize) -> Vec<Vec<NodeId>> {
     let options = Options::default();
-    let mut books = Books::awaiting(view, &options, new as u64);
+    let mut projection = Projection::awaiting(view, &options, new as u64);
     let place = |_| {
         let mut chosen: Vec<usize> = Vec::new();
-        while chosen.len() < view.copies {
-            let rank = |home: usize, shared: usize| {
-                let full = !books.has_room(home, options.copies.floor);
-                (full, shared, books.homes[home].is_strained, books.bytes.fullness(home), home)
+        while chosen.len() < view.replicas {
+            let rank = |host: usize, shared: usize| {
+                let full = !projection.has_room(host, options.replicas.floor);
+                (
+                    full,
+                    shared,
+                    projection.hosts[host].is_strained,
+                    projection.bytes.fullness(host),
+                    host,
+                )
             };
-            let takers = books.takers(&chosen);
-            let best = takers.map(|(home, shared)| rank(home, shared)).min();
-            let Some((.., home)) = best else { break };
-            chosen.push(home);
+            let takers = projection.takers(&chosen);
+            let best = takers.map(|(host, shared)| rank(host, shared)).min();
+            let Some((.., host)) = best else { break };
+            chosen.push(host);
         }
-        chosen.sort_by_key(|home| books.leads.fullness(*home));
-        chosen.iter().for_each(|home| books.bytes.shift(None, Some(*home), options.copies.floor));
-        books.leads.shift(None, chosen.first().copied(), options.leads.floor);
-        chosen.into_iter().map(|home| books.homes[home].node).collect()
+        chosen.sort_by_key(|host| projection.leads.fullness(*host));
+        chosen
+            .iter()
+            .for_each(|host| projection.bytes.shift(None, Some(*host), options.replicas.floor));
+        projection.leads.shift(None, chosen.first().copied(), options.leads.floor);
+        chosen.into_iter().map(|host| projection.hosts[host].node).collect()
     };
     (0..new).map(place).collect()
 }

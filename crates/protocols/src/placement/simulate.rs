@@ -1,32 +1,32 @@
 //! A [`Planner`] at work on machines that exist only here: what it copies, and how long that takes. Each case runs
 //! under a seed; nothing is sent anywhere.
 //!
-//! Shards have three copies and are of very different size and load. The planner is asked every ten seconds, copies
+//! Shards have three replicas and are of very different size and load. The planner is asked every ten seconds, replicas
 //! travel at 16 MB a second each, and what was done is reported ten seconds late.
 
-use super::books::Books;
-use super::{Machine, Move, Options, Piece, Planned, Planner, View};
+use super::projection::Projection;
+use super::{Machine, Move, Options, Planned, Planner, ShardInfo, View};
 use base::random::Random;
 use base::time::{Mono, SECOND};
 use base::{NodeId, ShardId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// From one question to the planner to the next, and from a deed to its report.
+/// From one question to the planner to the next, and from a move to its report.
 const ROUND: Duration = Duration::from_secs(10);
 /// Long enough for every shard to have rested.
 const PAUSE: Duration = Duration::from_secs(600);
-/// Bytes a second of one copy under way.
+/// Bytes a second of one replica under way.
 const SPEED: u64 = 16_000_000;
-/// Copies of a shard.
-const COPIES: usize = 3;
+/// Replicas of a shard.
+const REPLICAS: usize = 3;
 /// The most zones that there are.
 const ZONES: u64 = 10;
 
 /// What happens to the machines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Case {
-    /// Copies were dealt without a look at what machines hold: some have far too much.
+    /// Replicas were dealt without a look at what machines hold: some have far too much.
     Skew,
     /// One machine in a hundred, or one, joins others that are even.
     Grow,
@@ -43,9 +43,9 @@ pub struct Outcome {
     pub copied: u64,
     /// The least that could have been, for every machine to hold its fair share.
     pub least: u64,
-    /// Copies that went back the way that one of their shard had come.
+    /// Replicas that went back the way that one of their shard had come.
     pub back: usize,
-    /// Shards with two copies in one zone.
+    /// Shards with two replicas in one zone.
     pub crowded: usize,
 }
 
@@ -71,7 +71,7 @@ pub fn simulate(case: Case, machines: u64, shards: u64, seed: u64) -> Outcome {
     while world.round(&mut planner, |_| {}) {
         rounds.push(world.measure());
     }
-    let crowded = world.pieces.values().filter(|piece| world.is_crowded(piece)).count();
+    let crowded = world.shard_infos.values().filter(|info| world.is_crowded(info)).count();
     Outcome { rounds, copied: world.copied, least, back: world.back, crowded }
 }
 
@@ -80,7 +80,7 @@ pub fn simulate(case: Case, machines: u64, shards: u64, seed: u64) -> Outcome {
 pub(super) struct World {
     pub machines: BTreeMap<NodeId, Machine>,
     /// As they were reported.
-    pub pieces: BTreeMap<ShardId, Piece>,
+    pub shard_infos: BTreeMap<ShardId, ShardInfo>,
     now: Mono,
     random: Random,
     /// What each machine should hold in the end.
@@ -89,7 +89,7 @@ pub(super) struct World {
     pub held: BTreeMap<NodeId, (u64, u64)>,
     flights: Vec<Flight>,
     pub copied: u64,
-    /// From where to where which shard's copies went.
+    /// From where to where which shard's replicas went.
     ways: BTreeSet<(ShardId, Option<NodeId>, Option<NodeId>)>,
     pub back: usize,
 }
@@ -107,7 +107,7 @@ impl World {
         let mut random = Random::new(seed);
         let sizes: Vec<u64> = (0..shards).map(|_| skewed(&mut random, 96_000_000)).collect();
         // A quarter full, so that room is no question.
-        let capacity = 4 * COPIES as u64 * sizes.iter().sum::<u64>() / machines;
+        let capacity = 4 * REPLICAS as u64 * sizes.iter().sum::<u64>() / machines;
         let zones = machines.min(ZONES);
         let machine = |number: u64| Machine {
             lead_share: 100,
@@ -121,7 +121,7 @@ impl World {
         let all = |count: u64| (1..=count).map(|number| (NodeId(number), machine(number)));
         let mut world = World {
             machines: all(machines).collect(),
-            pieces: BTreeMap::new(),
+            shard_infos: BTreeMap::new(),
             now: Mono(SECOND),
             held: all(2 * machines).map(|(node, _)| (node, (0, 0))).collect(),
             fair: BTreeMap::new(),
@@ -146,23 +146,24 @@ impl World {
     /// What each machine should hold.
     pub fn fair(&self) -> BTreeMap<NodeId, u64> {
         let mut options = Options::default();
-        options.copies.floor = 0;
-        let books = Books::new(&view(&self.machines, &self.pieces, &[], self.now), &options);
-        books
+        options.replicas.floor = 0;
+        let projection =
+            Projection::new(&view(&self.machines, &self.shard_infos, &[], self.now), &options);
+        projection
             .takers(&[])
-            .map(|(home, _)| (books.homes[home].node, books.bytes.fair(home)))
+            .map(|(host, _)| (projection.hosts[host].node, projection.bytes.fair(host)))
             .collect()
     }
 
     /// Places a shard: on the emptiest of some machines, or, for skew, on the first of two.
     fn deal(&mut self, shard: ShardId, bytes: u64, skew: bool) {
-        let mut copies: Vec<NodeId> = Vec::new();
-        while copies.len() < COPIES {
+        let mut replicas: Vec<NodeId> = Vec::new();
+        while replicas.len() < REPLICAS {
             let mut some = Vec::new();
             while some.len() < if skew { 2 } else { 16 } {
                 let node = NodeId(self.random.between(1, self.machines.len() as u64));
                 let zone = |node: &NodeId| &self.machines[node].zone;
-                if !copies.iter().any(|copy| zone(copy) == zone(&node)) {
+                if !replicas.iter().any(|copy| zone(copy) == zone(&node)) {
                     some.push(node);
                 }
             }
@@ -170,16 +171,17 @@ impl World {
                 true => node.0,
                 false => self.held[node].0 / (self.machines[node].capacity / 1_000_000).max(1),
             };
-            copies.extend(some.into_iter().min_by_key(rank));
+            replicas.extend(some.into_iter().min_by_key(rank));
         }
         let load = skewed(&mut self.random, 200);
         let leader =
-            copies.iter().copied().min_by_key(|node| if skew { 0 } else { self.held[node].1 });
-        for node in &copies {
+            replicas.iter().copied().min_by_key(|node| if skew { 0 } else { self.held[node].1 });
+        for node in &replicas {
             self.hold(*node).0 += bytes;
         }
         leader.into_iter().for_each(|leader| self.hold(leader).1 += load);
-        self.pieces.insert(shard, Piece { shard, bytes, load, copies, leader, moved_at: None });
+        self.shard_infos
+            .insert(shard, ShardInfo { shard, bytes, load, replicas, leader, moved_at: None });
     }
 
     /// These machines are lost for good; others lead now.
@@ -187,13 +189,13 @@ impl World {
         for machine in self.machines.values_mut().filter(|machine| lost(machine)) {
             (machine.takes, machine.leaving) = (false, true);
         }
-        for piece in self.pieces.values_mut() {
-            let next = piece.copies.iter().find(|node| !self.machines[*node].leaving).copied();
-            let lost = piece.leader.filter(|leader| self.machines[leader].leaving);
+        for info in self.shard_infos.values_mut() {
+            let next = info.replicas.iter().find(|node| !self.machines[*node].leaving).copied();
+            let lost = info.leader.filter(|leader| self.machines[leader].leaving);
             if let (Some(lost), Some(next)) = (lost, next) {
-                piece.leader = Some(next);
-                self.held.entry(lost).or_default().1 -= piece.load;
-                self.held.entry(next).or_default().1 += piece.load;
+                info.leader = Some(next);
+                self.held.entry(lost).or_default().1 -= info.load;
+                self.held.entry(next).or_default().1 += info.load;
             }
         }
     }
@@ -217,11 +219,13 @@ impl World {
         let now = self.now;
         let seen = |flight: &&Flight| flight.begun + ROUND < now && now < flight.ends;
         let under_way: Vec<Move> = self.flights.iter().filter(seen).map(|f| f.step).collect();
-        let plan =
-            planner.plan(&view(&self.machines, &self.pieces, &under_way, now), &mut self.random);
+        let plan = planner
+            .plan(&view(&self.machines, &self.shard_infos, &under_way, now), &mut self.random);
         for planned in &plan {
             let takes = match planned.step {
-                Move::Copy { shard, to: Some(_), .. } => self.pieces[&shard].bytes * 1_000 / SPEED,
+                Move::Copy { shard, to: Some(_), .. } => {
+                    self.shard_infos[&shard].bytes * 1_000 / SPEED
+                }
                 Move::Copy { .. } | Move::Lead { .. } => 0,
             };
             let ends = now + Duration::from_millis(takes);
@@ -239,27 +243,27 @@ impl World {
         done.into_iter().for_each(|flight| self.show(flight.step));
     }
 
-    /// The report of a step that was done. A shard refuses what does not fit its copies, as a new planner may order
+    /// The report of a step that was done. A shard refuses what does not fit its replicas, as a new planner may order
     /// that has not heard of everything.
     fn show(&mut self, step: Move) {
-        let piece = self.pieces.get_mut(&step.shard()).expect("shards stay");
-        piece.moved_at = Some(self.now);
-        let (bytes, load) = (piece.bytes, piece.load);
+        let info = self.shard_infos.get_mut(&step.shard()).expect("shards stay");
+        info.moved_at = Some(self.now);
+        let (bytes, load) = (info.bytes, info.load);
         let (from, to, copy) = match step {
             Move::Copy { from, to, .. } => (from, to, true),
             Move::Lead { from, to, .. } => (Some(from), Some(to), false),
         };
-        let has = |node: &NodeId| piece.copies.contains(node);
+        let has = |node: &NodeId| info.replicas.contains(node);
         if !from.iter().all(has) || copy && to.iter().any(has) {
             return;
         }
-        let leads = piece.leader == from;
+        let leads = info.leader == from;
         if copy {
-            piece.copies.retain(|node| Some(*node) != from);
-            piece.copies.extend(to);
+            info.replicas.retain(|node| Some(*node) != from);
+            info.replicas.extend(to);
         }
         if leads {
-            piece.leader = to;
+            info.leader = to;
         }
         for (node, sign) in [(from, false), (to, true)] {
             let Some(node) = node else { continue };
@@ -295,7 +299,7 @@ impl World {
         self.shares().map(|(held, fair)| fair.saturating_sub(held)).max().unwrap_or_default()
     }
 
-    /// The most copies that are on their way to one machine.
+    /// The most replicas that are on their way to one machine.
     #[cfg(test)]
     pub fn most_received(&self) -> usize {
         let mut to: BTreeMap<NodeId, usize> = BTreeMap::new();
@@ -319,21 +323,21 @@ impl World {
         }
     }
 
-    /// Whether two copies are in one zone.
-    pub fn is_crowded(&self, piece: &Piece) -> bool {
+    /// Whether two replicas are in one zone.
+    pub fn is_crowded(&self, info: &ShardInfo) -> bool {
         let zones: BTreeSet<&str> =
-            piece.copies.iter().map(|node| self.machines[node].zone.as_str()).collect();
-        zones.len() < piece.copies.len()
+            info.replicas.iter().map(|node| self.machines[node].zone.as_str()).collect();
+        zones.len() < info.replicas.len()
     }
 }
 
 fn view<'a>(
     machines: &'a BTreeMap<NodeId, Machine>,
-    pieces: &'a BTreeMap<ShardId, Piece>,
+    shard_infos: &'a BTreeMap<ShardId, ShardInfo>,
     under_way: &'a [Move],
     now: Mono,
 ) -> View<'a> {
-    View { machines, pieces, under_way, copies: COPIES, now }
+    View { machines, shard_infos, under_way, replicas: REPLICAS, now }
 }
 
 /// A number whose logarithm is about normal: one in twenty is more than four times the middle one.

@@ -27,7 +27,7 @@ use std::fmt;
 /// The return of an operation that was never answered.
 pub const OPEN: u64 = u64::MAX;
 
-/// Steps after which a history counts as too hard to judge.
+/// Steps after which a history counts as too hard to check.
 const STEPS_MAX: usize = 2_000_000;
 
 /// What an operation did, as its client saw it. Zero is the value of a key that is not there.
@@ -107,7 +107,7 @@ pub enum Verdict {
     TooHard,
 }
 
-/// Judges the history of one register, which begins as zero.
+/// Checks the history of one register, which begins as zero.
 pub fn check(history: &[Op]) -> Verdict {
     let alone: Vec<(Op, u64)> = history.iter().map(|op| (*op, ALONE)).collect();
     check_in_lines(&alone)
@@ -251,11 +251,11 @@ impl Search {
         // At one moment calls come first: then two operations overlap rather than follow.
         let calls = ops.iter().enumerate().map(|(op, it)| (it.invoked, false, op));
         let returns = ops.iter().enumerate().map(|(op, it)| (it.returned, true, op));
-        let mut moments: Vec<(u64, bool, usize)> = calls.chain(returns).collect();
-        moments.sort_unstable();
+        let mut points: Vec<(u64, bool, usize)> = calls.chain(returns).collect();
+        points.sort_unstable();
         let mut nodes = vec![Node { op: usize::MAX, call: false, at: 0, prev: 0, next: 0 }];
         let (mut call_of, mut return_of) = (vec![0; ops.len()], vec![0; ops.len()]);
-        for (at, returns, op) in moments {
+        for (at, returns, op) in points {
             let place = nodes.len();
             nodes[place - 1].next = place;
             nodes.push(Node { op, call: !returns, at, prev: place - 1, next: 0 });

@@ -4,8 +4,8 @@
 //! times faster and nastier: messages overtake each other and come twice, and memberships change
 //! all the time.
 //!
-//! Three judges look on ([`crate::judge`]). The cores' own assertions are one. An observer who sees
-//! everything is the second (`watch.rs`):
+//! Three checkers look on ([`crate::violation`]). The cores' own assertions are one. An observer who sees
+//! everything is the second (`observer.rs`):
 //!
 //! * election safety: one leader per term, elected by a quorum of the membership in its log, of whom
 //!   nobody voted twice, while nobody else had a lease;
@@ -25,25 +25,25 @@
 //!
 //! Then the world heals, and it must serve, converge and fall silent within seconds.
 //!
-//! Every seed draws its own weights of what happens ([`profile`]) and its [`moods`], and is the same
+//! Every seed draws its own weights of what happens ([`profile`]) and its [`scenarios`], and is the same
 //! run each time.
 
+mod actions;
 mod history;
-mod meddle;
-pub mod moods;
+mod network;
 mod node;
+mod observer;
 mod plan;
-mod post;
 pub mod profile;
 mod queue;
+pub mod scenarios;
 mod time;
 mod truth;
-mod watch;
 mod world;
 
-use crate::judge::{Judge, Violation};
 use crate::mutant::Mutant;
 use crate::script::Script;
+use crate::violation::{Checker, Violation};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use world::World;
 
@@ -61,7 +61,7 @@ pub struct Run {
 }
 
 impl Run {
-    /// A few seconds with all judges.
+    /// A few seconds with all checkers.
     pub fn of(seed: u64) -> Run {
         Run { seed, seconds: None, mutant: None, watched: true }
     }
@@ -148,9 +148,10 @@ fn play(run: &Run, script: Option<&Script>, reader: Option<&mut dyn FnMut(&str)>
     }));
     let violation = match ended {
         Ok(()) => world.violation.take(),
-        Err(panic) => {
-            Some(Violation { judge: Judge::Assertion, what: crate::judge::panicked(&*panic) })
-        }
+        Err(panic) => Some(Violation {
+            checker: Checker::Assertion,
+            what: crate::violation::panicked(&*panic),
+        }),
     };
     Report {
         seed: run.seed,

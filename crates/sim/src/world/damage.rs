@@ -3,13 +3,13 @@
 //! A node that finds damage ends, and says what is to be done. The operator takes a moment, formats a
 //! new directory, has the cluster pin its incarnation in place of the old one (`underpin node
 //! replace`), and starts the node on it: empty, under a new replica id, a learner until it has caught
-//! up. [`super::atlas`] says how much of this may go on at a time.
+//! up. [`super::fault_budget`] says how much of this may go on at a time.
 
-use super::atlas::Health;
-use super::hosts::{End, Harm};
+use super::fault_budget::Health;
+use super::hosts::{DiskDamage, End};
 use super::{Event, World};
-use crate::judge::Judge;
 use crate::marks::Mark;
+use crate::violation::Checker;
 use api::Call;
 use base::Incarnation;
 use base::time::{MILLISECOND, SECOND};
@@ -25,11 +25,11 @@ const VOUCHING_SYNCS: u8 = 3;
 impl World<'_> {
     /// A bit of the log flips, in what a later batch vouches for.
     pub(super) fn flip_log(&mut self, number: usize) {
-        if !self.atlas.may_damage(number) || !self.hosts[number].used {
+        if !self.fault_budget.may_damage(number) || !self.hosts[number].used {
             return;
         }
         let host = &self.hosts[number];
-        let vouched = host.harm.vouched;
+        let vouched = host.disk_damage.vouched;
         let segment = |path: &String| {
             let name = path.strip_prefix(WAL_DIRECTORY)?.strip_prefix('/')?;
             name.strip_suffix(".log")?.parse::<u64>().ok()
@@ -57,7 +57,7 @@ impl World<'_> {
     /// A bit of a table flips.
     pub(super) fn flip_table(&mut self, number: usize) {
         let share = self.random.faults.below(1 << 16) as u16;
-        if self.atlas.may_damage(number) && self.hosts[number].tables.damage(share) {
+        if self.fault_budget.may_damage(number) && self.hosts[number].tables.damage(share) {
             self.damaged(number, Mark::TableFlipFound);
             self.say(format!("a bit flips in a table of n{}", number + 1));
         }
@@ -65,21 +65,21 @@ impl World<'_> {
 
     /// The next write to the log lands elsewhere.
     pub(super) fn misdirect(&mut self, number: usize) {
-        if !self.atlas.may_damage(number) || !self.hosts[number].up() {
+        if !self.fault_budget.may_damage(number) || !self.hosts[number].up() {
             return;
         }
         let faults = self.random.faults.fork();
         let disk = &self.hosts[number].disk;
         disk.set_faults(faults);
         disk.misdirect_next_write(WAL_DIRECTORY);
-        self.hosts[number].harm.hidden = VOUCHING_SYNCS;
+        self.hosts[number].disk_damage.hidden = VOUCHING_SYNCS;
         self.damaged(number, Mark::MisdirectedFound);
         self.say(format!("the next write of n{} lands elsewhere", number + 1));
     }
 
     /// A disk is gone, and with it the process that ran on it.
     pub(super) fn lose_disk(&mut self, number: usize) {
-        if !self.atlas.may_damage(number) {
+        if !self.fault_budget.may_damage(number) {
             return;
         }
         self.say(format!("the disk of n{} is lost", number + 1));
@@ -91,8 +91,8 @@ impl World<'_> {
     /// The next read of the log's disk fails.
     pub(super) fn fail_read(&mut self, number: usize) {
         let host = &mut self.hosts[number];
-        if host.harm.failing.is_none() && host.used {
-            host.harm.failing = Some(Mark::ReadFailed);
+        if host.disk_damage.failing.is_none() && host.used {
+            host.disk_damage.failing = Some(Mark::ReadFailed);
             host.disk.fail_next_read(WAL_DIRECTORY);
             self.say(format!("the next read of n{} fails", number + 1));
         }
@@ -100,17 +100,17 @@ impl World<'_> {
 
     /// An image is taken, or the one that was taken comes back. Only beyond what is promised.
     pub(super) fn roll_back(&mut self, number: usize) {
-        if !self.atlas.is_beyond() || self.atlas.health(number) == Health::Gone {
+        if !self.fault_budget.is_beyond() || self.fault_budget.health(number) == Health::Gone {
             return;
         }
         let host = &mut self.hosts[number];
-        if host.harm.failing.is_some() {
+        if host.disk_damage.failing.is_some() {
             return; // The disk is about to fail: an image would have that in it.
         }
-        let Some((disk, tables, incarnation)) = host.harm.image.take() else {
+        let Some((disk, tables, incarnation)) = host.disk_damage.image.take() else {
             let image =
                 host.used.then(|| (host.disk.image(), host.tables.image(), host.incarnation));
-            host.harm.image = image;
+            host.disk_damage.image = image;
             return self.say(format!("an image of n{}'s disk is taken", number + 1));
         };
         self.say(format!("an old image comes back on n{}", number + 1));
@@ -126,21 +126,21 @@ impl World<'_> {
     }
 
     fn damaged(&mut self, number: usize, mark: Mark) {
-        self.atlas.set(number, Health::Damaged);
-        self.hosts[number].harm.mark = Some(mark);
+        self.fault_budget.set(number, Health::Damaged);
+        self.hosts[number].disk_damage.mark = Some(mark);
     }
 
     /// A node does not go on, or does not start: its disk is not what it was. True if it is right.
     pub(super) fn finds_damage(&mut self, number: usize, says: &str) -> bool {
-        if self.atlas.health(number) != Health::Damaged {
+        if self.fault_budget.health(number) != Health::Damaged {
             return false;
         }
         self.say(format!("n{} finds its disk damaged: {says}", number + 1));
         if !says.contains("underpin node re") {
             let what = format!("n{} finds damage and does not say what to do: {says}", number + 1);
-            self.violated_for(Judge::Assertion, what);
+            self.violated_for(Checker::Assertion, what);
         }
-        if let Some(mark) = self.hosts[number].harm.mark.take() {
+        if let Some(mark) = self.hosts[number].disk_damage.mark.take() {
             self.hit(mark);
         }
         self.hit(Mark::DamagedReplaced);
@@ -151,8 +151,11 @@ impl World<'_> {
 
     /// A process ended. What of its disk could not be noticed is as good as lost.
     pub(super) fn ended_in_hiding(&mut self, number: usize) {
-        let hidden = std::mem::take(&mut self.hosts[number].harm.hidden);
-        if hidden > 0 && self.atlas.health(number) == Health::Damaged && !self.atlas.is_beyond() {
+        let hidden = std::mem::take(&mut self.hosts[number].disk_damage.hidden);
+        if hidden > 0
+            && self.fault_budget.health(number) == Health::Damaged
+            && !self.fault_budget.is_beyond()
+        {
             self.gone(number);
         }
     }
@@ -160,29 +163,29 @@ impl World<'_> {
     /// A log was synced: what was durable before is vouched for now.
     pub(super) fn note_synced(&mut self, number: usize) {
         let host = &mut self.hosts[number];
-        host.harm.hidden = host.harm.hidden.saturating_sub(1);
+        host.disk_damage.hidden = host.disk_damage.hidden.saturating_sub(1);
         if !self.profile.damages {
             return;
         }
         let Some(wal) = &host.wal else { return };
         let durable = wal.stats().durable;
-        if durable != host.harm.durable {
-            host.harm.vouched = std::mem::replace(&mut host.harm.durable, durable);
+        if durable != host.disk_damage.durable {
+            host.disk_damage.vouched = std::mem::replace(&mut host.disk_damage.durable, durable);
         }
     }
 
     /// The disk is of no use any more; the operator learns of it.
     fn gone(&mut self, number: usize) {
-        self.atlas.set(number, Health::Gone);
-        if self.atlas.too_many_gone() {
+        self.fault_budget.set(number, Health::Gone);
+        if self.fault_budget.too_many_gone() {
             self.hit(Mark::TooManyLost);
         }
-        self.watch.forget(number);
+        self.observer.forget(number);
         let host = &mut self.hosts[number];
-        host.harm = Harm::default();
+        host.disk_damage = DiskDamage::default();
         host.disk = SimDisk::new();
         host.tables = ModelTables::new();
-        host.beside.replace();
+        host.shadow.replace();
         host.older_tables = None;
         host.used = false;
         host.founder = false;
@@ -199,10 +202,10 @@ impl World<'_> {
 
     /// The operator has the cluster replace a node whose disk is gone.
     pub(super) fn operate(&mut self, number: usize) {
-        if self.atlas.health(number) == Health::Outside {
+        if self.fault_budget.health(number) == Health::Outside {
             return self.let_join(number);
         }
-        if self.atlas.health(number) != Health::Gone {
+        if self.fault_budget.health(number) != Health::Gone {
             return;
         }
         let others = (0..self.hosts.len()).filter(|other| self.hosts[*other].up());
@@ -217,10 +220,10 @@ impl World<'_> {
 
     /// The cluster has pinned a node's new incarnation.
     pub(super) fn replaced(&mut self, number: usize) {
-        if self.atlas.health(number) != Health::Gone {
+        if self.fault_budget.health(number) != Health::Gone {
             return;
         }
-        self.atlas.set(number, Health::New);
+        self.fault_budget.set(number, Health::New);
         self.hit(Mark::NodeReplaced);
         self.say(format!("n{} is replaced by {}", number + 1, self.hosts[number].incarnation));
         self.after(MILLISECOND, Event::Start { host: number });

@@ -60,7 +60,9 @@ fn a_guest_who_counts_the_seats_outside_its_transaction_is_found() {
             let seats = cluster.range(&handle::Range::prefix("seat:")).await;
             if seats.is_ok_and(|seats| seats.len() < ::layer::office::SEATS) {
                 drop(
-                    cluster.call(&resp_client::Command::write(["SET", "seat:careless", "taken"])).await,
+                    cluster
+                        .call(&resp_client::Command::write(["SET", "seat:careless", "taken"]))
+                        .await,
                 );
             }
             drop(cluster.call(&resp_client::Command::write(["DEL", "seat:careless"])).await);

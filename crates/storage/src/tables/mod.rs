@@ -19,8 +19,8 @@ mod full;
 mod garbage;
 mod lsm;
 mod model;
+mod reclaim;
 mod reserve;
-mod squeeze;
 #[cfg(test)]
 mod tests;
 pub mod upkeep;

@@ -107,7 +107,13 @@ impl MixedBucket {
             }
             false
         })?;
-        Ok(MixedBucket { client, conflicts, unmatched, kept: BTreeSet::new(), combined: BTreeMap::new() })
+        Ok(MixedBucket {
+            client,
+            conflicts,
+            unmatched,
+            kept: BTreeSet::new(),
+            combined: BTreeMap::new(),
+        })
     }
 
     fn compare(&mut self, rows: &[Key]) -> Result<(), Failed> {

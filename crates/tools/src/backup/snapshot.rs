@@ -60,7 +60,8 @@ impl Sink for Snapshot<'_> {
             let mut savers = self.savers.iter().enumerate();
             savers.find_map(|(at, (backup, _))| Some((at, rows(backup, name)?)))
         };
-        self.declared = all.iter().filter_map(|it| Some((it.number, saver_of(&it.name)?))).collect();
+        self.declared =
+            all.iter().filter_map(|it| Some((it.number, saver_of(&it.name)?))).collect();
         let numbers = all.iter().map(|bucket| bucket.number).collect();
         buckets::put(self.output, all)?;
         Ok(numbers)
@@ -70,7 +71,8 @@ impl Sink for Snapshot<'_> {
         match self.declared.get(&database) {
             Some(&(at, Rows::Index { .. })) => {
                 let (_, saver) = &mut self.savers[at];
-                let taken = keys.into_iter().try_for_each(|key| saver.index_row(&key.key, key.value));
+                let taken =
+                    keys.into_iter().try_for_each(|key| saver.index_row(&key.key, key.value));
                 return taken.map_err(io::Error::other);
             }
             Some(&(at, Rows::AfterBlocks)) => {

@@ -23,7 +23,7 @@ fn requests(input: &[u8], seed: u8, what: u8) -> bool {
         arg_bytes_max: 64,
         request_bytes_max: 128,
         announced_bytes_max: 1024,
-        stranger: (3, 16),
+        unauthenticated: (3, 16),
     };
     let limits = if what == 0 { Limits::default() } else { small };
     let trusted = what < 2;
@@ -70,7 +70,7 @@ fn written_again(args: &[Bytes], trusted: bool, limits: &Limits) {
     out.array(args.len());
     args.iter().for_each(|arg| out.bulk(arg));
     let seen = read([&request[..]].into_iter(), trusted, limits);
-    // What an inline request may hold can be too large for an array of a stranger.
+    // What an inline request may hold can be too large for an array of an unauthenticated client.
     if let [(Step::Request(_), again)] = &seen[..] {
         assert_eq!(again, args);
     } else {

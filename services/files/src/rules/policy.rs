@@ -135,14 +135,18 @@ impl Principal {
 }
 
 fn is_account(name: &str) -> bool {
-    name.replace('-', "").len() == 12 && name.bytes().all(|byte| byte.is_ascii_digit() || byte == b'-')
+    name.replace('-', "").len() == 12
+        && name.bytes().all(|byte| byte.is_ascii_digit() || byte == b'-')
 }
 
 fn check_principal(principal: &Value) -> Result<()> {
     let kinds = principal.as_object().into_iter().flat_map(|kinds| kinds.keys());
     let other_kinds = kinds.map(String::as_str).filter(|kind| *kind != "AWS");
     let names = one_or_many(principal.get("AWS").unwrap_or(principal));
-    let other_names = names.iter().filter_map(Value::as_str).filter(|name| is_account(name) || *name != "*" && name.contains(['*', '?']));
+    let other_names = names
+        .iter()
+        .filter_map(Value::as_str)
+        .filter(|name| is_account(name) || *name != "*" && name.contains(['*', '?']));
     match other_kinds.chain(other_names).next() {
         Some(other) => Err(malformed(&format!(
             "the Principal {other} is not one user; there are no accounts or patterns, so list \
@@ -195,8 +199,9 @@ mod tests {
                 "Action": "s3:*", "Resource": "arn:aws:s3:::b/*",
             }});
             let policy = Policy::parse(&document.to_string(), "b").unwrap();
-            let applies = [Some("alice"), Some("bob"), None]
-                .map(|user| policy.effect(user.map(str::as_bytes), "s3:GetObject", "b/k").is_some());
+            let applies = [Some("alice"), Some("bob"), None].map(|user| {
+                policy.effect(user.map(str::as_bytes), "s3:GetObject", "b/k").is_some()
+            });
             assert_eq!(applies, expected, "{effect} {principal}");
         }
     }

@@ -76,7 +76,13 @@ impl Facts {
             event,
         };
         let triggers = cells.as_chunks().0.iter().cloned().map(trigger).collect();
-        Ok(Facts { zone, triggers, logs_temporary_tables: format != "ROW", division_digits: digits.parse().ok(), has_other_engine: engine != "InnoDB" })
+        Ok(Facts {
+            zone,
+            triggers,
+            logs_temporary_tables: format != "ROW",
+            division_digits: digits.parse().ok(),
+            has_other_engine: engine != "InnoDB",
+        })
     }
 
     /// Whether a transaction may have given a table a trigger.

@@ -6,8 +6,8 @@ use crate::limits::{self, PAGE_BYTES};
 use crate::proto::{RangeRequest, RangeResponse};
 use crate::reply;
 use bytes::Bytes;
-use resp_client::{Command, Value};
 use prost::Message;
+use resp_client::{Command, Value};
 
 const LIMIT_DEFAULT: usize = 1_000;
 const LIMIT_MAX: i64 = 10_000;

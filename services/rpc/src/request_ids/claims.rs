@@ -6,8 +6,8 @@ use crate::error::{Error, Outcome, Result};
 use crate::{proto, reply};
 use bytes::Bytes;
 use handle::db::{self, Database, Version, Write};
-use resp_client::{Command, Value};
 use prost::Message;
+use resp_client::{Command, Value};
 use std::time::Duration;
 use xxhash_rust::xxh3::xxh3_64;
 

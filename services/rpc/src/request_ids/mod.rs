@@ -18,8 +18,8 @@ use crate::limits;
 use crate::proto::RequestId;
 use bytes::Bytes;
 use handle::db::{self, Bucket};
-use resp_client::{Command, Value};
 use kit::restore::{Mixed, Role, Rule};
+use resp_client::{Command, Value};
 use std::time::Duration;
 use tonic::Code;
 

@@ -25,7 +25,8 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         |b| bind(b).and(b.string(..2, b.characters(0))),
         |c| {
             let (text, pattern) = (characters(c, 0), compile(c, 4)?);
-            let found = pattern.for_text(&text)?.find(&text, start(c, &text, 2)?, occurrence(c)?)?;
+            let found =
+                pattern.for_text(&text)?.find(&text, start(c, &text, 2)?, occurrence(c)?)?;
             found.map_or(Ok(Value::Null), |groups| c.string(bytes(c, &text[groups[0].clone()])))
         },
     ),

@@ -336,7 +336,8 @@ fn class(token: &str) -> Option<String> {
 /// The bytes of the first token: a character, an escape, a count in braces, a class, or a bracket
 /// that a plain `]` follows.
 fn length(pattern: &str) -> usize {
-    let with_digits = |most| 2 + pattern.bytes().skip(2).take(most).take_while(u8::is_ascii_hexdigit).count();
+    let with_digits =
+        |most| 2 + pattern.bytes().skip(2).take(most).take_while(u8::is_ascii_hexdigit).count();
     match pattern.as_bytes() {
         [b'\\', b'p' | b'P' | b'x', b'{', ..] => pattern.find('}').map_or(3, |end| end + 1),
         [b'{', ..] => pattern.find('}').map_or(1, |end| end + 1),
@@ -346,7 +347,9 @@ fn length(pattern: &str) -> usize {
         [b'\\', b'p' | b'P', _, ..] => pattern.ceil_char_boundary(3),
         [b'\\', _, ..] => pattern.ceil_char_boundary(2),
         [b'[', b':', name @ ..] => match name.iter().position(|&byte| byte == b':') {
-            Some(end @ 1..) if name[end..].starts_with(b":]") && !name[..end].contains(&b']') => end + 4,
+            Some(end @ 1..) if name[end..].starts_with(b":]") && !name[..end].contains(&b']') => {
+                end + 4
+            }
             _ => 1,
         },
         [b'[', b']', ..] => 2,

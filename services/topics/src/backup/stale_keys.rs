@@ -27,7 +27,12 @@ pub struct StaleKeys {
 
 impl StaleKeys {
     /// Takes the backup's next page. The cluster had records up to `own_end` before it was stored.
-    pub fn compare(&mut self, session: &dyn Session, page: &Page, own_end: u64) -> Result<(), Failed> {
+    pub fn compare(
+        &mut self,
+        session: &dyn Session,
+        page: &Page,
+        own_end: u64,
+    ) -> Result<(), Failed> {
         let from = std::mem::replace(&mut self.next, page.next).max(page.start);
         let until = own_end.min(page.next);
         if from >= until && self.unmatched.is_empty() {

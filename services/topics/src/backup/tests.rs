@@ -161,7 +161,10 @@ fn a_merge_names_the_keys_whose_tombstones_have_expired() {
         for _ in 0..2 {
             let conflicts = format!("{:?}", node.restore(&blocks));
             let is_named = conflicts.contains("(1 in all)") && conflicts.contains(r#""g""#);
-            assert!(if is_stale { is_named } else { conflicts == "[]" }, "{own_records} {conflicts}");
+            assert!(
+                if is_stale { is_named } else { conflicts == "[]" },
+                "{own_records} {conflicts}"
+            );
         }
     }
 }

@@ -135,7 +135,9 @@ pub(crate) async fn keep_tombstones(topics: &Topics, log: LogId) -> Result<()> {
     };
     match topics.database().with_timeout(KEEP_TIMEOUT).transact(keep).await {
         // A cluster with a full disk must still be able to make a backup.
-        Err(db::Error::NotDone(why)) if why.contains(&base::NotDone::DiskFull.to_string()) => Ok(()),
+        Err(db::Error::NotDone(why)) if why.contains(&base::NotDone::DiskFull.to_string()) => {
+            Ok(())
+        }
         result => Ok(result?),
     }
 }

@@ -121,8 +121,9 @@ pub(super) async fn import(
     let is_compacted = partition.topic().config.is_compacted();
     let own_end = (is_compacted && bytes > 0).then_some(end);
     // The offsets between those and this page may have held their tombstones.
-    let has_gap =
-        has_older && is_compacted && has_gap_before(&session.topics, &partition, end, first).await?;
+    let has_gap = has_older
+        && is_compacted
+        && has_gap_before(&session.topics, &partition, end, first).await?;
     let (mut appended, mut conflict) = (0, None);
     if !has_older && first > start {
         // A producer may have written meanwhile. From here on, none can write before `first`.

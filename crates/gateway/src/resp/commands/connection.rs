@@ -12,7 +12,7 @@ use bytes::BytesMut;
 use state::redis::args::{database, is};
 use state::users::DEFAULT;
 use wire::resp::Out;
-use wire::visitor::Strangers;
+use wire::visitor::AnonymousAccess;
 
 /// The Redis version whose behaviour this is.
 pub const REDIS_VERSION: &str = "7.4.0";
@@ -59,15 +59,15 @@ pub fn select(state: &mut State, args: &[Bytes], out: &mut Out) {
 /// AUTH [username] password
 pub fn auth(
     state: &mut State,
-    strangers: Strangers,
+    anonymous: AnonymousAccess,
     guard: &Guard,
     args: &[Bytes],
     out: &mut Out,
 ) -> Option<Login> {
     let result = match &args[1..] {
-        [_] if guard.is_open(DEFAULT, strangers) => Err(NO_PASSWORD),
-        [password] => prove(strangers, guard, DEFAULT, password),
-        [user, password] => prove(strangers, guard, user, password),
+        [_] if guard.is_open(DEFAULT, anonymous) => Err(NO_PASSWORD),
+        [password] => prove(anonymous, guard, DEFAULT, password),
+        [user, password] => prove(anonymous, guard, user, password),
         _ => Err(SYNTAX),
     };
     let user = if args.len() == 3 { args[1].clone() } else { Bytes::from_static(DEFAULT) };
@@ -83,12 +83,12 @@ pub fn auth(
 pub fn hello(
     state: &mut State,
     id: ConnId,
-    strangers: Strangers,
+    anonymous: AnonymousAccess,
     guard: &Guard,
     args: &[Bytes],
     buffer: &mut BytesMut,
 ) -> Option<Login> {
-    let greeted = greet(state, strangers, guard, args);
+    let greeted = greet(state, anonymous, guard, args);
     let login = access::credentials(args).and_then(|(user, _)| attempt(user, &greeted));
     let mut out = Out::new(buffer, state.resp3);
     match greeted {
@@ -105,15 +105,20 @@ fn attempt(user: Bytes, result: &Result<(), Wrong>) -> Option<Login> {
 }
 
 /// Whether a client knows what it must know. A password that was new has been hashed while it waited.
-fn prove(strangers: Strangers, guard: &Guard, user: &[u8], password: &[u8]) -> Result<(), Wrong> {
-    if guard.is_right(user, password, strangers) { Ok(()) } else { Err(WRONG_PASS) }
+fn prove(
+    anonymous: AnonymousAccess,
+    guard: &Guard,
+    user: &[u8],
+    password: &[u8],
+) -> Result<(), Wrong> {
+    if guard.is_right(user, password, anonymous) { Ok(()) } else { Err(WRONG_PASS) }
 }
 
 /// Changes the connection's state as HELLO asks. If that fails, the version stays as it was; a name
 /// that was given is kept, as in Redis.
 fn greet(
     state: &mut State,
-    strangers: Strangers,
+    anonymous: AnonymousAccess,
     guard: &Guard,
     args: &[Bytes],
 ) -> Result<(), Wrong> {
@@ -145,7 +150,7 @@ fn greet(
         };
     }
     if let Some((user, password)) = proof {
-        prove(strangers, guard, user, password)?;
+        prove(anonymous, guard, user, password)?;
         state.log_in(user);
     }
     if !state.admitted {

@@ -1,12 +1,12 @@
 //! How a client connected: directly, or [through](wire::visitor) the TLS listener or the HTTP API.
 
 use base::Bytes;
-use wire::visitor::Strangers;
+use wire::visitor::AnonymousAccess;
 
 /// What the listener knows about a client. A direct connection has the defaults.
 #[derive(Debug, Default)]
 pub struct Origin {
-    pub strangers: Strangers,
+    pub anonymous: AnonymousAccess,
     pub http: bool,
     /// Whom its certificate names.
     pub certified: Option<Bytes>,

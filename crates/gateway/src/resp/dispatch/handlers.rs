@@ -77,14 +77,14 @@ pub fn local(
         L::ConfigResetstat => config::resetstat(&mut server.latency, &mut server.stats, out),
         L::ConfigRewrite => config::rewrite(out),
         L::Auth => {
-            let (state, strangers) = (&mut conn.state, conn.origin.strangers);
-            let login = connection::auth(state, strangers, &server.guard, args, out);
+            let (state, anonymous) = (&mut conn.state, conn.origin.anonymous);
+            let login = connection::auth(state, anonymous, &server.guard, args, out);
             record_login(conn, server, now, login);
         }
         L::Echo => connection::echo(args, out),
         L::Hello => {
-            let (state, strangers) = (&mut conn.state, conn.origin.strangers);
-            let login = connection::hello(state, conn.id, strangers, &server.guard, args, buffer);
+            let (state, anonymous) = (&mut conn.state, conn.origin.anonymous);
+            let login = connection::hello(state, conn.id, anonymous, &server.guard, args, buffer);
             record_login(conn, server, now, login);
         }
         L::Ping => connection::ping(conn.is_only_subscriber(), args, out),

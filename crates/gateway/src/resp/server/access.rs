@@ -115,7 +115,7 @@ pub fn ready(
     }
     if !about_users
         && let Some((user, password)) = credentials(args)
-        && !server.guard.is_judged(conn.id, (&user, &password), conn.origin.strangers)
+        && !server.guard.is_judged(conn.id, (&user, &password), conn.origin.anonymous)
     {
         return Ok(Ready::Later);
     }

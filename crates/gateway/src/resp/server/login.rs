@@ -17,7 +17,7 @@ pub fn introduce(conn: &mut Conn, server: &Server, now: Time, visitor: Visitor) 
     }
     conn.address = visitor.address.to_string();
     conn.origin = Origin {
-        strangers: visitor.strangers,
+        anonymous: visitor.anonymous,
         http: visitor.http,
         certified: visitor.user,
         preface: visitor.preface,
@@ -35,7 +35,7 @@ pub fn introduce(conn: &mut Conn, server: &Server, now: Time, visitor: Visitor) 
 pub fn set_initial_user(conn: &mut Conn, server: &Server) {
     match &conn.origin.certified {
         Some(name) if server.guard.is_on(name) => conn.state.log_in(name),
-        _ => conn.state.admitted = server.guard.is_open(DEFAULT, conn.origin.strangers),
+        _ => conn.state.admitted = server.guard.is_open(DEFAULT, conn.origin.anonymous),
     }
 }
 

@@ -106,7 +106,7 @@ impl Server {
                 // It came before anybody knew.
                 conn.state.admitted = match conn.state.authenticated {
                     true => self.guard.is_on(&conn.state.user),
-                    false => self.guard.is_open(DEFAULT, conn.origin.strangers),
+                    false => self.guard.is_open(DEFAULT, conn.origin.anonymous),
                 };
             }
             match (before.get(&conn.state.user), self.guard.user(&conn.state.user)) {
