@@ -7,6 +7,7 @@
 pub mod architecture;
 pub mod arrows;
 pub mod dependencies;
+pub mod gateway_parts;
 pub mod leftovers;
 pub mod links;
 pub mod machine;
@@ -143,6 +144,7 @@ pub fn run(repository: &Repository) -> Vec<Problem> {
     ));
     problems.extend(links::check(sources, &repository.paths));
     problems.extend(leftovers::check(sources));
+    problems.extend(gateway_parts::check(sources));
     problems.extend(machine::check(sources));
     problems.extend(node_parts::check(sources));
     problems.extend(purity::check(sources));
