@@ -91,6 +91,13 @@
 //! a bucket of 1,024 shards, created and dropped so that there is a Meta shard;
 //! events split at e30, and once those entries are in Meta, at e60
 //! ```
+//!
+//! Format 12, what the first had and, so that the log has writes with conditions:
+//!
+//! ```text
+//! underpin restore --merge of a backup whose topic orders has the records tea and milk
+//! underpin topic set orders --config retention.ms=-1, and then --config retention.bytes=1000000
+//! ```
 
 use std::path::Path;
 use std::process::Command;
@@ -98,6 +105,16 @@ use std::time::Duration;
 use underpin_e2e::cluster::Dev;
 use underpin_e2e::resp::{self, Conn};
 use underpin_e2e::{http, place, wait};
+
+#[test]
+fn restored_records_and_versioned_settings_of_format_12_open_whole() {
+    let dev = opened("format-12.tar.gz", 2_004);
+    let run = |words: &[&str]| output_of(&dev, words);
+    assert_eq!(run(&["topic", "consume", "orders"]), "tea\nmilk\n");
+    let settings = run(&["topic", "set", "orders", "--config", "retention.bytes=2000000"]);
+    assert!(settings.contains("retention.ms=-1"), "{settings}");
+    assert!(settings.contains("retention.bytes=2000000"), "{settings}");
+}
 
 #[test]
 fn the_meta_shard_of_format_11_finds_every_key() {
@@ -138,14 +155,7 @@ fn a_merge_of_format_10_goes_on_and_loses_nothing() {
 #[test]
 fn topics_files_schemas_and_tables_of_format_9_open_whole() {
     let dev = opened("format-9.tar.gz", 2_004);
-    let endpoint = dev.addresses()[0].to_string();
-    let run = |words: &[&str]| {
-        wait::until(&words.join(" "), wait::READY, || {
-            let mut command = Command::new(place::underpin());
-            let output = command.args(words).env("UNDERPIN_ENDPOINT", &endpoint).output().ok()?;
-            output.status.success().then(|| String::from_utf8(output.stdout).unwrap())
-        })
-    };
+    let run = |words: &[&str]| output_of(&dev, words);
     assert_eq!(run(&["topic", "consume", "orders"]), "tea\nmilk\n");
     assert!(run(&["message", "held", "payments"]).contains("held"));
     let numbers = String::from_iter((1..=20_000).map(|number| format!("{number}\n")));
@@ -325,4 +335,14 @@ fn opened(archive: &str, keys: i64) -> Dev {
     let id = |words: &[&str]| resp::ask(first, words).unwrap().text().parse::<u64>().unwrap();
     assert!(id(&["ID.NEXT", "default"]) > id(&["GET", "last-id"]));
     dev
+}
+
+/// What a command of `underpin` prints once it succeeds on the cluster.
+fn output_of(dev: &Dev, words: &[&str]) -> String {
+    let endpoint = dev.addresses()[0].to_string();
+    wait::until(&words.join(" "), wait::READY, || {
+        let mut command = Command::new(place::underpin());
+        let output = command.args(words).env("UNDERPIN_ENDPOINT", &endpoint).output().ok()?;
+        output.status.success().then(|| String::from_utf8(output.stdout).unwrap())
+    })
 }
