@@ -40,7 +40,7 @@ const PATIENCE: Duration = Duration::from_secs(15);
 
 /// What a node is refused by that still has copies which others don't, or votes in a change of members that is
 /// not over.
-const MOVES: [&str; 2] = ["replicas that are still moving", "it has voting replicas"];
+const MOVES: [&str; 2] = ["are still moving", "has voting replicas"];
 
 fn number(text: &str) -> Result<u64, String> {
     let digits = text.strip_prefix(['n', 'N']).unwrap_or(text);
