@@ -131,8 +131,10 @@ const MARIADB: &[Case] = &[
         UPDATE shares SET n = WEEK('2024-12-30')",
         Stop("default_week_format"),
     ),
+    // With MIXED, MariaDB would log the rows of this statement.
     (
-        "SET binlog_format = MIXED;\nUPDATE shares SET text = (SELECT GROUP_CONCAT(a) FROM staged)",
+        "SET binlog_format = STATEMENT;
+        UPDATE shares SET text = (SELECT GROUP_CONCAT(a) FROM staged)",
         Stop("group_concat_max_len"),
     ),
     (
