@@ -8,7 +8,7 @@ use api::copies::Ask;
 use api::{Call, Reply};
 use base::Bytes;
 use handle::db::{Bucket, Error};
-use state::kv::sharded::{is_sharded, is_system};
+use state::keyspace::sharded::{is_sharded, is_system};
 use state::kv::{self, Answer, BUCKETS, Outcome};
 use state::meta::{Command, SPLIT_BYTES};
 use std::collections::BTreeMap;

@@ -22,7 +22,7 @@ use handle::db::{
     Backend, Bucket, Changes, Commit, Database, Error, Page, Position, Version, Versioned, Write,
 };
 use handle::{Later, World};
-use state::kv::guarded::covering_prefix;
+use state::keyspace::guarded::covering_prefix;
 use state::kv::{Answer, Batch, Outcome};
 use std::sync::Arc;
 use std::time::Duration;

@@ -6,10 +6,10 @@ use api::watch::{self, KeyChange, Seen, Watch, Watched};
 use api::{Call, Reply};
 use base::{Bytes, KeyRange, ShardId};
 use handle::db::{Bucket, Change, Changes, Error, Page, Position, Version, Versioned};
+use state::keyspace::row::{Kind, Row};
+use state::keyspace::sharded::is_sharded;
 use state::kv::scan::{Walk, WalkReply, WalkRequest};
-use state::kv::sharded::is_sharded;
 use state::kv::{self, Answer, Batch, Op};
-use state::row::{Kind, Row};
 use std::time::Duration;
 
 /// How often a watch looks whether its system bucket has been created.

@@ -5,7 +5,7 @@ use crate::buckets::{find, find_or_create};
 use crate::{Link, failed};
 use base::{Bytes, ShardId};
 use handle::db::{Bucket, Commit, Error, Version, Write};
-use state::kv::guarded::Guarded;
+use state::keyspace::guarded::Guarded;
 use state::kv::{self, Answer, Batch, Condition, Expiry, Op, When};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

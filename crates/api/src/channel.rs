@@ -6,7 +6,7 @@
 use super::recover::{Copy, TakeOver};
 use super::trace::Span;
 use base::{Bytes, ConnId};
-use state::events::Events;
+use state::keyspace::events::Events;
 use std::collections::BTreeSet;
 
 /// What a connection can subscribe to. Each kind has names of its own.

@@ -7,7 +7,7 @@ use crate::{Call, log, tree, watch};
 use base::ShardId;
 use state::kv::Batch;
 use state::kv::scan::WalkRequest;
-use state::legs::Step;
+use state::two_phase::Step;
 
 /// Where a call goes, what it changes and costs, and how it may be retried.
 #[derive(Clone, Copy, Debug)]

@@ -21,9 +21,9 @@ pub mod tree;
 pub mod watch;
 
 use base::{
-    Bytes, ClusterId, ConnId, Failure, Incarnation, Index, Mono, NodeId, ReplicaId, ShardId,
+    Bytes, ClusterId, ConnId, Failure, Incarnation, Index, Mono, NodeId, ReplicaId, ShardId, Term,
+    Time,
 };
-use base::{Term, Time};
 /// How ids are made, for protocols that let their clients choose.
 pub use protocols::snowflake;
 pub use protocols::snowflake::Run;
@@ -144,7 +144,7 @@ pub enum Call {
     /// Something about buckets without a leader.
     Copies(Box<copies::Ask>),
     /// A node's own copy of a key is to change; no gateway makes this request.
-    Copy(Box<state::copies::Step>),
+    Copy(Box<state::leaderless::Step>),
     /// How far a shard's log is: a place behind everything that was in it; no gateway makes this request.
     Mark {
         /// The shard.
@@ -157,7 +157,7 @@ pub enum Call {
         /// The shard.
         shard: ShardId,
         /// What it is to do.
-        step: Box<state::legs::Step>,
+        step: Box<state::two_phase::Step>,
     },
     /// What the connection has seen, for another one; and it has seen what this one of another has.
     Token(Option<Bytes>),

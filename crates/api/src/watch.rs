@@ -108,7 +108,7 @@ pub struct KeyChange {
     pub key: Key,
     /// The version that it got; for one that is gone, the version at which it went.
     pub version: u64,
-    /// Its row, as `state::row` reads it; `None`: it is gone.
+    /// Its row, as `state::keyspace::row` reads it; `None`: it is gone.
     pub row: Option<Bytes>,
 }
 

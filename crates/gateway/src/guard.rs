@@ -139,7 +139,7 @@ impl Guard {
 /// A call that is answered after so many milliseconds. Gateways have no timers, so it asks what becomes of
 /// a key where none can be.
 pub(crate) fn sleep(ms: u64) -> Call {
-    let (bucket, keys) = (state::channel::BUCKET, Watched::Key(Bytes::new()));
+    let (bucket, keys) = (state::keyspace::channel::BUCKET, Watched::Key(Bytes::new()));
     Call::Watch(Box::new(Watch { bucket, keys, after: None, wait_ms: ms }))
 }
 

@@ -2,7 +2,7 @@
 //! whoever shows them. Nothing here is looked up by name on a hot path.
 
 use crate::usage::Usage;
-use state::redis::table::Group;
+use state::keyspace::spec::Group;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;

@@ -6,10 +6,10 @@
 use crate::Cluster;
 use api::copies::Ask;
 use api::{Call, Consistency, Reply};
-use state::copies::is_leaderless;
+use state::keyspace::sharded::is_system;
 use state::kv::scan::{Walk, WalkReply, WalkRequest};
-use state::kv::sharded::is_system;
 use state::kv::{Answer, BUCKETS, Bucket, Outcome};
+use state::leaderless::is_leaderless;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard};

@@ -5,7 +5,7 @@
 //! a broken disk or we have a bug. The hash is a sum of the rows' own hashes: rows may come in slices
 //! and in any order.
 
-use crate::Space;
+use crate::changes::Space;
 use base::checksum::hash64;
 
 /// A running hash of rows.

@@ -16,8 +16,9 @@
 //! out since. Then an operator raises the cluster's *epoch*, which is a part of every worker's number.
 //! Ranges have no epoch; they are moved on by hand ([`Command::Skip`]).
 
-use crate::row::read;
-use crate::{Change, Changes, RowKey, Rows, Space};
+use crate::changes::{Change, Changes, RowKey, Space};
+use crate::keyspace::Rows;
+use crate::keyspace::rows::read;
 use base::codec::{DecodeError, Reader, Writer};
 use base::{Bytes, Stamp};
 use std::collections::BTreeSet;

@@ -1,8 +1,8 @@
 //! Puts the rows of a `log` shard into their space. The state machine is the crate `partition`.
 
-use crate::{Change, Changes, Reply, RowKey, Space};
+use crate::changes::{Change, Changes, RowKey, Space};
 use base::Stamp;
-use partition::{Effects, Partition, Write};
+use partition::{Answer, Effects, FileChange, Partition, Write};
 
 /// The space of a log's rows.
 pub const SPACE: Space = Space(1);
@@ -12,7 +12,7 @@ pub(crate) fn apply(
     stamp: Stamp,
     write: &Write,
     changes: &mut Changes,
-) -> Reply {
+) -> (Answer, Vec<FileChange>) {
     let mut effects = Effects::default();
     let answer = partition.apply(stamp.millis(), write, &mut effects);
     changes.extend(effects.rows.into_iter().map(|(key, row)| {
@@ -22,5 +22,5 @@ pub(crate) fn apply(
             None => Change::Delete(key),
         }
     }));
-    Reply::Log(Box::new(answer), effects.files)
+    (answer, effects.files)
 }

@@ -2,7 +2,7 @@
 
 use crate::guard::Policy;
 use base::Bytes;
-use state::redis::table::Group;
+use state::keyspace::spec::Group;
 use std::sync::Arc;
 use std::time::Duration;
 use wire::resp::Limits;

@@ -9,8 +9,9 @@ use base::{
     ShardId, Stamp, Term, Time, Wall,
 };
 use node::Channels;
-use state::kv::{self, Batch, Outcome, Progress, ReadOutcome, Walker, scan::WalkRequest};
-use state::row::{self, Row};
+use state::keyspace::row::{self, Row};
+use state::kv::scan::WalkRequest;
+use state::kv::{self, Batch, Outcome, Progress, ReadOutcome, Walker};
 use state::{Change, Changes, Command, Machine, RowKey, Rows, ShardKind, Space};
 use std::collections::BTreeMap;
 use underpin_gateway::resp::{Options, Resp};

@@ -3,7 +3,7 @@
 use super::View;
 use crate::core::shard_ids::{KV, META};
 use base::{Bytes, NodeId, ShardId};
-use state::kv::sharded::{at_position, is_ordered, is_sharded};
+use state::keyspace::sharded::{at_position, is_ordered, is_sharded};
 use state::kv::{Answer, Bucket};
 use state::meta::{GAP, META_BUCKET, SpanRecord, meta_rows};
 

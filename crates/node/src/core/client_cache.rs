@@ -9,8 +9,9 @@ use crate::core::effect::Effect;
 use api::channel::Caching;
 use api::{Push, Told};
 use base::{ConnId, Key};
+use state::keyspace::row;
 use state::kv::{BUCKETS, Batch, Op};
-use state::{Change, Changes, Space, row};
+use state::{Change, Changes, Space};
 use std::collections::BTreeMap;
 
 /// Bytes of what is remembered. The first keys are told as changed for others beyond that.

@@ -35,8 +35,10 @@ pub(crate) use tree_action::TreeAction;
 use api::trace::{Context, Step};
 use api::{Answer, Reply, Request, channel};
 use base::codec::Writer;
-use base::{Bytes, ConnId, Failure, Incarnation, Index, Mono, NodeId, NotDone, Random, Refusal};
-use base::{ReplicaId, ShardId, Stamp, Time};
+use base::{
+    Bytes, ConnId, Failure, Incarnation, Index, Mono, NodeId, NotDone, Random, Refusal, ReplicaId,
+    ShardId, Stamp, Time,
+};
 use client_cache::Cached;
 use descriptor::DataIds;
 use effect::{Boot, Effect, Fetch, FetchId, Room};
@@ -50,7 +52,7 @@ use raft_frames::{FRAME_BYTES, RaftFrames};
 use receipts::Retained;
 use roster::Roster;
 use segment_files::Files;
-use state::events::Events;
+use state::keyspace::events::Events;
 use state::meta::ClusterMap;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -100,7 +102,7 @@ pub(crate) enum Followup {
     /// Hash all rows as this view shows them.
     Hash { shard: ShardId, index: Index, view: ViewId },
     /// A script waits until this listing is filled.
-    List(ShardId, Box<state::kv::listing::Listing>),
+    List(ShardId, Box<state::keyspace::listing::Listing>),
     /// A request of a client here waited at this shard, which this node leads no more.
     Again(ShardId, Request),
     /// A transaction or a script took effect that says this.
@@ -432,7 +434,7 @@ impl Core {
         if let Answer { conn, seq, result: Err(Failure::Refused(Refusal::Invalid(reason))), .. } =
             answer
             && self.says_reasons
-            && !state::pack::is_word(reason)
+            && !state::kv::pack::is_word(reason)
         {
             return self
                 .send(to, &Message::Invalid { conn, seq, at: position, reason: reason.into() });

@@ -8,9 +8,9 @@ use crate::router::streams::{OUTCOME_PATIENCE, bulky_bytes};
 use crate::tasks::{Purpose, watch};
 use api::{Call, Reply, Request};
 use base::{ConnId, Failure, KeyRange, NotDone, Refusal, Stamp};
+use state::keyspace::sharded::at_position;
 use state::kv;
 use state::kv::scan::{Walk, WalkRequest};
-use state::kv::sharded::at_position;
 
 impl Node {
     pub(super) fn advance_multi_shard(&mut self) {

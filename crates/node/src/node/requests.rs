@@ -15,7 +15,7 @@ use crate::tasks::{Context, leaderless};
 use api::copies::Ask;
 use api::{Answer, Call, FromConn, Reply, Request, log};
 use base::{Failure, Index, NotDone, Refusal, ShardId, Stamp};
-use state::kv::sharded::is_sharded;
+use state::keyspace::sharded::is_sharded;
 use state::kv::{COST_MAX_BEFORE, WHOLE_BYTES_MAX};
 use state::meta::{LOGS_LEVEL, MERGES_LEVEL};
 
@@ -296,7 +296,7 @@ impl Node {
                 }
                 state::kv::check(batch, &limits)
             }
-            Call::SessionOpen { ttl_ms } => state::session::check_ttl(*ttl_ms),
+            Call::SessionOpen { ttl_ms } => state::keyspace::session::check_ttl(*ttl_ms),
             _ => Ok(()),
         }
     }

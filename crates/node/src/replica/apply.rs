@@ -13,7 +13,7 @@ use api::trace::Step;
 use api::{Reply, channel};
 use base::codec::{DecodeError, Reader};
 use base::{Bytes, Entry, EntryKind, Failure, Index, Membership, NodeId, ShardId, Stamp};
-use state::command::Command;
+use state::machine::Command;
 use state::{Change, Changes, ShardKind};
 use std::collections::VecDeque;
 
@@ -286,7 +286,9 @@ impl Replica {
 fn say(core: &mut Core, changes: &mut Changes, ours: bool) {
     changes.retain(|change| {
         let Change::Put(place, text) = change else { return true };
-        let Some((sharded, channel)) = state::channel::of_place(place) else { return true };
+        let Some((sharded, channel)) = state::keyspace::channel::of_place(place) else {
+            return true;
+        };
         if ours {
             let message = channel::Message { sharded, channel, text: text.clone() };
             core.followups.push(Followup::Say(message));

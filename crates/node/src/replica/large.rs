@@ -14,9 +14,9 @@ use crate::core::options::Options;
 use crate::core::receipts::Receipt;
 use crate::core::{Core, Origin};
 use base::{Bytes, Entry, Failure};
-use state::command::Command;
-use state::computed::{self, RowChange};
+use state::keyspace::computed::{self, RowChange};
 use state::kv::{self, Batch, PIECE_BYTES, PIECE_COST, Pieces};
+use state::machine::Command;
 use state::{Changes, Reply};
 use std::collections::VecDeque;
 

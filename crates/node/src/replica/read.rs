@@ -4,11 +4,10 @@
 //! index *and* every earlier write of the same connection is applied. An eventual read runs at once on
 //! any replica. One that meets a row which is not in memory begins anew when that is here.
 
-use super::Replica;
 use super::cold_reads::ColdReads;
-use super::inquiry;
 use super::rows::View;
 use super::write::{Draft, not_done};
+use super::{Replica, inquiry};
 use crate::core::{Core, Origin};
 use crate::machine::log::LogQuery;
 use crate::replica::ReadCounts;
@@ -16,10 +15,10 @@ use crate::replica::scan::Wanted;
 use api::{Consistency, Reply, tree};
 use base::{Bytes, ConnId, Failure, Index, Mono, NodeId, NotDone, Stamp, Term};
 use protocols::raft::ReadId;
-use state::command::Command;
-use state::kv::scan::Cursor;
+use state::keyspace::cursor::Cursor;
 use state::kv::{self, Batch, ReadOutcome};
-use state::legs::Name;
+use state::machine::Command;
+use state::two_phase::Name;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// What reads and walks of a shard wait for.

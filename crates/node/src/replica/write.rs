@@ -10,12 +10,11 @@
 //! Most commands go into the log as they came. One that must be carried out first (`compute`) leaves
 //! its place to the rows that it changed; nothing of its connection overtakes it meanwhile.
 
-use super::Replica;
 use super::deferred::Deferred;
 use super::inquiry::Fenced;
-use super::large;
 use super::parts::Parting;
 use super::rows::Lead;
+use super::{Replica, large};
 use crate::core::options::Options;
 use crate::core::receipts::encode_receipts;
 use crate::core::{Core, Origin};
@@ -26,8 +25,8 @@ use crate::machine::kv::locks::KeyLocks;
 use base::codec::Writer;
 use base::{ConnId, Entry, Failure, Index, Mono, NodeId, NotDone, Stamp, Term};
 use protocols::raft;
-use state::command::Command;
-use state::events::Events;
+use state::keyspace::events::Events;
+use state::machine::Command;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 

@@ -28,7 +28,7 @@ use crate::core::{Core, Origin};
 use crate::replica::Replica;
 use api::{Call, Consistency, Reply, Request};
 use base::{Bytes, ClusterId, ConnId, Failure, Mono, Refusal, ShardId, Stamp};
-use state::kv::sharded::is_sharded;
+use state::keyspace::sharded::is_sharded;
 
 /// What a connection has seen of the keys: by its reads, and by its writes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

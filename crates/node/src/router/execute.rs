@@ -11,12 +11,11 @@ use crate::replica::{Read, Waiter, Walk};
 use api::copies::Ask;
 use api::trace::Step;
 use api::{Call, Consistency, Reply, log, tree};
-use base::ShardId;
-use base::{Failure, Mono, NodeId, NotDone};
+use base::{Failure, Mono, NodeId, NotDone, ShardId};
 use partition::Query;
-use state::command::Command;
+use state::kv;
 use state::kv::scan::{Moment, Walk as Sought, WalkRequest};
-use state::kv::{self};
+use state::machine::Command;
 use std::time::Duration;
 
 /// Executes a request that another node has forwarded to the leader of `term`.

@@ -26,7 +26,7 @@ pub(crate) fn execute(cx: &mut Context, origin: Origin, until: Mono, epoch: u64,
         Call::Walk(request) => request.bucket,
         _ => Bucket(0),
     };
-    let foreign_places = state::copies::agrees(bucket) && !may_accept(cx, bucket, epoch);
+    let foreign_places = state::leaderless::agrees(bucket) && !may_accept(cx, bucket, epoch);
     let refusal = match &mut call {
         _ if !ready || foreign_places => Some(NotDone::LeaderChanged),
         Call::Copy(_) if cx.store.emptied_buckets.contains(&bucket.0) => Some(NotDone::NoQuorum),

@@ -16,9 +16,9 @@ use api::log::Location;
 use api::watch::{Watch, Watched};
 use api::{Call, Reply, Request};
 use base::{Bytes, ConnId, Failure, Mono, NotDone, Stamp};
-use state::copies::FIRST;
-use state::kv::number::parse_integer;
-use state::kv::sharded::{at_position, is_ordered, is_sharded, is_system};
+use state::keyspace::bucket::LEADERLESS;
+use state::keyspace::number::parse_integer;
+use state::keyspace::sharded::{at_position, is_ordered, is_sharded, is_system};
 use state::kv::{Answer, Bucket, Outcome};
 use state::meta::{BucketRecord, META_BUCKET, ShardedRecord, SpanRecord};
 use std::collections::BTreeMap;
@@ -179,7 +179,7 @@ impl Catalog {
     }
 
     fn can_tell(&self, cx: &Context, question: &Question) -> bool {
-        let never = |name| parse_integer(name).is_some_and(|number| number < i64::from(FIRST));
+        let never = |name| parse_integer(name).is_some_and(|number| number < i64::from(LEADERLESS));
         question.until <= cx.core.now.mono
             || matches!(question.newest, Newest::At(stamp) if self.has_map_of(cx, stamp))
             || matches!(&question.about, About::Bucket(it) if never(it) || self.named(cx, it).is_some())

@@ -16,8 +16,8 @@ use api::{Call, Consistency, Reply, Request};
 use base::time::MILLISECOND;
 use base::{Bytes, ConnId, Failure, Index, KeyRange, Mono, NodeId, ShardId, Term};
 use state::kv::Bucket;
-use state::legs::{Name, Step};
 use state::meta;
+use state::two_phase::{Name, Step};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

@@ -3,7 +3,7 @@
 use super::{split, transaction};
 use api::failover::Inquiry;
 use base::{ConnId, ShardId};
-use state::legs::Name;
+use state::two_phase::Name;
 
 /// The purpose of a request to a shard's leader. The numbers identify a job within its task.
 #[derive(Debug)]

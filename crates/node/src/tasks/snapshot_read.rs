@@ -26,7 +26,7 @@ use api::{Call, Reply};
 use base::{Failure, Mono, NodeId, Refusal, ShardId};
 use state::kv::scan::{self, Walk, WalkReply, WalkRequest};
 use state::kv::{Answer, Bucket, Outcome};
-use state::vote::Vote;
+use state::two_phase::Vote;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

@@ -9,10 +9,11 @@ use crate::core::shard_ids::is_dynamic;
 use crate::replica::{Replica, Replicas};
 use api::{Call, Reply};
 use base::{Failure, Key, Mono, ShardId};
+use state::keyspace::row;
+use state::keyspace::sharded::is_ordered;
 use state::kv::Bucket;
 use state::kv::scan::{Walk, WalkReply, WalkRequest};
-use state::kv::sharded::is_ordered;
-use state::{meta, row};
+use state::meta;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

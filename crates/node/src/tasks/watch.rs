@@ -17,7 +17,7 @@ use api::watch::{KeyChange, Seen, Version, Watch, Watched};
 use api::{BYTES_IN_FLIGHT_MAX, Call, Reply};
 use base::time::MILLISECOND;
 use base::{Bytes, ConnId, Failure, KeyRange, Mono, NotDone, Refusal, ShardId};
-use state::kv::sharded::{at_position, of_prefix};
+use state::keyspace::sharded::{at_position, of_prefix};
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -80,7 +80,7 @@ fn the_replicas_of_a_new_bucket_never_look_behind_or_lost() {
 #[test]
 fn a_write_to_a_bucket_that_the_node_does_not_know_yet_is_not_done() {
     let mut cluster = settled();
-    let unknown = state::kv::Bucket(state::kv::sharded::SYSTEM);
+    let unknown = state::kv::Bucket(state::keyspace::bucket::SYSTEM);
     let batch = state::kv::Batch::one(unknown, state::kv::Op::Add("k".into(), 1));
     let answer = cluster.call(1, Call::Kv(batch));
     assert!(matches!(answer, Err(base::Failure::NotDone(_))), "{answer:?}");

@@ -5,7 +5,7 @@ use api::channel::{self, Ask, Heard, Kind, Message};
 use api::{Call, Reply, Told};
 use base::NodeId;
 use base::time::MILLISECOND;
-use state::events::Events;
+use state::keyspace::events::Events;
 use state::kv::{Answer, Batch, Bucket, Op, Outcome};
 use underpin_node::{Input, Options};
 

@@ -6,7 +6,8 @@ use api::watch::{Seen, Watch, Watched};
 use api::{Call, Consistency, FromConn, Reply, Request};
 use base::time::MILLISECOND;
 use base::{Bytes, ConnId, Mono, NodeId};
-use state::kv::scan::{Cursor, Walk, WalkReply, WalkRequest};
+use state::keyspace::cursor::Cursor;
+use state::kv::scan::{Walk, WalkReply, WalkRequest};
 use state::kv::{self, Answer, Batch, Bucket, Op, Outcome};
 use state::redis::rdb::Value;
 use std::collections::BTreeMap;
@@ -325,7 +326,7 @@ fn fence(answer: &Answer) -> i64 {
 /// A write that takes place only under a fence.
 fn fenced(lock: &str, fence: i64, op: Op) -> Call {
     let mut batch = Batch::one(Bucket(0), op);
-    let (bucket, key) = (state::lock::BUCKET, text(lock));
+    let (bucket, key) = (state::keyspace::lock::BUCKET, text(lock));
     batch.conditions.push(kv::Condition { bucket, key, version: fence as u64 });
     Call::Kv(batch)
 }

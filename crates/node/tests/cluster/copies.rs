@@ -3,8 +3,9 @@
 use super::*;
 use api::copies::{Ask, Quorum};
 use base::Random;
-use state::copies::{graves, sums};
-use state::kv::scan::{Cursor, Found, Walk, WalkReply, WalkRequest};
+use state::keyspace::cursor::Cursor;
+use state::kv::scan::{Found, Walk, WalkReply, WalkRequest};
+use state::leaderless::{sums, tombstones};
 use state::meta::{BucketRecord, Command, Members};
 
 const SECOND: u64 = 1_000 * MILLISECOND;
@@ -492,7 +493,7 @@ fn a_bucket_that_is_dropped_takes_its_sums_and_graves_along_and_no_others() {
     };
     let rows = |cluster: &mut Cluster| {
         cluster.run_until(cluster.now + 3 * SECOND);
-        [sums::BUCKET, graves::BUCKET].map(|bucket| {
+        [sums::BUCKET, tombstones::BUCKET].map(|bucket| {
             let ask = Ask::Of(NodeId(2), WalkRequest { bucket, walk: Walk::Count });
             cluster.call(2, Call::Copies(Box::new(ask))).unwrap()
         })

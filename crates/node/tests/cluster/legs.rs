@@ -4,9 +4,10 @@ use super::sharded::{command, make, make_ordered, one, spans};
 use super::*;
 use base::time::SECOND;
 use base::{KeyRange, ShardId};
-use state::computed::RowChange;
-use state::legs::{Name, Step};
-use state::{meta, row};
+use state::keyspace::computed::RowChange;
+use state::keyspace::row;
+use state::meta;
+use state::two_phase::{Name, Step};
 use underpin_node::KV;
 
 const NAME: Name = Name(7, 7);

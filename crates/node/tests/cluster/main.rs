@@ -29,6 +29,7 @@ use api::{Answer, Call, Consistency, FromConn, Reply, Request};
 use base::time::MILLISECOND;
 use base::{Bytes, ClusterId, ConnId, Failure, Incarnation, Mono, NodeId, NotDone};
 use state::id;
+use state::keyspace::cursor;
 use state::kv::{self, Batch, Bucket, Expiry, Op, Outcome, When};
 use state::tree;
 use std::collections::BTreeSet;
@@ -190,7 +191,7 @@ fn rows_that_die_under_a_walk_are_kept_to_its_end() {
 
 /// A page of a copy: its view, where to go on, and the keys with the first letter of their values.
 fn copy(cluster: &mut Cluster, bucket: u16, view: u64, cursor: u64) -> (u64, u64, Vec<String>) {
-    let cursor = kv::scan::Cursor(cursor);
+    let cursor = cursor::Cursor(cursor);
     let walk = kv::scan::Walk::Copy { view, cursor };
     let walk = Call::Walk(kv::scan::WalkRequest { bucket: Bucket(bucket), walk });
     let Reply::Walk(kv::scan::WalkReply::Copy { view, next, found, .. }) =

@@ -30,7 +30,7 @@ fn one_shard(cluster: &mut Cluster, cut: &[u64]) -> (Bucket, ShardId) {
     let (name, nodes, split_bytes) = ("one".into(), vec![[1, 2, 3].map(NodeId).into()], 1 << 30);
     tell(cluster, Command::CreateSharded { name, ordered: false, copies: 3, split_bytes, nodes });
     cluster.run_until(cluster.now + SECOND);
-    (Bucket(kv::sharded::HASHED), spans(cluster, 1)[0].shard)
+    (Bucket(state::keyspace::bucket::HASHED), spans(cluster, 1)[0].shard)
 }
 
 fn count(cluster: &mut Cluster, bucket: Bucket) -> kv::Answer {

@@ -55,7 +55,7 @@ fn a_transaction_conflicts_only_with_changes_inside_the_bounds_that_it_read() {
     let bucket = make_ordered(&mut cluster, "ordered", 1 << 30);
     split(&mut cluster, "job:4");
     let read = base::KeyRange { start: text("job:2"), end: Some(text("job:6")) };
-    let keys = state::kv::guarded::Guarded::encode(&read);
+    let keys = state::keyspace::guarded::Guarded::encode(&read);
     for key in ["job:1", "job:2", "job:3", "job:5z", "job:6", "job:7"] {
         let Version::Each(shards) = seen(&mut cluster, 2, watch(bucket, None, 0)).version else {
             panic!()

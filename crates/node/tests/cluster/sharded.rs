@@ -1,7 +1,8 @@
 //! Buckets with shards of their own: every key on one of them, and requests over several.
 
 use super::*;
-use state::kv::scan::{Cursor, Walk, WalkReply, WalkRequest};
+use state::keyspace::cursor::Cursor;
+use state::kv::scan::{Walk, WalkReply, WalkRequest};
 use state::kv::{Answer, Condition};
 use state::meta::Command;
 
@@ -405,7 +406,11 @@ pub fn split(cluster: &mut Cluster, at: &str) {
 }
 
 /// What a whole SCAN finds, in order.
-pub fn scan(cluster: &mut Cluster, bucket: Bucket, kind: Option<state::row::Kind>) -> Vec<Bytes> {
+pub fn scan(
+    cluster: &mut Cluster,
+    bucket: Bucket,
+    kind: Option<state::keyspace::row::Kind>,
+) -> Vec<Bytes> {
     let (mut cursor, mut seen) = (Cursor(0), Vec::new());
     loop {
         let walk = Walk::Page { cursor, matching: None, count: 40, values: false, kind };
@@ -454,7 +459,7 @@ fn a_walk_goes_on_behind_a_shard_that_never_had_a_key() {
     one(&mut cluster, 1, bucket, command(&["RPUSH", "queue", "x"]));
     one(&mut cluster, 1, bucket, Op::Add(text("sum"), 1));
     assert_eq!(range(&mut cluster, 2, bucket, "", ""), ["queue", "sum"]);
-    assert_eq!(scan(&mut cluster, bucket, Some(state::row::Kind::List)), ["queue"]);
+    assert_eq!(scan(&mut cluster, bucket, Some(state::keyspace::row::Kind::List)), ["queue"]);
 }
 
 #[test]

@@ -102,7 +102,7 @@ impl Core {
 mod tests {
     use super::*;
     use base::Bytes;
-    use state::kv::scan::Cursor;
+    use state::keyspace::cursor::Cursor;
 
     fn keys(count: usize) -> Vec<Found> {
         vec![

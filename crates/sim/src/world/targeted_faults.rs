@@ -16,7 +16,7 @@ use super::{Event, World};
 use crate::marks::Mark;
 use base::time::MILLISECOND;
 use base::{Bytes, Random, ShardId};
-use state::legs::Step;
+use state::two_phase::Step;
 
 /// What a targeted fault waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

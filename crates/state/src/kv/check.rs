@@ -1,14 +1,14 @@
 //! What a batch touches, and whether it is small enough for the log.
 
-use super::sharded::is_sharded;
-use super::{Answer, Batch, Bucket, Expiry, Op, When};
-use crate::{RowKey, pack, redis, row};
+use super::pack;
+use crate::changes::RowKey;
+use crate::keyspace::limits::{ARGS_OF_COST, COST_MAX, fits};
+use crate::keyspace::sharded::is_sharded;
+use crate::keyspace::{Batch, Bucket, Expiry, Op, When, row};
+use crate::redis;
 use base::key::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 use base::{Key, Refusal};
 
-/// No batch costs more than this, whatever the configuration says: a log and a peer are believed no
-/// more operations, keys and conditions than that. A batch that fits into the log hardly ever does.
-pub const COST_MAX: u64 = 1 << 20;
 /// What versions before apply level 3 believe.
 pub const COST_MAX_BEFORE: u64 = 1 << 16;
 
@@ -17,9 +17,6 @@ pub const COST_MAX_BEFORE: u64 = 1 << 16;
 pub const WHOLE_BYTES_MAX: usize = VALUE_BYTES_MAX + 4 * KEY_BYTES_MAX;
 /// The same of any batch: 64 MiB, and room for the frames of its keys.
 pub const BATCH_BYTES_MAX: usize = 65 << 20;
-
-/// Arguments of a command that cost as much as one key.
-pub(crate) const ARGS_OF_COST: usize = 16;
 
 /// Bounds on a batch, checked before it enters the log. A configuration may lower them.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,7 +51,7 @@ pub fn check(batch: &Batch, limits: &Limits) -> Result<(), Refusal> {
         return Err(Refusal::TooCostly { seen: cost, allowed });
     }
     for condition in &batch.conditions {
-        if condition.bucket != crate::lock::BUCKET {
+        if condition.bucket != crate::keyspace::lock::BUCKET {
             check_bucket(condition.bucket.of_range().unwrap_or(condition.bucket))?;
         }
         fits("key", condition.key.len(), limits.key_bytes_max)?;
@@ -89,13 +86,6 @@ fn check_bucket(bucket: Bucket) -> Result<(), Refusal> {
         true => Ok(()),
         false => Err(Refusal::OutOfRange("bucket")),
     }
-}
-
-pub(super) fn fits(what: &'static str, seen: usize, allowed: usize) -> Result<(), Refusal> {
-    if seen <= allowed {
-        return Ok(());
-    }
-    Err(Refusal::TooLarge { what, seen: seen as u64, allowed: allowed as u64 })
 }
 
 /// The rows that the batch's answers and changes depend on; one may stand there twice. A batch of
@@ -243,35 +233,6 @@ impl Op {
             Op::Say(answer) => answer.bytes(),
             Op::Command(args) => args.iter().map(|arg| 4 + arg.len()).sum(),
             _ => 0,
-        }
-    }
-}
-
-impl Answer {
-    /// How many answers are in it.
-    fn parts(&self) -> usize {
-        self.items().iter().map(|item| 1 + item.parts()).sum()
-    }
-
-    /// About how many bytes the answer takes.
-    pub fn bytes(&self) -> usize {
-        match self {
-            Answer::Bytes(bytes) | Answer::Error(bytes) | Answer::Verbatim(bytes) => {
-                4 + bytes.len()
-            }
-            _ => 12 + self.items().iter().map(Answer::bytes).sum::<usize>(),
-        }
-    }
-
-    /// The answers within this one.
-    pub fn items(&self) -> &[Answer] {
-        match self {
-            Answer::List(items)
-            | Answer::Map(items)
-            | Answer::Set(items)
-            | Answer::Pairs(items)
-            | Answer::PairsOrMap(items) => items,
-            _ => &[],
         }
     }
 }

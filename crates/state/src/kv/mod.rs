@@ -11,29 +11,23 @@
 //! stamp, and asks again. So a key is gone for everybody at one place in the log, and no later
 //! leader, whatever its clock, can show it again.
 
-mod bucket_kind;
+mod apply;
 mod check;
-pub(crate) mod exec;
-pub mod glob;
-pub mod guarded;
-mod lcs;
-pub mod listing;
-pub mod number;
-mod op;
+mod classify;
+pub(crate) mod once;
+pub mod pack;
 mod pieces;
 pub mod scan;
-pub mod sharded;
 mod walk;
 
-pub use bucket_kind::BucketKind;
-pub(crate) use check::ARGS_OF_COST;
-pub use check::{BATCH_BYTES_MAX, COST_MAX, COST_MAX_BEFORE, Limits, WHOLE_BYTES_MAX};
-pub use check::{check, keys, reads, rows};
-pub use exec::{APPLY_BYTES_MAX, Budget, LCS_CELLS_MAX, READ_BYTES_MAX, ReadOutcome};
-pub use exec::{apply, apply_piece, dump, read, read_piece};
-pub use op::{
-    Answer, BUCKETS, Batch, Bucket, Condition, Double, Expiry, ExpiryWhen, LcsWant, Op, Outcome,
-    Wait, When,
+pub use crate::executor::Budget;
+pub use crate::keyspace::limits::{APPLY_BYTES_MAX, COST_MAX, LCS_CELLS_MAX, READ_BYTES_MAX};
+pub use crate::keyspace::{
+    Answer, BUCKETS, Batch, Bucket, BucketKind, Condition, Double, Expiry, ExpiryWhen, LcsWant, Op,
+    Outcome, Wait, When,
 };
+pub use apply::{ReadOutcome, apply, apply_piece, dump, read, read_piece};
+pub use check::{BATCH_BYTES_MAX, COST_MAX_BEFORE, Limits, WHOLE_BYTES_MAX};
+pub use check::{check, keys, reads, rows};
 pub use pieces::{PIECE_BYTES, PIECE_COST, Pieces};
 pub use walk::{CHUNK_KEYS_MAX, PAGE_BYTES_MAX, PAGE_KEYS_MAX, Progress, Walker, copied};

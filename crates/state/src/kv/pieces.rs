@@ -12,8 +12,8 @@
 //! The outcome, and what changes, are those of the whole batch, if nothing else changes its rows
 //! meanwhile, each piece sees what those before it did, and all have one stamp and one [`Budget`].
 
-use super::exec::Budget;
-use super::{Answer, Batch, Bucket, Condition, Op, Outcome};
+use crate::executor::Budget;
+use crate::keyspace::{Answer, Batch, Bucket, Condition, Op, Outcome};
 use base::{Bytes, Key};
 use std::collections::VecDeque;
 

@@ -17,11 +17,12 @@
 //! name those. A page that holds many bytes stops at the next step too, though it looked at fewer keys
 //! than was asked.
 
-use super::exec::{self, ReadOutcome};
-use super::scan::{Cursor, Found, Moment, Walk, WalkReply, WalkRequest};
-use super::{Answer, Batch, Bucket, Op, Outcome, glob};
-use crate::row::{self, Kind, Row, TAG_KEY};
-use crate::{RowKey, Rows, Space};
+use super::apply::{ReadOutcome, read};
+use super::scan::{Found, Moment, Walk, WalkReply, WalkRequest};
+use crate::changes::{RowKey, Space};
+use crate::keyspace::cursor::Cursor;
+use crate::keyspace::row::{self, Kind, Row, TAG_KEY};
+use crate::keyspace::{Answer, Batch, Bucket, Op, Outcome, Rows, glob};
 use base::key::prefix_end;
 use base::{Bytes, Key, KeyRange, Stamp};
 
@@ -322,7 +323,7 @@ pub fn copied(bucket: Bucket, key: Key, row: Row, applied: Stamp) -> Found {
     let alone = Alone(row::place(bucket, &key), row.encode());
     let dump = Op::Command(vec![Bytes::from_static(b"DUMP"), key.clone()]);
     let batch = Batch { ops: vec![(bucket, dump)], ..Batch::default() };
-    let value = match exec::read(&batch, applied, applied, &alone) {
+    let value = match read(&batch, applied, applied, &alone) {
         ReadOutcome::Done(Outcome::Answers(mut answers)) => match answers.pop() {
             Some(Answer::Bytes(payload)) => Some(payload),
             _ => None,
@@ -352,7 +353,7 @@ fn place_of_slot(slot: u64) -> Bytes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kv::Bucket;
+    use crate::keyspace::Bucket;
 
     fn walker(walk: Walk) -> Walker {
         Walker::new(WalkRequest { bucket: Bucket(0), walk }, Stamp(0))

@@ -5,8 +5,8 @@
 
 use super::pack::encoded;
 use super::{Answer, ClusterMap, TAG_BUCKET, place};
-use crate::copies::{END, FIRST, REGISTERS, REGISTERS_END};
-use crate::{Change, Changes};
+use crate::changes::{Change, Changes};
+use crate::keyspace::bucket::{LEADERLESS, LEADERLESS_END, PAXOS, PAXOS_END};
 use base::{Incarnation, NodeId};
 use std::collections::BTreeMap;
 
@@ -75,7 +75,8 @@ impl ClusterMap {
         if self.sharded_bucket(name.as_bytes()).is_some() {
             return Err(Answer::BucketTaken);
         }
-        let (first, end) = if wanted.agrees { (REGISTERS, REGISTERS_END) } else { (FIRST, END) };
+        let (first, end) =
+            if wanted.agrees { (PAXOS, PAXOS_END) } else { (LEADERLESS, LEADERLESS_END) };
         let number = self.buckets.range(..end).next_back().map_or(first, |(last, _)| last + 1);
         let number = number.max(first);
         if number >= end {

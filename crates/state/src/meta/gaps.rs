@@ -5,7 +5,7 @@
 
 use super::index::{Boundary, Entry};
 use super::{ClusterMap, SpanRecord};
-use crate::kv::Bucket;
+use crate::keyspace::Bucket;
 use base::{Bytes, KeyRange, ShardId};
 use std::ops::Bound;
 

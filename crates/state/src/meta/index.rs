@@ -21,9 +21,10 @@ use super::{
     Answer, ClusterMap, Command, ShardedRecord, SpanRecord, TAG_CHANGED, TAG_FLUSHED_BUCKET,
     TAG_GAP, TAG_INDEX, TAG_RETIRED, TAG_SPAN, place,
 };
-use crate::kv::Bucket;
-use crate::kv::sharded::{END, is_ordered};
-use crate::{Change, Changes, RowKey};
+use crate::changes::{Change, Changes, RowKey};
+use crate::keyspace::Bucket;
+use crate::keyspace::bucket::END;
+use crate::keyspace::sharded::is_ordered;
 use base::codec::{DecodeError, Reader, Writer};
 use base::{Bytes, NodeId, ShardId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -323,7 +324,7 @@ impl ClusterMap {
         if tag == TAG_INDEX {
             return self.index.decode_counters(row);
         }
-        let number = crate::row::big_endian(key)?;
+        let number = crate::keyspace::row::big_endian(key)?;
         match tag {
             TAG_CHANGED => _ = self.index.changed.insert(ShardId(number), row.u64()?),
             TAG_GAP => self.begin_gap((number as u16, key.rest())),

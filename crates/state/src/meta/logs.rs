@@ -4,8 +4,9 @@
 //! record names a bucket number that no bucket has, and its first position is the log's name.
 
 use super::{Answer, ClusterMap, SpanRecord};
-use crate::kv::sharded::END;
-use crate::{Changes, ShardKind};
+use crate::ShardKind;
+use crate::changes::Changes;
+use crate::keyspace::bucket::END;
 use base::{NodeId, ShardId};
 use partition::{LogId, PARTITIONS_MAX};
 

@@ -2,7 +2,7 @@
 
 use super::pack::encoded;
 use super::{Answer, ClusterMap, NodeRecord, TAG_DRAINING, TAG_NODE, TAG_ZONE, check_node, place};
-use crate::{Change, Changes};
+use crate::changes::{Change, Changes};
 use base::{Incarnation, NodeId};
 
 impl ClusterMap {

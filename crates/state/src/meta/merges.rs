@@ -8,9 +8,9 @@
 
 use super::pack::encoded;
 use super::{Answer, ClusterMap, SpanRecord, TAG_MERGE, place};
-use crate::kv::Bucket;
-use crate::kv::sharded::{even_starts, is_ordered};
-use crate::{Change, Changes};
+use crate::changes::{Change, Changes};
+use crate::keyspace::Bucket;
+use crate::keyspace::sharded::{even_starts, is_ordered};
 use base::{Bytes, ShardId};
 use std::collections::BTreeSet;
 

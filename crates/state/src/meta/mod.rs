@@ -38,7 +38,7 @@ pub use logs::{LOG_REPLICAS, LOGS_LEVEL};
 pub use merges::MERGES_LEVEL;
 pub use sharded::{GIVEN_FIRST, SHARDS_MAX, SPLIT_BYTES, ShardedRecord, SpanRecord};
 
-use crate::{Change, Changes, RowKey, Space};
+use crate::changes::{Change, Changes, RowKey, Space};
 use base::codec::{DecodeError, Reader, Writer};
 use base::{Bytes, ClusterId, Incarnation, NodeId, ReplicaId, ShardId};
 use pack::encoded;
@@ -418,14 +418,17 @@ impl ClusterMap {
                 self.shards.insert(shard.shard, shard);
             }
             TAG_DEAD => {
-                let (node, incarnation) = (crate::row::big_endian(&mut key)?, row.u64()?);
+                let (node, incarnation) = (crate::keyspace::row::big_endian(&mut key)?, row.u64()?);
                 self.dead.insert((NodeId(node), Incarnation(incarnation)));
             }
             TAG_DRAINING => {
-                self.draining.insert(NodeId(crate::row::big_endian(&mut key)?));
+                self.draining.insert(NodeId(crate::keyspace::row::big_endian(&mut key)?));
             }
             TAG_ZONE => {
-                self.zones.insert(NodeId(crate::row::big_endian(&mut key)?), pack::text(&mut row)?);
+                self.zones.insert(
+                    NodeId(crate::keyspace::row::big_endian(&mut key)?),
+                    pack::text(&mut row)?,
+                );
             }
             TAG_BUCKET => {
                 let bucket = BucketRecord::decode(&mut row)?;
@@ -437,7 +440,10 @@ impl ClusterMap {
             }
             TAG_SPAN => self.learn_span(SpanRecord::decode(&mut row)?),
             TAG_MERGE => {
-                self.merges.insert(ShardId(crate::row::big_endian(&mut key)?), ShardId(row.u64()?));
+                self.merges.insert(
+                    ShardId(crate::keyspace::row::big_endian(&mut key)?),
+                    ShardId(row.u64()?),
+                );
             }
             TAG_GIVEN => self.given = row.u64()?,
             tag @ TAG_INDEX..=TAG_FLUSHED_BUCKET => self.load_index_row(tag, &mut key, &mut row)?,

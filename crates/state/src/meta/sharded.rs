@@ -8,12 +8,13 @@
 
 use super::pack::encoded;
 use super::{Answer, ClusterMap, META_BUCKET, TAG_GIVEN, TAG_SHARDED, TAG_SPAN, place};
-use crate::kv::Bucket;
-use crate::kv::scan::Cursor;
-use crate::kv::sharded::{
-    HASHED, ORDERED, SYSTEM, at_position, boundary, even_start, even_starts, is_ordered, is_system,
+use crate::changes::{Change, Changes};
+use crate::keyspace::Bucket;
+use crate::keyspace::bucket::{HASHED, ORDERED, SYSTEM};
+use crate::keyspace::cursor::Cursor;
+use crate::keyspace::sharded::{
+    at_position, boundary, even_start, even_starts, is_ordered, is_system,
 };
-use crate::{Change, Changes};
 use base::checksum::hash64;
 use base::{Bytes, Incarnation, KeyRange, NodeId, ReplicaId, ShardId};
 use std::collections::BTreeMap;

@@ -1,18 +1,26 @@
 //! Reading arguments.
 
-use super::Context;
-use super::errors::{DB_RANGE, INT_RANGE, NOT_A_NUMBER, NOT_AN_INTEGER, Wrong, invalid_expire};
-use crate::kv::number::parse_integer;
-use crate::kv::{self, BUCKETS, Bucket, Expiry};
+pub use crate::keyspace::spec::is;
 
-/// Whether `arg` is `word`, which is in lower case, in letters of any case.
-pub fn is(arg: &[u8], word: &str) -> bool {
-    arg.eq_ignore_ascii_case(word.as_bytes())
+use super::errors::{DB_RANGE, INT_RANGE, NOT_A_NUMBER, NOT_AN_INTEGER, invalid_expire};
+use crate::executor::Wrong;
+use crate::keyspace::number::parse_integer;
+use crate::keyspace::{BUCKETS, Bucket, Expiry, glob};
+
+/// What a command's meaning may depend on.
+#[derive(Clone, Copy, Debug)]
+pub struct Context {
+    /// Milliseconds since the Unix epoch.
+    pub now_ms: i64,
+    /// The database that is selected.
+    pub db: Bucket,
+    /// The command's name, as the table has it.
+    pub name: &'static str,
 }
 
 /// Whether a word of ours matches a glob, in letters of any case.
 pub fn matches(pattern: &[u8], word: &str) -> bool {
-    kv::glob::matches(&pattern.to_ascii_lowercase(), word.to_ascii_lowercase().as_bytes())
+    glob::matches(&pattern.to_ascii_lowercase(), word.to_ascii_lowercase().as_bytes())
 }
 
 /// A 64-bit integer.

@@ -3,10 +3,11 @@
 //! BITFIELD sees the same bits as integers of any width at any place.
 
 use super::args::{integer, is};
-use super::errors::{SYNTAX, Wrong, too_large};
+use super::errors::{SYNTAX, too_large};
 use super::{Call, Said, integer as count};
-use crate::kv::Answer;
-use crate::kv::number::parse_integer;
+use crate::executor::Wrong;
+use crate::keyspace::Answer;
+use crate::keyspace::number::parse_integer;
 use base::Bytes;
 use base::key::VALUE_BYTES_MAX;
 use std::ops::Range;

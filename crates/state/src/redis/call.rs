@@ -1,12 +1,12 @@
 //! A command that is being carried out.
 
-use super::collection::changes_elements;
 use super::errors::{WRONG_TYPE, arity, too_large};
-use super::table::{self, Run, Spec};
-use super::{Context, Plan, Wrong, under};
-use crate::kv::exec::Turn;
-use crate::kv::{APPLY_BYTES_MAX, Answer, Bucket, Wait};
-use crate::row::{Kind, Row};
+use super::{Context, Shape, under};
+use crate::executor::{Turn, Wrong};
+use crate::keyspace::limits::APPLY_BYTES_MAX;
+use crate::keyspace::row::{Kind, Row};
+use crate::keyspace::spec::Spec;
+use crate::keyspace::{Answer, Bucket, Op, Wait};
 use crate::users::User;
 use base::key::VALUE_BYTES_MAX;
 use base::{Bytes, Key};
@@ -14,9 +14,26 @@ use base::{Bytes, Key};
 /// What a command's function answers.
 pub type Said = Result<Answer, Wrong>;
 
+/// Finds a request's command in the table.
+pub(super) type Lookup = fn(&[Bytes]) -> Option<&'static Spec<Run>>;
+
+/// An operation and how its answer is written.
+pub type Plan = Result<(Op, Shape), Wrong>;
+
+/// How a command on keys is carried out.
+#[derive(Clone, Copy, Debug)]
+pub enum Run {
+    /// By an operation of its own, which every replica applies.
+    Plain(fn(&Context, &[Bytes]) -> Plan),
+    /// By a function over rows, which only the leader runs.
+    Data(fn(&mut Call) -> Said),
+}
+
 /// A command with all that it may look at and change.
 pub struct Call<'a, 't> {
     pub(super) turn: &'a mut Turn<'t>,
+    /// Finds the commands that a script calls.
+    pub(super) lookup: Lookup,
     /// The database that is selected.
     pub bucket: Bucket,
     /// The command as it was sent, its name first.
@@ -30,20 +47,21 @@ pub struct Call<'a, 't> {
 
 impl<'a, 't> Call<'a, 't> {
     /// Runs a request within the batch that `turn` runs.
-    pub(crate) fn run(turn: &'a mut Turn<'t>, bucket: Bucket, args: &'a [Bytes]) -> Answer {
+    pub(super) fn run(
+        turn: &'a mut Turn<'t>,
+        lookup: Lookup,
+        bucket: Bucket,
+        args: &'a [Bytes],
+    ) -> Answer {
         let (rules, args) = under::split(args);
-        let Some(spec) = table::find(args) else { return error("ERR unknown command".into()) };
+        let Some(spec) = lookup(args) else { return error("ERR unknown command".into()) };
         if !spec.takes(args.len()) {
             return error(arity(spec.name));
         }
         let user = rules.map(under::user);
-        Call { turn, bucket, args, name: spec.name, user }.carry_out(spec).unwrap_or_else(error)
-    }
-
-    /// DUMP of so many of a key's elements, from a place on.
-    pub(crate) fn dump(turn: &mut Turn, bucket: Bucket, key: &Key, slice: (u64, u64)) -> Said {
-        let args = &[Bytes::from_static(b"DUMP"), key.clone()];
-        super::keys::dump_slice(&mut Call { turn, bucket, args, name: "dump", user: None }, slice)
+        Call { turn, lookup, bucket, args, name: spec.name, user }
+            .carry_out(spec)
+            .unwrap_or_else(error)
     }
 
     fn carry_out(&mut self, spec: &'static Spec<Run>) -> Said {
@@ -85,7 +103,7 @@ impl<'a, 't> Call<'a, 't> {
             return error(too_large("value", word.len() as u64, VALUE_BYTES_MAX as u64));
         }
         let patient = std::mem::replace(&mut self.turn.patient, false);
-        let answer = Call::run(self.turn, self.bucket, args);
+        let answer = Call::run(self.turn, self.lookup, self.bucket, args);
         self.turn.patient = patient;
         answer
     }
@@ -153,4 +171,17 @@ impl<'a, 't> Call<'a, 't> {
 
 fn error(wrong: Wrong) -> Answer {
     Answer::Error(wrong.into_bytes())
+}
+
+/// A count as an answer.
+pub(super) fn integer(value: usize) -> Answer {
+    Answer::Integer(value as i64)
+}
+
+/// Whether a command looks at nothing but the elements of its one key, and changes them.
+pub(super) fn changes_elements(name: &str) -> bool {
+    matches!(name, "hdel" | "hincrby" | "hincrbyfloat" | "hmset" | "hset" | "hsetnx")
+        || matches!(name, "lpop" | "lpush" | "lpushx" | "rpop" | "rpush" | "rpushx")
+        || matches!(name, "sadd" | "spop" | "srem" | "xadd")
+        || matches!(name, "zadd" | "zincrby" | "zpopmax" | "zpopmin" | "zrem")
 }

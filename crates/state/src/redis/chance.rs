@@ -3,11 +3,13 @@
 //! Every element has a place, so drawing one is drawing a number.
 
 use super::args::{is, signed_count};
-use super::collection::{Collection, Side::First};
+use super::collection::Side::First;
 use super::errors::SYNTAX;
-use super::page::Entry;
-use super::{Call, Said, Wrong};
-use crate::kv::Answer;
+use super::{Call, Said};
+use crate::executor::Wrong;
+use crate::executor::collection::Collection;
+use crate::executor::page::Entry;
+use crate::keyspace::Answer;
 use base::{Random, Refusal};
 use std::collections::BTreeSet;
 

@@ -1,7 +1,7 @@
-//! PUBLISH and SPUBLISH within a transaction or a script; see [`crate::channel`].
+//! PUBLISH and SPUBLISH within a transaction or a script; see [`crate::keyspace::channel`].
 
 use super::{Call, Said};
-use crate::kv::Answer;
+use crate::keyspace::Answer;
 
 /// PUBLISH channel message, SPUBLISH channel message
 ///

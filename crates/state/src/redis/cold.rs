@@ -5,9 +5,11 @@
 //! that runs again first looks for all its elements, and what is missing for any of them is fetched together:
 //! it runs about as often as its trees have levels. The first run pays nothing for this.
 
-use super::collection::{Collection, Side};
-use super::tree::MISSING;
-use super::{Call, Wrong};
+use super::Call;
+use super::collection::Side;
+use crate::executor::Wrong;
+use crate::executor::btree::MISSING;
+use crate::executor::collection::Collection;
 use base::Bytes;
 
 impl Collection {

@@ -1,73 +1,27 @@
-//! A value with elements, as a command holds it.
+//! How commands read and change the elements of a collection.
 //!
-//! All elements lie in [trees](super::tree). While they are few and short, the whole of a tree stands
-//! in the key's row. A value that outgrows this gets pages in rows of their own and never comes back.
-//!
-//! ```text
-//! value of a key's row, small   form u8 | [streams: state blob, second tree blob] | first tree
-//!                       large   form u8 | look again at ms u64 | home slot u64 | id u64
-//!                               | next page varint | count varint | second count varint | state blob
-//! ```
-//!
-//! A hash with fields that expire is stored as a stream is, and ends with a [`Trailer`].
-//!
-//! The first tree's root is page 0. A sorted set's second tree, from member to score, is only kept
-//! once it is large; its root is page 1. Names in the trees of large hashes, large sets and of that
-//! second tree begin with a hash of the element, so that SCAN's cursors are places in their order.
-//! Small ones lie as they came, or as Redis would show them.
+//! A command opens a key's [`Collection`], works on it by position or by name, and closes it. Pages of a
+//! large value are read on demand, and a value that outgrows its row moves to pages here.
 
-use super::hash::trailer::{HAS_TRAILER, Trailer};
-use super::page::{self, Entry, Form};
-use super::tree::{self, Pages, Tree};
-use super::{Call, Wrong};
-use crate::kv::Bucket;
-use crate::kv::exec::Turn;
-use crate::kv::scan::slot;
-use crate::row::{self, Home, Kind, Row};
+use super::Call;
+use super::call::changes_elements;
+use crate::executor::btree::{self, Pages, Tree};
+use crate::executor::collection::Collection;
+use crate::executor::page::{self, Entry};
+use crate::executor::{Turn, Wrong};
+use crate::keyspace::Bucket;
+use crate::keyspace::cursor::slot;
+use crate::keyspace::row::{self, Home, Kind, LOOK_MS, Large, Row};
 use base::Bytes;
 use base::checksum::hash64;
-use base::codec::{DecodeError, Reader, Writer};
+use base::codec::{Reader, Writer};
 
 /// Elements and bytes that a value may have in its key's row.
 const SMALL_COUNT_MAX: u64 = 512;
 const SMALL_BYTES_MAX: usize = 4096;
 
-/// How long after it became large a value is looked at, and how often from then on.
-pub(crate) const LOOK_MS: u64 = 6 * 60 * 60 * 1000;
-
-const LARGE: u8 = 1;
-/// Redis would have left its compact encoding.
-const WIDE: u8 = 1 << 1;
-
 /// Bytes of the hash in front of a name: 53 bits of it.
 const HASH_BYTES: usize = 7;
-
-/// The elements of one key.
-pub(super) struct Collection {
-    pub(super) kind: Kind,
-    /// Redis would have left its compact encoding.
-    pub(super) wide: bool,
-    /// What a stream knows beside its entries.
-    pub(super) state: Bytes,
-    state_before: Bytes,
-    /// When the fields of a hash expire, if some do.
-    pub(super) trailer: Option<Trailer>,
-    end: Option<u64>,
-    large: Option<Large>,
-    first: Tree,
-    second: Tree,
-    /// The key's slot.
-    slot: u64,
-}
-
-/// Where a large value's pages are.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Large {
-    /// When to look whether the key still has this value.
-    pub(crate) look_ms: u64,
-    pub(crate) home: Home,
-    next: u32,
-}
 
 /// Which of a value's trees.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -102,36 +56,6 @@ impl Pages for Kept<'_, '_> {
     }
 }
 
-fn forms(kind: Kind) -> (Form, Form) {
-    match kind {
-        Kind::List | Kind::String => (Form::Values, Form::Both),
-        Kind::Set | Kind::SortedSet => (Form::Names, Form::Both),
-        Kind::Hash | Kind::Stream => (Form::Both, Form::Both),
-    }
-}
-
-/// The encoding that Redis would name for a collection.
-pub(crate) fn encoding(row: &Row) -> &'static str {
-    /// Elements, and bytes of one, up to which Redis keeps a set or a list in one listpack.
-    const PACKED_MAX: (u64, usize) = (128, 64);
-    let of = Collection::decode(row.clone()).unwrap_or_else(|error| panic!("a value: {error}"));
-    let is_short = of.is_small() && of.len() <= PACKED_MAX.0;
-    match (of.kind, of.wide) {
-        (Kind::String, _) => "raw",
-        (Kind::Stream, _) => "stream",
-        (Kind::List, _) if is_short => "listpack",
-        (Kind::List, _) => "quicklist",
-        (Kind::Set, false) => "intset",
-        (Kind::Set, true) if is_short && of.names().all(|it| it.len() <= PACKED_MAX.1) => {
-            "listpack"
-        }
-        (Kind::Hash, false) if of.trailer.is_some() => "listpackex",
-        (Kind::Hash | Kind::SortedSet, false) => "listpack",
-        (Kind::SortedSet, true) => "skiplist",
-        (Kind::Hash | Kind::Set, true) => "hashtable",
-    }
-}
-
 /// An element's name behind its hash, as it stands in large values.
 fn hashed(name: &[u8]) -> Bytes {
     let hash = (hash64(name, 0) >> 11).max(1);
@@ -144,50 +68,6 @@ fn hash_of(name: &[u8]) -> u64 {
 }
 
 impl Collection {
-    fn new(kind: Kind, end: Option<u64>) -> Collection {
-        let (first, second) = forms(kind);
-        let (first, second) = (Tree::new(first, 0), Tree::new(second, 1));
-        let (state, state_before) = (Bytes::new(), Bytes::new());
-        Collection {
-            kind,
-            wide: false,
-            state,
-            state_before,
-            trailer: None,
-            end,
-            large: None,
-            first,
-            second,
-            slot: 0,
-        }
-    }
-
-    fn decode(row: Row) -> Result<Collection, DecodeError> {
-        let mut of = Collection::new(row.kind, row.key_expiry());
-        of.trailer = Trailer::of(row.kind, &row.value);
-        let body_bytes = row.value.len() - of.trailer.map_or(0, |_| Trailer::BYTES);
-        let mut value = row.value;
-        value.truncate(body_bytes);
-        let mut reader = Reader::new(value);
-        let form = reader.u8()?;
-        of.wide = form & WIDE != 0;
-        let (first, second) = forms(of.kind);
-        if form & LARGE == 0 {
-            if of.kind == Kind::Stream || of.trailer.is_some() {
-                of.state = reader.blob()?;
-                of.second = Tree::read_whole(second, 1, reader.blob()?)?;
-            }
-            of.first = Tree::read_whole(first, 0, reader.rest())?;
-        } else {
-            of.large = Some(Large::read(&mut reader)?);
-            of.first = Tree::kept(first, 0, reader.varint()?);
-            of.second = Tree::kept(second, 1, reader.varint()?);
-            of.state = reader.blob()?;
-        }
-        of.state_before = of.state.clone();
-        Ok(of)
-    }
-
     /// Copies the pages of a row's value for another key. `None`: it has none.
     pub(super) fn copied(
         on: &mut Call,
@@ -217,7 +97,7 @@ impl Collection {
             on.turn.put_other(row::page(bucket, home, number), Some(page));
         }
         if !is_whole {
-            return Err(tree::MISSING);
+            return Err(btree::MISSING);
         }
         let mut out = Writer::with_capacity(row.value.len());
         out.u8(row.value[0]);
@@ -226,64 +106,6 @@ impl Collection {
         let rest = Large::read(&mut reader).map(|_| reader.rest()).unwrap_or_default();
         out.raw(&rest);
         Ok(Some(out.finish()))
-    }
-
-    fn encode(&self) -> Bytes {
-        let mut out = Writer::with_capacity(64 + self.first.bytes());
-        let wide = if self.wide { WIDE } else { 0 };
-        let form = wide | self.trailer.map_or(0, |_| HAS_TRAILER);
-        if let Some(large) = &self.large {
-            out.u8(form | LARGE);
-            large.write(&mut out);
-            out.varint(self.first.len());
-            out.varint(self.second.len());
-            out.blob(&self.state);
-        } else {
-            out.u8(form);
-            if self.kind == Kind::Stream || self.trailer.is_some() {
-                out.blob(&self.state);
-                let mut second = Writer::new();
-                self.second.write_whole(&mut second);
-                out.blob(&second.finish());
-            }
-            self.first.write_whole(&mut out);
-        }
-        if let Some(trailer) = self.trailer {
-            out.raw(&trailer.encode());
-        }
-        out.finish()
-    }
-
-    /// The expiry that was set for the key.
-    pub(super) fn key_expiry(&self) -> Option<u64> {
-        self.end
-    }
-
-    /// How many entries the second tree has.
-    pub(super) fn second_len(&self) -> u64 {
-        self.second.len()
-    }
-
-    pub(super) fn len(&self) -> u64 {
-        self.first.len()
-    }
-
-    pub(super) fn is_empty(&self) -> bool {
-        self.first.len() == 0
-    }
-
-    pub(super) fn is_small(&self) -> bool {
-        self.large.is_none()
-    }
-
-    /// All elements of a small value.
-    pub(super) fn entries(&self) -> Vec<Entry> {
-        self.first.entries()
-    }
-
-    /// The names of a small value's elements.
-    pub(super) fn names(&self) -> impl Iterator<Item = &[u8]> {
-        self.first.names()
     }
 
     fn with<T>(
@@ -391,55 +213,6 @@ impl Collection {
             })?;
         }
         Ok(())
-    }
-}
-
-impl Large {
-    fn read(reader: &mut Reader) -> Result<Large, DecodeError> {
-        let look_ms = reader.u64()?;
-        let home = Home { slot: reader.u64()?, id: reader.u64()? };
-        let next = u32::try_from(reader.varint()?).map_err(|_| DecodeError::Invalid("page"))?;
-        Ok(Large { look_ms, home, next })
-    }
-
-    /// Whether a command made it that is carried out at this time.
-    fn is_new(&self, now_ms: u64) -> bool {
-        self.look_ms == now_ms + LOOK_MS
-    }
-
-    fn write(&self, out: &mut Writer) {
-        out.u64(self.look_ms);
-        out.u64(self.home.slot);
-        out.u64(self.home.id);
-        out.varint(u64::from(self.next));
-    }
-
-    /// About how many bytes its pages take.
-    pub(super) fn bytes_about(&self) -> usize {
-        self.next as usize * 1500
-    }
-
-    /// Where the pages of a row's value are, if it has some.
-    pub(crate) fn of(row: &Row) -> Option<Large> {
-        if row.kind == Kind::String || row.value.first()? & LARGE == 0 {
-            return None;
-        }
-        Large::read(&mut Reader::new(row.value.slice(1..))).ok()
-    }
-
-    /// The same value with its pages at another home.
-    pub(crate) fn moved_to(row: &Row, home: Home) -> Row {
-        let mut value = row.value.to_vec();
-        value[9..17].copy_from_slice(&home.slot.to_le_bytes());
-        value[17..25].copy_from_slice(&home.id.to_le_bytes());
-        Row { value: value.into(), ..row.clone() }
-    }
-
-    /// The same value, to be looked at again at this time.
-    pub(crate) fn look_at(row: &Row, look_ms: u64) -> Row {
-        let mut value = row.value.to_vec();
-        value[1..9].copy_from_slice(&look_ms.to_le_bytes());
-        Row { value: value.into(), ..row.clone() }
     }
 }
 
@@ -552,90 +325,8 @@ impl Collection {
     }
 }
 
-/// Values that commands of a batch have left open. The next one on the same key need not read it again, and
-/// what many of them change is written once.
-#[derive(Default)]
-pub(crate) struct Shelf {
-    used: bool,
-    values: Vec<(Bucket, Bytes, Collection)>,
-    /// A command has one in its hands that others have changed.
-    taken: bool,
-    /// One was taken and never came back.
-    lost: bool,
-}
-
 /// So many are left open at most.
 const OPEN_MAX: usize = 16;
-
-/// Whether a command looks at nothing but the elements of its one key, and changes them.
-pub(super) fn changes_elements(name: &str) -> bool {
-    matches!(name, "hdel" | "hincrby" | "hincrbyfloat" | "hmset" | "hset" | "hsetnx")
-        || matches!(name, "lpop" | "lpush" | "lpushx" | "rpop" | "rpush" | "rpushx")
-        || matches!(name, "sadd" | "spop" | "srem" | "xadd")
-        || matches!(name, "zadd" | "zincrby" | "zpopmax" | "zpopmin" | "zrem")
-}
-
-impl Shelf {
-    /// For a batch whose events nobody wants to hear: those would be told of each command.
-    pub(crate) fn new(used: bool) -> Shelf {
-        Shelf { used, ..Shelf::default() }
-    }
-
-    fn take(&mut self, bucket: Bucket, key: &[u8]) -> Option<Collection> {
-        let is_it = |(of, known, _): &(Bucket, Bytes, Collection)| *of == bucket && known == key;
-        let at = self.values.iter().position(is_it)?;
-        Some(self.values.swap_remove(at).2)
-    }
-
-    /// A command has ended. One that met an error has dropped what it had taken.
-    pub(super) fn end_command(&mut self) {
-        self.lost |= std::mem::take(&mut self.taken);
-    }
-
-    /// Whether the batch has to begin anew without this.
-    pub(crate) fn has_lost(&self) -> bool {
-        self.lost
-    }
-}
-
-impl Turn<'_> {
-    /// Writes what commands have left open, since somebody is about to look at rows.
-    pub(crate) fn put_away(&mut self) {
-        for (bucket, key, of) in std::mem::take(&mut self.shelf.values) {
-            self.store(bucket, &key, of);
-        }
-    }
-
-    fn store(&mut self, bucket: Bucket, key: &[u8], of: Collection) {
-        let changed = of.first.changed() || of.second.changed() || of.state != of.state_before;
-        if !changed {
-            return;
-        }
-        if of.is_empty() && of.kind != Kind::Stream {
-            return self.delete(bucket, key);
-        }
-        let end = of.trailer.map_or(of.end, Trailer::row_expiry);
-        self.put_value(bucket, key, (of.kind, of.encode()), end);
-        let Some(large) = &of.large else { return };
-        if large.is_new(self.now_ms()) {
-            let look = row::look(large.look_ms, bucket, large.home, key);
-            self.put_other(look, Some(Bytes::new()));
-        }
-        let place = |number| row::page(bucket, large.home, number);
-        for tree in [of.first, of.second] {
-            let (kept, gone, buried) = tree.save();
-            for (number, page) in kept {
-                self.put_other(place(number), Some(page));
-            }
-            for number in gone {
-                self.put_other(place(number), None);
-            }
-            for number in buried {
-                self.put_other(row::grave(bucket, large.home, number), Some(Bytes::new()));
-            }
-        }
-    }
-}
 
 impl Call<'_, '_> {
     /// The elements of a key; none if it does not exist.
@@ -683,4 +374,10 @@ impl Call<'_, '_> {
             self.turn.put_away();
         }
     }
+}
+
+/// The score that begins `bytes`.
+pub(super) fn score_of(bytes: &[u8]) -> f64 {
+    let bits = bytes[..8].iter().fold(0, |bits, byte| bits << 8 | u64::from(*byte));
+    f64::from_bits(if bits >> 63 != 0 { bits & !(1 << 63) } else { !bits })
 }

@@ -10,12 +10,11 @@
 
 use super::args::is;
 use super::errors::SYNTAX;
-use super::rdb;
 use super::script::{World, keys_and_args, said, with_engine};
-use super::{Call, Said, Wrong};
-use crate::kv::{Answer, Bucket};
-use crate::lock;
-use crate::row::Kind;
+use super::{Call, Said, rdb};
+use crate::executor::Wrong;
+use crate::keyspace::row::Kind;
+use crate::keyspace::{Answer, Bucket, lock};
 use base::Bytes;
 use base::codec::{Reader, Writer};
 use lua::Library;
@@ -179,7 +178,7 @@ pub(super) fn flush(on: &mut Call) -> Said {
         [how] if is(how, "async") || is(how, "sync") => {}
         _ => return Err("ERR FUNCTION FLUSH only supports SYNC|ASYNC option".into()),
     }
-    on.turn.reset(crate::row::space(FUNCTIONS));
+    on.turn.reset(crate::keyspace::row::space(FUNCTIONS));
     Ok(Answer::Done)
 }
 
@@ -203,7 +202,7 @@ pub(super) fn list(on: &mut Call) -> Said {
     }
     let mut all = Vec::new();
     for name in on.libraries() {
-        let wanted = |pattern: &Bytes| crate::kv::glob::matches(pattern, &name);
+        let wanted = |pattern: &Bytes| crate::keyspace::glob::matches(pattern, &name);
         if !pattern.as_ref().is_none_or(wanted) {
             continue;
         }

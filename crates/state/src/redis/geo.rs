@@ -6,11 +6,12 @@
 //! circle or box touches.
 
 use super::args::{double_or, integer, is};
-use super::collection::Collection;
 use super::errors::{NOT_A_NUMBER, SYNTAX};
 use super::sorted::{self, Scores};
-use super::{Call, Said, Wrong, number};
-use crate::kv::Answer;
+use super::{Call, Said, number};
+use crate::executor::Wrong;
+use crate::executor::collection::Collection;
+use crate::keyspace::Answer;
 use base::Bytes;
 use std::ops::RangeInclusive;
 

@@ -13,9 +13,9 @@
 //! the rest of the hash. The estimate is the improved one of Ertl, "New cardinality estimation
 //! algorithms for HyperLogLog sketches" (2017), as in Redis.
 
-use super::errors::Wrong;
 use super::{Call, Said};
-use crate::kv::Answer;
+use crate::executor::Wrong;
+use crate::keyspace::Answer;
 use base::Bytes;
 
 const REGISTERS: usize = 1 << 14;

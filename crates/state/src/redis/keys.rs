@@ -1,14 +1,15 @@
 //! Commands on keys of any type that replicas can't carry out by themselves.
 
 use super::args::{at_least, database, integer, is};
-use super::collection::{Collection, Large, Side::First};
+use super::collection::Side::First;
+use super::collection::score_of;
 use super::errors::{SAME_OBJECT, SYNTAX, too_large};
 use super::rdb::Value;
-use super::sorted::score_of;
-use super::{Call, Said, Wrong, integer as count};
-use crate::kv::Answer;
-use crate::kv::Bucket;
-use crate::row::{Kind, Row};
+use super::{Call, Said, integer as count};
+use crate::executor::Wrong;
+use crate::executor::collection::Collection;
+use crate::keyspace::row::{Kind, Large, Row};
+use crate::keyspace::{Answer, Bucket};
 use base::Bytes;
 use base::key::VALUE_BYTES_MAX;
 

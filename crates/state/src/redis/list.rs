@@ -1,11 +1,13 @@
 //! Lists.
 
 use super::args::{at_least, integer, is, places, timeout};
-use super::collection::{Collection, Side::First};
+use super::collection::Side::First;
 use super::errors::{NO_SUCH_KEY, SYNTAX, arity};
-use super::{Call, Said, Wrong, integer as count};
-use crate::kv::Answer;
-use crate::row::Kind;
+use super::{Call, Said, integer as count};
+use crate::executor::Wrong;
+use crate::executor::collection::Collection;
+use crate::keyspace::Answer;
+use crate::keyspace::row::Kind;
 use base::Bytes;
 
 /// An end of a list.

@@ -1,4 +1,4 @@
-//! LOCK.ACQUIRE, LOCK.RENEW, LOCK.RELEASE, LOCK.SHOW: the door to [`crate::lock`].
+//! LOCK.ACQUIRE, LOCK.RENEW, LOCK.RELEASE, LOCK.SHOW: the door to [`crate::keyspace::lock`].
 //!
 //! ```text
 //! LOCK.ACQUIRE reports worker-7 10000 WAIT 60000   -> [1700000000000, 1700000010000]
@@ -12,10 +12,11 @@
 
 use super::args::{is, natural};
 use super::errors::{SYNTAX, too_large};
-use super::{Call, Said, Wrong};
-use crate::kv::{Answer, Bucket, Wait};
-use crate::lock::{BUCKET, LEASE_MS_MAX, Lock, Moment, Waiting, Wish};
-use crate::row::{self, Kind};
+use super::{Call, Said};
+use crate::executor::Wrong;
+use crate::keyspace::lock::{BUCKET, LEASE_MS_MAX, Lock, Moment, Waiting, Wish};
+use crate::keyspace::row::{self, Kind};
+use crate::keyspace::{Answer, Bucket, Wait};
 use base::codec::Writer;
 use base::key::KEY_BYTES_MAX;
 use base::{Bytes, Key};

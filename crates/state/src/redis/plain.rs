@@ -4,25 +4,12 @@
 //! with two mistakes gets the same error from both. What the operations do, `kv` says.
 
 use super::args::{Unit, integer, is, natural};
-use super::errors::{NO_FREQUENCY, SYNTAX, Wrong, arity, refusal};
+use super::errors::{NO_FREQUENCY, SYNTAX, arity, refusal};
 use super::shape::Shape;
-use super::{Call, Said};
-use crate::kv::{Bucket, Expiry, ExpiryWhen, LcsWant, Op, When};
+use super::{Call, Context, Plan, Said};
+use crate::executor::Wrong;
+use crate::keyspace::{Expiry, ExpiryWhen, LcsWant, Op, When};
 use base::{Bytes, Refusal};
-
-/// What a command's meaning may depend on.
-#[derive(Clone, Copy, Debug)]
-pub struct Context {
-    /// Milliseconds since the Unix epoch.
-    pub now_ms: i64,
-    /// The database that is selected.
-    pub db: Bucket,
-    /// The command's name, as the table has it.
-    pub name: &'static str,
-}
-
-/// An operation and how its answer is written.
-pub type Plan = Result<(Op, Shape), Wrong>;
 
 /// `[command, key, ...]` to an operation on that key with a plain answer.
 fn plain(op: Op) -> Plan {

@@ -16,8 +16,9 @@
 //! grows with the logarithm of the loop's length. A wrong guess only fetches a row in vain.
 
 use super::Call;
-use crate::kv::Answer;
-use crate::kv::number::parse_integer;
+use super::call::changes_elements;
+use crate::keyspace::Answer;
+use crate::keyspace::number::parse_integer;
 use base::Bytes;
 
 /// Calls that are remembered. The newest half always is; of the others, those with long answers.
@@ -90,7 +91,10 @@ impl Prefetcher {
             }
         }
         // Or it takes its elements one by one, as with LPOP.
-        let pops = |source: &Source| super::changes_elements(&self.calls[source.call].args);
+        let pops = |source: &Source| {
+            (on.lookup)(&self.calls[source.call].args)
+                .is_some_and(|spec| changes_elements(spec.name))
+        };
         let has_args = |source: &Source| !self.calls[source.call].args.is_empty();
         if let Some(at) = chain.iter().position(|source| has_args(source) && pops(source)) {
             for _ in 0..count {

@@ -4,12 +4,11 @@
 //! means the same on every node, and an element that stays is never missed. Small values come whole.
 
 use super::args::{integer, is};
-use super::collection::Side;
+use super::collection::{Side, score_of};
 use super::errors::SYNTAX;
-use super::sorted::score_of;
 use super::{Call, Said, number};
-use crate::kv::{Answer, glob};
-use crate::row::Kind;
+use crate::keyspace::row::Kind;
+use crate::keyspace::{Answer, glob};
 use base::Bytes;
 
 /// The elements of one page of any type.

@@ -13,11 +13,11 @@
 use super::args::is;
 use super::prefetch::Prefetcher;
 use super::script_keys::Scanner;
-use super::table::{self, NO_SCRIPT, PUBSUB, WRITE};
-use super::{Call, Said, Wrong, under};
-use crate::kv::{Answer, Bucket};
-use crate::lock;
-use crate::row::Kind;
+use super::{Call, Said, under};
+use crate::executor::Wrong;
+use crate::keyspace::row::Kind;
+use crate::keyspace::spec::{NO_SCRIPT, PUBSUB, WRITE};
+use crate::keyspace::{Answer, Bucket, lock};
 use base::Bytes;
 use lua::{Abort, Engine, Host, Limits, Mode, Value, refusal};
 use std::cell::RefCell;
@@ -88,7 +88,7 @@ impl Host for World<'_, '_, '_> {
             let answer = said.unwrap_or_else(|wrong| Answer::Error(wrong.into_bytes()));
             return if self.scanner.must_wait { Err(Abort) } else { Ok(value(answer, mode.resp3)) };
         }
-        let Some(spec) = table::find(args) else { return refused(refusal::UNKNOWN) };
+        let Some(spec) = (self.on.lookup)(args) else { return refused(refusal::UNKNOWN) };
         if !spec.takes(args.len()) {
             return refused(refusal::ARITY);
         }
@@ -117,7 +117,7 @@ impl Host for World<'_, '_, '_> {
     }
 
     fn may(&mut self, args: &[Bytes]) -> Option<bool> {
-        let spec = table::find(args)?;
+        let spec = (self.on.lookup)(args)?;
         let bucket = under::name(self.on.bucket);
         Some(self.on.user.as_ref().is_none_or(|user| user.may(spec, args, bucket).is_ok()))
     }
@@ -204,7 +204,7 @@ fn answer(value: Value) -> Answer {
         Value::Map(pairs) => {
             Answer::Map(pairs.into_iter().flat_map(|(key, it)| [answer(key), answer(it)]).collect())
         }
-        Value::Double(number) => Answer::Double(crate::kv::Double::of(number)),
+        Value::Double(number) => Answer::Double(crate::keyspace::Double::of(number)),
         Value::Boolean(truth) => Answer::Boolean(truth),
         Value::BigNumber(digits) => Answer::BigNumber(digits),
         Value::Verbatim { text, .. } => Answer::Verbatim(text),
@@ -312,7 +312,7 @@ pub(super) fn flush(on: &mut Call) -> Said {
         [how] if is(how, "async") || is(how, "sync") => {}
         _ => return Err("ERR SCRIPT FLUSH only support SYNC|ASYNC option".into()),
     }
-    on.turn.reset(crate::row::space(SCRIPTS));
+    on.turn.reset(crate::keyspace::row::space(SCRIPTS));
     Ok(Answer::Done)
 }
 

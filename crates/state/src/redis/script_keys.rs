@@ -1,12 +1,12 @@
-//! `SCAN` and `KEYS` inside a script, on the listings that [`crate::kv::listing`] describes.
+//! `SCAN` and `KEYS` inside a script, on the listings that [`crate::keyspace::listing`] describes.
 
 use super::args::{integer, is};
 use super::errors::SYNTAX;
-use super::{Call, Said, Wrong};
-use crate::kv::Answer;
-use crate::kv::listing::{ListRequest, Listed, Listing};
-use crate::kv::scan::Cursor;
-use crate::row;
+use super::{Call, Said};
+use crate::executor::Wrong;
+use crate::keyspace::cursor::Cursor;
+use crate::keyspace::listing::{ListRequest, Listed, Listing};
+use crate::keyspace::{Answer, row};
 use base::{Bytes, Key};
 
 const UNAVAILABLE: &str = "ERR a script can call SCAN and KEYS only if all its keys are in the \

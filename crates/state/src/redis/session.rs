@@ -1,6 +1,6 @@
 //! Sessions that belong to a user.
 //!
-//! Only the user who opened a [session](crate::session) may close it or send requests in it, since
+//! Only the user who opened a [session](crate::keyspace::session) may close it or send requests in it, since
 //! its rows hold that user's answers. The owner is part of the session's id, so every node can
 //! check it without reading a row, and the session's rows are like those of any other session:
 //!
@@ -13,8 +13,7 @@
 
 use super::args::natural;
 use super::{Call, Said};
-use crate::kv::Answer;
-use crate::session;
+use crate::keyspace::{Answer, session};
 use base::checksum::hash64;
 use base::{Bytes, Random};
 

@@ -1,12 +1,14 @@
 //! Sets.
 
 use super::args::{at_least, is};
-use super::collection::{Collection, Side::First};
+use super::collection::Side::First;
 use super::errors::SYNTAX;
-use super::{Call, Said, Wrong, chance, integer as count};
-use crate::kv::Answer;
-use crate::kv::number::parse_integer;
-use crate::row::Kind;
+use super::{Call, Said, chance, integer as count};
+use crate::executor::Wrong;
+use crate::executor::collection::Collection;
+use crate::keyspace::Answer;
+use crate::keyspace::number::parse_integer;
+use crate::keyspace::row::Kind;
 use base::Bytes;
 use std::collections::BTreeSet;
 

@@ -4,8 +4,9 @@
 //! command's own answer of that, which then needs no more than to be written (or to be handed to a
 //! script).
 
-use super::errors::{NO_IDLE_TIME, Wrong, refusal};
-use crate::kv::Answer;
+use super::errors::{NO_IDLE_TIME, refusal};
+use crate::executor::Wrong;
+use crate::keyspace::Answer;
 use base::Bytes;
 
 /// How an answer reads where its type alone does not say it.

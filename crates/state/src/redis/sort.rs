@@ -3,9 +3,10 @@
 use super::args::{integer, is};
 use super::collection::Side::First;
 use super::errors::{SYNTAX, WRONG_TYPE};
-use super::{Call, Said, Wrong, integer as count, number};
-use crate::kv::Answer;
-use crate::row::Kind;
+use super::{Call, Said, integer as count, number};
+use crate::executor::Wrong;
+use crate::keyspace::Answer;
+use crate::keyspace::row::Kind;
 use base::Bytes;
 use std::cmp::Ordering;
 

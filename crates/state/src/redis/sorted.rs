@@ -5,12 +5,15 @@
 //! names. A large set has the scores by member in the second tree.
 
 use super::args::{at_least, double, double_or, integer, is, places, timeout};
-use super::collection::{Collection, Side::First, Side::Second};
+use super::collection::Side::{First, Second};
+use super::collection::score_of;
 use super::errors::{SYNTAX, WRONG_TYPE};
 use super::list::{how_many, many};
-use super::{Call, Said, Wrong, chance, integer as count, number};
-use crate::kv::{Answer, Double};
-use crate::row::Kind;
+use super::{Call, Said, chance, integer as count, number};
+use crate::executor::Wrong;
+use crate::executor::collection::Collection;
+use crate::keyspace::row::Kind;
+use crate::keyspace::{Answer, Double};
 use base::Bytes;
 use std::collections::BTreeMap;
 
@@ -23,12 +26,6 @@ pub(super) fn bytes_of(score: f64) -> [u8; 8] {
     let bits = (score + 0.0).to_bits(); // Minus zero is zero.
     let negative = bits >> 63 != 0;
     (if negative { !bits } else { bits | 1 << 63 }).to_be_bytes()
-}
-
-/// The score that begins `bytes`.
-pub(super) fn score_of(bytes: &[u8]) -> f64 {
-    let bits = bytes[..8].iter().fold(0, |bits, byte| bits << 8 | u64::from(*byte));
-    f64::from_bits(if bits >> 63 != 0 { bits & !(1 << 63) } else { !bits })
 }
 
 fn name_of(score: f64, member: &[u8]) -> Bytes {
@@ -233,7 +230,7 @@ pub(super) fn zrank(on: &mut Call) -> Said {
     let rank = set.find(on, First, &name_of(score, &on.args[2]))?.0;
     let rank = if on.name == "zrevrank" { set.len() - 1 - rank } else { rank };
     let (rank, score) =
-        (Answer::Integer(rank as i64), Answer::Double(crate::kv::Double::of(score)));
+        (Answer::Integer(rank as i64), Answer::Double(crate::keyspace::Double::of(score)));
     Ok(if with_score { Answer::List(vec![rank, score]) } else { rank })
 }
 

@@ -3,7 +3,7 @@
 use super::args::{at_least, is};
 use super::errors::SYNTAX;
 use super::{Call, Context, Said, plain};
-use crate::kv::{Answer, Op, When};
+use crate::keyspace::{Answer, Op, When};
 
 /// MSETEX count key value [key value ...] [NX|XX] [EX|PX|EXAT|PXAT time|KEEPTTL]
 pub(super) fn msetex(on: &mut Call) -> Said {

@@ -11,8 +11,8 @@
 //! that does not know it refuses the whole.
 
 use super::args::is;
-use super::table::{CONNECTION, FAST, Group, READ, Spec};
-use crate::kv::{BUCKETS, Bucket};
+use crate::keyspace::spec::{CONNECTION, FAST, Group, READ, Spec};
+use crate::keyspace::{BUCKETS, Bucket};
 use crate::users::{Denied, User, database_name};
 use base::Bytes;
 

@@ -3,9 +3,10 @@
 //! Passwords come sealed from the node that was asked (`#seal`, `!seal`), and commands and categories
 //! exist: it has looked. So nothing here takes long, and no log has a password in it.
 
-use super::{Call, Said, Wrong};
-use crate::kv::Answer;
-use crate::row::Kind;
+use super::{Call, Said};
+use crate::executor::Wrong;
+use crate::keyspace::Answer;
+use crate::keyspace::row::Kind;
 use crate::users::{self, ACCESS_KEYS_LEVEL, BUCKET, DEFAULT, KEY, Unfit, User, Users};
 use base::Bytes;
 

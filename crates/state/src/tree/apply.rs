@@ -11,7 +11,7 @@ use super::{
     Answer, By, Command, Done, Error, Event, Form, Life, Node, Op, Owner, Session, Subject, Tree,
     is_special, row,
 };
-use crate::Changes;
+use crate::changes::Changes;
 use base::{Bytes, Stamp};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

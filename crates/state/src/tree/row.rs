@@ -16,7 +16,7 @@ use super::acl::{Acl, Acls};
 use super::pack::{int, read_acls, read_password, write_acls};
 use super::path::Key;
 use super::{Life, Node, Owner, Session, Tree};
-use crate::{Change, Changes, RowKey, Space};
+use crate::changes::{Change, Changes, RowKey, Space};
 use base::Bytes;
 use base::codec::{DecodeError, Reader, Writer};
 use std::collections::BTreeSet;

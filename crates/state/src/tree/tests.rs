@@ -5,7 +5,7 @@ use super::acl::{Acl, Id};
 use super::query::{Found, Notice, Query, Rewatch, WatchKind, Watches, What};
 use super::row::Loader;
 use super::*;
-use crate::{Change, Changes};
+use crate::changes::{Change, Changes};
 use base::codec::{Reader, Writer};
 use base::{Random, Stamp};
 use std::collections::BTreeMap;

@@ -3,9 +3,9 @@
 use super::keyless::needs_no_key;
 use super::rule::{EVERYTHING, IDS, LOCKS, READ, Rules, TREE, VIEW, WRITE};
 use super::{Category, User};
-use crate::kv::glob::{self, literal};
-use crate::redis::args::is;
-use crate::redis::table::{self, Spec};
+use crate::keyspace::glob::{self, literal};
+use crate::keyspace::spec;
+use crate::keyspace::spec::{Spec, is};
 use base::Bytes;
 use base::key::prefix_end;
 
@@ -41,7 +41,7 @@ const TREE_COMMAND: &str = "underpin.tree";
 impl User {
     /// Whether the user may run a command with these arguments in the bucket of this name.
     pub fn may<R>(&self, spec: &Spec<R>, args: &[Bytes], bucket: &[u8]) -> Result<(), Denied> {
-        if self.is_free() || spec.has(table::NO_AUTH) {
+        if self.is_free() || spec.has(spec::NO_AUTH) {
             return Ok(());
         }
         match (spec.name, args) {
@@ -120,7 +120,7 @@ impl Rules {
             // A pattern must be one of the user's own, since it could match more.
             "psubscribe" => self.may_hear(&args[1..], |own, asked| own == b"*" || own == asked),
             "sunsubscribe" => Ok(()),
-            name if spec.keys == (0, 0, 0) && !spec.has(table::MOVABLE) => {
+            name if spec.keys == (0, 0, 0) && !spec.has(spec::MOVABLE) => {
                 key(needs_no_key(name) || everywhere && self.covers(EVERYTHING, b""), b"*")
             }
             name => {
@@ -336,8 +336,8 @@ fn access<R>(spec: &Spec<R>, at: usize, args: &[Bytes]) -> u8 {
                 READ
             }
         }
-        _ if spec.has(table::WRITE) => both,
-        _ if spec.has(table::READ) => READ,
+        _ if spec.has(spec::WRITE) => both,
+        _ if spec.has(spec::READ) => READ,
         _ => both,
     }
 }
@@ -346,6 +346,7 @@ fn access<R>(spec: &Spec<R>, at: usize, args: &[Bytes]) -> u8 {
 mod tests {
     use super::super::words;
     use super::*;
+    use crate::redis::table;
 
     fn may(rules: &str, command: &str) -> Result<(), Denied> {
         let mut user = User::new(b"x");

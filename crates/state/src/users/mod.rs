@@ -35,8 +35,7 @@ pub use check::{Denied, Reach};
 pub use credentials::{ACCESS_KEYS_LEVEL, split_verifiers};
 pub use rule::{Permission, Rules, Unfit};
 
-use crate::kv::{BUCKETS, Bucket};
-use crate::lock;
+use crate::keyspace::{BUCKETS, Bucket, lock};
 use base::Bytes;
 use std::collections::BTreeMap;
 

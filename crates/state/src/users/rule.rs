@@ -1,7 +1,7 @@
 //! Rules: which commands, on which keys and channels.
 
 use super::Category;
-use crate::kv::glob;
+use crate::keyspace::glob;
 use base::Bytes;
 
 /// Reading keys.

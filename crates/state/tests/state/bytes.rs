@@ -2,12 +2,13 @@
 
 use base::codec::{Reader, Writer};
 use base::{Bytes, ClusterId, Failure, Incarnation, NodeId, NotDone, Random, Refusal, ShardId};
-use underpin_state::kv::scan::{Cursor, Found, Walk, WalkReply, WalkRequest};
+use underpin_state::Command;
+use underpin_state::keyspace::cursor::Cursor;
+use underpin_state::kv::scan::{Found, Walk, WalkReply, WalkRequest};
 use underpin_state::kv::{
-    Answer, Batch, Bucket, Condition, Expiry, ExpiryWhen, LcsWant, Op, Outcome, When,
+    Answer, Batch, Bucket, Condition, Expiry, ExpiryWhen, LcsWant, Op, Outcome, When, pack,
 };
 use underpin_state::meta::{self, NodeRecord, ShardKind, ShardRecord};
-use underpin_state::{Command, pack};
 
 fn b(text: &'static str) -> Bytes {
     Bytes::from_static(text.as_bytes())

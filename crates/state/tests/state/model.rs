@@ -3,14 +3,14 @@
 use crate::common::{MS, Shard};
 use base::{Bytes, Random, Refusal, Stamp};
 use std::collections::BTreeMap;
-use underpin_state::kv::scan::{Cursor, Walk, WalkReply, WalkRequest};
+use underpin_state::keyspace::cursor::Cursor;
+use underpin_state::keyspace::row;
+use underpin_state::kv::scan::{Walk, WalkReply, WalkRequest};
 use underpin_state::kv::{
     self, Answer, Batch, Bucket, Condition, Expiry, ExpiryWhen, Op, Outcome, Pieces, Progress,
     Walker, When,
 };
-use underpin_state::{
-    Change, Changes, Command, Machine, Reply, RowKey, Rows, ShardKind, Space, row,
-};
+use underpin_state::{Change, Changes, Command, Machine, Reply, RowKey, Rows, ShardKind, Space};
 
 #[derive(Clone, Debug)]
 struct Item {

@@ -5,10 +5,9 @@
 use crate::common::Shard;
 use base::{Bytes, Refusal};
 use std::path::Path;
-use underpin_state::kv::number::parse_integer;
-use underpin_state::kv::{
-    Answer, Batch, Bucket, Expiry, ExpiryWhen, LcsWant, Op, Outcome, When, glob,
-};
+use underpin_state::keyspace::glob;
+use underpin_state::keyspace::number::parse_integer;
+use underpin_state::kv::{Answer, Batch, Bucket, Expiry, ExpiryWhen, LcsWant, Op, Outcome, When};
 use underpin_state::{Machine, ShardKind};
 
 /// The lines of a table; `KV_TABLES` names another folder with larger ones.

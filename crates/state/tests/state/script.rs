@@ -23,12 +23,14 @@ use base::{Bytes, Refusal, Stamp};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::Path;
-use underpin_state::kv::scan::{Cursor, Walk, WalkReply, WalkRequest};
+use underpin_state::keyspace::cursor::Cursor;
+use underpin_state::keyspace::row;
+use underpin_state::kv::scan::{Walk, WalkReply, WalkRequest};
 use underpin_state::kv::{
     self, Answer, Batch, Bucket, Condition, Expiry, ExpiryWhen, LcsWant, Limits, Op, Outcome,
     Progress, Walker, When,
 };
-use underpin_state::{Command, Machine, Reply, ShardKind, Space, row};
+use underpin_state::{Command, Machine, Reply, ShardKind, Space};
 
 #[test]
 fn stories() {

@@ -10,7 +10,8 @@ use super::store::shown;
 use base::Bytes;
 use client::{Client, Command, Error, Options, Value};
 use kit::cli::report::{Exit, Failed, say};
-use state::redis::table::{self, NO_SCRIPT};
+use state::keyspace::spec::NO_SCRIPT;
+use state::redis::table;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 

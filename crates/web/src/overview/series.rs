@@ -6,7 +6,7 @@
 use runtime::Metrics;
 use runtime::metrics::BOUNDS_US;
 use serde_json::{Value, json};
-use state::redis::table::Group;
+use state::keyspace::spec::Group;
 
 /// The time between two points.
 pub(super) const STEP_MS: u64 = 2_000;

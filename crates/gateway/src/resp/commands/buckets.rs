@@ -9,9 +9,9 @@ use crate::resp::table::Context;
 use api::Call;
 use api::copies::{Ask, Quorum};
 use base::Bytes;
-use state::copies::agrees;
-use state::kv::sharded::is_system;
+use state::keyspace::sharded::is_system;
 use state::kv::{BUCKETS, Bucket};
+use state::leaderless::agrees;
 use state::meta::{BucketRecord, COPIES_MAX, Command, Members};
 use state::redis::Shape;
 use state::redis::args::{is, natural};
@@ -20,7 +20,7 @@ use wire::resp::Out;
 
 /// Whether SELECT names a bucket that only the cluster knows.
 pub fn is_named(name: &[u8]) -> bool {
-    match state::kv::number::parse_integer(name) {
+    match state::keyspace::number::parse_integer(name) {
         Some(number) => u16::try_from(number)
             .is_ok_and(|number| number >= BUCKETS && !is_system(Bucket(number))),
         None => name.first().is_some_and(u8::is_ascii_alphabetic),
@@ -29,7 +29,7 @@ pub fn is_named(name: &[u8]) -> bool {
 
 /// SELECT name
 pub fn find(name: &Bytes) -> (Call, Format) {
-    let number = state::kv::number::parse_integer(name).is_some();
+    let number = state::keyspace::number::parse_integer(name).is_some();
     let otherwise = if number { DB_RANGE } else { NOT_AN_INTEGER };
     (Call::Copies(Box::new(Ask::Find(name.clone()))), Format::Select { otherwise })
 }

@@ -138,7 +138,7 @@ pub fn getkeys(args: &[Bytes], out: &mut Out) {
 
 fn keys(args: &[Bytes]) -> Result<Vec<&Bytes>, Wrong> {
     let spec = table::find(args).map_err(|_| "ERR Invalid command specified")?;
-    if spec.keys.0 == 0 && !spec.has(state::redis::table::MOVABLE) {
+    if spec.keys.0 == 0 && !spec.has(state::keyspace::spec::MOVABLE) {
         return Err("ERR The command has no key arguments".into());
     }
     if !spec.takes(args.len()) {

@@ -13,7 +13,7 @@ use crate::resp::server::shared::Server;
 use crate::resp::server::stats::Stats;
 use api::{Call, channel};
 use base::Bytes;
-use state::events::Events;
+use state::keyspace::events::Events;
 use state::kv::BUCKETS;
 use state::redis::args::{is, matches};
 use std::time::Duration;

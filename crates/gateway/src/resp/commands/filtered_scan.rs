@@ -15,8 +15,8 @@ use crate::resp::table::Context;
 use api::Call;
 use api::copies::Ask;
 use base::Bytes;
-use state::copies::is_leaderless;
 use state::kv::scan::{Walk, WalkReply};
+use state::leaderless::is_leaderless;
 
 /// Keys in one answer at most.
 const KEYS_MAX: u64 = 1_000;

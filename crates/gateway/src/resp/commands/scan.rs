@@ -6,9 +6,10 @@ use crate::resp::reply::format::{Format, Plan};
 use crate::resp::table::Context;
 use api::Call;
 use base::{Bytes, Random};
-use state::kv::scan::{Cursor, Walk, WalkRequest};
+use state::keyspace::cursor::Cursor;
+use state::keyspace::row::Kind;
+use state::kv::scan::{Walk, WalkRequest};
 use state::redis::args::{integer, is};
-use state::row::Kind;
 
 fn walk(context: &Context, walk: Walk, format: Format) -> Plan {
     Ok((Call::Walk(WalkRequest { bucket: context.db, walk }), format))
@@ -42,7 +43,8 @@ pub fn scan(context: &Context, args: &[Bytes]) -> Plan {
 
 /// LOCK.SCAN cursor [MATCH pattern] [COUNT count]: names of locks that are held or were a while ago.
 pub fn locks(context: &Context, args: &[Bytes]) -> Plan {
-    let context = Context { now: context.now, db: state::lock::BUCKET, spec: context.spec };
+    let context =
+        Context { now: context.now, db: state::keyspace::lock::BUCKET, spec: context.spec };
     scan(&context, args)
 }
 

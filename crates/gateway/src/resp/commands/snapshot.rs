@@ -27,8 +27,9 @@ use crate::resp::table::Context;
 use api::Call;
 use api::copies::Ask;
 use base::{Bytes, NodeId, ShardId};
+use state::keyspace::cursor::Cursor;
 use state::kv::Bucket;
-use state::kv::scan::{Cursor, Moment, Walk, WalkRequest};
+use state::kv::scan::{Moment, Walk, WalkRequest};
 use state::redis::Shape;
 use state::redis::args::{is, natural};
 

@@ -15,7 +15,7 @@ use crate::resp::table::{Run, Spec};
 use api::Call;
 use api::watch::Watched;
 use base::{Bytes, Key};
-use state::kv::sharded::is_sharded;
+use state::keyspace::sharded::is_sharded;
 use state::kv::{Batch, Bucket, Op};
 use wire::resp::Out;
 

@@ -1,6 +1,7 @@
 //! The keys that a filtered SCAN has collected so far (see `commands/filtered_scan.rs`).
 
-use state::kv::scan::{Cursor, Found, WalkReply, slot};
+use state::keyspace::cursor::{Cursor, slot};
+use state::kv::scan::{Found, WalkReply};
 
 /// What was found so far for the request at hand.
 #[derive(Debug, Default)]

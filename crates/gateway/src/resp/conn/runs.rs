@@ -15,8 +15,8 @@
 use crate::resp::table::Spec;
 use api::{Call, FromConn, Reply};
 use base::{ConnId, Failure};
+use state::keyspace::spec::{FAST, READ};
 use state::kv::{BUCKETS, Batch, Op, Outcome};
-use state::redis::table::{FAST, READ};
 
 /// Commands in a run. Sixteen values of the largest size fit the limit on one request's answers.
 const COMMANDS_MAX: usize = 16;

@@ -18,10 +18,10 @@ use crate::resp::table::{self, Context, FlowCommand as F, Run, Spec};
 use api::copies::Ask;
 use api::{Call, FromConn, channel};
 use base::{Bytes, Time};
-use state::copies::is_leaderless;
+use state::keyspace::spec::{Group, PUBSUB, READ, WRITE};
 use state::kv::Op;
+use state::leaderless::is_leaderless;
 use state::redis::Shape;
-use state::redis::table::{Group, PUBSUB, READ, WRITE};
 use wire::resp::Out;
 
 /// How long a paused connection waits before it looks whether the pause goes on.

@@ -20,8 +20,8 @@ use crate::resp::server::shared::Server;
 use crate::resp::table::{self, Context, Run};
 use api::{Call, FromConn};
 use base::Bytes;
+use state::keyspace::lock;
 use state::kv::{Batch, Condition, Op};
-use state::lock;
 use state::redis::Shape;
 use state::redis::args::natural;
 

@@ -17,7 +17,8 @@
 
 use crate::resp::table::Spec;
 use base::{Failure, NotDone};
-pub use state::redis::errors::{SYNTAX, Wrong, arity, too_large};
+pub use state::redis::Wrong;
+pub use state::redis::errors::{SYNTAX, arity, too_large};
 use state::users::Denied;
 
 pub const NO_AUTH: Wrong = Wrong::of("NOAUTH Authentication required.");

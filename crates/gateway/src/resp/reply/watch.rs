@@ -1,7 +1,7 @@
 //! Encodes the reply to UNDERPIN.WATCH.
 
 use api::watch::{KeyChange, Seen};
-use state::row::{Kind, Row};
+use state::keyspace::row::{Kind, Row};
 use wire::resp::Out;
 
 /// Writes the version and the changes.

@@ -14,10 +14,10 @@ use crate::resp::conn::settings::State;
 use crate::resp::reply::errors::Wrong;
 use crate::resp::table::{self, Context, Spec};
 use base::Bytes;
+use state::keyspace::sharded::{is_ordered, is_system};
+use state::keyspace::spec::{ADMIN, Group, LOADING, MOVABLE, NO_SCRIPT, PUBSUB};
 use state::kv::Bucket;
-use state::kv::sharded::{is_ordered, is_system};
 use state::redis::args::{is, natural};
-use state::redis::table::{ADMIN, Group, LOADING, MOVABLE, NO_SCRIPT, PUBSUB};
 use state::redis::users::unfit;
 use state::users::{Category, DEFAULT, Denied, Unfit, words};
 

@@ -7,7 +7,7 @@ use crate::audit::{Entry, NAMES_MAX};
 use crate::resp::conn::Conn;
 use crate::resp::table::{self, Spec, WRITE};
 use base::{Bytes, Time};
-use state::redis::table::NO_AUTH;
+use state::keyspace::spec::NO_AUTH;
 use state::users::Category;
 
 /// Notes a request and the one inside of it, if they are to be noted.

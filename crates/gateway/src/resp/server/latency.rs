@@ -7,7 +7,7 @@
 use crate::resp::table::{self, COMMANDS, Spec};
 use base::Time;
 use base::time::SECOND;
-use state::redis::table::FAST;
+use state::keyspace::spec::FAST;
 use std::collections::{BTreeMap, VecDeque};
 
 /// Samples of an event, as in Redis.

@@ -6,7 +6,7 @@ use crate::resp::table;
 use base::time::{MILLISECOND, SECOND};
 use base::{Bytes, ConnId, Time};
 use bytes::BytesMut;
-use state::redis::table::ADMIN;
+use state::keyspace::spec::ADMIN;
 
 /// Sends a line about a request to every monitoring connection.
 pub fn broadcast(conn: &mut Conn, server: &mut Server, now: Time, args: &[Bytes]) {

@@ -2,7 +2,7 @@
 
 use crate::resp::table::{Spec, WRITE};
 use base::{Mono, Time};
-use state::redis::table::{CONNECTION, PUBSUB};
+use state::keyspace::spec::{CONNECTION, PUBSUB};
 
 /// A pause of this node's clients.
 #[derive(Clone, Copy, Debug, Default)]

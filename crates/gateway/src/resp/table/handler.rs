@@ -5,7 +5,7 @@ use base::Bytes;
 use state::redis::{self, Plan};
 
 /// A command.
-pub type Spec = state::redis::table::Spec<Run>;
+pub type Spec = state::keyspace::spec::Spec<Run>;
 
 /// How a command is run.
 #[derive(Clone, Copy, Debug)]

@@ -9,14 +9,15 @@ mod rows;
 use base::time::MILLISECOND;
 use base::{Bytes, Time};
 use rows::ROWS;
+use state::keyspace::spec;
 use state::kv::Bucket;
-use state::redis;
-use state::redis::errors::{Wrong, quotable};
+use state::redis::errors::quotable;
 use state::redis::table::{COMMANDS as KEYED, place};
+use state::redis::{self, Wrong};
 
 pub use handler::{CallCommand, FlowCommand, LocalCommand, Run, Spec};
 pub use rows::NONE;
-pub use state::redis::table::{BLOCKING, NO_AUTH, PUBSUB, READ, WRITE};
+pub use state::keyspace::spec::{BLOCKING, NO_AUTH, PUBSUB, READ, WRITE};
 
 /// What a command's meaning may depend on.
 pub struct Context {
@@ -102,10 +103,10 @@ static ALL: [Spec; ROWS.len() + KEYED.len()] = {
     all
 };
 
-const fn of_keys(spec: &redis::table::Spec<redis::table::Run>) -> Spec {
+const fn of_keys(spec: &spec::Spec<redis::Run>) -> Spec {
     let run = match spec.run {
-        redis::table::Run::Plain(plan) => Run::Op(plan),
-        redis::table::Run::Data(_) => Run::Data,
+        redis::Run::Plain(plan) => Run::Op(plan),
+        redis::Run::Data(_) => Run::Data,
     };
     Spec {
         name: spec.name,

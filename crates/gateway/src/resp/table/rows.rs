@@ -16,10 +16,10 @@
 //!    does not have it, describe it in `commands.md`.
 
 use super::handler::{CallCommand as C, FlowCommand as F, LocalCommand as L, Run, Spec};
-use state::redis::table::Group::{
+use state::keyspace::spec::Group::{
     Connection, Generic, PubSub, Scripting, Server, Streams, Transactions, Underpin,
 };
-use state::redis::table::{
+use state::keyspace::spec::{
     ADMIN, ALLOW_BUSY, CONNECTION, DENY_OOM, FAST, Group, LOADING, NO_AUTH, NO_SCRIPT, PUBSUB,
     READ, SKIP_SLOWLOG, STALE, WRITE,
 };

@@ -87,7 +87,7 @@ impl Index {
     fn route(&self, node: &mut Cluster, bucket: Bucket, key: &[u8]) -> (ShardId, bool) {
         let is_missing = node.map.shard_of(bucket, key) == Some(GAP);
         if is_missing {
-            let keys = state::kv::sharded::at_position(bucket, key, |it| {
+            let keys = state::keyspace::sharded::at_position(bucket, key, |it| {
                 meta_rows::keys_from(bucket.0, it)
             });
             for (_, value) in self.meta.range(keys.start..keys.end.unwrap()).take(4) {

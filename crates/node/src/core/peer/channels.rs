@@ -5,7 +5,7 @@ use api::recover::{Copy, TakeOver};
 use api::trace::Span;
 use base::Bytes;
 use base::codec::{DecodeError, Reader, Writer};
-use state::events::Events;
+use state::keyspace::events::Events;
 
 fn encode_kind(kind: Kind, out: &mut Writer) {
     out.u8(match kind {

@@ -14,24 +14,22 @@ pub(crate) use reports::{Leadership, NodeLoad, Size};
 pub(crate) use shards::ShardsMessage;
 
 use api::channel::{Ask, Heard};
-use api::copies;
 use api::failover::{Inquiry, Notice};
 use api::recover::{kind_byte, kind_of};
 use api::trace::Context;
 use api::watch::{Seen, Watch};
-use api::{Answer, Call, Consistency, Reply, log, tree};
+use api::{Answer, Call, Consistency, Reply, copies, log, tree};
 use base::codec::{DecodeError, Reader, Writer};
 use base::{Bytes, ConnId, Failure, Incarnation, Index, NodeId, ReplicaId, ShardId, Stamp, Term};
 use partition::Codec;
 use protocols::{liveness, multicast, raft};
 use reports::{decode_leads, decode_sizes, encode_leads, encode_sizes};
-use state::ShardKind;
-use state::id;
+use state::kv::pack::{decode_failure, encode_failure};
 use state::kv::scan::{WalkReply, WalkRequest};
 use state::kv::{Batch, Outcome};
-use state::legs::Step;
 use state::meta::ClusterMap;
-use state::pack::{decode_failure, encode_failure};
+use state::two_phase::Step;
+use state::{ShardKind, id};
 
 /// One message between nodes.
 #[derive(Clone, Debug, PartialEq)]
@@ -72,7 +70,7 @@ pub(crate) enum Message {
     /// apply level 7.
     Piece(Piece),
     /// A [`Message::Answered`] that refuses a request as invalid, for a reason that has no code in
-    /// `state::pack`. Only said to nodes that know it: apply level 10.
+    /// `state::kv::pack`. Only said to nodes that know it: apply level 10.
     Invalid { conn: ConnId, seq: u64, at: Stamp, reason: Bytes },
     /// The answer to [`Message::Ask`].
     Heard { number: u64, heard: Heard },
@@ -532,8 +530,11 @@ fn decode_call(r: &mut Reader) -> Result<Call, DecodeError> {
         12 => Call::Tree(Box::new(tree::Call::Command(state::tree::Command::decode(r)?))),
         13 => Call::Tree(Box::new(tree::Call::Sync)),
         14 => Call::Members(Box::new(state::meta::Command::decode(r)?)),
-        15 => Call::Copy(Box::new(state::copies::Step::decode(r)?)),
-        16 => Call::Leg { shard: ShardId(r.u64()?), step: Box::new(state::legs::Step::decode(r)?) },
+        15 => Call::Copy(Box::new(state::leaderless::Step::decode(r)?)),
+        16 => Call::Leg {
+            shard: ShardId(r.u64()?),
+            step: Box::new(state::two_phase::Step::decode(r)?),
+        },
         17 => Call::Mark { shard: ShardId(r.u64()?) },
         18 => Call::Watch(Box::new(Watch::decode(r)?)),
         19 => Call::Inquiry(Box::new(Inquiry {

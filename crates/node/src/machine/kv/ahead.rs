@@ -15,8 +15,9 @@
 
 use super::row_map::RowMap;
 use base::{Bytes, Index};
-use state::kv::guarded::Guarded;
-use state::{Change, Changes, RowKey, Space, row};
+use state::keyspace::guarded::Guarded;
+use state::keyspace::row;
+use state::{Change, Changes, RowKey, Space};
 use std::collections::{BTreeMap, VecDeque};
 
 /// Rows as they will be, where the log changes them.

@@ -10,7 +10,7 @@
 use crate::core::Origin;
 use crate::machine::{Proposal, Slept};
 use base::{Bytes, Mono};
-use state::command::Command;
+use state::machine::Command;
 use state::{RowKey, Space};
 use std::collections::{BTreeMap, BTreeSet};
 

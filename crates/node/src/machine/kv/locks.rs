@@ -11,9 +11,10 @@
 use crate::core::Origin;
 use crate::machine::Proposal;
 use base::{Bytes, ConnId, KeyRange, Mono, NodeId, Stamp};
+use state::keyspace::row;
 use state::kv::{self, Bucket};
-use state::legs::{Ledger, Name, Prefix, Step, position};
-use state::{Command, RowKey, row};
+use state::two_phase::{Ledger, Name, Prefix, Step, position};
+use state::{Command, RowKey};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// One transaction's locks.

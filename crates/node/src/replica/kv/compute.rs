@@ -2,7 +2,7 @@
 //!
 //! Scripts, collections and whatever else can't name its keys beforehand run here, once: over this
 //! leader's rows and the outcome of what is in its log already ([`Ahead`](crate::machine::kv::ahead::Ahead)). The log
-//! gets the rows that changed (`state::computed`), in the command's own place. So the next command on
+//! gets the rows that changed (`state::keyspace::computed`), in the command's own place. So the next command on
 //! the same key need not wait for any disk.
 //!
 //! ```text
@@ -18,10 +18,9 @@ use super::together::Group;
 use crate::core::descriptor::Descriptor;
 use crate::core::receipts::Attempt;
 use crate::core::{Core, Followup, Origin};
-use crate::machine::Attempts;
-use crate::machine::Proposal;
 use crate::machine::kv::blocked::Sleeper;
 use crate::machine::kv::locks::Admission;
+use crate::machine::{Attempts, Proposal};
 use crate::replica::Replica;
 use crate::replica::read::{Told, Waiter};
 use crate::replica::rows::{Lead, View};
@@ -29,10 +28,11 @@ use crate::replica::write::{Draft, Halt};
 use api::failover::Notice;
 use api::{Call, Consistency, Reply, Request};
 use base::{Bytes, Failure, Index, Mono, NotDone, Refusal, Stamp};
-use state::command::Command;
-use state::events::Events;
+use state::keyspace::events::Events;
+use state::keyspace::{computed, row};
 use state::kv::{self, BUCKETS, Bucket, Op, Outcome, Wait};
-use state::{Change, Changes, Machine, computed, row};
+use state::machine::Command;
+use state::{Change, Changes, Machine};
 use std::time::Duration;
 use storage::engine::Engine;
 

@@ -9,9 +9,10 @@ use crate::replica::Replica;
 use api::watch::{KeyChange, Seen, Version, Watch, Watched};
 use api::{BYTES_IN_FLIGHT_MAX, Reply};
 use base::{Bytes, Key, Mono, ShardId, Stamp};
-use state::kv::guarded::Guarded;
-use state::kv::sharded::is_sharded;
-use state::{Change, Changes, Space, row};
+use state::keyspace::guarded::Guarded;
+use state::keyspace::row;
+use state::keyspace::sharded::is_sharded;
+use state::{Change, Changes, Space};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Listings of keys that scripts wait for (see `state::kv::listing`).
+//! Listings of keys that scripts wait for (see `state::keyspace::listing`).
 //!
 //! A script waits for a listing exactly as it waits for a row, under a key that no row can have.
 
@@ -6,7 +6,7 @@ use crate::core::{Core, Followup};
 use crate::replica::Replica;
 use base::Bytes;
 use base::codec::{Reader, Writer};
-use state::kv::listing::{ListRequest, Listing};
+use state::keyspace::listing::{ListRequest, Listing};
 use state::{Change, Changes};
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
 //! This shard's part in transactions across shards: which steps its leader accepts, and which keys are
-//! locked afterwards. What a step does to rows is in `state::legs`.
+//! locked afterwards. What a step does to rows is in `state::two_phase`.
 
 use crate::core::{Core, Origin};
 use crate::machine::Proposal;
@@ -7,12 +7,12 @@ use crate::machine::kv::locks::Admission;
 use crate::replica::Replica;
 use api::Reply;
 use base::{Bytes, Index, KeyRange, Mono, NodeId, Stamp};
-use state::computed::RowChange;
-use state::kv::sharded::is_sharded;
+use state::keyspace::computed::RowChange;
+use state::keyspace::row;
+use state::keyspace::sharded::is_sharded;
 use state::kv::{self, BUCKETS, Batch, Bucket, Op};
-use state::legs::{self, Bounds, Ledger, Name, Step, changed_key, position};
-use state::vote::Vote;
-use state::{Change, Changes, Command, RowKey, row};
+use state::two_phase::{self, Bounds, Ledger, Name, Step, Vote, changed_key, position};
+use state::{Change, Changes, Command, RowKey};
 use std::sync::Arc;
 
 /// The answer to a step that cannot be taken, after which the transaction is retried.
@@ -96,7 +96,8 @@ impl Replica {
 
     /// The shard's bounds have changed.
     pub(in crate::replica) fn note_bounds(&mut self, stamp: Stamp, changes: &Changes) {
-        let bounds = |change: &Change| matches!(change, Change::Put(at, _) if legs::is_bounds(at));
+        let bounds =
+            |change: &Change| matches!(change, Change::Put(at, _) if two_phase::is_bounds(at));
         if changes.iter().any(bounds)
             && let Some(ledger) = self.machine.ledger()
         {

@@ -10,7 +10,7 @@ use api::{Consistency, Reply};
 use base::Index;
 use state::Machine;
 use state::kv::scan::{self, Moment, WalkReply, WalkRequest};
-use state::vote::Vote;
+use state::two_phase::Vote;
 use std::time::Duration;
 
 impl Walk {

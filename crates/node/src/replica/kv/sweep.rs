@@ -6,7 +6,7 @@ use crate::replica::Replica;
 use crate::replica::rows::View;
 use crate::replica::write::{Draft, Halt};
 use base::Bytes;
-use state::row::{self, Owner};
+use state::keyspace::row::{self, Owner};
 use state::{Command, RowKey, Rows, Space};
 
 fn place(due: &Bytes) -> RowKey {

@@ -13,16 +13,15 @@
 
 use super::compute::{Ran, run};
 use crate::core::{Core, Origin};
-use crate::machine::Attempts;
-use crate::machine::Proposal;
+use crate::machine::{Attempts, Proposal};
 use crate::replica::Replica;
 use crate::replica::read::{Told, Waiter};
 use crate::replica::rows::Lead;
 use crate::replica::write::{Draft, Halt};
 use api::Consistency;
 use base::Stamp;
-use state::command::Command;
 use state::kv::{self, Answer, Batch, Op, Outcome};
+use state::machine::Command;
 use state::{Reply, redis};
 
 /// So many at most, so that one that goes wrong has few to do again.

@@ -3,7 +3,7 @@
 //! Every second this node does a little of three things:
 //!
 //! - It compares its replicas with those of one other node, by checksums over ever smaller parts
-//!   ([`state::copies::sums`]), and each gets what it lacks.
+//!   ([`state::leaderless::sums`]), and each gets what it lacks.
 //! - It hands the replicas that it holds for other nodes to their homes, and then deletes them. While
 //!   a home is away it keeps them, and compares them with the other homes.
 //! - It purges a tombstone once every node has confirmed it. A node that is away prevents that, since
@@ -14,10 +14,11 @@ use crate::core::shard_ids::local_shard;
 use api::Call;
 use base::{Bytes, Failure, Key, Mono, NodeId};
 use protocols::versions::Versions;
-use state::copies::sums::{self, LEAVES, PARTS, Sum};
-use state::copies::{Held, Step, graves};
-use state::kv::scan::{Cursor, Found, Walk, WalkReply, WalkRequest};
+use state::keyspace::cursor::Cursor;
+use state::kv::scan::{Found, Walk, WalkReply, WalkRequest};
 use state::kv::{Answer, Batch, Bucket, Op};
+use state::leaderless::sums::{self, LEAVES, PARTS, Sum};
+use state::leaderless::{Held, Step, tombstones};
 use state::meta::BucketRecord;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -133,7 +134,7 @@ impl AntiEntropy {
         if self.purges.is_empty() {
             let (cursor, count) = (self.tombstones_at, TOMBSTONES_MAX);
             let walk = Walk::Page { cursor, matching: None, count, values: true, kind: None };
-            let call = Call::Walk(WalkRequest { bucket: graves::BUCKET, walk });
+            let call = Call::Walk(WalkRequest { bucket: tombstones::BUCKET, walk });
             self.send(cx, cx.core.me, call, Purpose::Tombstones);
         }
     }
@@ -449,7 +450,7 @@ impl AntiEntropy {
     /// A key was deleted or has ended; the first of those who have it sees to it that all forget it.
     fn check_tombstone(&mut self, cx: &mut Context, found: Found) {
         let value = found.value.unwrap_or_default();
-        let Ok((bucket, key, from_ms)) = graves::read(&found.key, value) else { return };
+        let Ok((bucket, key, from_ms)) = tombstones::read(&found.key, value) else { return };
         let record = cx.cluster.map.buckets.get(&bucket.0).filter(|record| !record.name.is_empty());
         let Some(copies) = record.map(|record| usize::from(record.copies)) else { return };
         let places = cx.cluster.preference_list(cx.core, sums::part(&key));
@@ -484,7 +485,8 @@ impl AntiEntropy {
             _ => None,
         };
         let is_over = |held: &Bytes| {
-            Versions::decode(held.clone()).is_ok_and(|versions| graves::is_over(&versions, now_ms))
+            Versions::decode(held.clone())
+                .is_ok_and(|versions| tombstones::is_over(&versions, now_ms))
         };
         let agrees = match (purge.homes.contains(&from), &held) {
             (false, held) => held.is_none(),

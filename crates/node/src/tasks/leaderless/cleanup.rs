@@ -7,9 +7,10 @@ use crate::core::shard_ids::local_shard;
 use api::Call;
 use base::Failure;
 use state::Command;
-use state::copies::{graves, sums};
-use state::kv::scan::{Cursor, Found, Walk, WalkReply, WalkRequest};
+use state::keyspace::cursor::Cursor;
+use state::kv::scan::{Found, Walk, WalkReply, WalkRequest};
 use state::kv::{Batch, Bucket, Op};
+use state::leaderless::{sums, tombstones};
 
 /// Rows that are looked at in a housekeeping period.
 const PAGE: u64 = 256;
@@ -38,7 +39,7 @@ impl Cleanup {
                 let mut batch = Batch::one(bucket, Op::Flush);
                 batch.ops.push((sums::BUCKET, Op::Delete(counts)));
                 own.propose(Origin::Own, Command::Kv(batch));
-                self.left = vec![(sums::BUCKET, Cursor(0)), (graves::BUCKET, Cursor(0))];
+                self.left = vec![(sums::BUCKET, Cursor(0)), (tombstones::BUCKET, Cursor(0))];
             }
         }
         if let Some((bucket, cursor)) = self.left.last().copied() {
@@ -70,6 +71,6 @@ impl Cleanup {
 fn owner(among: Bucket, found: &Found) -> Option<Bucket> {
     match among {
         sums::BUCKET => sums::bucket_of(&found.key),
-        _ => graves::read(&found.key, found.value.clone()?).ok().map(|(bucket, ..)| bucket),
+        _ => tombstones::read(&found.key, found.value.clone()?).ok().map(|(bucket, ..)| bucket),
     }
 }

@@ -7,8 +7,8 @@
 use super::{Context, Heard, NodePurpose, TIMEOUT, anti_entropy};
 use api::Call;
 use base::{Failure, Mono, NodeId};
-use state::copies::sums::{self, PARTS, Sum};
 use state::kv::{Batch, Bucket, Op};
+use state::leaderless::sums::{self, PARTS, Sum};
 use state::meta::Members;
 use std::collections::BTreeMap;
 use std::time::Duration;

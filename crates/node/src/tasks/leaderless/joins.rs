@@ -3,8 +3,8 @@
 use super::{Context, reply};
 use crate::core::Origin;
 use base::Failure;
-use state::copies::Join;
 use state::kv::Answer;
+use state::leaderless::Join;
 use std::collections::BTreeMap;
 
 /// The requests that wait for the answers about their keys.

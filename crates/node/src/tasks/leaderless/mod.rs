@@ -33,9 +33,9 @@ use api::{Call, Reply, Request};
 use base::{Bytes, Failure, Key, Membership, Mono, NodeId, Refusal, ReplicaId};
 use protocols::paxos::Ballot;
 use state::ShardKind;
-use state::copies::{Parts, Step, sums};
 use state::kv::scan::{Moment, Walk, WalkReply, WalkRequest};
 use state::kv::{Answer, Batch, Bucket, Op, Outcome};
+use state::leaderless::{Parts, Step, sums};
 use state::meta::BucketRecord;
 use std::time::Duration;
 
@@ -100,7 +100,7 @@ impl Leaderless {
         quorum: Quorum,
     ) {
         let origin = Origin::Client(request.conn, request.seq);
-        let is_paxos = state::copies::agrees(bucket);
+        let is_paxos = state::leaderless::agrees(bucket);
         let parts = if is_paxos { Parts::agreed(op) } else { Parts::of(op) };
         match (find_bucket(cx, bucket), parts.and_then(Parts::fitting)) {
             (None, _) => reply(cx, origin, Answer::Error(NO_BUCKET.into())),

@@ -22,9 +22,10 @@ use api::Call;
 use base::{Failure, Incarnation, Key, Mono, NodeId, NotDone};
 use protocols::paxos::{self, Acceptor, Ballot, Fate};
 use state::Command as Logged;
-use state::copies::{Join, Step, register, sums};
-use state::kv::scan::{Cursor, Walk, WalkReply, WalkRequest};
+use state::keyspace::cursor::Cursor;
+use state::kv::scan::{Walk, WalkReply, WalkRequest};
 use state::kv::{Answer, Batch, Bucket, Op};
+use state::leaderless::{Join, Step, register, sums};
 use state::meta::{BucketRecord, Command, Members};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -208,10 +209,10 @@ impl Proposer {
         let mut answers = answers.into_iter();
         let looks = question == Question::Look;
         let held = match (looks, answers.next(), answers.next()) {
-            (true, Some(Answer::Bytes(value)), _) => state::copies::acceptor(value),
+            (true, Some(Answer::Bytes(value)), _) => state::leaderless::acceptor(value),
             (true, ..) => Ok(Acceptor::default()),
             (false, Some(Answer::Integer(1)), Some(Answer::Bytes(value))) => {
-                state::copies::acceptor(value)
+                state::leaderless::acceptor(value)
             }
             (false, Some(Answer::Integer(0)), Some(Answer::Bytes(above))) => {
                 let above = Ballot::decode(&mut base::codec::Reader::new(above));

@@ -19,8 +19,8 @@ use api::Call;
 use api::copies::Quorum;
 use base::{Bytes, Failure, Key, Mono, NodeId, NotDone};
 use protocols::versions::Versions;
-use state::copies::{Parts, Step, sums};
 use state::kv::{Answer, Batch, Bucket, Op};
+use state::leaderless::{Parts, Step, sums};
 use state::meta::BucketRecord;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -297,7 +297,7 @@ impl Quorums {
         let mut all = work.inherited;
         copies.iter().for_each(|(_, versions)| all.merge(versions));
         let now_ms = cx.core.now.wall.0 / base::time::MILLISECOND;
-        let answer = state::copies::read(&work.op, &all, now_ms);
+        let answer = state::leaderless::read(&work.op, &all, now_ms);
         // Whoever lacks something is given it: the next read may ask only there.
         for (node, _) in copies.iter().filter(|(_, versions)| *versions != all) {
             repair(cx, *node, work.bucket, &work.key, all.encode());
@@ -394,6 +394,6 @@ fn looks(stage: &Stage) -> bool {
 /// What a replica holds, by a node's answer; one that can't be read is as good as none.
 fn held(answer: Option<Answer>) -> Versions {
     let Some(Answer::Bytes(value)) = answer else { return Versions::default() };
-    let held = state::copies::Held::read(value);
+    let held = state::leaderless::Held::read(value);
     held.and_then(|held| Versions::decode(held.versions)).unwrap_or_default()
 }

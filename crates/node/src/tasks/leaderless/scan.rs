@@ -13,12 +13,14 @@ use crate::core::Origin;
 use api::{Call, Reply};
 use base::{Bytes, Failure, Key, Mono, NodeId, NotDone, ShardId, Stamp};
 use protocols::versions::Versions;
-use state::copies::sums::{self, LEAVES, PARTS};
-use state::copies::{Held, Holds, acceptor, agrees};
-use state::kv::scan::{Cursor, Found, Walk, WalkReply, WalkRequest, slot};
-use state::kv::{self, Bucket, glob};
+use state::keyspace::cursor::{Cursor, slot};
+use state::keyspace::glob;
+use state::keyspace::row::Row;
+use state::kv::scan::{Found, Walk, WalkReply, WalkRequest};
+use state::kv::{self, Bucket};
+use state::leaderless::sums::{self, LEAVES, PARTS};
+use state::leaderless::{Held, Holds, acceptor, agrees};
 use state::meta::BucketRecord;
-use state::row::Row;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Keys of one page of a replica.

@@ -9,7 +9,7 @@ use api::channel;
 use base::codec::{DecodeError, Reader, Writer};
 use base::{Bytes, Mono, NodeId, Wall};
 use protocols::multicast::{self, Effect, Input, Origin, Overlay, Plumtree};
-use state::kv::glob;
+use state::keyspace::glob;
 
 /// This node's part in the trees of all publishers.
 #[derive(Debug)]

@@ -2,7 +2,7 @@
 
 use api::channel::{Ask, Counts, Heard, Kind, Message, Subscribed, Told};
 use base::{Bytes, ConnId};
-use state::kv::glob;
+use state::keyspace::glob;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Bytes of names that one node lists.

@@ -13,11 +13,11 @@
 
 use crate::core::shard_ids::KV;
 use base::{Bytes, KeyRange, ShardId, Stamp};
-use state::kv::guarded::{EXACT_RANGES_LEVEL, Guarded, covering_prefix};
-use state::kv::sharded::is_sharded;
+use state::keyspace::guarded::{EXACT_RANGES_LEVEL, Guarded, covering_prefix};
+use state::keyspace::sharded::is_sharded;
 use state::kv::{Batch, Bucket};
-use state::legs::{Bounds, Prefix};
 use state::meta::ClusterMap;
+use state::two_phase::{Bounds, Prefix};
 use std::collections::BTreeMap;
 
 /// Ranges, each with the versions that shards had before it was read.

@@ -1,7 +1,7 @@
 //! The rows on which a transaction is executed.
 
 use base::{Bytes, Stamp};
-use state::events::Events;
+use state::keyspace::events::Events;
 use state::{RowKey, Rows};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};

@@ -33,13 +33,12 @@ use api::{Call, Reply, Request, channel, trace};
 use base::{Bytes, Failure, KeyRange, Mono, NotDone, Refusal, ShardId, Stamp};
 use guards::{Covered, Guards, Span, span_of};
 use known_rows::Known;
-use state::computed::{self, RowChange};
-use state::kv::sharded::{at_position, is_sharded};
+use state::keyspace::computed::{self, RowChange};
+use state::keyspace::row::{self, Home, Owner};
+use state::keyspace::sharded::{at_position, is_sharded};
 use state::kv::{self, BUCKETS, Batch, Bucket, Op, Outcome, ReadOutcome};
-use state::legs::{Bounds, Name, Prefix, Step, changed_key, is_bounds};
 use state::meta::GAP;
-use state::row::{self, Home, Owner};
-use state::vote::Vote;
+use state::two_phase::{Bounds, Name, Prefix, Step, Vote, changed_key, is_bounds};
 use state::{Change, Changes, RowKey};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -474,7 +473,9 @@ impl Transactions {
         let mut published = Vec::new();
         changes.retain(|change| {
             let Change::Put(place, text) = change else { return true };
-            let Some((sharded, channel)) = state::channel::of_place(place) else { return true };
+            let Some((sharded, channel)) = state::keyspace::channel::of_place(place) else {
+                return true;
+            };
             published.push(channel::Message { sharded, channel, text: text.clone() });
             false
         });

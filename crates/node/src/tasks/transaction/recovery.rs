@@ -8,8 +8,7 @@ use crate::tasks::context::SHORT;
 use crate::tasks::{Context, Purpose};
 use api::Reply;
 use base::{Failure, Mono, NodeId, ShardId};
-use state::legs::{Name, Step};
-use state::vote::Vote;
+use state::two_phase::{Name, Step, Vote};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

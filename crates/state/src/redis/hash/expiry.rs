@@ -2,11 +2,11 @@
 //! HGETDEL of Redis 8 and Valkey 9.
 
 use super::value_or_nil;
-use crate::kv::Answer;
+use crate::executor::Wrong;
+use crate::keyspace::{Answer, row};
 use crate::redis::args::{Unit, at_least, integer, is, natural};
 use crate::redis::errors::invalid_expire;
-use crate::redis::{Call, Said, Wrong};
-use crate::row;
+use crate::redis::{Call, Said};
 use base::Bytes;
 
 /// The latest expiry that Redis takes for a field, in milliseconds since the Unix epoch.

@@ -12,11 +12,12 @@
 //! until then. The expired ones are the first entries of the second tree, so counting them costs
 //! one look-up however many there are.
 
-use super::trailer::Trailer;
-use crate::redis::collection::Collection;
+use crate::executor::Wrong;
+use crate::executor::collection::Collection;
+use crate::keyspace::row::trailer::Trailer;
+use crate::keyspace::row::{self, Kind};
+use crate::redis::Call;
 use crate::redis::collection::Side::{First, Second};
-use crate::redis::{Call, Wrong};
-use crate::row::{self, Kind};
 use base::Bytes;
 
 /// The apply level from which fields may expire. Earlier versions cannot read such a hash.

@@ -2,7 +2,6 @@
 
 mod expiry;
 mod fields;
-pub(crate) mod trailer;
 
 pub use expiry::FIELD_EXPIRY_MS_MAX;
 pub(crate) use expiry::PURGE;
@@ -11,10 +10,11 @@ pub(super) use expiry::{hexpire, hgetdel, hgetex, hpersist, hsetex, httl, purge}
 use super::args::{double_or, integer};
 use super::collection::Side::First;
 use super::errors::{NOT_A_NUMBER, arity};
-use super::{Call, Said, Wrong, chance, integer as count};
-use crate::kv::Answer;
-use crate::kv::number::{add_decimal, parse_integer};
-use crate::row::Kind;
+use super::{Call, Said, chance, integer as count};
+use crate::executor::Wrong;
+use crate::keyspace::Answer;
+use crate::keyspace::number::{add_decimal, parse_integer};
+use crate::keyspace::row::Kind;
 use base::{Bytes, Refusal};
 
 impl Call<'_, '_> {

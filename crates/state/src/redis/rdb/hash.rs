@@ -9,7 +9,7 @@
 use super::packed::listpack;
 use super::source::Source;
 use super::{Broken, Field, Read, write_length, write_string};
-use crate::kv::number::parse_integer;
+use crate::keyspace::number::parse_integer;
 use crate::redis::FIELD_EXPIRY_MS_MAX;
 
 /// A field of Redis' type 24.

@@ -272,7 +272,7 @@ fn write_length(length: u64, out: &mut Vec<u8>) {
 }
 
 fn write_string(text: &[u8], out: &mut Vec<u8>) {
-    let number = if text.len() <= 11 { crate::kv::number::parse_integer(text) } else { None };
+    let number = if text.len() <= 11 { crate::keyspace::number::parse_integer(text) } else { None };
     match number {
         Some(number) if i8::try_from(number).is_ok() => out.extend([0xc0, number as u8]),
         Some(number) if i16::try_from(number).is_ok() => {

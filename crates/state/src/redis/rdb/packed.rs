@@ -2,7 +2,7 @@
 
 use super::source::Source;
 use super::{Broken, Read};
-use crate::kv::number::parse_integer;
+use crate::keyspace::number::parse_integer;
 use base::Bytes;
 
 /// The elements of a listpack.

@@ -3,7 +3,7 @@
 use super::packed::{Pack, listpack};
 use super::source::{Source, many};
 use super::{Broken, Group, Id, Read, Stream, write_length, write_string};
-use crate::kv::number::parse_integer;
+use crate::keyspace::number::parse_integer;
 use base::Bytes;
 
 /// An entry was deleted; an entry has the fields of the first one of its node.

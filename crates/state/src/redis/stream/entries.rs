@@ -2,11 +2,12 @@
 
 use super::references::References;
 use super::{Id, Stream, entry};
-use crate::kv::Answer;
+use crate::executor::Wrong;
+use crate::keyspace::Answer;
 use crate::redis::args::{integer, is};
 use crate::redis::collection::Side::First;
 use crate::redis::errors::{NO_SUCH_KEY, SYNTAX, arity};
-use crate::redis::{Call, Said, Wrong, integer as count};
+use crate::redis::{Call, Said, integer as count};
 use base::Bytes;
 use base::codec::Writer;
 

@@ -1,11 +1,12 @@
 //! Groups of consumers: who has which entry, and since when.
 
 use super::{Group, Id, Pending, Stream, entry, no_group, of_pending, parts, unknown_group};
-use crate::kv::Answer;
+use crate::executor::Wrong;
+use crate::keyspace::Answer;
 use crate::redis::args::{at_least, integer, is};
 use crate::redis::collection::Side::Second;
 use crate::redis::errors::SYNTAX;
-use crate::redis::{Call, Said, Wrong, integer as count};
+use crate::redis::{Call, Said, integer as count};
 use base::Bytes;
 
 /// A stream with its group, which must be there.

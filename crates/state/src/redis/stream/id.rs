@@ -1,7 +1,7 @@
 //! Ids of entries, as they are written: `1526919030474-55`.
 
-use crate::kv::Answer;
-use crate::redis::Wrong;
+use crate::executor::Wrong;
+use crate::keyspace::Answer;
 use base::codec::{DecodeError, Reader, Writer};
 use std::fmt;
 

@@ -1,11 +1,12 @@
 //! XINFO: what there is to know about a stream.
 
 use super::{Group, Id, Stream, entry, of_consumer, of_group, of_pending, parts, unknown_group};
-use crate::kv::Answer;
+use crate::executor::Wrong;
+use crate::keyspace::Answer;
 use crate::redis::args::{integer, is};
 use crate::redis::collection::Side::Second;
 use crate::redis::errors::NO_SUCH_KEY;
-use crate::redis::{Call, Said, Wrong};
+use crate::redis::{Call, Said};
 use base::Bytes;
 
 /// Entries that Redis keeps together.

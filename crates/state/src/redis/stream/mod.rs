@@ -30,10 +30,12 @@ pub(super) use info::{xinfo_consumers, xinfo_groups, xinfo_stream};
 pub(super) use reading::{xread, xreadgroup};
 pub(super) use references::xdelex;
 
-use super::collection::{Collection, Side::First, Side::Second};
-use super::{Call, Wrong};
-use crate::kv::Answer;
-use crate::row::Kind;
+use super::Call;
+use super::collection::Side::{First, Second};
+use crate::executor::Wrong;
+use crate::executor::collection::Collection;
+use crate::keyspace::Answer;
+use crate::keyspace::row::Kind;
 use base::Bytes;
 use base::codec::{DecodeError, Reader, Writer};
 use base::key::prefix_end;

@@ -1,9 +1,10 @@
 //! Streams as Redis writes them, for DUMP and RESTORE.
 
 use super::{Group, Id, Pending, fields, of_group, of_pending, parts, read};
-use crate::kv::Answer;
+use crate::executor::Wrong;
+use crate::keyspace::Answer;
 use crate::redis::collection::Side::First;
-use crate::redis::{Call, Wrong, rdb};
+use crate::redis::{Call, rdb};
 use base::Bytes;
 use base::codec::{Reader, Writer};
 

@@ -1,12 +1,13 @@
 //! XREAD and XREADGROUP: what is new, for everybody or for a consumer of a group.
 
 use super::{Id, Pending, Stream, entry, no_group, parts};
-use crate::kv::Answer;
+use crate::executor::Wrong;
+use crate::keyspace::Answer;
+use crate::keyspace::row::Kind;
 use crate::redis::args::{integer, is};
 use crate::redis::collection::Side::{First, Second};
 use crate::redis::errors::SYNTAX;
-use crate::redis::{Call, Said, Wrong};
-use crate::row::Kind;
+use crate::redis::{Call, Said};
 use base::Bytes;
 
 /// What XREAD and XREADGROUP are told.

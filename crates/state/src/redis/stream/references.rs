@@ -2,11 +2,12 @@
 //! and the same options of XADD and XTRIM.
 
 use super::{Id, Stream, of_group};
-use crate::kv::Answer;
+use crate::executor::Wrong;
+use crate::keyspace::Answer;
 use crate::redis::args::{at_least, is};
 use crate::redis::collection::Side::First;
 use crate::redis::errors::SYNTAX;
-use crate::redis::{Call, Said, Wrong};
+use crate::redis::{Call, Said};
 use base::Bytes;
 
 const NOT_FOUND: i64 = -1;

@@ -1,0 +1,82 @@
+//! What each step does to the rows of a participant.
+//!
+//! `Prepare` writes a prepare record, and `Commit` writes the coordinator shard's own changes with the
+//! commit record. `Resolve` is where a prepare record is resolved: its changes are applied if the
+//! transaction committed, and the record is deleted either way. The node has checked the transaction's
+//! key locks before it calls this (`node/replica/kv/participant.rs`).
+
+use super::bounds::Bounds;
+use super::place::{FORMAT, Pledge, TAG_DECISION, TAG_PLEDGE, encode_keys, place};
+use super::{Step, Vote};
+use crate::changes::{Change, Changes, RowKey};
+use crate::keyspace::{Rows, computed, row, rows::read};
+use crate::kv::pack::encode_range;
+use base::codec::Writer;
+use base::{KeyRange, Stamp};
+
+/// Carries out a step for a transaction that holds what it needs.
+pub(crate) fn apply(stamp: Stamp, step: &Step, rows: &dyn Rows, changes: &mut Changes) -> Vote {
+    let mut vote = Vote::Yes;
+    match step {
+        Step::Hold { rows: wanted, .. } => {
+            let live = |at: &RowKey| rows.get(at).filter(|row| !row::has_ended(at, row, stamp));
+            vote = Vote::Locked { at: stamp, rows: wanted.iter().map(live).collect() };
+        }
+        Step::Guard { prefix, after, .. } => {
+            let has_changed = rows.changed(row::space(prefix.bucket), &prefix.start, *after);
+            vote = Vote::Guarded { at: stamp, has_changed, bounds: rows.get(&Bounds::at()) };
+        }
+        Step::Prepare { name, home, reads, changes: pledged, takes } => {
+            let mut out = Writer::new();
+            out.u8(FORMAT);
+            out.u64(home.0);
+            out.option(takes.as_ref(), |out, takes| encode_range(takes, out));
+            encode_keys(reads, &mut out);
+            computed::encode(pledged, &mut out);
+            changes.push(Change::Put(place(TAG_PLEDGE, *name), out.finish()));
+        }
+        Step::Fill { changes: wanted, .. } => computed::apply(wanted, rows, changes),
+        Step::Commit { name, changes: wanted, others, gives, .. } => {
+            computed::apply(wanted, rows, changes);
+            if let Some(gone) = gives {
+                let mut bounds =
+                    Bounds::read(rows).unwrap_or_else(|| Bounds(vec![KeyRange::all()]));
+                bounds.give(gone);
+                changes.push(bounds.put());
+            }
+            if !others.is_empty() {
+                let mut out = Writer::new();
+                out.u8(FORMAT);
+                out.u32(others.len() as u32);
+                others.iter().for_each(|shard| out.u64(shard.0));
+                changes.push(Change::Put(place(TAG_DECISION, *name), out.finish()));
+            }
+        }
+        Step::Settle { name, done } => {
+            let at = place(TAG_PLEDGE, *name);
+            if let Some(pledge) = read(rows, &at, Pledge::decode) {
+                if *done {
+                    computed::apply(&pledge.changes, rows, changes);
+                }
+                if let Some(new) = pledge.takes.filter(|_| *done) {
+                    // One that was never told its bounds, and is given something, began with nothing.
+                    let mut bounds = Bounds::read(rows).unwrap_or_default();
+                    bounds.take(new);
+                    changes.push(bounds.put());
+                }
+                changes.push(Change::Delete(at));
+            }
+        }
+        Step::Ask { name } => {
+            vote = rows.get(&place(TAG_DECISION, *name)).map_or(Vote::No, |_| Vote::Yes);
+        }
+        Step::Forget { name } => {
+            let at = place(TAG_DECISION, *name);
+            if rows.get(&at).is_some() {
+                changes.push(Change::Delete(at));
+            }
+        }
+        Step::HoldRange { .. } | Step::Check { .. } | Step::Release { .. } => {}
+    }
+    vote
+}

@@ -1,0 +1,273 @@
+//! The steps that the client's node sends to participants, and their encoding.
+
+use super::place::{Name, decode_keys, encode_keys};
+use super::prefix::Prefix;
+use crate::changes::RowKey;
+use crate::keyspace::Bucket;
+use crate::keyspace::computed::{self, RowChange};
+use crate::kv::pack::{decode_range, encode_range};
+use base::codec::{DecodeError, Reader, Writer};
+use base::{KeyRange, ShardId, Stamp};
+
+/// What a shard is to do for a transaction.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum Step {
+    /// Answers the shard's time and these rows, and keeps others from writing their keys.
+    Hold {
+        /// The transaction.
+        name: Name,
+        /// When it began. Of two that want the same, the younger one gives way.
+        since: u64,
+        /// Whether others may not even hold them to read.
+        alone: bool,
+        /// The rows. One with an empty key stands for its whole space.
+        rows: Vec<RowKey>,
+    },
+    /// Keeps others from writing, making or deleting keys with a prefix. The answer is
+    /// [`Vote::Guarded`]. Apply level 8.
+    Guard {
+        /// The transaction.
+        name: Name,
+        /// When it began.
+        since: u64,
+        /// The keys.
+        prefix: Prefix,
+        /// Changes after this count.
+        after: Stamp,
+    },
+    /// Keeps others from writing any key of a range, since it is to go to another shard.
+    HoldRange {
+        /// The transaction.
+        name: Name,
+        /// The bucket.
+        bucket: Bucket,
+        /// The keys.
+        range: KeyRange,
+    },
+    /// Writes parts of large values, which nobody sees before their keys are there.
+    Fill {
+        /// The transaction.
+        name: Name,
+        /// The rows.
+        changes: Vec<RowChange>,
+    },
+    /// Votes yes if it still holds what it held.
+    Check {
+        /// The transaction.
+        name: Name,
+        /// The keys that it has read here.
+        reads: Vec<RowKey>,
+    },
+    /// Pledges changes. Votes no if it no longer holds the keys.
+    Prepare {
+        /// The transaction.
+        name: Name,
+        /// Where it is decided.
+        home: ShardId,
+        /// Keys that it has read here, and that nobody else may write until it is decided.
+        reads: Vec<RowKey>,
+        /// What is to change here: whole rows.
+        changes: Vec<RowChange>,
+        /// Keys that are this shard's from then on.
+        takes: Option<KeyRange>,
+    },
+    /// Makes changes and decides. Votes no if it no longer holds the keys.
+    Commit {
+        /// The transaction.
+        name: Name,
+        /// Keys that it has read here.
+        reads: Vec<RowKey>,
+        /// What changes here.
+        changes: Vec<RowChange>,
+        /// Shards that have pledged changes.
+        others: Vec<ShardId>,
+        /// Keys that are not this shard's any more.
+        gives: Option<KeyRange>,
+    },
+    /// Makes the changes that were pledged, or lets them be.
+    Settle {
+        /// The transaction.
+        name: Name,
+        /// Whether it was decided.
+        done: bool,
+    },
+    /// Votes yes if it was decided, and no if it will never be.
+    Ask {
+        /// The transaction.
+        name: Name,
+    },
+    /// The decision may be forgotten.
+    Forget {
+        /// The transaction.
+        name: Name,
+    },
+    /// It holds nothing here any more.
+    Release {
+        /// The transaction.
+        name: Name,
+    },
+}
+
+impl Step {
+    /// The transaction.
+    pub fn name(&self) -> Name {
+        match self {
+            Step::Hold { name, .. }
+            | Step::Guard { name, .. }
+            | Step::HoldRange { name, .. }
+            | Step::Fill { name, .. }
+            | Step::Check { name, .. }
+            | Step::Prepare { name, .. }
+            | Step::Commit { name, .. }
+            | Step::Settle { name, .. }
+            | Step::Ask { name }
+            | Step::Forget { name }
+            | Step::Release { name } => *name,
+        }
+    }
+
+    /// Whether it may take space.
+    pub fn grows(&self) -> bool {
+        match self {
+            Step::Prepare { changes, .. }
+            | Step::Commit { changes, .. }
+            | Step::Fill { changes, .. } => {
+                changes.iter().any(|change| matches!(change, RowChange::Put(..)))
+            }
+            _ => false,
+        }
+    }
+
+    /// Whether something may have changed once it was sent.
+    pub fn writes(&self) -> bool {
+        let looks = matches!(self, Step::Hold { .. } | Step::Check { .. } | Step::Ask { .. });
+        !looks && !matches!(self, Step::HoldRange { .. } | Step::Guard { .. })
+    }
+
+    /// About how many bytes it takes.
+    pub fn bytes(&self) -> usize {
+        let keys = |rows: &[RowKey]| rows.iter().map(|row| 8 + row.key.len()).sum::<usize>();
+        32 + match self {
+            Step::Prepare { changes, reads, .. } | Step::Commit { changes, reads, .. } => {
+                computed::bytes(changes) + keys(reads)
+            }
+            Step::Fill { changes, .. } => computed::bytes(changes),
+            Step::Hold { rows, .. } | Step::Check { reads: rows, .. } => keys(rows),
+            _ => 0,
+        }
+    }
+}
+
+fn encode_name(Name(life, number): Name, out: &mut Writer) {
+    out.u64(life);
+    out.u64(number);
+}
+
+fn decode_name(reader: &mut Reader) -> Result<Name, DecodeError> {
+    Ok(Name(reader.u64()?, reader.u64()?))
+}
+
+impl Step {
+    /// Appends the step to `out`.
+    pub fn encode(&self, out: &mut Writer) {
+        let head = |tag: u8, out: &mut Writer| {
+            out.u8(tag);
+            encode_name(self.name(), out);
+        };
+        match self {
+            Step::Hold { since, alone, rows, .. } => {
+                head(0, out);
+                out.u64(*since);
+                out.bool(*alone);
+                encode_keys(rows, out);
+            }
+            Step::HoldRange { bucket, range, .. } => {
+                head(8, out);
+                out.u16(bucket.0);
+                encode_range(range, out);
+            }
+            Step::Guard { since, prefix, after, .. } => {
+                head(10, out);
+                out.u64(*since);
+                out.u16(prefix.bucket.0);
+                out.blob(&prefix.start);
+                out.u64(after.0);
+            }
+            Step::Fill { changes, .. } => {
+                head(9, out);
+                computed::encode(changes, out);
+            }
+            Step::Check { reads, .. } => {
+                head(1, out);
+                encode_keys(reads, out);
+            }
+            Step::Prepare { home, reads, changes, takes, .. } => {
+                head(2, out);
+                out.u64(home.0);
+                out.option(takes.as_ref(), |out, takes| encode_range(takes, out));
+                encode_keys(reads, out);
+                computed::encode(changes, out);
+            }
+            Step::Commit { reads, changes, others, gives, .. } => {
+                head(3, out);
+                out.option(gives.as_ref(), |out, gives| encode_range(gives, out));
+                encode_keys(reads, out);
+                computed::encode(changes, out);
+                out.u32(others.len() as u32);
+                others.iter().for_each(|shard| out.u64(shard.0));
+            }
+            Step::Settle { done, .. } => {
+                head(4, out);
+                out.bool(*done);
+            }
+            Step::Ask { .. } => head(5, out),
+            Step::Forget { .. } => head(6, out),
+            Step::Release { .. } => head(7, out),
+        }
+    }
+
+    /// The inverse of [`Step::encode`].
+    pub fn decode(reader: &mut Reader) -> Result<Step, DecodeError> {
+        let tag = reader.u8()?;
+        let name = decode_name(reader)?;
+        Ok(match tag {
+            0 => {
+                let (since, alone) = (reader.u64()?, reader.bool()?);
+                Step::Hold { name, since, alone, rows: decode_keys(reader)? }
+            }
+            1 => Step::Check { name, reads: decode_keys(reader)? },
+            2 => Step::Prepare {
+                name,
+                home: ShardId(reader.u64()?),
+                takes: reader.option(decode_range)?,
+                reads: decode_keys(reader)?,
+                changes: computed::decode(reader)?,
+            },
+            8 => Step::HoldRange {
+                name,
+                bucket: Bucket(reader.u16()?),
+                range: decode_range(reader)?,
+            },
+            10 => Step::Guard {
+                name,
+                since: reader.u64()?,
+                prefix: Prefix { bucket: Bucket(reader.u16()?), start: reader.blob()? },
+                after: Stamp(reader.u64()?),
+            },
+            9 => Step::Fill { name, changes: computed::decode(reader)? },
+            3 => {
+                let gives = reader.option(decode_range)?;
+                let (reads, changes) = (decode_keys(reader)?, computed::decode(reader)?);
+                let count = reader.count(8)?;
+                let others = (0..count).map(|_| Ok(ShardId(reader.u64()?)));
+                let others = others.collect::<Result<_, DecodeError>>()?;
+                Step::Commit { name, reads, changes, others, gives }
+            }
+            4 => Step::Settle { name, done: reader.bool()? },
+            5 => Step::Ask { name },
+            6 => Step::Forget { name },
+            7 => Step::Release { name },
+            seen => return Err(DecodeError::unknown("step of a transaction", seen)),
+        })
+    }
+}
