@@ -4,7 +4,7 @@
 //! uses adds no shard to the cluster.
 
 use crate::{Link, failed, unexpected};
-use api::copies::Ask;
+use api::leaderless::Ask;
 use api::{Call, Reply};
 use base::Bytes;
 use handle::db::{Bucket, Error};
@@ -93,7 +93,7 @@ async fn look_up(
     timeout: Duration,
 ) -> Result<Option<kv::Bucket>, Error> {
     let ask = Ask::Find(Bytes::copy_from_slice(bucket.name().as_bytes()));
-    match link.call(Call::Copies(Box::new(ask)), timeout).await.map_err(not_sent)? {
+    match link.call(Call::Leaderless(Box::new(ask)), timeout).await.map_err(not_sent)? {
         Reply::Kv(Outcome::Answers(answers)) => Ok(match answers.first().map(Answer::items) {
             Some([Answer::Integer(number), _]) => u16::try_from(*number).ok().map(kv::Bucket),
             _ => None,

@@ -65,7 +65,7 @@ pub enum Ask {
     /// Which steps of this trace they took. Only asked of nodes that know it: apply level 7.
     Trace(u128),
     /// Which copies of shards they have. Versions before [`TakeOver`] understand neither, and end the link.
-    Copies,
+    Leaderless,
     /// That copies go on without lost ones. Answered by how many did.
     TakeOver(TakeOver),
 }
@@ -152,7 +152,7 @@ pub enum Heard {
     /// These steps.
     Spans(Vec<Span>),
     /// These copies of shards.
-    Copies(Vec<Copy>),
+    Leaderless(Vec<Copy>),
 }
 
 impl Heard {
@@ -166,7 +166,7 @@ impl Heard {
                 pairs.for_each(|(all, more)| *all = all.saturating_add(more));
             }
             (Heard::Spans(all), Heard::Spans(more)) => all.extend(more),
-            (Heard::Copies(all), Heard::Copies(more)) => all.extend(more),
+            (Heard::Leaderless(all), Heard::Leaderless(more)) => all.extend(more),
             // Another question's: a node that answers so has nothing to add.
             _ => {}
         }

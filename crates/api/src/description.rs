@@ -99,7 +99,7 @@ impl Call {
             Call::Transfer { shard, .. } => (R::Shard(*shard), A::Control, Alone),
             Call::Mark { shard } => (R::Shard(*shard), A::Control, InOrder),
             Call::Inquiry(inquiry) => (R::Shard(inquiry.shard), A::Read, InOrder),
-            Call::Leg { shard, step } => (R::Shard(*shard), A::Step(step), WithReceipt),
+            Call::TwoPhase { shard, step } => (R::Shard(*shard), A::Step(step), WithReceipt),
             Call::Log(call) => (R::Log(call), call.write().map_or(A::Read, A::Log), WithReceipt),
             Call::Tree(call) => match &**call {
                 tree::Call::Command(command) => (R::Tree, A::Tree(command), Alone),
@@ -108,8 +108,10 @@ impl Call {
                 _ => (R::Tree, A::Control, Alone),
             },
             Call::Status | Call::Channel(_) | Call::Token(_) => (R::Node, A::Read, Alone),
-            Call::Copies(ask) if !ask.writes() => (R::Node, A::Read, Alone),
-            Call::Copies(_) | Call::Copy(_) | Call::Ids { .. } => (R::Node, A::Control, Alone),
+            Call::Leaderless(ask) if !ask.writes() => (R::Node, A::Read, Alone),
+            Call::Leaderless(_) | Call::LeaderlessStep(_) | Call::Ids { .. } => {
+                (R::Node, A::Control, Alone)
+            }
         };
         Description { route, access, retry }
     }

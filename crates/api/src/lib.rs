@@ -11,9 +11,9 @@
 //! limit, and the socket's back-pressure does the rest.
 
 pub mod channel;
-pub mod copies;
 pub mod description;
 pub mod failover;
+pub mod leaderless;
 pub mod log;
 pub mod recover;
 pub mod trace;
@@ -142,9 +142,9 @@ pub enum Call {
     /// Something about channels.
     Channel(Box<channel::Call>),
     /// Something about buckets without a leader.
-    Copies(Box<copies::Ask>),
+    Leaderless(Box<leaderless::Ask>),
     /// A node's own copy of a key is to change; no gateway makes this request.
-    Copy(Box<state::leaderless::Step>),
+    LeaderlessStep(Box<state::leaderless::Step>),
     /// How far a shard's log is: a place behind everything that was in it; no gateway makes this request.
     Mark {
         /// The shard.
@@ -153,7 +153,7 @@ pub enum Call {
     /// The outcome of a forwarded write; no gateway makes this request.
     Inquiry(Box<failover::Inquiry>),
     /// A shard's part in a transaction over several; no gateway makes this request.
-    Leg {
+    TwoPhase {
         /// The shard.
         shard: ShardId,
         /// What it is to do.

@@ -74,7 +74,7 @@ pub struct Stranded {
     /// What it is for.
     pub kind: ShardKind,
     /// The copy that has most.
-    pub heir: Heir,
+    pub heir: Survivor,
     /// Its node.
     pub node: NodeId,
     /// Up to when it has everything, as the shard counts time; 0 if nothing is left.
@@ -103,7 +103,7 @@ fn strands(copies: &[&Copy]) -> Option<Stranded> {
         return None;
     }
     let others = there.into_iter().filter(|replica| *replica != newest.replica);
-    let heir = Heir {
+    let heir = Survivor {
         shard: newest.shard,
         replica: newest.replica,
         term: newest.term,
@@ -133,12 +133,12 @@ pub struct TakeOver {
     /// Nodes that are lost with their disks.
     pub lost: Vec<NodeId>,
     /// Copies that become their shard's only voter.
-    pub heirs: Vec<Heir>,
+    pub heirs: Vec<Survivor>,
 }
 
 /// A copy that a shard goes on with, as it was when somebody chose it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Heir {
+pub struct Survivor {
     /// The shard.
     pub shard: ShardId,
     /// The replica.
@@ -157,7 +157,7 @@ impl TakeOver {
         out.u32(self.lost.len() as u32);
         self.lost.iter().for_each(|node| out.u64(node.0));
         out.u32(self.heirs.len() as u32);
-        for Heir { shard, replica, term, last, others } in &self.heirs {
+        for Survivor { shard, replica, term, last, others } in &self.heirs {
             [shard.0, replica.0, term.0, last.0].into_iter().for_each(|word| out.u64(word));
             out.u32(others.len() as u32);
             others.iter().for_each(|replica| out.u64(replica.0));
@@ -174,7 +174,7 @@ impl TakeOver {
             let (term, last) = (Term(r.u64()?), Index(r.u64()?));
             let count = r.count(8)?;
             let others = (0..count).map(|_| Ok(ReplicaId(r.u64()?)));
-            Ok(Heir { shard, replica, term, last, others: others.collect::<Result<_, _>>()? })
+            Ok(Survivor { shard, replica, term, last, others: others.collect::<Result<_, _>>()? })
         };
         Ok(TakeOver { lost, heirs: (0..count).map(heir).collect::<Result<_, DecodeError>>()? })
     }

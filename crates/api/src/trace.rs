@@ -2,7 +2,7 @@
 //! each took.
 //!
 //! ```text
-//! SET                    node 2   the door: from the client's bytes to the answer's
+//! SET                    node 2   the request: from the client's bytes to the answer's
 //! └ forward              node 2   until the leader's answer is here
 //!   ├ queue              node 1   until its entry is put together
 //!   ├ log                node 1   until that is on the disk here
@@ -11,7 +11,7 @@
 //!   └ apply              node 1
 //! ```
 //!
-//! A trace is asked for by whoever sends the request, or drawn by a door. Each node notes its own steps,
+//! A trace is asked for by whoever sends the request, or sampled by a gateway. Each node notes its own steps,
 //! and is told with a forwarded request what they belong to. Spans name commands and nodes, and never a
 //! key or a value.
 //!
@@ -79,8 +79,8 @@ pub struct Begin {
     pub seq: u64,
     /// Where it belongs.
     pub context: Context,
-    /// The door it came through.
-    pub door: Door,
+    /// The protocol in which it came.
+    pub protocol: Protocol,
     /// What it is there, without what it is about.
     pub command: Bytes,
     /// When its bytes were here.
@@ -89,7 +89,7 @@ pub struct Begin {
 
 /// Client protocols.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Door {
+pub enum Protocol {
     /// Redis'.
     Resp,
     /// ZooKeeper's.
@@ -98,13 +98,13 @@ pub enum Door {
     Http,
 }
 
-impl Door {
+impl Protocol {
     /// Its name in a trace.
     pub fn name(self) -> &'static str {
         match self {
-            Door::Resp => "resp",
-            Door::ZooKeeper => "zookeeper",
-            Door::Http => "http",
+            Protocol::Resp => "resp",
+            Protocol::ZooKeeper => "zookeeper",
+            Protocol::Http => "http",
         }
     }
 }
@@ -112,8 +112,8 @@ impl Door {
 /// What a step is.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Step {
-    /// A client's request, from its bytes to its answer's: the door and the command.
-    Door(Door, Bytes),
+    /// A client's request, from its bytes to its answer's: the protocol and the command.
+    Request(Protocol, Bytes),
     /// It waits until a leader can be reached.
     Leader,
     /// It is with the node that leads its shard.
@@ -129,18 +129,18 @@ pub enum Step {
     /// It reads rows; before that the leader may have to make sure that it leads.
     Read,
     /// Keys of one shard are held for a transaction over several.
-    Hold,
-    /// A shard pledges to make its changes if the transaction takes place.
-    Pledge,
+    Lock,
+    /// A shard writes its prepare record.
+    Prepare,
     /// A shard decides that the transaction takes place.
     Commit,
 }
 
 impl Step {
-    /// Its name in a trace: for a door, the command.
+    /// Its name in a trace: for a request, the command.
     pub fn name(&self) -> &str {
         match self {
-            Step::Door(_, command) => std::str::from_utf8(command).unwrap_or("?"),
+            Step::Request(_, command) => std::str::from_utf8(command).unwrap_or("?"),
             Step::Leader => "wait for a leader",
             Step::Forward(_) => "forward",
             Step::Queue => "queue",
@@ -148,8 +148,8 @@ impl Step {
             Step::Copy(_) => "copy",
             Step::Apply => "apply",
             Step::Read => "read",
-            Step::Hold => "hold keys",
-            Step::Pledge => "pledge",
+            Step::Lock => "hold keys",
+            Step::Prepare => "pledge",
             Step::Commit => "commit",
         }
     }
@@ -191,9 +191,9 @@ impl Span {
         self.context.encode(out);
         out.u64(self.id);
         let number = match &self.step {
-            Step::Door(Door::Resp, _) => 1,
-            Step::Door(Door::ZooKeeper, _) => 2,
-            Step::Door(Door::Http, _) => 3,
+            Step::Request(Protocol::Resp, _) => 1,
+            Step::Request(Protocol::ZooKeeper, _) => 2,
+            Step::Request(Protocol::Http, _) => 3,
             Step::Leader => 4,
             Step::Forward(_) => 5,
             Step::Queue => 6,
@@ -201,13 +201,13 @@ impl Span {
             Step::Copy(_) => 8,
             Step::Apply => 9,
             Step::Read => 10,
-            Step::Hold => 11,
-            Step::Pledge => 12,
+            Step::Lock => 11,
+            Step::Prepare => 12,
             Step::Commit => 13,
         };
         out.u8(number);
         match &self.step {
-            Step::Door(_, command) => out.bytes(command),
+            Step::Request(_, command) => out.bytes(command),
             Step::Forward(node) | Step::Copy(node) => out.u64(node.0),
             _ => {}
         }
@@ -222,9 +222,9 @@ impl Span {
         let context = Context::decode(r)?;
         let id = r.u64()?;
         let step = match r.u8()? {
-            1 => Step::Door(Door::Resp, r.bytes()?),
-            2 => Step::Door(Door::ZooKeeper, r.bytes()?),
-            3 => Step::Door(Door::Http, r.bytes()?),
+            1 => Step::Request(Protocol::Resp, r.bytes()?),
+            2 => Step::Request(Protocol::ZooKeeper, r.bytes()?),
+            3 => Step::Request(Protocol::Http, r.bytes()?),
             4 => Step::Leader,
             5 => Step::Forward(NodeId(r.u64()?)),
             6 => Step::Queue,
@@ -232,8 +232,8 @@ impl Span {
             8 => Step::Copy(NodeId(r.u64()?)),
             9 => Step::Apply,
             10 => Step::Read,
-            11 => Step::Hold,
-            12 => Step::Pledge,
+            11 => Step::Lock,
+            12 => Step::Prepare,
             13 => Step::Commit,
             seen => return Err(DecodeError::unknown("step of a trace", seen)),
         };
@@ -284,9 +284,9 @@ mod tests {
     fn a_span_is_read_back() {
         let command = Bytes::from_static(b"SET");
         let steps = [
-            Step::Door(Door::Resp, command.clone()),
-            Step::Door(Door::ZooKeeper, command.clone()),
-            Step::Door(Door::Http, command),
+            Step::Request(Protocol::Resp, command.clone()),
+            Step::Request(Protocol::ZooKeeper, command.clone()),
+            Step::Request(Protocol::Http, command),
             Step::Leader,
             Step::Forward(NodeId(2)),
             Step::Queue,
@@ -294,8 +294,8 @@ mod tests {
             Step::Copy(NodeId(3)),
             Step::Apply,
             Step::Read,
-            Step::Hold,
-            Step::Pledge,
+            Step::Lock,
+            Step::Prepare,
             Step::Commit,
         ];
         for (id, step) in (1..).zip(steps) {

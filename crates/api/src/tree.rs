@@ -115,7 +115,7 @@ pub struct Clients {
     pub tick_ms: u32,
     /// Whether everybody may know who they are and where they watch.
     pub shown: bool,
-    /// What went to and fro since the node started, or since it was counted anew.
+    /// What went to and fro since the node started, or since it was counted again.
     pub traffic: Traffic,
     /// Those that are connected, by their connections.
     pub conns: Vec<Client>,

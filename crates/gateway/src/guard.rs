@@ -12,7 +12,7 @@ use wire::visitor::AnonymousAccess;
 /// How long a client waits for the book before it is looked at again.
 pub(crate) const LOOK_MS: u64 = 5;
 
-/// What all doors of a node go by.
+/// The users and limits that all protocols of a node share.
 #[derive(Clone, Debug, Default)]
 pub struct Policy {
     /// The users. Default: none but `default`, who may do everything.

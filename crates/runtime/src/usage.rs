@@ -4,7 +4,7 @@
 //! the longer: all nodes together spend at most about 1 % of the time on it.
 
 use crate::Cluster;
-use api::copies::Ask;
+use api::leaderless::Ask;
 use api::{Call, Consistency, Reply};
 use state::keyspace::sharded::is_system;
 use state::kv::scan::{Walk, WalkReply, WalkRequest};
@@ -110,7 +110,8 @@ async fn recount(cluster: Cluster, nodes: u32) {
 
 /// The databases and the buckets that users have created.
 async fn buckets(cluster: &Cluster) -> Vec<Bucket> {
-    let listed = cluster.call(Call::Copies(Box::new(Ask::List)), Consistency::Eventual, COUNT_MAX);
+    let listed =
+        cluster.call(Call::Leaderless(Box::new(Ask::List)), Consistency::Eventual, COUNT_MAX);
     let Ok(Reply::Kv(Outcome::Answers(answers))) = listed.await else { return Vec::new() };
     let Some(Answer::List(all)) = answers.first() else { return Vec::new() };
     let number = |bucket: &Answer| {
@@ -127,7 +128,7 @@ async fn buckets(cluster: &Cluster) -> Vec<Bucket> {
 async fn count(cluster: &Cluster, bucket: Bucket) -> Option<u64> {
     let request = WalkRequest { bucket, walk: Walk::Count };
     let call = match is_leaderless(bucket) {
-        true => Call::Copies(Box::new(Ask::Walk(request))),
+        true => Call::Leaderless(Box::new(Ask::Walk(request))),
         false => Call::Walk(request),
     };
     match cluster.call(call, Consistency::Eventual, COUNT_MAX).await {

@@ -236,29 +236,29 @@ pub(crate) fn apply(
     rows: &dyn Rows,
     changes: &mut Changes,
 ) -> Answer {
-    let mut turn = Turn { stamp, rows, changes };
+    let mut executor = Executor { stamp, rows, changes };
     let answer = match command {
         Command::Create { name, kind, about, former } => {
-            turn.create(name, kind, about, former.as_ref())
+            executor.create(name, kind, about, former.as_ref())
         }
-        Command::Supply { name, held, count } => turn.supply(name, *held, *count),
-        Command::Take { name, count } => turn.take(name, *count),
-        Command::Skip { name, to } => turn.skip(name, *to),
-        Command::Epoch(epoch) => turn.epoch(*epoch),
-        Command::List => Ok(Answer::Names(turn.shared().names)),
-        Command::Describe { name } => turn.describe(name),
+        Command::Supply { name, held, count } => executor.supply(name, *held, *count),
+        Command::Take { name, count } => executor.take(name, *count),
+        Command::Skip { name, to } => executor.skip(name, *to),
+        Command::Epoch(epoch) => executor.epoch(*epoch),
+        Command::List => Ok(Answer::Names(executor.shared().names)),
+        Command::Describe { name } => executor.describe(name),
     };
     answer.unwrap_or_else(|refused| refused)
 }
 
 /// A command at its place in the log. An `Err` is an answer too: one by which nothing changed.
-struct Turn<'a> {
+struct Executor<'a> {
     stamp: Stamp,
     rows: &'a dyn Rows,
     changes: &'a mut Changes,
 }
 
-impl Turn<'_> {
+impl Executor<'_> {
     fn shared(&self) -> Shared {
         read(self.rows, &shared_place(), Shared::decode).unwrap_or_default()
     }

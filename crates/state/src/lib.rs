@@ -1,32 +1,29 @@
 //! What a committed command does. A state machine is deterministic: the same rows, stamp and command
-//! give the same changes and the same answers on every replica, today and at every replay.
+//! give the same changes and the same answers on every replica, and at every replay.
 //!
-//! It never reads a clock, never waits and never touches a disk. It is handed the rows that a
-//! command declared it would read ([`Rows`]) and pushes what must change onto [`Changes`]; whoever
-//! hosts it (the node) turns those into writes of its engine, in one step with the applied index.
-//!
-//! All state is rows. A shard's rows are divided into [`Space`]s, each of which can be emptied at
-//! once; space 0 belongs to the shard itself (sessions), the others to the state machine.
+//! It never reads a clock, waits or touches a disk. It receives the rows that a command needs
+//! ([`Rows`]) and returns what must change ([`Changes`]). The node writes those changes to its storage
+//! engine, together with the applied index.
 //!
 //! # Where things are
 //!
-//! | topic | files |
+//! A module may use only those above it in this table, which `cargo xtask tidy` enforces.
+//!
+//! | module | responsibility |
 //! | --- | --- |
-//! | operations on strings, and their execution | `kv/op.rs`, `kv/exec.rs` |
-//! | scans, and batches of many keys | `kv/walk.rs`, `kv/pieces.rs` |
-//! | the format of a row, and the removal of expired keys | `row.rs`, `sweep.rs` |
-//! | the Redis commands on keys, for clients and scripts | `redis/table.rs` |
-//! | large collections as pages | `redis/collection.rs`, `redis/tree.rs`, `redis/cold.rs` |
-//! | what scripts may call; `DUMP`, `RESTORE` and RDB files | `redis/script.rs`, `redis/rdb/` |
-//! | deduplication of retried requests | `session.rs` |
-//! | keyspace notifications, and messages published by a transaction | `events.rs`, `channel.rs` |
-//! | a shard's part in two-phase commit | `legs.rs` |
-//! | commands and checksums of leaderless buckets | `copies/` |
-//! | the coordination tree: writes, rows, reads and watches | `tree/` |
-//! | locks, and the supply of IDs | `lock.rs`, `id.rs` |
-//! | the rows of a topic's partition | `log.rs` |
-//! | users and their permissions | `users/` |
-//! | the cluster's members and the map of shards | `meta/` |
+//! | `progress`, `changes`, `hash` | rows, their changes and their hash, for every kind of shard |
+//! | `keyspace` | what a `kv` shard stores: buckets, keys, locks and sessions; the operations on them |
+//! | `users` | users and their permissions |
+//! | `executor` | runs a batch of operations over rows; collections as B+ trees |
+//! | `redis` | the Redis commands on keys, scripts, and RDB files |
+//! | `kv` | the state machine of keys: checks, encodes and applies batches, and scans |
+//! | `leaderless` | one replica of a key in a leaderless bucket, its tombstones and Merkle tree |
+//! | `two_phase` | a shard's part in two-phase commit |
+//! | `id` | the state machine of ID namespaces |
+//! | `meta` | the state machine of the cluster's members and shards |
+//! | `tree` | the state machine of the coordination tree |
+//! | `log` | the rows of a topic's partition, whose state machine is the crate `partition` |
+//! | `machine` | passes a committed command to its state machine; removes what has expired |
 
 mod changes;
 mod executor;

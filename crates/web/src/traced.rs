@@ -1,7 +1,7 @@
 //! Requests with a `traceparent` (W3C Trace Context): their steps here go on with that trace.
 
 use crate::{Client, Site};
-use api::trace::{Context, Door, Span, Step};
+use api::trace::{Context, Protocol, Span, Step};
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
@@ -30,7 +30,7 @@ pub(crate) async fn trace(
     node.note_span(Span {
         context,
         id,
-        step: Step::Door(Door::Http, Bytes::from(command)),
+        step: Step::Request(Protocol::Http, Bytes::from(command)),
         node: node.node(),
         start: Wall(start.duration_since(UNIX_EPOCH).map_or(0, |at| at.as_nanos() as u64)),
         took_ns: Some(since.elapsed().as_nanos() as u64),

@@ -13,7 +13,7 @@ use api::tree::Facts;
 use base::{Bytes, ConnId};
 use state::tree::Op;
 use state::tree::query::Query;
-use state::users::{DEFAULT, Reach, User};
+use state::users::{DEFAULT, PathAccess, User};
 use std::sync::Arc;
 use wire::visitor::{AnonymousAccess, Visitor};
 
@@ -123,7 +123,7 @@ impl Identity {
 
     /// Whether it may be told of what happens at a path.
     pub(super) fn may_see(&self, guard: &Guard, path: &str) -> bool {
-        let reads = |user: &Arc<User>| user.may_in_tree(Reach::Read, path.as_bytes()).is_ok();
+        let reads = |user: &Arc<User>| user.may_in_tree(PathAccess::Read, path.as_bytes()).is_ok();
         self.above || self.user(guard).is_some_and(reads)
     }
 
@@ -178,27 +178,27 @@ fn login(shared: &Shared, proof: &Bytes) -> Option<(Bytes, Bytes)> {
     Some((proof.slice(..colon), proof.slice(colon + 1..)))
 }
 
-fn change(op: &Op) -> (Reach, &str) {
+fn change(op: &Op) -> (PathAccess, &str) {
     match op {
         // ZooKeeper's modes of sequential nodes.
-        Op::Create { path, mode: 2 | 3 | 6, .. } => (Reach::Numbered, path),
+        Op::Create { path, mode: 2 | 3 | 6, .. } => (PathAccess::Numbered, path),
         Op::Create { path, .. }
         | Op::Delete { path, .. }
         | Op::SetData { path, .. }
         | Op::SetAcl { path, .. }
-        | Op::Number { path, .. } => (Reach::Write, path),
-        Op::Check { path, .. } => (Reach::Read, path),
+        | Op::Number { path, .. } => (PathAccess::Write, path),
+        Op::Check { path, .. } => (PathAccess::Read, path),
     }
 }
 
-fn question<'a>(query: &'a Query, needs: &mut Vec<(Reach, &'a str)>) {
+fn question<'a>(query: &'a Query, needs: &mut Vec<(PathAccess, &'a str)>) {
     match query {
         Query::Exists { path, .. }
         | Query::Data { path, .. }
         | Query::Acls { path }
         | Query::Children { path, .. }
-        | Query::Watch { path, .. } => needs.push((Reach::Read, path)),
-        Query::Below { path } => needs.push((Reach::Below, path)),
+        | Query::Watch { path, .. } => needs.push((PathAccess::Read, path)),
+        Query::Below { path } => needs.push((PathAccess::Below, path)),
         Query::Multi(queries) => queries.iter().for_each(|query| question(query, needs)),
         // They are about the session's own. What a watch tells is checked when it does.
         Query::Ephemerals { .. }

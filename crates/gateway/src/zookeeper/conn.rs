@@ -6,7 +6,7 @@ use super::request::{self, Unread};
 use super::words::WORDS;
 use super::{IDS_BYTES_MAX, OUTPUT_BYTES_MAX, SLOTS_MAX, Shared, digest, sasl};
 use crate::guard::{LOOK_MS, sleep};
-use api::trace::{Begin, Door};
+use api::trace::{Begin, Protocol};
 use api::tree::{Call, Client, Reply, Traffic};
 use api::{Consistency, FromConn, Request};
 use base::time::MILLISECOND;
@@ -384,8 +384,8 @@ impl Conn {
         {
             let seq = self.first + self.slots.len() as u64;
             let command = Bytes::from_static(op::name(code).as_bytes());
-            let (conn, door) = (self.id, Door::ZooKeeper);
-            let begin = Begin { conn, seq, context, door, command, came: now };
+            let (conn, protocol) = (self.id, Protocol::ZooKeeper);
+            let begin = Begin { conn, seq, context, protocol, command, came: now };
             out.push(FromConn::Trace(Box::new(begin)));
         }
         self.ask(now, format, call, out);

@@ -221,12 +221,12 @@ impl Host {
             | Call::Members(_)
             | Call::Tree(_)
             | Call::Watch(_)
-            | Call::Copies(_)
+            | Call::Leaderless(_)
             | Call::Mark { .. }
             | Call::Log(_)
             | Call::Inquiry(_)
-            | Call::Leg { .. }
-            | Call::Copy(_) => one(Err(Failure::NotDone(NotDone::NoQuorum))),
+            | Call::TwoPhase { .. }
+            | Call::LeaderlessStep(_) => one(Err(Failure::NotDone(NotDone::NoQuorum))),
         }
     }
 

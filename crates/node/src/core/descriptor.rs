@@ -140,7 +140,7 @@ impl DataIds {
     }
 
     /// Nothing refers to this id any more.
-    pub fn bury(&mut self, id: u64) {
+    pub fn release(&mut self, id: u64) {
         assert!(id < self.next, "data id {id} was never handed out (next is {})", self.next);
         self.dead.insert(id);
     }

@@ -16,7 +16,7 @@ pub(crate) const TREE_LEVEL: u32 = 3;
 /// The apply level from which on nodes may come and go.
 pub(crate) const MEMBERS_LEVEL: u32 = 4;
 /// The apply level from which on there may be buckets without a leader.
-pub(crate) const COPIES_LEVEL: u32 = 5;
+pub(crate) const LEADERLESS_LEVEL: u32 = 5;
 /// The apply level from which on buckets may have shards of their own.
 pub(crate) const SHARDS_LEVEL: u32 = 6;
 /// The apply level from which on an entry of a log may come in parts.
@@ -24,7 +24,7 @@ pub(crate) const PARTS_LEVEL: u32 = 7;
 /// The apply level from which on nodes tell each other what is traced.
 pub(crate) const TRACES_LEVEL: u32 = 7;
 /// The apply level from which on all shards can be seen as of one moment.
-pub(crate) const MOMENTS_LEVEL: u32 = 8;
+pub(crate) const SNAPSHOT_READS_LEVEL: u32 = 8;
 /// The apply level from which on nodes may have zones.
 pub(crate) const ZONES_LEVEL: u32 = 8;
 /// The apply level from which on ranges of keys are watched and guarded on any shard.

@@ -149,7 +149,7 @@ pub(crate) struct Core {
     pub followups: Vec<Followup>,
     /// Who is told when which keys change.
     pub cached: Cached,
-    /// Which events are said of keys.
+    /// Which keyspace notifications to publish.
     pub events: Events,
     /// What the tree's host wants to be done.
     pub tree_actions: Vec<TreeAction>,

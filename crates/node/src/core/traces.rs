@@ -41,8 +41,8 @@ pub(crate) struct Traces {
 struct Traced {
     /// What its steps here belong to.
     context: Context,
-    /// The step that it is as a whole, if it began here: a door's, as a rule.
-    door: Option<Running>,
+    /// The step that it is as a whole, if it began here: usually a client's request.
+    whole: Option<Running>,
     now: Option<Running>,
 }
 
@@ -96,18 +96,18 @@ impl Traces {
 
     /// A request of a client here comes next, and is traced.
     pub fn begin(&mut self, begin: Begin, here: (NodeId, Time)) {
-        let Begin { conn, seq, context, door, command, came } = begin;
+        let Begin { conn, seq, context, protocol, command, came } = begin;
         let (node, now) = here;
         let wall = Wall(now.wall.0.saturating_sub(now.mono.since(came)));
-        let door = Step::Door(door, command);
-        let door = self.run(context, door, (node, Time { mono: came, wall }));
-        let context = Context { parent: door.span.id, ..context };
-        self.add(Origin::Client(conn, seq), Traced { context, door: Some(door), now: None });
+        let whole = Step::Request(protocol, command);
+        let whole = self.run(context, whole, (node, Time { mono: came, wall }));
+        let context = Context { parent: whole.span.id, ..context };
+        self.add(Origin::Client(conn, seq), Traced { context, whole: Some(whole), now: None });
     }
 
     /// A request of another node's client is here.
     pub fn join(&mut self, origin: Origin, context: Context) {
-        self.add(origin, Traced { context, door: None, now: None });
+        self.add(origin, Traced { context, whole: None, now: None });
     }
 
     /// A request takes a step that is a request of its own.
@@ -115,7 +115,7 @@ impl Traces {
         let Some(context) = self.open.get(&of).map(|traced| traced.context) else { return };
         let whole = self.run(context, step, here);
         let context = Context { parent: whole.span.id, ..context };
-        self.add(origin, Traced { context, door: Some(whole), now: None });
+        self.add(origin, Traced { context, whole: Some(whole), now: None });
     }
 
     fn add(&mut self, origin: Origin, traced: Traced) {
@@ -216,8 +216,8 @@ impl Traces {
             if let Some(step) = traced.now {
                 self.keep(step.end(worked, failed));
             }
-            if let Some(door) = traced.door {
-                self.keep(door.end(sent, failed));
+            if let Some(whole) = traced.whole {
+                self.keep(whole.end(sent, failed));
             }
         }
     }
@@ -241,7 +241,7 @@ impl Traces {
     /// All that is known here of a trace, what is under way too.
     pub fn find(&self, trace: u128) -> Vec<Span> {
         let open = self.open.values().chain(self.over.iter().map(|(traced, _)| traced));
-        let open = open.flat_map(|traced| traced.door.iter().chain(&traced.now));
+        let open = open.flat_map(|traced| traced.whole.iter().chain(&traced.now));
         let open = open.chain(self.written.iter().map(|written| &written.running));
         let spans = self.kept.iter().chain(open.map(|running| &running.span));
         spans.filter(|span| span.context.trace == trace).cloned().collect()

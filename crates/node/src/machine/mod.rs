@@ -12,7 +12,7 @@ pub mod log;
 mod proposal;
 pub mod tree;
 
-pub(crate) use proposal::{Attempts, Proposal, Slept};
+pub(crate) use proposal::{Attempts, Proposal, WaitState};
 
 use crate::core::{Core, Followup, Origin};
 use base::{Mono, Stamp};

@@ -12,20 +12,20 @@ const ATTEMPTS_MAX: u8 = 8;
 pub(crate) struct Proposal {
     pub origin: Origin,
     pub command: Command,
-    pub slept: Option<Box<Slept>>,
+    pub waited: Option<Box<WaitState>>,
     /// If it has been deferred.
     pub attempts: Option<Attempts>,
 }
 
 impl Proposal {
     pub fn new(origin: Origin, command: Command) -> Proposal {
-        Proposal { origin, command, slept: None, attempts: None }
+        Proposal { origin, command, waited: None, attempts: None }
     }
 }
 
 /// What a blocking command remembers of its wait until it has run again.
 #[derive(Debug)]
-pub(crate) struct Slept {
+pub(crate) struct WaitState {
     pub ticket: u64,
     pub rows: Vec<RowKey>,
     pub until: Option<Mono>,

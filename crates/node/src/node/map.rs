@@ -70,7 +70,7 @@ impl Node {
         }
         self.tell_peers();
         let (tasks, control, mut cx) = self.parts();
-        // Until its leader reports anew, a merged shard counts with the bytes of both.
+        // Until its leader reports again, a merged shard counts with the bytes of both.
         for (from, into) in
             before.merges.iter().filter(|(from, _)| !cx.cluster.map.spans.contains_key(from))
         {

@@ -2,7 +2,7 @@
 
 use super::Node;
 use crate::core::levels::{
-    COMPUTED_LEVEL, COPIES_LEVEL, IDS_LEVEL, LOG_CONDITIONS_LEVEL, MEMBERS_LEVEL, PARTS_LEVEL,
+    COMPUTED_LEVEL, IDS_LEVEL, LEADERLESS_LEVEL, LOG_CONDITIONS_LEVEL, MEMBERS_LEVEL, PARTS_LEVEL,
     RANGES_LEVEL, SHARDS_LEVEL, ZONES_LEVEL,
 };
 use crate::core::shard_ids::{KV, is_dynamic};
@@ -12,7 +12,7 @@ use crate::router::streams::bulky_bytes;
 use crate::tasks::catalog::{self, About};
 use crate::tasks::ids::{self, Ids};
 use crate::tasks::{Context, leaderless};
-use api::copies::Ask;
+use api::leaderless::Ask;
 use api::{Answer, Call, FromConn, Reply, Request, log};
 use base::{Failure, Index, NotDone, Refusal, ShardId, Stamp};
 use state::keyspace::sharded::is_sharded;
@@ -128,7 +128,7 @@ impl Node {
             Call::Channel(call) => {
                 self.with_tasks(|tasks, cx| tasks.pubsub.request(cx, conn, seq, *call));
             }
-            Call::Copies(ref ask) => self.dispatch_bucket_call(&request, (**ask).clone()),
+            Call::Leaderless(ref ask) => self.dispatch_bucket_call(&request, (**ask).clone()),
             Call::Log(ref mut call) => match **call {
                 log::Call::List(set) => {
                     self.with_tasks(|_, cx| catalog::list_logs(cx, &request, set))
@@ -172,7 +172,7 @@ impl Node {
             Ask::Locate(bucket, key) => {
                 tasks.catalog.ask(cx, request, About::Location(bucket, key))
             }
-            Ask::Moment => tasks.snapshot_reads.begin(cx, client.0, client.1),
+            Ask::SnapshotStep => tasks.snapshot_reads.begin(cx, client.0, client.1),
             Ask::Of(node, walk) => leaderless::read_view(cx, client, node, walk),
             Ask::Held(bucket) => leaderless::count_held(cx, client, bucket),
             Ask::Walk(walk) => tasks.leaderless.scan(cx, client, walk),
@@ -206,7 +206,7 @@ impl Node {
             Call::Members(command) if command.is_of_merges() => MERGES_LEVEL,
             Call::Members(command) if command.is_of_logs() => LOGS_LEVEL,
             Call::Members(command) if command.is_of_shards() => SHARDS_LEVEL,
-            Call::Members(command) if command.is_of_buckets() => COPIES_LEVEL,
+            Call::Members(command) if command.is_of_buckets() => LEADERLESS_LEVEL,
             Call::Members(command) if matches!(**command, state::meta::Command::Zone { .. }) => {
                 ZONES_LEVEL
             }

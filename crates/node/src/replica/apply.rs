@@ -264,7 +264,7 @@ impl Replica {
                 Change::Delete(key) => (self.descriptor.spaces.get(&key.space).copied(), key, None),
                 Change::Reset(space) => {
                     if let Some(old) = self.descriptor.spaces.remove(&space) {
-                        core.ids.bury(old);
+                        core.ids.release(old);
                     }
                     continue;
                 }

@@ -39,7 +39,7 @@ impl Deferred {
     /// Keeps a command if an earlier one of its connection is deferred, and returns it otherwise.
     pub fn line_up(&mut self, me: NodeId, next: Proposal) -> Option<Proposal> {
         // A blocked command that was woken came before all that are here.
-        let stream = next.origin.stream(me).filter(|_| next.slept.is_none());
+        let stream = next.origin.stream(me).filter(|_| next.waited.is_none());
         match stream.and_then(|stream| self.commands.get_mut(&stream)) {
             Some(line) => line.push_back(next),
             None => return Some(next),
@@ -95,7 +95,7 @@ impl Replica {
         }
         let (queue, commands) = (&mut self.writes.queue, &mut self.writes.deferred.commands);
         // A blocked command that was woken stays first.
-        let first = queue.pop_front_if(|first| first.slept.is_some());
+        let first = queue.pop_front_if(|first| first.waited.is_some());
         for line in streams.iter().rev().filter_map(|stream| commands.remove(stream)) {
             line.into_iter().rev().for_each(|command| queue.push_front(command));
         }

@@ -322,7 +322,7 @@ impl Replica {
             _ => None,
         };
         // Whatever was worked out or waited for belongs to the leadership under which it was.
-        self.writes.ahead.clear();
+        self.writes.speculation.clear();
         (self.writes.halt, self.writes.large) = (None, None);
         let last = self.raft.last_index();
         self.writes.last_of.values_mut().for_each(|index| *index = last.min(*index));
@@ -377,7 +377,7 @@ impl Replica {
             .map_err(|error| Failure::NotDone(not_done(&error)))
     }
 
-    /// The rows of an installed snapshot are durable: the log may start anew behind them.
+    /// The rows of an installed snapshot are durable: the log may start again behind them.
     pub fn installed(&mut self, core: &mut Core) {
         let log_start = self.installing.take().expect("a snapshot is being installed");
         let applied = log_start.index;

@@ -41,7 +41,7 @@ impl Store {
             let is_former = |it: &Descriptor| is_dynamic(*shard) && it.replica != *replica;
             if descriptors.get(shard).is_some_and(is_former) {
                 let former = descriptors.remove(shard).expect("it was looked at");
-                former.spaces.into_values().for_each(|data| core.ids.bury(data));
+                former.spaces.into_values().for_each(|data| core.ids.release(data));
             }
             descriptors.entry(*shard).or_insert_with(|| Descriptor {
                 shard: *shard,
@@ -55,7 +55,7 @@ impl Store {
             let log = logs.remove(&id);
             if log.is_none() && is_dynamic(id) {
                 // It was dropped, and only the tables have yet to learn it.
-                descriptor.spaces.into_values().for_each(|data| core.ids.bury(data));
+                descriptor.spaces.into_values().for_each(|data| core.ids.release(data));
                 self.flush.dropped.insert(id);
                 continue;
             }

@@ -2,7 +2,7 @@
 //!
 //! They run at the leader, on a lease or after a round of ReadIndex, once everything up to the read's
 //! index *and* every earlier write of the same connection is applied. An eventual read runs at once on
-//! any replica. One that meets a row which is not in memory begins anew when that is here.
+//! any replica. One that meets a row which is not in memory runs again when that is here.
 
 use super::cold_reads::ColdReads;
 use super::rows::View;
@@ -18,7 +18,7 @@ use protocols::raft::ReadId;
 use state::keyspace::cursor::Cursor;
 use state::kv::{self, Batch, ReadOutcome};
 use state::machine::Command;
-use state::two_phase::Name;
+use state::two_phase::TransactionId;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// What reads and walks of a shard wait for.
@@ -39,7 +39,7 @@ pub(super) struct Reads {
     /// Read keys that may have changed, by transactions of which nobody here knows whether they did.
     open: Vec<Read>,
     /// Walks that may begin once there are few enough, and transactions of which it must be known.
-    pub walks: VecDeque<(Walk, BTreeSet<Name>)>,
+    pub walks: VecDeque<(Walk, BTreeSet<TransactionId>)>,
     pub counts: ReadCounts,
 }
 
@@ -153,12 +153,13 @@ impl Replica {
     }
 
     /// Keeps a read of many keys, some of which were pledged while it waited; gives back any other.
-    pub fn unless_open(&mut self, walk: Walk) -> Option<Walk> {
-        if let Some(ledger) = self.machine.ledger().filter(|ledger| !ledger.has_no_pledges())
+    pub fn unless_in_doubt(&mut self, walk: Walk) -> Option<Walk> {
+        if let Some(ledger) =
+            self.machine.ledger().filter(|ledger| !ledger.has_no_prepare_records())
             && let Wanted::Read(batch) = &walk.request
-            && kv::rows(batch).any(|key| ledger.is_open(&key))
+            && kv::rows(batch).any(|key| ledger.is_in_doubt(&key))
         {
-            self.reads.walks.push_back((walk, ledger.pledged()));
+            self.reads.walks.push_back((walk, ledger.prepared_ids()));
             return None;
         }
         Some(walk)
@@ -190,9 +191,9 @@ impl Replica {
 
     /// Whether walks wait to begin, and may.
     pub fn has_walks(&self) -> bool {
-        let settled = |after: &BTreeSet<Name>| {
+        let settled = |after: &BTreeSet<TransactionId>| {
             let ledger = self.machine.ledger();
-            after.is_empty() || ledger.is_none_or(|ledger| ledger.pledged().is_disjoint(after))
+            after.is_empty() || ledger.is_none_or(|ledger| ledger.prepared_ids().is_disjoint(after))
         };
         self.reads.walks.front().is_some_and(|(_, after)| settled(after)) && !self.is_half_way()
     }
@@ -307,8 +308,9 @@ impl Replica {
         match waiter {
             Waiter::Read(read) => self.read(core, read),
             Waiter::Walk(walk) => {
-                let pledged = self.machine.ledger().filter(|ledger| !ledger.has_no_pledges());
-                let after = pledged.map(|ledger| ledger.pledged()).unwrap_or_default();
+                let prepared_ids =
+                    self.machine.ledger().filter(|ledger| !ledger.has_no_prepare_records());
+                let after = prepared_ids.map(|ledger| ledger.prepared_ids()).unwrap_or_default();
                 match walk.opens() {
                     Some(_) => self.reads.walks.push_front((walk, after)),
                     None => self.reads.walks.push_back((walk, after)),
@@ -362,10 +364,11 @@ impl Replica {
     }
 
     /// Whether it reads a key of which nobody here knows whether it has changed.
-    fn is_open(&self, read: &Read) -> bool {
-        let ledger = self.machine.ledger().filter(|ledger| !ledger.has_no_pledges());
+    fn is_in_doubt(&self, read: &Read) -> bool {
+        let ledger = self.machine.ledger().filter(|ledger| !ledger.has_no_prepare_records());
         read.consistency == Consistency::Strong
-            && ledger.is_some_and(|ledger| kv::rows(&read.batch).any(|key| ledger.is_open(&key)))
+            && ledger
+                .is_some_and(|ledger| kv::rows(&read.batch).any(|key| ledger.is_in_doubt(&key)))
     }
 
     fn read(&mut self, core: &mut Core, read: Read) {
@@ -373,7 +376,7 @@ impl Replica {
             // It began before, and waited for rows or for its turn.
             return self.reads.waiting.entry(Index(0)).or_default().push(Waiter::Read(read));
         }
-        if self.is_open(&read) {
+        if self.is_in_doubt(&read) {
             return self.reads.open.push(read);
         }
         if self.is_foreign(&read.batch) {

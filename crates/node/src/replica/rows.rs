@@ -12,10 +12,10 @@ use crate::core::descriptor::{Descriptor, write_engine_key};
 use crate::core::effect::Fetch;
 use crate::core::{Core, FetchPurpose, Origin};
 use crate::machine::Proposal;
-use crate::machine::kv::ahead::Ahead;
-use crate::machine::kv::blocked::Sleepers;
+use crate::machine::kv::blocked::BlockedCommands;
 use crate::machine::kv::locks::KeyLocks;
 use crate::machine::kv::row_map::RowMap;
+use crate::machine::kv::speculation::Speculation;
 use base::{Bytes, Stamp};
 use state::keyspace::computed::RowChange;
 use state::keyspace::events::Events;
@@ -209,7 +209,7 @@ impl Replica {
 #[derive(Default)]
 pub(super) struct Loaded {
     rows: RowMap<Option<Bytes>>,
-    /// Which events are to be said.
+    /// Which keyspace notifications to publish.
     pub events: Events,
 }
 
@@ -254,8 +254,8 @@ impl Rows for Loaded {
 /// What a leader knows besides its rows.
 pub(super) struct Lead<'a> {
     /// What the log will have done.
-    pub ahead: &'a Ahead,
-    pub sleepers: &'a Sleepers,
+    pub speculation: &'a Speculation,
+    pub blocked: &'a BlockedCommands,
     /// Among these are sleepers that were woken, and wait no less for that.
     pub queue: &'a VecDeque<Proposal>,
     /// Keys that are not for everybody, if that matters to who looks.
@@ -270,7 +270,7 @@ pub(super) struct Lead<'a> {
     pub has_waited: bool,
     /// See [`Rows::apply_level`].
     pub apply_level: u32,
-    /// Which events are to be said.
+    /// Which keyspace notifications to publish.
     pub events: Events,
 }
 
@@ -349,7 +349,7 @@ impl<'a> View<'a> {
 
     /// The row, if it is in memory; if not, nobody fetches it.
     pub fn known(&self, key: &RowKey) -> Option<Bytes> {
-        if let Some(known) = self.lead.as_ref().and_then(|lead| lead.ahead.get(key)) {
+        if let Some(known) = self.lead.as_ref().and_then(|lead| lead.speculation.get(key)) {
             return known;
         }
         match self.descriptor.look_up(&mut self.engine.borrow_mut(), key) {
@@ -381,7 +381,7 @@ impl Rows for View<'_> {
         {
             self.met_foreign.set(true);
         }
-        if let Some(known) = self.lead.as_ref().and_then(|lead| lead.ahead.get(key)) {
+        if let Some(known) = self.lead.as_ref().and_then(|lead| lead.speculation.get(key)) {
             known.iter().for_each(|row| self.look(key, row));
             return known;
         }
@@ -408,7 +408,7 @@ impl Rows for View<'_> {
             return Listed::Pending;
         };
         if let Some(lead) = &self.lead {
-            lead.ahead.rows_of(row::space(request.bucket)).for_each(|at| listing.written(at));
+            lead.speculation.rows_of(row::space(request.bucket)).for_each(|at| listing.written(at));
             // A transaction over several shards may be about to create a key.
             let all = row::place(request.bucket.range(), b"");
             self.met_held.set(
@@ -450,14 +450,14 @@ impl Rows for View<'_> {
         {
             self.met_held.set(true);
         }
-        let will = |lead: &Lead| lead.ahead.changes(space, prefix);
+        let will = |lead: &Lead| lead.speculation.changes(space, prefix);
         self.history.changed(space, prefix, since) || self.lead.as_ref().is_some_and(will)
     }
 
     fn is_awaited(&self, key: &RowKey) -> bool {
         self.lead.as_ref().is_none_or(|lead| {
-            let mut woken = lead.queue.iter().filter_map(|next| next.slept.as_ref());
-            lead.sleepers.awaits(key) || woken.any(|slept| slept.rows.contains(key))
+            let mut woken = lead.queue.iter().filter_map(|next| next.waited.as_ref());
+            lead.blocked.awaits(key) || woken.any(|waited| waited.rows.contains(key))
         })
     }
 }

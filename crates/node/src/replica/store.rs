@@ -103,7 +103,7 @@ impl Store {
             self.transfers.forget(id);
             core.files.remove_later(Job::Retain(replica.owner(), u64::MAX, BTreeSet::new()));
         }
-        replica.descriptor.spaces.into_values().for_each(|data| core.ids.bury(data));
+        replica.descriptor.spaces.into_values().for_each(|data| core.ids.release(data));
         core.records.push(Record::Drop { shard: id });
         self.journal.forget(core, id);
         self.flush.forget(id);
@@ -437,7 +437,7 @@ fn start_scans(core: &mut Core, scans: &mut Scans, replica: &mut Replica) {
             replica.open_snapshot_view(core, scans, &walk, name);
             continue;
         }
-        let Some(mut walk) = replica.unless_open(walk) else { continue };
+        let Some(mut walk) = replica.unless_in_doubt(walk) else { continue };
         match replica.bound_walk(&mut walk) {
             Ok(()) => scans.begin(core, &replica.descriptor, walk.origin, walk.request),
             Err(moved) => core.reply(walk.origin, Err(Failure::NotDone(moved))),

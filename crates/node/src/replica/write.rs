@@ -19,9 +19,9 @@ use crate::core::options::Options;
 use crate::core::receipts::encode_receipts;
 use crate::core::{Core, Origin};
 use crate::machine::Proposal;
-use crate::machine::kv::ahead::Ahead;
-use crate::machine::kv::blocked::Sleepers;
+use crate::machine::kv::blocked::BlockedCommands;
 use crate::machine::kv::locks::KeyLocks;
+use crate::machine::kv::speculation::Speculation;
 use base::codec::Writer;
 use base::{ConnId, Entry, Failure, Index, Mono, NodeId, NotDone, Stamp, Term};
 use protocols::raft;
@@ -52,7 +52,7 @@ pub(super) struct Writes {
     /// Where each connection's newest write is, while it may not be applied.
     pub last_of: BTreeMap<(NodeId, ConnId), Index>,
     /// What the log will have done.
-    pub ahead: Ahead,
+    pub speculation: Speculation,
     /// The newest entry of ours that is applied over several turns.
     pub large: Option<Index>,
     /// An entry of which the log has some parts. Nothing else goes there meanwhile.
@@ -64,7 +64,7 @@ pub(super) struct Writes {
     /// Whose command lacked rows when it ran last, and when it ran first.
     pub lacked: Option<(Origin, Stamp)>,
     pub deferred: Deferred,
-    pub sleepers: Sleepers,
+    pub blocked: BlockedCommands,
     /// When this leadership began, by the shard's time.
     pub led_since: Stamp,
     /// Keys that transactions over several shards hold.
@@ -81,10 +81,10 @@ impl Writes {
 
     /// What commands may know of it.
     pub fn lead(&self, events: Events, apply_level: u32) -> Lead<'_> {
-        let (ahead, sleepers, locks) = (&self.ahead, &self.sleepers, Some(&self.locks));
+        let (speculation, blocked, locks) = (&self.speculation, &self.blocked, Some(&self.locks));
         Lead {
-            ahead,
-            sleepers,
+            speculation,
+            blocked,
             queue: &self.queue,
             locks,
             bounds: None,
@@ -133,7 +133,7 @@ pub(super) struct Draft {
     /// Steps of transactions are in it, by which keys are held or free already.
     pub has_steps: bool,
     /// The tickets of those who fell asleep by what they saw of it.
-    pub sleepers: Vec<u64>,
+    pub blocked: Vec<u64>,
 }
 
 impl Draft {
@@ -328,10 +328,10 @@ impl Replica {
 
     /// An entry gets no place in the log: nothing counts that was done for it beforehand.
     pub(super) fn discard(&mut self, core: &mut Core, draft: Draft, failure: &Failure) {
-        self.writes.ahead.clear();
-        self.writes.sleepers.look_again(&draft.sleepers, core.now.mono + AGAIN);
+        self.writes.speculation.clear();
+        self.writes.blocked.look_again(&draft.blocked, core.now.mono + AGAIN);
         if draft.has_steps && self.leads() && self.writes.locks_of == Some(self.raft.term()) {
-            // What is held is learnt anew from the rows, as by a new leader.
+            // What is held is learnt again from the rows, as by a new leader.
             let last = self.writes.pending.back().map_or(self.applied(), |pending| pending.index);
             self.writes.inherited = Some((last, core.now.mono));
             (self.writes.locks_of, self.writes.halt) = (None, Some(Halt::Applied(last)));
@@ -386,7 +386,7 @@ impl Replica {
         for origin in self.writes.displaced.extract_if(.., is_lost).flat_map(|it| it.origins) {
             core.reply(origin, Err(Failure::NotDone(NotDone::LeaderChanged)));
         }
-        self.writes.ahead.applied(entry.index);
+        self.writes.speculation.applied(entry.index);
         if self.writes.last_of.len() > 64 {
             self.writes.last_of.retain(|_, index| *index > entry.index);
         }
@@ -396,7 +396,7 @@ impl Replica {
     /// and win an election with them (Raft, figure 8), so their outcome is known only when
     /// their index is applied.
     pub(super) fn cut_off(&mut self, core: &mut Core, from: Index) {
-        self.writes.ahead.clear();
+        self.writes.speculation.clear();
         self.cut_off_reads(core, from);
         while let Some(pending) = self.writes.pending.pop_back_if(|pending| pending.index >= from) {
             self.writes.displaced.push(pending);

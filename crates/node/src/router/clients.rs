@@ -619,7 +619,7 @@ impl Clients {
         self.clients.get(&conn).is_some_and(|client| client.place_of(seq).is_some())
     }
 
-    /// The connection is gone, and with it every wish for its answers.
+    /// The connection is gone, and with it the need for its answers.
     pub fn close(&mut self, conn: ConnId) {
         self.blind.remove(&conn);
         self.ahead_of_replica.remove(&conn);

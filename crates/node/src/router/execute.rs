@@ -8,13 +8,13 @@ use crate::core::{BUSY, Origin, TRY_AGAIN};
 use crate::machine::log::LogQuery;
 use crate::replica::scan::Wanted;
 use crate::replica::{Read, Waiter, Walk};
-use api::copies::Ask;
+use api::leaderless::Ask;
 use api::trace::Step;
 use api::{Call, Consistency, Reply, log, tree};
 use base::{Failure, Mono, NodeId, NotDone, ShardId};
 use partition::Query;
 use state::kv;
-use state::kv::scan::{Moment, Walk as Sought, WalkRequest};
+use state::kv::scan::{SnapshotStep, Walk as Sought, WalkRequest};
 use state::machine::Command;
 use std::time::Duration;
 
@@ -79,7 +79,7 @@ pub(crate) fn execute(
             None => return cx.core.reply(origin, Err(TRY_AGAIN)),
         }
     }
-    if let Call::Copies(ask) = &call {
+    if let Call::Leaderless(ask) = &call {
         return cx.core.reply(origin, list(cx, ask));
     }
     if cx.core.traces.any() {
@@ -108,9 +108,9 @@ pub(crate) fn execute(
             let read = Read { origin, batch, consistency, first_run: None, ticket: None };
             replica.wait(Waiter::Read(read), consistency);
         }
-        Call::Walk(WalkRequest { walk: Sought::Moment { view, step }, bucket }) => match step {
-            Moment::Hold { ms } => {
-                let walk = Sought::Moment { view, step };
+        Call::Walk(WalkRequest { walk: Sought::Snapshot { view, step }, bucket }) => match step {
+            SnapshotStep::Open { ms } => {
+                let walk = Sought::Snapshot { view, step };
                 let request = Wanted::Walk(WalkRequest { bucket, walk });
                 replica.pause_writes(cx.core, Walk { origin, request, until }, ms);
             }
@@ -156,7 +156,7 @@ pub(crate) fn execute(
                 cx.core.reply(origin, Err(Failure::Refused(base::Refusal::Invalid(why))));
             }
         },
-        Call::Leg { step, .. } => replica.propose(origin, Command::Leg(step)),
+        Call::TwoPhase { step, .. } => replica.propose(origin, Command::TwoPhase(step)),
         Call::Inquiry(inquiry) => replica.inquire(cx.core, origin, *inquiry),
         Call::Log(call) => {
             let (log, query) = match *call {
@@ -174,8 +174,8 @@ pub(crate) fn execute(
         Call::Status
         | Call::Ids { .. }
         | Call::Channel(_)
-        | Call::Copies(_)
-        | Call::Copy(_)
+        | Call::Leaderless(_)
+        | Call::LeaderlessStep(_)
         | Call::Token(_) => {
             cx.core.reply(origin, Err(Failure::NotDone(NotDone::LeaderChanged)));
         }

@@ -15,13 +15,13 @@ use state::kv::scan::{self, WalkRequest};
 /// Executes a request on the local shard. For a Paxos bucket, `epoch` says which members the caller
 /// knows.
 pub(crate) fn execute(cx: &mut Context, origin: Origin, until: Mono, epoch: u64, mut call: Call) {
-    if let Call::Walk(request @ WalkRequest { walk: scan::Walk::Moment { .. }, .. }) = call {
-        return cx.store.scans.of_moment(cx.core, origin, request);
+    if let Call::Walk(request @ WalkRequest { walk: scan::Walk::Snapshot { .. }, .. }) = call {
+        return cx.store.scans.snapshot_step(cx.core, origin, request);
     }
     let id = local_shard(cx.core.me);
     let ready = cx.store.replicas.get(&id).is_some_and(|shard| shard.raft.takes_proposals());
     let bucket = match &call {
-        Call::Copy(step) => step.bucket(),
+        Call::LeaderlessStep(step) => step.bucket(),
         Call::Kv(batch) => batch.ops.first().map_or(Bucket(0), |(bucket, _)| *bucket),
         Call::Walk(request) => request.bucket,
         _ => Bucket(0),
@@ -29,25 +29,29 @@ pub(crate) fn execute(cx: &mut Context, origin: Origin, until: Mono, epoch: u64,
     let foreign_places = state::leaderless::agrees(bucket) && !may_accept(cx, bucket, epoch);
     let refusal = match &mut call {
         _ if !ready || foreign_places => Some(NotDone::LeaderChanged),
-        Call::Copy(_) if cx.store.emptied_buckets.contains(&bucket.0) => Some(NotDone::NoQuorum),
-        Call::Copy(step)
+        Call::LeaderlessStep(_) if cx.store.emptied_buckets.contains(&bucket.0) => {
+            Some(NotDone::NoQuorum)
+        }
+        Call::LeaderlessStep(step)
             if step.grows() && !cx.store.disk_space.has_room(cx.core, &cx.store.replicas[&id]) =>
         {
             Some(NotDone::DiskFull)
         }
-        Call::Copy(_) if cx.core.memtables_full() => Some(NotDone::Busy { retry_after_ms: 100 }),
+        Call::LeaderlessStep(_) if cx.core.memtables_full() => {
+            Some(NotDone::Busy { retry_after_ms: 100 })
+        }
         _ => None,
     };
     if let Some(why) = refusal {
         return cx.core.reply(origin, Err(Failure::NotDone(why)));
     }
-    if let Call::Copy(step) = &mut call {
+    if let Call::LeaderlessStep(step) = &mut call {
         step.is_of(cx.core.identity.incarnation.0);
     }
     let shard = cx.store.replicas.get_mut(&id).expect("just seen");
     let consistency = Consistency::Strong;
     match call {
-        Call::Copy(step) => shard.propose(origin, Command::Copy(step)),
+        Call::LeaderlessStep(step) => shard.propose(origin, Command::Leaderless(step)),
         Call::Kv(batch) if !batch.writes() => {
             shard.wait(
                 Waiter::Read(Read { origin, batch, consistency, first_run: None, ticket: None }),

@@ -11,7 +11,7 @@ use super::{Context, Purpose};
 use crate::core::levels::RANGES_LEVEL;
 use crate::core::shard_ids::META;
 use crate::core::{Origin, TRY_AGAIN};
-use api::copies::Ask;
+use api::leaderless::Ask;
 use api::log::Location;
 use api::watch::{Watch, Watched};
 use api::{Call, Reply, Request};
@@ -145,7 +145,7 @@ impl Catalog {
             && let Some(ask) = for_controller(&question.about)
         {
             question.newest = Newest::Untold;
-            cx.send(META, question.until, Call::Copies(Box::new(ask)), Purpose::Listing(id));
+            cx.send(META, question.until, Call::Leaderless(Box::new(ask)), Purpose::Listing(id));
         }
         if question.newest == Newest::Unasked
             && !cx.router.clients.waits_before(question.conn, question.seq)

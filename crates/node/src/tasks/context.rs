@@ -17,7 +17,7 @@ use base::time::MILLISECOND;
 use base::{Bytes, ConnId, Failure, Index, KeyRange, Mono, NodeId, ShardId, Term};
 use state::kv::Bucket;
 use state::meta;
-use state::two_phase::{Name, Step};
+use state::two_phase::{Step, TransactionId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -32,7 +32,7 @@ pub(crate) struct Pending {
     last_node_request: u64,
     node_requests: BTreeMap<u64, NodeRequest>,
     /// Committed transactions, each with its coordinator and the participants that have yet to apply it.
-    committed: BTreeMap<Name, (ShardId, BTreeSet<ShardId>)>,
+    committed: BTreeMap<TransactionId, (ShardId, BTreeSet<ShardId>)>,
 }
 
 /// A request to the local shard of one node.
@@ -75,8 +75,8 @@ impl Context<'_> {
     }
 
     /// A name that no other transaction has.
-    pub fn new_name(&mut self) -> Name {
-        Name(self.core.boot.life, self.next_id())
+    pub fn new_name(&mut self) -> TransactionId {
+        TransactionId(self.core.boot.life, self.next_id())
     }
 
     // ---- clients
@@ -119,7 +119,7 @@ impl Context<'_> {
 
     /// Sends a step of a transaction.
     pub fn send_step(&mut self, shard: ShardId, until: Mono, step: Step, purpose: Purpose) {
-        self.send(shard, until, Call::Leg { shard, step: Box::new(step) }, purpose);
+        self.send(shard, until, Call::TwoPhase { shard, step: Box::new(step) }, purpose);
     }
 
     /// Sends a command to the `meta` shard. Whoever needs it done repeats it until the map shows it.
@@ -173,7 +173,7 @@ impl Context<'_> {
     /// have, the coordinator deletes the commit record.
     pub fn finish_commit(
         &mut self,
-        name: Name,
+        name: TransactionId,
         coordinator: ShardId,
         participants: BTreeSet<ShardId>,
     ) {
@@ -183,7 +183,7 @@ impl Context<'_> {
             match self.cluster.was_dropped(shard) {
                 true => self.settled(name, shard, true),
                 false => {
-                    let step = Step::Settle { name, done: true };
+                    let step = Step::Resolve { name, committed: true };
                     self.send_step(shard, until, step, Purpose::Settle(name));
                 }
             }
@@ -191,7 +191,7 @@ impl Context<'_> {
     }
 
     /// A participant has applied a committed transaction, or could not be reached.
-    pub fn settled(&mut self, name: Name, shard: ShardId, is_done: bool) {
+    pub fn settled(&mut self, name: TransactionId, shard: ShardId, is_done: bool) {
         let Some((coordinator, left)) = self.pending.committed.get_mut(&name) else { return };
         let coordinator = *coordinator;
         left.remove(&shard);

@@ -10,7 +10,7 @@
 use super::Context;
 use crate::core::shard_ids::is_local;
 use crate::replica::Replica;
-use api::recover::{Copy, Heir, TakeOver, has_majority};
+use api::recover::{Copy, Survivor, TakeOver, has_majority};
 use base::{Index, Membership, NodeId, ReplicaId, ShardId, Stamp, Term};
 
 /// The replicas that this node has, and those that it is to have and nobody has given it yet.
@@ -81,8 +81,8 @@ pub(super) fn take_over(cx: &mut Context, order: &TakeOver) -> u64 {
 }
 
 /// Returns `None` if the replica is not on this node.
-fn inherit(cx: &mut Context, heir: &Heir) -> Option<Result<(), &'static str>> {
-    let Heir { shard: id, replica, term, last, others } = heir;
+fn inherit(cx: &mut Context, heir: &Survivor) -> Option<Result<(), &'static str>> {
+    let Survivor { shard: id, replica, term, last, others } = heir;
     if is_local(*id) {
         return None;
     }

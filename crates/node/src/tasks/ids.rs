@@ -112,7 +112,7 @@ impl Source {
                 self.strict = true;
                 return Ok(());
             }
-            // It was made just now, or the worker is another's by now: ask anew.
+            // It was made just now, or the worker is another's by now: ask again.
             Answer::Done | Answer::LeaseLost => {
                 self.stock = None;
                 return Ok(());

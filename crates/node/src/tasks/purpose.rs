@@ -3,23 +3,23 @@
 use super::{split, transaction};
 use api::failover::Inquiry;
 use base::{ConnId, ShardId};
-use state::two_phase::Name;
+use state::two_phase::TransactionId;
 
 /// The purpose of a request to a shard's leader. The numbers identify a job within its task.
 #[derive(Debug)]
 pub(crate) enum Purpose {
     Transaction(u64, transaction::Phase),
     /// A participant is told that a transaction has committed.
-    Settle(Name),
+    Settle(TransactionId),
     /// The coordinator is asked for the outcome of a transaction that this participant has prepared.
-    Outcome(Name, ShardId),
+    Outcome(TransactionId, ShardId),
     Count(u64),
     Watch(u64),
     Scan(u64),
     /// The second number is the name of the attempt.
     SnapshotRead(u64, u64),
     /// A step in moving one batch of keys to this shard.
-    Split(ShardId, Name, split::SplitStep),
+    Split(ShardId, TransactionId, split::SplitStep),
     /// The size of a shard.
     Measure,
     /// An index of the `meta` shard's log that is newer than this process.

@@ -19,7 +19,7 @@
 use super::leaderless::close_view;
 use super::{Context, Purpose, late};
 use crate::core::Origin;
-use crate::core::levels::MOMENTS_LEVEL;
+use crate::core::levels::SNAPSHOT_READS_LEVEL;
 use crate::core::shard_ids::{KV, META};
 use crate::replica::scan::new_name;
 use api::{Call, Reply};
@@ -71,7 +71,7 @@ impl SnapshotReads {
 
     /// A client wants a snapshot.
     pub fn begin(&mut self, cx: &mut Context, origin: Origin, until: Mono) {
-        if cx.cluster.map.apply_level < MOMENTS_LEVEL && !cx.core.has_just_started() {
+        if cx.cluster.map.apply_level < SNAPSHOT_READS_LEVEL && !cx.core.has_just_started() {
             let why = "apply level: the cluster needs a newer version";
             return cx.core.reply(origin, Err(Failure::Refused(Refusal::Invalid(why))));
         }
@@ -110,8 +110,9 @@ impl SnapshotReads {
         let answers = |shard: &ShardId| {
             cx.view().leader_of(*shard).is_some_and(|(leader, _)| cx.core.is_reachable(leader))
         };
-        let may =
-            cx.cluster.map.apply_level >= MOMENTS_LEVEL && knows_all && shards.iter().all(answers);
+        let may = cx.cluster.map.apply_level >= SNAPSHOT_READS_LEVEL
+            && knows_all
+            && shards.iter().all(answers);
         let sum = cx.cluster.map.shards_sum();
         let Some(opening) = self.open.get_mut(&id) else { return };
         opening.again_at = None;
@@ -123,15 +124,15 @@ impl SnapshotReads {
         }
         let ms = (PATIENCE_MS << opening.tries.min(8)).min(PATIENCE_MS_MAX);
         opening.tries += 1;
-        self.tell_leaders(cx, id, scan::Moment::Hold { ms }, ms);
+        self.tell_leaders(cx, id, scan::SnapshotStep::Open { ms }, ms);
     }
 
-    fn tell_leaders(&mut self, cx: &mut Context, id: u64, step: scan::Moment, ms: u64) {
+    fn tell_leaders(&mut self, cx: &mut Context, id: u64, step: scan::SnapshotStep, ms: u64) {
         let Some(opening) = self.open.get(&id) else { return };
         let (view, shards) = (opening.name, opening.shards.keys().copied().collect::<Vec<_>>());
         let until = cx.core.now.mono + Duration::from_millis(ms);
         for shard in shards {
-            let walk = Walk::Moment { view, step: step.clone() };
+            let walk = Walk::Snapshot { view, step: step.clone() };
             let call = Call::Walk(WalkRequest { bucket: Bucket(0), walk });
             cx.send(shard, until, call, Purpose::SnapshotRead(id, view));
         }
@@ -181,7 +182,7 @@ impl SnapshotReads {
     fn resume_writes(&mut self, cx: &mut Context, id: u64) {
         let Some(opening) = self.open.get_mut(&id) else { return };
         (opening.frees, opening.waits) = (true, opening.shards.len());
-        self.tell_leaders(cx, id, scan::Moment::Free, PATIENCE_MS_MAX);
+        self.tell_leaders(cx, id, scan::SnapshotStep::Resume, PATIENCE_MS_MAX);
     }
 
     fn finish(&mut self, cx: &mut Context, id: u64) {

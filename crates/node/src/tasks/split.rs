@@ -20,7 +20,7 @@
 //! all, the cluster's map says where its keys are.
 //!
 //! A merged shard holds the commit records of its batches, so it is removed only when these are gone.
-//! Its large values get new homes: the receiver may have had them before a split, and may still be
+//! Its large values get new IDs: the receiver may have had them before a split, and may still be
 //! deleting their pages.
 
 use super::context::SHORT;
@@ -30,11 +30,11 @@ use api::{Call, Reply};
 use base::{Bytes, Failure, Key, KeyRange, Mono, ShardId};
 use state::keyspace::computed::RowChange;
 use state::keyspace::cursor::Cursor;
-use state::keyspace::row::{self, Home};
+use state::keyspace::row::{self, ValueId};
 use state::keyspace::sharded::{boundary, is_ordered};
 use state::kv::Bucket;
 use state::kv::scan::{Found, Walk, WalkReply, WalkRequest};
-use state::two_phase::{Ledger, Name, Step, Vote};
+use state::two_phase::{Ledger, Step, TransactionId, Vote};
 use state::{RowKey, meta};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -66,13 +66,13 @@ struct KeyBatch {
     from: ShardId,
     is_merge: bool,
     bucket: Bucket,
-    name: Name,
+    name: TransactionId,
     range: KeyRange,
     rows: Vec<RowChange>,
     /// What the old shard deletes.
     gone: Vec<RowChange>,
     /// Large values whose pages are still to go, and from which page on.
-    values: Vec<(Home, KeyRange)>,
+    values: Vec<(ValueId, KeyRange)>,
     rest_until: Mono,
 }
 
@@ -80,7 +80,7 @@ struct KeyBatch {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SplitStep {
     Look,
-    Hold,
+    Lock,
     Read,
     Await,
     Pages,
@@ -171,7 +171,7 @@ impl Splits {
     pub fn answered(
         &mut self,
         cx: &mut Context,
-        (to, of): (ShardId, Name),
+        (to, of): (ShardId, TransactionId),
         phase: SplitStep,
         result: Result<Reply, Failure>,
     ) {
@@ -186,7 +186,7 @@ impl Splits {
                 (None, Vec::new())
             }
             (SplitStep::Commit, Err(Failure::Unknown)) => return self.pause(cx, to),
-            (SplitStep::Hold, _) => {
+            (SplitStep::Lock, _) => {
                 *self.tight.entry(to).or_default() += 1;
                 return self.abort_batch(cx, to);
             }
@@ -202,17 +202,17 @@ impl Splits {
                     cx,
                     to,
                     from,
-                    Step::HoldRange { name, bucket, range },
-                    SplitStep::Hold,
+                    Step::LockRange { name, bucket, range },
+                    SplitStep::Lock,
                 );
             }
-            SplitStep::Hold => {
+            SplitStep::Lock => {
                 let range = row::places(bucket, &batch.range);
                 self.send(cx, to, from, read_rows(bucket, range, u64::MAX), SplitStep::Read);
             }
             SplitStep::Read => {
                 batch.take_rows(found);
-                let step = Step::HoldRange { name, bucket, range: batch.range.clone() };
+                let step = Step::LockRange { name, bucket, range: batch.range.clone() };
                 match batch.values.is_empty() {
                     true => self.move_pages(cx, to),
                     false => self.send_step(cx, to, to, step, SplitStep::Await),
@@ -223,7 +223,11 @@ impl Splits {
                 self.send_step(cx, to, to, Step::Fill { name, changes }, SplitStep::Fill);
                 // A value may take longer than keys are held for who is not heard of.
                 let step = Box::new(Step::Check { name, reads: Vec::new() });
-                cx.send_and_forget(from, cx.core.now.mono + SHORT, Call::Leg { shard: from, step });
+                cx.send_and_forget(
+                    from,
+                    cx.core.now.mono + SHORT,
+                    Call::TwoPhase { shard: from, step },
+                );
             }
             SplitStep::Await | SplitStep::Fill => self.move_pages(cx, to),
             SplitStep::Prepare => {
@@ -251,7 +255,7 @@ impl Splits {
         step: Step,
         phase: SplitStep,
     ) {
-        self.send(cx, of, shard, Call::Leg { shard, step: Box::new(step) }, phase);
+        self.send(cx, of, shard, Call::TwoPhase { shard, step: Box::new(step) }, phase);
     }
 
     /// The next pages of large values go; then the rows that tell of them.
@@ -262,7 +266,7 @@ impl Splits {
             return self.send(cx, to, from, read_rows(bucket, range, FILL_BYTES), SplitStep::Pages);
         }
         let (changes, takes) = (std::mem::take(&mut batch.rows), Some(batch.range.clone()));
-        let step = Step::Prepare { name, home: from, reads: Vec::new(), changes, takes };
+        let step = Step::Prepare { name, coordinator: from, reads: Vec::new(), changes, takes };
         self.send_step(cx, to, to, step, SplitStep::Prepare);
     }
 
@@ -272,7 +276,7 @@ impl Splits {
             let (from, name) = (batch.from, batch.name);
             let until = cx.core.now.mono + STEP;
             cx.send_step(from, until, Step::Release { name }, Purpose::Nothing);
-            cx.send_step(to, until, Step::Settle { name, done: false }, Purpose::Nothing);
+            cx.send_step(to, until, Step::Resolve { name, committed: false }, Purpose::Nothing);
         }
         self.pause(cx, to);
     }
@@ -298,15 +302,18 @@ impl KeyBatch {
         let space = row::space(self.bucket);
         for Found { key, value, .. } in found {
             let (at, row) = (RowKey { space, key }, value.unwrap_or_default());
-            if let Some(home) = row::home_of_key(&at, &row) {
-                let (pages, tombstones) = row::pages(self.bucket, home);
+            if let Some(value_id) = row::value_id_of_key(&at, &row) {
+                let (pages, tombstones) = row::pages(self.bucket, value_id);
                 self.gone
                     .extend(tombstones.map(|tombstone| RowChange::Put(tombstone, Bytes::new())));
-                self.values.push((home, pages));
+                self.values.push((value_id, pages));
             }
             self.gone.push(RowChange::Delete(at.clone()));
-            let row =
-                if self.is_merge && row::is_key(&at) { row::rehome(row, self.from.0) } else { row };
+            let row = if self.is_merge && row::is_key(&at) {
+                row::with_new_value_id(row, self.from.0)
+            } else {
+                row
+            };
             let beside = row::beside(&at, &row).into_iter();
             self.rows.extend(beside.map(|at| RowChange::Put(at, Bytes::new())));
             self.rows.push(RowChange::Put(at, row));
@@ -321,7 +328,7 @@ impl KeyBatch {
         let space = row::space(self.bucket);
         let put = |Found { key, value, .. }| {
             let at = RowKey { space, key };
-            let at = if self.is_merge { row::rehome_page(at, self.from.0) } else { at };
+            let at = if self.is_merge { row::page_with_new_value_id(at, self.from.0) } else { at };
             RowChange::Put(at, value.unwrap_or_default())
         };
         found.into_iter().map(put).collect()

@@ -86,7 +86,7 @@ impl SplitPoints {
             let (since, before, load) = *self.asked.entry(*id).or_insert((now, count, 0));
             let is_ordered = is_ordered(Bucket(span.bucket));
             if since + BUSY_FOR <= now {
-                // A replica that left and came back counts anew.
+                // A replica that left and came back counts again.
                 let rate = count.saturating_sub(before) * 1_000_000_000 / now.since(since).max(1);
                 self.asked.insert(*id, (now, count, rate));
                 let middle = shard.samples.middle().filter(|_| is_ordered && rate > BUSY);

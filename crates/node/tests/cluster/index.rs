@@ -3,7 +3,7 @@
 use super::members::join;
 use super::sharded::{batch, command, create, keys, make, one, range, scan};
 use super::*;
-use api::copies::Ask;
+use api::leaderless::Ask;
 use api::watch::{Watch, Watched};
 use base::{Random, ShardId};
 use state::kv::Answer;
@@ -36,7 +36,7 @@ fn other(cluster: &Cluster) -> u64 {
 }
 
 fn ask(cluster: &mut Cluster, node: u64, ask: Ask) -> Vec<Answer> {
-    let reply = cluster.call(node, Call::Copies(Box::new(ask)));
+    let reply = cluster.call(node, Call::Leaderless(Box::new(ask)));
     let Ok(Reply::Kv(Outcome::Answers(answers))) = reply else { panic!("{reply:?}") };
     answers[0].items().to_vec()
 }
@@ -92,7 +92,7 @@ fn a_node_knows_only_the_shards_that_it_holds_or_uses_and_all_requests_work() {
     let watch = Watch { bucket, keys: Watched::Prefix(text("key")), after: None, wait_ms: 0 };
     assert!(matches!(cluster.call(node, Call::Watch(Box::new(watch))), Ok(Reply::Watch(_))));
     rest(cluster, 6);
-    assert_eq!(ask(cluster, node, Ask::Moment).len(), 1 + 3 * 61);
+    assert_eq!(ask(cluster, node, Ask::SnapshotStep).len(), 1 + 3 * 61);
     rest(cluster, 6);
     assert_eq!(one(cluster, node, bucket, Op::Flush), Answer::Done);
     assert_eq!(cluster.call(node, count), Ok(Reply::Walk(WalkReply::Count(0))));

@@ -13,7 +13,9 @@ fn ask(cluster: &mut Cluster, node: u64, ask: Ask) -> Heard {
 }
 
 fn copies(cluster: &mut Cluster, node: u64) -> Vec<Copy> {
-    let Heard::Copies(copies) = ask(cluster, node, Ask::Copies) else { panic!("no copies") };
+    let Heard::Leaderless(copies) = ask(cluster, node, Ask::Leaderless) else {
+        panic!("no copies")
+    };
     copies
 }
 
@@ -97,7 +99,7 @@ fn one_of_three_goes_on_and_the_others_never_come_back() {
 }
 
 fn shards(cluster: &mut Cluster) -> Vec<kv::Answer> {
-    let ask = Call::Copies(Box::new(api::copies::Ask::Shards));
+    let ask = Call::Leaderless(Box::new(api::leaderless::Ask::Shards));
     let Ok(Reply::Kv(Outcome::Answers(mut answers))) = cluster.call(1, ask) else { panic!("none") };
     let kv::Answer::List(shards) = answers.remove(0) else { panic!("{answers:?}") };
     shards

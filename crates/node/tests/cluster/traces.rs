@@ -3,7 +3,7 @@
 use super::sharded::make;
 use super::*;
 use api::channel::{self, Ask, Heard};
-use api::trace::{Begin, Context, Door, Span, Step};
+use api::trace::{Begin, Context, Protocol, Span, Step};
 
 const TRACE: u128 = 0x77;
 
@@ -11,7 +11,7 @@ const TRACE: u128 = 0x77;
 fn traced(cluster: &mut Cluster, node: u64, call: Call) -> Vec<Span> {
     let (context, command) = (Context { trace: TRACE, parent: 5 }, text("SET"));
     let (seq, came) = (cluster.seq + 1, Mono(cluster.now));
-    let begin = Begin { conn: CONN, seq, context, door: Door::Resp, command, came };
+    let begin = Begin { conn: CONN, seq, context, protocol: Protocol::Resp, command, came };
     let input = Input::Client(FromConn::Trace(Box::new(begin)));
     cluster.send(cluster.now, NodeId(node), input);
     cluster.call(node, call).unwrap();
@@ -41,7 +41,7 @@ fn a_write_through_another_node_shows_its_way_to_every_disk() {
     let others = (1..=3).map(NodeId).filter(|node| *node != leader);
     let copies = others.map(|node| (leader, Step::Copy(node), Some(3 * DELAY)));
     let mut expected = vec![
-        (through, Step::Door(Door::Resp, text("SET")), Some(5 * DELAY)),
+        (through, Step::Request(Protocol::Resp, text("SET")), Some(5 * DELAY)),
         (through, Step::Forward(leader), Some(5 * DELAY)),
     ];
     expected.extend(copies);
@@ -62,7 +62,7 @@ fn a_transaction_over_several_shards_shows_what_each_did() {
     let keys: Vec<&str> = keys.iter().map(String::as_str).collect();
     let spans = traced(&mut cluster, 1, set(bucket, &keys));
     let count = |step: Step| spans.iter().filter(|span| span.step == step).count();
-    assert_eq!([Step::Hold, Step::Pledge, Step::Commit].map(count), [5, 4, 1]);
+    assert_eq!([Step::Lock, Step::Prepare, Step::Commit].map(count), [5, 4, 1]);
     assert!(spans.iter().all(|span| span.took_ns.is_some() && !span.failed), "{spans:?}");
     let known = |id| id == 5 || spans.iter().any(|span| span.id == id);
     assert!(spans.iter().all(|span| known(span.context.parent)));

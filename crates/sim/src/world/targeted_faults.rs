@@ -39,7 +39,7 @@ impl Trigger {
             Step::Prepare { takes: Some(_), home, .. } => Some((Trigger::Split, Some(*home))),
             Step::Prepare { home, .. } => Some((Trigger::Prepare, Some(*home))),
             Step::Commit { others, .. } => Some((Trigger::Commit, Some(*random.pick(others)?))),
-            Step::Settle { done: true, .. } => Some((Trigger::Settle, None)),
+            Step::Resolve { committed: true, .. } => Some((Trigger::Settle, None)),
             _ => None,
         }
     }

@@ -1,25 +1,22 @@
-//! A sequence of entries in pages: a B+ tree that counts.
+//! A B+ tree whose inner pages count the entries below each child.
 //!
-//! Every type of Redis keeps its elements in one of these. An entry has a name and a value. A list's
-//! have no names, and are found by their position; all others lie in the order of their names' bytes
-//! and are found either way, since an inner page knows how many entries lie below each of its
-//! children:
+//! Every Redis collection keeps its elements in such trees. An entry has a name and a value. Entries of
+//! lists have no names and are found by position. All others are ordered by name, and can be found by
+//! name or by position:
 //!
 //! ```text
 //! page 0            inner 1   [ page 3: 40 entries | page 7: 38, from "m" | page 4: 41, from "tr" ]
 //! pages 3, 7, 4     leaf      [ name value, name value, ... ]
 //! ```
 //!
-//! So the entry at place 60 is the 20th of page 7, and "moon" is looked for in page 7 as well, with
-//! one look at each level. A page's first name is known to its parent as short as it tells it apart
-//! from what is before it.
+//! So entry 60 is the 20th of page 7, and a search for "moon" goes to page 7 too. A parent stores only as
+//! much of a child's first name as is needed to separate it from the previous child.
 //!
-//! The root keeps its page number for life: when it overflows, its content moves to a new page.
-//! Pages that were looked at stay decoded here until the tree is [saved](Tree::save), so a command
-//! that adds a thousand elements writes each page once. A page that is not there ends the command:
-//! see [`Rows::get`](crate::keyspace::Rows::get).
+//! The root keeps its page number; when it overflows, its content moves to a new page. Pages stay decoded
+//! until the tree is [saved](Tree::save), so a command that adds a thousand elements writes each page
+//! once. If a page is not in memory the command ends, and runs again once the node has fetched it.
 
-use super::Wrong;
+use super::CommandError;
 use super::page::{Child, Entry, Form, Inner, Leaf, Node};
 use base::Bytes;
 use base::codec::{DecodeError, Writer};
@@ -34,7 +31,7 @@ const INNER_MAX: (usize, usize) = (640, 64);
 /// if three quarters are enough for both.
 const FULL: usize = 1000;
 
-pub(crate) const MISSING: Wrong = Wrong::of("ERR a part of this value is missing");
+pub(crate) const MISSING: CommandError = CommandError::of("ERR a part of this value is missing");
 
 /// Where a tree's pages are kept.
 pub(crate) trait Pages {
@@ -56,7 +53,7 @@ pub(crate) struct Tree {
     /// Pages that are no more.
     gone: BTreeSet<u32>,
     /// Pages that are no more with all below them.
-    buried: Vec<u32>,
+    released: Vec<u32>,
 }
 
 #[derive(Clone, Debug)]
@@ -106,14 +103,14 @@ impl Tree {
     fn of(form: Form, root: u32, leaf: Leaf) -> Tree {
         let (count, mut page) = (leaf.len() as u64, Page::new(Node::Leaf(leaf)));
         page.changed = false;
-        let (gone, buried) = (BTreeSet::new(), Vec::new());
-        Tree { form, root, count, whole: true, pages: [(root, page)].into(), gone, buried }
+        let (gone, released) = (BTreeSet::new(), Vec::new());
+        Tree { form, root, count, whole: true, pages: [(root, page)].into(), gone, released }
     }
 
     /// A tree whose pages are kept elsewhere.
     pub(crate) fn kept(form: Form, root: u32, count: u64) -> Tree {
-        let (pages, gone, buried) = Default::default();
-        Tree { form, root, count, whole: false, pages, gone, buried }
+        let (pages, gone, released) = Default::default();
+        Tree { form, root, count, whole: false, pages, gone, released }
     }
 
     /// The inverse of [`Tree::write_whole`].
@@ -168,19 +165,19 @@ impl Tree {
 
     pub(crate) fn changed(&self) -> bool {
         !self.gone.is_empty()
-            || !self.buried.is_empty()
+            || !self.released.is_empty()
             || self.pages.values().any(|page| page.changed)
     }
 
-    /// What is to be kept anew, what is to be deleted, and what with all below it.
+    /// What is to be kept again, what is to be deleted, and what with all below it.
     pub(crate) fn save(self) -> (Vec<(u32, Bytes)>, BTreeSet<u32>, Vec<u32>) {
         let changed = self.pages.iter().filter(|(_, page)| page.changed);
         let changed = changed.inspect(|_| crate::progress::note());
         let kept = changed.map(|(number, page)| (*number, page.node.write(page.bytes)));
-        (kept.collect(), self.gone, self.buried)
+        (kept.collect(), self.gone, self.released)
     }
 
-    fn load(&mut self, pages: &mut dyn Pages, number: u32) -> Result<&mut Page, Wrong> {
+    fn load(&mut self, pages: &mut dyn Pages, number: u32) -> Result<&mut Page, CommandError> {
         crate::progress::note();
         let place = match self.pages.entry(number) {
             btree_map::Entry::Occupied(page) => return Ok(page.into_mut()),
@@ -194,7 +191,11 @@ impl Tree {
     }
 
     /// The entry at this place, which must be there.
-    pub(crate) fn get(&mut self, pages: &mut dyn Pages, mut at: u64) -> Result<Entry, Wrong> {
+    pub(crate) fn get(
+        &mut self,
+        pages: &mut dyn Pages,
+        mut at: u64,
+    ) -> Result<Entry, CommandError> {
         let mut number = self.root;
         loop {
             match &self.load(pages, number)?.node {
@@ -213,7 +214,7 @@ impl Tree {
         &mut self,
         pages: &mut dyn Pages,
         name: &[u8],
-    ) -> Result<(u64, Option<Entry>), Wrong> {
+    ) -> Result<(u64, Option<Entry>), CommandError> {
         let (mut number, mut before) = (self.root, 0);
         loop {
             match &self.load(pages, number)?.node {
@@ -238,7 +239,7 @@ impl Tree {
         pages: &mut dyn Pages,
         from: u64,
         count: u64,
-    ) -> Result<Vec<Entry>, Wrong> {
+    ) -> Result<Vec<Entry>, CommandError> {
         let count = count.min(self.count.saturating_sub(from));
         let mut found = Vec::with_capacity(count as usize);
         // Level by level: a command runs again for what was not in memory, so it asks for all that it can.
@@ -266,7 +267,7 @@ impl Tree {
         (number, Range { start: from, end: to }): (u32, Range<u64>),
         below: &mut Vec<(u32, Range<u64>)>,
         found: &mut Vec<Entry>,
-    ) -> Result<(), Wrong> {
+    ) -> Result<(), CommandError> {
         match &self.load(pages, number)?.node {
             Node::Leaf(leaf) => {
                 let to = leaf.len().min(to as usize);
@@ -293,7 +294,7 @@ impl Tree {
         pages: &mut dyn Pages,
         at: u64,
         entry: Entry,
-    ) -> Result<(), Wrong> {
+    ) -> Result<(), CommandError> {
         self.count += 1;
         self.put(pages, at, entry, true)
     }
@@ -304,7 +305,7 @@ impl Tree {
         pages: &mut dyn Pages,
         at: u64,
         entry: Entry,
-    ) -> Result<(), Wrong> {
+    ) -> Result<(), CommandError> {
         self.put(pages, at, entry, false)
     }
 
@@ -314,7 +315,7 @@ impl Tree {
         at: u64,
         entry: Entry,
         new: bool,
-    ) -> Result<(), Wrong> {
+    ) -> Result<(), CommandError> {
         let Some(right) = self.put_below(pages, (self.root, true, true), at, entry, new)? else {
             return Ok(());
         };
@@ -339,7 +340,7 @@ impl Tree {
         at: u64,
         entry: Entry,
         new: bool,
-    ) -> Result<Option<Child>, Wrong> {
+    ) -> Result<Option<Child>, CommandError> {
         let nameless = self.form == Form::Values;
         let page = self.load(pages, number)?;
         // Replacing an entry changes no count above it.
@@ -436,7 +437,7 @@ impl Tree {
     }
 
     /// Takes the entry at this place out.
-    pub(crate) fn remove(&mut self, pages: &mut dyn Pages, at: u64) -> Result<Entry, Wrong> {
+    pub(crate) fn remove(&mut self, pages: &mut dyn Pages, at: u64) -> Result<Entry, CommandError> {
         let entry = self.remove_below(pages, self.root, at)?;
         self.count -= 1;
         self.lower(pages)?;
@@ -444,7 +445,7 @@ impl Tree {
     }
 
     /// A root with one child takes over what is in it.
-    fn lower(&mut self, pages: &mut dyn Pages) -> Result<(), Wrong> {
+    fn lower(&mut self, pages: &mut dyn Pages) -> Result<(), CommandError> {
         let form = self.form;
         loop {
             let root = self.load(pages, self.root)?;
@@ -473,7 +474,7 @@ impl Tree {
         pages: &mut dyn Pages,
         number: u32,
         at: u64,
-    ) -> Result<Entry, Wrong> {
+    ) -> Result<Entry, CommandError> {
         let page = self.load(pages, number)?;
         page.changed = true;
         let (child, inside) = match &mut page.node {
@@ -509,7 +510,12 @@ impl Tree {
     }
 
     /// Makes one page of a small child and its neighbour, if they are small enough.
-    fn join(&mut self, pages: &mut dyn Pages, number: u32, child: usize) -> Result<(), Wrong> {
+    fn join(
+        &mut self,
+        pages: &mut dyn Pages,
+        number: u32,
+        child: usize,
+    ) -> Result<(), CommandError> {
         let Node::Inner(inner) = &self.load(pages, number)?.node else { return Ok(()) };
         if inner.children.len() < 2 {
             return Ok(());
@@ -549,7 +555,7 @@ impl Tree {
         pages: &mut dyn Pages,
         from: u64,
         count: u64,
-    ) -> Result<(), Wrong> {
+    ) -> Result<(), CommandError> {
         let count = count.min(self.count.saturating_sub(from));
         if count == 0 {
             return Ok(());
@@ -565,7 +571,7 @@ impl Tree {
         number: u32,
         from: u64,
         to: u64,
-    ) -> Result<(), Wrong> {
+    ) -> Result<(), CommandError> {
         let page = self.load(pages, number)?;
         page.changed = true;
         let (mut cut, mut whole) = (Vec::new(), Vec::new());
@@ -593,7 +599,7 @@ impl Tree {
         for (page, leaf) in whole {
             match leaf {
                 true => drop(self.drop_page(page)),
-                false => self.buried.push(page),
+                false => self.released.push(page),
             }
         }
         for (page, from, to) in cut {

@@ -1,26 +1,26 @@
 //! A collection in memory, and its encoding in the row of its key.
 //!
-//! All elements lie in [trees](crate::executor::btree). While they are few and short, the whole of a tree stands
-//! in the key's row. A value that outgrows this gets pages in rows of their own and never comes back.
+//! The elements are in [B+ trees](super::btree). A small collection is stored whole in its key's row. One
+//! that outgrows the row gets pages in rows of their own, and never becomes small again.
 //!
 //! ```text
-//! value of a key's row, small   form u8 | [streams: state blob, second tree blob] | first tree
-//!                       large   form u8 | look again at ms u64 | home slot u64 | id u64
-//!                               | next page varint | count varint | second count varint | state blob
+//! small   form u8 | [streams: state blob, second tree blob] | first tree
+//! large   form u8 | next orphan check in ms u64 | value ID: slot u64, number u64
+//!         | next page varint | count varint | second count varint | state blob
 //! ```
 //!
-//! A hash with fields that expire is stored as a stream is, and ends with a [`Trailer`].
+//! A hash with fields that expire is stored like a stream, and ends with a [`Trailer`].
 //!
-//! The first tree's root is page 0. A sorted set's second tree, from member to score, is only kept
-//! once it is large; its root is page 1. Names in the trees of large hashes, large sets and of that
-//! second tree begin with a hash of the element, so that SCAN's cursors are places in their order.
-//! Small ones lie as they came, or as Redis would show them.
+//! Page 0 is the root of the first tree, and page 1 that of the second. A large sorted set uses the second
+//! tree to find a member's score. There, and in large hashes and sets, names begin with a hash of the
+//! element, so that a `SCAN` cursor is a position in the tree. Small collections keep the order that Redis
+//! would show.
 
 use super::btree::Tree;
 use super::page::{Entry, Form};
 use crate::keyspace::Bucket;
 use crate::keyspace::row::trailer::{HAS_TRAILER, Trailer};
-use crate::keyspace::row::{Kind, LARGE, Large, Row};
+use crate::keyspace::row::{Kind, LARGE, LargeValue, Row};
 use base::Bytes;
 use base::codec::{DecodeError, Reader, Writer};
 
@@ -38,7 +38,7 @@ pub(crate) struct Collection {
     /// When the fields of a hash expire, if some do.
     pub(crate) trailer: Option<Trailer>,
     pub(crate) end: Option<u64>,
-    pub(crate) large: Option<Large>,
+    pub(crate) large: Option<LargeValue>,
     pub(crate) first: Tree,
     pub(crate) second: Tree,
     /// The key's slot.
@@ -111,7 +111,7 @@ impl Collection {
             }
             of.first = Tree::read_whole(first, 0, reader.rest())?;
         } else {
-            of.large = Some(Large::read(&mut reader)?);
+            of.large = Some(LargeValue::read(&mut reader)?);
             of.first = Tree::kept(first, 0, reader.varint()?);
             of.second = Tree::kept(second, 1, reader.varint()?);
             of.state = reader.blob()?;
@@ -182,7 +182,7 @@ impl Collection {
 /// Values that commands of a batch have left open. The next one on the same key need not read it again, and
 /// what many of them change is written once.
 #[derive(Default)]
-pub(crate) struct Shelf {
+pub(crate) struct OpenCollections {
     pub(crate) used: bool,
     pub(crate) values: Vec<(Bucket, Bytes, Collection)>,
     /// A command has one in its hands that others have changed.
@@ -191,10 +191,10 @@ pub(crate) struct Shelf {
     lost: bool,
 }
 
-impl Shelf {
+impl OpenCollections {
     /// For a batch whose events nobody wants to hear: those would be told of each command.
-    pub(crate) fn new(used: bool) -> Shelf {
-        Shelf { used, ..Shelf::default() }
+    pub(crate) fn new(used: bool) -> OpenCollections {
+        OpenCollections { used, ..OpenCollections::default() }
     }
 
     pub(crate) fn take(&mut self, bucket: Bucket, key: &[u8]) -> Option<Collection> {
@@ -208,7 +208,7 @@ impl Shelf {
         self.lost |= std::mem::take(&mut self.taken);
     }
 
-    /// Whether the batch has to begin anew without this.
+    /// Whether the batch has to run again without open collections.
     pub(crate) fn has_lost(&self) -> bool {
         self.lost
     }

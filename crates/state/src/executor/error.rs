@@ -5,18 +5,20 @@ use std::borrow::Cow;
 
 /// An error's text, its first word included. Bytes, since it may quote what a client sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Wrong(Cow<'static, [u8]>);
+pub struct CommandError(Cow<'static, [u8]>);
 
-impl Wrong {
+impl CommandError {
     /// This text.
-    pub const fn of(text: &'static str) -> Wrong {
-        Wrong(Cow::Borrowed(text.as_bytes()))
+    pub const fn of(text: &'static str) -> CommandError {
+        CommandError(Cow::Borrowed(text.as_bytes()))
     }
 
     /// A text with a client's word in it: at most 128 bytes, and only those before a zero byte,
     /// as Redis quotes.
-    pub fn quoting(before: &str, word: &[u8], after: &str) -> Wrong {
-        Wrong(Cow::Owned([before.as_bytes(), quotable(word, 128), after.as_bytes()].concat()))
+    pub fn quoting(before: &str, word: &[u8], after: &str) -> CommandError {
+        CommandError(Cow::Owned(
+            [before.as_bytes(), quotable(word, 128), after.as_bytes()].concat(),
+        ))
     }
 
     /// The text.
@@ -40,20 +42,20 @@ pub fn quotable(word: &[u8], most: usize) -> &[u8] {
     &word[..end]
 }
 
-impl From<&'static str> for Wrong {
-    fn from(text: &'static str) -> Wrong {
-        Wrong::of(text)
+impl From<&'static str> for CommandError {
+    fn from(text: &'static str) -> CommandError {
+        CommandError::of(text)
     }
 }
 
-impl From<String> for Wrong {
-    fn from(text: String) -> Wrong {
-        Wrong(Cow::Owned(text.into_bytes()))
+impl From<String> for CommandError {
+    fn from(text: String) -> CommandError {
+        CommandError(Cow::Owned(text.into_bytes()))
     }
 }
 
-impl From<Vec<u8>> for Wrong {
-    fn from(text: Vec<u8>) -> Wrong {
-        Wrong(Cow::Owned(text))
+impl From<Vec<u8>> for CommandError {
+    fn from(text: Vec<u8>) -> CommandError {
+        CommandError(Cow::Owned(text))
     }
 }

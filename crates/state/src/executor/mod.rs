@@ -1,6 +1,6 @@
 //! Runs a batch over rows.
 //!
-//! `turn.rs` has the reads and writes that every operation is made of, and `ops.rs` the operations on
+//! `run.rs` has the reads and writes that every operation is made of, and `ops.rs` the operations on
 //! strings and keys. Collections are B+ trees (`btree.rs`) of pages (`page.rs`). The executor knows no
 //! Redis command: its caller gives it the function that runs them.
 
@@ -10,8 +10,8 @@ mod error;
 mod lcs;
 mod ops;
 pub(crate) mod page;
-mod turn;
+mod run;
 
-pub use error::{Wrong, quotable};
+pub use error::{CommandError, quotable};
 pub use ops::Budget;
-pub(crate) use turn::{Mode, Turn};
+pub(crate) use run::{Executor, Mode};

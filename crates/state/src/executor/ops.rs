@@ -5,10 +5,10 @@
 //! Redis commands.
 
 use super::lcs::lcs;
-use super::{Turn, collection};
+use super::{Executor, collection};
 use crate::keyspace::limits::{APPLY_BYTES_MAX, LCS_CELLS_MAX, READ_BYTES_MAX, fits};
 use crate::keyspace::number::{add_decimal, parse_integer};
-use crate::keyspace::row::{self, Kind, Large, Row};
+use crate::keyspace::row::{self, Kind, LargeValue, Row};
 use crate::keyspace::{
     Answer, BUCKETS, Batch, Bucket, Condition, Expiry, ExpiryWhen, LcsWant, Op, Outcome, When, lock,
 };
@@ -55,7 +55,7 @@ impl Budget {
     }
 }
 
-impl Turn<'_> {
+impl Executor<'_> {
     pub(crate) fn run_within(&mut self, batch: &Batch, budget: &mut Budget) -> Outcome {
         (self.bytes_left, self.bytes_max) = (budget.bytes, budget.bytes_max);
         self.cells_left = budget.cells;
@@ -102,11 +102,11 @@ impl Turn<'_> {
     pub(crate) fn op(&mut self, bucket: Bucket, op: &Op) -> Result<Answer, Refusal> {
         crate::progress::note();
         if !matches!(op, Op::Command(_)) {
-            self.put_away();
+            self.store_collections();
         }
         let result = self.carry_out(bucket, op);
         if !self.touched.is_empty() {
-            self.tell_of_op(op);
+            self.notify_op(op);
         }
         result
     }
@@ -465,10 +465,13 @@ impl Turn<'_> {
         }
         if from != to {
             self.spend(row.value.len())?;
-            self.bury(bucket, &row::place(bucket, to), None);
-            if let Some(Large { look_ms, home, .. }) = Large::of(&row) {
-                self.put_other(row::look(look_ms, bucket, home, from), None);
-                self.put_other(row::look(look_ms, bucket, home, to), Some(Bytes::new()));
+            self.release_pages(bucket, &row::place(bucket, to), None);
+            if let Some(LargeValue { check_ms, value_id, .. }) = LargeValue::of(&row) {
+                self.put_other(row::orphan_check(check_ms, bucket, value_id, from), None);
+                self.put_other(
+                    row::orphan_check(check_ms, bucket, value_id, to),
+                    Some(Bytes::new()),
+                );
             }
             self.erase(bucket, from);
             self.put_value(bucket, to, (row.kind, row.value), row.expires_at_ms);

@@ -1,13 +1,13 @@
-//! The pages of a [tree](crate::executor::btree), as they are worked on.
+//! One page of a [B+ tree](super::btree), decoded for reading and changing.
 //!
 //! ```text
 //! leaf    00 | entries: length varint, name | length varint, value      one of the two may be left out
 //! inner   height u8 | children: page varint, count varint, length varint, first name
 //! ```
 //!
-//! A command looks at a few entries of a page and changes one. So entries stay in the bytes that they
-//! came in, and a page knows only where each begins; what is new stands beside them. Written again,
-//! all that lies between two changes is one copy.
+//! A command usually reads a few entries of a page and changes one. The entries therefore stay in the
+//! original bytes, the page stores only their offsets, and new entries are kept separately. Encoding
+//! copies each unchanged stretch at once.
 
 use base::Bytes;
 use base::codec::{DecodeError, Reader, Writer};

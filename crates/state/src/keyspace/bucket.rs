@@ -14,7 +14,7 @@ const RANGES: u16 = 1 << 14;
 pub const LEADERLESS: u16 = 1_000;
 /// The first bucket after them.
 pub const LEADERLESS_END: u16 = 2_000;
-/// The first bucket whose copies agree on every change.
+/// The first bucket whose replicas agree on every change.
 pub const PAXOS: u16 = 3_000;
 /// The first bucket after them.
 pub const PAXOS_END: u16 = 4_000;

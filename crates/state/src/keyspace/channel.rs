@@ -1,16 +1,16 @@
-//! Messages that are published by a transaction or a script.
+//! Messages that a transaction or a script publishes.
 //!
-//! They must be said only if that takes effect, and once. So a message is a change like others, of a row
-//! that no replica stores: whoever proposed the command says it when that is applied, in order of the
-//! rows' places.
+//! Such a message must be delivered once, and only if the command takes effect. It is therefore recorded
+//! like any other change, as a row that no replica stores. The node that proposed the command publishes
+//! these rows in their order when it applies the entry.
 //!
 //! ```text
 //! place   Space(1 + BUCKET): stamp u64 BE | number within the command u64 BE | sharded u8 | channel
 //! row     the message
 //! ```
 //!
-//! The stamp keeps the rows of different commands apart, since a log may hold a row as its difference
-//! against the one before.
+//! The stamp keeps the rows of different commands apart, because the log may hold a row as its
+//! difference from the previous one.
 
 use super::{Bucket, lock, row};
 use crate::changes::RowKey;

@@ -1,12 +1,12 @@
-//! Rows that a leader computed, on their way to every replica.
+//! The rows that a leader has changed, as the log carries them to every replica.
 //!
-//! What can't name its keys beforehand (scripts, collections, conditions over many rows) runs once, at
-//! the shard's leader, on its rows and the outcome of what is in its log. The log gets what came of it:
-//! the rows that changed. An entry is committed only behind the log that it was computed on, so no
-//! replica has to look whether it still holds, and none runs the command again.
+//! Scripts, commands on collections and conditions on ranges cannot name their rows in advance. The
+//! leader runs them once, on its rows plus the results of its unapplied entries, and logs the changed
+//! rows. An entry commits only on top of the log that it was computed on, so no replica checks or runs
+//! the command again.
 //!
-//! A changed row is logged as its difference against the row before, where that is shorter. An element
-//! more in a page of two kilobytes, or a count in it, costs some thirty bytes:
+//! A changed row is logged as its difference from the old row if that is shorter. Adding an element to a
+//! page of two kilobytes then costs about thirty bytes:
 //!
 //! ```text
 //! before  [head, 18 bytes] aaaaaaaaaa 07 bbbbbbbbbbbbbb
@@ -14,7 +14,7 @@
 //! logged  length before | head' | 10 bytes stay | 08 | 14 bytes stay
 //! ```
 //!
-//! The head has its own place since the stamp lies there, which changes with every write of a key.
+//! The head is always logged, because it contains the stamp, which changes with every write.
 
 use super::Rows;
 use crate::changes::{Change, Changes, RowKey, Space};

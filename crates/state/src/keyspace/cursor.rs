@@ -1,14 +1,12 @@
 //! The position of a scan among the keys of a bucket.
 //!
-//! A bucket's rows lie in the order of a 63-bit hash of their keys (the *slot*), then of the keys.
-//! So a position in a walk is a slot, which means the same on every replica and after every failover,
-//! and needs no memory on the server.
+//! Rows are ordered by a 63-bit hash of their keys (the *slot*), and then by the keys. A position is a
+//! slot, so it means the same on every replica and after a failover, and the server keeps no state for it.
 //!
-//! Clients get that position as a number, and many keep numbers as doubles, which are exact below
-//! 2^53 only: JavaScript's do. So a walk stops between *steps* of 2^11 slots each, and a client is
-//! told the step's number, of 52 bits. A walk that stops after a step has returned all of its keys; a
-//! key that stays from the walk's beginning to its end is therefore never missed. Two keys hardly
-//! ever share a step, so pages are as long as they were asked to be.
+//! Many clients keep a cursor as a double, which is exact only below 2^53. A scan therefore stops between
+//! *steps* of 2^11 slots, and the client gets the 52-bit number of the step. A page has all keys of its
+//! steps, so a key that exists during the whole scan is never missed. Two keys rarely share a step, so
+//! pages have the length that was asked for.
 
 use base::Bytes;
 

@@ -1,4 +1,4 @@
-//! Keyspace events: what happens to keys, said on channels, as `notify-keyspace-events` asks for it.
+//! Keyspace notifications, as the setting `notify-keyspace-events` selects them.
 //!
 //! ```text
 //! SET k v EX 10     __keyspace@0__:k  set        __keyevent@0__:set     k
@@ -6,8 +6,8 @@
 //! ... 10 s later    __keyspace@0__:k  expired    __keyevent@0__:expired k
 //! ```
 //!
-//! Whoever proposed a command says its events once it is applied, by the way of
-//! [messages](super::channel) in transactions.
+//! They are published like the [messages](super::channel) of a transaction: by the node that proposed the
+//! command, once it is applied.
 
 use super::sharded::is_system;
 use super::spec::Group;
@@ -20,7 +20,7 @@ const LETTERS: &[u8; 14] = b"g$lshzxetdnKEm";
 /// What `A` stands for: the first ten.
 const ALL: u16 = (1 << 10) - 1;
 
-/// Which events are said.
+/// Which keyspace notifications to publish.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Events(pub u16);
 
@@ -55,7 +55,7 @@ impl Events {
     }
 
     /// Channels and messages that tell of an event.
-    pub(crate) fn told(
+    pub(crate) fn messages(
         self,
         letter: u8,
         name: &str,

@@ -1,9 +1,9 @@
-//! Locks: a name, who holds it, who waits in line, and a fence.
+//! Distributed locks, each with its holders, its queue of waiters and a fencing token.
 //!
-//! A lock is granted for a time, the *lease*, which its holder renews. Whoever stopped for longer (a
-//! pause of its process, a cut network) has lost it and may not know: so every grant comes with a *fence*,
-//! a number that only grows, and a write that names its fence is refused once the lock went on to somebody
-//! else. No lease alone can do that.
+//! A lock is granted for a *lease*, which its holder renews. A holder that is paused or cut off by a
+//! network partition may lose the lock without knowing. Every grant therefore comes with a fencing
+//! token (a *fence*), which only grows. A write that names its fence is refused once another owner has
+//! the lock.
 //!
 //! ```text
 //! acquire a, 10 s        granted, fence 1700000000000
@@ -13,13 +13,12 @@
 //! write of a with its fence   refused
 //! ```
 //!
-//! The line is kept with the lock, so its order outlives the shard's leader. A new leader knows of nobody
-//! that was cut off while there was none: it counts leases from its own beginning, never shorter. Those in
-//! line who did not come back to it after [`GRACE_MS`] are passed over.
+//! The queue is stored with the lock, so its order survives a change of leader. A new leader counts
+//! leases from its own election, so an outage never shortens one. It skips the waiters that have not
+//! asked again within [`GRACE_MS`].
 //!
-//! Owners are named by whoever asks; an owner that has the lock may have it again (the count says how
-//! often), and gives it back as often. Holders of a *shared* lock have it together; whoever comes after an
-//! exclusive one in line waits behind it.
+//! Clients name the owners. An owner may acquire its lock again, and must release it as often. A *shared*
+//! lock can have several holders, but a shared request waits behind an earlier exclusive one.
 
 use super::Bucket;
 use base::Bytes;
@@ -80,8 +79,8 @@ pub struct Waiting {
     pub request: Bytes,
 }
 
-/// What the moment is like.
-pub struct Moment<'a> {
+/// What a lock needs to know about its shard.
+pub struct LockContext<'a> {
     /// The shard's time, in milliseconds since the Unix epoch.
     pub now_ms: u64,
     /// When this leader began, in the same time.
@@ -90,9 +89,9 @@ pub struct Moment<'a> {
     pub waits: &'a dyn Fn(&[u8]) -> bool,
 }
 
-/// What becomes of a wish for a lock.
+/// The result of a request for a lock.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Wish {
+pub enum Acquisition {
     /// It is the owner's, with this fence, until this time.
     Granted {
         /// The fence.
@@ -116,56 +115,62 @@ impl Lock {
     /// became are added to `called`.
     pub fn acquire(
         &mut self,
-        moment: &Moment,
-        wish: Waiting,
+        context: &LockContext,
+        request: Waiting,
         patient: bool,
         called: &mut Vec<Bytes>,
-    ) -> Wish {
-        self.go_on(moment, called);
-        if let Some(holder) = self.holders.iter_mut().find(|holder| holder.owner == wish.owner) {
-            let same = holder.called || !wish.request.is_empty() && holder.request == wish.request;
-            if holder.shared && !wish.shared {
-                return Wish::Shares;
+    ) -> Acquisition {
+        self.go_on(context, called);
+        if let Some(holder) = self.holders.iter_mut().find(|holder| holder.owner == request.owner) {
+            let same =
+                holder.called || !request.request.is_empty() && holder.request == request.request;
+            if holder.shared && !request.shared {
+                return Acquisition::Shares;
             }
             holder.count += u32::from(!same);
-            if !wish.request.is_empty() {
-                holder.request = wish.request;
+            if !request.request.is_empty() {
+                holder.request = request.request;
             }
             holder.called = false;
-            holder.until_ms = holder.until_ms.max(moment.now_ms + wish.lease_ms);
-            holder.lease_ms = wish.lease_ms;
-            called.retain(|owner| *owner != wish.owner);
-            return Wish::Granted { fence: holder.fence, until_ms: holder.until_ms };
+            holder.until_ms = holder.until_ms.max(context.now_ms + request.lease_ms);
+            holder.lease_ms = request.lease_ms;
+            called.retain(|owner| *owner != request.owner);
+            return Acquisition::Granted { fence: holder.fence, until_ms: holder.until_ms };
         }
-        let place = self.line.iter().position(|waiting| waiting.owner == wish.owner);
-        if place.is_none() && self.line.is_empty() && self.fits(wish.shared) {
-            let holder = self.grant(moment.now_ms, wish, false);
-            return Wish::Granted { fence: holder.fence, until_ms: holder.until_ms };
+        let place = self.line.iter().position(|waiting| waiting.owner == request.owner);
+        if place.is_none() && self.line.is_empty() && self.fits(request.shared) {
+            let holder = self.grant(context.now_ms, request, false);
+            return Acquisition::Granted { fence: holder.fence, until_ms: holder.until_ms };
         }
         match (place, patient) {
-            (None, true) if self.line.len() >= LINE_MAX => return Wish::Crowded,
-            (None, true) => self.line.push_back(wish),
+            (None, true) if self.line.len() >= LINE_MAX => return Acquisition::Crowded,
+            (None, true) => self.line.push_back(request),
             (Some(place), false) => {
                 self.line.remove(place);
-                self.go_on(moment, called);
+                self.go_on(context, called);
             }
-            (Some(place), true) if self.line[place] != wish => {
-                self.line[place] = wish.clone();
-                return self.acquire(moment, wish, patient, called);
+            (Some(place), true) if self.line[place] != request => {
+                self.line[place] = request.clone();
+                return self.acquire(context, request, patient, called);
             }
             _ => {}
         }
-        Wish::Waits { until_ms: self.next_end(moment).unwrap_or(moment.now_ms) }
+        Acquisition::Waits { until_ms: self.next_end(context).unwrap_or(context.now_ms) }
     }
 
     /// A holder wants to keep the lock: when its lease ends now, or `None` if it has lost it.
-    pub fn renew(&mut self, moment: &Moment, owner: &[u8], lease_ms: Option<u64>) -> Option<u64> {
+    pub fn renew(
+        &mut self,
+        context: &LockContext,
+        owner: &[u8],
+        lease_ms: Option<u64>,
+    ) -> Option<u64> {
         let holder = self.holders.iter_mut().find(|holder| holder.owner == owner)?;
-        if end(holder, moment) <= moment.now_ms {
+        if end(holder, context) <= context.now_ms {
             return None;
         }
         holder.lease_ms = lease_ms.unwrap_or(holder.lease_ms);
-        holder.until_ms = moment.now_ms + holder.lease_ms;
+        holder.until_ms = context.now_ms + holder.lease_ms;
         Some(holder.until_ms)
     }
 
@@ -173,19 +178,19 @@ impl Lock {
     /// lost it.
     pub fn release(
         &mut self,
-        moment: &Moment,
+        context: &LockContext,
         owner: &[u8],
         wholly: bool,
         called: &mut Vec<Bytes>,
     ) -> Option<u32> {
         let at = self.holders.iter().position(|holder| holder.owner == owner)?;
-        let lost = end(&self.holders[at], moment) <= moment.now_ms;
+        let lost = end(&self.holders[at], context) <= context.now_ms;
         let count = if wholly { 0 } else { self.holders[at].count - 1 };
         match count {
             0 => drop(self.holders.remove(at)),
             _ => self.holders[at].count = count,
         }
-        self.go_on(moment, called);
+        self.go_on(context, called);
         (!lost).then_some(count)
     }
 
@@ -195,11 +200,11 @@ impl Lock {
     }
 
     /// Takes the lock from those whose lease is over, and gives it to those whose turn it is.
-    pub fn go_on(&mut self, moment: &Moment, called: &mut Vec<Bytes>) {
-        self.holders.retain(|holder| end(holder, moment) > moment.now_ms);
-        let settled = moment.now_ms > moment.led_since_ms + GRACE_MS;
+    pub fn go_on(&mut self, context: &LockContext, called: &mut Vec<Bytes>) {
+        self.holders.retain(|holder| end(holder, context) > context.now_ms);
+        let settled = context.now_ms > context.led_since_ms + GRACE_MS;
         while let Some(first) = self.line.front() {
-            if settled && !(moment.waits)(&first.owner) {
+            if settled && !(context.waits)(&first.owner) {
                 self.line.pop_front();
                 continue;
             }
@@ -208,13 +213,13 @@ impl Lock {
             }
             let Some(first) = self.line.pop_front() else { break };
             called.push(first.owner.clone());
-            self.grant(moment.now_ms, first, true);
+            self.grant(context.now_ms, first, true);
         }
     }
 
     /// When the first of the leases ends.
-    pub fn next_end(&self, moment: &Moment) -> Option<u64> {
-        self.holders.iter().map(|holder| end(holder, moment)).min()
+    pub fn next_end(&self, context: &LockContext) -> Option<u64> {
+        self.holders.iter().map(|holder| end(holder, context)).min()
     }
 
     /// Until when the lock must be remembered, in milliseconds since the Unix epoch.
@@ -232,8 +237,8 @@ impl Lock {
         self.holders.is_empty() || shared && self.holders.iter().all(|holder| holder.shared)
     }
 
-    fn grant(&mut self, now_ms: u64, wish: Waiting, called: bool) -> &Holder {
-        let Waiting { owner, shared, lease_ms, request } = wish;
+    fn grant(&mut self, now_ms: u64, request: Waiting, called: bool) -> &Holder {
+        let Waiting { owner, shared, lease_ms, request } = request;
         self.fence = (self.fence + 1).max(now_ms);
         let (fence, until_ms) = (self.fence, now_ms + lease_ms);
         let holder = Holder { owner, shared, count: 1, fence, lease_ms, until_ms, called, request };
@@ -299,8 +304,8 @@ impl Lock {
 const FORMAT: u8 = 1;
 
 /// When a holder's lease ends: a new leader grants it whole again.
-fn end(holder: &Holder, moment: &Moment) -> u64 {
-    holder.until_ms.max(moment.led_since_ms + holder.lease_ms)
+fn end(holder: &Holder, context: &LockContext) -> u64 {
+    holder.until_ms.max(context.led_since_ms + holder.lease_ms)
 }
 
 #[cfg(test)]
@@ -324,27 +329,32 @@ mod tests {
             Story { lock, now_ms: NOON, led_since_ms: NOON - 60_000, gone, called }
         }
 
-        fn with<T>(&mut self, work: impl FnOnce(&mut Lock, &Moment, &mut Vec<Bytes>) -> T) -> T {
+        fn with<T>(
+            &mut self,
+            work: impl FnOnce(&mut Lock, &LockContext, &mut Vec<Bytes>) -> T,
+        ) -> T {
             let gone = &self.gone;
             let waits = |owner: &[u8]| !gone.iter().any(|name| name.as_bytes() == owner);
-            let moment =
-                Moment { now_ms: self.now_ms, led_since_ms: self.led_since_ms, waits: &waits };
-            let result = work(&mut self.lock, &moment, &mut self.called);
+            let context =
+                LockContext { now_ms: self.now_ms, led_since_ms: self.led_since_ms, waits: &waits };
+            let result = work(&mut self.lock, &context, &mut self.called);
             self.lock = Lock::decode(self.lock.encode()).unwrap();
             result
         }
 
         fn wants(&mut self, owner: &'static str, shared: bool) -> Option<u64> {
             let (owner, request) = (Bytes::from_static(owner.as_bytes()), Bytes::new());
-            let wish = Waiting { owner, shared, lease_ms: 10_000, request };
-            match self.with(|lock, moment, called| lock.acquire(moment, wish, true, called)) {
-                Wish::Granted { fence, .. } => Some(fence),
+            let request = Waiting { owner, shared, lease_ms: 10_000, request };
+            match self.with(|lock, context, called| lock.acquire(context, request, true, called)) {
+                Acquisition::Granted { fence, .. } => Some(fence),
                 _ => None,
             }
         }
 
         fn releases(&mut self, owner: &'static str) -> Option<u32> {
-            self.with(|lock, moment, called| lock.release(moment, owner.as_bytes(), false, called))
+            self.with(|lock, context, called| {
+                lock.release(context, owner.as_bytes(), false, called)
+            })
         }
 
         fn called(&mut self) -> Vec<String> {
@@ -379,7 +389,7 @@ mod tests {
         assert!(story.lock.fenced(first, story.now_ms).is_some());
         story.now_ms += 1;
         assert!(story.wants("b", false).unwrap() > first);
-        assert_eq!(story.with(|lock, moment, _| lock.renew(moment, b"a", None)), None);
+        assert_eq!(story.with(|lock, context, _| lock.renew(context, b"a", None)), None);
         assert_eq!(story.releases("a"), None);
         assert_eq!(story.lock.fenced(first, story.now_ms), None);
     }
@@ -417,7 +427,7 @@ mod tests {
         story.led_since_ms = story.now_ms;
         assert_eq!(story.wants("c", false), None);
         assert_eq!(
-            story.with(|lock, moment, _| lock.renew(moment, b"a", None)),
+            story.with(|lock, context, _| lock.renew(context, b"a", None)),
             Some(NOON + 70_000)
         );
         story.gone.push("b");

@@ -1,9 +1,10 @@
-//! Numbers as texts, the way Redis reads them: strictly. An integer has one text only (no plus, no
-//! spaces, no leading zeros), so that a counter's value stays what was counted.
+//! Parses and adds numbers as strictly as Redis does.
 //!
-//! Decimal numbers are added exactly, digit by digit, where Redis adds binary floating point and
-//! rounds to 17 digits: `0.1` ten times is `1`, and three replicas on different processors agree.
-//! A number may have up to [`DIGITS_MAX`] digits on either side of its point.
+//! An integer has only one spelling, without a plus sign, spaces or leading zeros.
+//!
+//! Decimal numbers are added exactly, digit by digit, where Redis adds binary floating point and rounds
+//! to 17 digits. So ten times `0.1` is `1`, and replicas on different processors agree. A number may have
+//! up to [`DIGITS_MAX`] digits on either side of its point.
 
 use base::Refusal;
 use std::cmp::Ordering;

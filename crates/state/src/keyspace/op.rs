@@ -1,7 +1,7 @@
-//! The key-value operations, as every protocol's gateway speaks of them.
+//! The operations on keys and their answers, which all client protocols share.
 //!
-//! A [`Batch`] is the unit that a client sends: one operation, or several that take effect together
-//! or, when a condition fails, not at all. A batch of reads never enters the log.
+//! A client sends a [`Batch`]: one or more operations that take effect together, or not at all if a
+//! condition fails. A batch of reads never enters the log.
 
 use super::Bucket;
 use base::{Bytes, Key, Refusal, ShardId};
@@ -379,17 +379,18 @@ impl Batch {
 
     /// What [`Batch::add_salt`] was given, or 0.
     pub(crate) fn salt(&self) -> u64 {
-        let said = self.ops.iter().rev().map_while(|(_, op)| match op {
+        let result = self.ops.iter().rev().map_while(|(_, op)| match op {
             Op::Say(answer) => Some(&**answer),
             _ => None,
         });
-        said.fold(0, |salt, it| if let Answer::Integer(it) = it { salt ^ *it as u64 } else { salt })
+        result
+            .fold(0, |salt, it| if let Answer::Integer(it) = it { salt ^ *it as u64 } else { salt })
     }
 
     /// Whether [`Batch::hurry`] was called.
     pub(crate) fn hurried(&self) -> bool {
-        let said = |op: &Op| matches!(op, Op::Say(answer) if **answer == Answer::Done);
-        self.ops.len() > 1 && self.ops.last().is_some_and(|(_, op)| said(op))
+        let result = |op: &Op| matches!(op, Op::Say(answer) if **answer == Answer::Done);
+        self.ops.len() > 1 && self.ops.last().is_some_and(|(_, op)| result(op))
     }
 }
 

@@ -52,7 +52,7 @@ pub trait Rows {
         Stamp(0)
     }
 
-    /// Which events are to be said of what happens to keys: some, at most for whoever proposed it.
+    /// Which keyspace notifications to publish. Only the node that proposed the command publishes any.
     fn events(&self) -> Events {
         Events::default()
     }

@@ -1,12 +1,12 @@
-//! Sessions: a client's request takes effect once, however often it is sent.
+//! Sessions, with which a retried request takes effect only once.
 //!
-//! A client whose connection broke does not know whether its last request happened. If it opened a
-//! session and numbered its requests, it sends the request again under the same number and gets the
-//! answer of the first time.
+//! A client whose connection broke does not know whether its last request was executed. If it has a
+//! session and numbers its requests, it sends the request again under the same number and gets the
+//! original answer (`kv/once.rs`).
 //!
-//! A session is a row: how long it lives without use, when it was last used, the highest number seen
-//! and the *floor*. Each answer is a row of its own. The last [`WINDOW`] numbers are remembered;
-//! when a higher number moves the floor up, the answers below it go.
+//! A session's row has its TTL, its last use, the highest number seen and the *floor*. Each answer is a
+//! row of its own. The last [`WINDOW`] numbers are remembered, and may arrive in any order. A higher
+//! number raises the floor, and the answers below it are deleted.
 //!
 //! ```text
 //! once 7: SET k v     runs, answer kept
@@ -16,14 +16,12 @@
 //! once 7: SET k v     NumberForgotten: whether it ran can no longer be told
 //! ```
 //!
-//! Numbers inside the window may come in any order. An answer longer than [`ANSWER_BYTES_MAX`] is not
-//! kept. The repeat of a batch that only reads then reads again, which harms nobody; the repeat of a
-//! batch that writes is refused as AnswerForgotten, by which the client knows that it did run.
+//! An answer longer than [`ANSWER_BYTES_MAX`] is not stored. A retried read then runs again, and a retried
+//! write is refused with `AnswerForgotten`, which tells the client that it did run.
 //!
-//! A session ends when it is closed, or when its time without use is over by the stamps of the log;
-//! it is never created by use. So that ended sessions go without anybody looking at all of them, each
-//! has one row in an index by time. A use does not move it: when its time comes and the session was
-//! used meanwhile, the sweep puts it to the new time.
+//! A session ends when it is closed, or when it has been idle for its TTL by the stamps of the log. Each
+//! session has one row in an index by time, where the sweep finds it. Using a session does not update
+//! that row; the sweep moves it if the session is still alive.
 
 use super::Rows;
 use super::row::{self, TAG_ANSWER, TAG_SESSION, TAG_SESSION_DUE};

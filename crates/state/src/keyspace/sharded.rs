@@ -1,11 +1,11 @@
-//! Buckets whose keys lie on shards of their own, each of which has a span of them.
+//! Buckets that have shards of their own, each of which owns a range of positions.
 //!
-//! A bucket's number says in which order its keys lie, so no replica needs to be told: by a hash, which
-//! spreads any keys evenly, or by the keys themselves, so that neighbours stay together.
+//! A key's position is either its hash, which spreads keys evenly, or the key itself, which keeps
+//! neighbors together. The bucket's number says which, so no replica needs a catalog.
 //!
 //! *System buckets* are ordered buckets that hold the state of services. Their names begin with `_`, and
-//! they have a range of numbers of their own, so they never shift the numbers that users' buckets get.
-//! Clients cannot create, list, select or drop them.
+//! their numbers have a range of their own, so they never shift the numbers of users' buckets. Clients
+//! cannot create, list, select or drop them.
 
 use super::cursor::{Cursor, slot};
 use super::{Bucket, BucketKind};

@@ -4,8 +4,8 @@
 //! the Redis commands.
 
 use crate::changes::Changes;
-use crate::executor::collection::Shelf;
-use crate::executor::{Budget, Mode, Turn};
+use crate::executor::collection::OpenCollections;
+use crate::executor::{Budget, Executor, Mode};
 use crate::keyspace::{Answer, Batch, Bucket, Op, Outcome, Rows};
 use crate::redis;
 use base::{Bytes, Key, Stamp};
@@ -25,26 +25,26 @@ pub enum ReadOutcome {
 /// will have, and answers [`Outcome::Wait`] if there is nothing for it to take yet.
 pub fn apply(stamp: Stamp, batch: &Batch, rows: &dyn Rows, changes: &mut Changes) -> Outcome {
     if !batch.computed() || rows.events().any() {
-        return executor(stamp, stamp, batch, rows, changes).run(batch);
+        return executor_for(stamp, stamp, batch, rows, changes).run(batch);
     }
     let before = changes.len();
-    let mut turn = executor(stamp, stamp, batch, rows, changes);
-    turn.shelf = Shelf::new(true);
-    let outcome = turn.run(batch);
-    if !turn.shelf.has_lost() || rows.lacks_rows() {
+    let mut executor = executor_for(stamp, stamp, batch, rows, changes);
+    executor.open = OpenCollections::new(true);
+    let outcome = executor.run(batch);
+    if !executor.open.has_lost() || rows.lacks_rows() {
         return outcome;
     }
     changes.truncate(before);
-    executor(stamp, stamp, batch, rows, changes).run(batch)
+    executor_for(stamp, stamp, batch, rows, changes).run(batch)
 }
 
 /// Answers a batch of reads over rows as of the stamp `applied`, at the shard's time `now`.
 pub fn read(batch: &Batch, applied: Stamp, now: Stamp, rows: &dyn Rows) -> ReadOutcome {
     assert!(!batch.writes(), "a batch that writes was taken for one that reads");
     let mut nothing = Changes::new();
-    let mut turn = executor(applied, now.max(applied), batch, rows, &mut nothing);
-    let outcome = turn.run_within(batch, &mut Budget::of_reads());
-    if turn.due { ReadOutcome::Due } else { ReadOutcome::Done(outcome) }
+    let mut executor = executor_for(applied, now.max(applied), batch, rows, &mut nothing);
+    let outcome = executor.run_within(batch, &mut Budget::of_reads());
+    if executor.due { ReadOutcome::Due } else { ReadOutcome::Done(outcome) }
 }
 
 /// Applies a piece of a batch (see [`Pieces`](crate::kv::Pieces)), as [`apply`] does a whole one.
@@ -55,12 +55,12 @@ pub fn apply_piece(
     changes: &mut Changes,
     budget: &mut Budget,
 ) -> Outcome {
-    executor(stamp, stamp, piece, rows, changes).run_within(piece, budget)
+    executor_for(stamp, stamp, piece, rows, changes).run_within(piece, budget)
 }
 
 /// Answers a piece of a batch of reads, over rows of which nothing ended since `applied`.
 pub fn read_piece(piece: &Batch, applied: Stamp, rows: &dyn Rows, budget: &mut Budget) -> Outcome {
-    executor(applied, applied, piece, rows, &mut Changes::new()).run_within(piece, budget)
+    executor_for(applied, applied, piece, rows, &mut Changes::new()).run_within(piece, budget)
 }
 
 /// A key's value as DUMP has it, but only so many elements from a place on, and when the key ends. `None` if there
@@ -72,21 +72,21 @@ pub fn dump(
     rows: &dyn Rows,
 ) -> Option<(Bytes, Option<u64>)> {
     let mut changes = Changes::new();
-    let mut turn = executor(applied, applied, &Batch::default(), rows, &mut changes);
-    let end = turn.find(bucket, key)?.key_expiry();
-    match redis::dump(&mut turn, bucket, key, slice) {
+    let mut executor = executor_for(applied, applied, &Batch::default(), rows, &mut changes);
+    let end = executor.find(bucket, key)?.key_expiry();
+    match redis::dump(&mut executor, bucket, key, slice) {
         Ok(Answer::Bytes(value)) => Some((value, end)),
         _ => None,
     }
 }
 
-fn executor<'a>(
+fn executor_for<'a>(
     stamp: Stamp,
     now: Stamp,
     batch: &Batch,
     rows: &'a dyn Rows,
     changes: &'a mut Changes,
-) -> Turn<'a> {
+) -> Executor<'a> {
     let has_one_step = match &batch.ops[..] {
         [(_, Op::Delete(keys))] => keys.len() < 2,
         ops => ops.len() < 2,
@@ -96,5 +96,5 @@ fn executor<'a>(
         () if !has_one_step && batch.writes() => Mode::ReadsOwnWrites,
         () => Mode::Direct,
     };
-    Turn::new((stamp, now), batch, mode, redis::run, rows, changes)
+    Executor::new((stamp, now), batch, mode, redis::run, rows, changes)
 }

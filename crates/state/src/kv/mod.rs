@@ -1,15 +1,14 @@
-//! The key-value service.
+//! The state machine of keys.
 //!
-//! A [`Batch`] comes from a client. Whoever leads the shard [`check`]s it against the bounds, appends
-//! it to the log if it [`Batch::writes`], and every replica [`apply`]s it to the rows that it
-//! [`reads`]. A batch of reads never enters the log: the leader answers it with [`read`].
+//! The shard's leader [`check`]s a client's [`Batch`] against the limits. If the batch writes, it enters
+//! the log, and every replica [`apply`]s it to the rows that it [`reads`]. Otherwise the leader answers it
+//! with [`read`].
 //!
-//! Both run the same code over the same rows, so a GET means the same alone, in a transaction, and
-//! at a replay years later. What differs is time. A write happens at its entry's stamp. A read
-//! happens after everything *applied*, at a moment of the shard's time that no entry carries yet; if
-//! it meets a key that ended between the two, it says [`ReadOutcome::Due`], the leader commits a
-//! stamp, and asks again. So a key is gone for everybody at one place in the log, and no later
-//! leader, whatever its clock, can show it again.
+//! Both run the same code, so a `GET` means the same alone, in a transaction and at a replay. They differ
+//! only in time. A write happens at its entry's stamp, and a read at the shard's current time, which no
+//! entry carries yet. If a read meets a key that expired after the last applied entry, it returns
+//! [`ReadOutcome::Due`], and the leader commits a stamp and reads again. So a key expires at one place in
+//! the log, and no later leader can show it again, whatever its clock says.
 
 mod apply;
 mod check;

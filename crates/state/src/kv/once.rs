@@ -37,7 +37,7 @@ pub(crate) fn apply(
     }
     let request = request_hash(batch);
     let at = answer_place(id, number);
-    let kept = read(rows, &at, Kept::decode);
+    let kept = read(rows, &at, Stored::decode);
     if kept.as_ref().is_some_and(|kept| kept.request != request) {
         return Err(Refusal::NumberReused);
     }
@@ -46,12 +46,12 @@ pub(crate) fn apply(
     }
     changes.push(Change::Put(session_place(id), session.encode()));
     match kept {
-        Some(Kept { outcome: Some(outcome), .. }) => Ok(outcome),
+        Some(Stored { outcome: Some(outcome), .. }) => Ok(outcome),
         Some(_) if batch.writes() => Err(Refusal::AnswerForgotten),
         Some(_) => Ok(super::apply::apply(stamp, batch, rows, changes)),
         None => {
             let outcome = super::apply::apply(stamp, batch, rows, changes);
-            let kept = Kept { request, outcome: Some(outcome.clone()) };
+            let kept = Stored { request, outcome: Some(outcome.clone()) };
             changes.push(Change::Put(at, kept.encode()));
             Ok(outcome)
         }
@@ -59,12 +59,12 @@ pub(crate) fn apply(
 }
 
 /// The row of an answer: a hash of the request, and the answer unless it was too long.
-struct Kept {
+struct Stored {
     request: u64,
     outcome: Option<Outcome>,
 }
 
-impl Kept {
+impl Stored {
     fn encode(&self) -> Bytes {
         let mut out = Writer::new();
         if let Some(outcome) = &self.outcome {
@@ -78,10 +78,10 @@ impl Kept {
         row.finish()
     }
 
-    fn decode(bytes: Bytes) -> Result<Kept, DecodeError> {
+    fn decode(bytes: Bytes) -> Result<Stored, DecodeError> {
         let mut reader = Reader::new(bytes);
         format(&mut reader)?;
-        let kept = Kept { request: reader.u64()?, outcome: reader.option(Outcome::decode)? };
+        let kept = Stored { request: reader.u64()?, outcome: reader.option(Outcome::decode)? };
         reader.end()?;
         Ok(kept)
     }

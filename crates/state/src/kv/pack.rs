@@ -1,7 +1,6 @@
-//! Batches, answers and failures as bytes: in the log, in the rows of sessions, and between nodes
-//! that forward for one another.
+//! The encoding of batches, answers and failures, for the log, for sessions and between nodes.
 //!
-//! A plain SET is the hot path: ten bytes over its key and value.
+//! A plain `SET` takes ten bytes more than its key and value.
 //!
 //! ```text
 //! SET k v in bucket 0, as a command:
@@ -15,13 +14,12 @@
 //! 01 76     value with its length
 //! ```
 //!
-//! Numbers that are mostly small are varints. Tags are part of the log's format: they are added,
-//! never changed. Everything read back is bounded by the bytes that are left, and byte strings are
-//! slices of the input. An operation of two bytes is fifty times as large in memory, so a batch has a
-//! bound on its parts besides: the one that a client's batch meets before it is sent anywhere, so
-//! that none of ours is ever refused here.
+//! Numbers that are usually small are varints. Tags are part of the log's format, so they are added but
+//! never changed. Decoding checks every length against the remaining bytes, and byte strings share the
+//! input's memory. An operation of two bytes takes fifty times as much memory, so the number of parts is
+//! limited too. Clients' batches meet the same limit before they are sent anywhere.
 
-use super::scan::{Found, Moment, Walk, WalkReply, WalkRequest};
+use super::scan::{Found, SnapshotStep, Walk, WalkReply, WalkRequest};
 use crate::keyspace::cursor::Cursor;
 use crate::keyspace::limits::{ARGS_OF_COST, COST_MAX};
 use crate::keyspace::row::Kind;
@@ -796,7 +794,7 @@ impl WalkRequest {
                 out.varint(*bytes);
             }
             Walk::Measure => out.u8(8),
-            Walk::Moment { view, step } => {
+            Walk::Snapshot { view, step } => {
                 out.u8(9);
                 out.u64(*view);
                 step.encode(out);
@@ -834,27 +832,27 @@ impl WalkRequest {
             },
             7 => Walk::Rows { range: decode_range(reader)?, bytes: reader.varint()? },
             8 => Walk::Measure,
-            9 => Walk::Moment { view: reader.u64()?, step: Moment::decode(reader)? },
+            9 => Walk::Snapshot { view: reader.u64()?, step: SnapshotStep::decode(reader)? },
             seen => return Err(DecodeError::unknown("walk", seen)),
         };
         Ok(WalkRequest { bucket, walk })
     }
 }
 
-impl Moment {
+impl SnapshotStep {
     fn encode(&self, out: &mut Writer) {
         match self {
-            Moment::Hold { ms } => {
+            SnapshotStep::Open { ms } => {
                 out.u8(0);
                 out.varint(*ms);
             }
-            Moment::Free => out.u8(1),
-            Moment::Page { shard, from } => {
+            SnapshotStep::Resume => out.u8(1),
+            SnapshotStep::Page { shard, from } => {
                 out.u8(2);
                 out.u64(shard.0);
                 out.blob(from);
             }
-            Moment::Value { shard, key, slice } => {
+            SnapshotStep::Value { shard, key, slice } => {
                 out.u8(if slice.is_some() { 6 } else { 3 });
                 out.u64(shard.0);
                 out.blob(key);
@@ -863,24 +861,24 @@ impl Moment {
                     out.varint(*count);
                 }
             }
-            Moment::Keep => out.u8(4),
-            Moment::End => out.u8(5),
+            SnapshotStep::Keep => out.u8(4),
+            SnapshotStep::End => out.u8(5),
         }
     }
 
-    fn decode(reader: &mut Reader) -> Result<Moment, DecodeError> {
+    fn decode(reader: &mut Reader) -> Result<SnapshotStep, DecodeError> {
         Ok(match reader.u8()? {
-            0 => Moment::Hold { ms: reader.varint()? },
-            1 => Moment::Free,
-            2 => Moment::Page { shard: ShardId(reader.u64()?), from: reader.blob()? },
+            0 => SnapshotStep::Open { ms: reader.varint()? },
+            1 => SnapshotStep::Resume,
+            2 => SnapshotStep::Page { shard: ShardId(reader.u64()?), from: reader.blob()? },
             tag @ (3 | 6) => {
                 let (shard, key) = (ShardId(reader.u64()?), reader.blob()?);
                 let slice =
                     if tag == 6 { Some((reader.varint()?, reader.varint()?)) } else { None };
-                Moment::Value { shard, key, slice }
+                SnapshotStep::Value { shard, key, slice }
             }
-            4 => Moment::Keep,
-            5 => Moment::End,
+            4 => SnapshotStep::Keep,
+            5 => SnapshotStep::End,
             seen => return Err(DecodeError::unknown("step of a moment", seen)),
         })
     }

@@ -62,11 +62,11 @@ pub enum Walk {
     /// How much there is. Answers [`WalkReply::Measured`].
     Measure,
     /// Something about a view that many shards have of one moment.
-    Moment {
+    Snapshot {
         /// The view's name.
         view: u64,
         /// What is to be done.
-        step: Moment,
+        step: SnapshotStep,
     },
     /// Some key: the first at or after a slot drawn by the caller, wrapping around.
     /// Answers [`WalkReply::Page`] with one key or none.
@@ -78,15 +78,15 @@ pub enum Walk {
 
 /// What is done about a moment: the first two by a shard's leader, the others by the node whose view it is.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum Moment {
-    /// Opens the view. Nobody writes to the shard until [`Moment::Free`], or for so many milliseconds. Answers
+pub enum SnapshotStep {
+    /// Opens the view. Nobody writes to the shard until [`SnapshotStep::Resume`], or for so many milliseconds. Answers
     /// [`WalkReply::Opened`].
-    Hold {
+    Open {
         /// So many.
         ms: u64,
     },
     /// Others may write again. Answers 1 if nobody has since the view was opened, as a batch is answered.
-    Free,
+    Resume,
     /// Keys with values and ends. Answers [`WalkReply::Part`].
     Page {
         /// The shard that has them.

@@ -18,7 +18,7 @@
 //! than was asked.
 
 use super::apply::{ReadOutcome, read};
-use super::scan::{Found, Moment, Walk, WalkReply, WalkRequest};
+use super::scan::{Found, SnapshotStep, Walk, WalkReply, WalkRequest};
 use crate::changes::{RowKey, Space};
 use crate::keyspace::cursor::Cursor;
 use crate::keyspace::row::{self, Kind, Row, TAG_KEY};
@@ -84,7 +84,7 @@ impl Walker {
                 end: range.end.as_ref().map(place).or(all.end),
             },
             Walk::Rows { range, .. } => range.clone(),
-            Walk::Moment { step: Moment::Page { from, .. }, .. } if !from.is_empty() => {
+            Walk::Snapshot { step: SnapshotStep::Page { from, .. }, .. } if !from.is_empty() => {
                 KeyRange { start: from.clone(), end: all.end }
             }
             _ => all,
@@ -208,10 +208,12 @@ impl Walker {
                     self.keep(key, values.then_some(row));
                 }
             }
-            Walk::Moment { .. } if self.looked >= PAGE_KEYS_MAX || self.bytes >= PAGE_BYTES_MAX => {
+            Walk::Snapshot { .. }
+                if self.looked >= PAGE_KEYS_MAX || self.bytes >= PAGE_BYTES_MAX =>
+            {
                 return Some(Finished(self.part(Some(place.clone()))));
             }
-            Walk::Copy { .. } | Walk::Moment { .. } => {
+            Walk::Copy { .. } | Walk::Snapshot { .. } => {
                 self.looked += 1;
                 if live {
                     let found = copied(self.request.bucket, key, row, self.applied);
@@ -267,7 +269,7 @@ impl Walker {
             }
             Walk::Range { .. } | Walk::Rows { .. } => Finished(self.stretch(None)),
             Walk::Measure => Finished(self.measured()),
-            Walk::Moment { .. } => Finished(self.part(None)),
+            Walk::Snapshot { .. } => Finished(self.part(None)),
             Walk::Any { from } if !self.wrapped => {
                 self.wrapped = true;
                 self.left = KeyRange { start: place_of_slot(0), end: Some(place_of_slot(from)) };

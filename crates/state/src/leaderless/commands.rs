@@ -1,7 +1,7 @@
-//! Redis' commands on a key that any node may write.
+//! The Redis commands on a key of a leaderless bucket, as operations on its concurrent writes.
 
 use super::value::{Holds, Part, ended, parts};
-use crate::executor::Wrong;
+use crate::executor::CommandError;
 use crate::keyspace::{Answer, Expiry, ExpiryWhen, Op, When};
 use crate::redis::args::is;
 use crate::redis::errors::{NOT_AN_INTEGER, WRONG_TYPE, arity, invalid_expire};
@@ -11,7 +11,7 @@ use base::{Bytes, base64};
 use protocols::versions::{Clock, Dot, Versions};
 use std::collections::{BTreeMap, BTreeSet};
 
-type Said = Result<Answer, Wrong>;
+type CommandResult = Result<Answer, CommandError>;
 
 /// The commands that `state::redis` has no operation of its own for.
 const READS: [&str; 12] = [
@@ -65,7 +65,7 @@ fn value_or_nil(value: Option<Bytes>) -> Answer {
 }
 
 /// A string, and when it ends.
-fn text(holds: Holds) -> Result<Option<(Bytes, Option<u64>)>, Wrong> {
+fn text(holds: Holds) -> Result<Option<(Bytes, Option<u64>)>, CommandError> {
     match holds {
         Holds::Nothing => Ok(None),
         // The newest by the clocks of their nodes; `UNDERPIN.VERSIONS` shows them all.
@@ -75,7 +75,7 @@ fn text(holds: Holds) -> Result<Option<(Bytes, Option<u64>)>, Wrong> {
     }
 }
 
-fn set(holds: Holds) -> Result<BTreeSet<Bytes>, Wrong> {
+fn set(holds: Holds) -> Result<BTreeSet<Bytes>, CommandError> {
     match holds {
         Holds::Nothing => Ok(BTreeSet::new()),
         Holds::Set(members) => Ok(members),
@@ -83,7 +83,7 @@ fn set(holds: Holds) -> Result<BTreeSet<Bytes>, Wrong> {
     }
 }
 
-fn hash(holds: Holds) -> Result<BTreeMap<Bytes, Bytes>, Wrong> {
+fn hash(holds: Holds) -> Result<BTreeMap<Bytes, Bytes>, CommandError> {
     match holds {
         Holds::Nothing => Ok(BTreeMap::new()),
         Holds::Hash(fields) => Ok(fields),
@@ -91,7 +91,7 @@ fn hash(holds: Holds) -> Result<BTreeMap<Bytes, Bytes>, Wrong> {
     }
 }
 
-pub(super) fn read(op: &Op, versions: &Versions, now_ms: u64) -> Said {
+pub(super) fn read(op: &Op, versions: &Versions, now_ms: u64) -> CommandResult {
     let holds = Holds::of(versions, now_ms);
     Ok(match op {
         Op::Get(_) => value_or_nil(text(holds)?.map(|(value, _)| value)),
@@ -114,7 +114,7 @@ pub(super) fn read(op: &Op, versions: &Versions, now_ms: u64) -> Said {
     })
 }
 
-fn read_command(args: &[Bytes], holds: Holds, versions: &Versions, now_ms: u64) -> Said {
+fn read_command(args: &[Bytes], holds: Holds, versions: &Versions, now_ms: u64) -> CommandResult {
     let name = READS.iter().find(|known| is(&args[0], known)).ok_or("ERR this is not a read")?;
     let has = |set: &BTreeSet<Bytes>, member: &Bytes| count(usize::from(set.contains(member)));
     let texts = |all: BTreeSet<Bytes>| all.into_iter().map(Answer::Bytes).collect();
@@ -146,7 +146,7 @@ fn read_command(args: &[Bytes], holds: Holds, versions: &Versions, now_ms: u64) 
 
 /// UNDERPIN.VERSIONS key: what was seen, for a later UNDERPIN.PUT or UNDERPIN.REMOVE; each value that no other
 /// has seen; and their dots. Of a key that was deleted the first is left.
-fn all_versions(holds: Holds, versions: &Versions, now_ms: u64) -> Said {
+fn all_versions(holds: Holds, versions: &Versions, now_ms: u64) -> CommandResult {
     if *versions == Versions::default() {
         return Ok(Answer::NilList);
     }
@@ -173,8 +173,8 @@ pub(super) fn write_context(clock: &Clock) -> Bytes {
     Bytes::from(format!("c{}", base64::encode(&out.finish())))
 }
 
-fn read_context(text: &[u8]) -> Result<Clock, Wrong> {
-    const WRONG: Wrong = Wrong::of(
+fn read_context(text: &[u8]) -> Result<Clock, CommandError> {
+    const WRONG: CommandError = CommandError::of(
         "ERR context: pass the one from UNDERPIN.VERSIONS unchanged, or '' if nothing was read",
     );
     if text.is_empty() {
@@ -191,7 +191,7 @@ fn read_context(text: &[u8]) -> Result<Clock, Wrong> {
 
 // ---- writing
 
-pub(super) fn write(op: &Op, versions: &mut Versions, dot: Dot, now_ms: u64) -> Said {
+pub(super) fn write(op: &Op, versions: &mut Versions, dot: Dot, now_ms: u64) -> CommandResult {
     // What has ended goes: beside a new string, a sum would count again.
     let ended = ended(versions, now_ms);
     versions.remove(|dot, _| ended.contains(&dot));
@@ -223,7 +223,13 @@ pub(super) fn write(op: &Op, versions: &mut Versions, dot: Dot, now_ms: u64) -> 
 }
 
 /// The newest string is written again with another end. What was added to it stays beside it, where it goes on.
-fn expire(holds: Holds, versions: &mut Versions, dot: Dot, expiry: Expiry, now_ms: u64) -> Said {
+fn expire(
+    holds: Holds,
+    versions: &mut Versions,
+    dot: Dot,
+    expiry: Expiry,
+    now_ms: u64,
+) -> CommandResult {
     let before = text(holds).map_err(|_| "ERR only strings can expire in leaderless buckets")?;
     let end = match expiry {
         Expiry::InMs(ms) => Some(now_ms.saturating_add_signed(ms)),
@@ -245,7 +251,7 @@ fn expire(holds: Holds, versions: &mut Versions, dot: Dot, expiry: Expiry, now_m
     Ok(Answer::Integer(1))
 }
 
-fn end_of(expiry: Expiry, before: Option<u64>, now_ms: u64) -> Result<Option<u64>, Wrong> {
+fn end_of(expiry: Expiry, before: Option<u64>, now_ms: u64) -> Result<Option<u64>, CommandError> {
     match expiry {
         Expiry::Never => Ok(None),
         Expiry::Keep => Ok(before),
@@ -256,7 +262,7 @@ fn end_of(expiry: Expiry, before: Option<u64>, now_ms: u64) -> Result<Option<u64
 }
 
 /// Each node has its own part of a sum, so increments that have not seen each other all count.
-fn add(holds: Holds, versions: &mut Versions, dot: Dot, by: i64, now_ms: u64) -> Said {
+fn add(holds: Holds, versions: &mut Versions, dot: Dot, by: i64, now_ms: u64) -> CommandResult {
     let before = match holds {
         Holds::Nothing => 0,
         Holds::Number(number, _) => number,
@@ -280,7 +286,7 @@ fn add(holds: Holds, versions: &mut Versions, dot: Dot, by: i64, now_ms: u64) ->
     Ok(Answer::Integer(after))
 }
 
-fn write_command(args: &[Bytes], holds: Holds, versions: &mut Versions, dot: Dot) -> Said {
+fn write_command(args: &[Bytes], holds: Holds, versions: &mut Versions, dot: Dot) -> CommandResult {
     let name = WRITES.iter().find(|known| is(&args[0], known)).ok_or("ERR this is not a write")?;
     let rest = &args[2..];
     match *name {

@@ -1,28 +1,27 @@
-//! Buckets without a leader: what one node does with its copy of a key.
+//! One node's replica of a key in a leaderless bucket.
 //!
-//! Each node keeps its copies in a shard of its own, of which it is the only member, so its log, its
-//! tables and its recovery are those that every shard has. A key's row holds the writes that no other
-//! write has seen ([`Versions`]), and every write of a client is an operation on that:
+//! Each node keeps these replicas in a shard of which it is the only member, so they get the same log,
+//! tables and recovery as all other rows. A key's row holds its concurrent writes with their version
+//! vector ([`Versions`]), and every command is an operation on those:
 //!
 //! ```text
-//! SET, DEL            replace what this copy has seen; what it has not seen stays beside it
-//! INCR                changes this node's own part of the sum, so no increment is lost
-//! SADD, HSET, ...     replace that member or field alone; who adds wins against who removes
+//! SET, DEL            replace the writes that this replica has seen; concurrent ones stay as siblings
+//! INCR                changes this node's own share of the sum, so no increment is lost
+//! SADD, HSET, ...     replace only that member or field; an add wins over a concurrent remove
 //! ```
 //!
-//! The shard answers with all that the copy holds now, and the node that works for the client carries it
-//! to the other copies, as a [`Step::Merge`]. Which nodes have copies, and how many must answer, is that
-//! node's business.
+//! The shard answers with the key's new state, and the client's node sends that to the other replicas as a
+//! [`Step::Merge`]. That node also chooses the replicas and counts the quorum (`node/tasks/leaderless/`).
 //!
-//! A copy's writes bear a name that it drew when it began ([`Held`]). A node that forgets a copy and begins
-//! another one has not seen what it wrote before, so it must not write under the old name.
+//! A replica writes under an actor ID that it drew when it was created ([`StoredReplica`]). A node that has
+//! deleted a replica no longer knows its earlier writes, so a new one must not reuse the ID.
 //!
-//! Beside the keys lie [`sums`] over them, by which two nodes find out what their copies differ in.
+//! Deleted keys leave [`tombstones`], and a [`merkle`] tree lets two nodes find the keys in which they differ.
 
 mod commands;
+pub mod merkle;
 mod parts;
 pub mod register;
-pub mod sums;
 pub mod tombstones;
 mod value;
 
@@ -30,7 +29,7 @@ pub use parts::{Join, Parts};
 pub use value::Holds;
 
 use crate::changes::{Change, Changes, RowKey};
-use crate::executor::Wrong;
+use crate::executor::CommandError;
 use crate::keyspace::row::{self, Kind, Row};
 use crate::keyspace::{Answer, Batch, Bucket, BucketKind, Op, Outcome, Rows};
 use crate::redis::errors::too_large;
@@ -48,24 +47,24 @@ pub fn is_leaderless(bucket: Bucket) -> bool {
     matches!(bucket.kind(), BucketKind::Leaderless | BucketKind::Paxos)
 }
 
-/// Whether the copies of a bucket's keys agree on every change.
+/// Whether the replicas of a bucket's keys agree on every change.
 pub fn agrees(bucket: Bucket) -> bool {
     bucket.kind() == BucketKind::Paxos
 }
 
-/// What is done to one copy.
+/// What is done to one replica.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Step {
-    /// A client's operation on one key. Answers what the client gets, and all that the copy holds then.
+    /// A client's operation on one key. Answers what the client gets, and all that the replica holds then.
     Do {
         /// The node's life; its own shard puts it here.
         node: u64,
-        /// What other copies hold, as [`Versions`]; empty if nobody was asked.
+        /// What other replicas hold, as [`Versions`]; empty if nobody was asked.
         seen: Bytes,
         /// The operation.
         batch: Batch,
     },
-    /// Takes in what another copy holds.
+    /// Takes in what another replica holds.
     Merge {
         /// The node's life; its own shard puts it here.
         node: u64,
@@ -76,7 +75,7 @@ pub enum Step {
         /// [`Versions`], encoded.
         versions: Bytes,
     },
-    /// Forgets the key, if its copy still has this sum ([`sums::of`]): others have it, or all know that it
+    /// Forgets the key, if its replica still has this sum ([`merkle::of`]): others have it, or all know that it
     /// was deleted.
     Forget {
         /// The key's bucket.
@@ -129,7 +128,7 @@ impl Step {
         if agrees(bucket) {
             return vec![row::place(bucket, key)];
         }
-        [row::place(bucket, key)].into_iter().chain(sums::places(bucket, key)).collect()
+        [row::place(bucket, key)].into_iter().chain(merkle::places(bucket, key)).collect()
     }
 
     /// The key's bucket.
@@ -137,7 +136,7 @@ impl Step {
         self.place().map_or(Bucket(0), |(bucket, _)| bucket)
     }
 
-    /// The life of the node whose copy it is.
+    /// The life of the node whose replica it is.
     fn node(&self) -> u64 {
         match self {
             Step::Do { node, .. } | Step::Merge { node, .. } => *node,
@@ -145,7 +144,7 @@ impl Step {
         }
     }
 
-    /// The node's own shard says whose copy it is.
+    /// The node's own shard says whose replica it is.
     pub fn is_of(&mut self, life: u64) {
         if let Step::Do { node, .. } | Step::Merge { node, .. } = self {
             *node = life;
@@ -236,20 +235,20 @@ impl Step {
     }
 }
 
-/// What a copy's row holds.
+/// What a replica's row holds.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Held {
-    /// The name that this copy writes under.
+pub struct StoredReplica {
+    /// The name that this replica writes under.
     pub actor: u64,
     /// [`Versions`], encoded.
     pub versions: Bytes,
 }
 
-impl Held {
+impl StoredReplica {
     /// The row's value, read.
-    pub fn read(value: Bytes) -> Result<Held, DecodeError> {
+    pub fn read(value: Bytes) -> Result<StoredReplica, DecodeError> {
         let mut r = Reader::new(value);
-        Ok(Held { actor: r.u64()?, versions: r.rest() })
+        Ok(StoredReplica { actor: r.u64()?, versions: r.rest() })
     }
 
     fn write(&self) -> Bytes {
@@ -263,7 +262,7 @@ impl Held {
 /// Applies a step under its entry's stamp.
 pub fn apply(stamp: Stamp, step: &Step, rows: &dyn Rows, changes: &mut Changes) -> Outcome {
     let Some((bucket, key)) = step.place() else {
-        return said(error("ERR it names no key".into()));
+        return outcome_of(error("ERR it names no key".into()));
     };
     let place = row::place(bucket, key);
     if let Step::Prepare { ballot, .. } | Step::Accept { ballot, .. } = step {
@@ -271,7 +270,7 @@ pub fn apply(stamp: Stamp, step: &Step, rows: &dyn Rows, changes: &mut Changes) 
     }
     let damaged = |error| panic!("copy of {key:?} in bucket {}: {error}", bucket.0);
     let row = rows.get(&place).map(|row| Row::of_table(&place, row).value);
-    let row = row.map(|value| Held::read(value).unwrap_or_else(damaged));
+    let row = row.map(|value| StoredReplica::read(value).unwrap_or_else(damaged));
     let held = row.as_ref().map(|row| row.versions.clone());
     let before = held.clone().map_or_else(Versions::default, |held| {
         Versions::decode(held).unwrap_or_else(|error| panic!("copy of {key:?}: {error}"))
@@ -287,7 +286,7 @@ pub fn apply(stamp: Stamp, step: &Step, rows: &dyn Rows, changes: &mut Changes) 
             }
             match commands::write(&batch.ops[0].1, &mut after, dot, stamp.millis()) {
                 Ok(answer) => answer,
-                Err(wrong) => return said(error(wrong)),
+                Err(wrong) => return outcome_of(error(wrong)),
             }
         }
         Step::Merge { versions, .. } => match Versions::decode(versions.clone()) {
@@ -295,38 +294,38 @@ pub fn apply(stamp: Stamp, step: &Step, rows: &dyn Rows, changes: &mut Changes) 
                 after.merge(&other);
                 Answer::Done
             }
-            Err(_) => return said(error("ERR versions that this version can't read".into())),
+            Err(_) => return outcome_of(error("ERR versions that this version can't read".into())),
         },
         Step::Forget { sum, .. } => {
-            if let Some(held) = held.filter(|held| sums::of(key, held) == *sum) {
+            if let Some(held) = held.filter(|held| merkle::of(key, held) == *sum) {
                 changes.push(Change::Delete(place));
                 changes.push(Change::Delete(tombstones::place(bucket, key)));
-                sums::change(bucket, key, (Some(&held), None), stamp, rows, changes);
+                merkle::change(bucket, key, (Some(&held), None), stamp, rows, changes);
             }
-            return said(Answer::Done);
+            return outcome_of(Answer::Done);
         }
         Step::Prepare { .. } | Step::Accept { .. } => unreachable!("an acceptor does these"),
     };
     let value = after.encode();
-    // What was written on either side of a cut network must meet, however large it is together.
+    // What was written on either side of a network partition must meet, however large it is together.
     if value.len() > BYTES_MAX && matches!(step, Step::Do { .. }) && step.grows() {
-        return said(error(too_large(
+        return outcome_of(error(too_large(
             "all that the key holds",
             value.len() as u64,
             BYTES_MAX as u64,
         )));
     }
     if held.as_ref() != Some(&value) && (held.is_some() || after != Versions::default()) {
-        sums::change(bucket, key, (held.as_ref(), Some(&value)), stamp, rows, changes);
+        merkle::change(bucket, key, (held.as_ref(), Some(&value)), stamp, rows, changes);
         tombstones::change((bucket, key), (&before, &after), stamp, changes);
-        let value = Held { actor, versions: value.clone() }.write();
+        let value = StoredReplica { actor, versions: value.clone() }.write();
         let row = Row { stamp, expires_at_ms: None, kind: Kind::String, value };
         changes.push(Change::Put(place, row.encode()));
     }
     Outcome::Answers(vec![answer, Answer::Bytes(value)])
 }
 
-/// What a copy of a key holds whose copies agree.
+/// What a replica of a key holds whose replicas agree.
 pub fn acceptor(value: Bytes) -> Result<Acceptor, DecodeError> {
     Acceptor::decode(&mut Reader::new(value))
 }
@@ -367,16 +366,16 @@ fn accept(
     Outcome::Answers(vec![Answer::Integer(number), Answer::Bytes(told)])
 }
 
-/// What a client's reading operation on one key answers, given all that the copies which were asked hold.
+/// What a client's reading operation on one key answers, given all that the replicas which were asked hold.
 pub fn read(op: &Op, versions: &Versions, now_ms: u64) -> Answer {
     commands::read(op, versions, now_ms).unwrap_or_else(error)
 }
 
-fn error(wrong: Wrong) -> Answer {
+fn error(wrong: CommandError) -> Answer {
     Answer::Error(wrong.into_bytes())
 }
 
-fn said(answer: Answer) -> Outcome {
+fn outcome_of(answer: Answer) -> Outcome {
     Outcome::Answers(vec![answer])
 }
 

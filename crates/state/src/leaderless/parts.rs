@@ -1,6 +1,6 @@
-//! A client's operation, taken apart into operations on single keys: each has copies of its own.
+//! Splits a client's operation into one operation for each key, since each key has its own replicas.
 
-use crate::executor::Wrong;
+use crate::executor::CommandError;
 use crate::keyspace::{Answer, Expiry, Op, When};
 use crate::kv::WHOLE_BYTES_MAX;
 use crate::redis::errors::too_large;
@@ -51,8 +51,8 @@ fn integer(answer: &Answer) -> Option<i64> {
 }
 
 impl Parts {
-    /// These, unless one is too large to be sent to a copy.
-    pub fn fitting(self) -> Result<Parts, Wrong> {
+    /// These, unless one is too large to be sent to a replica.
+    pub fn fitting(self) -> Result<Parts, CommandError> {
         let words = self.ops.iter().filter_map(|(_, op)| match op {
             Op::Command(words) => Some(words.iter().map(|word| 1 + word.len()).sum::<usize>()),
             _ => None,
@@ -64,7 +64,7 @@ impl Parts {
     }
 
     /// Takes an operation apart, or says why it can't be done where nobody leads.
-    pub fn of(op: Op) -> Result<Parts, Wrong> {
+    pub fn of(op: Op) -> Result<Parts, CommandError> {
         let writes = op.writes();
         let many = |ops: Vec<(Key, Op)>, join| Ok(Parts { ops, join, writes });
         let each = |keys: Vec<Key>, op: fn(Key) -> Op| {
@@ -106,8 +106,8 @@ impl Parts {
 }
 
 impl Parts {
-    /// The same where copies agree: every command on one key can be done.
-    pub fn agreed(op: Op) -> Result<Parts, Wrong> {
+    /// The same where replicas agree: every command on one key can be done.
+    pub fn agreed(op: Op) -> Result<Parts, CommandError> {
         let several = matches!(
             op,
             Op::GetMany(_) | Op::Exists(_) | Op::Delete(_) | Op::SetMany { absent: false, .. }
@@ -120,7 +120,7 @@ impl Parts {
     }
 }
 
-fn not_here(name: &str) -> Wrong {
+fn not_here(name: &str) -> CommandError {
     format!(
         "ERR {name} is not supported in leaderless buckets, which have strings, numbers, sets and \
          hashes"

@@ -1,11 +1,11 @@
-//! Keys that change only by agreement, and still without a leader: what a change does to the value.
+//! Runs a command on a key of a Paxos bucket.
 //!
-//! Such a key's value is the row that it would have in a bucket with a leader, so every command on one key
-//! means there what it means here, conditions included. Whoever proposes the change carries it out, on the
-//! value that a majority of the copies holds ([`protocols::paxos`]).
+//! The value of such a key is the row that it would have in a bucket with a leader, so every command on
+//! one key means the same, conditions included. The proposer runs the command on the value that a majority
+//! of the replicas has accepted ([`protocols::paxos`]).
 
 use crate::changes::{Change, Changes, RowKey};
-use crate::executor::Wrong;
+use crate::executor::CommandError;
 use crate::keyspace::row::{self, Row};
 use crate::keyspace::{Answer, Batch, Bucket, Op, Outcome, Rows};
 use crate::kv::apply;
@@ -34,7 +34,7 @@ impl Rows for One<'_> {
 }
 
 /// The one key of an operation.
-pub fn key_of(op: &Op) -> Result<Key, Wrong> {
+pub fn key_of(op: &Op) -> Result<Key, CommandError> {
     let mut named: Vec<&Key> = match op {
         Op::Command(args) => keys(args).collect(),
         op => op.keys().collect(),

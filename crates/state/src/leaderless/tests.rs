@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 const BUCKET: Bucket = Bucket(crate::keyspace::bucket::LEADERLESS);
 
-/// One node's copies.
+/// One node's replicas.
 struct Node {
     actor: u64,
     now: u64,
@@ -63,7 +63,7 @@ impl Node {
     fn held(&self, key: &[u8]) -> Versions {
         let place = row::place(BUCKET, key);
         let row = self.rows.get(&place).map(|row| Row::of_table(&place, row.clone()).value);
-        let held = row.map(|value| Held::read(value).unwrap().versions);
+        let held = row.map(|value| StoredReplica::read(value).unwrap().versions);
         held.map(|held| Versions::decode(held).unwrap()).unwrap_or_default()
     }
 
@@ -155,12 +155,12 @@ fn sums_follow_what_copies_hold_and_not_how_they_came_to_it() {
     }
     ["c", "a", "b"].into_iter().for_each(|key| b.hears(&a, key));
     let sums = |node: &Node| {
-        let of = |part| row::place(sums::BUCKET, &sums::part_name(BUCKET, part));
+        let of = |part| row::place(merkle::BUCKET, &merkle::part_name(BUCKET, part));
         let read = |place: RowKey| {
             let row = node.rows.get(&place).map(|row| Row::of_table(&place, row.clone()).value);
-            sums::Sum::read(row)
+            merkle::Sum::read(row)
         };
-        (0..sums::PARTS).map(|part| read(of(part))).collect::<Vec<_>>()
+        (0..merkle::PARTS).map(|part| read(of(part))).collect::<Vec<_>>()
     };
     assert_eq!(sums(&a), sums(&b));
     assert_eq!(sums(&a).iter().map(|sum| sum.count).sum::<u64>(), 3);
@@ -168,17 +168,17 @@ fn sums_follow_what_copies_hold_and_not_how_they_came_to_it() {
     let forget = |sum| Step::Forget { bucket: BUCKET, key: "b".into(), sum };
     a.step(&forget(7));
     assert_eq!(sums(&a), sums(&b), "another copy is not forgotten");
-    a.step(&forget(sums::of(b"b", &held)));
+    a.step(&forget(merkle::of(b"b", &held)));
     assert_eq!(sums(&a).iter().map(|sum| sum.count).sum::<u64>(), 2);
 }
 
-/// What stood in for another node was moved home and forgotten; then it stands in once more.
+/// What stood in for another node was moved to its owner and forgotten; then it stands in once more.
 #[test]
 fn a_copy_that_begins_anew_does_not_take_what_it_wrote_before_for_seen() {
     let (mut home, mut other) = (Node::new(1), Node::new(2));
     other.says("SADD s first");
     home.hears(&other, "s");
-    let sum = sums::of(b"s", &other.held(b"s").encode());
+    let sum = merkle::of(b"s", &other.held(b"s").encode());
     other.step(&Step::Forget { bucket: BUCKET, key: "s".into(), sum });
     assert_eq!(other.held(b"s"), Versions::default());
     other.says("SADD s second");

@@ -1,8 +1,12 @@
-//! Which keys hold nothing any more, or will: what is left of them can go once all nodes know that.
+//! The index of tombstones: keys of leaderless buckets that were deleted or will expire.
 //!
-//! A deleted key keeps its clock, by which old copies of its values are known for what they are. Forgotten
-//! too early, the key would rise again from a node that was away. So each such key has a row here, with the
-//! time from which on it may be looked at.
+//! A deleted key keeps its version vector as a tombstone, so that older values are recognised as obsolete.
+//! If the tombstone were removed too early, a node that was away would bring the key back. Each such key
+//! has a row in this index, with the time from which it may be collected.
+//!
+//! Anti-entropy collects tombstones (`node/tasks/leaderless/anti_entropy.rs`). It scans this index, and
+//! once a tombstone [`is_over`] and every node has confirmed it, the replicas delete it with
+//! [`Step::Forget`](super::Step::Forget).
 
 use super::value;
 use crate::changes::{Change, Changes, RowKey};
@@ -15,7 +19,7 @@ use protocols::versions::Versions;
 
 /// The bucket that these rows lie in.
 pub const BUCKET: Bucket = Bucket(LEADERLESS_END + 1);
-/// How long what is on its way to some copy may take, in milliseconds: far longer than anybody waits.
+/// How long what is on its way to some replica may take, in milliseconds: far longer than anybody waits.
 const WAY_MS: u64 = 60_000;
 
 /// Where the row of a key lies.
@@ -39,7 +43,7 @@ pub fn is_over(versions: &Versions, now_ms: u64) -> bool {
     value::ends_ms(versions).is_some_and(|end| end.saturating_add(WAY_MS) <= now_ms)
 }
 
-/// A copy was one thing and is another.
+/// A replica was one thing and is another.
 pub(super) fn change(
     (bucket, key): (Bucket, &[u8]),
     (before, after): (&Versions, &Versions),

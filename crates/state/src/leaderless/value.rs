@@ -1,7 +1,7 @@
-//! What the values of a key mean together.
+//! Merges the concurrent writes of a key into the value that clients see.
 //!
-//! Each value is one of four kinds of part; the newest write says what type the key is of, and parts of
-//! another type are no longer looked at.
+//! Each write is one of four kinds of part. The newest write decides the key's type, and parts of other
+//! types are ignored.
 
 use base::Bytes;
 use base::codec::{DecodeError, Reader, Writer};

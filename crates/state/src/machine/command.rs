@@ -1,8 +1,8 @@
-//! What a shard's log holds: the commands of its service, as bytes.
+//! The commands of a shard's log, and their encoding.
 //!
-//! The first byte is the format, the second says which command; a batch follows in the form that
-//! [`crate::kv::pack`] describes. A command that this version can't read means that the apply level was
-//! raised without this node: it must stop, not skip.
+//! The first byte is the format and the second is the command's tag. A batch follows in the form that
+//! [`crate::kv::pack`] describes. If this version cannot read a command, the apply level was raised
+//! without this node, so it must stop instead of skipping the command.
 
 use crate::keyspace::Batch;
 use crate::keyspace::computed::{self, RowChange};
@@ -56,9 +56,9 @@ pub enum Command {
     /// What came of a command that the leader carried out.
     Rows(Vec<RowChange>),
     /// A change of one copy of a key; in a node's own shard.
-    Copy(Box<leaderless::Step>),
+    Leaderless(Box<leaderless::Step>),
     /// This shard's part in a transaction over several. No log has it: the leader carries it out.
-    Leg(Box<two_phase::Step>),
+    TwoPhase(Box<two_phase::Step>),
     /// A command of a `log` shard.
     Log(Box<partition::Write>),
 }
@@ -69,7 +69,7 @@ impl Command {
     pub fn is_computed(&self) -> bool {
         match self {
             Command::Kv(batch) | Command::Once { batch, .. } => batch.computed(),
-            Command::Leg(_) => true,
+            Command::TwoPhase(_) => true,
             _ => false,
         }
     }
@@ -137,11 +137,11 @@ impl Command {
                 out.u8(10);
                 computed::encode(rows, out);
             }
-            Command::Copy(step) => {
+            Command::Leaderless(step) => {
                 out.u8(11);
                 step.encode(out);
             }
-            Command::Leg(step) => {
+            Command::TwoPhase(step) => {
                 out.u8(12);
                 step.encode(out);
             }
@@ -182,8 +182,8 @@ impl Command {
             8 => Command::Id(id::Command::decode(&mut reader)?),
             9 => Command::Tree(Box::new(tree::Command::decode(&mut reader)?)),
             10 => Command::Rows(computed::decode(&mut reader)?),
-            11 => Command::Copy(Box::new(leaderless::Step::decode(&mut reader)?)),
-            12 => Command::Leg(Box::new(two_phase::Step::decode(&mut reader)?)),
+            11 => Command::Leaderless(Box::new(leaderless::Step::decode(&mut reader)?)),
+            12 => Command::TwoPhase(Box::new(two_phase::Step::decode(&mut reader)?)),
             13 => Command::Log(Box::new(Codec::decode(&mut reader)?)),
             seen => return Err(DecodeError::unknown("command", seen)),
         };
@@ -198,8 +198,8 @@ impl Command {
             Command::Sweep { index } => 16 + index.iter().map(|key| 3 + key.len()).sum::<usize>(),
             Command::Tree(command) => 32 + command.bytes(),
             Command::Rows(rows) => 16 + computed::bytes(rows),
-            Command::Copy(step) => step.bytes(),
-            Command::Leg(step) => step.bytes(),
+            Command::Leaderless(step) => step.bytes(),
+            Command::TwoPhase(step) => step.bytes(),
             Command::Log(write) => write.bytes(),
             _ => 32,
         }

@@ -62,7 +62,7 @@ pub enum Machine {
 /// What a machine remembers beside its rows, as it is read back from them.
 #[derive(Debug)]
 pub enum Loader {
-    /// Pledges and decisions.
+    /// Prepare records and commit records.
     Kv(two_phase::Ledger),
     /// All rows: there are few.
     Meta(Vec<(Bytes, Bytes)>),
@@ -111,7 +111,7 @@ impl Machine {
         }
     }
 
-    /// Where the rows lie from which a [`Loader`] makes the machine anew, when it starts or after a
+    /// Where the rows lie from which a [`Loader`] makes the machine again, when it starts or after a
     /// snapshot was installed.
     pub fn memory_spans(&self) -> Vec<(Space, KeyRange)> {
         match self {
@@ -141,14 +141,14 @@ impl Machine {
             Command::Sweep { index } => index.iter().filter_map(sweep::reads).collect(),
             Command::Id(command) => id::reads(command),
             Command::Rows(rows) => computed::reads(rows),
-            Command::Copy(step) => step.reads(),
+            Command::Leaderless(step) => step.reads(),
             Command::SessionOpen { .. }
             | Command::Stamp
             | Command::HashMark
             | Command::Meta(_)
             | Command::Tree(_)
             | Command::Log(_)
-            | Command::Leg(_) => Vec::new(),
+            | Command::TwoPhase(_) => Vec::new(),
         }
     }
 
@@ -187,10 +187,10 @@ impl Machine {
                 computed::apply(computed, rows, changes);
                 Reply::Done
             }
-            (Machine::Kv(_), Command::Copy(step)) => {
+            (Machine::Kv(_), Command::Leaderless(step)) => {
                 Reply::Kv(leaderless::apply(stamp, step, rows, changes))
             }
-            (Machine::Kv(_), Command::Leg(step)) => {
+            (Machine::Kv(_), Command::TwoPhase(step)) => {
                 Reply::Kv(two_phase::apply(stamp, step, rows, changes).into())
             }
             (Machine::Meta(map), Command::Meta(command)) => {

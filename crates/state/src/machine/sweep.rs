@@ -1,22 +1,23 @@
-//! Removing what is past due, and the pages of large values that are gone.
+//! Deletes expired keys and sessions, and the pages of large values that are gone.
 //!
-//! Nothing goes by itself: the leader looks at the beginning of the indexes by time (keys with an
-//! expiry, sessions, large values to look at), which hold only rows past due, and at the graves of
-//! pages, and logs their keys as a
-//! [`Command::Sweep`](super::Command::Sweep). Every replica then removes what the index rows point
-//! at, if it is past due by the entry's stamp, and the index rows with it. A sweep may come late,
-//! twice, or with rows that are stale by now: it never removes what is still alive. But a look at a
-//! large value must still be there when its sweep is applied, which the leader sees to.
+//! The leader scans the indexes by time for rows that are due, and the page tombstones, and logs their
+//! keys as a [`Command::Sweep`]. Every replica then deletes what they point at, if it has expired by the
+//! entry's stamp, and deletes the index rows too. This is where page tombstones are collected; those of
+//! leaderless buckets are in `leaderless/tombstones.rs`.
 //!
-//! Hash fields that have expired lie in pages, which a sweep cannot name beforehand. The leader
-//! removes them with a command that only it runs, and the log gets the rows that changed.
+//! A sweep may come late, twice or with stale rows, and still never deletes live data. The one exception
+//! would be the orphan check of a value that has been renamed, which the leader leaves out.
+//!
+//! Expired hash fields lie in pages that a sweep cannot name in advance. The leader removes them with a
+//! command that only it runs, and logs the changed rows.
 
 use super::Command;
 use crate::changes::{Change, Changes, RowKey, Space};
 use crate::executor::page;
 use crate::keyspace::row::trailer::Trailer;
 use crate::keyspace::row::{
-    self, LOOK_MS, Large, Row, TAG_EXPIRY, TAG_FIELD_EXPIRY, TAG_GRAVE, TAG_LOOK, TAG_SESSION_DUE,
+    self, LargeValue, ORPHAN_CHECK_MS, Row, TAG_EXPIRY, TAG_FIELD_EXPIRY, TAG_ORPHAN_CHECK,
+    TAG_PAGE_TOMBSTONE, TAG_SESSION_DUE,
 };
 use crate::keyspace::{Batch, Op, Rows, channel, session};
 use crate::redis::hash::PURGE;
@@ -36,9 +37,12 @@ pub(crate) fn spans(now: Stamp) -> Vec<(Space, KeyRange)> {
         end.extend((now.millis() + 1).to_be_bytes());
         (Space::SHARD, KeyRange { start: Bytes::from(vec![tag]), end: Some(end.into()) })
     };
-    let graves = KeyRange { start: Bytes::from(vec![TAG_GRAVE]), end: prefix_end(&[TAG_GRAVE]) };
-    let (graves, fields) = ((Space::SHARD, graves), until(TAG_FIELD_EXPIRY));
-    vec![until(TAG_EXPIRY), until(TAG_SESSION_DUE), until(TAG_LOOK), graves, fields]
+    let tombstones = KeyRange {
+        start: Bytes::from(vec![TAG_PAGE_TOMBSTONE]),
+        end: prefix_end(&[TAG_PAGE_TOMBSTONE]),
+    };
+    let (tombstones, fields) = ((Space::SHARD, tombstones), until(TAG_FIELD_EXPIRY));
+    vec![until(TAG_EXPIRY), until(TAG_SESSION_DUE), until(TAG_ORPHAN_CHECK), tombstones, fields]
 }
 
 /// The command that deals with these index rows, or with one kind of them. `bounds` are the
@@ -76,11 +80,11 @@ pub(crate) fn command(index: Vec<Bytes>, bounds: Option<&Bounds>) -> Option<Comm
 pub(crate) fn reads(index: &Bytes) -> Option<RowKey> {
     match index.first() {
         Some(&TAG_SESSION_DUE) => session::sweep_reads(index),
-        Some(&TAG_GRAVE) => {
-            row::of_grave(index).ok().map(|(bucket, home, page)| row::page(bucket, home, page))
-        }
-        Some(&TAG_LOOK) => {
-            row::of_look(index).ok().map(|(_, bucket, _, key)| row::place(bucket, &key))
+        Some(&TAG_PAGE_TOMBSTONE) => row::of_page_tombstone(index)
+            .ok()
+            .map(|(bucket, value_id, page)| row::page(bucket, value_id, page)),
+        Some(&TAG_ORPHAN_CHECK) => {
+            row::of_orphan_check(index).ok().map(|(_, bucket, _, key)| row::place(bucket, &key))
         }
         Some(&TAG_FIELD_EXPIRY) => None,
         _ => row::of_expiry_index(index).ok().map(|(_, bucket, key)| row::place(bucket, &key)),
@@ -91,8 +95,8 @@ pub(crate) fn reads(index: &Bytes) -> Option<RowKey> {
 pub(crate) fn apply(stamp: Stamp, index: &Bytes, rows: &dyn Rows, changes: &mut Changes) {
     match index.first() {
         Some(&TAG_SESSION_DUE) => return session::sweep(stamp, index, rows, changes),
-        Some(&TAG_GRAVE) => return sweep_grave(index, rows, changes),
-        Some(&TAG_LOOK) => return look(stamp, index, rows, changes),
+        Some(&TAG_PAGE_TOMBSTONE) => return sweep_page(index, rows, changes),
+        Some(&TAG_ORPHAN_CHECK) => return check_orphan(stamp, index, rows, changes),
         Some(&TAG_FIELD_EXPIRY) => {
             return changes
                 .push(Change::Delete(RowKey { space: Space::SHARD, key: index.clone() }));
@@ -111,14 +115,15 @@ pub(crate) fn apply(stamp: Stamp, index: &Bytes, rows: &dyn Rows, changes: &mut 
         let by_fields = Trailer::of(row.kind, &row.value).is_some_and(|it| it.key_ms != Some(end));
         let names: &[_] =
             if by_fields { &[(b'h', "hexpired"), (b'g', "del")] } else { &[(b'x', "expired")] };
-        let told =
-            |(letter, name): &(u8, &'static str)| rows.events().told(*letter, name, (bucket, &key));
+        let told = |(letter, name): &(u8, &'static str)| {
+            rows.events().messages(*letter, name, (bucket, &key))
+        };
         for (channel, text) in names.iter().flat_map(told) {
             let place = channel::place(stamp, changes.len() as u64, false, &channel);
             changes.push(Change::Put(place, text));
         }
-        if let Some(Large { home, .. }) = Large::of(&row) {
-            changes.extend([0, 1].map(|root| put(row::grave(bucket, home, root))));
+        if let Some(LargeValue { value_id, .. }) = LargeValue::of(&row) {
+            changes.extend([0, 1].map(|root| put(row::page_tombstone(bucket, value_id, root))));
         }
     }
 }
@@ -127,23 +132,23 @@ fn put(at: RowKey) -> Change {
     Change::Put(at, Bytes::new())
 }
 
-/// Deletes a page and, if they are leaves, those below it; others get graves of their own.
-fn sweep_grave(grave: &Bytes, rows: &dyn Rows, changes: &mut Changes) {
-    let Ok((bucket, home, page)) = row::of_grave(grave) else { return };
-    changes.push(Change::Delete(RowKey { space: Space::SHARD, key: grave.clone() }));
-    let at = row::page(bucket, home, page);
+/// Deletes a page and, if they are leaves, those below it; others get tombstones of their own.
+fn sweep_page(page_tombstone: &Bytes, rows: &dyn Rows, changes: &mut Changes) {
+    let Ok((bucket, value_id, page)) = row::of_page_tombstone(page_tombstone) else { return };
+    changes.push(Change::Delete(RowKey { space: Space::SHARD, key: page_tombstone.clone() }));
+    let at = row::page(bucket, value_id, page);
     let Some(page) = rows.get(&at) else { return };
     changes.push(Change::Delete(at));
     let Some((below, leaves)) = page::below(page) else { return };
     changes.extend(below.into_iter().map(|page| match leaves {
-        true => Change::Delete(row::page(bucket, home, page)),
-        false => put(row::grave(bucket, home, page)),
+        true => Change::Delete(row::page(bucket, value_id, page)),
+        false => put(row::page_tombstone(bucket, value_id, page)),
     }));
 }
 
 /// Looks whether a key still has its large value: if so, again later; if not, that is deleted.
-fn look(stamp: Stamp, index: &Bytes, rows: &dyn Rows, changes: &mut Changes) {
-    let Ok((when_ms, bucket, home, key)) = row::of_look(index) else { return };
+fn check_orphan(stamp: Stamp, index: &Bytes, rows: &dyn Rows, changes: &mut Changes) {
+    let Ok((when_ms, bucket, value_id, key)) = row::of_orphan_check(index) else { return };
     if when_ms > stamp.millis() {
         return;
     }
@@ -152,12 +157,12 @@ fn look(stamp: Stamp, index: &Bytes, rows: &dyn Rows, changes: &mut Changes) {
     let row = rows.get(&at).map(|bytes| Row::of_table(&at, bytes));
     // One that has ended goes by its expiry, perhaps in this very sweep.
     let row = row.filter(|row| row.live(stamp));
-    match row.filter(|row| Large::of(row).is_some_and(|large| large.home == home)) {
+    match row.filter(|row| LargeValue::of(row).is_some_and(|large| large.value_id == value_id)) {
         Some(row) => {
-            let again_ms = stamp.millis() + LOOK_MS;
-            changes.push(Change::Put(at, Large::look_at(&row, again_ms).encode()));
-            changes.push(put(row::look(again_ms, bucket, home, &key)));
+            let again_ms = stamp.millis() + ORPHAN_CHECK_MS;
+            changes.push(Change::Put(at, LargeValue::check_at(&row, again_ms).encode()));
+            changes.push(put(row::orphan_check(again_ms, bucket, value_id, &key)));
         }
-        None => changes.extend([0, 1].map(|root| put(row::grave(bucket, home, root)))),
+        None => changes.extend([0, 1].map(|root| put(row::page_tombstone(bucket, value_id, root)))),
     }
 }

@@ -1,4 +1,4 @@
-//! Buckets without a leader, whose copies any node may write.
+//! Buckets without a leader, whose replicas any node may write.
 //!
 //! A number is never given out twice, so nothing that a lost node still holds of a dropped bucket ever
 //! shows in another one.
@@ -12,8 +12,8 @@ use std::collections::BTreeMap;
 
 /// The longest name of a bucket.
 const NAME_BYTES_MAX: usize = 64;
-/// The most copies that a key has.
-pub const COPIES_MAX: u8 = 9;
+/// The most replicas that a key has.
+pub const REPLICAS_MAX: u8 = 9;
 
 /// What the cluster knows of a bucket.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -22,13 +22,13 @@ pub struct BucketRecord {
     pub number: u16,
     /// Its name; empty once it was dropped.
     pub name: String,
-    /// How many copies a key has.
+    /// How many replicas a key has.
     pub copies: u8,
     /// How many of them must answer a read, unless the client says otherwise.
     pub read: u8,
     /// How many must have a write.
     pub write: u8,
-    /// Whether copies agree on every change. Then these are the nodes that have them, each in the life that it
+    /// Whether replicas agree on every change. Then these are the nodes that have them, each in the life that it
     /// had: one that lost its disk has forgotten what it promised.
     pub agrees: bool,
     /// Those nodes.
@@ -61,7 +61,7 @@ impl ClusterMap {
         let name = &wanted.name;
         check_name(name)?;
         let BucketRecord { copies, read, write, .. } = *wanted;
-        if !(1..=COPIES_MAX).contains(&copies) {
+        if !(1..=REPLICAS_MAX).contains(&copies) {
             return Err(Answer::Invalid("copies: a key has 1 to 9 replicas"));
         }
         if !(1..=copies).contains(&read) || !(1..=copies).contains(&write) {
@@ -89,13 +89,13 @@ impl ClusterMap {
         Ok(number)
     }
 
-    /// The nodes that may have copies that agree.
+    /// The nodes that may have replicas that agree.
     pub fn members(&self) -> Members {
         let known = self.active().filter(|record| record.incarnation != Incarnation(0));
         known.map(|record| (record.node, record.incarnation)).collect()
     }
 
-    /// Copies are to lie on other nodes; or they do now, which must be as it was told before.
+    /// Replicas are to lie on other nodes; or they do now, which must be as it was told before.
     pub(super) fn move_bucket(
         &mut self,
         number: u16,

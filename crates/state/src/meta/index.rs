@@ -192,7 +192,7 @@ impl ClusterMap {
         if self.sharded.contains_key(&META_BUCKET.0) {
             return Ok(());
         }
-        self.check_homes(nodes)?;
+        self.check_hosts(nodes)?;
         let shard = ShardId(self.give());
         let copies = self.replicas_on(nodes)?;
         self.put_span(SpanRecord::new(shard, META_BUCKET.0, Bytes::new(), copies), changes);

@@ -70,7 +70,7 @@ impl ClusterMap {
                 "partitions: a cluster has at most 16384 in all its topics",
             ));
         }
-        new.iter().try_for_each(|nodes| self.check_homes(nodes))?;
+        new.iter().try_for_each(|nodes| self.check_hosts(nodes))?;
         for (partition, nodes) in (known as u32..).zip(new) {
             let shard = ShardId(self.give());
             let replicas = self.replicas_on(nodes)?;

@@ -124,7 +124,7 @@ impl ClusterMap {
         if !self.draining.contains(&node) {
             return Err(Answer::NotDrained(node));
         }
-        self.bury(node, known.incarnation, changes);
+        self.release_pages(node, known.incarnation, changes);
         self.set_zone(node, "", changes)?;
         self.nodes.remove(&node);
         self.draining.remove(&node);

@@ -28,7 +28,7 @@ mod pack;
 mod pack_index;
 mod sharded;
 
-pub use buckets::{BucketRecord, COPIES_MAX, Members};
+pub use buckets::{BucketRecord, Members, REPLICAS_MAX};
 pub use gaps::GAP;
 pub use index::{
     Boundary, Entry, Flush, FlushedBucket, INDEX_LEVEL, Index, META_BUCKET, META_NAME,
@@ -606,13 +606,13 @@ impl ClusterMap {
         // Of a node that never came, it is the founder it would have been (0): its replicas, too,
         // must make way for fresh ones.
         let record = NodeRecord { incarnation, ..known.clone() };
-        self.bury(node, pinned, changes);
+        self.release_pages(node, pinned, changes);
         self.put_node(record, changes);
         Ok(())
     }
 
     /// A data directory's life is over.
-    fn bury(&mut self, node: NodeId, incarnation: Incarnation, changes: &mut Changes) {
+    fn release_pages(&mut self, node: NodeId, incarnation: Incarnation, changes: &mut Changes) {
         self.dead.insert((node, incarnation));
         let row = encoded(|out| out.u64(incarnation.0));
         changes.push(Change::Put(place(TAG_DEAD, &[node.0, incarnation.0]), row));

@@ -1,6 +1,6 @@
 //! The cluster's records as bytes: in rows, in logs and between nodes.
 
-use super::sharded::Home;
+use super::sharded::Host;
 use super::{
     BucketRecord, ClusterMap, Command, Entry, FORMAT, Flush, Members, NodeRecord, ShardKind,
     ShardRecord, ShardedRecord, SpanRecord,
@@ -218,11 +218,11 @@ impl SpanRecord {
         }
         if self.epoch > 0 {
             // No shard is without copies, so this tells the record from one of before there were epochs.
-            encode_homes(&BTreeMap::new(), out);
+            encode_hosts(&BTreeMap::new(), out);
             out.u64(self.epoch);
-            encode_homes(&self.leaving, out);
+            encode_hosts(&self.leaving, out);
         }
-        encode_homes(&self.copies, out);
+        encode_hosts(&self.copies, out);
     }
 
     pub(super) fn decode(reader: &mut Reader) -> Result<SpanRecord, DecodeError> {
@@ -231,9 +231,9 @@ impl SpanRecord {
         let count = reader.count(16)?;
         let founder = |_| Ok((ReplicaId(reader.u64()?), NodeId(reader.u64()?)));
         let founders = (0..count).map(founder).collect::<Result<_, DecodeError>>()?;
-        let (epoch, leaving, copies) = match decode_homes(reader)? {
+        let (epoch, leaving, copies) = match decode_hosts(reader)? {
             mark if mark.is_empty() => {
-                (reader.u64()?, decode_homes(reader)?, decode_homes(reader)?)
+                (reader.u64()?, decode_hosts(reader)?, decode_hosts(reader)?)
             }
             copies => (0, BTreeMap::new(), copies),
         };
@@ -241,7 +241,7 @@ impl SpanRecord {
     }
 }
 
-fn encode_homes(homes: &BTreeMap<ReplicaId, Home>, out: &mut Writer) {
+fn encode_hosts(homes: &BTreeMap<ReplicaId, Host>, out: &mut Writer) {
     out.u32(homes.len() as u32);
     for (replica, (node, incarnation)) in homes {
         out.u64(replica.0);
@@ -250,7 +250,7 @@ fn encode_homes(homes: &BTreeMap<ReplicaId, Home>, out: &mut Writer) {
     }
 }
 
-fn decode_homes(reader: &mut Reader) -> Result<BTreeMap<ReplicaId, Home>, DecodeError> {
+fn decode_hosts(reader: &mut Reader) -> Result<BTreeMap<ReplicaId, Host>, DecodeError> {
     let count = reader.count(24)?;
     let home = |_| {
         let replica = ReplicaId(reader.u64()?);

@@ -47,7 +47,7 @@ pub struct ShardedRecord {
 }
 
 /// A node that has a replica, in the life that its data directory had.
-pub type Home = (NodeId, Incarnation);
+pub type Host = (NodeId, Incarnation);
 
 /// A shard of a sharded bucket.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -61,9 +61,9 @@ pub struct SpanRecord {
     /// The replicas that it began with.
     pub founders: BTreeMap<ReplicaId, NodeId>,
     /// The replicas that it is to have.
-    pub copies: BTreeMap<ReplicaId, Home>,
+    pub copies: BTreeMap<ReplicaId, Host>,
     /// Those that it is to have no more, and that may still vote.
-    pub leaving: BTreeMap<ReplicaId, Home>,
+    pub leaving: BTreeMap<ReplicaId, Host>,
     /// Counts how often it was told where to be.
     pub epoch: u64,
     /// The shard that still gives it what it is to have, if one does; until then that one is asked first.
@@ -75,19 +75,19 @@ impl SpanRecord {
         shard: ShardId,
         bucket: u16,
         start: Bytes,
-        copies: BTreeMap<ReplicaId, Home>,
+        copies: BTreeMap<ReplicaId, Host>,
     ) -> Self {
         let (founders, leaving) = (founders(&copies), BTreeMap::new());
         SpanRecord { shard, bucket, start, founders, copies, leaving, epoch: 0, from: None }
     }
 
     /// Where a replica is, if it is to stay or has not left yet.
-    pub fn home_of(&self, replica: ReplicaId) -> Option<Home> {
+    pub fn home_of(&self, replica: ReplicaId) -> Option<Host> {
         self.copies.get(&replica).or_else(|| self.leaving.get(&replica)).copied()
     }
 
     /// The founder that must be there.
-    pub fn founder_at(&self, home: Home) -> Option<ReplicaId> {
+    pub fn founder_at(&self, home: Host) -> Option<ReplicaId> {
         self.founders.keys().copied().find(|replica| self.home_of(*replica) == Some(home))
     }
 
@@ -197,7 +197,7 @@ impl ClusterMap {
             return Err(Answer::Invalid("apply level: the cluster needs a newer version"));
         }
         super::buckets::check_name(system_name.unwrap_or(name))?;
-        if !(1..=super::COPIES_MAX).contains(&copies) {
+        if !(1..=super::REPLICAS_MAX).contains(&copies) {
             return Err(Answer::Invalid("copies: a shard has 1 to 9 replicas"));
         }
         if !(1..=SHARDS_MAX).contains(&nodes.len()) {
@@ -222,7 +222,7 @@ impl ClusterMap {
         if !range.contains(&number) {
             return Err(Answer::Invalid("bucket: all numbers are used up"));
         }
-        nodes.iter().try_for_each(|nodes| self.check_homes(nodes))?;
+        nodes.iter().try_for_each(|nodes| self.check_hosts(nodes))?;
         let starts = if ordered { vec![Vec::new()] } else { even_starts(nodes.len() as u16) };
         for (start, nodes) in starts.into_iter().zip(nodes) {
             let shard = ShardId(self.give());
@@ -277,7 +277,7 @@ impl ClusterMap {
                 "key: it must lie inside the shard's range, and not be its first key",
             ));
         }
-        self.check_homes(nodes)?;
+        self.check_hosts(nodes)?;
         let shard = ShardId(self.give());
         let copies = self.replicas_on(nodes)?;
         let span = SpanRecord::new(shard, known.bucket, at.clone(), copies);
@@ -311,7 +311,7 @@ impl ClusterMap {
 
     /// Whether replicas can be on these nodes. It is asked before a number is given out: what is refused must
     /// leave no trace that rows don't tell.
-    pub(super) fn check_homes(&self, nodes: &[NodeId]) -> Result<(), Answer> {
+    pub(super) fn check_hosts(&self, nodes: &[NodeId]) -> Result<(), Answer> {
         for (at, node) in nodes.iter().enumerate() {
             let known = self.nodes.get(node).ok_or(Answer::UnknownNode(*node))?;
             if known.incarnation == Incarnation(0) || nodes[..at].contains(node) {
@@ -327,10 +327,10 @@ impl ClusterMap {
     pub(super) fn replicas_on(
         &mut self,
         nodes: &[NodeId],
-    ) -> Result<BTreeMap<ReplicaId, Home>, Answer> {
-        self.check_homes(nodes)?;
+    ) -> Result<BTreeMap<ReplicaId, Host>, Answer> {
+        self.check_hosts(nodes)?;
         let home = |node: &NodeId| (*node, self.nodes[node].incarnation);
-        let homes: Vec<Home> = nodes.iter().map(home).collect();
+        let homes: Vec<Host> = nodes.iter().map(home).collect();
         Ok(homes.into_iter().map(|home| (ReplicaId(self.give()), home)).collect())
     }
 
@@ -344,7 +344,7 @@ impl ClusterMap {
         let Some(mut span) = self.spans.get(&shard).cloned() else {
             return Err(Answer::Invalid("shard: there is no shard with that number"));
         };
-        let lives = |(node, incarnation): &Home| self.is_pinned(*node, *incarnation);
+        let lives = |(node, incarnation): &Host| self.is_pinned(*node, *incarnation);
         let all = span.copies.into_iter().chain(span.leaving).filter(|(_, home)| lives(home));
         (span.copies, span.leaving) = all.partition(|(_, (node, _))| nodes.contains(node));
         match self.apply_level < LEAVING_LEVEL {
@@ -431,7 +431,7 @@ fn middle(slots: &KeyRange) -> Bytes {
 }
 
 /// Those who vote first: an even number of voters survives no more than one less does.
-fn founders(copies: &BTreeMap<ReplicaId, Home>) -> BTreeMap<ReplicaId, NodeId> {
+fn founders(copies: &BTreeMap<ReplicaId, Host>) -> BTreeMap<ReplicaId, NodeId> {
     let voters = copies.len() - usize::from(copies.len().is_multiple_of(2));
     copies.iter().take(voters).map(|(replica, (node, _))| (*replica, *node)).collect()
 }

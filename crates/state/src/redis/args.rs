@@ -3,7 +3,7 @@
 pub use crate::keyspace::spec::is;
 
 use super::errors::{DB_RANGE, INT_RANGE, NOT_A_NUMBER, NOT_AN_INTEGER, invalid_expire};
-use crate::executor::Wrong;
+use crate::executor::CommandError;
 use crate::keyspace::number::parse_integer;
 use crate::keyspace::{BUCKETS, Bucket, Expiry, glob};
 
@@ -24,19 +24,19 @@ pub fn matches(pattern: &[u8], word: &str) -> bool {
 }
 
 /// A 64-bit integer.
-pub fn integer(arg: &[u8]) -> Result<i64, Wrong> {
+pub fn integer(arg: &[u8]) -> Result<i64, CommandError> {
     parse_integer(arg).ok_or(NOT_AN_INTEGER)
 }
 
 /// A number that is not negative.
-pub fn natural(arg: &[u8]) -> Result<u64, Wrong> {
+pub fn natural(arg: &[u8]) -> Result<u64, CommandError> {
     // Decimal, or hexadecimal as incarnations are shown.
     let text = std::str::from_utf8(arg).map_err(|_| NOT_AN_INTEGER)?;
     text.parse().map_err(|_| NOT_AN_INTEGER)
 }
 
 /// The number of a database.
-pub fn database(arg: &[u8]) -> Result<Bucket, Wrong> {
+pub fn database(arg: &[u8]) -> Result<Bucket, CommandError> {
     let number = integer(arg)?;
     if i32::try_from(number).is_err() {
         return Err(INT_RANGE);
@@ -74,7 +74,7 @@ impl Unit {
     }
 
     /// An expiry that lies `number` of these away; anything that fits 64 bits of milliseconds.
-    pub fn expiry(self, number: i64, context: &Context) -> Result<Expiry, Wrong> {
+    pub fn expiry(self, number: i64, context: &Context) -> Result<Expiry, CommandError> {
         let invalid = || invalid_expire(context.name);
         let ms = match self {
             Unit::Seconds | Unit::AtSeconds => number.checked_mul(1000).ok_or_else(invalid)?,
@@ -92,7 +92,7 @@ impl Unit {
     }
 
     /// The same for a value that is being stored: it must lie ahead.
-    pub fn positive(self, arg: &[u8], context: &Context) -> Result<Expiry, Wrong> {
+    pub fn positive(self, arg: &[u8], context: &Context) -> Result<Expiry, CommandError> {
         match integer(arg)? {
             number if number <= 0 => Err(invalid_expire(context.name)),
             number => self.expiry(number, context),
@@ -101,7 +101,7 @@ impl Unit {
 }
 
 /// How long a command waits, in milliseconds; 0: for ever. Given in seconds, perhaps with a fraction.
-pub fn timeout(arg: &[u8]) -> Result<u64, Wrong> {
+pub fn timeout(arg: &[u8]) -> Result<u64, CommandError> {
     match double_or(arg, "ERR timeout is not a float or out of range")? {
         seconds if seconds < 0.0 => Err("ERR timeout is negative".into()),
         seconds if seconds * 1000.0 >= i64::MAX as f64 => Err("ERR timeout is out of range".into()),
@@ -110,12 +110,12 @@ pub fn timeout(arg: &[u8]) -> Result<u64, Wrong> {
 }
 
 /// An integer that is not less than `least`, or else this error.
-pub fn at_least(arg: &[u8], least: i64, wrong: &'static str) -> Result<i64, Wrong> {
+pub fn at_least(arg: &[u8], least: i64, wrong: &'static str) -> Result<i64, CommandError> {
     parse_integer(arg).filter(|number| *number >= least).ok_or(wrong.into())
 }
 
 /// How many of something: an integer whose negative is one too.
-pub fn signed_count(arg: &[u8]) -> Result<i64, Wrong> {
+pub fn signed_count(arg: &[u8]) -> Result<i64, CommandError> {
     match integer(arg)? {
         i64::MIN => Err(format!(
             "ERR value is out of range, value must between {} and {}",
@@ -128,12 +128,12 @@ pub fn signed_count(arg: &[u8]) -> Result<i64, Wrong> {
 }
 
 /// A floating-point number, or else this error.
-pub fn double_or(arg: &[u8], wrong: impl Into<Wrong>) -> Result<f64, Wrong> {
+pub fn double_or(arg: &[u8], wrong: impl Into<CommandError>) -> Result<f64, CommandError> {
     super::number::parse(arg).ok_or_else(|| wrong.into())
 }
 
 /// A floating-point number.
-pub fn double(arg: &[u8]) -> Result<f64, Wrong> {
+pub fn double(arg: &[u8]) -> Result<f64, CommandError> {
     double_or(arg, NOT_A_NUMBER)
 }
 

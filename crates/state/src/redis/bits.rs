@@ -4,20 +4,20 @@
 
 use super::args::{integer, is};
 use super::errors::{SYNTAX, too_large};
-use super::{Call, Said, integer as count};
-use crate::executor::Wrong;
+use super::{Call, CommandResult, integer as count};
+use crate::executor::CommandError;
 use crate::keyspace::Answer;
 use crate::keyspace::number::parse_integer;
 use base::Bytes;
 use base::key::VALUE_BYTES_MAX;
 use std::ops::Range;
 
-const OFFSET: Wrong = Wrong::of("ERR bit offset is not an integer or out of range");
+const OFFSET: CommandError = CommandError::of("ERR bit offset is not an integer or out of range");
 /// Bits that Redis' longest string has.
 const BITS_MAX: i64 = 1 << 32;
 
 /// The place of a bit; `#3` is the third field of so many bits.
-fn offset(arg: &[u8], field_bits: Option<u32>) -> Result<usize, Wrong> {
+fn offset(arg: &[u8], field_bits: Option<u32>) -> Result<usize, CommandError> {
     let (text, size) = match (arg, field_bits) {
         ([b'#', text @ ..], Some(bits)) => (text, i64::from(bits)),
         _ => (arg, 1),
@@ -29,7 +29,7 @@ fn offset(arg: &[u8], field_bits: Option<u32>) -> Result<usize, Wrong> {
 }
 
 /// The value with room for so many bits.
-fn with_room(value: &[u8], bits: usize) -> Result<Vec<u8>, Wrong> {
+fn with_room(value: &[u8], bits: usize) -> Result<Vec<u8>, CommandError> {
     let bytes = value.len().max(bits.div_ceil(8));
     if bytes > VALUE_BYTES_MAX {
         return Err(too_large("value", bytes as u64, VALUE_BYTES_MAX as u64));
@@ -43,12 +43,12 @@ fn bit(value: &[u8], at: usize) -> u8 {
     value.get(at / 8).copied().unwrap_or(0) >> (7 - at % 8) & 1
 }
 
-pub(super) fn getbit(on: &mut Call) -> Said {
+pub(super) fn getbit(on: &mut Call) -> CommandResult {
     let at = offset(&on.args[2], None)?;
     Ok(count(bit(&on.string(&on.args[1])?.unwrap_or_default(), at).into()))
 }
 
-pub(super) fn setbit(on: &mut Call) -> Said {
+pub(super) fn setbit(on: &mut Call) -> CommandResult {
     let at = offset(&on.args[2], None)?;
     let new = match &on.args[3][..] {
         b"0" => 0,
@@ -72,7 +72,7 @@ fn span(value: &[u8], start: i64, end: Option<i64>, in_bits: bool) -> Range<usiz
 }
 
 /// Whether places are bits: BIT, BYTE or nothing.
-fn in_bits(unit: Option<&Bytes>) -> Result<bool, Wrong> {
+fn in_bits(unit: Option<&Bytes>) -> Result<bool, CommandError> {
     match unit {
         None => Ok(false),
         Some(word) if is(word, "bit") => Ok(true),
@@ -82,7 +82,7 @@ fn in_bits(unit: Option<&Bytes>) -> Result<bool, Wrong> {
 }
 
 /// BITCOUNT key [start end [BYTE|BIT]]
-pub(super) fn bitcount(on: &mut Call) -> Said {
+pub(super) fn bitcount(on: &mut Call) -> CommandResult {
     let Some(value) = on.string(&on.args[1])? else { return Ok(Answer::Integer(0)) };
     let span = match &on.args[2..] {
         [] => 0..value.len() * 8,
@@ -107,7 +107,7 @@ pub(super) fn bitcount(on: &mut Call) -> Said {
 }
 
 /// BITPOS key bit [start [end [BYTE|BIT]]]
-pub(super) fn bitpos(on: &mut Call) -> Said {
+pub(super) fn bitpos(on: &mut Call) -> CommandResult {
     let wanted = match integer(&on.args[2])? {
         wanted @ (0 | 1) => wanted as u8,
         _ => return Err("ERR The bit argument must be 1 or 0.".into()),
@@ -144,7 +144,7 @@ pub(super) fn bitpos(on: &mut Call) -> Said {
 }
 
 /// BITOP AND|OR|XOR|NOT target key [key ...]
-pub(super) fn bitop(on: &mut Call) -> Said {
+pub(super) fn bitop(on: &mut Call) -> CommandResult {
     let combine: fn(u8, u8) -> u8 = match &on.args[1].to_ascii_lowercase()[..] {
         b"and" => |a, b| a & b,
         b"or" => |a, b| a | b,
@@ -185,9 +185,9 @@ pub(super) fn bitop(on: &mut Call) -> Said {
 
 /// BITOP DIFF|DIFF1|ANDOR|ONE target key [key ...]. The first three compare the first value with
 /// the union of the others.
-fn bitop_of_redis_8(on: &mut Call) -> Said {
+fn bitop_of_redis_8(on: &mut Call) -> CommandResult {
     let values = on.args[3..].iter().map(|key| Ok(on.string(key)?.unwrap_or_default()));
-    let values = values.collect::<Result<Vec<Bytes>, Wrong>>()?;
+    let values = values.collect::<Result<Vec<Bytes>, CommandError>>()?;
     let length = values.iter().map(Bytes::len).max().unwrap_or(0);
     // Bits that are set in any of the others, and in more than one of them.
     let (mut any, mut several) = (vec![0; length], vec![0; length]);
@@ -228,7 +228,7 @@ struct Field {
 }
 
 impl Field {
-    fn of(kind: &[u8], at: &[u8]) -> Result<Field, Wrong> {
+    fn of(kind: &[u8], at: &[u8]) -> Result<Field, CommandError> {
         let signed = match kind.first() {
             Some(b'i' | b'I') => Some(true),
             Some(b'u' | b'U') => Some(false),
@@ -298,7 +298,7 @@ enum Step {
 
 /// BITFIELD and BITFIELD_RO: key [GET type at] [OVERFLOW WRAP|SAT|FAIL] [SET type at value]
 /// [INCRBY type at by] ...
-pub(super) fn bitfield(on: &mut Call) -> Said {
+pub(super) fn bitfield(on: &mut Call) -> CommandResult {
     let (mut steps, mut overflow, mut end) = (Vec::new(), Overflow::Wrap, None);
     let mut rest = &on.args[2..];
     while !rest.is_empty() {

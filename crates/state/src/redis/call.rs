@@ -1,8 +1,8 @@
-//! A command that is being carried out.
+//! A running command, with its arguments and its access to rows.
 
 use super::errors::{WRONG_TYPE, arity, too_large};
-use super::{Context, Shape, under};
-use crate::executor::{Turn, Wrong};
+use super::{Context, Shape, as_user};
+use crate::executor::{CommandError, Executor};
 use crate::keyspace::limits::APPLY_BYTES_MAX;
 use crate::keyspace::row::{Kind, Row};
 use crate::keyspace::spec::Spec;
@@ -12,13 +12,13 @@ use base::key::VALUE_BYTES_MAX;
 use base::{Bytes, Key};
 
 /// What a command's function answers.
-pub type Said = Result<Answer, Wrong>;
+pub type CommandResult = Result<Answer, CommandError>;
 
 /// Finds a request's command in the table.
 pub(super) type Lookup = fn(&[Bytes]) -> Option<&'static Spec<Run>>;
 
 /// An operation and how its answer is written.
-pub type Plan = Result<(Op, Shape), Wrong>;
+pub type Plan = Result<(Op, Shape), CommandError>;
 
 /// How a command on keys is carried out.
 #[derive(Clone, Copy, Debug)]
@@ -26,12 +26,12 @@ pub enum Run {
     /// By an operation of its own, which every replica applies.
     Plain(fn(&Context, &[Bytes]) -> Plan),
     /// By a function over rows, which only the leader runs.
-    Data(fn(&mut Call) -> Said),
+    Data(fn(&mut Call) -> CommandResult),
 }
 
 /// A command with all that it may look at and change.
 pub struct Call<'a, 't> {
-    pub(super) turn: &'a mut Turn<'t>,
+    pub(super) executor: &'a mut Executor<'t>,
     /// Finds the commands that a script calls.
     pub(super) lookup: Lookup,
     /// The database that is selected.
@@ -46,42 +46,42 @@ pub struct Call<'a, 't> {
 }
 
 impl<'a, 't> Call<'a, 't> {
-    /// Runs a request within the batch that `turn` runs.
+    /// Runs a request within the batch that `executor` runs.
     pub(super) fn run(
-        turn: &'a mut Turn<'t>,
+        executor: &'a mut Executor<'t>,
         lookup: Lookup,
         bucket: Bucket,
         args: &'a [Bytes],
     ) -> Answer {
-        let (rules, args) = under::split(args);
+        let (rules, args) = as_user::split(args);
         let Some(spec) = lookup(args) else { return error("ERR unknown command".into()) };
         if !spec.takes(args.len()) {
             return error(arity(spec.name));
         }
-        let user = rules.map(under::user);
-        Call { turn, lookup, bucket, args, name: spec.name, user }
+        let user = rules.map(as_user::user);
+        Call { executor, lookup, bucket, args, name: spec.name, user }
             .carry_out(spec)
             .unwrap_or_else(error)
     }
 
-    fn carry_out(&mut self, spec: &'static Spec<Run>) -> Said {
+    fn carry_out(&mut self, spec: &'static Spec<Run>) -> CommandResult {
         match spec.run {
             Run::Data(run) => {
                 if !changes_elements(spec.name) {
-                    self.turn.put_away();
+                    self.executor.store_collections();
                 }
-                self.turn.renew();
-                let said = run(self);
-                self.turn.shelf.end_command();
-                self.turn.tell_of_command(spec.group, spec.name, self.args);
-                match said {
-                    Err(_) if self.turn.read_too_much() => Err(format!(
+                self.executor.renew();
+                let result = run(self);
+                self.executor.open.end_command();
+                self.executor.notify_command(spec.group, spec.name, self.args);
+                match result {
+                    Err(_) if self.executor.read_too_much() => Err(format!(
                         "ERR this would read more than the {} MiB that one command may read; use \
                          ranges, or HSCAN, SSCAN, ZSCAN",
                         APPLY_BYTES_MAX >> 20
                     )
                     .into()),
-                    said => said,
+                    result => result,
                 }
             }
             Run::Plain(plan) => self.plain(plan),
@@ -89,10 +89,10 @@ impl<'a, 't> Call<'a, 't> {
     }
 
     /// Runs the operation that a plain command comes to.
-    pub(super) fn plain(&mut self, plan: fn(&Context, &[Bytes]) -> Plan) -> Said {
+    pub(super) fn plain(&mut self, plan: fn(&Context, &[Bytes]) -> Plan) -> CommandResult {
         let context = Context { now_ms: self.now_ms(), db: self.bucket, name: self.name };
         let (op, shape) = plan(&context, self.args)?;
-        let answer = self.turn.op(self.bucket, &op).unwrap_or_else(Answer::Refused);
+        let answer = self.executor.op(self.bucket, &op).unwrap_or_else(Answer::Refused);
         Ok(shape.say(answer, self.name))
     }
 
@@ -102,53 +102,58 @@ impl<'a, 't> Call<'a, 't> {
         if let Some(word) = args.iter().find(|word| word.len() > VALUE_BYTES_MAX) {
             return error(too_large("value", word.len() as u64, VALUE_BYTES_MAX as u64));
         }
-        let patient = std::mem::replace(&mut self.turn.patient, false);
-        let answer = Call::run(self.turn, self.lookup, self.bucket, args);
-        self.turn.patient = patient;
+        let patient = std::mem::replace(&mut self.executor.patient, false);
+        let answer = Call::run(self.executor, self.lookup, self.bucket, args);
+        self.executor.patient = patient;
         answer
     }
 
     /// The time, in milliseconds since the Unix epoch: the same for everything in a batch.
     pub fn now_ms(&self) -> i64 {
-        self.turn.now_ms() as i64
+        self.executor.now_ms() as i64
     }
 
     /// A seed for what is left to chance: another one for each call.
     pub fn seed(&mut self) -> u64 {
-        self.turn.seed()
+        self.executor.seed()
     }
 
     /// The key's row, if the key exists and holds this type.
-    pub(super) fn find(&mut self, key: &[u8], kind: Kind) -> Result<Option<Row>, Wrong> {
-        match self.turn.find(self.bucket, key) {
+    pub(super) fn find(&mut self, key: &[u8], kind: Kind) -> Result<Option<Row>, CommandError> {
+        match self.executor.find(self.bucket, key) {
             Some(row) if row.kind != kind => Err(WRONG_TYPE),
             row => Ok(row),
         }
     }
 
     /// The string that the key holds, if it exists.
-    pub(super) fn string(&mut self, key: &[u8]) -> Result<Option<Bytes>, Wrong> {
+    pub(super) fn string(&mut self, key: &[u8]) -> Result<Option<Bytes>, CommandError> {
         Ok(self.find(key, Kind::String)?.map(|row| row.value))
     }
 
     /// The key is this string now, and ends when it did before.
     pub(super) fn keep_string(&mut self, key: &[u8], value: impl Into<Bytes>) {
-        let end = self.turn.find(self.bucket, key).and_then(|row| row.expires_at_ms);
-        self.turn.put(self.bucket, key, value.into(), end);
+        let end = self.executor.find(self.bucket, key).and_then(|row| row.expires_at_ms);
+        self.executor.put(self.bucket, key, value.into(), end);
     }
 
     /// The key is gone, whatever it holds.
     pub(super) fn remove_key(&mut self, key: &[u8]) -> bool {
-        let there = self.turn.find(self.bucket, key).is_some();
+        let there = self.executor.find(self.bucket, key).is_some();
         if there {
-            self.turn.delete(self.bucket, key);
+            self.executor.delete(self.bucket, key);
         }
         there
     }
 
     /// There is nothing to take yet: waits until one of the keys is written, or until the time is up
     /// (0: never). A command that can't wait, or waited long enough, answers `otherwise`.
-    pub(super) fn wait(&mut self, keys: &[Key], timeout_ms: u64, otherwise: Answer) -> Said {
+    pub(super) fn wait(
+        &mut self,
+        keys: &[Key],
+        timeout_ms: u64,
+        otherwise: Answer,
+    ) -> CommandResult {
         self.wait_as(keys, timeout_ms, otherwise, Vec::new())
     }
 
@@ -159,17 +164,17 @@ impl<'a, 't> Call<'a, 't> {
         timeout_ms: u64,
         otherwise: Answer,
         instead: Vec<Bytes>,
-    ) -> Said {
-        if self.turn.patient {
+    ) -> CommandResult {
+        if self.executor.patient {
             let keys = keys.iter().map(|key| (self.bucket, key.clone())).collect();
-            self.turn.waits = Some(Wait { keys, timeout_ms, instead, ..Wait::default() });
+            self.executor.waits = Some(Wait { keys, timeout_ms, instead, ..Wait::default() });
         }
         // Whoever waited in vain gets a null list, whatever the command.
-        Ok(if self.turn.late { Answer::NilList } else { otherwise })
+        Ok(if self.executor.late { Answer::NilList } else { otherwise })
     }
 }
 
-fn error(wrong: Wrong) -> Answer {
+fn error(wrong: CommandError) -> Answer {
     Answer::Error(wrong.into_bytes())
 }
 

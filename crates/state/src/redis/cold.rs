@@ -7,39 +7,43 @@
 
 use super::Call;
 use super::collection::Side;
-use crate::executor::Wrong;
+use crate::executor::CommandError;
 use crate::executor::btree::MISSING;
 use crate::executor::collection::Collection;
 use base::Bytes;
 
 impl Collection {
     /// The command is about to `look` at each of these, which changes nothing.
-    pub(super) fn foresee<T, Found>(
+    pub(super) fn prefetch<T, Found>(
         &mut self,
         on: &mut Call,
         items: impl IntoIterator<Item = T>,
-        look: impl Fn(&mut Collection, &mut Call, T) -> Result<Found, Wrong>,
-    ) -> Result<(), Wrong> {
-        if self.is_small() || !on.turn.runs_again() {
+        look: impl Fn(&mut Collection, &mut Call, T) -> Result<Found, CommandError>,
+    ) -> Result<(), CommandError> {
+        if self.is_small() || !on.executor.runs_again() {
             return Ok(());
         }
         // Any other error the command will meet for itself.
         items.into_iter().for_each(|item| drop(look(self, on, item)));
-        if on.turn.lacks_rows() { Err(MISSING) } else { Ok(()) }
+        if on.executor.lacks_rows() { Err(MISSING) } else { Ok(()) }
     }
 
     /// It is about to look for these names.
-    pub(super) fn foresee_names<'n>(
+    pub(super) fn prefetch_names<'n>(
         &mut self,
         on: &mut Call,
         side: Side,
         names: impl IntoIterator<Item = &'n Bytes>,
-    ) -> Result<(), Wrong> {
-        self.foresee(on, names, |of, on, name| of.locate(on, side, name))
+    ) -> Result<(), CommandError> {
+        self.prefetch(on, names, |of, on, name| of.locate(on, side, name))
     }
 
     /// It is about to look at these places.
-    pub(super) fn foresee_places(&mut self, on: &mut Call, places: &[u64]) -> Result<(), Wrong> {
-        self.foresee(on, places, |of, on, at| of.get(on, Side::First, *at))
+    pub(super) fn prefetch_places(
+        &mut self,
+        on: &mut Call,
+        places: &[u64],
+    ) -> Result<(), CommandError> {
+        self.prefetch(on, places, |of, on, at| of.get(on, Side::First, *at))
     }
 }

@@ -8,10 +8,10 @@ use super::call::changes_elements;
 use crate::executor::btree::{self, Pages, Tree};
 use crate::executor::collection::Collection;
 use crate::executor::page::{self, Entry};
-use crate::executor::{Turn, Wrong};
+use crate::executor::{CommandError, Executor};
 use crate::keyspace::Bucket;
 use crate::keyspace::cursor::slot;
-use crate::keyspace::row::{self, Home, Kind, LOOK_MS, Large, Row};
+use crate::keyspace::row::{self, Kind, LargeValue, ORPHAN_CHECK_MS, Row, ValueId};
 use base::Bytes;
 use base::checksum::hash64;
 use base::codec::{Reader, Writer};
@@ -31,22 +31,22 @@ pub(super) enum Side {
 }
 
 /// A large value's pages, as its trees see them.
-struct Kept<'a, 't> {
-    turn: &'a mut Turn<'t>,
+struct Stored<'a, 't> {
+    executor: &'a mut Executor<'t>,
     bucket: Bucket,
-    large: &'a mut Option<Large>,
+    large: &'a mut Option<LargeValue>,
 }
 
-impl Pages for Kept<'_, '_> {
+impl Pages for Stored<'_, '_> {
     fn page(&mut self, number: u32) -> Option<Bytes> {
         let large = self.large.as_ref()?;
-        self.turn.page(&row::page(self.bucket, large.home, number))
+        self.executor.page(&row::page(self.bucket, large.value_id, number))
     }
 
     fn ask(&mut self, numbers: &[u32]) {
         let Some(large) = &self.large else { return };
-        let place = |number: &u32| row::page(self.bucket, large.home, *number);
-        self.turn.ask(&numbers.iter().map(place).collect::<Vec<_>>());
+        let place = |number: &u32| row::page(self.bucket, large.value_id, *number);
+        self.executor.ask(&numbers.iter().map(place).collect::<Vec<_>>());
     }
 
     fn fresh(&mut self) -> u32 {
@@ -74,15 +74,16 @@ impl Collection {
         row: &Row,
         bucket: Bucket,
         key: &[u8],
-    ) -> Result<Option<Bytes>, Wrong> {
-        let Some(from) = Large::of(row) else { return Ok(None) };
+    ) -> Result<Option<Bytes>, CommandError> {
+        let Some(from) = LargeValue::of(row) else { return Ok(None) };
         let now_ms = on.now_ms() as u64;
-        let home = Home { slot: slot(key), id: hash64(&on.seed().to_le_bytes(), 0) };
-        let to = Large { look_ms: now_ms + LOOK_MS, home, next: from.next };
-        on.turn.put_other(row::look(to.look_ms, bucket, home, key), Some(Bytes::new()));
+        let value_id = ValueId { slot: slot(key), id: hash64(&on.seed().to_le_bytes(), 0) };
+        let to = LargeValue { check_ms: now_ms + ORPHAN_CHECK_MS, value_id, next: from.next };
+        on.executor
+            .put_other(row::orphan_check(to.check_ms, bucket, value_id, key), Some(Bytes::new()));
         let (mut pages, mut is_whole) = (vec![0, 1], true);
         while let Some(number) = pages.pop() {
-            let page = on.turn.other(&row::page(on.bucket, from.home, number));
+            let page = on.executor.other(&row::page(on.bucket, from.value_id, number));
             // A run that misses a page goes on, so that it asks for a whole level of the tree.
             let Some(page) = page else {
                 is_whole = false;
@@ -90,11 +91,11 @@ impl Collection {
             };
             if let Some((below, _)) = page::below(page.clone()) {
                 let places: Vec<_> =
-                    below.iter().map(|page| row::page(on.bucket, from.home, *page)).collect();
-                on.turn.ask(&places);
+                    below.iter().map(|page| row::page(on.bucket, from.value_id, *page)).collect();
+                on.executor.ask(&places);
                 pages.extend(below);
             }
-            on.turn.put_other(row::page(bucket, home, number), Some(page));
+            on.executor.put_other(row::page(bucket, value_id, number), Some(page));
         }
         if !is_whole {
             return Err(btree::MISSING);
@@ -103,7 +104,7 @@ impl Collection {
         out.u8(row.value[0]);
         to.write(&mut out);
         let mut reader = Reader::new(row.value.slice(1..));
-        let rest = Large::read(&mut reader).map(|_| reader.rest()).unwrap_or_default();
+        let rest = LargeValue::read(&mut reader).map(|_| reader.rest()).unwrap_or_default();
         out.raw(&rest);
         Ok(Some(out.finish()))
     }
@@ -118,10 +119,15 @@ impl Collection {
             Side::First => &mut self.first,
             Side::Second => &mut self.second,
         };
-        work(tree, &mut Kept { turn: on.turn, bucket: on.bucket, large: &mut self.large })
+        work(tree, &mut Stored { executor: on.executor, bucket: on.bucket, large: &mut self.large })
     }
 
-    pub(super) fn get(&mut self, on: &mut Call, side: Side, at: u64) -> Result<Entry, Wrong> {
+    pub(super) fn get(
+        &mut self,
+        on: &mut Call,
+        side: Side,
+        at: u64,
+    ) -> Result<Entry, CommandError> {
         self.with(on, side, |tree, pages| tree.get(pages, at))
     }
 
@@ -130,7 +136,7 @@ impl Collection {
         on: &mut Call,
         side: Side,
         name: &[u8],
-    ) -> Result<(u64, Option<Entry>), Wrong> {
+    ) -> Result<(u64, Option<Entry>), CommandError> {
         self.with(on, side, |tree, pages| tree.find(pages, name))
     }
 
@@ -140,7 +146,7 @@ impl Collection {
         side: Side,
         from: u64,
         count: u64,
-    ) -> Result<Vec<Entry>, Wrong> {
+    ) -> Result<Vec<Entry>, CommandError> {
         self.with(on, side, |tree, pages| tree.range(pages, from, count))
     }
 
@@ -150,7 +156,7 @@ impl Collection {
         side: Side,
         at: u64,
         entry: Entry,
-    ) -> Result<(), Wrong> {
+    ) -> Result<(), CommandError> {
         self.with(on, side, |tree, pages| tree.replace(pages, at, entry))?;
         self.grow_if_needed(on)
     }
@@ -161,12 +167,17 @@ impl Collection {
         side: Side,
         at: u64,
         entry: Entry,
-    ) -> Result<(), Wrong> {
+    ) -> Result<(), CommandError> {
         self.with(on, side, |tree, pages| tree.insert(pages, at, entry))?;
         self.grow_if_needed(on)
     }
 
-    pub(super) fn remove(&mut self, on: &mut Call, side: Side, at: u64) -> Result<Entry, Wrong> {
+    pub(super) fn remove(
+        &mut self,
+        on: &mut Call,
+        side: Side,
+        at: u64,
+    ) -> Result<Entry, CommandError> {
         self.with(on, side, |tree, pages| tree.remove(pages, at))
     }
 
@@ -176,12 +187,12 @@ impl Collection {
         side: Side,
         from: u64,
         count: u64,
-    ) -> Result<(), Wrong> {
+    ) -> Result<(), CommandError> {
         self.with(on, side, |tree, pages| tree.remove_range(pages, from, count))
     }
 
     /// Moves the elements to pages once they are too many for the key's row.
-    fn grow_if_needed(&mut self, on: &mut Call) -> Result<(), Wrong> {
+    fn grow_if_needed(&mut self, on: &mut Call) -> Result<(), CommandError> {
         let bytes = self.first.bytes() + self.second.bytes();
         let count = self.first.len() + self.second.len();
         if self.large.is_some() || bytes <= SMALL_BYTES_MAX && count <= SMALL_COUNT_MAX {
@@ -203,8 +214,9 @@ impl Collection {
             Kind::List | Kind::String => {}
         }
         // Unique in its slot: the batch's stamp and a count go into it.
-        let home = Home { slot: self.slot, id: hash64(&on.seed().to_le_bytes(), 0) };
-        self.large = Some(Large { look_ms: on.now_ms() as u64 + LOOK_MS, home, next: 2 });
+        let value_id = ValueId { slot: self.slot, id: hash64(&on.seed().to_le_bytes(), 0) };
+        self.large =
+            Some(LargeValue { check_ms: on.now_ms() as u64 + ORPHAN_CHECK_MS, value_id, next: 2 });
         for (side, entries) in [(Side::First, first), (Side::Second, second)] {
             self.with(on, side, |tree, pages| {
                 tree.spread();
@@ -224,7 +236,7 @@ impl Collection {
         on: &mut Call,
         side: Side,
         name: &[u8],
-    ) -> Result<(u64, Option<Bytes>), Wrong> {
+    ) -> Result<(u64, Option<Bytes>), CommandError> {
         if self.is_small() {
             let at = self.names().position(|other| other == name);
             let found = at.and_then(|at| self.first.entry(at)).map(|(_, value)| value);
@@ -241,7 +253,7 @@ impl Collection {
         side: Side,
         name: &Bytes,
         value: Bytes,
-    ) -> Result<Option<Bytes>, Wrong> {
+    ) -> Result<Option<Bytes>, CommandError> {
         let (at, before) = self.locate(on, side, name)?;
         let entry = (if self.is_small() { name.clone() } else { hashed(name) }, value);
         match before {
@@ -257,7 +269,7 @@ impl Collection {
         on: &mut Call,
         side: Side,
         name: &[u8],
-    ) -> Result<Option<Bytes>, Wrong> {
+    ) -> Result<Option<Bytes>, CommandError> {
         let (at, before) = self.locate(on, side, name)?;
         if before.is_some() {
             self.remove(on, side, at)?;
@@ -272,7 +284,7 @@ impl Collection {
         side: Side,
         from: u64,
         count: u64,
-    ) -> Result<Vec<Entry>, Wrong> {
+    ) -> Result<Vec<Entry>, CommandError> {
         let entries = self.range(on, side, from, count)?;
         Ok(entries.into_iter().map(|entry| self.bare(side, entry)).collect())
     }
@@ -297,7 +309,7 @@ impl Collection {
         side: Side,
         cursor: u64,
         count: u64,
-    ) -> Result<(u64, Vec<Entry>), Wrong> {
+    ) -> Result<(u64, Vec<Entry>), CommandError> {
         if self.is_small() {
             let all = self.entries().into_iter().map(|entry| self.bare(side, entry));
             return Ok((0, all.collect()));
@@ -330,13 +342,13 @@ const OPEN_MAX: usize = 16;
 
 impl Call<'_, '_> {
     /// The elements of a key; none if it does not exist.
-    pub(super) fn open(&mut self, key: &[u8], kind: Kind) -> Result<Collection, Wrong> {
-        if let Some(of) = self.turn.shelf.take(self.bucket, key) {
+    pub(super) fn open(&mut self, key: &[u8], kind: Kind) -> Result<Collection, CommandError> {
+        if let Some(of) = self.executor.open.take(self.bucket, key) {
             if of.kind == kind {
-                self.turn.shelf.taken = true;
+                self.executor.open.taken = true;
                 return Ok(of);
             }
-            self.turn.store(self.bucket, key, of);
+            self.executor.store(self.bucket, key, of);
         }
         let of = match self.find(key, kind)? {
             None => Collection::new(kind, None),
@@ -350,7 +362,7 @@ impl Call<'_, '_> {
 
     /// The same for a key that a blocking command waits for. Once the command is blocked, a value
     /// of another type counts as empty, and it keeps waiting.
-    pub(super) fn awaited(&mut self, key: &[u8], kind: Kind) -> Result<Collection, Wrong> {
+    pub(super) fn awaited(&mut self, key: &[u8], kind: Kind) -> Result<Collection, CommandError> {
         match self.waits_despite(key, kind) {
             true => Ok(Collection::new(kind, None)),
             false => self.open(key, kind),
@@ -359,19 +371,19 @@ impl Call<'_, '_> {
 
     /// Whether the command has been blocked, and the key now has another type than it waits for.
     pub(super) fn waits_despite(&mut self, key: &[u8], kind: Kind) -> bool {
-        self.turn.has_waited() && self.find(key, kind).is_err()
+        self.executor.has_waited() && self.find(key, kind).is_err()
     }
 
     /// Keeps what changed of a key's elements. Without any the key is gone, if it is no stream.
     pub(super) fn close(&mut self, key: &[u8], of: Collection) {
-        let shelf = &mut self.turn.shelf;
-        shelf.taken = false;
-        if !shelf.used || of.is_empty() || !changes_elements(self.name) {
-            return self.turn.store(self.bucket, key, of);
+        let open = &mut self.executor.open;
+        open.taken = false;
+        if !open.used || of.is_empty() || !changes_elements(self.name) {
+            return self.executor.store(self.bucket, key, of);
         }
-        shelf.values.push((self.bucket, Bytes::copy_from_slice(key), of));
-        if shelf.values.len() > OPEN_MAX {
-            self.turn.put_away();
+        open.values.push((self.bucket, Bytes::copy_from_slice(key), of));
+        if open.values.len() > OPEN_MAX {
+            self.executor.store_collections();
         }
     }
 }

@@ -6,62 +6,64 @@
 
 pub use crate::executor::quotable;
 
-use crate::executor::Wrong;
+use crate::executor::CommandError;
 use crate::keyspace::limits::{APPLY_BYTES_MAX, LCS_CELLS_MAX, READ_BYTES_MAX};
 use base::Refusal;
 
-impl From<Refusal> for Wrong {
-    fn from(refused: Refusal) -> Wrong {
+impl From<Refusal> for CommandError {
+    fn from(refused: Refusal) -> CommandError {
         refusal("", &refused)
     }
 }
 
 /// The arguments can't be read.
-pub const SYNTAX: Wrong = Wrong::of("ERR syntax error");
+pub const SYNTAX: CommandError = CommandError::of("ERR syntax error");
 /// A number is no integer.
-pub const NOT_AN_INTEGER: Wrong = Wrong::of("ERR value is not an integer or out of range");
+pub const NOT_AN_INTEGER: CommandError =
+    CommandError::of("ERR value is not an integer or out of range");
 /// A number is none.
-pub const NOT_A_NUMBER: Wrong = Wrong::of("ERR value is not a valid float");
+pub const NOT_A_NUMBER: CommandError = CommandError::of("ERR value is not a valid float");
 /// There is no such database.
-pub const DB_RANGE: Wrong = Wrong::of("ERR DB index is out of range");
+pub const DB_RANGE: CommandError = CommandError::of("ERR DB index is out of range");
 /// A number does not fit 32 bits.
-pub const INT_RANGE: Wrong =
-    Wrong::of("ERR value is out of range, value must between -2147483648 and 2147483647");
+pub const INT_RANGE: CommandError =
+    CommandError::of("ERR value is out of range, value must between -2147483648 and 2147483647");
 /// A copy or a move would end where it begins.
-pub const SAME_OBJECT: Wrong = Wrong::of("ERR source and destination objects are the same");
+pub const SAME_OBJECT: CommandError =
+    CommandError::of("ERR source and destination objects are the same");
 /// The key holds another type.
-pub const WRONG_TYPE: Wrong =
-    Wrong::of("WRONGTYPE Operation against a key holding the wrong kind of value");
+pub const WRONG_TYPE: CommandError =
+    CommandError::of("WRONGTYPE Operation against a key holding the wrong kind of value");
 /// The key must exist.
-pub const NO_SUCH_KEY: Wrong = Wrong::of("ERR no such key");
+pub const NO_SUCH_KEY: CommandError = CommandError::of("ERR no such key");
 /// What OBJECT IDLETIME says of a key that may have been read since its last write.
-pub const NO_IDLE_TIME: Wrong = Wrong::of(
+pub const NO_IDLE_TIME: CommandError = CommandError::of(
     "ERR idle time not tracked: reads are not recorded. To remove keys that nobody uses, give them a \
      TTL and renew it when you read them, as GETEX does.",
 );
 /// What OBJECT FREQ says of every key.
-pub const NO_FREQUENCY: Wrong = Wrong::of(
+pub const NO_FREQUENCY: CommandError = CommandError::of(
     "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when \
      switching between policies at runtime LRU and LFU data will take some time to adjust.",
 );
 
 /// A command has too few or too many arguments.
-pub fn arity(name: &str) -> Wrong {
+pub fn arity(name: &str) -> CommandError {
     format!("ERR wrong number of arguments for '{name}' command").into()
 }
 
 /// A time to live is none.
-pub fn invalid_expire(name: &str) -> Wrong {
+pub fn invalid_expire(name: &str) -> CommandError {
     format!("ERR invalid expire time in '{name}' command").into()
 }
 
 /// Something is larger than it may be.
-pub fn too_large(what: &str, seen: u64, allowed: u64) -> Wrong {
+pub fn too_large(what: &str, seen: u64, allowed: u64) -> CommandError {
     format!("ERR {what} of {seen} bytes is larger than the {allowed} bytes allowed").into()
 }
 
 /// What is too much work reads like, in the words of the command.
-fn too_costly(name: &str, seen: u64, allowed: u64) -> Wrong {
+fn too_costly(name: &str, seen: u64, allowed: u64) -> CommandError {
     let what = match () {
         () if allowed == LCS_CELLS_MAX => {
             "the values are too long to be compared: the product of their lengths"
@@ -76,7 +78,7 @@ fn too_costly(name: &str, seen: u64, allowed: u64) -> Wrong {
 }
 
 /// What `refusal` of the command `name` reads like.
-pub fn refusal(name: &str, refusal: &Refusal) -> Wrong {
+pub fn refusal(name: &str, refusal: &Refusal) -> CommandError {
     match refusal {
         Refusal::TooLarge { what, seen, allowed } => match name {
             "append" | "setrange" if *what == "value" => format!(
@@ -94,31 +96,31 @@ pub fn refusal(name: &str, refusal: &Refusal) -> Wrong {
         Refusal::NotAnInteger => NOT_AN_INTEGER,
         Refusal::NotANumber => NOT_A_NUMBER,
         Refusal::Overflow => match name {
-            "incrbyfloat" => Wrong::of("ERR increment would produce NaN or Infinity"),
-            _ => Wrong::of("ERR increment or decrement would overflow"),
+            "incrbyfloat" => CommandError::of("ERR increment would produce NaN or Infinity"),
+            _ => CommandError::of("ERR increment or decrement would overflow"),
         },
         Refusal::OutOfRange(what) => match name {
-            "setrange" => Wrong::of("ERR offset is out of range"),
+            "setrange" => CommandError::of("ERR offset is out of range"),
             _ => format!("ERR {what} is out of range").into(),
         },
         Refusal::InvalidExpiry => invalid_expire(name),
         Refusal::NoSuchKey => NO_SUCH_KEY,
         Refusal::WrongType => match name {
-            "lcs" => Wrong::of("ERR The specified keys must contain string values"),
+            "lcs" => CommandError::of("ERR The specified keys must contain string values"),
             _ => WRONG_TYPE,
         },
-        Refusal::NoSuchSession => Wrong::of(
+        Refusal::NoSuchSession => CommandError::of(
             "NOSESSION no such session: it never existed, was closed, or has expired",
         ),
-        Refusal::NumberForgotten => Wrong::of(
+        Refusal::NumberForgotten => CommandError::of(
             "UNKNOWN the outcome is no longer known: the request's number lies below the \
              session's window",
         ),
         Refusal::AnswerForgotten => {
-            Wrong::of("DONE this was done before, but its answer was too large to be kept")
+            CommandError::of("DONE this was done before, but its answer was too large to be kept")
         }
         Refusal::NumberReused => {
-            Wrong::of("ERR this number was used for another request of the session")
+            CommandError::of("ERR this number was used for another request of the session")
         }
         Refusal::TooCostly { seen, allowed } => too_costly(name, *seen, *allowed),
         Refusal::Unsupported(text) | Refusal::Invalid(text) => format!("ERR {text}").into(),

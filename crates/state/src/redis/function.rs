@@ -10,9 +10,9 @@
 
 use super::args::is;
 use super::errors::SYNTAX;
-use super::script::{World, keys_and_args, said, with_engine};
-use super::{Call, Said, rdb};
-use crate::executor::Wrong;
+use super::script::{World, keys_and_args, result, with_engine};
+use super::{Call, CommandResult, rdb};
+use crate::executor::CommandError;
 use crate::keyspace::row::Kind;
 use crate::keyspace::{Answer, Bucket, lock};
 use base::Bytes;
@@ -31,7 +31,7 @@ fn function_key(name: &[u8]) -> Vec<u8> {
 
 impl Call<'_, '_> {
     fn libraries(&mut self) -> Vec<Bytes> {
-        let Some(row) = self.turn.find(FUNCTIONS, b"libraries") else { return Vec::new() };
+        let Some(row) = self.executor.find(FUNCTIONS, b"libraries") else { return Vec::new() };
         let mut reader = Reader::new(row.value);
         std::iter::from_fn(|| (reader.left() > 0).then(|| reader.blob().ok())?).collect()
     }
@@ -39,20 +39,20 @@ impl Call<'_, '_> {
     fn keep_libraries(&mut self, names: &[Bytes]) {
         let mut out = Writer::new();
         names.iter().for_each(|name| out.blob(name));
-        self.turn.put_value(FUNCTIONS, b"libraries", (Kind::String, out.finish()), None);
+        self.executor.put_value(FUNCTIONS, b"libraries", (Kind::String, out.finish()), None);
     }
 
     fn library(&mut self, name: &[u8]) -> Option<Result<Library, Bytes>> {
-        let row = self.turn.find(FUNCTIONS, &library_key(name))?;
+        let row = self.executor.find(FUNCTIONS, &library_key(name))?;
         Some(with_engine(|engine| engine.load_library(&row.value)))
     }
 
     fn drop_library(&mut self, name: &[u8]) -> bool {
         let Some(library) = self.library(name) else { return false };
         for function in library.into_iter().flat_map(|library| library.functions) {
-            self.turn.delete(FUNCTIONS, &function_key(&function.name));
+            self.executor.delete(FUNCTIONS, &function_key(&function.name));
         }
-        self.turn.delete(FUNCTIONS, &library_key(name));
+        self.executor.delete(FUNCTIONS, &library_key(name));
         let mut names = self.libraries();
         names.retain(|known| known != name);
         self.keep_libraries(&names);
@@ -60,32 +60,32 @@ impl Call<'_, '_> {
     }
 }
 
-fn call_function(on: &mut Call, read_only: bool) -> Said {
+fn call_function(on: &mut Call, read_only: bool) -> CommandResult {
     let args = on.args;
     let (keys, argv) = keys_and_args(args)?;
-    let missing = || Wrong::of("ERR Function not found");
-    let row = on.turn.find(FUNCTIONS, &function_key(&args[1])).ok_or_else(missing)?;
+    let missing = || CommandError::of("ERR Function not found");
+    let row = on.executor.find(FUNCTIONS, &function_key(&args[1])).ok_or_else(missing)?;
     let library = on.library(&row.value).ok_or_else(missing)?.map_err(|text| text.to_vec())?;
-    said(with_engine(|engine| {
+    result(with_engine(|engine| {
         engine.call_function(&library, &args[1], keys, argv, read_only, &mut World::of(on))
     }))
 }
 
 /// FCALL function numkeys [key ...] [arg ...]
-pub(super) fn fcall(on: &mut Call) -> Said {
+pub(super) fn fcall(on: &mut Call) -> CommandResult {
     call_function(on, false)
 }
 
-pub(super) fn fcall_ro(on: &mut Call) -> Said {
+pub(super) fn fcall_ro(on: &mut Call) -> CommandResult {
     call_function(on, true)
 }
 
 /// FUNCTION LOAD [REPLACE] code
-pub(super) fn load(on: &mut Call) -> Said {
+pub(super) fn load(on: &mut Call) -> CommandResult {
     let (replace, source) = match &on.args[2..] {
         [source] => (false, source.clone()),
         [word, source] if is(word, "replace") => (true, source.clone()),
-        [word, ..] => return Err(Wrong::quoting("ERR Unknown option given: ", word, "")),
+        [word, ..] => return Err(CommandError::quoting("ERR Unknown option given: ", word, "")),
         [] => return Err(SYNTAX),
     };
     let library =
@@ -97,22 +97,26 @@ pub(super) fn load(on: &mut Call) -> Said {
 
 impl Call<'_, '_> {
     /// These libraries are there from now on, all or none.
-    fn join(&mut self, libraries: Vec<Library>, replace: bool) -> Result<(), Wrong> {
+    fn join(&mut self, libraries: Vec<Library>, replace: bool) -> Result<(), CommandError> {
         for Library { name, functions, .. } in &libraries {
-            if !replace && self.turn.find(FUNCTIONS, &library_key(name)).is_some() {
-                return Err(Wrong::quoting("ERR Library '", name, "' already exists"));
+            if !replace && self.executor.find(FUNCTIONS, &library_key(name)).is_some() {
+                return Err(CommandError::quoting("ERR Library '", name, "' already exists"));
             }
             for function in functions {
-                let owner = self.turn.find(FUNCTIONS, &function_key(&function.name));
+                let owner = self.executor.find(FUNCTIONS, &function_key(&function.name));
                 if owner.is_some_and(|row| row.value != name) {
-                    return Err(Wrong::quoting("ERR Function ", &function.name, " already exists"));
+                    return Err(CommandError::quoting(
+                        "ERR Function ",
+                        &function.name,
+                        " already exists",
+                    ));
                 }
             }
         }
         for Library { name, functions, source, .. } in libraries {
             self.drop_library(&name);
             let mut put = |key: Vec<u8>, value: Bytes| {
-                self.turn.put_value(FUNCTIONS, &key, (Kind::String, value), None);
+                self.executor.put_value(FUNCTIONS, &key, (Kind::String, value), None);
             };
             put(library_key(&name), source);
             functions.iter().for_each(|it| put(function_key(&it.name), name.clone()));
@@ -125,7 +129,7 @@ impl Call<'_, '_> {
 }
 
 /// FUNCTION DUMP: all libraries as Redis writes them.
-pub(super) fn dump(on: &mut Call) -> Said {
+pub(super) fn dump(on: &mut Call) -> CommandResult {
     let names = on.libraries().into_iter();
     let sources: Vec<Bytes> =
         names.filter_map(|name| Some(on.library(&name)?.ok()?.source)).collect();
@@ -133,7 +137,7 @@ pub(super) fn dump(on: &mut Call) -> Said {
 }
 
 /// FUNCTION RESTORE payload [FLUSH|APPEND|REPLACE]
-pub(super) fn restore(on: &mut Call) -> Said {
+pub(super) fn restore(on: &mut Call) -> CommandResult {
     let says = |word: &str| on.args.get(3).is_some_and(|how| is(how, word));
     let (flush, replace) = (says("flush"), says("replace"));
     match on.args.len() {
@@ -148,8 +152,8 @@ pub(super) fn restore(on: &mut Call) -> Said {
     }
     let sources =
         rdb::file::restore_functions(on.args[2].clone()).map_err(|broken| match broken {
-            None => Wrong::of("ERR DUMP payload version or checksum are wrong"),
-            Some(_) => Wrong::of("ERR given type is not a function"),
+            None => CommandError::of("ERR DUMP payload version or checksum are wrong"),
+            Some(_) => CommandError::of("ERR given type is not a function"),
         })?;
     let load = |source: &Bytes| with_engine(|engine| engine.load_library(source));
     let libraries: Result<Vec<Library>, Bytes> = sources.iter().map(load).collect();
@@ -164,7 +168,7 @@ pub(super) fn restore(on: &mut Call) -> Said {
 }
 
 /// FUNCTION DELETE library
-pub(super) fn delete(on: &mut Call) -> Said {
+pub(super) fn delete(on: &mut Call) -> CommandResult {
     match on.drop_library(&on.args[2].clone()) {
         true => Ok(Answer::Done),
         false => Err("ERR Library not found".into()),
@@ -172,13 +176,13 @@ pub(super) fn delete(on: &mut Call) -> Said {
 }
 
 /// FUNCTION FLUSH [ASYNC|SYNC]
-pub(super) fn flush(on: &mut Call) -> Said {
+pub(super) fn flush(on: &mut Call) -> CommandResult {
     match &on.args[2..] {
         [] => {}
         [how] if is(how, "async") || is(how, "sync") => {}
         _ => return Err("ERR FUNCTION FLUSH only supports SYNC|ASYNC option".into()),
     }
-    on.turn.reset(crate::keyspace::row::space(FUNCTIONS));
+    on.executor.reset(crate::keyspace::row::space(FUNCTIONS));
     Ok(Answer::Done)
 }
 
@@ -187,7 +191,7 @@ fn text(text: &'static str) -> Answer {
 }
 
 /// FUNCTION LIST [LIBRARYNAME pattern] [WITHCODE]
-pub(super) fn list(on: &mut Call) -> Said {
+pub(super) fn list(on: &mut Call) -> CommandResult {
     let (mut pattern, mut with_code) = (None, false);
     let mut rest = on.args[2..].iter();
     while let Some(option) = rest.next() {
@@ -197,7 +201,7 @@ pub(super) fn list(on: &mut Call) -> Said {
             let wanted = rest.next().ok_or("ERR library name argument was not given")?;
             pattern = Some(wanted.clone());
         } else {
-            return Err(Wrong::quoting("ERR Unknown argument ", option, ""));
+            return Err(CommandError::quoting("ERR Unknown argument ", option, ""));
         }
     }
     let mut all = Vec::new();
@@ -236,7 +240,7 @@ pub(super) fn list(on: &mut Call) -> Said {
 }
 
 /// FUNCTION STATS
-pub(super) fn stats(on: &mut Call) -> Said {
+pub(super) fn stats(on: &mut Call) -> CommandResult {
     let (mut libraries, mut functions) = (0, 0);
     for name in on.libraries() {
         libraries += 1;

@@ -8,8 +8,8 @@
 use super::args::{double_or, integer, is};
 use super::errors::{NOT_A_NUMBER, SYNTAX};
 use super::sorted::{self, Scores};
-use super::{Call, Said, number};
-use crate::executor::Wrong;
+use super::{Call, CommandResult, number};
+use crate::executor::CommandError;
 use crate::executor::collection::Collection;
 use crate::keyspace::Answer;
 use base::Bytes;
@@ -77,7 +77,7 @@ fn distance_m(a: Place, b: Place) -> f64 {
 }
 
 /// Metres in a unit.
-fn unit(arg: &[u8]) -> Result<f64, Wrong> {
+fn unit(arg: &[u8]) -> Result<f64, CommandError> {
     match &arg.to_ascii_lowercase()[..] {
         b"m" => Ok(1.0),
         b"km" => Ok(1000.0),
@@ -87,7 +87,7 @@ fn unit(arg: &[u8]) -> Result<f64, Wrong> {
     }
 }
 
-fn place(longitude: &[u8], latitude: &[u8]) -> Result<Place, Wrong> {
+fn place(longitude: &[u8], latitude: &[u8]) -> Result<Place, CommandError> {
     let place = (double_or(longitude, NOT_A_NUMBER)?, double_or(latitude, NOT_A_NUMBER)?);
     if LONGITUDES.contains(&place.0) && LATITUDES.contains(&place.1) {
         return Ok(place);
@@ -108,7 +108,7 @@ fn four_places(distance: f64) -> Answer {
 }
 
 /// GEOADD key [NX|XX] [CH] longitude latitude member [...]
-pub(super) fn geoadd(on: &mut Call) -> Said {
+pub(super) fn geoadd(on: &mut Call) -> CommandResult {
     let (mut add, mut places) =
         (vec![Bytes::from_static(b"ZADD"), on.args[1].clone()], &on.args[2..]);
     let (mut nx, mut xx) = (false, false);
@@ -137,12 +137,12 @@ fn place_of_member(
     set: &mut Collection,
     on: &mut Call,
     member: &[u8],
-) -> Result<Option<Place>, Wrong> {
+) -> Result<Option<Place>, CommandError> {
     Ok(set.score(on, member)?.map(|score| place_of(bits_of(score))))
 }
 
 /// GEODIST key member member [unit]
-pub(super) fn geodist(on: &mut Call) -> Said {
+pub(super) fn geodist(on: &mut Call) -> CommandResult {
     let unit = match &on.args[4..] {
         [] => 1.0,
         [word] => unit(word)?,
@@ -158,9 +158,9 @@ pub(super) fn geodist(on: &mut Call) -> Said {
 }
 
 /// GEOHASH and GEOPOS: key [member ...]
-pub(super) fn geopos(on: &mut Call) -> Said {
+pub(super) fn geopos(on: &mut Call) -> CommandResult {
     let mut set = on.sorted(&on.args[1])?;
-    set.foresee(on, &on.args[2..], |set, on, member| set.score(on, member))?;
+    set.prefetch(on, &on.args[2..], |set, on, member| set.score(on, member))?;
     let mut answers = Vec::new();
     for member in &on.args[2..] {
         answers.push(match (place_of_member(&mut set, on, member)?, on.name) {
@@ -265,7 +265,7 @@ struct Search {
     store_distances: bool,
 }
 
-fn radius(radius: &[u8], unit_name: &[u8]) -> Result<(Shape, f64), Wrong> {
+fn radius(radius: &[u8], unit_name: &[u8]) -> Result<(Shape, f64), CommandError> {
     let radius = double_or(radius, "ERR need numeric radius")?;
     if radius < 0.0 {
         return Err("ERR radius cannot be negative".into());
@@ -274,7 +274,7 @@ fn radius(radius: &[u8], unit_name: &[u8]) -> Result<(Shape, f64), Wrong> {
     Ok((Shape::Circle(radius * unit), unit))
 }
 
-fn rectangle(width: &[u8], height: &[u8], unit_name: &[u8]) -> Result<(Shape, f64), Wrong> {
+fn rectangle(width: &[u8], height: &[u8], unit_name: &[u8]) -> Result<(Shape, f64), CommandError> {
     let width = double_or(width, "ERR need numeric width")?;
     let height = double_or(height, "ERR need numeric height")?;
     if width < 0.0 || height < 0.0 {
@@ -285,7 +285,7 @@ fn rectangle(width: &[u8], height: &[u8], unit_name: &[u8]) -> Result<(Shape, f6
 }
 
 /// GEOSEARCH, GEOSEARCHSTORE, GEORADIUS, GEORADIUSBYMEMBER and their read-only forms.
-pub(super) fn search(on: &mut Call) -> Said {
+pub(super) fn search(on: &mut Call) -> CommandResult {
     let (new, args) = (on.name.starts_with("geosearch"), on.args);
     let store = on.name == "geosearchstore";
     let mut search = Search {
@@ -302,7 +302,7 @@ pub(super) fn search(on: &mut Call) -> Said {
     };
     let key = &args[if store { 2 } else { 1 }];
     let mut set = on.sorted(key)?;
-    let unknown = Wrong::of("ERR could not decode requested zset member");
+    let unknown = CommandError::of("ERR could not decode requested zset member");
     let mut rest = match on.name {
         "georadius" | "georadius_ro" => {
             search.middle = Some(place(&args[2], &args[3])?);
@@ -433,7 +433,7 @@ impl Search {
         set: &mut Collection,
         middle: Place,
         shape: Shape,
-    ) -> Result<Vec<Found>, Wrong> {
+    ) -> Result<Vec<Found>, CommandError> {
         let mut found: Vec<Found> = Vec::new();
         'cells: for (first, last) in shape.cells(middle) {
             let cell = Scores { min: (first as f64, false), max: (last as f64, false) };
@@ -460,7 +460,7 @@ impl Search {
         Ok(found)
     }
 
-    fn answer(self, on: &mut Call, found: Vec<Found>) -> Said {
+    fn answer(self, on: &mut Call, found: Vec<Found>) -> CommandResult {
         let unit = self.shape.map_or(1.0, |(_, unit)| unit);
         if let Some(target) = &self.store {
             let score = |(member, score, distance): Found| match self.store_distances {

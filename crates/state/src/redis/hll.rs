@@ -13,8 +13,8 @@
 //! the rest of the hash. The estimate is the improved one of Ertl, "New cardinality estimation
 //! algorithms for HyperLogLog sketches" (2017), as in Redis.
 
-use super::{Call, Said};
-use crate::executor::Wrong;
+use super::{Call, CommandResult};
+use crate::executor::CommandError;
 use crate::keyspace::Answer;
 use base::Bytes;
 
@@ -27,8 +27,9 @@ const SPARSE_BYTES_MAX: usize = 3000;
 /// The highest rank that the sparse form has.
 const SPARSE_RANK_MAX: u8 = 32;
 
-const NO_HLL: Wrong = Wrong::of("WRONGTYPE Key is not a valid HyperLogLog string value.");
-const CORRUPT: Wrong = Wrong::of("INVALIDOBJ Corrupted HLL object detected");
+const NO_HLL: CommandError =
+    CommandError::of("WRONGTYPE Key is not a valid HyperLogLog string value.");
+const CORRUPT: CommandError = CommandError::of("INVALIDOBJ Corrupted HLL object detected");
 
 struct Sketch {
     ranks: Vec<u8>,
@@ -40,7 +41,7 @@ impl Sketch {
         Sketch { ranks: vec![0; REGISTERS], dense: false }
     }
 
-    fn read(value: &[u8]) -> Result<Sketch, Wrong> {
+    fn read(value: &[u8]) -> Result<Sketch, CommandError> {
         let mut sketch = Sketch::new();
         if value.len() < HEAD || &value[..4] != b"HYLL" {
             return Err(NO_HLL);
@@ -63,7 +64,7 @@ impl Sketch {
         }
     }
 
-    fn read_sparse(&mut self, registers: &[u8]) -> Result<(), Wrong> {
+    fn read_sparse(&mut self, registers: &[u8]) -> Result<(), CommandError> {
         let (mut at, mut rest) = (0, registers.iter());
         while let Some(&code) = rest.next() {
             let (count, rank) = match code >> 6 {
@@ -206,13 +207,13 @@ fn murmur(bytes: &[u8], seed: u64) -> u64 {
 }
 
 impl Call<'_, '_> {
-    fn sketch(&mut self, key: &Bytes) -> Result<Option<Sketch>, Wrong> {
+    fn sketch(&mut self, key: &Bytes) -> Result<Option<Sketch>, CommandError> {
         self.string(key)?.map(|value| Sketch::read(&value)).transpose()
     }
 }
 
 /// PFADD key [element ...]
-pub(super) fn pfadd(on: &mut Call) -> Said {
+pub(super) fn pfadd(on: &mut Call) -> CommandResult {
     let before = on.sketch(&on.args[1])?;
     let mut changed = before.is_none();
     let mut sketch = before.unwrap_or_else(Sketch::new);
@@ -226,7 +227,7 @@ pub(super) fn pfadd(on: &mut Call) -> Said {
 }
 
 /// PFCOUNT key [key ...]
-pub(super) fn pfcount(on: &mut Call) -> Said {
+pub(super) fn pfcount(on: &mut Call) -> CommandResult {
     let mut all = Sketch::new();
     for key in &on.args[1..] {
         if let Some(sketch) = on.sketch(key)? {
@@ -237,7 +238,7 @@ pub(super) fn pfcount(on: &mut Call) -> Said {
 }
 
 /// PFMERGE target [key ...]
-pub(super) fn pfmerge(on: &mut Call) -> Said {
+pub(super) fn pfmerge(on: &mut Call) -> CommandResult {
     let mut all = Sketch::new();
     for key in &on.args[1..] {
         if let Some(sketch) = on.sketch(key)? {

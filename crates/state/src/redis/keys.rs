@@ -5,26 +5,26 @@ use super::collection::Side::First;
 use super::collection::score_of;
 use super::errors::{SAME_OBJECT, SYNTAX, too_large};
 use super::rdb::Value;
-use super::{Call, Said, integer as count};
-use crate::executor::Wrong;
+use super::{Call, CommandResult, integer as count};
+use crate::executor::CommandError;
 use crate::executor::collection::Collection;
-use crate::keyspace::row::{Kind, Large, Row};
+use crate::keyspace::row::{Kind, LargeValue, Row};
 use crate::keyspace::{Answer, Bucket};
 use base::Bytes;
 use base::key::VALUE_BYTES_MAX;
 
 impl Call<'_, '_> {
     /// A key is a copy of a row's value now, its pages included, and ends when that does.
-    fn copy_to(&mut self, bucket: Bucket, key: &Bytes, row: &Row) -> Result<(), Wrong> {
+    fn copy_to(&mut self, bucket: Bucket, key: &Bytes, row: &Row) -> Result<(), CommandError> {
         let copy = Collection::copied(self, row, bucket, key)?;
         let value = (row.kind, copy.unwrap_or_else(|| row.value.clone()));
-        self.turn.put_value(bucket, key, value, row.expires_at_ms);
+        self.executor.put_value(bucket, key, value, row.expires_at_ms);
         Ok(())
     }
 }
 
 /// COPY from to [DB number] [REPLACE]
-pub(super) fn copy(on: &mut Call) -> Said {
+pub(super) fn copy(on: &mut Call) -> CommandResult {
     let (from, to) = (&on.args[1], &on.args[2]);
     let (mut bucket, mut replace) = (on.bucket, false);
     let mut rest = on.args[3..].iter();
@@ -40,25 +40,25 @@ pub(super) fn copy(on: &mut Call) -> Said {
     if bucket == on.bucket && from == to {
         return Err(SAME_OBJECT);
     }
-    let Some(row) = on.turn.find(on.bucket, from) else { return Ok(count(0)) };
-    if on.turn.find(bucket, to).is_some() {
+    let Some(row) = on.executor.find(on.bucket, from) else { return Ok(count(0)) };
+    if on.executor.find(bucket, to).is_some() {
         if !replace {
             return Ok(count(0));
         }
-        on.turn.delete(bucket, to);
+        on.executor.delete(bucket, to);
     }
     on.copy_to(bucket, to, &row)?;
     Ok(count(1))
 }
 
 /// MOVE key database
-pub(super) fn move_key(on: &mut Call) -> Said {
+pub(super) fn move_key(on: &mut Call) -> CommandResult {
     let (key, bucket) = (&on.args[1], database(&on.args[2])?);
     if bucket == on.bucket {
         return Err(SAME_OBJECT);
     }
-    let Some(row) = on.turn.find(on.bucket, key) else { return Ok(count(0)) };
-    if on.turn.find(bucket, key).is_some() {
+    let Some(row) = on.executor.find(on.bucket, key) else { return Ok(count(0)) };
+    if on.executor.find(bucket, key).is_some() {
         return Ok(count(0));
     }
     on.copy_to(bucket, key, &row)?;
@@ -67,14 +67,14 @@ pub(super) fn move_key(on: &mut Call) -> Said {
 }
 
 /// DUMP key: its value as Redis writes it.
-pub(super) fn dump(on: &mut Call) -> Said {
+pub(super) fn dump(on: &mut Call) -> CommandResult {
     dump_slice(on, (0, u64::MAX))
 }
 
 /// The same of so many elements, from a place on; no bytes if that is behind the last.
-pub(super) fn dump_slice(on: &mut Call, (from, count): (u64, u64)) -> Said {
+pub(super) fn dump_slice(on: &mut Call, (from, count): (u64, u64)) -> CommandResult {
     let key = &on.args[1];
-    let Some(row) = on.turn.find(on.bucket, key) else { return Ok(Answer::Nil) };
+    let Some(row) = on.executor.find(on.bucket, key) else { return Ok(Answer::Nil) };
     let value = match row.kind {
         Kind::String => Value::String(row.value),
         Kind::Stream => Value::Stream(Box::new(on.dump_stream(key, (from, count))?)),
@@ -97,7 +97,7 @@ pub(super) fn dump_slice(on: &mut Call, (from, count): (u64, u64)) -> Said {
 }
 
 /// RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]
-pub(super) fn restore(on: &mut Call) -> Said {
+pub(super) fn restore(on: &mut Call) -> CommandResult {
     let (key, mut replace, mut absolute) = (&on.args[1], false, false);
     let (mut idle, mut frequency) = (false, false);
     let mut rest = on.args[4..].iter();
@@ -109,7 +109,7 @@ pub(super) fn restore(on: &mut Call) -> Said {
         } else if is(option, "idletime") && !frequency {
             integer(rest.next().ok_or(SYNTAX)?)
                 .and_then(|it| if it < 0 { Err("".into()) } else { Ok(it) })
-                .map_err(|_| Wrong::of("ERR Invalid IDLETIME value, must be >= 0"))?;
+                .map_err(|_| CommandError::of("ERR Invalid IDLETIME value, must be >= 0"))?;
             idle = true;
         } else if is(option, "freq") && !idle {
             let value = integer(rest.next().ok_or(SYNTAX)?)?;
@@ -121,7 +121,7 @@ pub(super) fn restore(on: &mut Call) -> Said {
             return Err(SYNTAX);
         }
     }
-    if !replace && on.turn.find(on.bucket, key).is_some() {
+    if !replace && on.executor.find(on.bucket, key).is_some() {
         return Err("BUSYKEY Target key name already exists.".into());
     }
     let ttl = integer(&on.args[2])?;
@@ -129,8 +129,8 @@ pub(super) fn restore(on: &mut Call) -> Said {
         return Err("ERR Invalid TTL value, must be >= 0".into());
     }
     let value = Value::restore(on.args[3].clone()).map_err(|broken| match broken {
-        None => Wrong::of("ERR DUMP payload version or checksum are wrong"),
-        Some(_) => Wrong::of("ERR Bad data format"),
+        None => CommandError::of("ERR DUMP payload version or checksum are wrong"),
+        Some(_) => CommandError::of("ERR Bad data format"),
     })?;
     let longest = value.longest();
     if longest > VALUE_BYTES_MAX {
@@ -145,11 +145,11 @@ pub(super) fn restore(on: &mut Call) -> Said {
         let end = if absolute {
             ttl
         } else {
-            ttl.saturating_add(on.turn.now_ms_of(on.bucket, &on.args[1]) as i64)
+            ttl.saturating_add(on.executor.now_ms_of(on.bucket, &on.args[1]) as i64)
         };
-        if let Some(row) = on.turn.find(on.bucket, key) {
+        if let Some(row) = on.executor.find(on.bucket, key) {
             let (value, end) = row.with_key_expiry(Some(end as u64));
-            on.turn.put_value(on.bucket, key, value, end);
+            on.executor.put_value(on.bucket, key, value, end);
         }
     }
     Ok(Answer::Done)
@@ -157,14 +157,14 @@ pub(super) fn restore(on: &mut Call) -> Said {
 
 impl Call<'_, '_> {
     /// So many fields of a hash from a place on, for DUMP.
-    fn dump_hash(&mut self, key: &[u8], (from, count): (u64, u64)) -> Result<Value, Wrong> {
+    fn dump_hash(&mut self, key: &[u8], (from, count): (u64, u64)) -> Result<Value, CommandError> {
         let mut hash = self.hash(key)?;
         hash.purge(self, u64::MAX)?;
         let pairs = hash.of.named(self, First, from, count)?;
         if hash.of.second_len() == 0 {
             return Ok(Value::Hash(pairs));
         }
-        hash.foresee(self, pairs.iter().map(|(field, _)| field))?;
+        hash.prefetch(self, pairs.iter().map(|(field, _)| field))?;
         let with_expiry = |(field, value): (Bytes, Bytes)| {
             hash.expiry(self, &field).map(|expiry_ms| (field, value, expiry_ms))
         };
@@ -172,7 +172,7 @@ impl Call<'_, '_> {
     }
 
     /// The key, which does not exist, has this value now.
-    pub(super) fn keep_value(&mut self, key: &Bytes, value: Value) -> Result<(), Wrong> {
+    pub(super) fn keep_value(&mut self, key: &Bytes, value: Value) -> Result<(), CommandError> {
         match value {
             Value::String(text) if text.len() > VALUE_BYTES_MAX => {
                 return Err(too_large("value", text.len() as u64, VALUE_BYTES_MAX as u64));
@@ -224,7 +224,7 @@ impl Call<'_, '_> {
 }
 
 /// MEMORY USAGE key [SAMPLES count]: about how many bytes it takes.
-pub(super) fn memory_usage(on: &mut Call) -> Said {
+pub(super) fn memory_usage(on: &mut Call) -> CommandResult {
     match &on.args[3..] {
         [] => {}
         [word, samples] if is(word, "samples") => {
@@ -233,13 +233,13 @@ pub(super) fn memory_usage(on: &mut Call) -> Said {
         _ => return Err(SYNTAX),
     }
     let key = &on.args[2];
-    let Some(row) = on.turn.find(on.bucket, key) else { return Ok(Answer::Nil) };
-    let pages = Large::of(&row).map_or(0, |large| large.bytes_about());
+    let Some(row) = on.executor.find(on.bucket, key) else { return Ok(Answer::Nil) };
+    let pages = LargeValue::of(&row).map_or(0, |large| large.bytes_about());
     Ok(count(64 + key.len() + row.value.len() + pages))
 }
 
 /// UNDERPIN.PUT, REMOVE, RENEW and VERSIONS, where a leader sees to it that there is one value.
-pub(super) fn leaderless(on: &mut Call) -> Said {
+pub(super) fn leaderless(on: &mut Call) -> CommandResult {
     Err(format!(
         "ERR '{}' works only in leaderless buckets; `underpin bucket` creates one",
         on.name

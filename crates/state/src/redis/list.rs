@@ -3,8 +3,8 @@
 use super::args::{at_least, integer, is, places, timeout};
 use super::collection::Side::First;
 use super::errors::{NO_SUCH_KEY, SYNTAX, arity};
-use super::{Call, Said, integer as count};
-use crate::executor::Wrong;
+use super::{Call, CommandResult, integer as count};
+use crate::executor::CommandError;
 use crate::executor::collection::Collection;
 use crate::keyspace::Answer;
 use crate::keyspace::row::Kind;
@@ -18,7 +18,7 @@ enum End {
 }
 
 impl End {
-    fn of(arg: &[u8]) -> Result<End, Wrong> {
+    fn of(arg: &[u8]) -> Result<End, CommandError> {
         match arg {
             arg if is(arg, "left") => Ok(End::Left),
             arg if is(arg, "right") => Ok(End::Right),
@@ -28,19 +28,19 @@ impl End {
 }
 
 impl Call<'_, '_> {
-    fn list(&mut self, key: &[u8]) -> Result<Collection, Wrong> {
+    fn list(&mut self, key: &[u8]) -> Result<Collection, CommandError> {
         self.open(key, Kind::List)
     }
 }
 
 impl Collection {
-    fn push(&mut self, on: &mut Call, end: End, element: &Bytes) -> Result<(), Wrong> {
+    fn push(&mut self, on: &mut Call, end: End, element: &Bytes) -> Result<(), CommandError> {
         let at = if end == End::Left { 0 } else { self.len() };
         self.insert(on, First, at, (Bytes::new(), element.clone()))
     }
 
     /// Takes up to `most` elements from an end, the outermost first.
-    fn pop(&mut self, on: &mut Call, end: End, most: u64) -> Result<Vec<Answer>, Wrong> {
+    fn pop(&mut self, on: &mut Call, end: End, most: u64) -> Result<Vec<Answer>, CommandError> {
         let most = most.min(self.len());
         let from = if end == End::Left { 0 } else { self.len() - most };
         let taken = self.range(on, First, from, most)?;
@@ -53,7 +53,7 @@ impl Collection {
     }
 }
 
-fn push(on: &mut Call, end: End, only_present: bool) -> Said {
+fn push(on: &mut Call, end: End, only_present: bool) -> CommandResult {
     let (key, elements) = (&on.args[1], &on.args[2..]);
     let mut list = on.list(key)?;
     if only_present && list.is_empty() {
@@ -67,24 +67,24 @@ fn push(on: &mut Call, end: End, only_present: bool) -> Said {
     Ok(Answer::Integer(length as i64))
 }
 
-pub(super) fn lpush(on: &mut Call) -> Said {
+pub(super) fn lpush(on: &mut Call) -> CommandResult {
     push(on, End::Left, false)
 }
 
-pub(super) fn rpush(on: &mut Call) -> Said {
+pub(super) fn rpush(on: &mut Call) -> CommandResult {
     push(on, End::Right, false)
 }
 
-pub(super) fn lpushx(on: &mut Call) -> Said {
+pub(super) fn lpushx(on: &mut Call) -> CommandResult {
     push(on, End::Left, true)
 }
 
-pub(super) fn rpushx(on: &mut Call) -> Said {
+pub(super) fn rpushx(on: &mut Call) -> CommandResult {
     push(on, End::Right, true)
 }
 
 /// LPOP and RPOP: key [count]
-fn pop(on: &mut Call, end: End) -> Said {
+fn pop(on: &mut Call, end: End) -> CommandResult {
     let most = match &on.args[2..] {
         [] => None,
         [most] => Some(at_least(most, 0, "ERR value is out of range, must be positive")?),
@@ -103,15 +103,15 @@ fn pop(on: &mut Call, end: End) -> Said {
     })
 }
 
-pub(super) fn lpop(on: &mut Call) -> Said {
+pub(super) fn lpop(on: &mut Call) -> CommandResult {
     pop(on, End::Left)
 }
 
-pub(super) fn rpop(on: &mut Call) -> Said {
+pub(super) fn rpop(on: &mut Call) -> CommandResult {
     pop(on, End::Right)
 }
 
-pub(super) fn llen(on: &mut Call) -> Said {
+pub(super) fn llen(on: &mut Call) -> CommandResult {
     Ok(Answer::Integer(on.list(&on.args[1])?.len() as i64))
 }
 
@@ -121,7 +121,7 @@ fn place(list: &Collection, index: i64) -> Option<u64> {
     u64::try_from(at).ok().filter(|at| *at < list.len())
 }
 
-pub(super) fn lindex(on: &mut Call) -> Said {
+pub(super) fn lindex(on: &mut Call) -> CommandResult {
     let mut list = on.list(&on.args[1])?;
     if list.is_empty() {
         return Ok(Answer::Nil);
@@ -132,7 +132,7 @@ pub(super) fn lindex(on: &mut Call) -> Said {
     }
 }
 
-pub(super) fn lset(on: &mut Call) -> Said {
+pub(super) fn lset(on: &mut Call) -> CommandResult {
     let mut list = on.list(&on.args[1])?;
     if list.is_empty() {
         return Err(NO_SUCH_KEY);
@@ -143,7 +143,7 @@ pub(super) fn lset(on: &mut Call) -> Said {
     Ok(Answer::Done)
 }
 
-pub(super) fn lrange(on: &mut Call) -> Said {
+pub(super) fn lrange(on: &mut Call) -> CommandResult {
     let (start, end) = (integer(&on.args[2])?, integer(&on.args[3])?);
     let mut list = on.list(&on.args[1])?;
     let (from, count) = places(list.len(), start, end);
@@ -151,7 +151,7 @@ pub(super) fn lrange(on: &mut Call) -> Said {
     Ok(Answer::List(found.into_iter().map(|(_, element)| Answer::Bytes(element)).collect()))
 }
 
-pub(super) fn ltrim(on: &mut Call) -> Said {
+pub(super) fn ltrim(on: &mut Call) -> CommandResult {
     let (start, end) = (integer(&on.args[2])?, integer(&on.args[3])?);
     let mut list = on.list(&on.args[1])?;
     let (from, count) = places(list.len(), start, end);
@@ -178,7 +178,7 @@ impl Looking {
         &mut self,
         list: &mut Collection,
         on: &mut Call,
-    ) -> Result<Option<(u64, Bytes)>, Wrong> {
+    ) -> Result<Option<(u64, Bytes)>, CommandError> {
         const AT_ONCE: u64 = 4096;
         if let Some(next) = self.found.next() {
             return Ok(Some(next));
@@ -186,7 +186,7 @@ impl Looking {
         let count = (list.len() - self.seen).min(AT_ONCE);
         let from = if self.end == End::Left { self.seen } else { list.len() - self.seen - count };
         let found = list.range(on, First, from, count);
-        if on.turn.lacks_rows() {
+        if on.executor.lacks_rows() {
             // This run is discarded. It asks for as much again as it has seen.
             let ahead = (list.len() - self.seen).min(count + self.seen);
             let from = if self.end == End::Left { from } else { from + count - ahead };
@@ -204,7 +204,7 @@ impl Looking {
 }
 
 /// LINSERT key BEFORE|AFTER pivot element
-pub(super) fn linsert(on: &mut Call) -> Said {
+pub(super) fn linsert(on: &mut Call) -> CommandResult {
     let after = match &on.args[2] {
         word if is(word, "after") => 1,
         word if is(word, "before") => 0,
@@ -227,7 +227,7 @@ pub(super) fn linsert(on: &mut Call) -> Said {
 }
 
 /// LREM key count element
-pub(super) fn lrem(on: &mut Call) -> Said {
+pub(super) fn lrem(on: &mut Call) -> CommandResult {
     let most = integer(&on.args[2])?;
     let mut list = on.list(&on.args[1])?;
     let mut looking = Looking::from(if most < 0 { End::Right } else { End::Left });
@@ -249,7 +249,7 @@ pub(super) fn lrem(on: &mut Call) -> Said {
 }
 
 /// LPOS key element [RANK rank] [COUNT count] [MAXLEN length]
-pub(super) fn lpos(on: &mut Call) -> Said {
+pub(super) fn lpos(on: &mut Call) -> CommandResult {
     let (mut rank, mut most, mut looked_most) = (1, None, 0);
     let mut rest = on.args[3..].iter();
     while let Some(option) = rest.next() {
@@ -295,7 +295,7 @@ pub(super) fn lpos(on: &mut Call) -> Said {
 }
 
 /// Moves an element from one list to another, or turns a list. `None`: there is nothing to move.
-fn shift(on: &mut Call, from: End, to: End) -> Result<Option<Answer>, Wrong> {
+fn shift(on: &mut Call, from: End, to: End) -> Result<Option<Answer>, CommandError> {
     let (source, target) = (&on.args[1], &on.args[2]);
     let mut list = on.awaited(source, Kind::List)?;
     if list.is_empty() {
@@ -318,18 +318,18 @@ fn shift(on: &mut Call, from: End, to: End) -> Result<Option<Answer>, Wrong> {
     Ok(Some(moved))
 }
 
-pub(super) fn rpoplpush(on: &mut Call) -> Said {
+pub(super) fn rpoplpush(on: &mut Call) -> CommandResult {
     Ok(shift(on, End::Right, End::Left)?.unwrap_or(Answer::Nil))
 }
 
 /// LMOVE source target LEFT|RIGHT LEFT|RIGHT
-pub(super) fn lmove(on: &mut Call) -> Said {
+pub(super) fn lmove(on: &mut Call) -> CommandResult {
     let (from, to) = (End::of(&on.args[3])?, End::of(&on.args[4])?);
     Ok(shift(on, from, to)?.unwrap_or(Answer::Nil))
 }
 
 /// BRPOPLPUSH source target timeout
-pub(super) fn brpoplpush(on: &mut Call) -> Said {
+pub(super) fn brpoplpush(on: &mut Call) -> CommandResult {
     let timeout_ms = timeout(&on.args[3])?;
     match shift(on, End::Right, End::Left)? {
         Some(moved) => Ok(moved),
@@ -338,7 +338,7 @@ pub(super) fn brpoplpush(on: &mut Call) -> Said {
 }
 
 /// BLMOVE source target LEFT|RIGHT LEFT|RIGHT timeout
-pub(super) fn blmove(on: &mut Call) -> Said {
+pub(super) fn blmove(on: &mut Call) -> CommandResult {
     let (from, to) = (End::of(&on.args[3])?, End::of(&on.args[4])?);
     let timeout_ms = timeout(&on.args[5])?;
     match shift(on, from, to)? {
@@ -348,7 +348,7 @@ pub(super) fn blmove(on: &mut Call) -> Said {
 }
 
 /// BLPOP and BRPOP: key [key ...] timeout
-fn wait_and_pop(on: &mut Call, end: End) -> Said {
+fn wait_and_pop(on: &mut Call, end: End) -> CommandResult {
     let (keys, last) = (&on.args[1..on.args.len() - 1], &on.args[on.args.len() - 1]);
     let timeout_ms = timeout(last)?;
     for key in keys {
@@ -362,16 +362,16 @@ fn wait_and_pop(on: &mut Call, end: End) -> Said {
     on.wait(keys, timeout_ms, Answer::NilList)
 }
 
-pub(super) fn blpop(on: &mut Call) -> Said {
+pub(super) fn blpop(on: &mut Call) -> CommandResult {
     wait_and_pop(on, End::Left)
 }
 
-pub(super) fn brpop(on: &mut Call) -> Said {
+pub(super) fn brpop(on: &mut Call) -> CommandResult {
     wait_and_pop(on, End::Right)
 }
 
 /// What LMPOP and ZMPOP are told: which keys, and the word behind them.
-pub(super) fn many(args: &[Bytes]) -> Result<(&[Bytes], &Bytes), Wrong> {
+pub(super) fn many(args: &[Bytes]) -> Result<(&[Bytes], &Bytes), CommandError> {
     let keys = at_least(&args[0], 1, "ERR numkeys should be greater than 0")? as usize;
     let (Some(word), Some(keys)) = (args.get(keys.saturating_add(1)), args.get(1..=keys)) else {
         return Err(SYNTAX);
@@ -380,7 +380,7 @@ pub(super) fn many(args: &[Bytes]) -> Result<(&[Bytes], &Bytes), Wrong> {
 }
 
 /// [COUNT count] behind them.
-pub(super) fn how_many(rest: &[Bytes]) -> Result<u64, Wrong> {
+pub(super) fn how_many(rest: &[Bytes]) -> Result<u64, CommandError> {
     match rest {
         [] => Ok(1),
         [word, most, rest @ ..] if is(word, "count") => {
@@ -392,7 +392,7 @@ pub(super) fn how_many(rest: &[Bytes]) -> Result<u64, Wrong> {
 }
 
 /// The first of several lists that has elements: its name and what was taken.
-fn pop_any(on: &mut Call, args: &[Bytes], seconds: Option<&Bytes>) -> Said {
+fn pop_any(on: &mut Call, args: &[Bytes], seconds: Option<&Bytes>) -> CommandResult {
     let (keys, word) = many(args)?;
     let end = End::of(word)?;
     let most = how_many(&args[keys.len() + 2..])?;
@@ -412,11 +412,11 @@ fn pop_any(on: &mut Call, args: &[Bytes], seconds: Option<&Bytes>) -> Said {
 }
 
 /// LMPOP count key [key ...] LEFT|RIGHT [COUNT count]
-pub(super) fn lmpop(on: &mut Call) -> Said {
+pub(super) fn lmpop(on: &mut Call) -> CommandResult {
     pop_any(on, &on.args[1..], None)
 }
 
 /// BLMPOP timeout, and the same
-pub(super) fn blmpop(on: &mut Call) -> Said {
+pub(super) fn blmpop(on: &mut Call) -> CommandResult {
     pop_any(on, &on.args[2..], Some(&on.args[1]))
 }

@@ -1,4 +1,4 @@
-//! LOCK.ACQUIRE, LOCK.RENEW, LOCK.RELEASE, LOCK.SHOW: the door to [`crate::keyspace::lock`].
+//! The commands `LOCK.ACQUIRE`, `LOCK.RENEW`, `LOCK.RELEASE` and `LOCK.SHOW` on [`crate::keyspace::lock`].
 //!
 //! ```text
 //! LOCK.ACQUIRE reports worker-7 10000 WAIT 60000   -> [1700000000000, 1700000010000]
@@ -7,14 +7,13 @@
 //! LOCK.RELEASE reports worker-7                    -> 0: it has it no more
 //! ```
 //!
-//! Who waits in line waits for a row that is never there, its *bell*: deleting it costs nothing and
-//! wakes whoever named it.
+//! A waiter blocks on a row that never exists, its *bell*. Deleting that row costs nothing and wakes it.
 
 use super::args::{is, natural};
 use super::errors::{SYNTAX, too_large};
-use super::{Call, Said};
-use crate::executor::Wrong;
-use crate::keyspace::lock::{BUCKET, LEASE_MS_MAX, Lock, Moment, Waiting, Wish};
+use super::{Call, CommandResult};
+use crate::executor::CommandError;
+use crate::keyspace::lock::{Acquisition, BUCKET, LEASE_MS_MAX, Lock, LockContext, Waiting};
 use crate::keyspace::row::{self, Kind};
 use crate::keyspace::{Answer, Bucket, Wait};
 use base::codec::Writer;
@@ -32,7 +31,7 @@ fn bell(name: &[u8], owner: &[u8]) -> Key {
 }
 
 /// A lease in milliseconds.
-fn lease(arg: &[u8]) -> Result<u64, Wrong> {
+fn lease(arg: &[u8]) -> Result<u64, CommandError> {
     match natural(arg)? {
         ms @ 1..=LEASE_MS_MAX => Ok(ms),
         ms => Err(format!("ERR a lease of {ms} ms: it must be 1 to {LEASE_MS_MAX} ms").into()),
@@ -41,26 +40,26 @@ fn lease(arg: &[u8]) -> Result<u64, Wrong> {
 
 impl Call<'_, '_> {
     /// Works on the lock that the first argument names, and keeps what becomes of it.
-    fn lock<T>(&mut self, work: impl FnOnce(&mut Lock, &Moment, &mut Vec<Bytes>) -> T) -> T {
+    fn lock<T>(&mut self, work: impl FnOnce(&mut Lock, &LockContext, &mut Vec<Bytes>) -> T) -> T {
         let name = self.args[1].clone();
-        let before = self.turn.find(BUCKET, &name);
+        let before = self.executor.find(BUCKET, &name);
         let mut lock = before.as_ref().map_or_else(Lock::default, |row| {
             let lock = Lock::decode(row.value.clone());
             lock.unwrap_or_else(|error| panic!("lock {name:?}: {error}"))
         });
         let (now_ms, me) =
-            (self.turn.now_ms_of(BUCKET, &name), self.args.get(2).cloned().unwrap_or_default());
-        let led_since_ms = self.turn.leads_since().millis();
+            (self.executor.now_ms_of(BUCKET, &name), self.args.get(2).cloned().unwrap_or_default());
+        let led_since_ms = self.executor.leads_since().millis();
         let mut called = Vec::new();
         let result = {
-            let turn = &self.turn;
+            let executor = &self.executor;
             let waits = |owner: &[u8]| {
-                owner == me || turn.is_awaited(&row::place(BELLS, &bell(&name, owner)))
+                owner == me || executor.is_awaited(&row::place(BELLS, &bell(&name, owner)))
             };
-            let moment = Moment { now_ms, led_since_ms, waits: &waits };
-            let ended = lock.next_end(&moment);
-            let result = work(&mut lock, &moment, &mut called);
-            if lock.next_end(&moment) < ended {
+            let context = LockContext { now_ms, led_since_ms, waits: &waits };
+            let ended = lock.next_end(&context);
+            let result = work(&mut lock, &context, &mut called);
+            if lock.next_end(&context) < ended {
                 // Those in line would sleep beyond the new lease.
                 called.extend(lock.line.iter().map(|waiting| waiting.owner.clone()));
             }
@@ -69,17 +68,17 @@ impl Call<'_, '_> {
         let after = lock.encode();
         if before.is_none_or(|row| row.value != after) && lock != Lock::default() {
             let end = Some(lock.kept_until_ms(now_ms));
-            self.turn.put_value(BUCKET, &name, (Kind::String, after), end);
+            self.executor.put_value(BUCKET, &name, (Kind::String, after), end);
         }
         for owner in called.iter().filter(|owner| **owner != me) {
-            self.turn.put_other(row::place(BELLS, &bell(&name, owner)), None);
+            self.executor.put_other(row::place(BELLS, &bell(&name, owner)), None);
         }
         result
     }
 }
 
 /// LOCK.ACQUIRE name owner lease-ms [WAIT ms] [SHARED] [ID request]
-pub(super) fn acquire(on: &mut Call) -> Said {
+pub(super) fn acquire(on: &mut Call) -> CommandResult {
     let (name, owner, lease_ms) = (&on.args[1], on.args[2].clone(), lease(&on.args[3])?);
     let (mut wait_ms, mut shared, mut request) = (0, false, Bytes::new());
     let mut rest = on.args[4..].iter();
@@ -97,56 +96,58 @@ pub(super) fn acquire(on: &mut Call) -> Said {
     if let Some(word) = [name, &owner, &request].iter().find(|word| word.len() > KEY_BYTES_MAX) {
         return Err(too_large("name", word.len() as u64, KEY_BYTES_MAX as u64));
     }
-    let patient = wait_ms > 0 && on.turn.patient;
+    let patient = wait_ms > 0 && on.executor.patient;
     let bell = bell(name, &owner);
-    let wish = Waiting { owner, shared, lease_ms, request };
-    match on.lock(|lock, moment, called| lock.acquire(moment, wish, patient, called)) {
-        Wish::Granted { fence, until_ms } => {
+    let request = Waiting { owner, shared, lease_ms, request };
+    match on.lock(|lock, context, called| lock.acquire(context, request, patient, called)) {
+        Acquisition::Granted { fence, until_ms } => {
             Ok(Answer::List(vec![Answer::Integer(fence as i64), Answer::Integer(until_ms as i64)]))
         }
-        Wish::Waits { until_ms } if patient => {
+        Acquisition::Waits { until_ms } if patient => {
             // When the lease before it is over, it looks by itself.
-            let again_ms = until_ms.saturating_sub(on.turn.now_ms()).max(1);
+            let again_ms = until_ms.saturating_sub(on.executor.now_ms()).max(1);
             let keys = vec![(BELLS, bell)];
-            on.turn.waits = Some(Wait { keys, timeout_ms: wait_ms, again_ms, ..Wait::default() });
+            on.executor.waits =
+                Some(Wait { keys, timeout_ms: wait_ms, again_ms, ..Wait::default() });
             Ok(Answer::NilList)
         }
-        Wish::Waits { .. } => Ok(Answer::NilList),
-        Wish::Shares => {
+        Acquisition::Waits { .. } => Ok(Answer::NilList),
+        Acquisition::Shares => {
             Err("ERR this owner holds the lock in shared mode, and must release it before \
                  acquiring it exclusively"
                 .into())
         }
-        Wish::Crowded => Err("ERR too many clients are waiting for this lock".into()),
+        Acquisition::Crowded => Err("ERR too many clients are waiting for this lock".into()),
     }
 }
 
 /// LOCK.RENEW name owner [lease-ms]
-pub(super) fn renew(on: &mut Call) -> Said {
+pub(super) fn renew(on: &mut Call) -> CommandResult {
     let lease_ms = on.args.get(3).map(|arg| lease(arg)).transpose()?;
     let owner = on.args[2].clone();
-    let until = on.lock(|lock, moment, _| lock.renew(moment, &owner, lease_ms));
+    let until = on.lock(|lock, context, _| lock.renew(context, &owner, lease_ms));
     Ok(until.map_or(Answer::Nil, |until| Answer::Integer(until as i64)))
 }
 
 /// LOCK.RELEASE name owner [ALL]
-pub(super) fn release(on: &mut Call) -> Said {
+pub(super) fn release(on: &mut Call) -> CommandResult {
     let wholly = match &on.args[3..] {
         [] => false,
         [word] if is(word, "all") => true,
         _ => return Err(SYNTAX),
     };
     let owner = on.args[2].clone();
-    let left = on.lock(|lock, moment, called| lock.release(moment, &owner, wholly, called));
+    let left = on.lock(|lock, context, called| lock.release(context, &owner, wholly, called));
     Ok(left.map_or(Answer::Nil, |left| Answer::Integer(i64::from(left))))
 }
 
 /// LOCK.SHOW name
-pub(super) fn show(on: &mut Call) -> Said {
-    let (Some(row), now_ms) = (on.turn.find(BUCKET, &on.args[1]), on.turn.now_ms()) else {
+pub(super) fn show(on: &mut Call) -> CommandResult {
+    let (Some(row), now_ms) = (on.executor.find(BUCKET, &on.args[1]), on.executor.now_ms()) else {
         return Ok(Answer::Nil);
     };
-    let lock = Lock::decode(row.value).map_err(|error| Wrong::from(format!("ERR {error}")))?;
+    let lock =
+        Lock::decode(row.value).map_err(|error| CommandError::from(format!("ERR {error}")))?;
     let text = |text: &'static str| Answer::Bytes(Bytes::from_static(text.as_bytes()));
     let holders = lock.holders.iter().filter(|holder| holder.until_ms > now_ms).map(|holder| {
         Answer::Map(vec![

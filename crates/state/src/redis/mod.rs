@@ -1,35 +1,34 @@
-//! Redis' commands on keys: what a request or a line of a script asks for, carried out on rows.
+//! The Redis commands on keys, for clients and for scripts.
 //!
-//! Two kinds of command stand in one [`table`]:
+//! The [`table`] has two kinds of command:
 //!
-//! - *Plain* ones (SET, INCR, EXPIRE ...) become an operation of [`kv`](crate::kv), which says
-//!   beforehand which rows it reads; the log holds the operation and every replica applies it.
-//! - *Data* commands (HSET, ZADD, SORT ...) are functions over rows. The shard's leader runs them
-//!   once, on its rows and the outcome of what its log holds already, and the log gets the rows that
-//!   changed. So they need not know their rows beforehand, and their code may change.
+//! - A *plain* command (`SET`, `INCR`, `EXPIRE`) becomes an [`Op`](crate::keyspace::Op), which names its
+//!   rows in advance. The log holds the operation, and every replica applies it.
+//! - A *data* command (`HSET`, `ZADD`, `SORT`) is a function over rows. The shard's leader runs it once and
+//!   logs the changed rows. It therefore need not name its rows in advance, and its code may change between
+//!   versions. If a batch that writes has a data command, all of it is run that way.
 //!
-//! A client's data command is an [`Op::Command`](crate::keyspace::Op::Command); in a batch that has one
-//! and writes, everything is run that way. [`Call::call`] runs either kind, for scripts.
-//!
-//! **A new command** is a row in `table` and a function:
+//! **To add a command,** write a row in `table.rs` and a function in the file of its type, and list its ACL
+//! categories in `users/category.rs`:
 //!
 //! ```text
 //! row(Hashes, "hstrlen", 3, READ | FAST, KEY, "3.2.0", Data(hash::hstrlen), "Length of a field's value."),
 //!
-//! pub(super) fn hstrlen(on: &mut Call) -> Said {
+//! pub(super) fn hstrlen(on: &mut Call) -> CommandResult {
 //!     let hash = on.hash(&on.args[1])?;
 //!     Ok(integer(hash.get(on, &on.args[2])?.map_or(0, |value| value.len())))
 //! }
 //! ```
 //!
-//! The arity was checked. A command answers in the forms of [`Answer`], which one place writes for
-//! both versions of the protocol, and errs with the text that Redis has ([`Wrong`]); it must not
-//! have changed anything then. It is deterministic: time and chance come from the [`Call`].
+//! The arity has been checked when the function runs. It returns an [`Answer`](crate::keyspace::Answer),
+//! which the gateway encodes for RESP2 or RESP3, or a [`CommandError`] with Redis' text. A command that
+//! fails must not have changed anything. It must be deterministic, so it takes the time and random numbers
+//! from the [`Call`].
 
 pub mod args;
+mod as_user;
 mod bits;
 mod call;
-mod chance;
 mod channel;
 mod cold;
 mod collection;
@@ -44,6 +43,7 @@ mod lock;
 pub mod number;
 mod plain;
 mod prefetch;
+mod random;
 pub mod rdb;
 pub mod replicated;
 mod request;
@@ -58,12 +58,12 @@ mod sorted;
 mod stream;
 mod strings;
 pub mod table;
-mod under;
 pub mod users;
 
-pub use crate::executor::Wrong;
+pub use crate::executor::CommandError;
 pub use args::Context;
-pub use call::{Call, Said};
+pub use as_user::as_user;
+pub use call::{Call, CommandResult};
 pub use call::{Plan, Run};
 pub use hash::FIELD_EXPIRY_MS_MAX;
 pub use request::{
@@ -73,6 +73,5 @@ pub use request::{
 pub(crate) use request::{dump, run};
 pub use script::time_scripts_by;
 pub use shape::Shape;
-pub use under::under;
 
 use call::integer;

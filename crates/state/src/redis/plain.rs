@@ -6,8 +6,8 @@
 use super::args::{Unit, integer, is, natural};
 use super::errors::{NO_FREQUENCY, SYNTAX, arity, refusal};
 use super::shape::Shape;
-use super::{Call, Context, Plan, Said};
-use crate::executor::Wrong;
+use super::{Call, CommandResult, Context, Plan};
+use crate::executor::CommandError;
 use crate::keyspace::{Expiry, ExpiryWhen, LcsWant, Op, When};
 use base::{Bytes, Refusal};
 
@@ -160,7 +160,7 @@ pub(super) fn incrbyfloat(_: &Context, args: &[Bytes]) -> Plan {
 }
 
 /// LCS, which looks at its keys before it looks at its options.
-pub(super) fn lcs_of_strings(on: &mut Call) -> Said {
+pub(super) fn lcs_of_strings(on: &mut Call) -> CommandResult {
     for key in &on.args[1..3] {
         on.string(key).map_err(|_| refusal(on.name, &Refusal::WrongType))?;
     }
@@ -242,7 +242,7 @@ fn expire_in(unit: Unit, context: &Context, args: &[Bytes]) -> Plan {
         } else if is(option, "lt") {
             when.earlier = true;
         } else {
-            return Err(Wrong::quoting("ERR Unsupported option ", option, ""));
+            return Err(CommandError::quoting("ERR Unsupported option ", option, ""));
         }
     }
     if when.none && (when.some || when.later || when.earlier) {

@@ -54,14 +54,14 @@ impl Prefetcher {
     /// Notes a call that the script made, and guesses if it is the first to miss a row.
     pub(super) fn called(&mut self, on: &mut Call, args: &[Bytes], answer: &Answer) {
         // Most scripts run once, and pay nothing for this.
-        if self.has_guessed || !on.turn.runs_again() {
+        if self.has_guessed || !on.executor.runs_again() {
             return;
         }
         if self.calls.is_empty() {
             self.calls.push(Past { args: Vec::new(), words: on.args[2..].to_vec() });
         }
         self.count += 1;
-        if on.turn.lacks_rows() {
+        if on.executor.lacks_rows() {
             self.has_guessed = true;
             return self.guess(on, args);
         }

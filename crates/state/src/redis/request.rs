@@ -1,27 +1,32 @@
 //! Looks a request up in the [`table`], to run it or to say how it must be treated.
 
-use super::call::Said;
-use super::{Call, args, table, under};
-use crate::executor::Turn;
+use super::call::CommandResult;
+use super::{Call, args, as_user, table};
+use crate::executor::Executor;
 use crate::keyspace::spec::{BLOCKING, DENY_OOM, Group, MOVABLE, PUBSUB, WRITE};
 use crate::keyspace::{Answer, Bucket};
 use base::{Bytes, Key};
 
 /// Runs a request as a part of a batch.
-pub(crate) fn run(turn: &mut Turn, bucket: Bucket, args: &[Bytes]) -> Answer {
-    Call::run(turn, table::find, bucket, args)
+pub(crate) fn run(executor: &mut Executor, bucket: Bucket, args: &[Bytes]) -> Answer {
+    Call::run(executor, table::find, bucket, args)
 }
 
 /// Runs `DUMP` on a slice of a key's elements, given as its start and its length.
-pub(crate) fn dump(turn: &mut Turn, bucket: Bucket, key: &Key, slice: (u64, u64)) -> Said {
+pub(crate) fn dump(
+    executor: &mut Executor,
+    bucket: Bucket,
+    key: &Key,
+    slice: (u64, u64),
+) -> CommandResult {
     let args = &[Bytes::from_static(b"DUMP"), key.clone()];
-    let mut call = Call { turn, lookup: table::find, bucket, args, name: "dump", user: None };
+    let mut call = Call { executor, lookup: table::find, bucket, args, name: "dump", user: None };
     super::keys::dump_slice(&mut call, slice)
 }
 
 /// The keys that a request names.
 pub fn keys(args: &[Bytes]) -> impl Iterator<Item = &Bytes> {
-    let (_, args) = under::split(args);
+    let (_, args) = as_user::split(args);
     table::find(args).into_iter().flat_map(|spec| spec.keys_of(args))
 }
 
@@ -29,26 +34,26 @@ pub fn keys(args: &[Bytes]) -> impl Iterator<Item = &Bytes> {
 /// something that must not be said before they are changed.
 pub fn writes(args: &[Bytes]) -> bool {
     let flags = WRITE | BLOCKING | PUBSUB;
-    table::find(under::split(args).1).is_some_and(|spec| spec.has(flags))
+    table::find(as_user::split(args).1).is_some_and(|spec| spec.has(flags))
 }
 
 /// Whether a client may keep what a request answers, though that has its place among writes.
 pub fn may_be_kept(args: &[Bytes]) -> bool {
-    let (_, args) = under::split(args);
+    let (_, args) = as_user::split(args);
     let reads = ["eval", "evalsha", "fcall", "xread"];
     table::find(args).is_some_and(|spec| reads.contains(&spec.name)) && patience_ms(args).is_none()
 }
 
 /// Whether a request may look at keys or change some that it does not name, in its own database or others.
 pub fn roams(args: &[Bytes]) -> bool {
-    let Some(spec) = table::find(under::split(args).1) else { return false };
+    let Some(spec) = table::find(as_user::split(args).1) else { return false };
     let scripts = ["eval", "eval_ro", "evalsha", "evalsha_ro", "fcall", "fcall_ro"];
     scripts.contains(&spec.name) || ["move", "sort", "sort_ro"].contains(&spec.name)
 }
 
 /// Whether a request may pick elements at random without changing anything. Any script may.
 pub fn draws(args: &[Bytes]) -> bool {
-    table::find(under::split(args).1).is_some_and(|spec| {
+    table::find(as_user::split(args).1).is_some_and(|spec| {
         matches!(spec.name, "hrandfield" | "srandmember" | "zrandmember")
             || spec.group == Group::Scripting && spec.has(MOVABLE)
     })
@@ -56,19 +61,19 @@ pub fn draws(args: &[Bytes]) -> bool {
 
 /// Whether a request looks at nothing but the elements of its one key, and changes them.
 pub fn changes_elements(args: &[Bytes]) -> bool {
-    let spec = table::find(under::split(args).1);
+    let spec = table::find(as_user::split(args).1);
     spec.is_some_and(|spec| super::call::changes_elements(spec.name))
 }
 
 /// Whether a request may wait until somebody else writes.
 pub fn blocks(args: &[Bytes]) -> bool {
-    table::find(under::split(args).1).is_some_and(|spec| spec.has(BLOCKING))
+    table::find(as_user::split(args).1).is_some_and(|spec| spec.has(BLOCKING))
 }
 
 /// The line in which a blocked request waits for a key. If one request in a line finds nothing to
 /// take, none of those behind it can. `None`: each request must look for itself.
 pub fn wait_line(args: &[Bytes]) -> Option<Bytes> {
-    let args = under::split(args).1;
+    let args = as_user::split(args).1;
     match table::find(args)?.name {
         "blpop" | "brpop" | "blmove" | "brpoplpush" | "blmpop" => Some("list".into()),
         "bzpopmin" | "bzpopmax" | "bzmpop" => Some("zset".into()),
@@ -81,7 +86,7 @@ pub fn wait_line(args: &[Bytes]) -> Option<Bytes> {
 
 /// Whether a request may block, but never changes anything.
 pub fn only_waits(args: &[Bytes]) -> bool {
-    table::find(under::split(args).1).is_some_and(|spec| spec.name == "xread")
+    table::find(as_user::split(args).1).is_some_and(|spec| spec.name == "xread")
 }
 
 /// How many milliseconds a request may wait until somebody else writes (0: for ever); `None` if it
@@ -107,5 +112,5 @@ pub fn patience_ms(args: &[Bytes]) -> Option<u64> {
 
 /// Whether a request may take more space than it frees.
 pub fn grows(args: &[Bytes]) -> bool {
-    table::find(under::split(args).1).is_some_and(|spec| spec.has(DENY_OOM))
+    table::find(as_user::split(args).1).is_some_and(|spec| spec.has(DENY_OOM))
 }

@@ -6,13 +6,13 @@
 use super::args::{integer, is};
 use super::collection::{Side, score_of};
 use super::errors::SYNTAX;
-use super::{Call, Said, number};
+use super::{Call, CommandResult, number};
 use crate::keyspace::row::Kind;
 use crate::keyspace::{Answer, glob};
 use base::Bytes;
 
 /// The elements of one page of any type.
-pub(super) fn scan(on: &mut Call, kind: Kind) -> Said {
+pub(super) fn scan(on: &mut Call, kind: Kind) -> CommandResult {
     let cursor = match &on.args[2][..] {
         b"" => Some(0), // As C reads it.
         text => std::str::from_utf8(text).ok().and_then(|text| text.parse::<u64>().ok()),

@@ -13,8 +13,8 @@
 use super::args::is;
 use super::prefetch::Prefetcher;
 use super::script_keys::Scanner;
-use super::{Call, Said, under};
-use crate::executor::Wrong;
+use super::{Call, CommandResult, as_user};
+use crate::executor::CommandError;
 use crate::keyspace::row::Kind;
 use crate::keyspace::spec::{NO_SCRIPT, PUBSUB, WRITE};
 use crate::keyspace::{Answer, Bucket, lock};
@@ -68,24 +68,24 @@ impl<'c, 'a, 't> World<'c, 'a, 't> {
 impl Host for World<'_, '_, '_> {
     fn call(&mut self, args: &[Bytes], mode: Mode) -> Result<Value, Abort> {
         let refused = |text: &str| Ok(Value::error(text));
-        let bucket = under::name(self.on.bucket);
+        let bucket = as_user::name(self.on.bucket);
         if let Some(user) = &self.on.user
-            && let Some(spec) = under::about_no_key(args)
+            && let Some(spec) = as_user::about_no_key(args)
             && let Err(denied) = user.may(&spec, args, bucket)
         {
-            return refused(under::denied(&denied));
+            return refused(as_user::denied(&denied));
         }
         if let Some(value) = self.own(args) {
             return Ok(value);
         }
         if is(&args[0], "keys") || is(&args[0], "scan") {
-            self.on.turn.put_away();
-            let said = match (is(&args[0], "keys"), args.len()) {
+            self.on.executor.store_collections();
+            let result = match (is(&args[0], "keys"), args.len()) {
                 (true, 2) => self.scanner.keys(self.on, &args[1]),
                 (false, 2..) => self.scanner.scan(self.on, args),
                 _ => return refused(refusal::ARITY),
             };
-            let answer = said.unwrap_or_else(|wrong| Answer::Error(wrong.into_bytes()));
+            let answer = result.unwrap_or_else(|wrong| Answer::Error(wrong.into_bytes()));
             return if self.scanner.must_wait { Err(Abort) } else { Ok(value(answer, mode.resp3)) };
         }
         let Some(spec) = (self.on.lookup)(args) else { return refused(refusal::UNKNOWN) };
@@ -99,17 +99,17 @@ impl Host for World<'_, '_, '_> {
             return refused(refusal::READ_ONLY);
         }
         if let Some(Err(denied)) = self.on.user.as_ref().map(|user| user.may(spec, args, bucket)) {
-            return refused(under::denied(&denied));
+            return refused(as_user::denied(&denied));
         }
         let answer = self.on.call(args);
         self.prefetcher.called(self.on, args, &answer);
         // It goes on for a while as if there were no such row, so that one run asks for many.
-        self.blind += u32::from(self.on.turn.lacks_rows());
+        self.blind += u32::from(self.on.executor.lacks_rows());
         if self.blind > BLIND_MAX { Err(Abort) } else { Ok(value(answer, mode.resp3)) }
     }
 
     fn runs_again(&self) -> bool {
-        self.on.turn.lacks_rows()
+        self.on.executor.lacks_rows()
     }
 
     fn now_ms(&self) -> u64 {
@@ -118,7 +118,7 @@ impl Host for World<'_, '_, '_> {
 
     fn may(&mut self, args: &[Bytes]) -> Option<bool> {
         let spec = (self.on.lookup)(args)?;
-        let bucket = under::name(self.on.bucket);
+        let bucket = as_user::name(self.on.bucket);
         Some(self.on.user.as_ref().is_none_or(|user| user.may(spec, args, bucket).is_ok()))
     }
 }
@@ -129,7 +129,7 @@ impl World<'_, '_, '_> {
         let name = &args[0];
         Some(match args.len() {
             1 if is(name, "time") => {
-                let micros = self.on.turn.now_us();
+                let micros = self.on.executor.now_us();
                 let parts = [micros / 1_000_000, micros % 1_000_000];
                 Value::List(parts.map(|part| Value::Bulk(part.to_string().into())).into())
             }
@@ -186,7 +186,7 @@ fn value(answer: Answer, resp3: bool) -> Value {
         Answer::Conflict(version) => {
             Value::error(format!("CONFLICT the key's version is {version}"))
         }
-        Answer::Refused(refused) => Value::Error(Wrong::from(refused).into_bytes()),
+        Answer::Refused(refused) => Value::Error(CommandError::from(refused).into_bytes()),
     }
 }
 
@@ -212,7 +212,7 @@ fn answer(value: Value) -> Answer {
 }
 
 /// `numkeys key ... arg ...`, from the second argument on.
-pub(super) fn keys_and_args(args: &[Bytes]) -> Result<(&[Bytes], &[Bytes]), Wrong> {
+pub(super) fn keys_and_args(args: &[Bytes]) -> Result<(&[Bytes], &[Bytes]), CommandError> {
     let count = super::args::integer(&args[2])?;
     let rest = &args[3..];
     match usize::try_from(count) {
@@ -224,19 +224,19 @@ pub(super) fn keys_and_args(args: &[Bytes]) -> Result<(&[Bytes], &[Bytes]), Wron
     }
 }
 
-pub(super) fn said(result: Result<Value, Abort>) -> Said {
+pub(super) fn result(result: Result<Value, Abort>) -> CommandResult {
     // Who aborts runs again; nobody hears this.
     Ok(result.map_or(Answer::Nil, answer))
 }
 
-fn run(on: &mut Call, source: &Bytes, read_only: bool) -> Said {
+fn run(on: &mut Call, source: &Bytes, read_only: bool) -> CommandResult {
     let args = on.args;
     let (keys, argv) = keys_and_args(args)?;
-    said(with_engine(|engine| engine.run(source, keys, argv, read_only, &mut World::of(on))))
+    result(with_engine(|engine| engine.run(source, keys, argv, read_only, &mut World::of(on))))
 }
 
 /// EVAL script numkeys [key ...] [arg ...]
-pub(super) fn eval(on: &mut Call) -> Said {
+pub(super) fn eval(on: &mut Call) -> CommandResult {
     keys_and_args(on.args)?;
     let source = on.args[1].clone();
     if let Ok(sha) = with_engine(|engine| engine.check(&source)) {
@@ -247,8 +247,8 @@ pub(super) fn eval(on: &mut Call) -> Said {
 
 /// A script that is used is known for another day.
 fn keep_on(on: &mut Call, sha: &str, source: &Bytes) {
-    let now = on.turn.now_ms();
-    let known = on.turn.find(SCRIPTS, sha.as_bytes());
+    let now = on.executor.now_ms();
+    let known = on.executor.find(SCRIPTS, sha.as_bytes());
     let stays = |end: Option<u64>| end.is_none_or(|end| end > now + KEPT_MS / 2);
     if known.is_none_or(|row| !stays(row.expires_at_ms)) {
         keep(on, sha, source, Some(now + KEPT_MS));
@@ -256,22 +256,22 @@ fn keep_on(on: &mut Call, sha: &str, source: &Bytes) {
 }
 
 /// EVAL_RO, which writes nothing, not even that it was here.
-pub(super) fn eval_ro(on: &mut Call) -> Said {
+pub(super) fn eval_ro(on: &mut Call) -> CommandResult {
     run(on, &on.args[1].clone(), true)
 }
 
 fn keep(on: &mut Call, sha: &str, source: &Bytes, until: Option<u64>) {
-    on.turn.put_value(SCRIPTS, sha.as_bytes(), (Kind::String, source.clone()), until);
+    on.executor.put_value(SCRIPTS, sha.as_bytes(), (Kind::String, source.clone()), until);
 }
 
-fn by_sha(on: &mut Call) -> Result<Bytes, Wrong> {
+fn by_sha(on: &mut Call) -> Result<Bytes, CommandError> {
     let sha = on.args[1].to_ascii_lowercase();
-    let row = on.turn.find(SCRIPTS, &sha);
+    let row = on.executor.find(SCRIPTS, &sha);
     Ok(row.ok_or("NOSCRIPT No matching script. Please use EVAL.")?.value)
 }
 
 /// EVALSHA sha1 numkeys [key ...] [arg ...]
-pub(super) fn evalsha(on: &mut Call) -> Said {
+pub(super) fn evalsha(on: &mut Call) -> CommandResult {
     keys_and_args(on.args)?;
     let source = by_sha(on)?;
     let sha = String::from_utf8_lossy(&on.args[1]).to_ascii_lowercase();
@@ -279,17 +279,17 @@ pub(super) fn evalsha(on: &mut Call) -> Said {
     run(on, &source, false)
 }
 
-pub(super) fn evalsha_ro(on: &mut Call) -> Said {
+pub(super) fn evalsha_ro(on: &mut Call) -> CommandResult {
     keys_and_args(on.args)?;
     let source = by_sha(on)?;
     run(on, &source, true)
 }
 
 /// SCRIPT LOAD script
-pub(super) fn load(on: &mut Call) -> Said {
+pub(super) fn load(on: &mut Call) -> CommandResult {
     let source = on.args[2].clone();
     let sha = with_engine(|engine| engine.check(&source)).map_err(|text| text.to_vec())?;
-    let known = on.turn.find(SCRIPTS, sha.as_bytes());
+    let known = on.executor.find(SCRIPTS, sha.as_bytes());
     if known.is_none_or(|row| row.expires_at_ms.is_some()) {
         keep(on, &sha, &source, None);
     }
@@ -297,26 +297,26 @@ pub(super) fn load(on: &mut Call) -> Said {
 }
 
 /// SCRIPT EXISTS sha1 [sha1 ...]
-pub(super) fn exists(on: &mut Call) -> Said {
+pub(super) fn exists(on: &mut Call) -> CommandResult {
     let known =
-        |on: &mut Call, sha: &Bytes| on.turn.find(SCRIPTS, &sha.to_ascii_lowercase()).is_some();
+        |on: &mut Call, sha: &Bytes| on.executor.find(SCRIPTS, &sha.to_ascii_lowercase()).is_some();
     let args = on.args;
     let all = args[2..].iter().map(|sha| Answer::Integer(i64::from(known(on, sha))));
     Ok(Answer::List(all.collect()))
 }
 
 /// SCRIPT FLUSH [ASYNC|SYNC]
-pub(super) fn flush(on: &mut Call) -> Said {
+pub(super) fn flush(on: &mut Call) -> CommandResult {
     match &on.args[2..] {
         [] => {}
         [how] if is(how, "async") || is(how, "sync") => {}
         _ => return Err("ERR SCRIPT FLUSH only support SYNC|ASYNC option".into()),
     }
-    on.turn.reset(crate::keyspace::row::space(SCRIPTS));
+    on.executor.reset(crate::keyspace::row::space(SCRIPTS));
     Ok(Answer::Done)
 }
 
 /// SCRIPT KILL and FUNCTION KILL: whoever is heard is heard between two scripts.
-pub(super) fn kill(_: &mut Call) -> Said {
+pub(super) fn kill(_: &mut Call) -> CommandResult {
     Err("NOTBUSY No scripts in execution right now.".into())
 }

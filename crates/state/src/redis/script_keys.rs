@@ -2,8 +2,8 @@
 
 use super::args::{integer, is};
 use super::errors::SYNTAX;
-use super::{Call, Said};
-use crate::executor::Wrong;
+use super::{Call, CommandResult};
+use crate::executor::CommandError;
 use crate::keyspace::cursor::Cursor;
 use crate::keyspace::listing::{ListRequest, Listed, Listing};
 use crate::keyspace::{Answer, row};
@@ -26,7 +26,7 @@ pub(super) struct Scanner {
 
 impl Scanner {
     /// KEYS pattern
-    pub fn keys(&mut self, on: &mut Call, matching: &Bytes) -> Said {
+    pub fn keys(&mut self, on: &mut Call, matching: &Bytes) -> CommandResult {
         let (bucket, matching) = (on.bucket, matching.clone());
         let listing =
             self.list(on, ListRequest { bucket, matching, from: Cursor(0), count: u64::MAX })?;
@@ -37,7 +37,7 @@ impl Scanner {
     }
 
     /// SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]
-    pub fn scan(&mut self, on: &mut Call, args: &[Bytes]) -> Said {
+    pub fn scan(&mut self, on: &mut Call, args: &[Bytes]) -> CommandResult {
         let cursor = str::from_utf8(&args[1]).ok().and_then(|text| text.parse().ok());
         let from = Cursor::of_number(cursor.ok_or("ERR invalid cursor")?).min(Cursor::END);
         let (mut matching, mut count, mut kind) = (Bytes::from_static(b"*"), 10, None);
@@ -61,7 +61,11 @@ impl Scanner {
 
     /// A listing that has the beginning of a request. Each further one of a run is four times as
     /// long, so a loop over a whole database starts again only a few times.
-    fn covering(&mut self, on: &mut Call, mut request: ListRequest) -> Result<Listing, Wrong> {
+    fn covering(
+        &mut self,
+        on: &mut Call,
+        mut request: ListRequest,
+    ) -> Result<Listing, CommandError> {
         let is_alike = |it: &Listing| {
             (it.request.bucket, &it.request.matching) == (request.bucket, &request.matching)
         };
@@ -76,9 +80,12 @@ impl Scanner {
     }
 
     /// Gets a listing, and has the rows of its keys brought together.
-    fn list(&mut self, on: &mut Call, request: ListRequest) -> Result<Listing, Wrong> {
-        let listed =
-            if request.bucket.is_database() { on.turn.list(&request) } else { Listed::Unavailable };
+    fn list(&mut self, on: &mut Call, request: ListRequest) -> Result<Listing, CommandError> {
+        let listed = if request.bucket.is_database() {
+            on.executor.list(&request)
+        } else {
+            Listed::Unavailable
+        };
         match listed {
             Listed::Unavailable => Err(UNAVAILABLE.into()),
             Listed::Pending => {
@@ -87,7 +94,7 @@ impl Scanner {
             }
             Listed::Ready(listing) => {
                 let rows = listing.keys.iter().map(|(_, key)| row::place(request.bucket, key));
-                on.turn.ask(&rows.collect::<Vec<_>>());
+                on.executor.ask(&rows.collect::<Vec<_>>());
                 Ok(listing)
             }
         }
@@ -110,6 +117,6 @@ fn page(listing: &Listing, from: Cursor, count: usize) -> (Vec<Key>, Cursor) {
 /// Those of the candidates that exist and have the type of this name.
 fn existing(on: &mut Call, keys: impl IntoIterator<Item = Key>, kind: Option<&Bytes>) -> Answer {
     let fits = |row: row::Row| kind.is_none_or(|name| row::Kind::of_name(name) == Some(row.kind));
-    let found = keys.into_iter().filter(|key| on.turn.find(on.bucket, key).is_some_and(fits));
+    let found = keys.into_iter().filter(|key| on.executor.find(on.bucket, key).is_some_and(fits));
     Answer::List(found.map(Answer::Bytes).collect())
 }

@@ -12,7 +12,7 @@
 //! sessions are opened while the cluster has no users, and anybody may use them.
 
 use super::args::natural;
-use super::{Call, Said};
+use super::{Call, CommandResult};
 use crate::keyspace::{Answer, session};
 use base::checksum::hash64;
 use base::{Bytes, Random};
@@ -33,18 +33,18 @@ pub fn may_use(user: &[u8], id: u64) -> bool {
     id & HAS_OWNER == 0 || id >> RANDOM_BITS == owner_bits(user) >> RANDOM_BITS
 }
 
-pub(super) fn open(on: &mut Call) -> Said {
+pub(super) fn open(on: &mut Call) -> CommandResult {
     let ttl_ms = natural(&on.args[1])?;
     session::check_ttl(ttl_ms)?;
-    let mut random = Random::new(on.turn.lot());
+    let mut random = Random::new(on.executor.lot());
     let id = loop {
         let id = owner_bits(&on.args[2]) | random.below(1 << RANDOM_BITS);
-        if on.turn.other(&session::session_place(id)).is_none() {
+        if on.executor.other(&session::session_place(id)).is_none() {
             break id;
         }
     };
-    for (place, row) in session::new_rows(id, on.turn.stamp(), ttl_ms) {
-        on.turn.put_other(place, Some(row));
+    for (place, row) in session::new_rows(id, on.executor.stamp(), ttl_ms) {
+        on.executor.put_other(place, Some(row));
     }
     Ok(Answer::Bytes(id.to_string().into()))
 }

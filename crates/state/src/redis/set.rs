@@ -3,8 +3,8 @@
 use super::args::{at_least, is};
 use super::collection::Side::First;
 use super::errors::SYNTAX;
-use super::{Call, Said, chance, integer as count};
-use crate::executor::Wrong;
+use super::{Call, CommandResult, integer as count, random};
+use crate::executor::CommandError;
 use crate::executor::collection::Collection;
 use crate::keyspace::Answer;
 use crate::keyspace::number::parse_integer;
@@ -16,11 +16,11 @@ use std::collections::BTreeSet;
 const INTEGERS_MAX: u64 = 512;
 
 impl Call<'_, '_> {
-    fn set(&mut self, key: &[u8]) -> Result<Collection, Wrong> {
+    fn set(&mut self, key: &[u8]) -> Result<Collection, CommandError> {
         self.open(key, Kind::Set)
     }
 
-    fn members(&mut self, key: &[u8]) -> Result<Vec<Bytes>, Wrong> {
+    fn members(&mut self, key: &[u8]) -> Result<Vec<Bytes>, CommandError> {
         let all = self.set(key)?.named(self, First, 0, u64::MAX)?;
         Ok(all.into_iter().map(|(member, _)| member).collect())
     }
@@ -28,7 +28,7 @@ impl Call<'_, '_> {
 
 impl Collection {
     /// Adds a member. Whether it is new.
-    pub(super) fn add(&mut self, on: &mut Call, member: &Bytes) -> Result<bool, Wrong> {
+    pub(super) fn add(&mut self, on: &mut Call, member: &Bytes) -> Result<bool, CommandError> {
         let (at, before) = self.locate(on, First, member)?;
         if before.is_some() {
             return Ok(false);
@@ -48,7 +48,7 @@ impl Collection {
         Ok(true)
     }
 
-    fn has(&mut self, on: &mut Call, member: &[u8]) -> Result<bool, Wrong> {
+    fn has(&mut self, on: &mut Call, member: &[u8]) -> Result<bool, CommandError> {
         Ok(self.locate(on, First, member)?.1.is_some())
     }
 }
@@ -57,9 +57,9 @@ fn all(members: impl IntoIterator<Item = Bytes>) -> Vec<Answer> {
     members.into_iter().map(Answer::Bytes).collect()
 }
 
-pub(super) fn sadd(on: &mut Call) -> Said {
+pub(super) fn sadd(on: &mut Call) -> CommandResult {
     let (mut set, mut new) = (on.set(&on.args[1])?, 0);
-    set.foresee_names(on, First, &on.args[2..])?;
+    set.prefetch_names(on, First, &on.args[2..])?;
     for member in &on.args[2..] {
         new += usize::from(set.add(on, member)?);
     }
@@ -67,9 +67,9 @@ pub(super) fn sadd(on: &mut Call) -> Said {
     Ok(count(new))
 }
 
-pub(super) fn srem(on: &mut Call) -> Said {
+pub(super) fn srem(on: &mut Call) -> CommandResult {
     let (mut set, mut gone) = (on.set(&on.args[1])?, 0);
-    set.foresee_names(on, First, &on.args[2..])?;
+    set.prefetch_names(on, First, &on.args[2..])?;
     for member in &on.args[2..] {
         gone += usize::from(set.forget(on, First, member)?.is_some());
     }
@@ -77,7 +77,7 @@ pub(super) fn srem(on: &mut Call) -> Said {
     Ok(count(gone))
 }
 
-pub(super) fn smove(on: &mut Call) -> Said {
+pub(super) fn smove(on: &mut Call) -> CommandResult {
     let (from, to, member) = (&on.args[1], &on.args[2], &on.args[3]);
     let mut source = on.set(from)?;
     if source.is_empty() {
@@ -97,27 +97,27 @@ pub(super) fn smove(on: &mut Call) -> Said {
     Ok(Answer::Integer(1))
 }
 
-pub(super) fn scard(on: &mut Call) -> Said {
+pub(super) fn scard(on: &mut Call) -> CommandResult {
     Ok(Answer::Integer(on.set(&on.args[1])?.len() as i64))
 }
 
-pub(super) fn sismember(on: &mut Call) -> Said {
+pub(super) fn sismember(on: &mut Call) -> CommandResult {
     Ok(count(usize::from(on.set(&on.args[1])?.has(on, &on.args[2])?)))
 }
 
-pub(super) fn smismember(on: &mut Call) -> Said {
+pub(super) fn smismember(on: &mut Call) -> CommandResult {
     let mut set = on.set(&on.args[1])?;
-    set.foresee_names(on, First, &on.args[2..])?;
+    set.prefetch_names(on, First, &on.args[2..])?;
     let has = on.args[2..].iter().map(|member| Ok(count(usize::from(set.has(on, member)?))));
-    Ok(Answer::List(has.collect::<Result<_, Wrong>>()?))
+    Ok(Answer::List(has.collect::<Result<_, CommandError>>()?))
 }
 
-pub(super) fn smembers(on: &mut Call) -> Said {
+pub(super) fn smembers(on: &mut Call) -> CommandResult {
     Ok(Answer::Set(all(on.members(&on.args[1])?)))
 }
 
 /// SPOP key [count]
-pub(super) fn spop(on: &mut Call) -> Said {
+pub(super) fn spop(on: &mut Call) -> CommandResult {
     let most = match &on.args[2..] {
         [] => None,
         [most] => Some(at_least(most, 0, "ERR value is out of range, must be positive")?),
@@ -126,8 +126,8 @@ pub(super) fn spop(on: &mut Call) -> Said {
     let mut set = on.set(&on.args[1])?;
     let mut places = match most {
         None if set.is_empty() => return Ok(Answer::Nil),
-        None => chance::draw(on, set.len(), -1)?,
-        Some(most) => chance::draw(on, set.len(), most)?,
+        None => random::draw(on, set.len(), -1)?,
+        Some(most) => random::draw(on, set.len(), most)?,
     };
     places.sort_unstable();
     let mut gone = Vec::new();
@@ -135,7 +135,7 @@ pub(super) fn spop(on: &mut Call) -> Said {
         gone = set.named(on, First, 0, u64::MAX)?.into_iter().map(|(member, _)| member).collect();
         set.remove_range(on, First, 0, u64::MAX)?;
     } else {
-        set.foresee_places(on, &places)?;
+        set.prefetch_places(on, &places)?;
         for at in places.iter().rev() {
             gone.push(set.named(on, First, *at, 1)?.swap_remove(0).0);
             set.remove(on, First, *at)?;
@@ -149,16 +149,16 @@ pub(super) fn spop(on: &mut Call) -> Said {
 }
 
 /// SRANDMEMBER key [count]
-pub(super) fn srandmember(on: &mut Call) -> Said {
+pub(super) fn srandmember(on: &mut Call) -> CommandResult {
     if on.args.len() > 3 {
         return Err(SYNTAX);
     }
-    let asked = chance::asked(on, "")?;
+    let asked = random::asked(on, "")?;
     let mut set = on.set(&on.args[1])?;
-    chance::elements(on, &mut set, asked, |_| Answer::Nil)
+    random::elements(on, &mut set, asked, |_| Answer::Nil)
 }
 
-pub(super) fn sscan(on: &mut Call) -> Said {
+pub(super) fn sscan(on: &mut Call) -> CommandResult {
     super::scan::scan(on, Kind::Set)
 }
 
@@ -186,7 +186,7 @@ fn together(
     keys: &[Bytes],
     how: Together,
     most: usize,
-) -> Result<Vec<Bytes>, Wrong> {
+) -> Result<Vec<Bytes>, CommandError> {
     let mut sets = Vec::new();
     for key in keys {
         sets.push(on.set(key)?);
@@ -210,7 +210,7 @@ fn together(
     let (members, mut found) = (first[0].named(on, First, 0, u64::MAX)?, Vec::new());
     let names = || members.iter().map(|(member, _)| member).take(most);
     let foreseen: Vec<_> =
-        others.iter_mut().map(|it| it.foresee_names(on, First, names())).collect();
+        others.iter_mut().map(|it| it.prefetch_names(on, First, names())).collect();
     foreseen.into_iter().collect::<Result<(), _>>()?;
     for (member, _) in members {
         let mut fits = true;
@@ -231,12 +231,12 @@ fn together(
 }
 
 /// SINTER, SUNION, SDIFF: key [key ...]
-pub(super) fn combine(on: &mut Call) -> Said {
+pub(super) fn combine(on: &mut Call) -> CommandResult {
     Ok(Answer::Set(all(together(on, &on.args[1..], Together::of(on.name), usize::MAX)?)))
 }
 
 /// The same, and the outcome is kept: target key [key ...]
-pub(super) fn combine_store(on: &mut Call) -> Said {
+pub(super) fn combine_store(on: &mut Call) -> CommandResult {
     let target = &on.args[1];
     let members = together(on, &on.args[2..], Together::of(on.name), usize::MAX)?;
     on.remove_key(target);
@@ -249,7 +249,7 @@ pub(super) fn combine_store(on: &mut Call) -> Said {
 }
 
 /// SINTERCARD count key [key ...] [LIMIT most]
-pub(super) fn sintercard(on: &mut Call) -> Said {
+pub(super) fn sintercard(on: &mut Call) -> CommandResult {
     let keys = at_least(&on.args[1], 1, "ERR numkeys should be greater than 0")? as usize;
     if keys > on.args.len() - 2 {
         return Err("ERR Number of keys can't be greater than number of args".into());

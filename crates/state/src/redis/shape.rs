@@ -5,7 +5,7 @@
 //! script).
 
 use super::errors::{NO_IDLE_TIME, refusal};
-use crate::executor::Wrong;
+use crate::executor::CommandError;
 use crate::keyspace::Answer;
 use base::Bytes;
 
@@ -26,7 +26,7 @@ pub enum Shape {
     /// A list as a map.
     Map,
     /// A count: zero as null, otherwise this error.
-    ErrorIfExists(Wrong),
+    ErrorIfExists(CommandError),
     /// A count: zero as null, otherwise 1.
     OneIfExists,
     /// Version, expiry and value: version and value.

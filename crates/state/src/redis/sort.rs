@@ -3,8 +3,8 @@
 use super::args::{integer, is};
 use super::collection::Side::First;
 use super::errors::{SYNTAX, WRONG_TYPE};
-use super::{Call, Said, integer as count, number};
-use crate::executor::Wrong;
+use super::{Call, CommandResult, integer as count, number};
+use crate::executor::CommandError;
 use crate::keyspace::Answer;
 use crate::keyspace::row::Kind;
 use base::Bytes;
@@ -19,7 +19,11 @@ enum Weight {
 impl Call<'_, '_> {
     /// The value that a pattern names for an element: `#` is itself, `a*` the string at `a` and the
     /// element, `a*->f` a field of the hash there.
-    fn by_pattern(&mut self, pattern: &Bytes, element: &Bytes) -> Result<Option<Bytes>, Wrong> {
+    fn by_pattern(
+        &mut self,
+        pattern: &Bytes,
+        element: &Bytes,
+    ) -> Result<Option<Bytes>, CommandError> {
         if pattern == "#" {
             return Ok(Some(element.clone()));
         }
@@ -28,13 +32,13 @@ impl Call<'_, '_> {
         let arrow = behind.windows(2).position(|two| two == b"->");
         let arrow = arrow.filter(|at| at + 2 < behind.len());
         let key = [&pattern[..star], element, &behind[..arrow.unwrap_or(behind.len())]].concat();
-        let kind = self.turn.find(self.bucket, &key).map(|row| row.kind);
+        let kind = self.executor.find(self.bucket, &key).map(|row| row.kind);
         match (kind, arrow) {
             (Some(Kind::String), None) => self.string(&key),
             (Some(Kind::Hash), Some(at)) => {
                 let found = self.field(&key, &behind[at + 2..]);
                 // A run that misses a page goes on, so that it asks for those of all hashes.
-                if self.turn.lacks_rows() { Ok(None) } else { found }
+                if self.executor.lacks_rows() { Ok(None) } else { found }
             }
             _ => Ok(None),
         }
@@ -43,7 +47,7 @@ impl Call<'_, '_> {
 
 /// SORT and SORT_RO: key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC|DESC] [ALPHA]
 /// [STORE target]
-pub(super) fn sort(on: &mut Call) -> Said {
+pub(super) fn sort(on: &mut Call) -> CommandResult {
     let (mut descending, mut by_text, mut limit, mut by) = (false, false, (0, -1), None);
     let (mut target, mut gets) = (None, Vec::new());
     let mut rest = &on.args[2..];
@@ -77,7 +81,7 @@ pub(super) fn sort(on: &mut Call) -> Said {
         };
     }
     let key = &on.args[1];
-    let kind = on.turn.find(on.bucket, key).map(|row| row.kind);
+    let kind = on.executor.find(on.bucket, key).map(|row| row.kind);
     let mut elements: Vec<Bytes> = match kind {
         None => Vec::new(),
         Some(Kind::List) => {
@@ -134,7 +138,7 @@ fn in_order(
     by: Option<&Bytes>,
     by_text: bool,
     descending: bool,
-) -> Result<Vec<Bytes>, Wrong> {
+) -> Result<Vec<Bytes>, CommandError> {
     let mut weighed = Vec::with_capacity(elements.len());
     for element in elements {
         let value = match by {

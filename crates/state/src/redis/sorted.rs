@@ -9,8 +9,8 @@ use super::collection::Side::{First, Second};
 use super::collection::score_of;
 use super::errors::{SYNTAX, WRONG_TYPE};
 use super::list::{how_many, many};
-use super::{Call, Said, chance, integer as count, number};
-use crate::executor::Wrong;
+use super::{Call, CommandResult, integer as count, number, random};
+use crate::executor::CommandError;
 use crate::executor::collection::Collection;
 use crate::keyspace::row::Kind;
 use crate::keyspace::{Answer, Double};
@@ -32,18 +32,22 @@ fn name_of(score: f64, member: &[u8]) -> Bytes {
     [&bytes_of(score)[..], member].concat().into()
 }
 
-fn said(score: f64) -> Answer {
+fn result(score: f64) -> Answer {
     Answer::Double(Double::of(score))
 }
 
 impl Call<'_, '_> {
-    pub(super) fn sorted(&mut self, key: &[u8]) -> Result<Collection, Wrong> {
+    pub(super) fn sorted(&mut self, key: &[u8]) -> Result<Collection, CommandError> {
         self.open(key, Kind::SortedSet)
     }
 }
 
 impl Collection {
-    pub(super) fn score(&mut self, on: &mut Call, member: &[u8]) -> Result<Option<f64>, Wrong> {
+    pub(super) fn score(
+        &mut self,
+        on: &mut Call,
+        member: &[u8],
+    ) -> Result<Option<f64>, CommandError> {
         if self.is_small() {
             return Ok(self.names().find(|name| &name[8..] == member).map(score_of));
         }
@@ -51,7 +55,12 @@ impl Collection {
     }
 
     /// Looks at the pages in which a member lies, and would with another score.
-    fn visit(&mut self, on: &mut Call, member: &[u8], score: Option<f64>) -> Result<(), Wrong> {
+    fn visit(
+        &mut self,
+        on: &mut Call,
+        member: &[u8],
+        score: Option<f64>,
+    ) -> Result<(), CommandError> {
         let new = score.map(|score| self.find(on, First, &name_of(score, member)));
         if let Some(score) = self.score(on, member)? {
             self.find(on, First, &name_of(score, member))?;
@@ -66,7 +75,7 @@ impl Collection {
         member: &Bytes,
         before: Option<f64>,
         score: f64,
-    ) -> Result<(), Wrong> {
+    ) -> Result<(), CommandError> {
         if let Some(before) = before {
             let at = self.find(on, First, &name_of(before, member))?.0;
             self.remove(on, First, at)?;
@@ -82,7 +91,7 @@ impl Collection {
         Ok(())
     }
 
-    fn unrate(&mut self, on: &mut Call, member: &[u8], score: f64) -> Result<(), Wrong> {
+    fn unrate(&mut self, on: &mut Call, member: &[u8], score: f64) -> Result<(), CommandError> {
         let at = self.find(on, First, &name_of(score, member))?.0;
         self.remove(on, First, at)?;
         if !self.is_small() {
@@ -97,19 +106,24 @@ impl Collection {
         on: &mut Call,
         from: u64,
         count: u64,
-    ) -> Result<Vec<(Bytes, f64)>, Wrong> {
+    ) -> Result<Vec<(Bytes, f64)>, CommandError> {
         let found = self.range(on, First, from, count)?;
         Ok(found.into_iter().map(|(name, _)| (name.slice(8..), score_of(&name))).collect())
     }
 
     /// Takes members out, from a place on.
-    fn take(&mut self, on: &mut Call, from: u64, count: u64) -> Result<Vec<(Bytes, f64)>, Wrong> {
+    fn take(
+        &mut self,
+        on: &mut Call,
+        from: u64,
+        count: u64,
+    ) -> Result<Vec<(Bytes, f64)>, CommandError> {
         let taken = self.rated(on, from, count)?;
         if !self.is_small() {
             match taken.len() as u64 == self.len() {
                 true => self.remove_range(on, Second, 0, u64::MAX)?,
                 false => {
-                    self.foresee_names(on, Second, taken.iter().map(|(member, _)| member))?;
+                    self.prefetch_names(on, Second, taken.iter().map(|(member, _)| member))?;
                     for (member, _) in &taken {
                         self.forget(on, Second, member)?;
                     }
@@ -122,7 +136,7 @@ impl Collection {
 }
 
 /// ZADD key [NX|XX] [GT|LT] [CH] [INCR] score member [score member ...]; ZINCRBY is one with INCR.
-pub(super) fn zadd(on: &mut Call) -> Said {
+pub(super) fn zadd(on: &mut Call) -> CommandResult {
     let (mut nx, mut xx, mut gt, mut lt, mut changed) = (false, false, false, false, false);
     let (mut by, mut pairs) = (on.name == "zincrby", &on.args[2..]);
     while let [option, rest @ ..] = pairs {
@@ -154,7 +168,7 @@ pub(super) fn zadd(on: &mut Call) -> Said {
     let scores = scores.collect::<Result<Vec<_>, _>>()?;
     let mut set = on.sorted(&on.args[1])?;
     let rated = pairs.chunks_exact(2).zip(&scores);
-    set.foresee(on, rated, |set, on, (pair, score)| set.visit(on, &pair[1], Some(*score)))?;
+    set.prefetch(on, rated, |set, on, (pair, score)| set.visit(on, &pair[1], Some(*score)))?;
     let (mut new, mut moved, mut last) = (0, 0, None);
     for (pair, score) in pairs.chunks_exact(2).zip(scores) {
         let (member, mut score) = (&pair[1], score);
@@ -182,14 +196,14 @@ pub(super) fn zadd(on: &mut Call) -> Said {
     }
     on.close(&on.args[1], set);
     Ok(match by {
-        true => last.map_or(Answer::Nil, said),
+        true => last.map_or(Answer::Nil, result),
         false => count(if changed { new + moved } else { new }),
     })
 }
 
-pub(super) fn zrem(on: &mut Call) -> Said {
+pub(super) fn zrem(on: &mut Call) -> CommandResult {
     let (mut set, mut gone) = (on.sorted(&on.args[1])?, 0);
-    set.foresee(on, &on.args[2..], |set, on, member| set.visit(on, member, None))?;
+    set.prefetch(on, &on.args[2..], |set, on, member| set.visit(on, member, None))?;
     for member in &on.args[2..] {
         if let Some(score) = set.score(on, member)? {
             set.unrate(on, member, score)?;
@@ -200,23 +214,23 @@ pub(super) fn zrem(on: &mut Call) -> Said {
     Ok(count(gone))
 }
 
-pub(super) fn zcard(on: &mut Call) -> Said {
+pub(super) fn zcard(on: &mut Call) -> CommandResult {
     Ok(Answer::Integer(on.sorted(&on.args[1])?.len() as i64))
 }
 
-pub(super) fn zscore(on: &mut Call) -> Said {
-    Ok(on.sorted(&on.args[1])?.score(on, &on.args[2])?.map_or(Answer::Nil, said))
+pub(super) fn zscore(on: &mut Call) -> CommandResult {
+    Ok(on.sorted(&on.args[1])?.score(on, &on.args[2])?.map_or(Answer::Nil, result))
 }
 
-pub(super) fn zmscore(on: &mut Call) -> Said {
+pub(super) fn zmscore(on: &mut Call) -> CommandResult {
     let mut set = on.sorted(&on.args[1])?;
-    set.foresee_names(on, Second, &on.args[2..])?;
-    let scores = on.args[2..].iter().map(|it| Ok(set.score(on, it)?.map_or(Answer::Nil, said)));
-    Ok(Answer::List(scores.collect::<Result<_, Wrong>>()?))
+    set.prefetch_names(on, Second, &on.args[2..])?;
+    let scores = on.args[2..].iter().map(|it| Ok(set.score(on, it)?.map_or(Answer::Nil, result)));
+    Ok(Answer::List(scores.collect::<Result<_, CommandError>>()?))
 }
 
 /// ZRANK and ZREVRANK.
-pub(super) fn zrank(on: &mut Call) -> Said {
+pub(super) fn zrank(on: &mut Call) -> CommandResult {
     let with_score = match &on.args[3..] {
         [] => false,
         [word] if is(word, "withscore") => true,
@@ -270,7 +284,7 @@ impl Edge {
 }
 
 impl Range {
-    fn of(by: By, min: &Bytes, max: &Bytes) -> Result<Range, Wrong> {
+    fn of(by: By, min: &Bytes, max: &Bytes) -> Result<Range, CommandError> {
         let score = |arg: &[u8]| match arg {
             [b'(', arg @ ..] => Some((number::parse_bound(arg)?, true)),
             arg => Some((number::parse_bound(arg)?, false)),
@@ -289,7 +303,7 @@ impl Range {
     }
 
     /// The first place of it in a set, and how many there are.
-    fn places(&self, set: &mut Collection, on: &mut Call) -> Result<(u64, u64), Wrong> {
+    fn places(&self, set: &mut Collection, on: &mut Call) -> Result<(u64, u64), CommandError> {
         let (min, max) = match self {
             Range::Ranks(start, end) => return Ok(places(set.len(), *start, *end)),
             Range::Scores(scores) => return scores.places(set, on),
@@ -302,7 +316,7 @@ impl Range {
             return by_names(set, on, min, max);
         }
         let mut named = |edge: &Edge, last: bool| match edge {
-            Edge::Least => Ok::<u64, Wrong>(0),
+            Edge::Least => Ok::<u64, CommandError>(0),
             Edge::Greatest => Ok(set.len()),
             Edge::At(member, open) => {
                 let behind: &[u8] = if *open != last { &[0] } else { &[] };
@@ -322,10 +336,10 @@ fn by_names(
     on: &mut Call,
     min: &Edge,
     max: &Edge,
-) -> Result<(u64, u64), Wrong> {
+) -> Result<(u64, u64), CommandError> {
     let (len, looks) = (set.len(), !set.wide || on.name != "zremrangebylex");
     let mut is_before = |at: u64, edge: &Edge, last: bool| match edge {
-        Edge::Least => Ok::<bool, Wrong>(false),
+        Edge::Least => Ok::<bool, CommandError>(false),
         Edge::Greatest => Ok(true),
         Edge::At(name, open) => {
             let member = set.get(on, First, at)?.0.slice(8..);
@@ -342,7 +356,7 @@ fn by_names(
             let before = is_before(middle, edge, last)?;
             (from, to) = if before { (middle + 1, to) } else { (from, middle) };
         }
-        Ok::<u64, Wrong>(from)
+        Ok::<u64, CommandError>(from)
     };
     let (from, to) = (find(min, false)?, find(max, true)?);
     Ok((from, to.saturating_sub(from)))
@@ -356,11 +370,15 @@ pub(super) struct Scores {
 
 impl Scores {
     /// The first place of it in a set, and how many there are.
-    pub(super) fn places(&self, set: &mut Collection, on: &mut Call) -> Result<(u64, u64), Wrong> {
+    pub(super) fn places(
+        &self,
+        set: &mut Collection,
+        on: &mut Call,
+    ) -> Result<(u64, u64), CommandError> {
         // How many members have a score less than this one, or also this one.
         let mut before = |score: f64, too: bool| {
             let bound = u64::from_be_bytes(bytes_of(score)) + u64::from(too);
-            Ok::<u64, Wrong>(set.find(on, First, &bound.to_be_bytes())?.0)
+            Ok::<u64, CommandError>(set.find(on, First, &bound.to_be_bytes())?.0)
         };
         let (from, to) = (before(self.min.0, self.min.1)?, before(self.max.0, !self.max.1)?);
         Ok((from, to.saturating_sub(from)))
@@ -368,7 +386,7 @@ impl Scores {
 }
 
 /// ZCOUNT and ZLEXCOUNT.
-pub(super) fn zcount(on: &mut Call) -> Said {
+pub(super) fn zcount(on: &mut Call) -> CommandResult {
     let by = if on.name == "zcount" { By::Score } else { By::Name };
     let range = Range::of(by, &on.args[2], &on.args[3])?;
     let mut set = on.sorted(&on.args[1])?;
@@ -376,7 +394,7 @@ pub(super) fn zcount(on: &mut Call) -> Said {
 }
 
 /// ZREMRANGEBYRANK, ZREMRANGEBYSCORE, ZREMRANGEBYLEX.
-pub(super) fn zremrange(on: &mut Call) -> Said {
+pub(super) fn zremrange(on: &mut Call) -> CommandResult {
     let by = match on.name {
         "zremrangebyrank" => By::Rank,
         "zremrangebyscore" => By::Score,
@@ -395,7 +413,11 @@ fn is_reverse(name: &str) -> bool {
 }
 
 /// What a range command found, and whether scores are wanted.
-fn found(on: &mut Call, args: &[Bytes], store: bool) -> Result<(Vec<(Bytes, f64)>, bool), Wrong> {
+fn found(
+    on: &mut Call,
+    args: &[Bytes],
+    store: bool,
+) -> Result<(Vec<(Bytes, f64)>, bool), CommandError> {
     let name = on.name;
     let any = matches!(name, "zrange" | "zrangestore");
     let mut reverse = is_reverse(name);
@@ -466,24 +488,24 @@ fn members(found: Vec<(Bytes, f64)>, scores: bool) -> Answer {
 }
 
 fn flat(found: Vec<(Bytes, f64)>) -> Vec<Answer> {
-    found.into_iter().flat_map(|(member, score)| [Answer::Bytes(member), said(score)]).collect()
+    found.into_iter().flat_map(|(member, score)| [Answer::Bytes(member), result(score)]).collect()
 }
 
 /// ZRANGE and all that answer a range: key min max [BYSCORE|BYLEX] [REV] [LIMIT offset count]
 /// [WITHSCORES]
-pub(super) fn zrange(on: &mut Call) -> Said {
+pub(super) fn zrange(on: &mut Call) -> CommandResult {
     let (found, scores) = found(on, &on.args[1..], false)?;
     Ok(members(found, scores))
 }
 
 /// ZRANGESTORE target, and the same
-pub(super) fn zrangestore(on: &mut Call) -> Said {
+pub(super) fn zrangestore(on: &mut Call) -> CommandResult {
     let (found, _) = found(on, &on.args[2..], true)?;
     store(on, &on.args[1], found)
 }
 
 /// The key is this sorted set now.
-pub(super) fn store(on: &mut Call, target: &Bytes, found: Vec<(Bytes, f64)>) -> Said {
+pub(super) fn store(on: &mut Call, target: &Bytes, found: Vec<(Bytes, f64)>) -> CommandResult {
     on.remove_key(target);
     let mut set = on.sorted(target)?;
     for (member, score) in &found {
@@ -512,7 +534,7 @@ impl Collection {
         on: &mut Call,
         end: End,
         most: u64,
-    ) -> Result<Vec<(Bytes, f64)>, Wrong> {
+    ) -> Result<Vec<(Bytes, f64)>, CommandError> {
         let most = most.min(self.len());
         let from = if end == End::Min { 0 } else { self.len() - most };
         let mut taken = self.take(on, from, most)?;
@@ -524,7 +546,7 @@ impl Collection {
 }
 
 /// ZPOPMIN and ZPOPMAX: key [count]
-pub(super) fn zpop(on: &mut Call) -> Said {
+pub(super) fn zpop(on: &mut Call) -> CommandResult {
     let most = match &on.args[2..] {
         [] => None,
         [most] => Some(at_least(most, 0, "ERR value is out of range, must be positive")? as u64),
@@ -537,7 +559,7 @@ pub(super) fn zpop(on: &mut Call) -> Said {
 }
 
 /// BZPOPMIN and BZPOPMAX: key [key ...] timeout
-pub(super) fn bzpop(on: &mut Call) -> Said {
+pub(super) fn bzpop(on: &mut Call) -> CommandResult {
     let (keys, last) = (&on.args[1..on.args.len() - 1], &on.args[on.args.len() - 1]);
     let timeout_ms = timeout(last)?;
     for key in keys {
@@ -553,7 +575,7 @@ pub(super) fn bzpop(on: &mut Call) -> Said {
     on.wait(keys, timeout_ms, Answer::NilList)
 }
 
-fn pop_any(on: &mut Call, args: &[Bytes], seconds: Option<&Bytes>) -> Said {
+fn pop_any(on: &mut Call, args: &[Bytes], seconds: Option<&Bytes>) -> CommandResult {
     let (keys, word) = many(args)?;
     let end = match word {
         word if is(word, "min") => End::Min,
@@ -567,7 +589,7 @@ fn pop_any(on: &mut Call, args: &[Bytes], seconds: Option<&Bytes>) -> Said {
         if !set.is_empty() {
             let taken = set.pop_rated(on, end, most)?;
             on.close(key, set);
-            let pair = |(member, score)| Answer::List(vec![Answer::Bytes(member), said(score)]);
+            let pair = |(member, score)| Answer::List(vec![Answer::Bytes(member), result(score)]);
             let taken = Answer::List(taken.into_iter().map(pair).collect());
             return Ok(Answer::List(vec![Answer::Bytes(key.clone()), taken]));
         }
@@ -579,23 +601,23 @@ fn pop_any(on: &mut Call, args: &[Bytes], seconds: Option<&Bytes>) -> Said {
 }
 
 /// ZMPOP count key [key ...] MIN|MAX [COUNT count]
-pub(super) fn zmpop(on: &mut Call) -> Said {
+pub(super) fn zmpop(on: &mut Call) -> CommandResult {
     pop_any(on, &on.args[1..], None)
 }
 
 /// BZMPOP timeout, and the same
-pub(super) fn bzmpop(on: &mut Call) -> Said {
+pub(super) fn bzmpop(on: &mut Call) -> CommandResult {
     pop_any(on, &on.args[2..], Some(&on.args[1]))
 }
 
 /// ZRANDMEMBER key [count [WITHSCORES]]
-pub(super) fn zrandmember(on: &mut Call) -> Said {
-    let asked = chance::asked(on, "withscores")?;
+pub(super) fn zrandmember(on: &mut Call) -> CommandResult {
+    let asked = random::asked(on, "withscores")?;
     let mut set = on.sorted(&on.args[1])?;
-    chance::elements(on, &mut set, asked, |(_, score)| said(score_of(&score)))
+    random::elements(on, &mut set, asked, |(_, score)| result(score_of(&score)))
 }
 
-pub(super) fn zscan(on: &mut Call) -> Said {
+pub(super) fn zscan(on: &mut Call) -> CommandResult {
     super::scan::scan(on, Kind::SortedSet)
 }
 
@@ -644,7 +666,7 @@ struct Several {
 
 impl Several {
     /// `count key [key ...] [WEIGHTS weight ...] [AGGREGATE SUM|MIN|MAX] [WITHSCORES] [LIMIT most]`
-    fn read(on: &mut Call, args: &[Bytes]) -> Result<Several, Wrong> {
+    fn read(on: &mut Call, args: &[Bytes]) -> Result<Several, CommandError> {
         let keys = integer(&args[0])?;
         if keys < 1 {
             let text = format!("ERR at least 1 input key is needed for '{}' command", on.name);
@@ -731,8 +753,8 @@ impl Several {
 
 impl Call<'_, '_> {
     /// The members of a sorted set, or of a set, each with a score of 1.
-    fn rated(&mut self, key: &[u8]) -> Result<Vec<(Bytes, f64)>, Wrong> {
-        match self.turn.find(self.bucket, key).map(|row| row.kind) {
+    fn rated(&mut self, key: &[u8]) -> Result<Vec<(Bytes, f64)>, CommandError> {
+        match self.executor.find(self.bucket, key).map(|row| row.kind) {
             None => Ok(Vec::new()),
             Some(Kind::SortedSet) => self.sorted(key)?.rated(self, 0, u64::MAX),
             Some(Kind::Set) => {
@@ -745,19 +767,19 @@ impl Call<'_, '_> {
 }
 
 /// ZUNION, ZINTER, ZDIFF: see [`Several::read`].
-pub(super) fn combine(on: &mut Call) -> Said {
+pub(super) fn combine(on: &mut Call) -> CommandResult {
     let several = Several::read(on, &on.args[1..])?;
     let scores = several.scores;
     Ok(members(several.combine(on.name), scores))
 }
 
 /// ZUNIONSTORE, ZINTERSTORE, ZDIFFSTORE: target, and the same
-pub(super) fn combine_store(on: &mut Call) -> Said {
+pub(super) fn combine_store(on: &mut Call) -> CommandResult {
     let found = Several::read(on, &on.args[2..])?.combine(on.name);
     store(on, &on.args[1], found)
 }
 
-pub(super) fn zintercard(on: &mut Call) -> Said {
+pub(super) fn zintercard(on: &mut Call) -> CommandResult {
     let several = Several::read(on, &on.args[1..])?;
     let most = if several.most == 0 { usize::MAX } else { several.most };
     Ok(count(several.combine(on.name).len().min(most)))

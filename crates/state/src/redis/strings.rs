@@ -2,11 +2,11 @@
 
 use super::args::{at_least, is};
 use super::errors::SYNTAX;
-use super::{Call, Context, Said, plain};
+use super::{Call, CommandResult, Context, plain};
 use crate::keyspace::{Answer, Op, When};
 
 /// MSETEX count key value [key value ...] [NX|XX] [EX|PX|EXAT|PXAT time|KEEPTTL]
-pub(super) fn msetex(on: &mut Call) -> Said {
+pub(super) fn msetex(on: &mut Call) -> CommandResult {
     let count = at_least(&on.args[1], 1, "ERR invalid numkeys value")? as usize;
     let split = on.args[2..].split_at_checked(count.saturating_mul(2));
     let (pairs, options) = split.ok_or("ERR wrong number of key-value pairs")?;
@@ -21,11 +21,12 @@ pub(super) fn msetex(on: &mut Call) -> Said {
     };
     let mut holds = true;
     for key in pairs.iter().step_by(2).filter(|_| when != When::Always) {
-        holds &= on.turn.find(on.bucket, key).is_some() == (when == When::Present);
+        holds &= on.executor.find(on.bucket, key).is_some() == (when == When::Present);
     }
     for pair in pairs.chunks_exact(2).filter(|_| holds) {
         let (key, value) = (pair[0].clone(), pair[1].clone());
-        on.turn.op(on.bucket, &Op::Set { key, value, expiry, when: When::Always, old: false })?;
+        on.executor
+            .op(on.bucket, &Op::Set { key, value, expiry, when: When::Always, old: false })?;
     }
     Ok(Answer::Integer(i64::from(holds)))
 }

@@ -3,31 +3,31 @@
 //! Passwords come sealed from the node that was asked (`#seal`, `!seal`), and commands and categories
 //! exist: it has looked. So nothing here takes long, and no log has a password in it.
 
-use super::{Call, Said};
-use crate::executor::Wrong;
+use super::{Call, CommandResult};
+use crate::executor::CommandError;
 use crate::keyspace::Answer;
 use crate::keyspace::row::Kind;
-use crate::users::{self, ACCESS_KEYS_LEVEL, BUCKET, DEFAULT, KEY, Unfit, User, Users};
+use crate::users::{self, ACCESS_KEYS_LEVEL, BUCKET, DEFAULT, KEY, RuleError, User, Users};
 use base::Bytes;
 
 fn known(on: &mut Call) -> Users {
-    on.turn.find(BUCKET, KEY).map(|row| users::decode(&row.value)).unwrap_or_default()
+    on.executor.find(BUCKET, KEY).map(|row| users::decode(&row.value)).unwrap_or_default()
 }
 
 fn keep(on: &mut Call, users: &Users) {
-    on.turn.put_value(BUCKET, KEY, (Kind::String, users::encode(users)), None);
+    on.executor.put_value(BUCKET, KEY, (Kind::String, users::encode(users)), None);
 }
 
 /// What is wrong with a rule, in Redis' words.
-pub fn unfit(word: &[u8], why: Unfit) -> Wrong {
+pub fn rule_error(word: &[u8], why: RuleError) -> CommandError {
     let word = if word.starts_with(b"accesskey:") { b"accesskey" } else { word };
     let word = if word.starts_with(b"!pbkdf2:") { users::split_verifiers(word).0 } else { word };
     let after = format!("': {}", why.text());
-    Wrong::quoting("ERR Error in ACL SETUSER modifier '", word, &after)
+    CommandError::quoting("ERR Error in ACL SETUSER modifier '", word, &after)
 }
 
 /// ACL SETUSER name [rule ...]
-pub(super) fn set(on: &mut Call) -> Said {
+pub(super) fn set(on: &mut Call) -> CommandResult {
     let name = on.args[2].clone();
     if name.is_empty() || name.iter().any(|byte| *byte == 0 || byte.is_ascii_whitespace()) {
         return Err("ERR Usernames can't contain spaces or null characters".into());
@@ -43,14 +43,18 @@ pub(super) fn set(on: &mut Call) -> Said {
                     .into(),
             );
         }
-        user.take(word).map_err(|why| unfit(word, why))?;
+        user.take(word).map_err(|why| rule_error(word, why))?;
     }
-    if !user.access_keys.is_empty() && on.turn.apply_level() < ACCESS_KEYS_LEVEL {
+    if !user.access_keys.is_empty() && on.executor.apply_level() < ACCESS_KEYS_LEVEL {
         return Err("ERR access keys need a newer version on every node; finish the upgrade".into());
     }
     let is_taken = |id: &&String| users.values().any(|other| other.access_keys.contains_key(*id));
     if let Some(id) = user.access_keys.keys().find(is_taken) {
-        return Err(Wrong::quoting("ERR another user has the access key '", id.as_bytes(), "'"));
+        return Err(CommandError::quoting(
+            "ERR another user has the access key '",
+            id.as_bytes(),
+            "'",
+        ));
     }
     users.insert(name, user);
     keep(on, &users);
@@ -58,7 +62,7 @@ pub(super) fn set(on: &mut Call) -> Said {
 }
 
 /// ACL DELUSER name [name ...]: how many there were.
-pub(super) fn delete(on: &mut Call) -> Said {
+pub(super) fn delete(on: &mut Call) -> CommandResult {
     let names = &on.args[2..];
     if names.iter().any(|name| name == DEFAULT) {
         return Err("ERR The 'default' user cannot be removed".into());
@@ -74,6 +78,6 @@ pub(super) fn delete(on: &mut Call) -> Said {
 }
 
 /// UNDERPIN.USERS
-pub(super) fn all(on: &mut Call) -> Said {
-    Ok(Answer::Bytes(on.turn.find(BUCKET, KEY).map_or(Bytes::new(), |row| row.value)))
+pub(super) fn all(on: &mut Call) -> CommandResult {
+    Ok(Answer::Bytes(on.executor.find(BUCKET, KEY).map_or(Bytes::new(), |row| row.value)))
 }

@@ -60,7 +60,7 @@ impl World {
     }
 
     /// What `watcher` was told since this was last asked.
-    fn told(&mut self, watcher: u64) -> Vec<(What, String)> {
+    fn messages(&mut self, watcher: u64) -> Vec<(What, String)> {
         let (its, others) = self.told.drain(..).partition(|(to, _)| *to == watcher);
         self.told = others;
         let its: Vec<(u64, Notice)> = its;
@@ -118,7 +118,7 @@ fn a_transaction_that_fails_leaves_nothing_behind() {
     ];
     assert_eq!(done, Ok(Done::Multi(expected)));
     assert_eq!(world.tree, Tree { zxid: before.zxid + 1, ..before });
-    assert_eq!(world.told(session), []);
+    assert_eq!(world.messages(session), []);
     assert_eq!(world.reload(), world.tree);
 }
 
@@ -165,7 +165,7 @@ fn a_session_takes_its_nodes_with_it() {
         world.ask(other, &Query::Data { path: path.into(), watch: true }).unwrap();
     }
     world.apply(&Command::Close { session: one, at: one }).unwrap();
-    assert_eq!(world.told(other), [(What::Deleted, "/one".into())]);
+    assert_eq!(world.messages(other), [(What::Deleted, "/one".into())]);
     assert_eq!(world.create(one, "/late", 0), Err(Error::SessionExpired));
     assert_eq!(world.tree.ephemerals(), [(other, "/other".into())]);
     // A second end of it, as a late timer may log it, changes nothing.
@@ -217,11 +217,11 @@ fn watches_are_told_once_or_each_time() {
     let told = |told: &[(What, &str)]| -> Vec<(What, String)> {
         told.iter().map(|(what, path)| (*what, path.to_string())).collect()
     };
-    assert_eq!(world.told(once), told(&[(Changed, "/a"), (Children, "/a")]));
+    assert_eq!(world.messages(once), told(&[(Changed, "/a"), (Children, "/a")]));
     let each = [(Changed, "/a"), (Children, "/a"), (Changed, "/a"), (Children, "/a")];
-    assert_eq!(world.told(lasting), told(&[&each[..], &[(Deleted, "/a")]].concat()));
+    assert_eq!(world.messages(lasting), told(&[&each[..], &[(Deleted, "/a")]].concat()));
     let below = [(Changed, "/a"), (Created, "/a/b"), (Changed, "/a"), (Deleted, "/a/b")];
-    assert_eq!(world.told(all), told(&[&below[..], &[(Deleted, "/a")]].concat()));
+    assert_eq!(world.messages(all), told(&[&below[..], &[(Deleted, "/a")]].concat()));
 
     world.watches.forget(all);
     world.watches.forget(lasting);
@@ -247,16 +247,16 @@ fn who_may_not_read_a_node_is_told_nothing_of_it() {
     let children = Query::Children { path: "/open".into(), watch: true, with_stat: false };
     world.ask(one, &children).unwrap();
     world.apply(&Command::One(by(one), hidden("/open/secret"))).unwrap();
-    assert_eq!(world.told(nosy), []);
+    assert_eq!(world.messages(nosy), []);
     // The parent is for everybody, and so is that it has other children.
-    assert_eq!(world.told(one), [(What::Children, "/open".into())]);
+    assert_eq!(world.messages(one), [(What::Children, "/open".into())]);
     assert_eq!(world.ask(one, &exists("/open/secret")), Err(Error::NoAuth));
 
     // Who comes back and says that it has watched is told no more than others.
     let back = Rewatch { missing: vec!["/open/secret".into()], ..Rewatch::default() };
     world.ask(one, &Query::Rewatch(Box::new(back))).unwrap();
     world.apply(&Command::One(by(one), delete("/open/secret"))).unwrap();
-    assert_eq!((world.told(one), world.told(nosy)), (vec![], vec![]));
+    assert_eq!((world.messages(one), world.messages(nosy)), (vec![], vec![]));
 }
 
 #[test]

@@ -6,7 +6,7 @@
 //! key locks before it calls this (`node/replica/kv/participant.rs`).
 
 use super::bounds::Bounds;
-use super::place::{FORMAT, Pledge, TAG_DECISION, TAG_PLEDGE, encode_keys, place};
+use super::place::{FORMAT, PrepareRecord, TAG_COMMIT, TAG_PREPARE, encode_keys, place};
 use super::{Step, Vote};
 use crate::changes::{Change, Changes, RowKey};
 use crate::keyspace::{Rows, computed, row, rows::read};
@@ -14,11 +14,11 @@ use crate::kv::pack::encode_range;
 use base::codec::Writer;
 use base::{KeyRange, Stamp};
 
-/// Carries out a step for a transaction that holds what it needs.
+/// Applies a step of a transaction that has the locks it needs.
 pub(crate) fn apply(stamp: Stamp, step: &Step, rows: &dyn Rows, changes: &mut Changes) -> Vote {
     let mut vote = Vote::Yes;
     match step {
-        Step::Hold { rows: wanted, .. } => {
+        Step::Lock { rows: wanted, .. } => {
             let live = |at: &RowKey| rows.get(at).filter(|row| !row::has_ended(at, row, stamp));
             vote = Vote::Locked { at: stamp, rows: wanted.iter().map(live).collect() };
         }
@@ -26,14 +26,14 @@ pub(crate) fn apply(stamp: Stamp, step: &Step, rows: &dyn Rows, changes: &mut Ch
             let has_changed = rows.changed(row::space(prefix.bucket), &prefix.start, *after);
             vote = Vote::Guarded { at: stamp, has_changed, bounds: rows.get(&Bounds::at()) };
         }
-        Step::Prepare { name, home, reads, changes: pledged, takes } => {
+        Step::Prepare { name, coordinator, reads, changes: prepared_ids, takes } => {
             let mut out = Writer::new();
             out.u8(FORMAT);
-            out.u64(home.0);
+            out.u64(coordinator.0);
             out.option(takes.as_ref(), |out, takes| encode_range(takes, out));
             encode_keys(reads, &mut out);
-            computed::encode(pledged, &mut out);
-            changes.push(Change::Put(place(TAG_PLEDGE, *name), out.finish()));
+            computed::encode(prepared_ids, &mut out);
+            changes.push(Change::Put(place(TAG_PREPARE, *name), out.finish()));
         }
         Step::Fill { changes: wanted, .. } => computed::apply(wanted, rows, changes),
         Step::Commit { name, changes: wanted, others, gives, .. } => {
@@ -49,16 +49,16 @@ pub(crate) fn apply(stamp: Stamp, step: &Step, rows: &dyn Rows, changes: &mut Ch
                 out.u8(FORMAT);
                 out.u32(others.len() as u32);
                 others.iter().for_each(|shard| out.u64(shard.0));
-                changes.push(Change::Put(place(TAG_DECISION, *name), out.finish()));
+                changes.push(Change::Put(place(TAG_COMMIT, *name), out.finish()));
             }
         }
-        Step::Settle { name, done } => {
-            let at = place(TAG_PLEDGE, *name);
-            if let Some(pledge) = read(rows, &at, Pledge::decode) {
-                if *done {
-                    computed::apply(&pledge.changes, rows, changes);
+        Step::Resolve { name, committed } => {
+            let at = place(TAG_PREPARE, *name);
+            if let Some(record) = read(rows, &at, PrepareRecord::decode) {
+                if *committed {
+                    computed::apply(&record.changes, rows, changes);
                 }
-                if let Some(new) = pledge.takes.filter(|_| *done) {
+                if let Some(new) = record.takes.filter(|_| *committed) {
                     // One that was never told its bounds, and is given something, began with nothing.
                     let mut bounds = Bounds::read(rows).unwrap_or_default();
                     bounds.take(new);
@@ -68,15 +68,15 @@ pub(crate) fn apply(stamp: Stamp, step: &Step, rows: &dyn Rows, changes: &mut Ch
             }
         }
         Step::Ask { name } => {
-            vote = rows.get(&place(TAG_DECISION, *name)).map_or(Vote::No, |_| Vote::Yes);
+            vote = rows.get(&place(TAG_COMMIT, *name)).map_or(Vote::No, |_| Vote::Yes);
         }
         Step::Forget { name } => {
-            let at = place(TAG_DECISION, *name);
+            let at = place(TAG_COMMIT, *name);
             if rows.get(&at).is_some() {
                 changes.push(Change::Delete(at));
             }
         }
-        Step::HoldRange { .. } | Step::Check { .. } | Step::Release { .. } => {}
+        Step::LockRange { .. } | Step::Check { .. } | Step::Release { .. } => {}
     }
     vote
 }

@@ -5,7 +5,9 @@
 //! the rows after a restart.
 
 use super::bounds::{Bounds, position};
-use super::place::{Name, Pledge, SPACE, TAG_BOUNDS, TAG_DECISION, TAG_PLEDGE, of_place};
+use super::place::{
+    PrepareRecord, SPACE, TAG_BOUNDS, TAG_COMMIT, TAG_PREPARE, TransactionId, of_place,
+};
 use super::prefix::Prefix;
 use crate::changes::{Change, Changes, RowKey};
 use crate::keyspace::computed::RowChange;
@@ -15,58 +17,58 @@ use base::{Bytes, KeyRange, ShardId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// What a pledge is about.
+/// The keys of a prepare record.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Pledged {
-    /// Where it is decided.
-    pub home: ShardId,
+pub struct Prepared {
+    /// The shard that stores the commit record.
+    pub coordinator: ShardId,
     /// The keys that change, if it is.
     pub changes: Vec<RowKey>,
     /// Keys that nobody may write before it is.
     pub reads: Vec<RowKey>,
 }
 
-/// The pledges, decisions and bounds of a shard, as its applied rows have them.
+/// The prepare records, commit records and bounds of a shard, as its applied rows have them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Ledger {
     /// Which keys it has; none: all that it is asked for.
     bounds: Option<Arc<Bounds>>,
     /// Keys that it is about to be given.
-    coming: BTreeMap<Name, KeyRange>,
-    pledges: BTreeMap<Name, Pledged>,
+    coming: BTreeMap<TransactionId, KeyRange>,
+    prepare_records: BTreeMap<TransactionId, Prepared>,
     /// The keys that they change; one that is empty stands for its space.
-    keys: BTreeMap<RowKey, Name>,
-    decisions: BTreeMap<Name, Vec<ShardId>>,
+    keys: BTreeMap<RowKey, TransactionId>,
+    commit_records: BTreeMap<TransactionId, Vec<ShardId>>,
 }
 
 impl Ledger {
-    /// Whether nothing is pledged.
-    pub fn has_no_pledges(&self) -> bool {
-        self.pledges.is_empty()
+    /// Whether there is no prepare record.
+    pub fn has_no_prepare_records(&self) -> bool {
+        self.prepare_records.is_empty()
     }
 
     /// Whether there is neither a prepare record nor a commit record.
     pub fn is_idle(&self) -> bool {
-        self.pledges.is_empty() && self.decisions.is_empty()
+        self.prepare_records.is_empty() && self.commit_records.is_empty()
     }
 
-    /// What is pledged.
-    pub fn pledges(&self) -> impl Iterator<Item = (Name, &Pledged)> {
-        self.pledges.iter().map(|(name, pledged)| (*name, pledged))
+    /// The prepare records.
+    pub fn prepare_records(&self) -> impl Iterator<Item = (TransactionId, &Prepared)> {
+        self.prepare_records.iter().map(|(name, prepared_ids)| (*name, prepared_ids))
     }
 
-    /// The transactions that have pledges here.
-    pub fn pledged(&self) -> BTreeSet<Name> {
-        self.pledges.keys().copied().collect()
+    /// The transactions that have prepared here.
+    pub fn prepared_ids(&self) -> BTreeSet<TransactionId> {
+        self.prepare_records.keys().copied().collect()
     }
 
-    /// Decisions that were not forgotten yet, with the shards that have pledges.
-    pub fn decisions(&self) -> impl Iterator<Item = (Name, &[ShardId])> {
-        self.decisions.iter().map(|(name, shards)| (*name, &shards[..]))
+    /// The commit records, each with the shards that have prepared.
+    pub fn commit_records(&self) -> impl Iterator<Item = (TransactionId, &[ShardId])> {
+        self.commit_records.iter().map(|(name, shards)| (*name, &shards[..]))
     }
 
-    /// Whether a key changes if some transaction was decided, which nobody here knows.
-    pub fn is_open(&self, key: &RowKey) -> bool {
+    /// Whether a key is in doubt: a prepared transaction changes it if that has committed.
+    pub fn is_in_doubt(&self, key: &RowKey) -> bool {
         if let Some(prefix) = Prefix::of(key) {
             return self.keys.keys().any(|key| prefix.meets(key));
         }
@@ -81,7 +83,7 @@ impl Ledger {
     }
 
     /// Keys that a transaction is about to bring.
-    pub fn coming(&self) -> impl Iterator<Item = (Name, &KeyRange)> {
+    pub fn coming(&self) -> impl Iterator<Item = (TransactionId, &KeyRange)> {
         self.coming.iter().map(|(name, range)| (*name, range))
     }
 
@@ -111,20 +113,21 @@ impl Ledger {
             return Ok(());
         }
         match of_place(key)? {
-            (TAG_PLEDGE, name) => {
-                let pledge = Pledge::decode(row)?;
-                self.coming.extend(pledge.takes.map(|range| (name, range)));
-                let changes = pledge.changes.iter().filter_map(changed_key).collect::<Vec<_>>();
+            (TAG_PREPARE, name) => {
+                let record = PrepareRecord::decode(row)?;
+                self.coming.extend(record.takes.map(|range| (name, range)));
+                let changes = record.changes.iter().filter_map(changed_key).collect::<Vec<_>>();
                 self.keys.extend(changes.iter().map(|key| (key.clone(), name)));
-                let pledged = Pledged { home: pledge.home, changes, reads: pledge.reads };
-                self.pledges.insert(name, pledged);
+                let prepared_ids =
+                    Prepared { coordinator: record.coordinator, changes, reads: record.reads };
+                self.prepare_records.insert(name, prepared_ids);
             }
-            (TAG_DECISION, name) => {
+            (TAG_COMMIT, name) => {
                 let mut reader = Reader::new(row);
                 reader.u8()?;
                 let count = reader.count(8)?;
                 let shards = (0..count).map(|_| Ok(ShardId(reader.u64()?)));
-                self.decisions.insert(name, shards.collect::<Result<_, DecodeError>>()?);
+                self.commit_records.insert(name, shards.collect::<Result<_, DecodeError>>()?);
             }
             (seen, _) => return Err(DecodeError::unknown("row of a transaction", seen)),
         }
@@ -133,14 +136,14 @@ impl Ledger {
 
     fn delete(&mut self, key: &Bytes) {
         match of_place(key) {
-            Ok((TAG_PLEDGE, name)) => {
+            Ok((TAG_PREPARE, name)) => {
                 self.coming.remove(&name);
-                let pledged = self.pledges.remove(&name).unwrap_or_default();
-                for key in &pledged.changes {
+                let prepared_ids = self.prepare_records.remove(&name).unwrap_or_default();
+                for key in &prepared_ids.changes {
                     self.keys.remove(key);
                 }
             }
-            Ok((_, name)) => drop(self.decisions.remove(&name)),
+            Ok((_, name)) => drop(self.commit_records.remove(&name)),
             Err(_) => {}
         }
     }

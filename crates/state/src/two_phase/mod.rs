@@ -35,8 +35,8 @@ mod vote;
 
 pub(crate) use apply::apply;
 pub use bounds::{Bounds, is_bounds, position};
-pub use ledger::{Ledger, Pledged, changed_key};
-pub use place::{Name, SPACE};
+pub use ledger::{Ledger, Prepared, changed_key};
+pub use place::{SPACE, TransactionId};
 pub use prefix::Prefix;
 pub use step::Step;
 pub use vote::Vote;

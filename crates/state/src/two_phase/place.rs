@@ -13,19 +13,19 @@ use crate::kv::pack::decode_range;
 use base::codec::{DecodeError, Reader, Writer};
 use base::{Bytes, KeyRange, ShardId};
 
-/// The space of pledges and decisions.
+/// The space of these rows.
 pub const SPACE: Space = Space((1 << 24) + 1);
 
 pub(super) const FORMAT: u8 = 1;
-pub(super) const TAG_PLEDGE: u8 = 1;
-pub(super) const TAG_DECISION: u8 = 2;
+pub(super) const TAG_PREPARE: u8 = 1;
+pub(super) const TAG_COMMIT: u8 = 2;
 pub(super) const TAG_BOUNDS: u8 = 3;
 
-/// A transaction: the life of the process that works for its client, and a number there.
+/// A random number of the process that runs the transaction, and a counter there.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Name(pub u64, pub u64);
+pub struct TransactionId(pub u64, pub u64);
 
-pub(super) fn place(tag: u8, Name(life, number): Name) -> RowKey {
+pub(super) fn place(tag: u8, TransactionId(life, number): TransactionId) -> RowKey {
     let mut out = Writer::with_capacity(17);
     out.u8(tag);
     out.raw(&life.to_be_bytes());
@@ -33,31 +33,31 @@ pub(super) fn place(tag: u8, Name(life, number): Name) -> RowKey {
     RowKey { space: SPACE, key: out.finish() }
 }
 
-pub(super) fn of_place(key: &Bytes) -> Result<(u8, Name), DecodeError> {
+pub(super) fn of_place(key: &Bytes) -> Result<(u8, TransactionId), DecodeError> {
     let mut reader = Reader::new(key.clone());
     let tag = reader.u8()?;
-    Ok((tag, Name(row::big_endian(&mut reader)?, row::big_endian(&mut reader)?)))
+    Ok((tag, TransactionId(row::big_endian(&mut reader)?, row::big_endian(&mut reader)?)))
 }
 
-pub(super) struct Pledge {
-    pub(super) home: ShardId,
+pub(super) struct PrepareRecord {
+    pub(super) coordinator: ShardId,
     pub(super) takes: Option<KeyRange>,
     pub(super) reads: Vec<RowKey>,
     pub(super) changes: Vec<RowChange>,
 }
 
-impl Pledge {
-    pub(super) fn decode(row: Bytes) -> Result<Pledge, DecodeError> {
+impl PrepareRecord {
+    pub(super) fn decode(row: Bytes) -> Result<PrepareRecord, DecodeError> {
         let mut reader = Reader::new(row);
         match reader.u8()? {
             FORMAT => {}
             seen => return Err(DecodeError::unknown("pledge format", seen)),
         }
-        let (home, takes) = (ShardId(reader.u64()?), reader.option(decode_range)?);
+        let (coordinator, takes) = (ShardId(reader.u64()?), reader.option(decode_range)?);
         let (reads, changes) = (decode_keys(&mut reader)?, computed::decode(&mut reader)?);
-        let pledge = Pledge { home, takes, reads, changes };
+        let record = PrepareRecord { coordinator, takes, reads, changes };
         reader.end()?;
-        Ok(pledge)
+        Ok(record)
     }
 }
 

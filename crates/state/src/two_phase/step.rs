@@ -1,6 +1,6 @@
 //! The steps that the client's node sends to participants, and their encoding.
 
-use super::place::{Name, decode_keys, encode_keys};
+use super::place::{TransactionId, decode_keys, encode_keys};
 use super::prefix::Prefix;
 use crate::changes::RowKey;
 use crate::keyspace::Bucket;
@@ -9,17 +9,17 @@ use crate::kv::pack::{decode_range, encode_range};
 use base::codec::{DecodeError, Reader, Writer};
 use base::{KeyRange, ShardId, Stamp};
 
-/// What a shard is to do for a transaction.
+/// A request to a participant.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Step {
-    /// Answers the shard's time and these rows, and keeps others from writing their keys.
-    Hold {
+    /// Locks keys, and returns their rows with the shard's time.
+    Lock {
         /// The transaction.
-        name: Name,
-        /// When it began. Of two that want the same, the younger one gives way.
+        name: TransactionId,
+        /// When it began. Of two transactions that conflict, the newer one is aborted (wait-die).
         since: u64,
-        /// Whether others may not even hold them to read.
-        alone: bool,
+        /// Whether the locks are exclusive.
+        exclusive: bool,
         /// The rows. One with an empty key stands for its whole space.
         rows: Vec<RowKey>,
     },
@@ -27,7 +27,7 @@ pub enum Step {
     /// [`Vote::Guarded`]. Apply level 8.
     Guard {
         /// The transaction.
-        name: Name,
+        name: TransactionId,
         /// When it began.
         since: u64,
         /// The keys.
@@ -35,10 +35,10 @@ pub enum Step {
         /// Changes after this count.
         after: Stamp,
     },
-    /// Keeps others from writing any key of a range, since it is to go to another shard.
-    HoldRange {
+    /// Locks a range of keys that moves to another shard.
+    LockRange {
         /// The transaction.
-        name: Name,
+        name: TransactionId,
         /// The bucket.
         bucket: Bucket,
         /// The keys.
@@ -47,23 +47,23 @@ pub enum Step {
     /// Writes parts of large values, which nobody sees before their keys are there.
     Fill {
         /// The transaction.
-        name: Name,
+        name: TransactionId,
         /// The rows.
         changes: Vec<RowChange>,
     },
-    /// Votes yes if it still holds what it held.
+    /// Votes yes if the transaction still has its locks.
     Check {
         /// The transaction.
-        name: Name,
+        name: TransactionId,
         /// The keys that it has read here.
         reads: Vec<RowKey>,
     },
-    /// Pledges changes. Votes no if it no longer holds the keys.
+    /// Writes a prepare record. Votes no if the transaction has lost its locks.
     Prepare {
         /// The transaction.
-        name: Name,
-        /// Where it is decided.
-        home: ShardId,
+        name: TransactionId,
+        /// The shard that stores the commit record.
+        coordinator: ShardId,
         /// Keys that it has read here, and that nobody else may write until it is decided.
         reads: Vec<RowKey>,
         /// What is to change here: whole rows.
@@ -71,55 +71,55 @@ pub enum Step {
         /// Keys that are this shard's from then on.
         takes: Option<KeyRange>,
     },
-    /// Makes changes and decides. Votes no if it no longer holds the keys.
+    /// Applies the changes and writes the commit record. Votes no if the transaction has lost its locks.
     Commit {
         /// The transaction.
-        name: Name,
+        name: TransactionId,
         /// Keys that it has read here.
         reads: Vec<RowKey>,
         /// What changes here.
         changes: Vec<RowChange>,
-        /// Shards that have pledged changes.
+        /// The shards that have prepared.
         others: Vec<ShardId>,
         /// Keys that are not this shard's any more.
         gives: Option<KeyRange>,
     },
-    /// Makes the changes that were pledged, or lets them be.
-    Settle {
+    /// Applies or discards the changes of the prepare record, and deletes it.
+    Resolve {
         /// The transaction.
-        name: Name,
-        /// Whether it was decided.
-        done: bool,
+        name: TransactionId,
+        /// Whether it has committed.
+        committed: bool,
     },
-    /// Votes yes if it was decided, and no if it will never be.
+    /// Votes yes if the transaction has committed, and no if it never will.
     Ask {
         /// The transaction.
-        name: Name,
+        name: TransactionId,
     },
-    /// The decision may be forgotten.
+    /// Deletes the commit record.
     Forget {
         /// The transaction.
-        name: Name,
+        name: TransactionId,
     },
-    /// It holds nothing here any more.
+    /// Releases the locks of a transaction that has not prepared.
     Release {
         /// The transaction.
-        name: Name,
+        name: TransactionId,
     },
 }
 
 impl Step {
     /// The transaction.
-    pub fn name(&self) -> Name {
+    pub fn name(&self) -> TransactionId {
         match self {
-            Step::Hold { name, .. }
+            Step::Lock { name, .. }
             | Step::Guard { name, .. }
-            | Step::HoldRange { name, .. }
+            | Step::LockRange { name, .. }
             | Step::Fill { name, .. }
             | Step::Check { name, .. }
             | Step::Prepare { name, .. }
             | Step::Commit { name, .. }
-            | Step::Settle { name, .. }
+            | Step::Resolve { name, .. }
             | Step::Ask { name }
             | Step::Forget { name }
             | Step::Release { name } => *name,
@@ -140,8 +140,8 @@ impl Step {
 
     /// Whether something may have changed once it was sent.
     pub fn writes(&self) -> bool {
-        let looks = matches!(self, Step::Hold { .. } | Step::Check { .. } | Step::Ask { .. });
-        !looks && !matches!(self, Step::HoldRange { .. } | Step::Guard { .. })
+        let looks = matches!(self, Step::Lock { .. } | Step::Check { .. } | Step::Ask { .. });
+        !looks && !matches!(self, Step::LockRange { .. } | Step::Guard { .. })
     }
 
     /// About how many bytes it takes.
@@ -152,19 +152,19 @@ impl Step {
                 computed::bytes(changes) + keys(reads)
             }
             Step::Fill { changes, .. } => computed::bytes(changes),
-            Step::Hold { rows, .. } | Step::Check { reads: rows, .. } => keys(rows),
+            Step::Lock { rows, .. } | Step::Check { reads: rows, .. } => keys(rows),
             _ => 0,
         }
     }
 }
 
-fn encode_name(Name(life, number): Name, out: &mut Writer) {
+fn encode_name(TransactionId(life, number): TransactionId, out: &mut Writer) {
     out.u64(life);
     out.u64(number);
 }
 
-fn decode_name(reader: &mut Reader) -> Result<Name, DecodeError> {
-    Ok(Name(reader.u64()?, reader.u64()?))
+fn decode_name(reader: &mut Reader) -> Result<TransactionId, DecodeError> {
+    Ok(TransactionId(reader.u64()?, reader.u64()?))
 }
 
 impl Step {
@@ -175,13 +175,13 @@ impl Step {
             encode_name(self.name(), out);
         };
         match self {
-            Step::Hold { since, alone, rows, .. } => {
+            Step::Lock { since, exclusive, rows, .. } => {
                 head(0, out);
                 out.u64(*since);
-                out.bool(*alone);
+                out.bool(*exclusive);
                 encode_keys(rows, out);
             }
-            Step::HoldRange { bucket, range, .. } => {
+            Step::LockRange { bucket, range, .. } => {
                 head(8, out);
                 out.u16(bucket.0);
                 encode_range(range, out);
@@ -201,9 +201,9 @@ impl Step {
                 head(1, out);
                 encode_keys(reads, out);
             }
-            Step::Prepare { home, reads, changes, takes, .. } => {
+            Step::Prepare { coordinator, reads, changes, takes, .. } => {
                 head(2, out);
-                out.u64(home.0);
+                out.u64(coordinator.0);
                 out.option(takes.as_ref(), |out, takes| encode_range(takes, out));
                 encode_keys(reads, out);
                 computed::encode(changes, out);
@@ -216,9 +216,9 @@ impl Step {
                 out.u32(others.len() as u32);
                 others.iter().for_each(|shard| out.u64(shard.0));
             }
-            Step::Settle { done, .. } => {
+            Step::Resolve { committed, .. } => {
                 head(4, out);
-                out.bool(*done);
+                out.bool(*committed);
             }
             Step::Ask { .. } => head(5, out),
             Step::Forget { .. } => head(6, out),
@@ -232,18 +232,18 @@ impl Step {
         let name = decode_name(reader)?;
         Ok(match tag {
             0 => {
-                let (since, alone) = (reader.u64()?, reader.bool()?);
-                Step::Hold { name, since, alone, rows: decode_keys(reader)? }
+                let (since, exclusive) = (reader.u64()?, reader.bool()?);
+                Step::Lock { name, since, exclusive, rows: decode_keys(reader)? }
             }
             1 => Step::Check { name, reads: decode_keys(reader)? },
             2 => Step::Prepare {
                 name,
-                home: ShardId(reader.u64()?),
+                coordinator: ShardId(reader.u64()?),
                 takes: reader.option(decode_range)?,
                 reads: decode_keys(reader)?,
                 changes: computed::decode(reader)?,
             },
-            8 => Step::HoldRange {
+            8 => Step::LockRange {
                 name,
                 bucket: Bucket(reader.u16()?),
                 range: decode_range(reader)?,
@@ -263,7 +263,7 @@ impl Step {
                 let others = others.collect::<Result<_, DecodeError>>()?;
                 Step::Commit { name, reads, changes, others, gives }
             }
-            4 => Step::Settle { name, done: reader.bool()? },
+            4 => Step::Resolve { name, committed: reader.bool()? },
             5 => Step::Ask { name },
             6 => Step::Forget { name },
             7 => Step::Release { name },

@@ -24,7 +24,7 @@ pub enum Denied {
 
 /// What is done with a path of the tree.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reach {
+pub enum PathAccess {
     /// Its node is read, with the names of its children.
     Read,
     /// All below it is read too.
@@ -45,14 +45,14 @@ impl User {
             return Ok(());
         }
         match (spec.name, args) {
-            (TREE_COMMAND, [_, path]) => self.may_in_tree(Reach::Read, path),
-            (TREE_COMMAND, [_, path, ..]) => self.may_in_tree(Reach::Write, path),
+            (TREE_COMMAND, [_, path]) => self.may_in_tree(PathAccess::Read, path),
+            (TREE_COMMAND, [_, path, ..]) => self.may_in_tree(PathAccess::Write, path),
             _ => self.by_any(|rules| rules.may(spec, args, bucket)),
         }
     }
 
     /// Whether the user may do this in the tree.
-    pub fn may_in_tree(&self, reach: Reach, path: &[u8]) -> Result<(), Denied> {
+    pub fn may_in_tree(&self, reach: PathAccess, path: &[u8]) -> Result<(), Denied> {
         self.by_any(|rules| rules.may_in_tree(reach, path))
     }
 
@@ -155,17 +155,17 @@ impl Rules {
         foreign.map_or(Ok(()), |name| Err(Denied::Channel(name.clone())))
     }
 
-    fn may_in_tree(&self, reach: Reach, path: &[u8]) -> Result<(), Denied> {
+    fn may_in_tree(&self, reach: PathAccess, path: &[u8]) -> Result<(), Denied> {
         let reads = || self.has(TREE, path) || self.has(VIEW, path);
         let (category, allowed) = match reach {
-            Reach::Read => (Category::Read, reads()),
-            Reach::Below => {
+            PathAccess::Read => (Category::Read, reads()),
+            PathAccess::Below => {
                 let below = [path.strip_suffix(b"/").unwrap_or(path), b"/"].concat();
                 let all = self.covers_prefix(TREE, &below) || self.covers_prefix(VIEW, &below);
                 (Category::Read, all && reads())
             }
-            Reach::Write => (Category::Write, self.has(TREE, path)),
-            Reach::Numbered => {
+            PathAccess::Write => (Category::Write, self.has(TREE, path)),
+            PathAccess::Numbered => {
                 let ends = [b"0000000000", b"9999999999"];
                 (Category::Write, ends.iter().all(|end| self.has(TREE, &[path, &end[..]].concat())))
             }

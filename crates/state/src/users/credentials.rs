@@ -6,7 +6,7 @@
 //! The rule `accesskey:ID:SECRET` adds an access key, and `noaccesskey:ID` removes it. Older versions
 //! would disable a user with such a rule, so it needs [`ACCESS_KEYS_LEVEL`].
 
-use super::{Unfit, User};
+use super::{RuleError, User};
 
 /// The apply level from which users may have access keys.
 pub const ACCESS_KEYS_LEVEL: u32 = 11;
@@ -25,15 +25,15 @@ impl User {
     }
 
     /// Takes `ID:SECRET`.
-    pub(super) fn add_access_key(&mut self, key: &[u8]) -> Result<(), Unfit> {
+    pub(super) fn add_access_key(&mut self, key: &[u8]) -> Result<(), RuleError> {
         let pair = str::from_utf8(key).ok().and_then(|key| key.split_once(':'));
-        let (id, secret) = pair.ok_or(Unfit::AccessKey)?;
+        let (id, secret) = pair.ok_or(RuleError::AccessKey)?;
         let valid = (3..=128).contains(&id.len())
             && id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte))
             && (8..=128).contains(&secret.len())
             && secret.bytes().all(|byte| byte.is_ascii_graphic());
         if !valid {
-            return Err(Unfit::AccessKey);
+            return Err(RuleError::AccessKey);
         }
         self.access_keys.insert(id.to_owned(), secret.to_owned());
         Ok(())
@@ -52,7 +52,7 @@ mod tests {
         assert_eq!(user.without_secrets().line(), b"user x on #pbkdf2:1:AA:BB resetchannels -@all");
         user.take(b"resetpass").unwrap();
         assert_eq!(user.access_keys["KEY"], "a:secret");
-        assert_eq!(user.take(b"accesskey:KEY:short"), Err(Unfit::AccessKey));
+        assert_eq!(user.take(b"accesskey:KEY:short"), Err(RuleError::AccessKey));
         user.take(b"noaccesskey:KEY").unwrap();
         assert!(user.access_keys.is_empty());
     }

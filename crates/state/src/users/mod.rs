@@ -1,4 +1,4 @@
-//! Users, and what each may do: one set for all doors.
+//! Users, and what each may do: one set for all protocols.
 //!
 //! A user is a line of rules, in the syntax of Redis' ACL:
 //!
@@ -31,9 +31,9 @@ mod keyless;
 mod rule;
 
 pub use category::Category;
-pub use check::{Denied, Reach};
+pub use check::{Denied, PathAccess};
 pub use credentials::{ACCESS_KEYS_LEVEL, split_verifiers};
-pub use rule::{Permission, Rules, Unfit};
+pub use rule::{Permission, RuleError, Rules};
 
 use crate::keyspace::{BUCKETS, Bucket, lock};
 use base::Bytes;
@@ -119,13 +119,13 @@ impl User {
     }
 
     /// Takes one rule. It is as it was if that is none.
-    pub fn take(&mut self, word: &[u8]) -> Result<(), Unfit> {
+    pub fn take(&mut self, word: &[u8]) -> Result<(), RuleError> {
         let is = |name: &str| word.eq_ignore_ascii_case(name.as_bytes());
         if word.iter().any(|byte| *byte == 0 || byte.is_ascii_whitespace()) && word[0] != b'(' {
-            return Err(Unfit::Syntax);
+            return Err(RuleError::Syntax);
         }
         match word {
-            [] => return Err(Unfit::Syntax),
+            [] => return Err(RuleError::Syntax),
             _ if is("on") => self.on = true,
             _ if is("off") => self.on = false,
             _ if is("nopass") => (self.open, self.seals) = (true, Vec::new()),
@@ -151,7 +151,7 @@ impl User {
                 let before = self.seals.len();
                 self.seals.retain(|known| known != seal);
                 if self.seals.len() == before {
-                    return Err(Unfit::NoSuchPassword);
+                    return Err(RuleError::NoSuchPassword);
                 }
             }
             [b'(', inside @ .., b')'] => {
@@ -307,14 +307,14 @@ mod tests {
     fn what_is_no_rule_is_refused() {
         let mut user = User::anybody();
         for (word, why) in [
-            ("foo", Unfit::Syntax),
-            ("%X~a", Unfit::Syntax),
-            ("%R", Unfit::Syntax),
-            ("!seal", Unfit::NoSuchPassword),
-            ("~a", Unfit::KeyAfterAll),
-            ("&a", Unfit::ChannelAfterAll),
-            ("", Unfit::Syntax),
-            ("~a b", Unfit::Syntax),
+            ("foo", RuleError::Syntax),
+            ("%X~a", RuleError::Syntax),
+            ("%R", RuleError::Syntax),
+            ("!seal", RuleError::NoSuchPassword),
+            ("~a", RuleError::KeyAfterAll),
+            ("&a", RuleError::ChannelAfterAll),
+            ("", RuleError::Syntax),
+            ("~a b", RuleError::Syntax),
         ] {
             assert_eq!(user.take(word.as_bytes()), Err(why), "{word}");
         }

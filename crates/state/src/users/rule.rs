@@ -34,7 +34,7 @@ pub struct Permission {
 
 /// Why a word is no rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Unfit {
+pub enum RuleError {
     /// It is none.
     Syntax,
     /// All keys are allowed already.
@@ -49,27 +49,27 @@ pub enum Unfit {
     AccessKey,
 }
 
-impl Unfit {
+impl RuleError {
     /// The same in Redis' words.
     pub fn text(self) -> &'static str {
         match self {
-            Unfit::Syntax => "Syntax error",
-            Unfit::KeyAfterAll => {
+            RuleError::Syntax => "Syntax error",
+            RuleError::KeyAfterAll => {
                 "Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and does \
                  not have any effect. Try 'resetkeys' to start with an empty list of patterns"
             }
-            Unfit::ChannelAfterAll => {
+            RuleError::ChannelAfterAll => {
                 "Adding a pattern after the * pattern (or the 'allchannels' flag) is not valid and \
                  does not have any effect. Try 'resetchannels' to start with an empty list of channels"
             }
-            Unfit::NoSuchPassword => {
+            RuleError::NoSuchPassword => {
                 "The password you are trying to remove from the user does not exist"
             }
-            Unfit::AccessKey => {
+            RuleError::AccessKey => {
                 "An access key is accesskey:ID:SECRET, with an ID of 3 to 128 letters, digits, \
                  '-', '_' or '.', and a secret of 8 to 128 printable characters"
             }
-            Unfit::Unknown => "Unknown command or category name in ACL",
+            RuleError::Unknown => "Unknown command or category name in ACL",
         }
     }
 }
@@ -144,7 +144,7 @@ impl Rules {
     }
 
     /// Takes one rule.
-    pub fn take(&mut self, word: &[u8]) -> Result<(), Unfit> {
+    pub fn take(&mut self, word: &[u8]) -> Result<(), RuleError> {
         let is = |name: &str| word.eq_ignore_ascii_case(name.as_bytes());
         match word {
             _ if is("allcommands") => self.command(true, b"@all")?,
@@ -170,35 +170,35 @@ impl Rules {
             b"~*" => self.keys = Rules::all().keys,
             [b'~', pattern @ ..] => self.key(READ | WRITE, pattern)?,
             [b'%', rest @ ..] => {
-                let tilde = rest.iter().position(|byte| *byte == b'~').ok_or(Unfit::Syntax)?;
+                let tilde = rest.iter().position(|byte| *byte == b'~').ok_or(RuleError::Syntax)?;
                 let mut kinds = 0;
                 for letter in &rest[..tilde] {
                     let letter = letter.to_ascii_uppercase();
                     let known = LETTERS.into_iter().find(|(_, known)| *known == letter);
-                    kinds |= known.ok_or(Unfit::Syntax)?.0;
+                    kinds |= known.ok_or(RuleError::Syntax)?.0;
                 }
                 if kinds == 0 {
-                    return Err(Unfit::Syntax);
+                    return Err(RuleError::Syntax);
                 }
                 self.key(kinds, &rest[tilde + 1..])?;
             }
             b"&*" => self.channels = Rules::all().channels,
             [b'&', pattern @ ..] => {
                 if self.has_all_channels() {
-                    return Err(Unfit::ChannelAfterAll);
+                    return Err(RuleError::ChannelAfterAll);
                 }
                 if !self.channels.iter().any(|known| known == pattern) {
                     self.channels.push(Bytes::copy_from_slice(pattern));
                 }
             }
-            _ => return Err(Unfit::Syntax),
+            _ => return Err(RuleError::Syntax),
         }
         Ok(())
     }
 
-    fn key(&mut self, kinds: u8, pattern: &[u8]) -> Result<(), Unfit> {
+    fn key(&mut self, kinds: u8, pattern: &[u8]) -> Result<(), RuleError> {
         if self.has_all_keys() {
-            return Err(Unfit::KeyAfterAll);
+            return Err(RuleError::KeyAfterAll);
         }
         match self.keys.iter_mut().find(|known| known.pattern == pattern) {
             Some(known) => known.kinds |= kinds,
@@ -207,10 +207,10 @@ impl Rules {
         Ok(())
     }
 
-    fn command(&mut self, allowed: bool, name: &[u8]) -> Result<(), Unfit> {
-        let name = String::from_utf8(name.to_ascii_lowercase()).map_err(|_| Unfit::Unknown)?;
+    fn command(&mut self, allowed: bool, name: &[u8]) -> Result<(), RuleError> {
+        let name = String::from_utf8(name.to_ascii_lowercase()).map_err(|_| RuleError::Unknown)?;
         if name.is_empty() {
-            return Err(Unfit::Unknown);
+            return Err(RuleError::Unknown);
         }
         if name == "@all" {
             (self.every, self.commands) = (allowed, Vec::new());

@@ -148,12 +148,12 @@ fn say(answer: &Answer) -> String {
         Answer::Integer(value) => value.to_string(),
         Answer::Text(text) => format!("\"{text}\""),
         Answer::Bytes(bytes) => {
-            let said = bytes.iter().map(|byte| match byte {
+            let result = bytes.iter().map(|byte| match byte {
                 b'"' | b'\\' => format!("\\x{byte:02x}"),
                 b' '..=b'~' => char::from(*byte).to_string(),
                 byte => format!("\\x{byte:02x}"),
             });
-            format!("\"{}\"", said.collect::<String>())
+            format!("\"{}\"", result.collect::<String>())
         }
         Answer::List(items) => {
             format!("[{}]", items.iter().map(say).collect::<Vec<_>>().join(", "))

@@ -175,17 +175,17 @@ impl Story {
             _ => Walk::Any { from: word(1).parse().expect("a slot") },
         };
         let mut walker = Walker::new(WalkRequest { bucket: Bucket(0), walk }, self.shard.applied);
-        let mut said = Vec::new();
+        let mut result = Vec::new();
         loop {
             let rows = self.shard.scan(walker.space(), &walker.range());
             let until = rows.get(3).map(|(at, _)| at.key.clone());
             let slice = rows.into_iter().take(3).map(|(at, row)| (at.key, row));
             match walker.feed(slice, until) {
                 Progress::More => {}
-                Progress::Chunk(reply) => said.push(say_walk(&reply)),
+                Progress::Chunk(reply) => result.push(say_walk(&reply)),
                 Progress::Finished(reply) => {
-                    said.push(say_walk(&reply));
-                    return said.join("\n");
+                    result.push(say_walk(&reply));
+                    return result.join("\n");
                 }
             }
         }
@@ -428,11 +428,11 @@ fn say_bytes(bytes: &[u8]) -> String {
     if bytes.len() > 64 {
         return format!("{} bytes", bytes.len());
     }
-    let said = bytes.iter().map(|byte| match byte {
+    let result = bytes.iter().map(|byte| match byte {
         b' '..=b'~' => char::from(*byte).to_string(),
         byte => format!("\\x{byte:02x}"),
     });
-    format!("\"{}\"", said.collect::<String>())
+    format!("\"{}\"", result.collect::<String>())
 }
 
 fn say_walk(reply: &WalkReply) -> String {

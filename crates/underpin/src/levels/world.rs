@@ -1,7 +1,7 @@
 //! A few nodes in one thread, with wires and a clock of their own: the very nodes that `underpin server` runs,
 //! and nothing listens anywhere.
 
-use api::copies::{Ask, Quorum};
+use api::leaderless::{Ask, Quorum};
 use api::{Answer, Call, Consistency, FromConn, Reply, Request};
 use base::time::MILLISECOND;
 use base::{Bytes, ClusterId, ConnId, Failure, Incarnation, Mono, NodeId, Time, Wall};
@@ -210,7 +210,7 @@ impl World {
     pub fn leaderless(&mut self, node: u64, bucket: Bucket, op: Op, quorum: [u8; 2]) -> String {
         let [read, write] = quorum;
         let ask = Ask::Do { bucket, op, quorum: Quorum { read, write } };
-        told(self.ask(node, 1, Consistency::Strong, Call::Copies(Box::new(ask))))
+        told(self.ask(node, 1, Consistency::Strong, Call::Leaderless(Box::new(ask))))
     }
 
     /// A bucket without a leader, ready for use.

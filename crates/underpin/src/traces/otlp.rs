@@ -30,7 +30,7 @@ fn text((key, value): (&str, &str)) -> Value {
 
 fn span(span: &Span) -> Value {
     let (kind, about) = match &span.step {
-        Step::Door(door, _) => (SERVER, Some(text(("underpin.door", door.name())))),
+        Step::Request(protocol, _) => (SERVER, Some(text(("underpin.door", protocol.name())))),
         Step::Forward(_) => (CLIENT, None),
         _ => (INTERNAL, None),
     };

@@ -5,7 +5,7 @@ use crate::guard::Guard;
 use crate::resp::conn::settings::State;
 use crate::resp::options::Options;
 use crate::resp::reply::answer::write_status;
-use crate::resp::reply::errors::{self, SYNTAX, Wrong};
+use crate::resp::reply::errors::{self, CommandError, SYNTAX};
 use crate::resp::server::acl_log::AclLog;
 use crate::resp::table::{self, Spec};
 use base::time::MILLISECOND;
@@ -47,7 +47,7 @@ pub fn cat(args: &[Bytes], out: &mut Out) {
         return write_list(&Category::ALL.map(Category::name), out);
     };
     let Some(category) = Category::named(asked) else {
-        return write_status(out, Err(Wrong::quoting("ERR Unknown category '", asked, "'")));
+        return write_status(out, Err(CommandError::quoting("ERR Unknown category '", asked, "'")));
     };
     let belongs = |spec: &&Spec| Category::of(spec.name).contains(&category);
     let names: Vec<&str> = table::COMMANDS.iter().filter(belongs).map(|spec| spec.name).collect();
@@ -113,10 +113,16 @@ pub fn tree(args: &[Bytes], out: &mut Out) {
 /// ACL DRYRUN name command [argument ...], in the bucket that is selected.
 pub fn dryrun(state: &State, guard: &Guard, args: &[Bytes], out: &mut Out) {
     let Some(user) = guard.user(&args[2]) else {
-        return write_status(out, Err(Wrong::quoting("ERR User '", &args[2], "' not found")));
+        return write_status(
+            out,
+            Err(CommandError::quoting("ERR User '", &args[2], "' not found")),
+        );
     };
     let Ok(spec) = table::find(&args[3..]) else {
-        return write_status(out, Err(Wrong::quoting("ERR Command '", &args[3], "' not found")));
+        return write_status(
+            out,
+            Err(CommandError::quoting("ERR Command '", &args[3], "' not found")),
+        );
     };
     if !spec.takes(args.len() - 3) {
         return write_status(out, Err(errors::arity(spec.name)));

@@ -3,16 +3,16 @@
 use super::shards;
 use crate::resp::conn::settings::State;
 use crate::resp::reply::answer::write_status;
-use crate::resp::reply::errors::{SYNTAX, Wrong};
+use crate::resp::reply::errors::{CommandError, SYNTAX};
 use crate::resp::reply::format::{Format, Plan};
 use crate::resp::table::Context;
 use api::Call;
-use api::copies::{Ask, Quorum};
+use api::leaderless::{Ask, Quorum};
 use base::Bytes;
 use state::keyspace::sharded::is_system;
 use state::kv::{BUCKETS, Bucket};
 use state::leaderless::agrees;
-use state::meta::{BucketRecord, COPIES_MAX, Command, Members};
+use state::meta::{BucketRecord, Command, Members, REPLICAS_MAX};
 use state::redis::Shape;
 use state::redis::args::{is, natural};
 use state::redis::errors::{DB_RANGE, NOT_AN_INTEGER};
@@ -31,7 +31,7 @@ pub fn is_named(name: &[u8]) -> bool {
 pub fn find(name: &Bytes) -> (Call, Format) {
     let number = state::keyspace::number::parse_integer(name).is_some();
     let otherwise = if number { DB_RANGE } else { NOT_AN_INTEGER };
-    (Call::Copies(Box::new(Ask::Find(name.clone()))), Format::Select { otherwise })
+    (Call::Leaderless(Box::new(Ask::Find(name.clone()))), Format::Select { otherwise })
 }
 
 /// UNDERPIN.QUORUM read write: how many replicas must answer; 0 is the bucket's default.
@@ -43,11 +43,12 @@ pub fn quorum(state: &mut State, args: &[Bytes], out: &mut Out) {
     write_status(out, result);
 }
 
-fn copies(text: &[u8], least: u8) -> Result<u8, Wrong> {
+fn copies(text: &[u8], least: u8) -> Result<u8, CommandError> {
     let number = natural(text)?;
-    let number = u8::try_from(number).ok().filter(|it| (least..=COPIES_MAX).contains(it));
-    number
-        .ok_or_else(|| format!("ERR the number of replicas must be {least} to {COPIES_MAX}").into())
+    let number = u8::try_from(number).ok().filter(|it| (least..=REPLICAS_MAX).contains(it));
+    number.ok_or_else(|| {
+        format!("ERR the number of replicas must be {least} to {REPLICAS_MAX}").into()
+    })
 }
 
 /// UNDERPIN.BUCKET CREATE name [COPIES n] [READ n] [WRITE n] [PAXOS] | DROP name | LIST | HELD
@@ -63,7 +64,7 @@ pub fn bucket(context: &Context, args: &[Bytes]) -> Plan {
             Err("ERR a Paxos bucket does not count replicas by node; DBSIZE counts its keys".into())
         }
         [word] if is(word, "held") => {
-            Ok((Call::Copies(Box::new(Ask::Held(context.db))), Format::Kv(Shape::Plain)))
+            Ok((Call::Leaderless(Box::new(Ask::Held(context.db))), Format::Kv(Shape::Plain)))
         }
         [word, name] if is(word, "drop") => {
             let command = Command::DropBucket { name: text(name)? };
@@ -103,5 +104,5 @@ pub fn bucket(context: &Context, args: &[Bytes]) -> Plan {
 
 /// Lists either the system buckets or all others.
 pub fn list(system: bool) -> (Call, Format) {
-    (Call::Copies(Box::new(Ask::List)), Format::Buckets { system })
+    (Call::Leaderless(Box::new(Ask::List)), Format::Buckets { system })
 }

@@ -7,7 +7,7 @@ use crate::resp::conn::pipeline::ReplyMode;
 use crate::resp::conn::settings::State;
 use crate::resp::conn::{Conn, describe, seconds_since};
 use crate::resp::reply::answer::write_status;
-use crate::resp::reply::errors::{SYNTAX, Wrong};
+use crate::resp::reply::errors::{CommandError, SYNTAX};
 use crate::resp::server::connections::Connections;
 use base::{Bytes, ConnId, Time};
 use state::redis::args::{integer, is};
@@ -35,17 +35,17 @@ pub fn setinfo(state: &mut State, args: &[Bytes], out: &mut Out) {
     write_status(out, result);
 }
 
-fn set_info(state: &mut State, what: &Bytes, text: &Bytes) -> Result<(), Wrong> {
+fn set_info(state: &mut State, what: &Bytes, text: &Bytes) -> Result<(), CommandError> {
     let place = if is(what, "lib-name") {
         &mut state.lib_name
     } else if is(what, "lib-ver") {
         &mut state.lib_version
     } else {
-        return Err(Wrong::quoting("ERR Unrecognized option '", what, "'"));
+        return Err(CommandError::quoting("ERR Unrecognized option '", what, "'"));
     };
     *place = valid_name(text).map_err(|_| {
         let after = " cannot contain spaces, newlines or special characters.";
-        Wrong::quoting("ERR ", what, after)
+        CommandError::quoting("ERR ", what, after)
     })?;
     Ok(())
 }
@@ -104,7 +104,7 @@ pub fn list(conns: &Connections, conn: &Conn, now: Time, args: &[Bytes], out: &m
 
 type Filter = Box<dyn Fn(&Conn) -> bool>;
 
-fn wanted(args: &[Bytes]) -> Result<Filter, Wrong> {
+fn wanted(args: &[Bytes]) -> Result<Filter, CommandError> {
     match args {
         [] => Ok(Box::new(|_| true)),
         [word, kind] if is(word, "type") => {
@@ -118,7 +118,7 @@ fn wanted(args: &[Bytes]) -> Result<Filter, Wrong> {
                     Some(id) => Ok(u64::try_from(id).map(ConnId).ok()),
                     None => Err("ERR Invalid client ID".into()),
                 })
-                .collect::<Result<Vec<_>, Wrong>>()?;
+                .collect::<Result<Vec<_>, CommandError>>()?;
             Ok(Box::new(move |conn| ids.contains(&Some(conn.id))))
         }
         _ => Err(SYNTAX),
@@ -135,14 +135,14 @@ enum Kind {
 }
 
 impl Kind {
-    fn of(word: &Bytes) -> Result<Kind, Wrong> {
+    fn of(word: &Bytes) -> Result<Kind, CommandError> {
         match () {
             () if is(word, "normal") => Ok(Kind::Normal),
             () if is(word, "pubsub") => Ok(Kind::Subscriber),
             () if ["master", "replica", "slave"].iter().any(|other| is(word, other)) => {
                 Ok(Kind::Other)
             }
-            () => Err(Wrong::quoting("ERR Unknown client type '", word, "'")),
+            () => Err(CommandError::quoting("ERR Unknown client type '", word, "'")),
         }
     }
 
@@ -166,7 +166,7 @@ struct Target {
 }
 
 impl Target {
-    fn of(args: &[Bytes], knows: impl Fn(&[u8]) -> bool) -> Result<Target, Wrong> {
+    fn of(args: &[Bytes], knows: impl Fn(&[u8]) -> bool) -> Result<Target, CommandError> {
         let mut target = Target::default();
         for pair in args.chunks(2) {
             let [word, value] = pair else { return Err(SYNTAX) };
@@ -180,7 +180,7 @@ impl Target {
                 target.kind = Some(Kind::of(value)?);
             } else if is(word, "user") {
                 if !knows(value) {
-                    return Err(Wrong::quoting("ERR No such user '", value, "'"));
+                    return Err(CommandError::quoting("ERR No such user '", value, "'"));
                 }
                 target.user = Some(value.clone());
             } else if is(word, "maxage") {
@@ -250,7 +250,7 @@ pub fn kill(
 }
 
 /// A strict integer for filters.
-fn positive(arg: &[u8], otherwise: &'static str) -> Result<u64, Wrong> {
+fn positive(arg: &[u8], otherwise: &'static str) -> Result<u64, CommandError> {
     match integer(arg) {
         Ok(number @ 1..) => Ok(number as u64),
         _ => Err(otherwise.into()),

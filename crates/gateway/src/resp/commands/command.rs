@@ -1,7 +1,7 @@
 //! COMMAND and the HELP subcommands: they show the command table.
 
 use crate::resp::reply::answer::write_status;
-use crate::resp::reply::errors::{SYNTAX, Wrong};
+use crate::resp::reply::errors::{CommandError, SYNTAX};
 use crate::resp::table::{self, Spec};
 use base::Bytes;
 use state::redis::args::{is, matches};
@@ -108,7 +108,7 @@ pub fn list(args: &[Bytes], out: &mut Out) {
     }
 }
 
-fn listed(filter: &[Bytes]) -> Result<Vec<&'static str>, Wrong> {
+fn listed(filter: &[Bytes]) -> Result<Vec<&'static str>, CommandError> {
     let fits: Box<dyn Fn(&Spec) -> bool> = match filter {
         [] => Box::new(|_| true),
         [word, kind, _] if is(word, "filterby") && is(kind, "module") => Box::new(|_| false),
@@ -136,7 +136,7 @@ pub fn getkeys(args: &[Bytes], out: &mut Out) {
     }
 }
 
-fn keys(args: &[Bytes]) -> Result<Vec<&Bytes>, Wrong> {
+fn keys(args: &[Bytes]) -> Result<Vec<&Bytes>, CommandError> {
     let spec = table::find(args).map_err(|_| "ERR Invalid command specified")?;
     if spec.keys.0 == 0 && !spec.has(state::keyspace::spec::MOVABLE) {
         return Err("ERR The command has no key arguments".into());

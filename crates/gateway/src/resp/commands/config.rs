@@ -6,7 +6,7 @@
 
 use crate::resp::conn::subscriber;
 use crate::resp::reply::answer::write_status;
-use crate::resp::reply::errors::{Wrong, arity};
+use crate::resp::reply::errors::{CommandError, arity};
 use crate::resp::reply::format::{Format, Plan};
 use crate::resp::server::latency::Latency;
 use crate::resp::server::shared::Server;
@@ -197,7 +197,7 @@ impl Change {
     }
 }
 
-fn changes(server: &Server, pairs: &[Bytes]) -> Result<Vec<Change>, Wrong> {
+fn changes(server: &Server, pairs: &[Bytes]) -> Result<Vec<Change>, CommandError> {
     let mut changes = Vec::new();
     for (at, pair) in pairs.chunks(2).enumerate() {
         let (name, value) = (&pair[0], &pair[1]);
@@ -208,14 +208,22 @@ fn changes(server: &Server, pairs: &[Bytes]) -> Result<Vec<Change>, Wrong> {
         };
         changes.push(change.map_err(|why| {
             let after = format!("') - {why}");
-            Wrong::quoting("ERR CONFIG SET failed (possibly related to argument '", name, &after)
+            CommandError::quoting(
+                "ERR CONFIG SET failed (possibly related to argument '",
+                name,
+                &after,
+            )
         })?);
     }
     Ok(changes)
 }
 
 /// What setting it comes to, or why it can't be set. The outer error: there is no such setting.
-fn change(server: &Server, name: &Bytes, value: &Bytes) -> Result<Result<Change, String>, Wrong> {
+fn change(
+    server: &Server,
+    name: &Bytes,
+    value: &Bytes,
+) -> Result<Result<Change, String>, CommandError> {
     if let Some((name, _, form)) = IDLE.iter().find(|(known, ..)| is(name, known)) {
         return Ok(read(value, *form).map(|value| Change::Idle(name, value)));
     }
@@ -237,7 +245,7 @@ fn change(server: &Server, name: &Bytes, value: &Bytes) -> Result<Result<Change,
     let all = settings(server);
     let Some((name, now)) = all.iter().find(|(known, _)| is(name, known)) else {
         let before = "ERR Unknown option or number of arguments for CONFIG SET - '";
-        return Err(Wrong::quoting(before, name, "'"));
+        return Err(CommandError::quoting(before, name, "'"));
     };
     if is(value, now) {
         return Ok(Ok(Change::Nothing));

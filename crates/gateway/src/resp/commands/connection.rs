@@ -4,7 +4,7 @@
 use crate::guard::Guard;
 use crate::resp::conn::settings::State;
 use crate::resp::reply::answer::write_status;
-use crate::resp::reply::errors::{self, NO_PASSWORD, SYNTAX, WRONG_PASS, Wrong};
+use crate::resp::reply::errors::{self, CommandError, NO_PASSWORD, SYNTAX, WRONG_PASS};
 use crate::resp::server::access;
 use base::time::{MILLISECOND, SECOND};
 use base::{Bytes, ConnId, Time};
@@ -99,7 +99,7 @@ pub fn hello(
 }
 
 /// The attempt, unless the command failed for another reason than its password.
-fn attempt(user: Bytes, result: &Result<(), Wrong>) -> Option<Login> {
+fn attempt(user: Bytes, result: &Result<(), CommandError>) -> Option<Login> {
     (result.is_ok() || *result == Err(WRONG_PASS))
         .then_some(Login { user, accepted: result.is_ok() })
 }
@@ -110,7 +110,7 @@ fn prove(
     guard: &Guard,
     user: &[u8],
     password: &[u8],
-) -> Result<(), Wrong> {
+) -> Result<(), CommandError> {
     if guard.is_right(user, password, anonymous) { Ok(()) } else { Err(WRONG_PASS) }
 }
 
@@ -121,7 +121,7 @@ fn greet(
     anonymous: AnonymousAccess,
     guard: &Guard,
     args: &[Bytes],
-) -> Result<(), Wrong> {
+) -> Result<(), CommandError> {
     let mut resp3 = state.resp3;
     if let Some(version) = args.get(1) {
         let version = wire::resp::integer(version)
@@ -145,7 +145,7 @@ fn greet(
                 after
             }
             [word, ..] => {
-                return Err(Wrong::quoting("ERR Syntax error in HELLO option '", word, "'"));
+                return Err(CommandError::quoting("ERR Syntax error in HELLO option '", word, "'"));
             }
         };
     }
@@ -184,7 +184,7 @@ fn write_hello(id: ConnId, out: &mut Out) {
 }
 
 /// A client's name for itself: printable, without spaces.
-pub fn valid_name(name: &Bytes) -> Result<Bytes, Wrong> {
+pub fn valid_name(name: &Bytes) -> Result<Bytes, CommandError> {
     if name.iter().all(|byte| (b'!'..=b'~').contains(byte)) {
         return Ok(Bytes::copy_from_slice(name));
     }

@@ -3,7 +3,7 @@
 
 use crate::resp::conn::settings::State;
 use crate::resp::reply::answer::write_status;
-use crate::resp::reply::errors::{SYNTAX, Wrong};
+use crate::resp::reply::errors::{CommandError, SYNTAX};
 use crate::resp::reply::format::{Format, Plan};
 use api::{Call, Consistency, WITHIN_MAX};
 use base::Bytes;
@@ -32,7 +32,7 @@ pub fn consistency(state: &mut State, args: &[Bytes], out: &mut Out) {
     write_status(out, result);
 }
 
-fn level(args: &[Bytes]) -> Result<Consistency, Wrong> {
+fn level(args: &[Bytes]) -> Result<Consistency, CommandError> {
     let known = LEVELS.iter().find(|(name, _)| is(&args[0], name)).map(|(_, level)| *level);
     match (known, &args[1..]) {
         (Some(Consistency::Within { .. }), [ms]) => match natural(ms) {

@@ -9,11 +9,11 @@
 
 use super::scan;
 use crate::resp::conn::partial_scan::PartialScan;
-use crate::resp::reply::errors::Wrong;
+use crate::resp::reply::errors::CommandError;
 use crate::resp::reply::format::Format;
 use crate::resp::table::Context;
 use api::Call;
-use api::copies::Ask;
+use api::leaderless::Ask;
 use base::Bytes;
 use state::kv::scan::{Walk, WalkReply};
 use state::leaderless::is_leaderless;
@@ -34,7 +34,7 @@ pub fn step(
     partial: &mut Option<Box<PartialScan>>,
     context: &Context,
     args: &[Bytes],
-) -> Result<ScanStep, Wrong> {
+) -> Result<ScanStep, CommandError> {
     let plan = if context.spec.name == "scan" { scan::scan } else { scan::locks };
     let (mut request, keys) = match plan(context, args)? {
         (Call::Walk(request), Format::Scan { keys }) => (request, keys),
@@ -54,7 +54,7 @@ pub fn step(
     *count = (wanted + 1) << partial_scan.pages.min(12);
     *partial = Some(partial_scan);
     let call = match is_leaderless(request.bucket) {
-        true => Call::Copies(Box::new(Ask::Walk(request))),
+        true => Call::Leaderless(Box::new(Ask::Walk(request))),
         false => Call::Walk(request),
     };
     Ok(ScanStep::Fetch(call))

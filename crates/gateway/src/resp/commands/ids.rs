@@ -11,7 +11,7 @@
 //! `ID.SUPPLY` is for programs that generate IDs themselves, such as the SDK. It leases them a
 //! worker number or a range.
 
-use crate::resp::reply::errors::{SYNTAX, Wrong};
+use crate::resp::reply::errors::{CommandError, SYNTAX};
 use crate::resp::reply::format::{Format, Plan};
 use crate::resp::reply::ids::IdFormat;
 use crate::resp::table::Context;
@@ -62,7 +62,7 @@ pub fn create(context: &Context, args: &[Bytes]) -> Plan {
     log(Command::Create { name: args[1].clone(), kind, about, former })
 }
 
-fn ranges(words: &[Bytes]) -> Result<Kind, Wrong> {
+fn ranges(words: &[Bytes]) -> Result<Kind, CommandError> {
     let (mut first, mut strict) = (1, false);
     let mut words = words.iter();
     while let Some(word) = words.next() {
@@ -76,7 +76,7 @@ fn ranges(words: &[Bytes]) -> Result<Kind, Wrong> {
 }
 
 /// How ids are to be made; and what the same words meant in the first version.
-fn recipe(words: &[Bytes]) -> Result<(Recipe, Recipe), Wrong> {
+fn recipe(words: &[Bytes]) -> Result<(Recipe, Recipe), CommandError> {
     let mut recipe = Recipe::default();
     let (mut start_ms, mut bits) = (None, None);
     let mut words = words.iter();
@@ -87,11 +87,12 @@ fn recipe(words: &[Bytes]) -> Result<(Recipe, Recipe), Wrong> {
                 let name = value()?;
                 let known = Layout::NAMED.iter().find(|(known, _)| is(name, known));
                 let names = Layout::NAMED.map(|(name, _)| name).join(", ");
-                recipe.layout =
-                    known.ok_or_else(|| Wrong::from(format!("ERR LAYOUT is one of {names}")))?.1;
+                recipe.layout = known
+                    .ok_or_else(|| CommandError::from(format!("ERR LAYOUT is one of {names}")))?
+                    .1;
             }
             word if is(word, "bits") => {
-                let mut bits_of = || Ok::<_, Wrong>(natural(value()?)?.min(64) as u32);
+                let mut bits_of = || Ok::<_, CommandError>(natural(value()?)?.min(64) as u32);
                 bits = Some([bits_of()?, bits_of()?, bits_of()?]);
             }
             word if is(word, "start") => start_ms = Some(natural(value()?)?),
@@ -110,7 +111,7 @@ fn recipe(words: &[Bytes]) -> Result<(Recipe, Recipe), Wrong> {
         }
         layout.check().map(|()| Recipe { layout, ..recipe })
     };
-    let wrong = |why| Wrong::from(format!("ERR BITS time worker sequence: {why}"));
+    let wrong = |why| CommandError::from(format!("ERR BITS time worker sequence: {why}"));
     Ok((of(recipe.layout).map_err(wrong)?, of(recipe.layout.former()).map_err(wrong)?))
 }
 

@@ -1,7 +1,7 @@
 //! The LATENCY commands, which show the statistics of `server/latency.rs`.
 
 use crate::resp::reply::answer::write_status;
-use crate::resp::reply::errors::Wrong;
+use crate::resp::reply::errors::CommandError;
 use crate::resp::server::latency::{Calls, Latency, POWERS};
 use base::time::SECOND;
 use base::{Bytes, Time};
@@ -44,7 +44,7 @@ pub fn reset(latency: &mut Latency, args: &[Bytes], out: &mut Out) {
 /// LATENCY GRAPH event: a bar for each sample.
 pub fn graph(latency: &Latency, now: Time, args: &[Bytes], out: &mut Out) {
     let Some(event) = latency.event(&args[2]) else {
-        let wrong = Wrong::quoting("ERR No samples available for event '", &args[2], "'");
+        let wrong = CommandError::quoting("ERR No samples available for event '", &args[2], "'");
         return write_status(out, Err(wrong));
     };
     let mut text = event.summary(&String::from_utf8_lossy(&args[2]));

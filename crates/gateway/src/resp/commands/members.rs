@@ -1,7 +1,7 @@
 //! UNDERPIN.NODE and UNDERPIN.REPLACE: they add, drain and remove nodes, and accept a node's new
 //! data directory.
 
-use crate::resp::reply::errors::{SYNTAX, Wrong};
+use crate::resp::reply::errors::{CommandError, SYNTAX};
 use crate::resp::reply::format::{Format, Plan};
 use api::Call;
 use base::{Bytes, Incarnation, NodeId};
@@ -43,7 +43,7 @@ pub fn replace(args: &[Bytes]) -> Plan {
 }
 
 /// An incarnation, as it is shown everywhere.
-fn hexadecimal(text: &Bytes) -> Result<Incarnation, Wrong> {
+fn hexadecimal(text: &Bytes) -> Result<Incarnation, CommandError> {
     let number = std::str::from_utf8(text).ok().and_then(|text| u64::from_str_radix(text, 16).ok());
     let wrong = "ERR an incarnation is a hexadecimal number of up to 16 digits";
     Ok(Incarnation(number.ok_or(wrong)?))

@@ -3,7 +3,7 @@
 
 use crate::guard::sleep;
 use crate::resp::reply::answer::write_status;
-use crate::resp::reply::errors::{SYNTAX, Wrong};
+use crate::resp::reply::errors::{CommandError, SYNTAX};
 use crate::resp::server::pause::Pause;
 use api::Call;
 use base::{Bytes, ConnId, Time};
@@ -23,7 +23,7 @@ pub fn pause(pause: &mut Pause, now: Time, args: &[Bytes], out: &mut Out) {
     write_status(out, result);
 }
 
-fn plan(now: Time, args: &[Bytes]) -> Result<Pause, Wrong> {
+fn plan(now: Time, args: &[Bytes]) -> Result<Pause, CommandError> {
     let writes = match args {
         [_] => false,
         [_, word] if is(word, "all") => false,
@@ -54,7 +54,7 @@ pub struct Unblock {
 }
 
 /// Parses CLIENT UNBLOCK.
-pub fn unblock(args: &[Bytes]) -> Result<Unblock, Wrong> {
+pub fn unblock(args: &[Bytes]) -> Result<Unblock, CommandError> {
     let error = match &args[3..] {
         [] => false,
         [word] if is(word, "timeout") => false,

@@ -17,14 +17,14 @@ use crate::resp::reply::format::{Format, Plan};
 use crate::resp::reply::pubsub::ChannelFormat;
 use api::Call;
 use api::channel::{self, Ask};
-use api::recover::{Heir, TakeOver};
+use api::recover::{Survivor, TakeOver};
 use base::{Bytes, Index, NodeId, ReplicaId, ShardId, Term};
 use state::redis::args::is;
 
 /// UNDERPIN.RECOVER LIST | TAKE node[,node ...] copy [copy ...]
 pub fn recover(args: &[Bytes]) -> Plan {
     let (ask, shown) = match &args[1..] {
-        [word] if is(word, "list") => (Ask::Copies, ChannelFormat::Survivors),
+        [word] if is(word, "list") => (Ask::Leaderless, ChannelFormat::Survivors),
         [word, lost, heirs @ ..] if is(word, "take") && !heirs.is_empty() => {
             let lost = match &lost[..] {
                 b"-" => Some(Vec::new()),
@@ -46,7 +46,7 @@ fn numbers(text: &[u8]) -> Option<Vec<u64>> {
     text.split(',').map(|number| number.parse().ok()).collect()
 }
 
-fn parse(copy: &[u8]) -> Option<Heir> {
+fn parse(copy: &[u8]) -> Option<Survivor> {
     let mut parts = copy.split(|byte| *byte == b':');
     let mut number = || match numbers(parts.next()?)?[..] {
         [number] => Some(number),
@@ -58,7 +58,7 @@ fn parse(copy: &[u8]) -> Option<Heir> {
         b"" => Vec::new(),
         others => numbers(others)?.into_iter().map(ReplicaId).collect(),
     };
-    parts.next().is_none().then_some(Heir { shard, replica, term, last, others })
+    parts.next().is_none().then_some(Survivor { shard, replica, term, last, others })
 }
 
 #[cfg(test)]
@@ -70,7 +70,7 @@ mod tests {
     fn a_copy_is_read_as_it_is_named() {
         for others in [vec![], vec![ReplicaId(5)], vec![ReplicaId(5), ReplicaId(6)]] {
             let (shard, replica) = (ShardId(65_540), ReplicaId(2));
-            let heir = Heir { shard, replica, term: Term(3), last: Index(4), others };
+            let heir = Survivor { shard, replica, term: Term(3), last: Index(4), others };
             assert_eq!(parse(named(&heir).as_bytes()), Some(heir));
         }
         for wrong in ["", "1:2:3:4", "1:2:3:4:5:6", "1,2:2:3:4:", "1:2:3:x:", "1:2:3:4:5,"] {

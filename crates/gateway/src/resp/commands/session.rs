@@ -15,7 +15,7 @@
 
 use crate::guard::Guard;
 use crate::resp::conn::settings::State;
-use crate::resp::reply::errors::{SYNTAX, Wrong};
+use crate::resp::reply::errors::{CommandError, SYNTAX};
 use crate::resp::reply::format::{Format, Plan};
 use api::Call;
 use base::{Bytes, Refusal};
@@ -41,7 +41,7 @@ pub fn session(state: &State, opens_shared: &mut bool, guard: &Guard, args: &[By
 }
 
 /// The session, unless it is another user's: that one is treated as if it did not exist.
-pub fn own(user: &[u8], session: u64) -> Result<u64, Wrong> {
+pub fn own(user: &[u8], session: u64) -> Result<u64, CommandError> {
     match owner::may_use(user, session) {
         true => Ok(session),
         false => Err(Refusal::NoSuchSession.into()),

@@ -1,15 +1,15 @@
 //! Sharded buckets: their creation, UNDERPIN.RANGE over ordered keys, and UNDERPIN.SHARD.
 
-use crate::resp::reply::errors::{SYNTAX, Wrong, too_large};
+use crate::resp::reply::errors::{CommandError, SYNTAX, too_large};
 use crate::resp::reply::format::{Format, Plan};
 use crate::resp::table::Context;
 use api::Call;
-use api::copies::Ask;
+use api::leaderless::Ask;
 use base::key::KEY_BYTES_MAX;
 use base::{Bytes, KeyRange, NodeId, ShardId};
 use state::kv::BucketKind;
 use state::kv::scan::{Walk, WalkRequest};
-use state::meta::{COPIES_MAX, Command, SHARDS_MAX, SPLIT_BYTES};
+use state::meta::{Command, REPLICAS_MAX, SHARDS_MAX, SPLIT_BYTES};
 use state::redis::Shape;
 use state::redis::args::{is, natural};
 
@@ -43,8 +43,8 @@ pub fn create_any(name: String, options: &[Bytes]) -> Plan {
             () => return Err(SYNTAX),
         }
     }
-    let copies = u8::try_from(copies).ok().filter(|copies| (1..=COPIES_MAX).contains(copies));
-    let copies = copies.ok_or_else(|| format!("ERR a shard has 1 to {COPIES_MAX} replicas"))?;
+    let copies = u8::try_from(copies).ok().filter(|copies| (1..=REPLICAS_MAX).contains(copies));
+    let copies = copies.ok_or_else(|| format!("ERR a shard has 1 to {REPLICAS_MAX} replicas"))?;
     if !(1..=SHARDS_MAX).contains(&shards) {
         return Err(format!("ERR a bucket is created with 1 to {SHARDS_MAX} shards").into());
     }
@@ -87,7 +87,7 @@ pub fn range(context: &Context, args: &[Bytes]) -> Plan {
 }
 
 /// The first key in a range, or the first one behind it; none for the end of all.
-fn bound(text: &Bytes, ends: bool) -> Result<Option<Bytes>, Wrong> {
+fn bound(text: &Bytes, ends: bool) -> Result<Option<Bytes>, CommandError> {
     let behind = |key: &[u8]| Bytes::from([key, &[0]].concat());
     match &text[..] {
         b"-" if !ends => Ok(None),
@@ -105,10 +105,10 @@ pub fn shard(context: &Context, args: &[Bytes]) -> Plan {
     let done = |command| Ok((Call::Members(Box::new(command)), Format::Done));
     match &args[1..] {
         [word] if is(word, "list") => {
-            Ok((Call::Copies(Box::new(Ask::Shards)), Format::Kv(Shape::Plain)))
+            Ok((Call::Leaderless(Box::new(Ask::Shards)), Format::Kv(Shape::Plain)))
         }
         [word] if is(word, "plan") => {
-            Ok((Call::Copies(Box::new(Ask::Plan)), Format::Kv(Shape::Plain)))
+            Ok((Call::Leaderless(Box::new(Ask::Plan)), Format::Kv(Shape::Plain)))
         }
         [word, key] if is(word, "locate") => {
             if matches!(context.db.kind(), BucketKind::Leaderless | BucketKind::Paxos) {
@@ -118,7 +118,7 @@ pub fn shard(context: &Context, args: &[Bytes]) -> Plan {
                 return Err(too_large("key", key.len() as u64, KEY_BYTES_MAX as u64));
             }
             let ask = Ask::Locate(context.db, key.clone());
-            Ok((Call::Copies(Box::new(ask)), Format::Kv(Shape::Plain)))
+            Ok((Call::Leaderless(Box::new(ask)), Format::Kv(Shape::Plain)))
         }
         [word, shard, at @ ..] if is(word, "split") && at.len() < 2 => {
             let (shard, at) = (ShardId(natural(shard)?), at.first().cloned().unwrap_or_default());
@@ -133,7 +133,7 @@ pub fn shard(context: &Context, args: &[Bytes]) -> Plan {
         [word, shard, nodes @ ..] if is(word, "move") && !nodes.is_empty() => {
             let shard = ShardId(natural(shard)?);
             let nodes = nodes.iter().map(|node| Ok(NodeId(natural(node)?)));
-            done(Command::PlaceSpan { shard, nodes: nodes.collect::<Result<_, Wrong>>()? })
+            done(Command::PlaceSpan { shard, nodes: nodes.collect::<Result<_, CommandError>>()? })
         }
         _ => Err(SYNTAX),
     }

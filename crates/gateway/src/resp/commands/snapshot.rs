@@ -25,11 +25,11 @@ use crate::resp::reply::errors::SYNTAX;
 use crate::resp::reply::format::{Format, Plan};
 use crate::resp::table::Context;
 use api::Call;
-use api::copies::Ask;
+use api::leaderless::Ask;
 use base::{Bytes, NodeId, ShardId};
 use state::keyspace::cursor::Cursor;
 use state::kv::Bucket;
-use state::kv::scan::{Moment, Walk, WalkRequest};
+use state::kv::scan::{SnapshotStep, Walk, WalkRequest};
 use state::redis::Shape;
 use state::redis::args::{is, natural};
 
@@ -45,7 +45,7 @@ pub fn all_buckets(args: &[Bytes]) -> Plan {
     if let [_, word] = args
         && is(word, "open")
     {
-        return Ok((Call::Copies(Box::new(Ask::Moment)), Format::Kv(Shape::Plain)));
+        return Ok((Call::Leaderless(Box::new(Ask::SnapshotStep)), Format::Kv(Shape::Plain)));
     }
     let [_, word, view, node, rest @ ..] = args else { return Err(SYNTAX) };
     let (mut bucket, mut shard) = (Bucket(0), ShardId(0));
@@ -54,17 +54,19 @@ pub fn all_buckets(args: &[Bytes]) -> Plan {
         bucket = Bucket(u16::try_from(natural(of)?).map_err(|_| SYNTAX)?);
     }
     let step = match rest {
-        [_, _, from] if is(word, "page") => Moment::Page { shard, from: from.clone() },
-        [_, _, key] if is(word, "value") => Moment::Value { shard, key: key.clone(), slice: None },
+        [_, _, from] if is(word, "page") => SnapshotStep::Page { shard, from: from.clone() },
+        [_, _, key] if is(word, "value") => {
+            SnapshotStep::Value { shard, key: key.clone(), slice: None }
+        }
         [_, _, key, from, count] if is(word, "value") => {
             let slice = Some((natural(from)?, natural(count)?));
-            Moment::Value { shard, key: key.clone(), slice }
+            SnapshotStep::Value { shard, key: key.clone(), slice }
         }
-        [] if is(word, "keep") => Moment::Keep,
-        [] if is(word, "end") => Moment::End,
+        [] if is(word, "keep") => SnapshotStep::Keep,
+        [] if is(word, "end") => SnapshotStep::End,
         _ => return Err(SYNTAX),
     };
-    let walk = Walk::Moment { view: natural(view)?, step };
+    let walk = Walk::Snapshot { view: natural(view)?, step };
     let ask = Ask::Of(NodeId(natural(node)?), WalkRequest { bucket, walk });
-    Ok((Call::Copies(Box::new(ask)), Format::Snapshot))
+    Ok((Call::Leaderless(Box::new(ask)), Format::Snapshot))
 }

@@ -14,7 +14,7 @@
 
 use crate::resp::conn::trace::TraceRequest;
 use crate::resp::reply::answer::write_status;
-use crate::resp::reply::errors::{SYNTAX, Wrong};
+use crate::resp::reply::errors::{CommandError, SYNTAX};
 use crate::resp::reply::format::{Format, Plan};
 use crate::resp::reply::pubsub::ChannelFormat;
 use crate::sampler::Sampler;
@@ -45,7 +45,7 @@ pub fn start(
     }
 }
 
-fn parse(parent: &[u8]) -> Result<trace::Context, Wrong> {
+fn parse(parent: &[u8]) -> Result<trace::Context, CommandError> {
     let text = std::str::from_utf8(parent).unwrap_or_default();
     let read = trace::Context::parse(text).map(|(context, _)| context);
     read.ok_or_else(|| {

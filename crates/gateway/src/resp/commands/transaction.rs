@@ -9,7 +9,7 @@
 
 use super::buckets;
 use crate::resp::conn::transaction::{COMMANDS_MAX, Multi, Watch};
-use crate::resp::reply::errors::Wrong;
+use crate::resp::reply::errors::CommandError;
 use crate::resp::reply::format::{Format, Plan};
 use crate::resp::table::{Run, Spec};
 use api::Call;
@@ -29,7 +29,7 @@ pub fn queue(
     spec: &'static Spec,
     args: &[Bytes],
     cost: usize,
-) -> Result<(), Wrong> {
+) -> Result<(), CommandError> {
     if matches!(spec.run, Run::Call(_)) {
         return Err(format!(
             "ERR '{}' can't be part of a transaction here: it does not operate on specific keys",
@@ -58,7 +58,7 @@ pub fn queue(
 }
 
 /// MULTI
-pub fn multi(multi: &mut Option<Multi>) -> Result<(), Wrong> {
+pub fn multi(multi: &mut Option<Multi>) -> Result<(), CommandError> {
     if multi.is_some() {
         return Err("ERR MULTI calls can not be nested".into());
     }
@@ -67,7 +67,7 @@ pub fn multi(multi: &mut Option<Multi>) -> Result<(), Wrong> {
 }
 
 /// DISCARD
-pub fn discard(multi: &mut Option<Multi>, watch: &mut Watch) -> Result<(), Wrong> {
+pub fn discard(multi: &mut Option<Multi>, watch: &mut Watch) -> Result<(), CommandError> {
     multi.take().ok_or("ERR DISCARD without MULTI")?;
     watch.clear();
     Ok(())

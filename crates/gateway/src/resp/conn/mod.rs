@@ -17,7 +17,7 @@ pub mod trace;
 pub mod tracking;
 pub mod transaction;
 
-use crate::resp::reply::errors::{self, Wrong};
+use crate::resp::reply::errors::{self, CommandError};
 use crate::resp::reply::format::Format;
 use crate::resp::reply::output::Output;
 use crate::resp::reply::slot::{Body, ListTail, Order, SMALL, Slot};
@@ -94,7 +94,7 @@ pub struct Completed {
     /// It was ACL SETUSER or ACL DELUSER.
     pub changed_users: bool,
     /// The error for the stalled request that waited for this one, which has failed.
-    pub stalled_error: Option<Wrong>,
+    pub stalled_error: Option<CommandError>,
 }
 
 impl Conn {
@@ -144,7 +144,7 @@ impl Conn {
     }
 
     /// An error in its place among the replies.
-    pub fn error(&mut self, wrong: impl Into<Wrong>) {
+    pub fn error(&mut self, wrong: impl Into<CommandError>) {
         let mut buffer = BytesMut::new();
         Out::new(&mut buffer, self.state.resp3).error(wrong.into().as_bytes());
         self.pipeline.written(&table::NONE, self.state.resp3, buffer);

@@ -2,7 +2,7 @@
 //! An aborted transaction restores them.
 
 use api::Consistency;
-use api::copies::Quorum;
+use api::leaderless::Quorum;
 use base::Bytes;
 use state::kv::Bucket;
 use state::users::{DEFAULT, database_name};

@@ -1,6 +1,6 @@
 //! A connection's settings for client-side caching, and the invalidation messages that it receives.
 
-use crate::resp::reply::errors::{SYNTAX, Wrong};
+use crate::resp::reply::errors::{CommandError, SYNTAX};
 use api::channel::Caching;
 use base::{Bytes, ConnId};
 use bytes::BytesMut;
@@ -21,7 +21,7 @@ pub struct Tracking {
 }
 
 impl Tracking {
-    pub fn of(args: &[Bytes]) -> Result<Tracking, Wrong> {
+    pub fn of(args: &[Bytes]) -> Result<Tracking, CommandError> {
         let mut requested = Tracking::default();
         let mut rest = args.iter();
         while let Some(word) = rest.next() {
@@ -53,7 +53,7 @@ impl Tracking {
     }
 
     /// Merges these options with those that are in effect.
-    pub fn after(mut self, before: &Tracking) -> Result<Tracking, Wrong> {
+    pub fn after(mut self, before: &Tracking) -> Result<Tracking, CommandError> {
         let how = "before disabling tracking for this client, and then re-enabling it with a different \
                    mode.";
         if self.broadcast != before.broadcast {
@@ -71,7 +71,7 @@ impl Tracking {
         Ok(self)
     }
 
-    pub fn check_prefixes(&self) -> Result<(), Wrong> {
+    pub fn check_prefixes(&self) -> Result<(), CommandError> {
         for (at, prefix) in self.prefixes.iter().enumerate() {
             let overlaps = |other: &&Bytes| other.starts_with(prefix) || prefix.starts_with(other);
             if let Some(other) = self.prefixes[..at].iter().find(overlaps) {

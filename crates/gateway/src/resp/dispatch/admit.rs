@@ -3,7 +3,7 @@
 
 use crate::resp::commands::pubsub;
 use crate::resp::conn::Conn;
-use crate::resp::reply::errors::{self, NO_AUTH, Wrong};
+use crate::resp::reply::errors::{self, CommandError, NO_AUTH};
 use crate::resp::server::access;
 use crate::resp::server::shared::Server;
 use crate::resp::table::{self, Spec};
@@ -17,7 +17,7 @@ pub fn admit(
     now: Time,
     spec: &'static Spec,
     args: &[Bytes],
-) -> Result<(), Wrong> {
+) -> Result<(), CommandError> {
     if !spec.takes(args.len()) {
         return Err(errors::arity(spec.name));
     }

@@ -19,7 +19,7 @@ use super::handlers;
 use super::send::{reply, send};
 use crate::resp::conn::Conn;
 use crate::resp::conn::transaction::Multi;
-use crate::resp::reply::errors::{self, EXEC_ABORT, NO_MORE, Wrong};
+use crate::resp::reply::errors::{self, CommandError, EXEC_ABORT, NO_MORE};
 use crate::resp::reply::exec::{Exec, Part};
 use crate::resp::reply::format::Format;
 use crate::resp::server::shared::Server;
@@ -104,7 +104,8 @@ fn prepare(
             server.denied(conn, context.now, denied);
             audit::command(conn, server, context.now, spec, args);
         }
-        let mut wrong = |text: Wrong| Out::new(&mut exec.written, resp3).error(text.as_bytes());
+        let mut wrong =
+            |text: CommandError| Out::new(&mut exec.written, resp3).error(text.as_bytes());
         match spec.run {
             // It was allowed when it was queued.
             _ if allowed.is_err() => wrong(NO_MORE),

@@ -8,14 +8,14 @@ use crate::resp::commands::filtered_scan::{self, ScanStep};
 use crate::resp::commands::pause::{self, Unblock};
 use crate::resp::commands::{buckets, pubsub, system_buckets, transaction};
 use crate::resp::conn::Conn;
-use crate::resp::reply::errors::Wrong;
+use crate::resp::reply::errors::CommandError;
 use crate::resp::reply::format::{Format, Plan};
 use crate::resp::reply::pubsub::ChannelFormat;
 use crate::resp::reply::scan::write_page;
 use crate::resp::server::shared::Server;
 use crate::resp::server::{access, login};
 use crate::resp::table::{self, Context, FlowCommand as F, Run, Spec};
-use api::copies::Ask;
+use api::leaderless::Ask;
 use api::{Call, FromConn, channel};
 use base::{Bytes, Time};
 use state::keyspace::spec::{Group, PUBSUB, READ, WRITE};
@@ -233,7 +233,7 @@ fn plan_for_bucket(
         Run::Data => (Op::Command(access::command(&conn.state, server, spec, args)), Shape::Plain),
         Run::Call(command) if SCANS.contains(&spec.name) => {
             let walk = |(call, format)| match call {
-                Call::Walk(request) => (Call::Copies(Box::new(Ask::Walk(request))), format),
+                Call::Walk(request) => (Call::Leaderless(Box::new(Ask::Walk(request))), format),
                 call => (call, format),
             };
             return Some(handlers::call(command, conn, server, context, args).map(walk));
@@ -242,7 +242,7 @@ fn plan_for_bucket(
         _ => return None,
     };
     let ask = Ask::Do { bucket: context.db, op, quorum: conn.state.quorum };
-    Some(Ok((Call::Copies(Box::new(ask)), Format::Kv(shape))))
+    Some(Ok((Call::Leaderless(Box::new(ask)), Format::Kv(shape))))
 }
 
 /// The commands that iterate over keys.
@@ -252,7 +252,7 @@ fn needs_leader(spec: &Spec) -> bool {
     spec.has(READ | WRITE) || spec.group == Group::Transactions
 }
 
-fn refused(spec: &Spec) -> Wrong {
+fn refused(spec: &Spec) -> CommandError {
     format!(
         "ERR '{}' needs a leader, and this bucket is leaderless; use one of the databases 0 \
              to 15",
@@ -272,7 +272,7 @@ fn send_for_bucket(
     out: &mut Vec<FromConn>,
 ) {
     let writes =
-        matches!(&call, Call::Copies(ask) if ask.writes() || matches!(**ask, Ask::Find(_)));
+        matches!(&call, Call::Leaderless(ask) if ask.writes() || matches!(**ask, Ask::Find(_)));
     if writes && conn.pipeline.reads_wait() {
         return conn.pipeline.stall(args, cost);
     }

@@ -4,12 +4,12 @@
 use crate::resp::commands::info;
 use crate::resp::conn::pipeline::ReplyMode;
 use crate::resp::conn::{Conn, runs};
-use crate::resp::reply::errors::{self, Wrong};
+use crate::resp::reply::errors::{self, CommandError};
 use crate::resp::reply::format::Format;
 use crate::resp::reply::slot::{Order, SMALL};
 use crate::resp::server::shared::Server;
 use crate::resp::table::{self, Context, Spec};
-use api::trace::{Begin, Door};
+use api::trace::{Begin, Protocol};
 use api::{Call, Consistency, FromConn, Request};
 use base::time::MILLISECOND;
 use base::{Bytes, Mono, Time};
@@ -140,7 +140,7 @@ pub fn reply(
 }
 
 /// An error of a request that was not even queued: a transaction will not take place.
-pub fn refuse(conn: &mut Conn, server: &mut Server, wrong: Wrong) {
+pub fn refuse(conn: &mut Conn, server: &mut Server, wrong: CommandError) {
     if let Some(multi) = &mut conn.multi {
         multi.abort();
     }
@@ -208,8 +208,8 @@ fn trace(
     };
     if let Some(context) = context {
         let command = Bytes::from(spec.name.replace('|', " ").to_ascii_uppercase());
-        let (conn, door, came) = (conn.id, Door::Resp, now.mono);
-        let begin = Begin { conn, seq, context, door, command, came };
+        let (conn, protocol, came) = (conn.id, Protocol::Resp, now.mono);
+        let begin = Begin { conn, seq, context, protocol, command, came };
         out.push(FromConn::Trace(Box::new(begin)));
     }
 }

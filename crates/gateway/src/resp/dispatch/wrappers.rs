@@ -13,7 +13,7 @@ use super::exec;
 use super::send::send;
 use crate::resp::commands::session;
 use crate::resp::conn::Conn;
-use crate::resp::reply::errors::Wrong;
+use crate::resp::reply::errors::CommandError;
 use crate::resp::reply::format::Format;
 use crate::resp::server::access;
 use crate::resp::server::shared::Server;
@@ -33,7 +33,7 @@ pub fn once(
     args: &[Bytes],
     cost: usize,
     out: &mut Vec<FromConn>,
-) -> Result<(), Wrong> {
+) -> Result<(), CommandError> {
     let (session, number) = (natural(&args[1])?, natural(&args[2])?);
     let inner = &args[3..];
     let spec = table::find(inner)?;
@@ -79,7 +79,7 @@ pub fn fenced(
     args: &[Bytes],
     cost: usize,
     out: &mut Vec<FromConn>,
-) -> Result<(), Wrong> {
+) -> Result<(), CommandError> {
     let (key, version) = (args[1].clone(), natural(&args[2])?);
     let condition = Condition { bucket: lock::BUCKET, key, version };
     let inner = &args[3..];

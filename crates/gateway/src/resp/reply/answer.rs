@@ -1,6 +1,6 @@
 //! Encodes the answer to a command on keys, in both versions of the protocol.
 
-use super::errors::Wrong;
+use super::errors::CommandError;
 use state::kv::Answer;
 use state::redis::errors::refusal;
 use wire::resp::Out;
@@ -58,7 +58,7 @@ pub fn write(answer: &Answer, out: &mut Out) {
 }
 
 /// Writes a simple string such as `OK`, or the error.
-pub fn write_status(out: &mut Out, result: Result<&'static str, Wrong>) {
+pub fn write_status(out: &mut Out, result: Result<&'static str, CommandError>) {
     match result {
         Ok(text) => out.simple(text),
         Err(wrong) => out.error(wrong.as_bytes()),

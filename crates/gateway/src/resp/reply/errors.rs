@@ -17,37 +17,37 @@
 
 use crate::resp::table::Spec;
 use base::{Failure, NotDone};
-pub use state::redis::Wrong;
+pub use state::redis::CommandError;
 pub use state::redis::errors::{SYNTAX, arity, too_large};
 use state::users::Denied;
 
-pub const NO_AUTH: Wrong = Wrong::of("NOAUTH Authentication required.");
-pub const WRONG_PASS: Wrong =
-    Wrong::of("WRONGPASS invalid username-password pair or user is disabled.");
+pub const NO_AUTH: CommandError = CommandError::of("NOAUTH Authentication required.");
+pub const WRONG_PASS: CommandError =
+    CommandError::of("WRONGPASS invalid username-password pair or user is disabled.");
 
-pub const NO_PASSWORD: Wrong = Wrong::of(
+pub const NO_PASSWORD: CommandError = CommandError::of(
     "ERR AUTH <password> called without any password configured for the default user. Are you \
      sure your configuration is correct?",
 );
-pub const EXEC_ABORT: Wrong =
-    Wrong::of("EXECABORT Transaction discarded because of previous errors.");
+pub const EXEC_ABORT: CommandError =
+    CommandError::of("EXECABORT Transaction discarded because of previous errors.");
 
-pub const NO_MORE: Wrong = Wrong::of(
+pub const NO_MORE: CommandError = CommandError::of(
     "NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC call. \
      This command is no longer allowed.",
 );
 
-pub const NO_ROOM: Wrong = Wrong::of(
+pub const NO_ROOM: CommandError = CommandError::of(
     "TRYAGAIN this node has reached its limit of unfinished requests; it was not done, send it \
      again",
 );
 
-pub const NO_ROOM_FOR_ANSWERS: Wrong = Wrong::of(
+pub const NO_ROOM_FOR_ANSWERS: CommandError = CommandError::of(
     "TRYAGAIN too many replies are unread, some of them by this client; read the pending replies, \
      then send it again",
 );
 
-pub const FENCED: Wrong = Wrong::of(
+pub const FENCED: CommandError = CommandError::of(
     "FENCED the lock is not held under this fence any more: nothing was written; acquire it again",
 );
 
@@ -55,20 +55,20 @@ pub const FENCED: Wrong = Wrong::of(
 pub const FULL: &[u8] = b"-ERR max number of clients reached\r\n";
 
 /// EXEC itself was wrong.
-pub fn exec_abort(wrong: &Wrong) -> Wrong {
+pub fn exec_abort(wrong: &CommandError) -> CommandError {
     let reason = wrong.as_bytes();
     let reason = reason.strip_prefix(b"ERR ").unwrap_or(reason);
     [b"EXECABORT Transaction discarded because of: ", reason].concat().into()
 }
 
 /// What `failure` of the command `spec` reads like.
-pub fn failure(spec: &Spec, failure: &Failure) -> Wrong {
+pub fn failure(spec: &Spec, failure: &Failure) -> CommandError {
     match failure {
         Failure::NotDone(reason) => not_done(reason),
-        Failure::Unknown if spec.name.starts_with("id.") => Wrong::of(
+        Failure::Unknown if spec.name.starts_with("id.") => CommandError::of(
             "TRYAGAIN the outcome is unknown; send it again, which at worst skips some numbers",
         ),
-        Failure::Unknown => Wrong::of(
+        Failure::Unknown => CommandError::of(
             "UNKNOWN the command may or may not have taken effect; read before sending it again, \
              or use UNDERPIN.ONCE",
         ),
@@ -76,40 +76,46 @@ pub fn failure(spec: &Spec, failure: &Failure) -> Wrong {
     }
 }
 
-fn not_done(reason: &NotDone) -> Wrong {
+fn not_done(reason: &NotDone) -> CommandError {
     match reason {
         NotDone::Busy { retry_after_ms } => {
             format!("TRYAGAIN busy: not done, send it again after {retry_after_ms} ms").into()
         }
         NotDone::Moved => {
-            Wrong::of("TRYAGAIN the key is moving to another shard: not done, send it again")
+            CommandError::of("TRYAGAIN the key is moving to another shard: not done, send it again")
         }
-        NotDone::LeaderChanged => Wrong::of("TRYAGAIN the leader changed: not done, send it again"),
-        NotDone::NoQuorum => Wrong::of(
+        NotDone::LeaderChanged => {
+            CommandError::of("TRYAGAIN the leader changed: not done, send it again")
+        }
+        NotDone::NoQuorum => CommandError::of(
             "CLUSTERDOWN no leader, as too few replicas can be reached: not done, send it again \
              later",
         ),
-        NotDone::Deadline => {
-            Wrong::of("TRYAGAIN the deadline passed before it began: not done, send it again")
-        }
-        NotDone::DiskFull => Wrong::of(
+        NotDone::Deadline => CommandError::of(
+            "TRYAGAIN the deadline passed before it began: not done, send it again",
+        ),
+        NotDone::DiskFull => CommandError::of(
             "OOM the disk is full: not done; reads and deletes still work, and writes resume once \
              space is free",
         ),
         NotDone::Stopping => {
-            Wrong::of("TRYAGAIN this node is stopping: not done, send it to another node")
+            CommandError::of("TRYAGAIN this node is stopping: not done, send it to another node")
         }
     }
 }
 
 /// What Redis says where a subcommand has more arguments than it takes.
-pub fn wrong_argument_count(subcommand: &[u8], family: &str) -> Wrong {
+pub fn wrong_argument_count(subcommand: &[u8], family: &str) -> CommandError {
     let after = format!("'. Try {family} HELP.");
-    Wrong::quoting("ERR unknown subcommand or wrong number of arguments for '", subcommand, &after)
+    CommandError::quoting(
+        "ERR unknown subcommand or wrong number of arguments for '",
+        subcommand,
+        &after,
+    )
 }
 
 /// The error for a command that a RESP2 subscriber may not send.
-pub fn not_for_subscribers(spec: &Spec) -> Wrong {
+pub fn not_for_subscribers(spec: &Spec) -> CommandError {
     format!(
         "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are \
          allowed in this context",
@@ -123,15 +129,15 @@ pub const ONLY_DATABASES: &str = "ERR only the databases 0 to 15 send invalidati
                                          this bucket on a connection without CLIENT TRACKING";
 
 /// The error for a denied request, with Redis' text.
-pub fn refusal(denied: &Denied) -> Wrong {
+pub fn refusal(denied: &Denied) -> CommandError {
     match denied {
         Denied::Command(name) => {
             format!("NOPERM this user has no permissions to run the '{name}' command").into()
         }
-        Denied::Key(_) => Wrong::of(
+        Denied::Key(_) => CommandError::of(
             "NOPERM this user has no permissions to access one of the keys used as arguments",
         ),
-        Denied::Channel(_) => Wrong::of(
+        Denied::Channel(_) => CommandError::of(
             "NOPERM this user has no permissions to access one of the channels used as arguments",
         ),
         Denied::Sort(option) => {

@@ -1,7 +1,7 @@
 //! The formats of replies. A command chooses one when it calls the node, and [`write`] encodes the
 //! node's answer by it.
 
-use super::errors::{self, Wrong};
+use super::errors::{self, CommandError};
 use super::exec::Exec;
 use super::ids::IdFormat;
 use super::pubsub::ChannelFormat;
@@ -15,7 +15,7 @@ use state::redis::Shape;
 use wire::resp::Out;
 
 /// What a command asks of the node and the format of its reply, or why it is refused.
-pub type Plan = Result<(Call, Format), Wrong>;
+pub type Plan = Result<(Call, Format), CommandError>;
 
 /// How an answer becomes a reply.
 #[derive(Debug)]
@@ -53,7 +53,7 @@ pub enum Format {
     /// How the node is.
     Status(StatusFormat),
     /// The bucket that is selected from here on; if there are none, this error.
-    Select { otherwise: Wrong },
+    Select { otherwise: CommandError },
     /// Something about ids.
     Ids(IdFormat),
     /// Something about channels.

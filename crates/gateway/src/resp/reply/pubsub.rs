@@ -75,7 +75,7 @@ impl ChannelFormat {
                 }
             }
             (ChannelFormat::Spans, Reply::Heard(Heard::Spans(spans))) => trace::write(&spans, out),
-            (ChannelFormat::Survivors, Reply::Heard(Heard::Copies(copies))) => {
+            (ChannelFormat::Survivors, Reply::Heard(Heard::Leaderless(copies))) => {
                 recover::write(&copies, out);
             }
             (_, reply) => out.error(format!("ERR unexpected answer: {reply:?}").as_bytes()),

@@ -1,6 +1,6 @@
 //! Encodes the reply to UNDERPIN.RECOVER LIST.
 
-use api::recover::{Copy, Heir, Stranded, stranded};
+use api::recover::{Copy, Stranded, Survivor, stranded};
 use base::NodeId;
 use std::collections::BTreeSet;
 use wire::resp::Out;
@@ -34,7 +34,7 @@ pub fn write(copies: &[Copy], out: &mut Out) {
     }
 }
 
-pub fn named(Heir { shard, replica, term, last, others }: &Heir) -> String {
+pub fn named(Survivor { shard, replica, term, last, others }: &Survivor) -> String {
     let others: Vec<String> = others.iter().map(|replica| replica.0.to_string()).collect();
     format!("{}:{}:{}:{}:{}", shard.0, replica.0, term.0, last.0, others.join(","))
 }

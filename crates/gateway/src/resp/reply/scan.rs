@@ -1,7 +1,7 @@
 //! Encodes the replies of commands that iterate over keys: SCAN, KEYS, DBSIZE, RANDOMKEY and
 //! UNDERPIN.RANGE.
 
-use super::errors::Wrong;
+use super::errors::CommandError;
 use super::output::Output;
 use api::Reply;
 use bytes::BytesMut;
@@ -24,7 +24,7 @@ pub struct Keys {
 
 impl Keys {
     /// Adds a chunk of the answer to what was written of it so far.
-    pub fn collect(&mut self, reply: &Reply, allowed: usize) -> Result<(), Wrong> {
+    pub fn collect(&mut self, reply: &Reply, allowed: usize) -> Result<(), CommandError> {
         let Reply::Walk(WalkReply::Page { found, .. }) = reply else { return Ok(()) };
         for found in found {
             if self.bytes() + found.key.len() > allowed {

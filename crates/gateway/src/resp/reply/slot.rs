@@ -56,7 +56,7 @@ impl Order {
             Call::Kv(batch) if !batch.writes() => Order::Reads,
             Call::Kv(_) | Call::Once { .. } => Order::Logged,
             Call::Walk(_) => Order::Reads,
-            Call::Copies(ask) if !ask.writes() => Order::Reads,
+            Call::Leaderless(ask) if !ask.writes() => Order::Reads,
             Call::Id(_)
             | Call::Ids { .. }
             | Call::SessionOpen { .. }
@@ -70,12 +70,12 @@ impl Order {
             | Call::Watch(_)
             | Call::Channel(_)
             | Call::Token(_)
-            | Call::Copies(_)
+            | Call::Leaderless(_)
             | Call::Mark { .. }
             | Call::Log(_)
             | Call::Inquiry(_)
-            | Call::Leg { .. }
-            | Call::Copy(_)
+            | Call::TwoPhase { .. }
+            | Call::LeaderlessStep(_)
             | Call::Tree(_) => Order::None,
         }
     }
@@ -107,7 +107,7 @@ impl Slot {
     }
 
     /// There will be no answer, but this error.
-    pub fn refused(&mut self, wrong: &errors::Wrong) {
+    pub fn refused(&mut self, wrong: &errors::CommandError) {
         let mut buffer = BytesMut::new();
         Out::new(&mut buffer, self.resp3).error(wrong.as_bytes());
         self.body = Body::Written(buffer.freeze());

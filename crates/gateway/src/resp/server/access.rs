@@ -11,15 +11,15 @@ use super::shared::Server;
 use crate::book::{Done, Task};
 use crate::resp::conn::Conn;
 use crate::resp::conn::settings::State;
-use crate::resp::reply::errors::Wrong;
+use crate::resp::reply::errors::CommandError;
 use crate::resp::table::{self, Context, Spec};
 use base::Bytes;
 use state::keyspace::sharded::{is_ordered, is_system};
 use state::keyspace::spec::{ADMIN, Group, LOADING, MOVABLE, NO_SCRIPT, PUBSUB};
 use state::kv::Bucket;
 use state::redis::args::{is, natural};
-use state::redis::users::unfit;
-use state::users::{Category, DEFAULT, Denied, Unfit, words};
+use state::redis::users::rule_error;
+use state::users::{Category, DEFAULT, Denied, RuleError, words};
 
 /// Whether a request can be looked at now.
 pub enum Ready {
@@ -77,7 +77,7 @@ pub fn users_without_secrets(server: &Server) -> Bytes {
 pub fn command(state: &State, server: &Server, spec: &Spec, args: &[Bytes]) -> Vec<Bytes> {
     match server.user(state) {
         Some(user) if spec.group == Group::Scripting && spec.has(MOVABLE) && !user.is_free() => {
-            state::redis::under(user, state.bucket(), args)
+            state::redis::as_user(user, state.bucket(), args)
         }
         _ => args.to_vec(),
     }
@@ -89,7 +89,7 @@ pub fn ready(
     server: &mut Server,
     spec: &'static Spec,
     args: &[Bytes],
-) -> Result<Ready, Wrong> {
+) -> Result<Ready, CommandError> {
     let Some(book) = &server.options.policy.book else { return Ok(Ready::Now) };
     let needs_rules = || {
         let tells = spec.has(PUBSUB)
@@ -146,9 +146,9 @@ pub fn credentials(args: &[Bytes]) -> Option<(Bytes, Bytes)> {
 }
 
 /// ACL SETUSER name [rule ...], with its passwords sealed.
-fn seal(conn: &Conn, server: &Server, args: &[Bytes]) -> Result<Ready, Wrong> {
+fn seal(conn: &Conn, server: &Server, args: &[Bytes]) -> Result<Ready, CommandError> {
     let rules = gather(&args[3..])?;
-    rules.iter().try_for_each(|word| check(word).map_err(|why| unfit(word, why)))?;
+    rules.iter().try_for_each(|word| check(word).map_err(|why| rule_error(word, why)))?;
     let user = server.guard.user(&args[2]);
     let is_secret = |word: &Bytes| matches!(word.first(), Some(b'>' | b'<' | b'#' | b'!'));
     let rules = match rules.iter().any(is_secret) {
@@ -162,7 +162,7 @@ fn seal(conn: &Conn, server: &Server, args: &[Bytes]) -> Result<Ready, Wrong> {
                     let text = "': The password hash must be exactly 64 characters and contain only \
                                 lowercase hexadecimal characters";
                     let before = "ERR Error in ACL SETUSER modifier '";
-                    return Err(Wrong::quoting(before, word, text));
+                    return Err(CommandError::quoting(before, word, text));
                 }
             }
             let seals = user.map(|user| user.seals.clone()).unwrap_or_default();
@@ -180,7 +180,7 @@ fn seal(conn: &Conn, server: &Server, args: &[Bytes]) -> Result<Ready, Wrong> {
 const SEALED: &[u8] = b"pbkdf2:";
 
 /// Rules of which those in brackets, which clients send as several words, are one.
-fn gather(args: &[Bytes]) -> Result<Vec<Bytes>, Wrong> {
+fn gather(args: &[Bytes]) -> Result<Vec<Bytes>, CommandError> {
     let (mut rules, mut open): (Vec<Bytes>, Vec<&[u8]>) = (Vec::new(), Vec::new());
     for word in args {
         if open.is_empty() && !word.starts_with(b"(") {
@@ -195,7 +195,7 @@ fn gather(args: &[Bytes]) -> Result<Vec<Bytes>, Wrong> {
     }
     match open.first() {
         None => Ok(rules),
-        Some(word) => Err(Wrong::quoting(
+        Some(word) => Err(CommandError::quoting(
             "ERR Unmatched parenthesis in acl selector starting at '",
             word,
             "'.",
@@ -204,23 +204,23 @@ fn gather(args: &[Bytes]) -> Result<Vec<Bytes>, Wrong> {
 }
 
 /// Whether the commands and categories of a rule exist.
-fn check(word: &[u8]) -> Result<(), Unfit> {
+fn check(word: &[u8]) -> Result<(), RuleError> {
     match word {
         [b'(', inside @ .., b')'] => words(inside).into_iter().try_for_each(check),
         [b'+' | b'-', b'@', name @ ..] => {
             let known = is(name, "all") || Category::named(name).is_some();
-            if known { Ok(()) } else { Err(Unfit::Unknown) }
+            if known { Ok(()) } else { Err(RuleError::Unknown) }
         }
         [sign @ (b'+' | b'-'), name @ ..] => {
             let bar = name.iter().position(|byte| *byte == b'|');
             let family =
-                table::command(&name[..bar.unwrap_or(name.len())]).ok_or(Unfit::Unknown)?;
+                table::command(&name[..bar.unwrap_or(name.len())]).ok_or(RuleError::Unknown)?;
             let Some(bar) = bar else { return Ok(()) };
             let has = table::children(family).is_empty();
             // A command without subcommands may be allowed with a first argument.
             let fits =
                 if has { *sign == b'+' } else { table::child(family, &name[bar + 1..]).is_some() };
-            if fits { Ok(()) } else { Err(Unfit::Unknown) }
+            if fits { Ok(()) } else { Err(RuleError::Unknown) }
         }
         _ => Ok(()),
     }

@@ -13,7 +13,7 @@ use state::keyspace::spec;
 use state::kv::Bucket;
 use state::redis::errors::quotable;
 use state::redis::table::{COMMANDS as KEYED, place};
-use state::redis::{self, Wrong};
+use state::redis::{self, CommandError};
 
 pub use handler::{CallCommand, FlowCommand, LocalCommand, Run, Spec};
 pub use rows::NONE;
@@ -165,13 +165,13 @@ pub fn families() -> impl Iterator<Item = &'static Spec> {
 }
 
 /// The command or subcommand that a request asks for.
-pub fn find(args: &[Bytes]) -> Result<&'static Spec, Wrong> {
+pub fn find(args: &[Bytes]) -> Result<&'static Spec, CommandError> {
     let name = args.first().map(|name| &name[..]).unwrap_or_default();
     let Some(spec) = command(name) else { return Err(unknown(args)) };
     match args.get(1) {
         Some(name) if spec.has(FAMILY) => child(spec, name).ok_or_else(|| {
             let after = format!("'. Try {} HELP.", spec.name.to_ascii_uppercase());
-            Wrong::quoting("ERR unknown subcommand '", name, &after)
+            CommandError::quoting("ERR unknown subcommand '", name, &after)
         }),
         _ => Ok(spec),
     }
@@ -179,7 +179,7 @@ pub fn find(args: &[Bytes]) -> Result<&'static Spec, Wrong> {
 
 /// `ERR unknown command 'x', with args beginning with: 'a' 'b' `, and not more than 128 bytes of
 /// either.
-fn unknown(args: &[Bytes]) -> Wrong {
+fn unknown(args: &[Bytes]) -> CommandError {
     let name = args.first().map(|name| quotable(name, 128)).unwrap_or_default();
     let mut shown: Vec<u8> = Vec::new();
     for arg in args.iter().skip(1) {

@@ -62,7 +62,7 @@ pub(crate) fn encode_ask(ask: &Ask, out: &mut Writer) {
             out.u8(5);
             out.u128(*trace);
         }
-        Ask::Copies => out.u8(6),
+        Ask::Leaderless => out.u8(6),
         Ask::TakeOver(order) => {
             out.u8(7);
             order.encode(out);
@@ -78,7 +78,7 @@ pub(crate) fn decode_ask(r: &mut Reader) -> Result<Ask, DecodeError> {
         3 => Ask::Counts(decode_kind(r)?, decode_names(r)?),
         4 => Ask::Events(Events(r.u16()?), r.u64()?),
         5 => Ask::Trace(r.u128()?),
-        6 => Ask::Copies,
+        6 => Ask::Leaderless,
         7 => Ask::TakeOver(TakeOver::decode(r)?),
         seen => return Err(DecodeError::unknown("question about channels", seen)),
     })
@@ -105,7 +105,7 @@ pub(crate) fn encode_heard(heard: &Heard, out: &mut Writer) {
             out.u32(spans.len() as u32);
             spans.iter().for_each(|span| span.encode(out));
         }
-        Heard::Copies(copies) => {
+        Heard::Leaderless(copies) => {
             out.u8(5);
             out.u32(copies.len() as u32);
             copies.iter().for_each(|copy| copy.encode(out));
@@ -128,7 +128,7 @@ pub(crate) fn decode_heard(r: &mut Reader) -> Result<Heard, DecodeError> {
         }
         5 => {
             let count = r.count(Copy::BYTES_MIN)?;
-            Heard::Copies((0..count).map(|_| Copy::decode(r)).collect::<Result<_, _>>()?)
+            Heard::Leaderless((0..count).map(|_| Copy::decode(r)).collect::<Result<_, _>>()?)
         }
         seen => return Err(DecodeError::unknown("answer about channels", seen)),
     })
@@ -137,7 +137,7 @@ pub(crate) fn decode_heard(r: &mut Reader) -> Result<Heard, DecodeError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use api::recover::Heir;
+    use api::recover::Survivor;
     use base::{Index, Membership, NodeId, ReplicaId, ShardId, Stamp, Term};
     use state::ShardKind;
 
@@ -145,7 +145,7 @@ mod tests {
     fn questions_and_answers_are_read_back() {
         let name = Bytes::from_static(b"n");
         let (shard, replica, others) = (ShardId(1), ReplicaId(2), vec![ReplicaId(5)]);
-        let heir = Heir { shard, replica, term: Term(3), last: Index(4), others };
+        let heir = Survivor { shard, replica, term: Term(3), last: Index(4), others };
         let message = Message { sharded: true, channel: name.clone(), text: Bytes::new() };
         let asks = [
             Ask::Publish(message),
@@ -154,7 +154,7 @@ mod tests {
             Ask::Counts(Kind::Sharded, vec![name.clone(), Bytes::new()]),
             Ask::Events(Events(5), 7),
             Ask::Trace(u128::MAX - 3),
-            Ask::Copies,
+            Ask::Leaderless,
             Ask::TakeOver(TakeOver { lost: vec![NodeId(2)], heirs: vec![heir] }),
         ];
         for ask in asks {
@@ -174,7 +174,7 @@ mod tests {
             stamp: Stamp(5),
             membership: Membership::default(),
         };
-        let copies = Heard::Copies(vec![copy]);
+        let copies = Heard::Leaderless(vec![copy]);
         let names = Heard::Names([name].into());
         for heard in [Heard::By(7), names, Heard::Counts(vec![0, 9]), spans, copies] {
             let mut out = Writer::new();

@@ -18,7 +18,7 @@ use api::failover::{Inquiry, Notice};
 use api::recover::{kind_byte, kind_of};
 use api::trace::Context;
 use api::watch::{Seen, Watch};
-use api::{Answer, Call, Consistency, Reply, copies, log, tree};
+use api::{Answer, Call, Consistency, Reply, leaderless, log, tree};
 use base::codec::{DecodeError, Reader, Writer};
 use base::{Bytes, ConnId, Failure, Incarnation, Index, NodeId, ReplicaId, ShardId, Stamp, Term};
 use partition::Codec;
@@ -134,9 +134,10 @@ pub fn is_heartbeat(body: &[u8]) -> bool {
 /// The step of a transaction that a message asks a shard to take, for tests that aim faults at it.
 pub fn step_in_message(body: Bytes) -> Option<(ShardId, Step)> {
     match Message::decode(body).ok()? {
-        Message::Forward { request: Forwarded { call: Call::Leg { shard, step }, .. }, .. } => {
-            Some((shard, *step))
-        }
+        Message::Forward {
+            request: Forwarded { call: Call::TwoPhase { shard, step }, .. },
+            ..
+        } => Some((shard, *step)),
         _ => None,
     }
 }
@@ -469,11 +470,11 @@ fn encode_call(call: &Call, out: &mut Writer) {
             tree::Call::Sync => out.u8(13),
             _ => unreachable!("every node reads its own replica of the tree"),
         },
-        Call::Copy(step) => {
+        Call::LeaderlessStep(step) => {
             out.u8(15);
             step.encode(out);
         }
-        Call::Leg { shard, step } => {
+        Call::TwoPhase { shard, step } => {
             out.u8(16);
             out.u64(shard.0);
             step.encode(out);
@@ -506,9 +507,9 @@ fn encode_call(call: &Call, out: &mut Writer) {
             watch.encode(out);
         }
         Call::Channel(_) | Call::Token(_) => unreachable!("every node knows its own connections"),
-        Call::Copies(ask) => match **ask {
-            copies::Ask::Shards => out.u8(22),
-            copies::Ask::Plan => out.u8(23),
+        Call::Leaderless(ask) => match **ask {
+            leaderless::Ask::Shards => out.u8(22),
+            leaderless::Ask::Plan => out.u8(23),
             _ => unreachable!("every node works for its own clients"),
         },
     }
@@ -530,8 +531,8 @@ fn decode_call(r: &mut Reader) -> Result<Call, DecodeError> {
         12 => Call::Tree(Box::new(tree::Call::Command(state::tree::Command::decode(r)?))),
         13 => Call::Tree(Box::new(tree::Call::Sync)),
         14 => Call::Members(Box::new(state::meta::Command::decode(r)?)),
-        15 => Call::Copy(Box::new(state::leaderless::Step::decode(r)?)),
-        16 => Call::Leg {
+        15 => Call::LeaderlessStep(Box::new(state::leaderless::Step::decode(r)?)),
+        16 => Call::TwoPhase {
             shard: ShardId(r.u64()?),
             step: Box::new(state::two_phase::Step::decode(r)?),
         },
@@ -545,8 +546,8 @@ fn decode_call(r: &mut Reader) -> Result<Call, DecodeError> {
         })),
         20 => Call::Log(Box::new(log::Call::Write(Codec::decode(r)?, Codec::decode(r)?))),
         21 => Call::Log(Box::new(log::Call::Query(Codec::decode(r)?, Codec::decode(r)?))),
-        22 => Call::Copies(Box::new(copies::Ask::Shards)),
-        23 => Call::Copies(Box::new(copies::Ask::Plan)),
+        22 => Call::Leaderless(Box::new(leaderless::Ask::Shards)),
+        23 => Call::Leaderless(Box::new(leaderless::Ask::Plan)),
         seen => return Err(DecodeError::unknown("call", seen)),
     })
 }

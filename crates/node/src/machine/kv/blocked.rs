@@ -8,7 +8,7 @@
 //! as one of a line finds nothing, the rest sleep on. So a push costs the same however many wait.
 
 use crate::core::Origin;
-use crate::machine::{Proposal, Slept};
+use crate::machine::{Proposal, WaitState};
 use base::{Bytes, Mono};
 use state::machine::Command;
 use state::{RowKey, Space};
@@ -19,7 +19,7 @@ type Line = Option<Bytes>;
 
 /// One that waits, with its number: who came first goes first.
 #[derive(Debug)]
-pub(crate) struct Sleeper {
+pub(crate) struct BlockedCommand {
     pub ticket: u64,
     pub origin: Origin,
     pub command: Command,
@@ -32,11 +32,11 @@ pub(crate) struct Sleeper {
     pub again: Option<Mono>,
 }
 
-impl Sleeper {
+impl BlockedCommand {
     pub fn woken(self) -> Proposal {
-        let Sleeper { ticket, origin, command, rows, until, .. } = self;
+        let BlockedCommand { ticket, origin, command, rows, until, .. } = self;
         Proposal {
-            slept: Some(Box::new(Slept { ticket, rows, until })),
+            waited: Some(Box::new(WaitState { ticket, rows, until })),
             ..Proposal::new(origin, command)
         }
     }
@@ -48,9 +48,9 @@ impl Sleeper {
 
 /// All of a shard.
 #[derive(Debug, Default)]
-pub(crate) struct Sleepers {
+pub(crate) struct BlockedCommands {
     tickets: u64,
-    all: BTreeMap<u64, Sleeper>,
+    all: BTreeMap<u64, BlockedCommand>,
     by_row: BTreeMap<RowKey, BTreeMap<Line, BTreeSet<u64>>>,
     /// The next ticket to wake in each line whose row was written, and the same by ticket.
     cursors: BTreeMap<(RowKey, Line), u64>,
@@ -58,7 +58,7 @@ pub(crate) struct Sleepers {
     by_time: BTreeSet<(Mono, u64)>,
 }
 
-impl Sleepers {
+impl BlockedCommands {
     pub fn is_empty(&self) -> bool {
         self.all.is_empty()
     }
@@ -69,46 +69,46 @@ impl Sleepers {
         self.tickets
     }
 
-    pub fn add(&mut self, sleeper: Sleeper) {
-        for row in &sleeper.rows {
+    pub fn add(&mut self, waiter: BlockedCommand) {
+        for row in &waiter.rows {
             let lines = self.by_row.entry(row.clone()).or_default();
-            lines.entry(sleeper.line.clone()).or_default().insert(sleeper.ticket);
+            lines.entry(waiter.line.clone()).or_default().insert(waiter.ticket);
         }
-        self.by_time.extend(sleeper.wakes_at().map(|at| (at, sleeper.ticket)));
-        self.all.insert(sleeper.ticket, sleeper);
+        self.by_time.extend(waiter.wakes_at().map(|at| (at, waiter.ticket)));
+        self.all.insert(waiter.ticket, waiter);
     }
 
     /// Adds one that has just found nothing to take, so that the rest of its line need not look.
-    pub fn add_unserved(&mut self, sleeper: Sleeper) {
-        if sleeper.line.is_some() && !self.cursors.is_empty() {
-            for row in &sleeper.rows {
-                self.set_cursor((row.clone(), sleeper.line.clone()), None);
+    pub fn add_unserved(&mut self, waiter: BlockedCommand) {
+        if waiter.line.is_some() && !self.cursors.is_empty() {
+            for row in &waiter.rows {
+                self.set_cursor((row.clone(), waiter.line.clone()), None);
             }
         }
-        self.add(sleeper);
+        self.add(waiter);
     }
 
-    fn take(&mut self, ticket: u64) -> Option<Sleeper> {
-        let sleeper = self.all.remove(&ticket)?;
-        for row in &sleeper.rows {
+    fn take(&mut self, ticket: u64) -> Option<BlockedCommand> {
+        let waiter = self.all.remove(&ticket)?;
+        for row in &waiter.rows {
             let Some(lines) = self.by_row.get_mut(row) else { continue };
-            if let Some(tickets) = lines.get_mut(&sleeper.line) {
+            if let Some(tickets) = lines.get_mut(&waiter.line) {
                 tickets.remove(&ticket);
                 if tickets.is_empty() {
-                    lines.remove(&sleeper.line);
+                    lines.remove(&waiter.line);
                 }
             }
             if lines.is_empty() {
                 self.by_row.remove(row);
             }
         }
-        if let Some(at) = sleeper.wakes_at() {
+        if let Some(at) = waiter.wakes_at() {
             self.by_time.remove(&(at, ticket));
         }
-        Some(sleeper)
+        Some(waiter)
     }
 
-    /// A row was written: those who wait for it are to be woken, by [`Sleepers::wake_next`].
+    /// A row was written: those who wait for it are to be woken, by [`BlockedCommands::wake_next`].
     pub fn written(&mut self, row: &RowKey) {
         let Some(lines) = self.by_row.get(row) else { return };
         let firsts = lines.iter().map(|(line, tickets)| (line.clone(), tickets.first().copied()));
@@ -125,14 +125,14 @@ impl Sleepers {
     }
 
     /// Takes the oldest one whose row was written, and moves on in its line.
-    pub fn wake_next(&mut self) -> Option<Sleeper> {
+    pub fn wake_next(&mut self) -> Option<BlockedCommand> {
         loop {
             let (ticket, (row, line)) = self.to_wake.first()?.clone();
             let tickets = self.by_row.get(&row).and_then(|lines| lines.get(&line));
             let next = tickets.and_then(|tickets| tickets.range(ticket + 1..).next().copied());
             self.set_cursor((row, line), next);
-            if let Some(sleeper) = self.take(ticket) {
-                return Some(sleeper);
+            if let Some(waiter) = self.take(ticket) {
+                return Some(waiter);
             }
         }
     }
@@ -150,8 +150,8 @@ impl Sleepers {
     /// What these have seen did not come true.
     pub fn look_again(&mut self, tickets: &[u64], at: Mono) {
         for ticket in tickets {
-            if let Some(sleeper) = self.take(*ticket) {
-                self.add(Sleeper { again: Some(at), ..sleeper });
+            if let Some(waiter) = self.take(*ticket) {
+                self.add(BlockedCommand { again: Some(at), ..waiter });
             }
         }
     }
@@ -162,7 +162,7 @@ impl Sleepers {
     }
 
     /// Those whose time has come, to give up or to look again.
-    pub fn overdue(&mut self, now: Mono) -> Vec<Sleeper> {
+    pub fn overdue(&mut self, now: Mono) -> Vec<BlockedCommand> {
         let due: Vec<u64> =
             self.by_time.iter().take_while(|(at, _)| *at <= now).map(|(_, it)| *it).collect();
         due.into_iter().filter_map(|ticket| self.take(ticket)).collect()
@@ -179,16 +179,19 @@ impl Sleepers {
             self.all.values().filter(|one| gone(one.origin)).map(|one| one.ticket).collect();
         for ticket in gone {
             // One that was to look again would have done so for its whole line.
-            if let Some(Sleeper { rows, again: Some(_), line: Some(_), .. }) = self.take(ticket) {
+            if let Some(BlockedCommand { rows, again: Some(_), line: Some(_), .. }) =
+                self.take(ticket)
+            {
                 rows.iter().for_each(|row| self.written(row));
             }
         }
     }
 
     /// Everybody: there is another leader.
-    pub fn leave(&mut self) -> Vec<Sleeper> {
+    pub fn leave(&mut self) -> Vec<BlockedCommand> {
         let tickets = self.tickets;
-        let all = std::mem::replace(self, Sleepers { tickets, ..Sleepers::default() }).all;
+        let all =
+            std::mem::replace(self, BlockedCommands { tickets, ..BlockedCommands::default() }).all;
         all.into_values().collect()
     }
 }
@@ -204,26 +207,34 @@ mod tests {
 
     #[test]
     fn who_came_first_goes_first_and_who_left_is_forgotten() {
-        let mut sleepers = Sleepers::default();
+        let mut blocked = BlockedCommands::default();
         for (conn, rows, until) in [
             (1, vec![row("a"), row("b")], Some(Mono(50))),
             (2, vec![row("a")], None),
             (3, vec![row("a")], Some(Mono(40))),
             (4, vec![row("c")], Some(Mono(60))),
         ] {
-            let ticket = sleepers.ticket();
+            let ticket = blocked.ticket();
             let origin = Origin::Client(ConnId(conn), 1);
             let command = Command::Stamp;
-            sleepers.add(Sleeper { ticket, origin, command, rows, line: None, until, again: None });
+            blocked.add(BlockedCommand {
+                ticket,
+                origin,
+                command,
+                rows,
+                line: None,
+                until,
+                again: None,
+            });
         }
-        sleepers.forget(|origin| origin == Origin::Client(ConnId(2), 1));
-        assert_eq!(sleepers.deadline(), Some(Mono(40)));
-        assert!(sleepers.overdue(Mono(39)).is_empty());
-        [row("b"), row("a")].iter().for_each(|row| sleepers.written(row));
-        let woken = std::iter::from_fn(|| sleepers.wake_next());
+        blocked.forget(|origin| origin == Origin::Client(ConnId(2), 1));
+        assert_eq!(blocked.deadline(), Some(Mono(40)));
+        assert!(blocked.overdue(Mono(39)).is_empty());
+        [row("b"), row("a")].iter().for_each(|row| blocked.written(row));
+        let woken = std::iter::from_fn(|| blocked.wake_next());
         assert_eq!(woken.map(|one| one.ticket).collect::<Vec<_>>(), [1, 3]);
-        assert_eq!(sleepers.deadline(), Some(Mono(60)));
-        assert_eq!(sleepers.overdue(Mono(60)).len(), 1);
-        assert!(sleepers.is_empty() && sleepers.by_row.is_empty());
+        assert_eq!(blocked.deadline(), Some(Mono(60)));
+        assert_eq!(blocked.overdue(Mono(60)).len(), 1);
+        assert!(blocked.is_empty() && blocked.by_row.is_empty());
     }
 }

@@ -13,7 +13,7 @@ use crate::machine::Proposal;
 use base::{Bytes, ConnId, KeyRange, Mono, NodeId, Stamp};
 use state::keyspace::row;
 use state::kv::{self, Bucket};
-use state::two_phase::{Ledger, Name, Prefix, Step, position};
+use state::two_phase::{Ledger, Prefix, Step, TransactionId, position};
 use state::{Command, RowKey};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -36,13 +36,13 @@ struct Locks {
 /// All locks of a shard.
 #[derive(Debug, Default)]
 pub(crate) struct KeyLocks {
-    by_name: BTreeMap<Name, Locks>,
-    by_key: BTreeMap<RowKey, BTreeSet<Name>>,
+    by_name: BTreeMap<TransactionId, Locks>,
+    by_key: BTreeMap<RowKey, BTreeSet<TransactionId>>,
     /// Ranges that are moving to or from another shard. They are locked until the shard's bounds
     /// have changed.
-    ranges: BTreeMap<Name, KeyRange>,
+    ranges: BTreeMap<TransactionId, KeyRange>,
     /// Those of them that an entry gives away which is not applied yet.
-    given: BTreeSet<Name>,
+    given: BTreeSet<TransactionId>,
     /// The snapshots for which writes are paused (`tasks/snapshot_read.rs`), each with its
     /// deadline.
     pauses: BTreeMap<u64, Mono>,
@@ -98,7 +98,7 @@ impl KeyLocks {
     }
 
     /// The transactions whose locks overlap a key, and whether each lock is exclusive.
-    fn holders(&self, key: &RowKey) -> impl Iterator<Item = (Name, bool)> {
+    fn holders(&self, key: &RowKey) -> impl Iterator<Item = (TransactionId, bool)> {
         let bucket = row::bucket_of(key.space);
         // A lock on many keys overlaps every lock among them.
         let all = bucket.filter(|_| key.key.is_empty());
@@ -120,7 +120,7 @@ impl KeyLocks {
     }
 
     /// The locks in a bucket.
-    fn within(&self, bucket: Bucket) -> impl Iterator<Item = (&RowKey, &BTreeSet<Name>)> {
+    fn within(&self, bucket: Bucket) -> impl Iterator<Item = (&RowKey, &BTreeSet<TransactionId>)> {
         let space = row::space(bucket);
         let first = RowKey { space, key: Bytes::new() };
         self.by_key.range(first..).take_while(move |(at, _)| at.space == space)
@@ -141,54 +141,55 @@ impl KeyLocks {
     }
 
     /// A range can be locked only if nothing in it is.
-    pub fn admit_range(&self, name: Name, range: &KeyRange) -> Admission {
+    pub fn admit_range(&self, name: TransactionId, range: &KeyRange) -> Admission {
         let held = self
             .by_key
             .iter()
             .any(|(key, names)| names.iter().any(|other| *other != name) && lies_in(key, range));
-        let other =
-            |(other, taken): (&Name, &KeyRange)| *other != name && !taken.and(range).is_empty();
+        let other = |(other, taken): (&TransactionId, &KeyRange)| {
+            *other != name && !taken.and(range).is_empty()
+        };
         // It does not wait: whoever asks may have given up by the time that they are free.
         let taken = self.ranges.iter().any(other);
         if held || taken { Admission::GiveWay } else { Admission::Free }
     }
 
     /// These keys are on their way.
-    pub fn take_range(&mut self, name: Name, range: KeyRange) {
+    pub fn take_range(&mut self, name: TransactionId, range: KeyRange) {
         self.ranges.insert(name, range);
     }
 
     /// Whether a transaction still has its lock on a range.
-    pub fn has_range(&self, name: Name, range: &KeyRange) -> bool {
+    pub fn has_range(&self, name: TransactionId, range: &KeyRange) -> bool {
         self.ranges.get(&name) == Some(range)
     }
 
     /// The range that a transaction has locked.
-    pub fn range_of(&self, name: Name) -> Option<&KeyRange> {
+    pub fn range_of(&self, name: TransactionId) -> Option<&KeyRange> {
         self.ranges.get(&name)
     }
 
     /// Notes that a transaction is still alive.
-    pub fn touch(&mut self, name: Name, now: Mono) {
-        if let Some(hold) = self.by_name.get_mut(&name) {
-            hold.at = now;
+    pub fn touch(&mut self, name: TransactionId, now: Mono) {
+        if let Some(locks) = self.by_name.get_mut(&name) {
+            locks.at = now;
         }
     }
 
     /// The keys of a range stay where they are.
-    pub fn drop_range(&mut self, name: Name) {
+    pub fn drop_range(&mut self, name: TransactionId) {
         self.freed |= self.ranges.remove(&name).is_some();
     }
 
     /// The log says that they go.
-    pub fn give_range(&mut self, name: Name) {
+    pub fn give_range(&mut self, name: TransactionId) {
         self.release(name);
         self.given.insert(name);
     }
 
     /// The shard's bounds have changed: only what is still to come, or sure to go, is on its way.
     pub fn bounds_changed(&mut self, ledger: &Ledger) {
-        let coming: BTreeSet<Name> = ledger.coming().map(|(name, _)| name).collect();
+        let coming: BTreeSet<TransactionId> = ledger.coming().map(|(name, _)| name).collect();
         let is_here = |range: &KeyRange| ledger.bounds().is_some_and(|bounds| bounds.meet(range));
         self.given.retain(|name| self.ranges.get(name).is_some_and(is_here));
         self.ranges.retain(|name, range| {
@@ -199,7 +200,13 @@ impl KeyLocks {
     }
 
     /// Whether a transaction that began at `since` may lock these keys.
-    pub fn admit(&self, name: Name, since: u64, exclusive: bool, keys: &[RowKey]) -> Admission {
+    pub fn admit(
+        &self,
+        name: TransactionId,
+        since: u64,
+        exclusive: bool,
+        keys: &[RowKey],
+    ) -> Admission {
         let mut admission = Admission::Free;
         for key in keys {
             for (other, is_exclusive) in self.holders(key) {
@@ -234,8 +241,8 @@ impl KeyLocks {
             Command::Kv(batch) | Command::Once { batch, .. } => {
                 kv::rows(batch).any(|it| it == *key)
             }
-            Command::Leg(step) => {
-                matches!(&**step, Step::Hold { alone: true, rows, .. } if rows.contains(key))
+            Command::TwoPhase(step) => {
+                matches!(&**step, Step::Lock { exclusive: true, rows, .. } if rows.contains(key))
             }
             _ => false,
         })
@@ -244,7 +251,7 @@ impl KeyLocks {
     /// Locks the keys.
     pub fn take(
         &mut self,
-        (name, since, exclusive): (Name, u64, bool),
+        (name, since, exclusive): (TransactionId, u64, bool),
         origin: Origin,
         now: Mono,
         keys: impl Iterator<Item = RowKey>,
@@ -253,55 +260,59 @@ impl KeyLocks {
         let from = if let Origin::Peer(node, ..) = origin { Some(node) } else { None };
         let fresh =
             || Locks { since, at: now, from, keys: BTreeMap::new(), ends_ms, prepared: false };
-        let hold = self.by_name.entry(name).or_insert_with(fresh);
-        hold.at = now;
-        hold.ends_ms = hold.ends_ms.min(ends_ms);
+        let locks = self.by_name.entry(name).or_insert_with(fresh);
+        locks.at = now;
+        locks.ends_ms = locks.ends_ms.min(ends_ms);
         for key in keys {
-            *hold.keys.entry(key.clone()).or_insert(exclusive) |= exclusive;
+            *locks.keys.entry(key.clone()).or_insert(exclusive) |= exclusive;
             self.by_key.entry(key).or_default().insert(name);
         }
     }
 
     /// Whether a transaction still has its locks on what it has read, and none of those keys has
     /// expired.
-    pub fn has(&self, name: Name, stamp: Stamp, reads: &[RowKey]) -> bool {
-        let held = |hold: &Locks| reads.iter().all(|key| hold.keys.contains_key(key));
-        self.by_name.get(&name).is_some_and(|hold| stamp.millis() < hold.ends_ms && held(hold))
+    pub fn has(&self, name: TransactionId, stamp: Stamp, reads: &[RowKey]) -> bool {
+        let held = |locks: &Locks| reads.iter().all(|key| locks.keys.contains_key(key));
+        self.by_name.get(&name).is_some_and(|locks| stamp.millis() < locks.ends_ms && held(locks))
     }
 
     /// Whether it has locked these keys exclusively.
-    pub fn has_exclusive(&self, name: Name, mut keys: impl Iterator<Item = RowKey>) -> bool {
-        let Some(hold) = self.by_name.get(&name) else { return false };
+    pub fn has_exclusive(
+        &self,
+        name: TransactionId,
+        mut keys: impl Iterator<Item = RowKey>,
+    ) -> bool {
+        let Some(locks) = self.by_name.get(&name) else { return false };
         keys.all(|key| {
             let whole = RowKey { space: key.space, key: Bytes::new() };
-            hold.keys.get(&key) == Some(&true) || hold.keys.get(&whole) == Some(&true)
+            locks.keys.get(&key) == Some(&true) || locks.keys.get(&whole) == Some(&true)
         })
     }
 
     /// Notes that it has prepared. Its locks now outlive the node that runs it.
-    pub fn prepare(&mut self, name: Name, now: Mono) {
-        if let Some(hold) = self.by_name.get_mut(&name) {
-            (hold.prepared, hold.at) = (true, now);
+    pub fn prepare(&mut self, name: TransactionId, now: Mono) {
+        if let Some(locks) = self.by_name.get_mut(&name) {
+            (locks.prepared, locks.at) = (true, now);
         }
     }
 
     /// Releases its locks, unless it has prepared.
-    pub fn release_unprepared(&mut self, name: Name) {
-        if self.by_name.get(&name).is_some_and(|hold| !hold.prepared) {
+    pub fn release_unprepared(&mut self, name: TransactionId) {
+        if self.by_name.get(&name).is_some_and(|locks| !locks.prepared) {
             self.release(name);
         }
     }
 
     /// Releases all its locks, so that it can never commit here.
-    pub fn abandon(&mut self, name: Name) {
+    pub fn abandon(&mut self, name: TransactionId) {
         self.release(name);
         self.drop_range(name);
     }
 
     /// Releases its keys. A range stays locked until the bounds have changed.
-    pub fn release(&mut self, name: Name) {
-        let Some(hold) = self.by_name.remove(&name) else { return };
-        for key in hold.keys.keys() {
+    pub fn release(&mut self, name: TransactionId) {
+        let Some(locks) = self.by_name.remove(&name) else { return };
+        for key in locks.keys.keys() {
             if let Some(names) = self.by_key.get_mut(key) {
                 names.remove(&name);
                 if names.is_empty() {
@@ -316,8 +327,8 @@ impl KeyLocks {
     pub fn begin(&mut self, ledger: &Ledger, now: Mono) {
         (self.by_name, self.by_key) = (BTreeMap::new(), BTreeMap::new());
         self.ranges = ledger.coming().map(|(name, range)| (name, range.clone())).collect();
-        for (name, pledged) in ledger.pledges() {
-            for (keys, exclusive) in [(&pledged.changes, true), (&pledged.reads, false)] {
+        for (name, prepared_ids) in ledger.prepare_records() {
+            for (keys, exclusive) in [(&prepared_ids.changes, true), (&prepared_ids.reads, false)] {
                 self.take((name, 0, exclusive), Origin::Own, now, keys.iter().cloned(), u64::MAX);
             }
             self.prepare(name, now);
@@ -327,16 +338,17 @@ impl KeyLocks {
 
     /// The transactions that have not prepared, and have been silent since `before` or have lost
     /// their node.
-    pub fn overdue(&self, before: Mono, gone: impl Fn(NodeId) -> bool) -> Vec<Name> {
-        let over =
-            |hold: &Locks| !hold.prepared && (hold.at <= before || hold.from.is_some_and(&gone));
-        self.by_name.iter().filter(|(_, hold)| over(hold)).map(|(name, _)| *name).collect()
+    pub fn overdue(&self, before: Mono, gone: impl Fn(NodeId) -> bool) -> Vec<TransactionId> {
+        let over = |locks: &Locks| {
+            !locks.prepared && (locks.at <= before || locks.from.is_some_and(&gone))
+        };
+        self.by_name.iter().filter(|(_, locks)| over(locks)).map(|(name, _)| *name).collect()
     }
 
     /// The transactions that prepared before `before` and are not settled.
-    pub fn unsettled(&self, before: Mono) -> Vec<Name> {
-        let old = |hold: &Locks| hold.prepared && hold.at <= before;
-        self.by_name.iter().filter(|(_, hold)| old(hold)).map(|(name, _)| *name).collect()
+    pub fn unsettled(&self, before: Mono) -> Vec<TransactionId> {
+        let old = |locks: &Locks| locks.prepared && locks.at <= before;
+        self.by_name.iter().filter(|(_, locks)| old(locks)).map(|(name, _)| *name).collect()
     }
 
     // ---- waiting commands
@@ -405,53 +417,53 @@ mod tests {
         RowKey { space: row::space(Bucket(0)), key: Bytes::new() }
     }
 
-    fn hold(locks: &mut KeyLocks, name: u64, exclusive: bool, keys: &[RowKey]) {
+    fn lock(locks: &mut KeyLocks, name: u64, exclusive: bool, keys: &[RowKey]) {
         let keys = keys.iter().cloned();
-        locks.take((Name(0, name), name, exclusive), Origin::Own, NOW, keys, u64::MAX);
+        locks.take((TransactionId(0, name), name, exclusive), Origin::Own, NOW, keys, u64::MAX);
     }
 
     #[test]
     fn the_younger_gives_way_and_the_older_waits() {
         let mut locks = KeyLocks::default();
-        hold(&mut locks, 5, true, &[key("a")]);
+        lock(&mut locks, 5, true, &[key("a")]);
         let admit = |locks: &KeyLocks, name, exclusive, key| {
-            locks.admit(Name(0, name), name, exclusive, std::slice::from_ref(&key))
+            locks.admit(TransactionId(0, name), name, exclusive, std::slice::from_ref(&key))
         };
         assert_eq!(admit(&locks, 9, true, key("b")), Admission::Free);
         assert_eq!(admit(&locks, 9, true, key("a")), Admission::GiveWay);
         assert_eq!(admit(&locks, 3, false, key("a")), Admission::Wait);
         assert_eq!(admit(&locks, 5, true, key("a")), Admission::Free, "it has it");
-        locks.prepare(Name(0, 5), NOW);
+        locks.prepare(TransactionId(0, 5), NOW);
         assert_eq!(admit(&locks, 9, true, key("a")), Admission::Wait, "that one asks for no more");
-        locks.release(Name(0, 5));
+        locks.release(TransactionId(0, 5));
         assert!(locks.are_none() && !locks.blocks_write(&key("a")));
     }
 
     #[test]
     fn readers_share_and_a_space_is_all_of_its_keys() {
         let mut locks = KeyLocks::default();
-        hold(&mut locks, 1, false, &[key("a")]);
+        lock(&mut locks, 1, false, &[key("a")]);
         let admit = |locks: &KeyLocks, exclusive, key| {
-            locks.admit(Name(0, 2), 2, exclusive, std::slice::from_ref(&key))
+            locks.admit(TransactionId(0, 2), 2, exclusive, std::slice::from_ref(&key))
         };
         assert_eq!(admit(&locks, false, key("a")), Admission::Free);
         assert_eq!(admit(&locks, true, key("a")), Admission::GiveWay);
         assert_eq!(admit(&locks, true, whole()), Admission::GiveWay);
         assert!(locks.blocks_write(&key("a")) && !locks.is_locked_exclusively(&key("a")));
-        locks.release(Name(0, 1));
-        hold(&mut locks, 1, true, &[whole()]);
+        locks.release(TransactionId(0, 1));
+        lock(&mut locks, 1, true, &[whole()]);
         assert!(locks.is_locked_exclusively(&key("anything")));
-        assert!(locks.has_exclusive(Name(0, 1), [key("b")].into_iter()));
+        assert!(locks.has_exclusive(TransactionId(0, 1), [key("b")].into_iter()));
     }
 
     #[test]
     fn a_new_reader_does_not_overtake_a_waiting_writer() {
         let mut locks = KeyLocks::default();
-        hold(&mut locks, 1, false, &[key("a"), key("b")]);
+        lock(&mut locks, 1, false, &[key("a"), key("b")]);
         let write = kv::Batch::one(Bucket(0), kv::Op::Add("a".into(), 1));
         locks.put_aside(Proposal::new(Origin::Own, Command::Kv(write)));
-        assert_eq!(locks.admit(Name(0, 2), 2, false, &[key("a")]), Admission::GiveWay);
-        assert_eq!(locks.admit(Name(0, 2), 2, false, &[key("b")]), Admission::Free);
+        assert_eq!(locks.admit(TransactionId(0, 2), 2, false, &[key("a")]), Admission::GiveWay);
+        assert_eq!(locks.admit(TransactionId(0, 2), 2, false, &[key("b")]), Admission::Free);
     }
 
     #[test]
@@ -459,32 +471,32 @@ mod tests {
         let mut locks = KeyLocks::default();
         let prefix =
             |start: &'static str| Prefix { bucket: Bucket(0), start: start.into() }.place();
-        hold(&mut locks, 1, false, &[prefix("job:")]);
+        lock(&mut locks, 1, false, &[prefix("job:")]);
         assert!(
             locks.blocks_write(&key("job:7"))
                 && locks.blocks_write(&whole())
                 && !locks.blocks_write(&key("jo"))
         );
-        assert_eq!(locks.admit(Name(0, 2), 2, false, &[prefix("j")]), Admission::Free);
-        assert_eq!(locks.admit(Name(0, 2), 2, true, &[key("job:7")]), Admission::GiveWay);
-        hold(&mut locks, 1, true, &[key("job:7")]);
-        assert_eq!(locks.admit(Name(0, 2), 2, false, &[prefix("j")]), Admission::GiveWay);
-        assert_eq!(locks.admit(Name(0, 2), 2, false, &[prefix("job:8")]), Admission::Free);
+        assert_eq!(locks.admit(TransactionId(0, 2), 2, false, &[prefix("j")]), Admission::Free);
+        assert_eq!(locks.admit(TransactionId(0, 2), 2, true, &[key("job:7")]), Admission::GiveWay);
+        lock(&mut locks, 1, true, &[key("job:7")]);
+        assert_eq!(locks.admit(TransactionId(0, 2), 2, false, &[prefix("j")]), Admission::GiveWay);
+        assert_eq!(locks.admit(TransactionId(0, 2), 2, false, &[prefix("job:8")]), Admission::Free);
     }
 
     #[test]
     fn a_prepared_transaction_keeps_its_locks_until_it_is_settled() {
         let mut locks = KeyLocks::default();
-        hold(&mut locks, 1, true, &[key("a")]);
-        locks.prepare(Name(0, 1), NOW);
-        locks.release_unprepared(Name(0, 1));
+        lock(&mut locks, 1, true, &[key("a")]);
+        locks.prepare(TransactionId(0, 1), NOW);
+        locks.release_unprepared(TransactionId(0, 1));
         assert!(locks.is_locked_exclusively(&key("a")));
     }
 
     #[test]
     fn a_range_that_was_abandoned_cannot_be_given_away() {
-        let (mut locks, name, range) = (KeyLocks::default(), Name(0, 1), KeyRange::all());
-        hold(&mut locks, 1, true, &[]);
+        let (mut locks, name, range) = (KeyLocks::default(), TransactionId(0, 1), KeyRange::all());
+        lock(&mut locks, 1, true, &[]);
         locks.take_range(name, range.clone());
         locks.abandon(name);
         assert!(!locks.has_range(name, &range) && locks.are_none());
@@ -493,7 +505,7 @@ mod tests {
     #[test]
     fn who_waits_goes_on_in_order_once_something_is_free() {
         let mut locks = KeyLocks::default();
-        hold(&mut locks, 1, true, &[key("a")]);
+        lock(&mut locks, 1, true, &[key("a")]);
         for seq in 1..3 {
             let origin = Origin::Client(ConnId(4), seq);
             locks.put_aside(Proposal::new(origin, Command::Stamp));
@@ -501,7 +513,7 @@ mod tests {
         assert!(locks.follows(NodeId(1), Origin::Client(ConnId(4), 9)));
         assert!(!locks.follows(NodeId(1), Origin::Client(ConnId(5), 9)));
         assert!(locks.take_aside().is_empty());
-        locks.release(Name(0, 1));
+        locks.release(TransactionId(0, 1));
         let origins: Vec<Origin> = locks.take_aside().iter().map(|it| it.origin).collect();
         assert_eq!(origins, [Origin::Client(ConnId(4), 1), Origin::Client(ConnId(4), 2)]);
     }

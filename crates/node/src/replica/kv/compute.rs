@@ -1,7 +1,7 @@
 //! Commands that the leader carries out before they enter the log.
 //!
 //! Scripts, collections and whatever else can't name its keys beforehand run here, once: over this
-//! leader's rows and the outcome of what is in its log already ([`Ahead`](crate::machine::kv::ahead::Ahead)). The log
+//! leader's rows and the outcome of what is in its log already ([`Speculation`](crate::machine::kv::speculation::Speculation)). The log
 //! gets the rows that changed (`state::keyspace::computed`), in the command's own place. So the next command on
 //! the same key need not wait for any disk.
 //!
@@ -18,7 +18,7 @@ use super::together::Group;
 use crate::core::descriptor::Descriptor;
 use crate::core::receipts::Attempt;
 use crate::core::{Core, Followup, Origin};
-use crate::machine::kv::blocked::Sleeper;
+use crate::machine::kv::blocked::BlockedCommand;
 use crate::machine::kv::locks::Admission;
 use crate::machine::{Attempts, Proposal};
 use crate::replica::Replica;
@@ -67,7 +67,7 @@ impl Replica {
         let (entry, place) = (self.raft.last_index().next(), draft.commands.len());
         let first = self.raft.next_stamp(core.context());
         let stamp = Stamp(first.0 + place as u64);
-        if let Command::Leg(step) = &next.command {
+        if let Command::TwoPhase(step) = &next.command {
             match self.admit(stamp, step) {
                 // Keys that are on their way here are held until they have come.
                 Admission::Free if self.is_foreign_step(step) => {
@@ -79,8 +79,8 @@ impl Replica {
             }
         }
         let first_run = self.writes.first_run(next.origin).or(next.attempts.map(|it| it.first_run));
-        let has_waited = next.slept.is_some();
-        core.work.runs += usize::from(!matches!(next.command, Command::Leg(_)));
+        let has_waited = next.waited.is_some();
+        core.work.runs += usize::from(!matches!(next.command, Command::TwoPhase(_)));
         let ran = self.look_ahead(core, (entry, first), &draft.commands).and_then(|()| {
             let bounds = self.bounds();
             let lead = Lead {
@@ -113,16 +113,16 @@ impl Replica {
             }
         };
         *budget = budget.saturating_sub(1 + ran.looked);
-        let is_leg = matches!(next.command, Command::Leg(_));
-        if !is_leg && (ran.met_held || self.would_write_locked(&ran.changes)) {
+        let is_step = matches!(next.command, Command::TwoPhase(_));
+        if !is_step && (ran.met_held || self.would_write_locked(&ran.changes)) {
             return self.writes.locks.put_aside(next);
         }
-        if !is_leg && ran.met_foreign {
+        if !is_step && ran.met_foreign {
             return core.reply(next.origin, Err(Failure::NotDone(NotDone::Moved)));
         }
         let command = Command::Rows(ran.logged);
         let bytes = command.bytes_about();
-        let allowed = match core.parts_entries && !is_leg {
+        let allowed = match core.parts_entries && !is_step {
             true => CHANGED_BYTES_MAX,
             false => CHANGED_WHOLE_MAX,
         };
@@ -139,7 +139,7 @@ impl Replica {
             return self.writes.queue.push_front(next);
         }
         draft.closed |= is_large;
-        if let Command::Leg(step) = &next.command {
+        if let Command::TwoPhase(step) = &next.command {
             self.took_step(next.origin, core.now.mono, step, &ran.reply);
             draft.has_steps |= !ran.changes.is_empty();
         }
@@ -164,7 +164,7 @@ impl Replica {
             return self.wait(Waiter::Told(Box::new(told)), Consistency::Strong);
         }
         if !is_large {
-            self.writes.ahead.add((entry, place), &ran.changes);
+            self.writes.speculation.add((entry, place), &ran.changes);
         }
         match waits {
             None => {
@@ -176,11 +176,11 @@ impl Replica {
                 self.sleep(core, draft, next, wait);
             }
         }
-        if !self.writes.sleepers.is_empty() {
+        if !self.writes.blocked.is_empty() {
             for change in &ran.changes {
                 match change {
-                    Change::Put(key, _) | Change::Delete(key) => self.writes.sleepers.written(key),
-                    Change::Reset(space) => self.writes.sleepers.emptied(*space),
+                    Change::Put(key, _) | Change::Delete(key) => self.writes.blocked.written(key),
+                    Change::Reset(space) => self.writes.blocked.emptied(*space),
                 }
             }
         }
@@ -209,10 +209,10 @@ impl Replica {
     ) -> Result<(), Vec<Bytes>> {
         let applied = self.applied();
         let writes = &mut self.writes;
-        let ahead = &mut writes.ahead;
+        let speculation = &mut writes.speculation;
         let logged = writes.pending.iter().map(|it| (it.index, it.first, &it.commands[..]));
         for (index, first, commands) in logged.chain([(entry, first, drafted)]) {
-            let (next, place) = ahead.next(applied);
+            let (next, place) = speculation.next(applied);
             if index < next {
                 continue;
             }
@@ -222,10 +222,10 @@ impl Replica {
                 let stamp = Stamp(first.0 + at as u64);
                 let (machine, engine) = (&mut self.machine, &mut core.engine);
                 // What is to be said of it is said when it is applied.
-                let (sleepers, since) = (&writes.sleepers, writes.led_since);
+                let (blocked, since) = (&writes.blocked, writes.led_since);
                 let lead = Lead {
-                    ahead,
-                    sleepers,
+                    speculation,
+                    blocked,
                     queue: &writes.queue,
                     locks: None,
                     bounds: None,
@@ -237,7 +237,7 @@ impl Replica {
                 };
                 let rows = (&self.descriptor, &self.history, engine);
                 let ran = run(machine, lead, rows, stamp, command)?;
-                ahead.add((index, at), &ran.changes);
+                speculation.add((index, at), &ran.changes);
             }
         }
         Ok(())
@@ -246,7 +246,7 @@ impl Replica {
     // ---- those who sleep ---------------------------------------------------------------------
 
     fn sleep(&mut self, core: &mut Core, draft: &mut Draft, next: Proposal, wait: Wait) {
-        let Proposal { origin, mut command, slept, .. } = next;
+        let Proposal { origin, mut command, waited, .. } = next;
         let mut line = None;
         if let Command::Kv(batch) = &mut command {
             batch.go_on_as(&wait);
@@ -257,20 +257,20 @@ impl Replica {
             Origin::Peer(_, _, seq) => Attempt::from_wire(seq).is_some(),
             Origin::Own => false,
         };
-        if takes_notices && slept.is_none() && !wait.instead.is_empty() {
+        if takes_notices && waited.is_none() && !wait.instead.is_empty() {
             let notice = Reply::Notice(Notice::Blocked(wait.instead.clone()));
             core.replies.push((origin, true, Ok(notice)));
         }
         let now = core.now.mono;
         let after = |ms: u64| (ms > 0).then(|| now + Duration::from_millis(ms));
-        let (ticket, until) = match slept {
-            Some(slept) => (slept.ticket, slept.until),
-            None => (self.writes.sleepers.ticket(), after(wait.timeout_ms)),
+        let (ticket, until) = match waited {
+            Some(waited) => (waited.ticket, waited.until),
+            None => (self.writes.blocked.ticket(), after(wait.timeout_ms)),
         };
-        draft.sleepers.push(ticket);
+        draft.blocked.push(ticket);
         let rows = wait.keys.iter().map(|(bucket, key)| row::place(*bucket, key)).collect();
         let again = after(wait.again_ms);
-        self.writes.sleepers.add_unserved(Sleeper {
+        self.writes.blocked.add_unserved(BlockedCommand {
             ticket,
             origin,
             command,
@@ -283,28 +283,26 @@ impl Replica {
 
     /// Puts the next one whose row was written at the front of the queue, unless one is there.
     pub(in crate::replica) fn wake_next(&mut self) {
-        if self.writes.queue.front().is_none_or(|next| next.slept.is_none())
-            && let Some(sleeper) = self.writes.sleepers.wake_next()
+        if self.writes.queue.front().is_none_or(|next| next.waited.is_none())
+            && let Some(waiter) = self.writes.blocked.wake_next()
         {
-            self.writes.queue.push_front(sleeper.woken());
+            self.writes.queue.push_front(waiter.woken());
         }
     }
 
     /// A command that goes into the log as it is may concern sleepers too: it may rename a list to
     /// the key that they wait for, or delete their stream.
     pub(in crate::replica) fn wake_by_command(&mut self, command: &Command) {
-        let sleepers = &mut self.writes.sleepers;
-        if sleepers.is_empty() {
+        let blocked = &mut self.writes.blocked;
+        if blocked.is_empty() {
             return;
         }
         let (Command::Kv(batch) | Command::Once { batch, .. }) = command else { return };
-        kv::rows(batch).for_each(|row| sleepers.written(&row));
+        kv::rows(batch).for_each(|row| blocked.written(&row));
         for (bucket, op) in &batch.ops {
             match op {
-                Op::Flush => sleepers.emptied(row::space(*bucket)),
-                Op::FlushAll => {
-                    (0..BUCKETS).for_each(|it| sleepers.emptied(row::space(Bucket(it))))
-                }
+                Op::Flush => blocked.emptied(row::space(*bucket)),
+                Op::FlushAll => (0..BUCKETS).for_each(|it| blocked.emptied(row::space(Bucket(it)))),
                 _ => {}
             }
         }
@@ -312,34 +310,34 @@ impl Replica {
 
     /// Those whose time has come look once more; if it is up, they answer whatever they find.
     pub(in crate::replica) fn wake_overdue(&mut self, core: &Core) {
-        if self.writes.sleepers.deadline().is_none_or(|at| core.now.mono < at) {
+        if self.writes.blocked.deadline().is_none_or(|at| core.now.mono < at) {
             return;
         }
         let now = core.now.mono;
-        for mut sleeper in self.writes.sleepers.overdue(now) {
-            if sleeper.until.is_some_and(|until| until <= now)
-                && let Command::Kv(batch) = &mut sleeper.command
+        for mut waiter in self.writes.blocked.overdue(now) {
+            if waiter.until.is_some_and(|until| until <= now)
+                && let Command::Kv(batch) = &mut waiter.command
             {
                 batch.hurry();
             }
-            self.writes.queue.push_back(sleeper.woken());
+            self.writes.queue.push_back(waiter.woken());
         }
     }
 
     /// When the next sleeper's time is up.
     pub fn sleeps_until(&self) -> Option<Mono> {
-        self.writes.sleepers.deadline()
+        self.writes.blocked.deadline()
     }
 
     /// Nobody waits for the answers to these any more.
     pub fn forget(&mut self, gone: impl Fn(Origin) -> bool) {
         self.forget_watchers(&gone);
-        if !self.writes.sleepers.is_empty() {
-            self.writes.sleepers.forget(&gone);
+        if !self.writes.blocked.is_empty() {
+            self.writes.blocked.forget(&gone);
         }
         // One that was just woken, or has just come, is on its way; it must not take anything any more.
         let waits = |next: &Proposal| {
-            next.slept.is_some() || matches!(&next.command, Command::Kv(batch) if batch.blocks())
+            next.waited.is_some() || matches!(&next.command, Command::Kv(batch) if batch.blocks())
         };
         self.writes.queue.retain(|next| !(gone(next.origin) && waits(next)));
         self.writes.deferred.retain(|next| !(gone(next.origin) && waits(next)));
@@ -348,7 +346,7 @@ impl Replica {
 
     /// This replica leads no more: who sleeps here asks the next leader.
     pub(in crate::replica) fn send_sleepers_away(&mut self, core: &mut Core) {
-        for Sleeper { origin, command, .. } in self.writes.sleepers.leave() {
+        for BlockedCommand { origin, command, .. } in self.writes.blocked.leave() {
             match (origin, command) {
                 (Origin::Client(conn, seq), Command::Kv(batch)) => {
                     let (deadline, consistency) = (Mono(u64::MAX), Consistency::Strong);

@@ -11,7 +11,7 @@ use state::keyspace::computed::RowChange;
 use state::keyspace::row;
 use state::keyspace::sharded::is_sharded;
 use state::kv::{self, BUCKETS, Batch, Bucket, Op};
-use state::two_phase::{self, Bounds, Ledger, Name, Step, Vote, changed_key, position};
+use state::two_phase::{self, Bounds, Ledger, Step, TransactionId, Vote, changed_key, position};
 use state::{Change, Changes, Command, RowKey};
 use std::sync::Arc;
 
@@ -83,12 +83,12 @@ impl Replica {
     pub(in crate::replica) fn is_foreign_step(&self, step: &Step) -> bool {
         let joins = matches!(
             step,
-            Step::Hold { .. } | Step::Guard { .. } | Step::HoldRange { .. } | Step::Prepare { .. }
+            Step::Lock { .. } | Step::Guard { .. } | Step::LockRange { .. } | Step::Prepare { .. }
         );
         if joins && self.is_retired() {
             return true;
         }
-        let (Some(bounds), Step::Hold { rows, .. }) = (self.bounds(), step) else {
+        let (Some(bounds), Step::Lock { rows, .. }) = (self.bounds(), step) else {
             return false;
         };
         rows.iter().filter_map(position).any(|key| bounds.around(&key).is_none())
@@ -105,8 +105,8 @@ impl Replica {
             // What became of the keys that came or went is in another shard's history.
             self.history.forget(stamp);
             // Commands that are blocked on a key that has moved must follow it.
-            for sleeper in self.writes.sleepers.leave().into_iter().rev() {
-                self.writes.queue.push_front(sleeper.woken());
+            for waiter in self.writes.blocked.leave().into_iter().rev() {
+                self.writes.queue.push_front(waiter.woken());
             }
         }
     }
@@ -117,7 +117,7 @@ impl Replica {
         let locks = &self.writes.locks;
         let whole = |bucket| RowKey { space: row::space(bucket), key: Bytes::new() };
         match &next.command {
-            Command::Leg(_) => false,
+            Command::TwoPhase(_) => false,
             command if locks.are_writes_paused() => !matches!(command, Command::Stamp),
             command if locks.follows(me, next.origin) => !matches!(command, Command::Stamp),
             Command::Kv(batch) | Command::Once { batch, .. } if !next.command.is_computed() => {
@@ -152,16 +152,16 @@ impl Replica {
         let locks = &mut self.writes.locks;
         if locks.are_writes_paused() {
             match step {
-                Step::Hold { .. } | Step::Guard { .. } => return Admission::Wait,
+                Step::Lock { .. } | Step::Guard { .. } => return Admission::Wait,
                 // It may have prepared elsewhere, and the snapshot waits for that to be settled.
-                Step::HoldRange { .. } | Step::Prepare { .. } | Step::Commit { .. } => {
+                Step::LockRange { .. } | Step::Prepare { .. } | Step::Commit { .. } => {
                     return Admission::GiveWay;
                 }
                 _ => {}
             }
         }
         let may = match step {
-            Step::HoldRange { name, range, .. } => return locks.admit_range(*name, range),
+            Step::LockRange { name, range, .. } => return locks.admit_range(*name, range),
             // One that is late must not put old pages into a value that another one has brought.
             Step::Fill { name, changes } => {
                 let lacks = |range| bounds.is_some_and(|bounds| !bounds.meet(range));
@@ -173,8 +173,8 @@ impl Replica {
                 changes.iter().all(|it| is_past(it, stamp))
             }
             Step::Commit { name, gives: Some(range), .. } => locks.has_range(*name, range),
-            Step::Hold { name, since, alone, rows } => {
-                return locks.admit(*name, *since, *alone, &keys(rows));
+            Step::Lock { name, since, exclusive, rows } => {
+                return locks.admit(*name, *since, *exclusive, &keys(rows));
             }
             Step::Guard { name, since, prefix, .. } => {
                 return locks.admit(*name, *since, false, &[prefix.place()]);
@@ -186,7 +186,7 @@ impl Replica {
                     && locks.has_exclusive(*name, changes.iter().filter_map(changed_key))
                     && changes.iter().all(|change| is_past(change, stamp))
             }
-            Step::Settle { .. } | Step::Ask { .. } | Step::Forget { .. } => true,
+            Step::Resolve { .. } | Step::Ask { .. } | Step::Forget { .. } => true,
             Step::Release { name } => {
                 locks.release_unprepared(*name);
                 locks.drop_range(*name);
@@ -208,17 +208,23 @@ impl Replica {
         let state::Reply::Kv(outcome) = reply else { return };
         let Some(vote) = Vote::of(outcome) else { return };
         match step {
-            Step::Hold { name, since, alone, rows } => {
+            Step::Lock { name, since, exclusive, rows } => {
                 let Vote::Locked { rows: found, .. } = vote else { return };
                 let ends = rows.iter().zip(found).filter_map(|(at, row)| row::ends_ms(at, &row?));
                 let ends_ms = ends.min().unwrap_or(u64::MAX);
-                locks.take((*name, *since, *alone), origin, now, keys(rows).into_iter(), ends_ms);
+                locks.take(
+                    (*name, *since, *exclusive),
+                    origin,
+                    now,
+                    keys(rows).into_iter(),
+                    ends_ms,
+                );
             }
             Step::Guard { name, since, prefix, .. } => {
                 let keys = std::iter::once(prefix.place());
                 locks.take((*name, *since, false), origin, now, keys, u64::MAX);
             }
-            Step::HoldRange { name, range, .. } => {
+            Step::LockRange { name, range, .. } => {
                 let keys = std::iter::empty();
                 locks.take((*name, 0, true), origin, now, keys, u64::MAX);
                 locks.take_range(*name, range.clone());
@@ -231,9 +237,9 @@ impl Replica {
             }
             Step::Check { name, .. } | Step::Fill { name, .. } => locks.touch(*name, now),
             Step::Prepare { name, .. } => locks.prepare(*name, now),
-            Step::Settle { name, done: false } => locks.abandon(*name),
+            Step::Resolve { name, committed: false } => locks.abandon(*name),
             Step::Commit { name, gives: Some(_), .. } => locks.give_range(*name),
-            Step::Commit { name, .. } | Step::Settle { name, .. } => locks.release(*name),
+            Step::Commit { name, .. } | Step::Resolve { name, .. } => locks.release(*name),
             // It will never be decided, since this is where it would be.
             Step::Ask { name } if vote == Vote::No => locks.abandon(*name),
             _ => {}
@@ -261,14 +267,14 @@ impl Replica {
 
     /// Refuses the waiting lock requests of a node's transactions.
     pub fn refuse_lock_waiters_of(&mut self, core: &mut Core, node: NodeId) {
-        let is_it = |waits: &Proposal| matches!((waits.origin, &waits.command), (Origin::Peer(from, ..), Command::Leg(_)) if from == node);
+        let is_it = |waits: &Proposal| matches!((waits.origin, &waits.command), (Origin::Peer(from, ..), Command::TwoPhase(_)) if from == node);
         for waits in self.writes.locks.take_aside_if(is_it) {
             core.reply(waits.origin, Ok(refused()));
         }
     }
 
     /// The transactions that prepared here before `before` and are not settled.
-    pub fn unsettled(&self, before: Mono) -> Vec<Name> {
+    pub fn unsettled(&self, before: Mono) -> Vec<TransactionId> {
         if self.leads() { self.writes.locks.unsettled(before) } else { Vec::new() }
     }
 }

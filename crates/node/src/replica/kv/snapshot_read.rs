@@ -9,7 +9,7 @@ use crate::replica::scan::{Scans, Wanted};
 use api::{Consistency, Reply};
 use base::Index;
 use state::Machine;
-use state::kv::scan::{self, Moment, WalkReply, WalkRequest};
+use state::kv::scan::{self, SnapshotStep, WalkReply, WalkRequest};
 use state::two_phase::Vote;
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ impl Walk {
     pub fn opens(&self) -> Option<u64> {
         match &self.request {
             Wanted::Walk(WalkRequest {
-                walk: scan::Walk::Moment { view, step: Moment::Hold { .. } },
+                walk: scan::Walk::Snapshot { view, step: SnapshotStep::Open { .. } },
                 ..
             }) => Some(*view),
             _ => None,

@@ -43,12 +43,12 @@ impl Replica {
 
     /// A read of a consumer group ends when its stream expires.
     fn wake_by_expiry(&mut self, index: &[Bytes]) {
-        if self.writes.sleepers.is_empty() {
+        if self.writes.blocked.is_empty() {
             return;
         }
         for due in index {
             if let Owner::Key(bucket, key) = row::owner(&place(due)) {
-                self.writes.sleepers.written(&row::place(bucket, &key));
+                self.writes.blocked.written(&row::place(bucket, &key));
             }
         }
     }
@@ -60,7 +60,7 @@ impl Replica {
         draft: &Draft,
         index: &[Bytes],
     ) -> Result<Vec<Bytes>, Halt> {
-        if !index.iter().any(|due| row::is_look(&place(due))) {
+        if !index.iter().any(|due| row::is_orphan_check(&place(due))) {
             return Ok(index.to_vec());
         }
         if let Some(awaited) = self.awaited() {
@@ -70,7 +70,7 @@ impl Replica {
         let left = self.look_ahead(core, entry, &draft.commands).and_then(|()| {
             let lead = Some(self.writes.lead(core.events, core.apply_level));
             let rows = View::new(&self.descriptor, &self.history, &mut core.engine, lead);
-            let counts = |at: &RowKey| !row::is_look(at) || rows.get(at).is_some();
+            let counts = |at: &RowKey| !row::is_orphan_check(at) || rows.get(at).is_some();
             let left = index.iter().map(place).filter(counts).map(|at| at.key).collect();
             let missing = rows.missing();
             if missing.is_empty() { Ok(left) } else { Err(missing) }

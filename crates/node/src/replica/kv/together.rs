@@ -44,7 +44,9 @@ impl Group {
             return false;
         }
         match (&batch.conditions[..], &batch.ops[..]) {
-            ([], [(_, Op::Command(args))]) => next.slept.is_none() && redis::changes_elements(args),
+            ([], [(_, Op::Command(args))]) => {
+                next.waited.is_none() && redis::changes_elements(args)
+            }
             _ => false,
         }
     }
@@ -102,8 +104,7 @@ impl Replica {
         !writes.fenced.contains(next.origin)
             && !writes.deferred.holds_up(core.me, next.origin)
             && (writes.locks.are_none() || !self.must_wait_for_lock(core.me, next))
-            && (writes.sleepers.is_empty()
-                || !kv::rows(batch).any(|it| writes.sleepers.awaits(&it)))
+            && (writes.blocked.is_empty() || !kv::rows(batch).any(|it| writes.blocked.awaits(&it)))
     }
 
     /// They come one by one now, as they did.
@@ -179,7 +180,7 @@ impl Replica {
             }
             return;
         }
-        self.writes.ahead.add((entry, last), &changes);
+        self.writes.speculation.add((entry, last), &changes);
         let mut logged = Some(logged);
         for (at, (origin, reply)) in (place..).zip(group.origins.into_iter().zip(replies)) {
             draft.answers.push_back((at, reply));

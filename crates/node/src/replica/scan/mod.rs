@@ -27,7 +27,7 @@ use base::{Bytes, Index, KeyRange, ReplicaId, ShardId, Stamp};
 use state::hash::StateHash;
 use state::keyspace::cursor::Cursor;
 use state::keyspace::listing::Listing;
-use state::kv::scan::{Moment, Walk, WalkReply, WalkRequest};
+use state::kv::scan::{SnapshotStep, Walk, WalkReply, WalkRequest};
 use state::kv::{Batch, Outcome, Pieces, Progress, Walker, read_piece};
 use state::{Loader, Machine, RowKey, Space};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -277,25 +277,25 @@ impl Scans {
     }
 
     /// What a client wants of a moment whose views this node has. Answers 0 if it is no longer known.
-    pub fn of_moment(&mut self, core: &mut Core, origin: Origin, request: WalkRequest) {
-        let Walk::Moment { view: name, step } = &request.walk else { return };
+    pub fn snapshot_step(&mut self, core: &mut Core, origin: Origin, request: WalkRequest) {
+        let Walk::Snapshot { view: name, step } = &request.walk else { return };
         let (name, now) = (*name, core.now.mono);
         let said = |count: usize| Ok(Reply::Walk(WalkReply::Count(count as u64)));
         let shard = match step {
-            Moment::Page { shard, .. } | Moment::Value { shard, .. } => *shard,
-            Moment::Keep => return core.reply(origin, said(self.views.keep(now, name))),
-            Moment::End => {
+            SnapshotStep::Page { shard, .. } | SnapshotStep::Value { shard, .. } => *shard,
+            SnapshotStep::Keep => return core.reply(origin, said(self.views.keep(now, name))),
+            SnapshotStep::End => {
                 self.views.close(core, name);
                 return core.reply(origin, said(0));
             }
-            Moment::Hold { .. } | Moment::Free => return core.reply(origin, said(0)),
+            SnapshotStep::Open { .. } | SnapshotStep::Resume => return core.reply(origin, said(0)),
         };
         let Some(view) = self.views.find(now, name, shard) else {
             return core.reply(origin, said(0));
         };
         let (id, applied) = (core.engine.share_view(view.id), view.descriptor.applied.stamp);
         let (left, purpose) = match step {
-            Moment::Value { key, slice, .. } => {
+            SnapshotStep::Value { key, slice, .. } => {
                 let slice = slice.unwrap_or((0, u64::MAX));
                 let value = Value::new(origin, request.bucket, key.clone(), slice, applied);
                 (all(&view.descriptor), Purpose::Value(Box::new(value)))

@@ -1,5 +1,5 @@
 //! One key's value as of a moment, however many rows it has: they are asked for as it turns out that they are
-//! needed, and it is read anew until none is missing.
+//! needed, and it is read again until none is missing.
 
 use super::{Found, Next, engine_key};
 use crate::core::effect::Fetch;
@@ -54,7 +54,7 @@ impl Value {
     ) -> (usize, Next) {
         let spaces = spaces.iter().map(|(space, data, _)| (*space, *data)).collect();
         let (engine, missing) = (RefCell::new(&mut core.engine), RefCell::default());
-        let then = Then { engine, view, spaces, known: &self.rows, missing };
+        let then = SnapshotRows { engine, view, spaces, known: &self.rows, missing };
         let found = state::kv::dump((self.bucket, &self.key), self.slice, self.applied, &then);
         let missing = then.missing.into_inner();
         if !missing.is_empty() {
@@ -79,7 +79,7 @@ impl Value {
 }
 
 /// A shard's rows as they were.
-struct Then<'a> {
+struct SnapshotRows<'a> {
     engine: RefCell<&'a mut Engine>,
     view: ViewId,
     spaces: BTreeMap<Space, u64>,
@@ -87,7 +87,7 @@ struct Then<'a> {
     missing: RefCell<BTreeSet<Bytes>>,
 }
 
-impl Rows for Then<'_> {
+impl Rows for SnapshotRows<'_> {
     fn get(&self, key: &RowKey) -> Option<Bytes> {
         let full = engine_key(*self.spaces.get(&key.space)?, &key.key);
         match self.engine.borrow_mut().get_at(self.view, &full) {

@@ -7,7 +7,7 @@
 //! The receiver writes the rows under fresh data ids, where nobody looks for them. When the last
 //! chunk has come and the hash over all rows agrees, it *flips*: the descriptor points at the new
 //! ids, and the applied index is the snapshot's. Both are one row, and only when a flush has made it
-//! durable is Raft told, whose log then starts anew, and the last chunk acknowledged. A crash before
+//! durable is Raft told, whose log then starts again, and the last chunk acknowledged. A crash before
 //! the flush leaves the old state, and garbage that compaction drops; a crash after it leaves rows
 //! ahead of the log, and the next start begins the log where the rows are.
 //!

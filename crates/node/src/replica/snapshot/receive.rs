@@ -251,7 +251,7 @@ impl Receiver {
         }
         if let Some(incoming) = self.incoming.remove(&id) {
             cx.flush.unused.extend(incoming.spaces.values());
-            incoming.spaces.into_values().for_each(|data| cx.core.ids.bury(data));
+            incoming.spaces.into_values().for_each(|data| cx.core.ids.release(data));
         }
     }
 
@@ -266,7 +266,7 @@ impl Receiver {
         }
         let spaces = std::mem::take(&mut incoming.spaces);
         for old in std::mem::replace(&mut shard.descriptor.spaces, spaces).into_values() {
-            cx.core.ids.bury(old);
+            cx.core.ids.release(old);
         }
         shard.descriptor.applied = incoming.log_start.clone();
         shard.forget_history();
@@ -300,7 +300,7 @@ impl Receiver {
 
     fn finish_install(&mut self, core: &mut Core, shards: &Replicas, id: ShardId) {
         let Some(incoming) = self.incoming.remove(&id) else { return };
-        incoming.spaces.into_values().for_each(|data| core.ids.bury(data));
+        incoming.spaces.into_values().for_each(|data| core.ids.release(data));
         let to = shards[&id].descriptor.replica;
         if let Some(node) = incoming.flipped {
             let (stream, next) = (incoming.stream, incoming.next);

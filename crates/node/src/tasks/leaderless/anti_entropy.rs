@@ -3,7 +3,7 @@
 //! Every second this node does a little of three things:
 //!
 //! - It compares its replicas with those of one other node, by checksums over ever smaller parts
-//!   ([`state::leaderless::sums`]), and each gets what it lacks.
+//!   ([`state::leaderless::merkle`]), and each gets what it lacks.
 //! - It hands the replicas that it holds for other nodes to their homes, and then deletes them. While
 //!   a home is away it keeps them, and compares them with the other homes.
 //! - It purges a tombstone once every node has confirmed it. A node that is away prevents that, since
@@ -17,8 +17,8 @@ use protocols::versions::Versions;
 use state::keyspace::cursor::Cursor;
 use state::kv::scan::{Found, Walk, WalkReply, WalkRequest};
 use state::kv::{Answer, Batch, Bucket, Op};
-use state::leaderless::sums::{self, LEAVES, PARTS, Sum};
-use state::leaderless::{Held, Step, tombstones};
+use state::leaderless::merkle::{self, LEAVES, PARTS, Sum};
+use state::leaderless::{Step, StoredReplica, tombstones};
 use state::meta::BucketRecord;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -179,13 +179,13 @@ impl AntiEntropy {
             mine: None,
             theirs: None,
         });
-        let names = (0..PARTS).map(|part| sums::part_name(bucket, part)).collect();
+        let names = (0..PARTS).map(|part| merkle::part_name(bucket, part)).collect();
         self.ask_sums(cx, names);
     }
 
     fn ask_sums(&mut self, cx: &mut Context, names: Vec<Key>) {
         let Some(Round { number, peer, .. }) = self.round else { return };
-        let call = Call::Kv(Batch::one(sums::BUCKET, Op::GetMany(names)));
+        let call = Call::Kv(Batch::one(merkle::BUCKET, Op::GetMany(names)));
         self.send(cx, cx.core.me, call.clone(), Purpose::Mine(number));
         if peer != cx.core.me {
             self.send(cx, peer, call, Purpose::Theirs(number));
@@ -243,12 +243,12 @@ impl AntiEntropy {
                     Some(Side::Keys(keys, _)) => keys,
                     _ => BTreeMap::new(),
                 };
-                let beyond = found.last().is_some_and(|found| sums::leaf(&found.key) > leaf);
-                let found = found.into_iter().filter(|found| sums::leaf(&found.key) == leaf);
+                let beyond = found.last().is_some_and(|found| merkle::leaf(&found.key) > leaf);
+                let found = found.into_iter().filter(|found| merkle::leaf(&found.key) == leaf);
                 keys.extend(found.filter_map(|found| {
-                    Some((found.key, Held::read(found.value?).ok()?.versions))
+                    Some((found.key, StoredReplica::read(found.value?).ok()?.versions))
                 }));
-                let whole = beyond || next == Cursor(0) || next >= sums::begin(leaf + 1);
+                let whole = beyond || next == Cursor(0) || next >= merkle::begin(leaf + 1);
                 *side = Some(Side::Keys(keys, whole));
                 if !whole {
                     return self.ask_keys(cx, from, next, mine);
@@ -346,14 +346,14 @@ impl AntiEntropy {
         } else if let Some(leaf) = round.leaves.pop_front() {
             round.looked += 1;
             round.stage = Stage::Keys(leaf);
-            self.ask_keys(cx, me, sums::begin(leaf), true);
+            self.ask_keys(cx, me, merkle::begin(leaf), true);
             if peer != me {
-                self.ask_keys(cx, peer, sums::begin(leaf), false);
+                self.ask_keys(cx, peer, merkle::begin(leaf), false);
             }
         } else if let Some(part) = round.parts.pop_front() {
             round.stage = Stage::Leaves(part);
             let leaves = part * LEAVES..=part * LEAVES + (LEAVES - 1);
-            self.ask_sums(cx, leaves.map(|leaf| sums::leaf_name(bucket, leaf)).collect());
+            self.ask_sums(cx, leaves.map(|leaf| merkle::leaf_name(bucket, leaf)).collect());
         } else {
             self.round = None;
         }
@@ -415,17 +415,17 @@ impl AntiEntropy {
         key: Key,
         held: Bytes,
     ) {
-        let places = cx.cluster.preference_list(cx.core, sums::part(&key));
+        let places = cx.cluster.preference_list(cx.core, merkle::part(&key));
         let homes = &places[..copies.min(places.len())];
         if homes.contains(&cx.core.me) || !homes.iter().all(|home| cx.core.is_reachable(*home)) {
             return;
         }
-        let (id, sum, waits) = (cx.next_node_request_id(), sums::of(&key, &held), homes.len());
+        let (id, sum, waits) = (cx.next_node_request_id(), merkle::of(&key, &held), homes.len());
         self.moves.insert(id, Move { bucket, key: key.clone(), sum, waits });
         for home in homes.iter().copied() {
             let (key, versions) = (key.clone(), held.clone());
             let step = Step::Merge { node: 0, bucket, key, versions };
-            self.send(cx, home, Call::Copy(Box::new(step)), Purpose::Moved(id));
+            self.send(cx, home, Call::LeaderlessStep(Box::new(step)), Purpose::Moved(id));
         }
     }
 
@@ -441,7 +441,7 @@ impl AntiEntropy {
 
     fn delete_replica(&mut self, cx: &mut Context, at: NodeId, bucket: Bucket, key: Key, sum: u64) {
         let until = cx.core.now.mono + TIMEOUT;
-        let call = Call::Copy(Box::new(Step::Forget { bucket, key, sum }));
+        let call = Call::LeaderlessStep(Box::new(Step::Forget { bucket, key, sum }));
         cx.send_to_node(at, until, call, NodePurpose::Nothing);
     }
 
@@ -453,7 +453,7 @@ impl AntiEntropy {
         let Ok((bucket, key, from_ms)) = tombstones::read(&found.key, value) else { return };
         let record = cx.cluster.map.buckets.get(&bucket.0).filter(|record| !record.name.is_empty());
         let Some(copies) = record.map(|record| usize::from(record.copies)) else { return };
-        let places = cx.cluster.preference_list(cx.core, sums::part(&key));
+        let places = cx.cluster.preference_list(cx.core, merkle::part(&key));
         let all: BTreeSet<NodeId> = cx.cluster.map.nodes.keys().copied().collect();
         if from_ms > cx.core.now.wall.0 / base::time::MILLISECOND
             || places.first() != Some(&cx.core.me)
@@ -481,7 +481,7 @@ impl AntiEntropy {
         let now_ms = cx.core.now.wall.0 / base::time::MILLISECOND;
         let Some(purge) = self.purges.get_mut(&id) else { return };
         let held = match answer {
-            Some(Answer::Bytes(value)) => Held::read(value).ok().map(|held| held.versions),
+            Some(Answer::Bytes(value)) => StoredReplica::read(value).ok().map(|held| held.versions),
             _ => None,
         };
         let is_over = |held: &Bytes| {
@@ -508,7 +508,7 @@ impl AntiEntropy {
         else {
             return;
         };
-        let sum = sums::of(&key, &held);
+        let sum = merkle::of(&key, &held);
         homes.into_iter().for_each(|home| self.delete_replica(cx, home, bucket, key.clone(), sum));
     }
 }

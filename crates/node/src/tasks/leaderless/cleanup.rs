@@ -10,7 +10,7 @@ use state::Command;
 use state::keyspace::cursor::Cursor;
 use state::kv::scan::{Found, Walk, WalkReply, WalkRequest};
 use state::kv::{Batch, Bucket, Op};
-use state::leaderless::{sums, tombstones};
+use state::leaderless::{merkle, tombstones};
 
 /// Rows that are looked at in a housekeeping period.
 const PAGE: u64 = 256;
@@ -35,11 +35,12 @@ impl Cleanup {
         for number in dropped.map(|record| record.number) {
             if cx.store.emptied_buckets.insert(number) {
                 let bucket = Bucket(number);
-                let counts = (0..sums::PARTS).map(|part| sums::part_name(bucket, part)).collect();
+                let counts =
+                    (0..merkle::PARTS).map(|part| merkle::part_name(bucket, part)).collect();
                 let mut batch = Batch::one(bucket, Op::Flush);
-                batch.ops.push((sums::BUCKET, Op::Delete(counts)));
+                batch.ops.push((merkle::BUCKET, Op::Delete(counts)));
                 own.propose(Origin::Own, Command::Kv(batch));
-                self.left = vec![(sums::BUCKET, Cursor(0)), (tombstones::BUCKET, Cursor(0))];
+                self.left = vec![(merkle::BUCKET, Cursor(0)), (tombstones::BUCKET, Cursor(0))];
             }
         }
         if let Some((bucket, cursor)) = self.left.last().copied() {
@@ -70,7 +71,7 @@ impl Cleanup {
 /// The bucket that a sum or a tombstone is about.
 fn owner(among: Bucket, found: &Found) -> Option<Bucket> {
     match among {
-        sums::BUCKET => sums::bucket_of(&found.key),
+        merkle::BUCKET => merkle::bucket_of(&found.key),
         _ => tombstones::read(&found.key, found.value.clone()?).ok().map(|(bucket, ..)| bucket),
     }
 }

@@ -8,7 +8,7 @@ use super::{Context, Heard, NodePurpose, TIMEOUT, anti_entropy};
 use api::Call;
 use base::{Failure, Mono, NodeId};
 use state::kv::{Batch, Bucket, Op};
-use state::leaderless::sums::{self, PARTS, Sum};
+use state::leaderless::merkle::{self, PARTS, Sum};
 use state::meta::Members;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -61,8 +61,8 @@ impl Handover {
             }
             let (id, awaited, told) = (cx.next_node_request_id(), nodes.len(), BTreeMap::new());
             self.counts.insert(id, Count { bucket, copies, awaited, told });
-            let names = (0..PARTS).map(|part| sums::part_name(bucket, part)).collect();
-            let call = Call::Kv(Batch::one(sums::BUCKET, Op::GetMany(names)));
+            let names = (0..PARTS).map(|part| merkle::part_name(bucket, part)).collect();
+            let call = Call::Kv(Batch::one(merkle::BUCKET, Op::GetMany(names)));
             for node in &nodes {
                 cx.send_to_node(*node, now + TIMEOUT, call.clone(), NodePurpose::Count(id));
             }

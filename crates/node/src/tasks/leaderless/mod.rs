@@ -28,14 +28,14 @@ use crate::core::Origin;
 use crate::core::levels::SLICES_LEVEL;
 use crate::core::shard_ids::local_shard;
 use crate::router::Place;
-use api::copies::Quorum;
+use api::leaderless::Quorum;
 use api::{Call, Reply, Request};
 use base::{Bytes, Failure, Key, Membership, Mono, NodeId, Refusal, ReplicaId};
 use protocols::paxos::Ballot;
 use state::ShardKind;
-use state::kv::scan::{Moment, Walk, WalkReply, WalkRequest};
+use state::kv::scan::{SnapshotStep, Walk, WalkReply, WalkRequest};
 use state::kv::{Answer, Batch, Bucket, Op, Outcome};
-use state::leaderless::{Parts, Step, sums};
+use state::leaderless::{Parts, Step, merkle};
 use state::meta::BucketRecord;
 use std::time::Duration;
 
@@ -77,7 +77,7 @@ pub(super) enum NodePurpose {
     /// The keys that a member has of a Paxos bucket that moves.
     Keys(u64),
     /// A client wants to know how many keys this node holds.
-    Held(Origin),
+    StoredReplica(Origin),
     /// A client reads from a node's part of a snapshot.
     SnapshotRead(Origin),
     /// Nobody waits for the answer.
@@ -152,7 +152,7 @@ impl Leaderless {
             NodePurpose::Page(id, round) => self.scans.answered(cx, (id, round), to, result),
             NodePurpose::Leftovers => self.cleanup.answered(cx, result),
             NodePurpose::Keys(number) => self.proposer.keys_told(cx, number, result),
-            NodePurpose::Held(origin) => {
+            NodePurpose::StoredReplica(origin) => {
                 let answer = result.map(|heard| Answer::Integer(anti_entropy::count(heard) as i64));
                 let reply = answer.map(|answer| Reply::Kv(Outcome::Answers(vec![answer])));
                 cx.core.reply(origin, reply);
@@ -218,9 +218,9 @@ pub(crate) fn create_local_shard(cx: &mut Context) {
 
 /// Tells a client how many keys of a bucket this node holds.
 pub(crate) fn count_held(cx: &mut Context, (origin, until): (Origin, Mono), bucket: Bucket) {
-    let names = (0..sums::PARTS).map(|part| sums::part_name(bucket, part)).collect();
-    let call = Call::Kv(Batch::one(sums::BUCKET, Op::GetMany(names)));
-    cx.send_to_node(cx.core.me, until, call, NodePurpose::Held(origin));
+    let names = (0..merkle::PARTS).map(|part| merkle::part_name(bucket, part)).collect();
+    let call = Call::Kv(Batch::one(merkle::BUCKET, Op::GetMany(names)));
+    cx.send_to_node(cx.core.me, until, call, NodePurpose::StoredReplica(origin));
 }
 
 /// Reads from the views that a node has opened for a snapshot of all shards.
@@ -230,8 +230,10 @@ pub(crate) fn read_view(
     node: NodeId,
     request: WalkRequest,
 ) {
-    let is_slice =
-        matches!(request.walk, Walk::Moment { step: Moment::Value { slice: Some(_), .. }, .. });
+    let is_slice = matches!(
+        request.walk,
+        Walk::Snapshot { step: SnapshotStep::Value { slice: Some(_), .. }, .. }
+    );
     if is_slice && cx.cluster.map.apply_level < SLICES_LEVEL {
         let refusal = Refusal::Unsupported("slices, until all nodes are upgraded");
         cx.core.reply(origin, Err(Failure::Refused(refusal)));
@@ -244,7 +246,7 @@ pub(crate) fn read_view(
 
 /// Closes those views.
 pub(super) fn close_view(cx: &mut Context, node: NodeId, view: u64) {
-    let walk = Walk::Moment { view, step: Moment::End };
+    let walk = Walk::Snapshot { view, step: SnapshotStep::End };
     let call = Call::Walk(WalkRequest { bucket: Bucket(0), walk });
     cx.send_to_node(node, cx.core.now.mono + TIMEOUT, call, NodePurpose::Nothing);
 }
@@ -252,7 +254,12 @@ pub(super) fn close_view(cx: &mut Context, node: NodeId, view: u64) {
 /// Gives a replica the versions that it lacks. If that fails, anti-entropy does it later.
 fn repair(cx: &mut Context, to: NodeId, bucket: Bucket, key: &Key, versions: Bytes) {
     let step = Box::new(Step::Merge { node: 0, bucket, key: key.clone(), versions });
-    cx.send_to_node(to, cx.core.now.mono + TIMEOUT, Call::Copy(step), NodePurpose::Nothing);
+    cx.send_to_node(
+        to,
+        cx.core.now.mono + TIMEOUT,
+        Call::LeaderlessStep(step),
+        NodePurpose::Nothing,
+    );
 }
 
 fn find_bucket(cx: &Context, bucket: Bucket) -> Option<BucketRecord> {

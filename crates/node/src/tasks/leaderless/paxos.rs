@@ -25,7 +25,7 @@ use state::Command as Logged;
 use state::keyspace::cursor::Cursor;
 use state::kv::scan::{Walk, WalkReply, WalkRequest};
 use state::kv::{Answer, Batch, Bucket, Op};
-use state::leaderless::{Join, Step, register, sums};
+use state::leaderless::{Join, Step, merkle, register};
 use state::meta::{BucketRecord, Command, Members};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -151,7 +151,7 @@ impl Proposer {
         let it = Try {
             purpose,
             bucket: Bucket(record.number),
-            places: cx.cluster.acceptors_of(record, sums::part(&key)),
+            places: cx.cluster.acceptors_of(record, merkle::part(&key)),
             key,
             op,
             epoch: record.epoch,
@@ -186,7 +186,7 @@ impl Proposer {
         let (epoch, question) = (it.epoch, it.stage.asks());
         let call = match looks {
             true => Call::Kv(Batch::one(bucket, Op::Get(key))),
-            false => Call::Copy(Box::new(Step::Prepare { bucket, key, ballot })),
+            false => Call::LeaderlessStep(Box::new(Step::Prepare { bucket, key, ballot })),
         };
         for node in nodes {
             let purpose = NodePurpose::Paxos(id, ballot, question);
@@ -287,7 +287,7 @@ impl Proposer {
         let nodes = it.nodes();
         let (bucket, key, ballot, until) = (it.bucket, it.key.clone(), it.ballot, it.until);
         let epoch = it.epoch;
-        let call = Call::Copy(Box::new(Step::Accept { bucket, key, ballot, register }));
+        let call = Call::LeaderlessStep(Box::new(Step::Accept { bucket, key, ballot, register }));
         for node in nodes {
             let purpose = NodePurpose::Paxos(id, ballot, Question::Accept);
             cx.send_to_node_in(epoch, node, until, call.clone(), purpose);
@@ -343,7 +343,7 @@ impl Proposer {
         let moved = self.tries.iter().filter(|(_, it)| moved(it));
         for id in moved.map(|(id, _)| *id).collect::<Vec<_>>() {
             let it = &self.tries[&id];
-            let part = sums::part(&it.key);
+            let part = merkle::part(&it.key);
             let Some(record) = cx.cluster.map.buckets.get(&it.bucket.0).cloned() else { continue };
             let places = cx.cluster.acceptors_of(&record, part);
             if let Some(it) = self.tries.get_mut(&id) {

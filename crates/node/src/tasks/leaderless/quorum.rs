@@ -16,11 +16,11 @@ use super::joins::Joins;
 use super::{Context, Heard, NodePurpose, PATIENCE, STARTING, TIMEOUT, refuses, repair};
 use crate::core::Origin;
 use api::Call;
-use api::copies::Quorum;
+use api::leaderless::Quorum;
 use base::{Bytes, Failure, Key, Mono, NodeId, NotDone};
 use protocols::versions::Versions;
 use state::kv::{Answer, Batch, Bucket, Op};
-use state::leaderless::{Parts, Step, sums};
+use state::leaderless::{Parts, Step, merkle};
 use state::meta::BucketRecord;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -102,7 +102,7 @@ impl Quorums {
         let nodes: Vec<Vec<NodeId>> = parts
             .ops
             .iter()
-            .map(|(key, _)| cx.cluster.candidates(cx.core, sums::part(key), copies))
+            .map(|(key, _)| cx.cluster.candidates(cx.core, merkle::part(key), copies))
             .collect();
         if nodes.iter().any(|nodes| nodes.len() < quorum) {
             return cx.core.reply(origin, Err(Failure::NotDone(NotDone::NoQuorum)));
@@ -113,7 +113,7 @@ impl Quorums {
         for (at, ((key, op), left)) in parts.ops.into_iter().zip(nodes).enumerate() {
             let looked = Vec::new();
             let stage = if writes { Stage::Looks(looked) } else { Stage::Reads(looked) };
-            let (bucket, part) = (Bucket(record.number), sums::part(&key));
+            let (bucket, part) = (Bucket(record.number), merkle::part(&key));
             let work = Work {
                 asked: (number, at),
                 bucket,
@@ -185,7 +185,7 @@ impl Quorums {
                 self.fail_work(cx, id, Failure::NotDone(NotDone::NoQuorum));
                 continue;
             }
-            let left = cx.cluster.candidates(cx.core, sums::part(&work.key), work.copies);
+            let left = cx.cluster.candidates(cx.core, merkle::part(&work.key), work.copies);
             let Some(work) = self.works.get_mut(&id) else { continue };
             (work.left, work.stalled) = (left, false);
             work.refused.clear();
@@ -226,7 +226,7 @@ impl Quorums {
         work.round += 1;
         let purpose = NodePurpose::Work(id, work.round);
         let batch = Batch::one(work.bucket, work.op.clone());
-        let call = Call::Copy(Box::new(Step::Do { node: 0, seen, batch }));
+        let call = Call::LeaderlessStep(Box::new(Step::Do { node: 0, seen, batch }));
         cx.send_to_node(to, until, call, purpose);
     }
 
@@ -335,7 +335,12 @@ impl Quorums {
         let (bucket, key, versions) = (work.bucket, work.key.clone(), versions.clone());
         let (to, until, round) = (work.left.remove(0), work.until, work.round);
         let step = Step::Merge { node: 0, bucket, key, versions };
-        cx.send_to_node(to, until, Call::Copy(Box::new(step)), NodePurpose::Work(id, round));
+        cx.send_to_node(
+            to,
+            until,
+            Call::LeaderlessStep(Box::new(step)),
+            NodePurpose::Work(id, round),
+        );
     }
 
     /// Those that could do nothing are told what was written.
@@ -394,6 +399,6 @@ fn looks(stage: &Stage) -> bool {
 /// What a replica holds, by a node's answer; one that can't be read is as good as none.
 fn held(answer: Option<Answer>) -> Versions {
     let Some(Answer::Bytes(value)) = answer else { return Versions::default() };
-    let held = state::leaderless::Held::read(value);
+    let held = state::leaderless::StoredReplica::read(value);
     held.and_then(|held| Versions::decode(held.versions)).unwrap_or_default()
 }

@@ -18,8 +18,8 @@ use state::keyspace::glob;
 use state::keyspace::row::Row;
 use state::kv::scan::{Found, Walk, WalkReply, WalkRequest};
 use state::kv::{self, Bucket};
-use state::leaderless::sums::{self, LEAVES, PARTS};
-use state::leaderless::{Held, Holds, acceptor, agrees};
+use state::leaderless::merkle::{self, LEAVES, PARTS};
+use state::leaderless::{Holds, StoredReplica, acceptor, agrees};
 use state::meta::BucketRecord;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -38,7 +38,7 @@ struct Scan {
     origin: Origin,
     walk: Walk,
     record: BucketRecord,
-    /// Where it is, and whether it began anew at the beginning (RANDOMKEY).
+    /// Where it is, and whether it began again at the beginning (RANDOMKEY).
     at: Cursor,
     wrapped: bool,
     found: Vec<Found>,
@@ -111,7 +111,7 @@ impl Scans {
         if let Some(record) = known.filter(|record| !record.name.is_empty()) {
             scan.record = record.clone();
         }
-        let (part, record) = (sums::part_at(scan.at), scan.record.clone());
+        let (part, record) = (merkle::part_at(scan.at), scan.record.clone());
         let copies_keys = matches!(scan.walk, Walk::Copy { .. });
         let copies = usize::from(record.copies);
         let wanted: Vec<(Vec<NodeId>, usize)> = match record.agrees {
@@ -221,10 +221,10 @@ impl Scans {
         // Then all parts are on the same nodes.
         let all_have_all = nodes <= usize::from(scan.record.copies) && !scan.record.agrees;
         let pages = std::mem::take(&mut scan.pages);
-        let part_ends = match sums::part_at(scan.at) + 1 {
+        let part_ends = match merkle::part_at(scan.at) + 1 {
             _ if all_have_all => Cursor(u64::MAX),
             PARTS => Cursor(u64::MAX),
-            next => sums::begin(next * LEAVES),
+            next => merkle::begin(next * LEAVES),
         };
         let end = |next: Cursor| if next == Cursor(0) { Cursor(u64::MAX) } else { next };
         let next = pages.values().map(|(next, _)| end(*next)).min().unwrap_or(part_ends);
@@ -310,7 +310,7 @@ fn agreed(copies: Vec<Bytes>, now_ms: u64) -> Option<Row> {
 fn merged(copies: Vec<Bytes>) -> Option<Versions> {
     let mut all = Versions::default();
     for copy in copies {
-        let versions = Held::read(copy).and_then(|held| Versions::decode(held.versions));
+        let versions = StoredReplica::read(copy).and_then(|held| Versions::decode(held.versions));
         all.merge(&versions.ok()?);
     }
     Some(all)

@@ -98,7 +98,7 @@ impl PubSub {
     fn ask_here(&mut self, cx: &mut Context, ask: &Ask) -> Heard {
         match ask {
             Ask::Trace(trace) => Heard::Spans(cx.core.traces.find(*trace)),
-            Ask::Copies => Heard::Copies(disaster_recovery::replicas_here(cx)),
+            Ask::Leaderless => Heard::Leaderless(disaster_recovery::replicas_here(cx)),
             Ask::TakeOver(order) => Heard::By(disaster_recovery::take_over(cx, order)),
             _ => self.channels.ask(ask, |conn, position, told| {
                 let told = Told::Channel(Box::new(told));
@@ -140,7 +140,7 @@ impl PubSub {
         let level = match ask {
             Ask::Trace(_) => TRACES_LEVEL,
             // Without most of its nodes a cluster comes to no higher level.
-            Ask::Copies | Ask::TakeOver(_) => 0,
+            Ask::Leaderless | Ask::TakeOver(_) => 0,
             _ => COMPUTED_LEVEL,
         };
         if !cx.view().is_alone() && cx.cluster.map.apply_level < level {

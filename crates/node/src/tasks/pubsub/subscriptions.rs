@@ -106,7 +106,7 @@ impl Channels {
                 Heard::Counts(names.iter().map(count).collect())
             }
             // The node itself has heard.
-            Ask::Events(..) | Ask::Trace(_) | Ask::Copies | Ask::TakeOver(_) => Heard::By(0),
+            Ask::Events(..) | Ask::Trace(_) | Ask::Leaderless | Ask::TakeOver(_) => Heard::By(0),
         }
     }
 

@@ -34,11 +34,11 @@ use base::{Bytes, Failure, KeyRange, Mono, NotDone, Refusal, ShardId, Stamp};
 use guards::{Covered, Guards, Span, span_of};
 use known_rows::Known;
 use state::keyspace::computed::{self, RowChange};
-use state::keyspace::row::{self, Home, Owner};
+use state::keyspace::row::{self, Owner, ValueId};
 use state::keyspace::sharded::{at_position, is_sharded};
 use state::kv::{self, BUCKETS, Batch, Bucket, Op, Outcome, ReadOutcome};
 use state::meta::GAP;
-use state::two_phase::{Bounds, Name, Prefix, Step, Vote, changed_key, is_bounds};
+use state::two_phase::{Bounds, Prefix, Step, TransactionId, Vote, changed_key, is_bounds};
 use state::{Change, Changes, RowKey};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -66,7 +66,7 @@ pub(super) struct Transaction {
     batch: Batch,
     /// The keys that the batch names only to read them. Other transactions may read them too.
     read_only: BTreeSet<RowKey>,
-    name: Name,
+    name: TransactionId,
     /// When it first began. In a conflict, the older transaction wins.
     since: u64,
     tries: u32,
@@ -74,7 +74,7 @@ pub(super) struct Transaction {
     /// The keys that it has locked exclusively.
     exclusive: BTreeSet<RowKey>,
     /// The shards of large values.
-    values: BTreeMap<(Bucket, Home), ShardId>,
+    values: BTreeMap<(Bucket, ValueId), ShardId>,
     guards: Guards,
     covered: Covered,
     /// When each key was locked, by its own shard's time. Its TTL counts from there, and that is
@@ -148,8 +148,8 @@ impl Phase {
     /// What it is in a trace.
     pub fn step(&self) -> trace::Step {
         match self.kind {
-            PhaseKind::Lock(..) | PhaseKind::Guard(..) => trace::Step::Hold,
-            PhaseKind::Prepare => trace::Step::Pledge,
+            PhaseKind::Lock(..) | PhaseKind::Guard(..) => trace::Step::Lock,
+            PhaseKind::Prepare => trace::Step::Prepare,
             PhaseKind::Commit | PhaseKind::Fence => trace::Step::Commit,
         }
     }
@@ -181,7 +181,7 @@ impl Transactions {
             until: request.deadline,
             read_only: read_only_keys(&batch),
             batch,
-            name: Name::default(),
+            name: TransactionId::default(),
             since: now.wall.0,
             tries: 0,
             rows: BTreeMap::new(),
@@ -309,7 +309,7 @@ impl Transactions {
             }
         }
         for ((shard, exclusive), rows) in shares {
-            let step = Step::Hold { name, since, alone: exclusive, rows: rows.clone() };
+            let step = Step::Lock { name, since, exclusive, rows: rows.clone() };
             if let Some(transaction) = self.open.get_mut(&id) {
                 let keys = rows.iter().filter(|at| at.key.is_empty() || row::is_key(at));
                 transaction.locked.entry(shard).or_default().extend(keys.cloned());
@@ -340,7 +340,7 @@ impl Transactions {
         &self,
         cx: &Context,
         at: &RowKey,
-        values: &BTreeMap<(Bucket, Home), ShardId>,
+        values: &BTreeMap<(Bucket, ValueId), ShardId>,
     ) -> Option<ShardId> {
         match row::owner(at) {
             Owner::Key(bucket, key) => {
@@ -513,7 +513,7 @@ impl Transactions {
         for change in changes {
             let Change::Put(at, row) = change else { continue };
             let (Owner::Key(bucket, key), Some(value)) =
-                (row::owner(at), row::home_of_key(at, row))
+                (row::owner(at), row::value_id_of_key(at, row))
             else {
                 continue;
             };
@@ -585,7 +585,7 @@ impl Transactions {
                 Some(coordinator) => {
                     let changes = shares.remove(&shard).unwrap_or_default();
                     let reads = only_read(reads, &changes);
-                    Step::Prepare { name, home: coordinator, reads, changes, takes: None }
+                    Step::Prepare { name, coordinator, reads, changes, takes: None }
                 }
                 None => Step::Check { name, reads: reads.into_iter().collect() },
             };
@@ -655,7 +655,7 @@ impl Transactions {
         transaction.unanswered = 0;
         let until = cx.core.now.mono + TIME;
         for shard in prepared.iter().copied() {
-            let step = Step::Settle { name, done: false };
+            let step = Step::Resolve { name, committed: false };
             cx.send_step(shard, until, step, Purpose::Nothing);
         }
         self.release(
@@ -665,7 +665,7 @@ impl Transactions {
         );
     }
 
-    fn release(&mut self, cx: &mut Context, name: Name, shards: Vec<ShardId>) {
+    fn release(&mut self, cx: &mut Context, name: TransactionId, shards: Vec<ShardId>) {
         let until = cx.core.now.mono + TIME;
         for shard in shards {
             cx.send_step(shard, until, Step::Release { name }, Purpose::Nothing);
@@ -731,7 +731,7 @@ impl Transaction {
                 continue;
             }
             if let (Owner::Key(bucket, _), Some(row)) = (row::owner(&at), &row)
-                && let Some(value) = row::home_of_key(&at, row)
+                && let Some(value) = row::value_id_of_key(&at, row)
             {
                 self.values.insert((bucket, value), shard);
             }

@@ -8,7 +8,7 @@ use crate::tasks::context::SHORT;
 use crate::tasks::{Context, Purpose};
 use api::Reply;
 use base::{Failure, Mono, NodeId, ShardId};
-use state::two_phase::{Name, Step, Vote};
+use state::two_phase::{Step, TransactionId, Vote};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -23,9 +23,9 @@ const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Debug, Default)]
 pub(crate) struct Recovery {
     /// The prepare records whose coordinator is being asked.
-    asked: BTreeSet<(Name, ShardId)>,
+    asked: BTreeSet<(TransactionId, ShardId)>,
     /// The commit records in shards that this node leads, and when each was first seen.
-    decisions: BTreeMap<(ShardId, Name), Mono>,
+    commit_records: BTreeMap<(ShardId, TransactionId), Mono>,
 }
 
 impl Recovery {
@@ -35,41 +35,47 @@ impl Recovery {
         let before = |time: Duration| Mono(now.0.saturating_sub(time.as_nanos() as u64));
         let (liveness, me) = (&cx.core.liveness, cx.core.me);
         let gone = |node| node != me && liveness.supported_by(node, now).is_none();
-        let (mut pledges, mut decisions) = (Vec::new(), BTreeMap::new());
+        let (mut prepare_records, mut commit_records) = (Vec::new(), BTreeMap::new());
         for id in cx.store.replicas.transacting() {
             let Some(shard) = cx.store.replicas.get_mut(&id).filter(|shard| shard.leads()) else {
                 continue;
             };
             shard.release_overdue(now, before(LOCK_TIMEOUT), gone);
             let Some(ledger) = shard.machine.ledger() else { continue };
-            if !ledger.has_no_pledges() {
+            if !ledger.has_no_prepare_records() {
                 let old = shard.unsettled(before(PREPARE_TIMEOUT));
-                let old = ledger.pledges().filter(|(name, _)| old.contains(name));
-                pledges.extend(old.map(|(name, pledged)| (name, pledged.home, id)));
+                let old = ledger.prepare_records().filter(|(name, _)| old.contains(name));
+                prepare_records
+                    .extend(old.map(|(name, prepared_ids)| (name, prepared_ids.coordinator, id)));
             }
-            for (name, shards) in ledger.decisions() {
-                decisions.insert((id, name), shards.to_vec());
+            for (name, shards) in ledger.commit_records() {
+                commit_records.insert((id, name), shards.to_vec());
             }
         }
-        for (name, home, shard) in pledges {
-            if cx.cluster.was_dropped(home) {
+        for (name, coordinator, shard) in prepare_records {
+            if cx.cluster.was_dropped(coordinator) {
                 cx.send_step(
                     shard,
                     now + SHORT,
-                    Step::Settle { name, done: false },
+                    Step::Resolve { name, committed: false },
                     Purpose::Nothing,
                 );
             } else if self.asked.insert((name, shard)) {
-                cx.send_step(home, now + SHORT, Step::Ask { name }, Purpose::Outcome(name, shard));
+                cx.send_step(
+                    coordinator,
+                    now + SHORT,
+                    Step::Ask { name },
+                    Purpose::Outcome(name, shard),
+                );
             }
         }
-        let seen = &mut self.decisions;
-        seen.retain(|key, _| decisions.contains_key(key));
-        for ((home, name), shards) in decisions {
-            let seen = self.decisions.entry((home, name)).or_insert(now);
+        let seen = &mut self.commit_records;
+        seen.retain(|key, _| commit_records.contains_key(key));
+        for ((coordinator, name), shards) in commit_records {
+            let seen = self.commit_records.entry((coordinator, name)).or_insert(now);
             if *seen + COMMIT_TIMEOUT <= now {
                 *seen = now;
-                cx.finish_commit(name, home, shards.into_iter().collect());
+                cx.finish_commit(name, coordinator, shards.into_iter().collect());
             }
         }
     }
@@ -90,14 +96,14 @@ impl Recovery {
     pub fn told_outcome(
         &mut self,
         cx: &mut Context,
-        name: Name,
+        name: TransactionId,
         shard: ShardId,
         result: Result<Reply, Failure>,
     ) {
         self.asked.remove(&(name, shard));
         let Ok(Reply::Kv(outcome)) = result else { return };
-        let done = Vote::of(&outcome) == Some(Vote::Yes);
+        let committed = Vote::of(&outcome) == Some(Vote::Yes);
         let until = cx.core.now.mono + SHORT;
-        cx.send_step(shard, until, Step::Settle { name, done }, Purpose::Nothing);
+        cx.send_step(shard, until, Step::Resolve { name, committed }, Purpose::Nothing);
     }
 }

@@ -1,39 +1,36 @@
-//! How a key's value lies in a row, and where the row lies.
+//! Where the rows of a `kv` shard are stored.
 //!
 //! ```text
-//! row of a key     format 1 | flags | stamp u64 | [expiry in ms u64] | value
-//!                  the flags' upper four bits: the value's type
-//! its place        Space(1 + bucket): 01 | slot(key) u64 BE | key
+//! key              Space(1 + bucket): 01 | slot(key) u64 BE | key
+//!   its value      format 1 | flags, with the type in the upper four bits | stamp u64 | [expiry ms u64] | value
 //! expiry index     Space::SHARD:      02 | expiry in ms u64 BE | bucket u16 BE | key, empty
 //! session          Space::SHARD:      03 | session u64 BE
 //! session's answer Space::SHARD:      04 | session u64 BE | number u64 BE
 //! session index    Space::SHARD:      05 | due in ms u64 BE | session u64 BE, empty
-//! page of a value  Space(1 + bucket): 06 | home slot u64 BE | id u64 BE | page u32 BE
-//! grave of a page  Space::SHARD:      07 | bucket u16 BE | home slot, id, page as above, empty
-//! look at a value  Space::SHARD:      08 | when in ms u64 BE | bucket u16 BE | home slot, id | key, empty
+//! page of a value  Space(1 + bucket): 06 | value ID: slot u64 BE, number u64 BE | page u32 BE
+//! page tombstone   Space::SHARD:      07 | bucket u16 BE | value ID | page u32 BE, empty
+//! orphan check     Space::SHARD:      08 | when in ms u64 BE | bucket u16 BE | value ID | key, empty
 //! field expiries   Space::SHARD:      09 | first expiry in ms u64 BE | bucket u16 BE | key, empty
 //! ```
 //!
-//! Example: `SET k v` under stamp 5 in bucket 0 puts the row `01 00 0500000000000000 76` at
-//! `01 .. 6b` in space 1.
+//! For example, `SET k v` at stamp 5 in bucket 0 stores the row `01 00 0500000000000000 76` at `01 .. 6b`
+//! in space 1.
 //!
-//! A row is *live* until the shard's time reaches its expiry; from then on everybody treats it as
-//! absent, though it takes space until a sweep removes it. The sweep finds it by the expiry index,
-//! in which a row stands for every expiry that a key was ever written with. So an index row may be
-//! stale (the key was overwritten, deleted, flushed or persisted meanwhile); it means "look here at
-//! this time", never "this key ends then".
+//! A key is *live* until the shard's time reaches its expiry. After that it counts as absent, but takes
+//! space until the sweep (`machine/sweep.rs`) finds it in the expiry index. That index has a row for every
+//! expiry that a key was ever given, so a row there may be stale: it only says when to check the key.
 //!
-//! The values that are too large for a row have [pages](crate::redis) of their own. Whoever deletes
-//! such a value writes a *grave* for its first pages, and a sweep deletes them with what is below
-//! them, some at a time. A SET does not look at what it overwrites; so every large value is looked at
-//! from time to time, and gets its graves if its key has another value by then.
+//! A collection that is too large for its row has pages. Deleting it writes *page tombstones* for its two
+//! root pages, and the sweep deletes the trees below them bit by bit. `SET` does not read what it
+//! overwrites, so it writes no tombstones. Instead, every large value has a periodic *orphan check*, which
+//! writes them if the key has another value by then.
 
 mod large;
 pub(crate) mod trailer;
 mod value;
 
-pub use large::Home;
-pub(crate) use large::{LARGE, LOOK_MS, Large};
+pub use large::ValueId;
+pub(crate) use large::{LARGE, LargeValue, ORPHAN_CHECK_MS};
 pub use value::{Kind, Row};
 
 use self::trailer::Trailer;
@@ -57,10 +54,10 @@ pub(crate) const TAG_SESSION_DUE: u8 = 5;
 
 /// The first byte of a page's place in its bucket's space.
 const TAG_PAGE: u8 = 6;
-/// The first byte of the row of a page that is to be deleted with all below it.
-pub(crate) const TAG_GRAVE: u8 = 7;
-/// The first byte of a row that says when to look whether a large value is still its key's.
-pub(crate) const TAG_LOOK: u8 = 8;
+/// The first byte of a page tombstone.
+pub(crate) const TAG_PAGE_TOMBSTONE: u8 = 7;
+/// The first byte of an orphan check.
+pub(crate) const TAG_ORPHAN_CHECK: u8 = 8;
 /// The first byte of a row that says when a field of a hash may have expired.
 pub(crate) const TAG_FIELD_EXPIRY: u8 = 9;
 
@@ -130,7 +127,7 @@ pub enum Owner {
     /// A key, which it is the row of, or tells something about.
     Key(Bucket, Key),
     /// A large value, of which it is a part or tells something about.
-    Value(Bucket, Home),
+    Value(Bucket, ValueId),
     /// Neither.
     Shard,
 }
@@ -142,7 +139,7 @@ pub fn owner(at: &RowKey) -> Owner {
         TAG_PAGE => {
             let mut reader = Reader::new(at.key.slice(1..));
             let (slot, id) = (big_endian(&mut reader).ok()?, big_endian(&mut reader).ok()?);
-            Some(Owner::Value(bucket, Home { slot, id }))
+            Some(Owner::Value(bucket, ValueId { slot, id }))
         }
         _ => None,
     };
@@ -153,20 +150,20 @@ pub fn owner(at: &RowKey) -> Owner {
         (Space::SHARD, Some(&TAG_FIELD_EXPIRY)) => {
             of_field_expiry_index(&at.key).map(|(_, bucket, key)| Owner::Key(bucket, key))
         }
-        (Space::SHARD, Some(&TAG_GRAVE)) => {
-            of_grave(&at.key).ok().map(|(bucket, home, _)| Owner::Value(bucket, home))
-        }
-        (Space::SHARD, Some(&TAG_LOOK)) => {
-            of_look(&at.key).ok().map(|(_, bucket, _, key)| Owner::Key(bucket, key))
+        (Space::SHARD, Some(&TAG_PAGE_TOMBSTONE)) => of_page_tombstone(&at.key)
+            .ok()
+            .map(|(bucket, value_id, _)| Owner::Value(bucket, value_id)),
+        (Space::SHARD, Some(&TAG_ORPHAN_CHECK)) => {
+            of_orphan_check(&at.key).ok().map(|(_, bucket, _, key)| Owner::Key(bucket, key))
         }
         (space, _) => bucket_of(space).and_then(of),
     };
     owner.unwrap_or(Owner::Shard)
 }
 
-/// Whether a row says when to look at a large value.
-pub fn is_look(at: &RowKey) -> bool {
-    at.space == Space::SHARD && at.key.first() == Some(&TAG_LOOK)
+/// Whether a row is an orphan check.
+pub fn is_orphan_check(at: &RowKey) -> bool {
+    at.space == Space::SHARD && at.key.first() == Some(&TAG_ORPHAN_CHECK)
 }
 
 /// The rows that lie beside a key's: which say when to look at it.
@@ -174,39 +171,45 @@ pub fn beside(at: &RowKey, row: &Bytes) -> Vec<RowKey> {
     let Owner::Key(bucket, key) = owner(at) else { return Vec::new() };
     let ends = ends_ms(at, row).map(|end| expiry_index(end, bucket, &key));
     let row = Row::decode(row.clone()).ok();
-    let look = row.as_ref().and_then(Large::of).map(|it| look(it.look_ms, bucket, it.home, &key));
+    let look = row
+        .as_ref()
+        .and_then(LargeValue::of)
+        .map(|it| orphan_check(it.check_ms, bucket, it.value_id, &key));
     let trailer = row.and_then(|row| Trailer::of(row.kind, &row.value));
     let fields = trailer.map(|trailer| field_expiry_index(trailer.first_ms, bucket, &key));
     ends.into_iter().chain(look).chain(fields).collect()
 }
 
 /// The places of a large value's pages, and the rows by which they are deleted.
-pub fn pages(bucket: Bucket, home: Home) -> (KeyRange, [RowKey; 2]) {
-    let first = page(bucket, home, 0).key;
-    (KeyRange::of_prefix(&first[..first.len() - 4]), [0, 1].map(|root| grave(bucket, home, root)))
+pub fn pages(bucket: Bucket, value_id: ValueId) -> (KeyRange, [RowKey; 2]) {
+    let first = page(bucket, value_id, 0).key;
+    (
+        KeyRange::of_prefix(&first[..first.len() - 4]),
+        [0, 1].map(|root| page_tombstone(bucket, value_id, root)),
+    )
 }
 
-/// Gives a key's large value a home that no shard has seen, derived from `salt`. Returns the new row.
-pub fn rehome(row: Bytes, salt: u64) -> Bytes {
+/// Gives a key's large value an ID that no shard has seen, derived from `salt`. Returns the new row.
+pub fn with_new_value_id(row: Bytes, salt: u64) -> Bytes {
     let Ok(decoded) = Row::decode(row.clone()) else { return row };
-    match Large::of(&decoded) {
-        Some(large) => Large::moved_to(&decoded, large.home.salted(salt)).encode(),
+    match LargeValue::of(&decoded) {
+        Some(large) => LargeValue::moved_to(&decoded, large.value_id.salted(salt)).encode(),
         None => row,
     }
 }
 
-/// The place of a page after [`rehome`].
-pub fn rehome_page(at: RowKey, salt: u64) -> RowKey {
-    let (Owner::Value(bucket, home), Some(number)) = (owner(&at), at.key.last_chunk()) else {
+/// The place of a page after [`with_new_value_id`].
+pub fn page_with_new_value_id(at: RowKey, salt: u64) -> RowKey {
+    let (Owner::Value(bucket, value_id), Some(number)) = (owner(&at), at.key.last_chunk()) else {
         return at;
     };
-    page(bucket, home.salted(salt), u32::from_be_bytes(*number))
+    page(bucket, value_id.salted(salt), u32::from_be_bytes(*number))
 }
 
 /// The large value that the row at `at` tells of, if it is a key's that has one.
-pub fn home_of_key(at: &RowKey, row: &Bytes) -> Option<Home> {
+pub fn value_id_of_key(at: &RowKey, row: &Bytes) -> Option<ValueId> {
     let row = if is_key(at) { Row::decode(row.clone()).ok()? } else { return None };
-    Large::of(&row).map(|large| large.home)
+    LargeValue::of(&row).map(|large| large.value_id)
 }
 
 /// The key whose row lies at a place of its bucket's space, if that is where keys lie.
@@ -266,52 +269,54 @@ fn of_index_by_time(tag: u8, index: &Bytes) -> Result<(u64, Bucket, Key), Decode
 }
 
 /// Where the page of a large value lies.
-pub(crate) fn page(bucket: Bucket, home: Home, page: u32) -> RowKey {
+pub(crate) fn page(bucket: Bucket, value_id: ValueId, page: u32) -> RowKey {
     let mut out = Writer::with_capacity(21);
     out.u8(TAG_PAGE);
-    out.raw(&home.slot.to_be_bytes());
-    out.raw(&home.id.to_be_bytes());
+    out.raw(&value_id.slot.to_be_bytes());
+    out.raw(&value_id.id.to_be_bytes());
     out.raw(&page.to_be_bytes());
     RowKey { space: space(bucket), key: out.finish() }
 }
 
-/// The row which says that a page is to be deleted with all below it.
-pub(crate) fn grave(bucket: Bucket, home: Home, page: u32) -> RowKey {
+/// The tombstone of a page, which stands for all pages below it too.
+pub(crate) fn page_tombstone(bucket: Bucket, value_id: ValueId, page: u32) -> RowKey {
     let mut out = Writer::with_capacity(23);
-    out.u8(TAG_GRAVE);
+    out.u8(TAG_PAGE_TOMBSTONE);
     out.raw(&bucket.0.to_be_bytes());
-    out.raw(&home.slot.to_be_bytes());
-    out.raw(&home.id.to_be_bytes());
+    out.raw(&value_id.slot.to_be_bytes());
+    out.raw(&value_id.id.to_be_bytes());
     out.raw(&page.to_be_bytes());
     RowKey { space: Space::SHARD, key: out.finish() }
 }
 
-/// What a grave says.
-pub(crate) fn of_grave(grave: &Bytes) -> Result<(Bucket, Home, u32), DecodeError> {
-    let mut reader = Reader::new(grave.slice(1..));
+/// What a page tombstone says.
+pub(crate) fn of_page_tombstone(
+    page_tombstone: &Bytes,
+) -> Result<(Bucket, ValueId, u32), DecodeError> {
+    let mut reader = Reader::new(page_tombstone.slice(1..));
     let bucket = Bucket(reader.u16()?.swap_bytes());
-    let home = Home { slot: big_endian(&mut reader)?, id: big_endian(&mut reader)? };
-    Ok((bucket, home, reader.u32()?.swap_bytes()))
+    let value_id = ValueId { slot: big_endian(&mut reader)?, id: big_endian(&mut reader)? };
+    Ok((bucket, value_id, reader.u32()?.swap_bytes()))
 }
 
-/// The row which says that a key is to be looked at, whether it still has that value.
-pub(crate) fn look(when_ms: u64, bucket: Bucket, home: Home, key: &[u8]) -> RowKey {
+/// The row that says when to check whether a key still has a large value.
+pub(crate) fn orphan_check(when_ms: u64, bucket: Bucket, value_id: ValueId, key: &[u8]) -> RowKey {
     let mut out = Writer::with_capacity(27 + key.len());
-    out.u8(TAG_LOOK);
+    out.u8(TAG_ORPHAN_CHECK);
     out.raw(&when_ms.to_be_bytes());
     out.raw(&bucket.0.to_be_bytes());
-    out.raw(&home.slot.to_be_bytes());
-    out.raw(&home.id.to_be_bytes());
+    out.raw(&value_id.slot.to_be_bytes());
+    out.raw(&value_id.id.to_be_bytes());
     out.raw(key);
     RowKey { space: Space::SHARD, key: out.finish() }
 }
 
 /// What such a row says.
-pub(crate) fn of_look(look: &Bytes) -> Result<(u64, Bucket, Home, Key), DecodeError> {
+pub(crate) fn of_orphan_check(look: &Bytes) -> Result<(u64, Bucket, ValueId, Key), DecodeError> {
     let mut reader = Reader::new(look.slice(1..));
     let (when_ms, bucket) = (big_endian(&mut reader)?, Bucket(reader.u16()?.swap_bytes()));
-    let home = Home { slot: big_endian(&mut reader)?, id: big_endian(&mut reader)? };
-    Ok((when_ms, bucket, home, reader.rest()))
+    let value_id = ValueId { slot: big_endian(&mut reader)?, id: big_endian(&mut reader)? };
+    Ok((when_ms, bucket, value_id, reader.rest()))
 }
 
 pub(crate) fn big_endian(reader: &mut Reader) -> Result<u64, DecodeError> {

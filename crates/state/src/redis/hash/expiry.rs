@@ -2,11 +2,11 @@
 //! HGETDEL of Redis 8 and Valkey 9.
 
 use super::value_or_nil;
-use crate::executor::Wrong;
+use crate::executor::CommandError;
 use crate::keyspace::{Answer, row};
 use crate::redis::args::{Unit, at_least, integer, is, natural};
 use crate::redis::errors::invalid_expire;
-use crate::redis::{Call, Said};
+use crate::redis::{Call, CommandResult};
 use base::Bytes;
 
 /// The latest expiry that Redis takes for a field, in milliseconds since the Unix epoch.
@@ -20,7 +20,7 @@ const NO_EXPIRY: i64 = -1;
 const NOT_POSITIVE: &str = "ERR Number of fields must be a positive integer";
 
 /// `FIELDS count field [field ...]`, and nothing after it.
-fn fields<'a>(args: &'a [Bytes], not_positive: &'static str) -> Result<&'a [Bytes], Wrong> {
+fn fields<'a>(args: &'a [Bytes], not_positive: &'static str) -> Result<&'a [Bytes], CommandError> {
     let [word, count, fields @ ..] = args else { return Err(no_fields()) };
     if !is(word, "fields") {
         return Err(no_fields());
@@ -31,12 +31,12 @@ fn fields<'a>(args: &'a [Bytes], not_positive: &'static str) -> Result<&'a [Byte
     }
 }
 
-fn no_fields() -> Wrong {
+fn no_fields() -> CommandError {
     "ERR Mandatory argument FIELDS is missing or not at the right position".into()
 }
 
 /// The time that an argument names, in milliseconds since the Unix epoch.
-fn expiry_ms(on: &Call, unit: Unit, arg: &[u8], now_ms: u64) -> Result<u64, Wrong> {
+fn expiry_ms(on: &Call, unit: Unit, arg: &[u8], now_ms: u64) -> Result<u64, CommandError> {
     let number = u64::try_from(integer(arg)?).or(Err("ERR invalid expire time, must be >= 0"))?;
     let expiry_ms = match unit {
         Unit::Seconds => number.saturating_mul(1000).saturating_add(now_ms),
@@ -48,7 +48,7 @@ fn expiry_ms(on: &Call, unit: Unit, arg: &[u8], now_ms: u64) -> Result<u64, Wron
 }
 
 /// HEXPIRE, HPEXPIRE, HEXPIREAT and HPEXPIREAT: key time [NX|XX|GT|LT] FIELDS count field ...
-pub(in crate::redis) fn hexpire(on: &mut Call) -> Said {
+pub(in crate::redis) fn hexpire(on: &mut Call) -> CommandResult {
     let (key, mut hash) = (&on.args[1], on.hash(&on.args[1])?);
     let unit = match on.name {
         "hexpire" => Unit::Seconds,
@@ -61,7 +61,7 @@ pub(in crate::redis) fn hexpire(on: &mut Call) -> Said {
     let rest = &on.args[3 + usize::from(condition.is_some())..];
     let fields = fields(rest, "ERR Parameter `numFields` should be greater than 0")?;
     on.check_fields_may_expire()?;
-    hash.foresee(on, fields)?;
+    hash.prefetch(on, fields)?;
     let mut answers = Vec::with_capacity(fields.len());
     for field in fields {
         if hash.get(on, field)?.is_none() {
@@ -81,19 +81,19 @@ pub(in crate::redis) fn hexpire(on: &mut Call) -> Said {
         }
         answers.push(i64::from(holds) * if new <= hash.now_ms { 2 } else { 1 });
     }
-    on.turn.name_events(if new <= hash.now_ms { &["hdel"] } else { &["hexpire"] });
+    on.executor.name_events(if new <= hash.now_ms { &["hdel"] } else { &["hexpire"] });
     hash.close(on, key)?;
     Ok(integers(answers))
 }
 
 /// HTTL, HPTTL, HEXPIRETIME and HPEXPIRETIME: key FIELDS count field ...
-pub(in crate::redis) fn httl(on: &mut Call) -> Said {
+pub(in crate::redis) fn httl(on: &mut Call) -> CommandResult {
     let mut hash = on.hash(&on.args[1])?;
     let fields = fields(&on.args[2..], NOT_POSITIVE)?;
     let is_relative = on.name.ends_with("ttl");
-    let base_ms = if is_relative { on.turn.now_ms_of(on.bucket, &on.args[1]) } else { 0 };
+    let base_ms = if is_relative { on.executor.now_ms_of(on.bucket, &on.args[1]) } else { 0 };
     let unit_ms = if on.name.starts_with("hp") { 1 } else { 1000 };
-    hash.foresee(on, fields)?;
+    hash.prefetch(on, fields)?;
     let mut answers = Vec::with_capacity(fields.len());
     for field in fields {
         answers.push(match (hash.get(on, field)?, hash.expiry(on, field)?) {
@@ -106,10 +106,10 @@ pub(in crate::redis) fn httl(on: &mut Call) -> Said {
 }
 
 /// HPERSIST key FIELDS count field ...
-pub(in crate::redis) fn hpersist(on: &mut Call) -> Said {
+pub(in crate::redis) fn hpersist(on: &mut Call) -> CommandResult {
     let mut hash = on.hash(&on.args[1])?;
     let fields = fields(&on.args[2..], NOT_POSITIVE)?;
-    hash.foresee(on, fields)?;
+    hash.prefetch(on, fields)?;
     let mut answers = Vec::with_capacity(fields.len());
     for field in fields {
         answers.push(match hash.get(on, field)? {
@@ -122,13 +122,13 @@ pub(in crate::redis) fn hpersist(on: &mut Call) -> Said {
 }
 
 /// HGETDEL key FIELDS count field ...
-pub(in crate::redis) fn hgetdel(on: &mut Call) -> Said {
+pub(in crate::redis) fn hgetdel(on: &mut Call) -> CommandResult {
     let mut hash = on.hash(&on.args[1])?;
     let fields = fields(&on.args[2..], NOT_POSITIVE)?;
-    hash.foresee(on, fields)?;
+    hash.prefetch(on, fields)?;
     let values = fields.iter().map(|field| hash.remove(on, field).map(value_or_nil));
     let values = values.collect::<Result<_, _>>()?;
-    on.turn.name_events(&["hdel"]);
+    on.executor.name_events(&["hdel"]);
     hash.close(on, &on.args[1])?;
     Ok(Answer::List(values))
 }
@@ -153,7 +153,7 @@ struct Options<'a> {
 }
 
 impl<'a> Options<'a> {
-    fn read(on: &Call<'a, '_>, now_ms: u64) -> Result<Options<'a>, Wrong> {
+    fn read(on: &Call<'a, '_>, now_ms: u64) -> Result<Options<'a>, CommandError> {
         let sets = on.name == "hsetex";
         let (flag, of_flag) = match sets {
             true => ("KEEPTTL", NewExpiry::Keep),
@@ -179,7 +179,7 @@ impl<'a> Options<'a> {
                 let words = after.split_at_checked(count.saturating_mul(1 + usize::from(sets)));
                 (it.words, rest) = words.ok_or("ERR wrong number of arguments")?;
             } else {
-                return Err(Wrong::quoting("ERR unknown argument: ", word, ""));
+                return Err(CommandError::quoting("ERR unknown argument: ", word, ""));
             }
         }
         if it.words.is_empty() {
@@ -192,7 +192,7 @@ impl<'a> Options<'a> {
     }
 }
 
-fn set_once<T>(option: &mut Option<T>, value: T, names: &str) -> Result<(), Wrong> {
+fn set_once<T>(option: &mut Option<T>, value: T, names: &str) -> Result<(), CommandError> {
     match option.replace(value) {
         None => Ok(()),
         Some(_) => Err(format!("ERR Only one of {names} arguments can be specified").into()),
@@ -200,10 +200,10 @@ fn set_once<T>(option: &mut Option<T>, value: T, names: &str) -> Result<(), Wron
 }
 
 /// HGETEX key [EX|PX|EXAT|PXAT time|PERSIST] FIELDS count field ...
-pub(in crate::redis) fn hgetex(on: &mut Call) -> Said {
+pub(in crate::redis) fn hgetex(on: &mut Call) -> CommandResult {
     let mut hash = on.hash(&on.args[1])?;
     let Options { expiry, words: fields, .. } = Options::read(on, hash.now_ms)?;
-    hash.foresee(on, fields)?;
+    hash.prefetch(on, fields)?;
     let mut values = Vec::with_capacity(fields.len());
     for field in fields {
         let value = hash.get(on, field)?;
@@ -214,7 +214,7 @@ pub(in crate::redis) fn hgetex(on: &mut Call) -> Said {
         }
         values.push(value_or_nil(value));
     }
-    on.turn.name_events(match expiry {
+    on.executor.name_events(match expiry {
         Some(NewExpiry::AtMs(ms)) if ms <= hash.now_ms => &["hdel"],
         Some(NewExpiry::AtMs(_)) => &["hexpire"],
         _ => &["hpersist"],
@@ -224,10 +224,10 @@ pub(in crate::redis) fn hgetex(on: &mut Call) -> Said {
 }
 
 /// HSETEX key [NX|XX] [FNX|FXX] [EX|PX|EXAT|PXAT time|KEEPTTL] FIELDS count field value ...
-pub(in crate::redis) fn hsetex(on: &mut Call) -> Said {
+pub(in crate::redis) fn hsetex(on: &mut Call) -> CommandResult {
     let mut hash = on.hash(&on.args[1])?;
     let Options { expiry, fields_exist, key_exists, words } = Options::read(on, hash.now_ms)?;
-    hash.foresee(on, words.iter().step_by(2))?;
+    hash.prefetch(on, words.iter().step_by(2))?;
     let mut holds = key_exists.is_none_or(|wanted| wanted == (hash.len() > 0));
     if let Some(wanted) = fields_exist {
         for field in words.iter().step_by(2) {
@@ -244,7 +244,7 @@ pub(in crate::redis) fn hsetex(on: &mut Call) -> Said {
             hash.expire(on, field, ms)?;
         }
     }
-    on.turn.name_events(match expiry {
+    on.executor.name_events(match expiry {
         Some(NewExpiry::AtMs(ms)) if ms <= hash.now_ms => &["hset", "hdel"],
         Some(NewExpiry::AtMs(_)) => &["hset", "hexpire"],
         _ => &["hset"],
@@ -255,19 +255,19 @@ pub(in crate::redis) fn hsetex(on: &mut Call) -> Said {
 
 /// The internal command [`PURGE`] `key time count`: the key's row in the index of field expiries is
 /// due. If more than `count` fields have expired, storing the hash puts it into the index again.
-pub(in crate::redis) fn purge(on: &mut Call) -> Said {
+pub(in crate::redis) fn purge(on: &mut Call) -> CommandResult {
     let (key, due_ms, count_max) = (&on.args[1], natural(&on.args[2])?, natural(&on.args[3])?);
-    if due_ms > on.turn.stamp().millis() {
+    if due_ms > on.executor.stamp().millis() {
         return Ok(Answer::Done);
     }
-    let is_hash = on.turn.find(on.bucket, key).is_some_and(|row| row.kind == row::Kind::Hash);
+    let is_hash = on.executor.find(on.bucket, key).is_some_and(|row| row.kind == row::Kind::Hash);
     let mut hash = is_hash.then(|| on.hash(key)).transpose()?;
     if let Some(hash) = &mut hash {
         hash.purge(on, count_max)?;
     }
-    on.turn.put_other(row::field_expiry_index(due_ms, on.bucket, key), None);
+    on.executor.put_other(row::field_expiry_index(due_ms, on.bucket, key), None);
     if let Some(hash) = hash {
-        on.turn.name_events(&["hexpired"]);
+        on.executor.name_events(&["hexpired"]);
         hash.close(on, key)?;
     }
     Ok(Answer::Done)

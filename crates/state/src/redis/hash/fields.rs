@@ -12,7 +12,7 @@
 //! until then. The expired ones are the first entries of the second tree, so counting them costs
 //! one look-up however many there are.
 
-use crate::executor::Wrong;
+use crate::executor::CommandError;
 use crate::executor::collection::Collection;
 use crate::keyspace::row::trailer::Trailer;
 use crate::keyspace::row::{self, Kind};
@@ -51,32 +51,32 @@ fn time_of(bytes: &[u8]) -> u64 {
 
 impl Call<'_, '_> {
     /// The hash of a key; an empty one if the key does not exist.
-    pub(in crate::redis) fn hash(&mut self, key: &[u8]) -> Result<Hash, Wrong> {
+    pub(in crate::redis) fn hash(&mut self, key: &[u8]) -> Result<Hash, CommandError> {
         let of = self.open(key, Kind::Hash)?;
-        let now_ms = self.turn.stamp_of((self.bucket, key)).millis();
+        let now_ms = self.executor.stamp_of((self.bucket, key)).millis();
         let mut hash = Hash { of, now_ms, expired: 0 };
         let Some(Trailer { first_ms, .. }) = hash.of.trailer else { return Ok(hash) };
         // A read sees a field expire only once a committed entry says that its time has come.
-        let clock_ms = self.turn.now_ms_of(self.bucket, key);
+        let clock_ms = self.executor.now_ms_of(self.bucket, key);
         if first_ms <= clock_ms {
             hash.expired = hash.expired_at(self, now_ms)?;
             if clock_ms > now_ms && hash.expired_at(self, clock_ms)? > hash.expired {
-                self.turn.needs_stamp();
+                self.executor.needs_stamp();
             }
         }
-        if hash.expired > 0 && self.turn.is_computed() {
+        if hash.expired > 0 && self.executor.is_computed() {
             // Writing this row again commits the stamp even if the command changes nothing else, so
             // that the next leader cannot show a field that this one called expired.
             let index = row::field_expiry_index(first_ms, self.bucket, key);
-            self.turn.put_other(index, Some(Bytes::new()));
+            self.executor.put_other(index, Some(Bytes::new()));
         }
         Ok(hash)
     }
 
     /// Refuses to let a field expire while some node could not read that. A command asks this
     /// before it changes anything.
-    pub(in crate::redis) fn check_fields_may_expire(&self) -> Result<(), Wrong> {
-        match self.turn.apply_level() >= FIELD_EXPIRY_LEVEL {
+    pub(in crate::redis) fn check_fields_may_expire(&self) -> Result<(), CommandError> {
+        match self.executor.apply_level() >= FIELD_EXPIRY_LEVEL {
             true => Ok(()),
             false => {
                 Err("TRYAGAIN hash fields can expire once every node has been upgraded".into())
@@ -96,7 +96,7 @@ impl Hash {
         &mut self,
         on: &mut Call,
         field: &[u8],
-    ) -> Result<Option<Bytes>, Wrong> {
+    ) -> Result<Option<Bytes>, CommandError> {
         let value = self.of.locate(on, First, field)?.1;
         Ok(if value.is_some() && self.has_expired(on, field)? { None } else { value })
     }
@@ -106,11 +106,11 @@ impl Hash {
         &mut self,
         on: &mut Call,
         pairs: Vec<(Bytes, Bytes)>,
-    ) -> Result<Vec<(Bytes, Bytes)>, Wrong> {
+    ) -> Result<Vec<(Bytes, Bytes)>, CommandError> {
         if self.expired == 0 {
             return Ok(pairs);
         }
-        self.foresee(on, pairs.iter().map(|(field, _)| field))?;
+        self.prefetch(on, pairs.iter().map(|(field, _)| field))?;
         let mut live = Vec::with_capacity(pairs.len());
         for pair in pairs {
             if !self.has_expired(on, &pair.0)? {
@@ -121,7 +121,7 @@ impl Hash {
     }
 
     /// Whether a field that is stored has expired.
-    fn has_expired(&mut self, on: &mut Call, field: &[u8]) -> Result<bool, Wrong> {
+    fn has_expired(&mut self, on: &mut Call, field: &[u8]) -> Result<bool, CommandError> {
         Ok(self.expired > 0 && self.expiry(on, field)?.is_some_and(|ms| ms <= self.now_ms))
     }
 
@@ -130,7 +130,7 @@ impl Hash {
         &mut self,
         on: &mut Call,
         field: &[u8],
-    ) -> Result<Option<u64>, Wrong> {
+    ) -> Result<Option<u64>, CommandError> {
         if self.of.second_len() == 0 {
             return Ok(None);
         }
@@ -143,7 +143,7 @@ impl Hash {
         on: &mut Call,
         field: &Bytes,
         value: Bytes,
-    ) -> Result<bool, Wrong> {
+    ) -> Result<bool, CommandError> {
         let had_expired = self.persist(on, field)?.is_some_and(|ms| ms <= self.now_ms);
         Ok(self.store(on, field, value)? || had_expired)
     }
@@ -154,7 +154,7 @@ impl Hash {
         on: &mut Call,
         field: &Bytes,
         value: Bytes,
-    ) -> Result<(), Wrong> {
+    ) -> Result<(), CommandError> {
         if self.has_expired(on, field)? {
             self.persist(on, field)?;
         }
@@ -162,7 +162,11 @@ impl Hash {
     }
 
     /// Deletes a field. Returns the value that it had.
-    pub(super) fn remove(&mut self, on: &mut Call, field: &[u8]) -> Result<Option<Bytes>, Wrong> {
+    pub(super) fn remove(
+        &mut self,
+        on: &mut Call,
+        field: &[u8],
+    ) -> Result<Option<Bytes>, CommandError> {
         if self.has_expired(on, field)? {
             return Ok(None);
         }
@@ -176,7 +180,7 @@ impl Hash {
         on: &mut Call,
         field: &[u8],
         expiry_ms: u64,
-    ) -> Result<(), Wrong> {
+    ) -> Result<(), CommandError> {
         if expiry_ms <= self.now_ms {
             return self.remove(on, field).map(drop);
         }
@@ -190,7 +194,11 @@ impl Hash {
     }
 
     /// Takes a stored field's expiry away, and returns it.
-    pub(super) fn persist(&mut self, on: &mut Call, field: &[u8]) -> Result<Option<u64>, Wrong> {
+    pub(super) fn persist(
+        &mut self,
+        on: &mut Call,
+        field: &[u8],
+    ) -> Result<Option<u64>, CommandError> {
         let Some(expiry_ms) = self.expiry(on, field)? else { return Ok(None) };
         for name in [by_time(expiry_ms, field), by_name(field)] {
             let at = self.of.find(on, Second, &name)?.0;
@@ -202,13 +210,17 @@ impl Hash {
 
     /// Removes up to so many fields that have expired, and returns how many. A read may do this to
     /// see the other fields alone: nothing is written unless the hash is closed.
-    pub(in crate::redis) fn purge(&mut self, on: &mut Call, count_max: u64) -> Result<u64, Wrong> {
+    pub(in crate::redis) fn purge(
+        &mut self,
+        on: &mut Call,
+        count_max: u64,
+    ) -> Result<u64, CommandError> {
         if self.expired == 0 {
             return Ok(0);
         }
         let expired = self.of.range(on, Second, 0, self.expired.min(count_max))?;
         let fields: Vec<Bytes> = expired.iter().map(|(name, _)| name.slice(9..)).collect();
-        self.foresee(on, &fields)?;
+        self.prefetch(on, &fields)?;
         for field in &fields {
             self.persist(on, field)?;
             self.of.forget(on, First, field)?;
@@ -216,13 +228,13 @@ impl Hash {
         Ok(fields.len() as u64)
     }
 
-    /// The command is about to look at these fields; see [`Collection::foresee`].
-    pub(in crate::redis) fn foresee<'f>(
+    /// The command is about to look at these fields; see [`Collection::prefetch`].
+    pub(in crate::redis) fn prefetch<'f>(
         &mut self,
         on: &mut Call,
         fields: impl IntoIterator<Item = &'f Bytes>,
-    ) -> Result<(), Wrong> {
-        self.of.foresee(on, fields, |of, on, field| {
+    ) -> Result<(), CommandError> {
+        self.of.prefetch(on, fields, |of, on, field| {
             let value = of.locate(on, First, field);
             if of.second_len() > 0
                 && let (_, Some((_, time))) = of.find(on, Second, &by_name(field))?
@@ -234,7 +246,7 @@ impl Hash {
     }
 
     /// Keeps what changed. Without fields the key is deleted.
-    pub(in crate::redis) fn close(mut self, on: &mut Call, key: &[u8]) -> Result<(), Wrong> {
+    pub(in crate::redis) fn close(mut self, on: &mut Call, key: &[u8]) -> Result<(), CommandError> {
         let expiring = self.of.second_len() / 2;
         self.of.trailer = None;
         if expiring > 0 {
@@ -248,14 +260,14 @@ impl Hash {
         Ok(())
     }
 
-    fn store(&mut self, on: &mut Call, field: &Bytes, value: Bytes) -> Result<bool, Wrong> {
+    fn store(&mut self, on: &mut Call, field: &Bytes, value: Bytes) -> Result<bool, CommandError> {
         self.of.wide |= field.len().max(value.len()) > COMPACT_BYTES_MAX;
         let new = self.of.keep(on, First, field, value)?.is_none();
         self.of.wide |= self.of.len() > COMPACT_COUNT_MAX;
         Ok(new)
     }
 
-    fn expired_at(&mut self, on: &mut Call, now_ms: u64) -> Result<u64, Wrong> {
+    fn expired_at(&mut self, on: &mut Call, now_ms: u64) -> Result<u64, CommandError> {
         Ok(self.of.find(on, Second, &by_time(now_ms + 1, b""))?.0)
     }
 }

@@ -10,8 +10,8 @@ pub(super) use expiry::{hexpire, hgetdel, hgetex, hpersist, hsetex, httl, purge}
 use super::args::{double_or, integer};
 use super::collection::Side::First;
 use super::errors::{NOT_A_NUMBER, arity};
-use super::{Call, Said, chance, integer as count};
-use crate::executor::Wrong;
+use super::{Call, CommandResult, integer as count, random};
+use crate::executor::CommandError;
 use crate::keyspace::Answer;
 use crate::keyspace::number::{add_decimal, parse_integer};
 use crate::keyspace::row::Kind;
@@ -19,7 +19,11 @@ use base::{Bytes, Refusal};
 
 impl Call<'_, '_> {
     /// One field of a hash that is not changed.
-    pub(super) fn field(&mut self, key: &[u8], field: &[u8]) -> Result<Option<Bytes>, Wrong> {
+    pub(super) fn field(
+        &mut self,
+        key: &[u8],
+        field: &[u8],
+    ) -> Result<Option<Bytes>, CommandError> {
         self.hash(key)?.get(self, field)
     }
 }
@@ -28,18 +32,18 @@ fn value_or_nil(value: Option<Bytes>) -> Answer {
     value.map_or(Answer::Nil, Answer::Bytes)
 }
 
-pub(super) fn hget(on: &mut Call) -> Said {
+pub(super) fn hget(on: &mut Call) -> CommandResult {
     on.field(&on.args[1], &on.args[2]).map(value_or_nil)
 }
 
 /// HSET and HMSET: key field value [field value ...]
-pub(super) fn hset(on: &mut Call) -> Said {
+pub(super) fn hset(on: &mut Call) -> CommandResult {
     let (key, pairs) = (&on.args[1], &on.args[2..]);
     if !pairs.len().is_multiple_of(2) {
         return Err(arity(on.name));
     }
     let (mut hash, mut new) = (on.hash(key)?, 0);
-    hash.foresee(on, pairs.iter().step_by(2))?;
+    hash.prefetch(on, pairs.iter().step_by(2))?;
     for pair in pairs.chunks_exact(2) {
         new += usize::from(hash.set(on, &pair[0], pair[1].clone())?);
     }
@@ -47,7 +51,7 @@ pub(super) fn hset(on: &mut Call) -> Said {
     Ok(if on.name == "hmset" { Answer::Done } else { count(new) })
 }
 
-pub(super) fn hsetnx(on: &mut Call) -> Said {
+pub(super) fn hsetnx(on: &mut Call) -> CommandResult {
     let mut hash = on.hash(&on.args[1])?;
     let new = hash.get(on, &on.args[2])?.is_none();
     if new {
@@ -57,16 +61,16 @@ pub(super) fn hsetnx(on: &mut Call) -> Said {
     Ok(Answer::Integer(i64::from(new)))
 }
 
-pub(super) fn hmget(on: &mut Call) -> Said {
+pub(super) fn hmget(on: &mut Call) -> CommandResult {
     let mut hash = on.hash(&on.args[1])?;
-    hash.foresee(on, &on.args[2..])?;
+    hash.prefetch(on, &on.args[2..])?;
     let values = on.args[2..].iter().map(|field| Ok(value_or_nil(hash.get(on, field)?)));
-    Ok(Answer::List(values.collect::<Result<_, Wrong>>()?))
+    Ok(Answer::List(values.collect::<Result<_, CommandError>>()?))
 }
 
-pub(super) fn hdel(on: &mut Call) -> Said {
+pub(super) fn hdel(on: &mut Call) -> CommandResult {
     let (mut hash, mut gone) = (on.hash(&on.args[1])?, 0);
-    hash.foresee(on, &on.args[2..])?;
+    hash.prefetch(on, &on.args[2..])?;
     for field in &on.args[2..] {
         gone += usize::from(hash.remove(on, field)?.is_some());
     }
@@ -74,20 +78,20 @@ pub(super) fn hdel(on: &mut Call) -> Said {
     Ok(count(gone))
 }
 
-pub(super) fn hlen(on: &mut Call) -> Said {
+pub(super) fn hlen(on: &mut Call) -> CommandResult {
     Ok(Answer::Integer(on.hash(&on.args[1])?.len() as i64))
 }
 
-pub(super) fn hstrlen(on: &mut Call) -> Said {
+pub(super) fn hstrlen(on: &mut Call) -> CommandResult {
     Ok(count(on.field(&on.args[1], &on.args[2])?.map_or(0, |value| value.len())))
 }
 
-pub(super) fn hexists(on: &mut Call) -> Said {
+pub(super) fn hexists(on: &mut Call) -> CommandResult {
     Ok(count(usize::from(on.field(&on.args[1], &on.args[2])?.is_some())))
 }
 
 /// HGETALL, HKEYS and HVALS.
-pub(super) fn hgetall(on: &mut Call) -> Said {
+pub(super) fn hgetall(on: &mut Call) -> CommandResult {
     let mut hash = on.hash(&on.args[1])?;
     hash.purge(on, u64::MAX)?;
     let all = hash.of.named(on, First, 0, u64::MAX)?.into_iter();
@@ -98,7 +102,7 @@ pub(super) fn hgetall(on: &mut Call) -> Said {
     })
 }
 
-pub(super) fn hincrby(on: &mut Call) -> Said {
+pub(super) fn hincrby(on: &mut Call) -> CommandResult {
     let by = integer(&on.args[3])?;
     let mut hash = on.hash(&on.args[1])?;
     let before = match hash.get(on, &on.args[2])? {
@@ -111,15 +115,15 @@ pub(super) fn hincrby(on: &mut Call) -> Said {
     Ok(Answer::Integer(value))
 }
 
-pub(super) fn hincrbyfloat(on: &mut Call) -> Said {
+pub(super) fn hincrbyfloat(on: &mut Call) -> CommandResult {
     if !double_or(&on.args[3], NOT_A_NUMBER)?.is_finite() {
         return Err("ERR value is NaN or Infinity".into());
     }
     let mut hash = on.hash(&on.args[1])?;
     let before = hash.get(on, &on.args[2])?.unwrap_or(Bytes::from_static(b"0"));
     let value = add_decimal(&before, &on.args[3]).map_err(|refused| match refused {
-        Refusal::NotANumber => Wrong::of("ERR hash value is not a float"),
-        _ => Wrong::of("ERR increment would produce NaN or Infinity"),
+        Refusal::NotANumber => CommandError::of("ERR hash value is not a float"),
+        _ => CommandError::of("ERR increment would produce NaN or Infinity"),
     })?;
     let value = Bytes::from(value);
     hash.update(on, &on.args[2], value.clone())?;
@@ -128,14 +132,14 @@ pub(super) fn hincrbyfloat(on: &mut Call) -> Said {
 }
 
 /// HRANDFIELD key [count [WITHVALUES]]
-pub(super) fn hrandfield(on: &mut Call) -> Said {
-    let asked = chance::asked(on, "withvalues")?;
+pub(super) fn hrandfield(on: &mut Call) -> CommandResult {
+    let asked = random::asked(on, "withvalues")?;
     let mut hash = on.hash(&on.args[1])?;
     hash.purge(on, u64::MAX)?;
     let value = |(_, value)| Answer::Bytes(value);
-    chance::elements(on, &mut hash.of, asked, value)
+    random::elements(on, &mut hash.of, asked, value)
 }
 
-pub(super) fn hscan(on: &mut Call) -> Said {
+pub(super) fn hscan(on: &mut Call) -> CommandResult {
     super::scan::scan(on, Kind::Hash)
 }

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! Small values are *listpacks*, *ziplists* or *intsets* there: bytes within a string that hold many
-//! elements. What is read comes from strangers: every length is checked against the bytes that are
+//! elements. What is read is not trusted: every length is checked against the bytes that are
 //! left before anything is taken or reserved.
 
 pub mod file;

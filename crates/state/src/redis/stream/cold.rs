@@ -9,7 +9,7 @@ use base::Bytes;
 impl Stream {
     /// The command is about to look at these entries.
     pub(super) fn foresee_entries(&mut self, on: &mut Call, ids: impl IntoIterator<Item = Id>) {
-        if !self.of.is_small() && on.turn.runs_again() {
+        if !self.of.is_small() && on.executor.runs_again() {
             ids.into_iter().for_each(|id| drop(self.get(on, id)));
         }
     }
@@ -21,7 +21,7 @@ impl Stream {
         group: &Bytes,
         ids: impl IntoIterator<Item = Id>,
     ) {
-        if self.of.is_small() || !on.turn.runs_again() {
+        if self.of.is_small() || !on.executor.runs_again() {
             return;
         }
         for id in ids {

@@ -2,12 +2,12 @@
 
 use super::references::References;
 use super::{Id, Stream, entry};
-use crate::executor::Wrong;
+use crate::executor::CommandError;
 use crate::keyspace::Answer;
 use crate::redis::args::{integer, is};
 use crate::redis::collection::Side::First;
 use crate::redis::errors::{NO_SUCH_KEY, SYNTAX, arity};
-use crate::redis::{Call, Said, integer as count};
+use crate::redis::{Call, CommandResult, integer as count};
 use base::Bytes;
 use base::codec::Writer;
 
@@ -29,7 +29,7 @@ struct Trim {
 }
 
 impl Stream {
-    fn trim(&mut self, on: &mut Call, trim: &Trim) -> Result<u64, Wrong> {
+    fn trim(&mut self, on: &mut Call, trim: &Trim) -> Result<u64, CommandError> {
         let too_many = match trim.keep {
             Keep::Most(most) => self.len().saturating_sub(most),
             Keep::From(id) => self.place(on, id)?,
@@ -63,7 +63,10 @@ impl Stream {
 
 /// `[MAXLEN|MINID [=|~] threshold [LIMIT count]]`, and for XADD `[NOMKSTREAM]` and its id: the rest of
 /// the arguments.
-fn trimming<'a>(on: &Call<'a, '_>, add: bool) -> Result<(Option<Trim>, bool, &'a [Bytes]), Wrong> {
+fn trimming<'a>(
+    on: &Call<'a, '_>,
+    add: bool,
+) -> Result<(Option<Trim>, bool, &'a [Bytes]), CommandError> {
     let (mut trim, mut limit, mut make) = (None::<Trim>, None, true);
     let (mut rest, mut references) = (&on.args[2..], None);
     while let [option, behind @ ..] = rest {
@@ -135,7 +138,7 @@ fn trimming<'a>(on: &Call<'a, '_>, add: bool) -> Result<(Option<Trim>, bool, &'a
 }
 
 /// XADD key [NOMKSTREAM] [MAXLEN|MINID ...] *|id field value [field value ...]
-pub(in crate::redis) fn xadd(on: &mut Call) -> Said {
+pub(in crate::redis) fn xadd(on: &mut Call) -> CommandResult {
     let (trim, make, rest) = trimming(on, true)?;
     let [wanted, pairs @ ..] = rest else { return Err(arity(on.name)) };
     if pairs.is_empty() || !pairs.len().is_multiple_of(2) {
@@ -179,11 +182,11 @@ pub(in crate::redis) fn xadd(on: &mut Call) -> Said {
         stream.trim(on, &trim)?;
     }
     on.keep_stream(&on.args[1], stream);
-    Ok(id.said())
+    Ok(id.to_answer())
 }
 
 /// XTRIM key MAXLEN|MINID [=|~] threshold [LIMIT count]
-pub(in crate::redis) fn xtrim(on: &mut Call) -> Said {
+pub(in crate::redis) fn xtrim(on: &mut Call) -> CommandResult {
     let (Some(trim), ..) = trimming(on, false)? else { return Err(SYNTAX) };
     let mut stream = on.stream(&on.args[1])?;
     if !stream.exists {
@@ -194,12 +197,12 @@ pub(in crate::redis) fn xtrim(on: &mut Call) -> Said {
     Ok(Answer::Integer(gone as i64))
 }
 
-pub(in crate::redis) fn xlen(on: &mut Call) -> Said {
+pub(in crate::redis) fn xlen(on: &mut Call) -> CommandResult {
     Ok(Answer::Integer(on.stream(&on.args[1])?.len() as i64))
 }
 
 /// XRANGE key start end [COUNT count]; XREVRANGE has the end first.
-pub(in crate::redis) fn xrange(on: &mut Call) -> Said {
+pub(in crate::redis) fn xrange(on: &mut Call) -> CommandResult {
     let reverse = on.name == "xrevrange";
     let (start, end) = if reverse { (3, 2) } else { (2, 3) };
     let (start, end) = (Id::start(&on.args[start])?, Id::end(&on.args[end])?);
@@ -221,7 +224,7 @@ pub(in crate::redis) fn xrange(on: &mut Call) -> Said {
     Ok(Answer::List(found.into_iter().map(|(id, value)| entry(id, value)).collect()))
 }
 
-pub(in crate::redis) fn xdel(on: &mut Call) -> Said {
+pub(in crate::redis) fn xdel(on: &mut Call) -> CommandResult {
     let mut stream = on.stream(&on.args[1])?;
     if !stream.exists {
         return Ok(Answer::Integer(0));
@@ -243,7 +246,7 @@ pub(in crate::redis) fn xdel(on: &mut Call) -> Said {
 }
 
 /// XSETID key id [ENTRIESADDED count] [MAXDELETEDID id]
-pub(in crate::redis) fn xsetid(on: &mut Call) -> Said {
+pub(in crate::redis) fn xsetid(on: &mut Call) -> CommandResult {
     let id = Id::parse(&on.args[2], 0)?;
     let (mut added, mut deleted) = (None, Id::default());
     let mut rest = on.args[3..].iter();

@@ -1,16 +1,16 @@
 //! Groups of consumers: who has which entry, and since when.
 
 use super::{Group, Id, Pending, Stream, entry, no_group, of_pending, parts, unknown_group};
-use crate::executor::Wrong;
+use crate::executor::CommandError;
 use crate::keyspace::Answer;
 use crate::redis::args::{at_least, integer, is};
 use crate::redis::collection::Side::Second;
 use crate::redis::errors::SYNTAX;
-use crate::redis::{Call, Said, integer as count};
+use crate::redis::{Call, CommandResult, integer as count};
 use base::Bytes;
 
 /// A stream with its group, which must be there.
-fn grouped(on: &mut Call, key: &Bytes, group: &Bytes) -> Result<(Stream, Group), Wrong> {
+fn grouped(on: &mut Call, key: &Bytes, group: &Bytes) -> Result<(Stream, Group), CommandError> {
     let mut stream = on.stream(key)?;
     match stream.group(on, group)? {
         Some(found) => Ok((stream, found)),
@@ -19,7 +19,7 @@ fn grouped(on: &mut Call, key: &Bytes, group: &Bytes) -> Result<(Stream, Group),
 }
 
 /// The same for subcommands, which name what is missing in another way.
-fn managed(on: &mut Call) -> Result<(Stream, Option<Group>), Wrong> {
+fn managed(on: &mut Call) -> Result<(Stream, Option<Group>), CommandError> {
     let mut stream = on.stream(&on.args[2])?;
     if !stream.exists {
         return Err(
@@ -33,7 +33,7 @@ fn managed(on: &mut Call) -> Result<(Stream, Option<Group>), Wrong> {
 }
 
 /// `[MKSTREAM] [ENTRIESREAD count]`
-fn group_options(on: &Call) -> Result<(bool, Option<u64>), Wrong> {
+fn group_options(on: &Call) -> Result<(bool, Option<u64>), CommandError> {
     let (mut make, mut entries_read) = (false, None);
     let mut rest = on.args[5..].iter();
     while let Some(option) = rest.next() {
@@ -50,7 +50,7 @@ fn group_options(on: &Call) -> Result<(bool, Option<u64>), Wrong> {
                 };
             }
             _ => {
-                return Err(Wrong::quoting(
+                return Err(CommandError::quoting(
                     "ERR unknown subcommand or wrong number of arguments for '",
                     &on.args[1],
                     "'. Try XGROUP HELP.",
@@ -62,7 +62,7 @@ fn group_options(on: &Call) -> Result<(bool, Option<u64>), Wrong> {
 }
 
 /// XGROUP CREATE key group id|$ [MKSTREAM] [ENTRIESREAD count]
-pub(in crate::redis) fn xgroup_create(on: &mut Call) -> Said {
+pub(in crate::redis) fn xgroup_create(on: &mut Call) -> CommandResult {
     let (make, read) = group_options(on)?;
     let (mut stream, before) = match make {
         true => {
@@ -82,7 +82,7 @@ pub(in crate::redis) fn xgroup_create(on: &mut Call) -> Said {
 }
 
 /// XGROUP SETID key group id|$ [ENTRIESREAD count]
-pub(in crate::redis) fn xgroup_setid(on: &mut Call) -> Said {
+pub(in crate::redis) fn xgroup_setid(on: &mut Call) -> CommandResult {
     let (_, read) = group_options(on)?;
     let (mut stream, group) = managed(on)?;
     if group.is_none() {
@@ -94,7 +94,7 @@ pub(in crate::redis) fn xgroup_setid(on: &mut Call) -> Said {
     Ok(Answer::Done)
 }
 
-pub(in crate::redis) fn xgroup_destroy(on: &mut Call) -> Said {
+pub(in crate::redis) fn xgroup_destroy(on: &mut Call) -> CommandResult {
     let (mut stream, group) = managed(on)?;
     if group.is_none() {
         return Ok(Answer::Integer(0));
@@ -110,7 +110,7 @@ pub(in crate::redis) fn xgroup_destroy(on: &mut Call) -> Said {
 }
 
 /// XGROUP CREATECONSUMER and DELCONSUMER: key group consumer
-pub(in crate::redis) fn xgroup_consumer(on: &mut Call) -> Said {
+pub(in crate::redis) fn xgroup_consumer(on: &mut Call) -> CommandResult {
     let (mut stream, group) = managed(on)?;
     if group.is_none() {
         return Err(unknown_group(on));
@@ -135,7 +135,7 @@ pub(in crate::redis) fn xgroup_consumer(on: &mut Call) -> Said {
 }
 
 /// XACK key group id [id ...]
-pub(in crate::redis) fn xack(on: &mut Call) -> Said {
+pub(in crate::redis) fn xack(on: &mut Call) -> CommandResult {
     let mut stream = on.stream(&on.args[1])?;
     if stream.group(on, &on.args[2])?.is_none() {
         return Ok(Answer::Integer(0));
@@ -151,7 +151,7 @@ pub(in crate::redis) fn xack(on: &mut Call) -> Said {
 }
 
 /// XPENDING key group [[IDLE ms] start end count [consumer]]
-pub(in crate::redis) fn xpending(on: &mut Call) -> Said {
+pub(in crate::redis) fn xpending(on: &mut Call) -> CommandResult {
     let args = &on.args[3..];
     if args.is_empty() {
         return pending_summary(on);
@@ -179,7 +179,7 @@ pub(in crate::redis) fn xpending(on: &mut Call) -> Said {
     };
     let (first, all) = stream.all(on, &prefix)?;
     let mut at = stream.of.find(on, Second, &[&prefix[..], &start.name()].concat())?.0;
-    if on.turn.runs_again() {
+    if on.executor.runs_again() {
         let count = (first + all).saturating_sub(at).min(most as u64);
         let names = stream.of.range(on, Second, at, count)?;
         let ids = names.iter().map(|(name, _)| Id::of_name(&name[prefix.len()..]));
@@ -197,7 +197,7 @@ pub(in crate::redis) fn xpending(on: &mut Call) -> Said {
         let idle = now.saturating_sub(pending.at_ms);
         if idle >= idle_ms {
             answers.push(Answer::List(vec![
-                id.said(),
+                id.to_answer(),
                 Answer::Bytes(pending.consumer),
                 Answer::Integer(idle as i64),
                 Answer::Integer(pending.times as i64),
@@ -207,7 +207,7 @@ pub(in crate::redis) fn xpending(on: &mut Call) -> Said {
     Ok(Answer::List(answers))
 }
 
-fn pending_summary(on: &mut Call) -> Said {
+fn pending_summary(on: &mut Call) -> CommandResult {
     let group = &on.args[2];
     let (mut stream, _) = grouped(on, &on.args[1], group)?;
     let prefix = parts(b'P', &[group], b"");
@@ -220,8 +220,8 @@ fn pending_summary(on: &mut Call) -> Said {
             Answer::NilList,
         ]));
     }
-    let mut id = |on: &mut Call, at| -> Result<Answer, Wrong> {
-        Ok(Id::of_name(&stream.of.get(on, Second, at)?.0[prefix.len()..]).said())
+    let mut id = |on: &mut Call, at| -> Result<Answer, CommandError> {
+        Ok(Id::of_name(&stream.of.get(on, Second, at)?.0[prefix.len()..]).to_answer())
     };
     let (first, last) = (id(on, from)?, id(on, from + all - 1)?);
     let mut consumers = Vec::new();
@@ -237,11 +237,12 @@ fn pending_summary(on: &mut Call) -> Said {
 
 /// XCLAIM key group consumer min-idle-ms id [id ...] [IDLE ms] [TIME ms] [RETRYCOUNT count] [FORCE]
 /// [JUSTID] [LASTID id]
-pub(in crate::redis) fn xclaim(on: &mut Call) -> Said {
+pub(in crate::redis) fn xclaim(on: &mut Call) -> CommandResult {
     let (key, name, consumer) = (&on.args[1], &on.args[2], &on.args[3]);
     let (mut stream, mut group) = grouped(on, key, name)?;
     let number = |arg: &[u8], wrong: &str| {
-        integer(arg).map_err(|_| Wrong::from(format!("ERR Invalid {wrong} argument for XCLAIM")))
+        integer(arg)
+            .map_err(|_| CommandError::from(format!("ERR Invalid {wrong} argument for XCLAIM")))
     };
     let idle_ms = number(&on.args[4], "min-idle-time")?.max(0) as u64;
     let ids: Vec<Id> = on.args[5..].iter().map_while(|id| Id::parse(id, 0).ok()).collect();
@@ -254,7 +255,7 @@ pub(in crate::redis) fn xclaim(on: &mut Call) -> Said {
         } else if is(option, "justid") {
             only_ids = true;
         } else {
-            let unknown = || Wrong::quoting("ERR Unrecognized XCLAIM option '", option, "'");
+            let unknown = || CommandError::quoting("ERR Unrecognized XCLAIM option '", option, "'");
             let known = ["idle", "time", "retrycount", "lastid"];
             let word = known.into_iter().find(|word| is(option, word)).ok_or_else(unknown)?;
             let value = rest.next().ok_or_else(unknown)?;
@@ -293,17 +294,17 @@ pub(in crate::redis) fn xclaim(on: &mut Call) -> Said {
         };
         let pending = Pending { consumer: consumer.clone(), at_ms, times };
         stream.deliver(on, name, id, &pending)?;
-        answers.push(if only_ids { id.said() } else { entry(id, value) });
+        answers.push(if only_ids { id.to_answer() } else { entry(id, value) });
     }
     on.keep_stream(key, stream);
     Ok(Answer::List(answers))
 }
 
 /// XAUTOCLAIM key group consumer min-idle-ms start [COUNT count] [JUSTID]
-pub(in crate::redis) fn xautoclaim(on: &mut Call) -> Said {
+pub(in crate::redis) fn xautoclaim(on: &mut Call) -> CommandResult {
     let (key, name, consumer) = (&on.args[1], &on.args[2], &on.args[3]);
     let idle_ms = integer(&on.args[4])
-        .map_err(|_| Wrong::of("ERR Invalid min-idle-time argument for XAUTOCLAIM"))?
+        .map_err(|_| CommandError::of("ERR Invalid min-idle-time argument for XAUTOCLAIM"))?
         .max(0) as u64;
     let start = Id::start(&on.args[5])?;
     let (mut most, mut only_ids) = (100, false);
@@ -340,7 +341,7 @@ pub(in crate::redis) fn xautoclaim(on: &mut Call) -> Said {
         let before = of_pending(value);
         let Some(value) = stream.get(on, id)? else {
             stream.acknowledge(on, name, id)?;
-            gone.push(id.said());
+            gone.push(id.to_answer());
             continue;
         };
         if on.now().saturating_sub(before.at_ms) < idle_ms {
@@ -350,8 +351,8 @@ pub(in crate::redis) fn xautoclaim(on: &mut Call) -> Said {
         let times = before.times + u64::from(!only_ids);
         let pending = Pending { consumer: consumer.clone(), at_ms: on.now(), times };
         stream.deliver(on, name, id, &pending)?;
-        answers.push(if only_ids { id.said() } else { entry(id, value) });
+        answers.push(if only_ids { id.to_answer() } else { entry(id, value) });
     }
     on.keep_stream(key, stream);
-    Ok(Answer::List(vec![next.said(), Answer::List(answers), Answer::List(gone)]))
+    Ok(Answer::List(vec![next.to_answer(), Answer::List(answers), Answer::List(gone)]))
 }

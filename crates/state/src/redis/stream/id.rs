@@ -1,11 +1,12 @@
 //! Ids of entries, as they are written: `1526919030474-55`.
 
-use crate::executor::Wrong;
+use crate::executor::CommandError;
 use crate::keyspace::Answer;
 use base::codec::{DecodeError, Reader, Writer};
 use std::fmt;
 
-const INVALID_ID: Wrong = Wrong::of("ERR Invalid stream ID specified as stream command argument");
+const INVALID_ID: CommandError =
+    CommandError::of("ERR Invalid stream ID specified as stream command argument");
 
 /// An entry's id: milliseconds, and a number among those of one millisecond.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,8 +39,8 @@ impl Id {
     }
 
     /// `ms` or `ms-number`.
-    pub(super) fn parse(arg: &[u8], number: u64) -> Result<Id, Wrong> {
-        let digits = |text: &[u8]| -> Result<u64, Wrong> {
+    pub(super) fn parse(arg: &[u8], number: u64) -> Result<Id, CommandError> {
+        let digits = |text: &[u8]| -> Result<u64, CommandError> {
             let text = std::str::from_utf8(text).ok().filter(|text| !text.starts_with('+'));
             text.and_then(|text| text.parse().ok()).ok_or(INVALID_ID)
         };
@@ -50,7 +51,7 @@ impl Id {
     }
 
     /// The same, or `-` and `+` for the least and the greatest.
-    pub(super) fn parse_any(arg: &[u8], number: u64) -> Result<Id, Wrong> {
+    pub(super) fn parse_any(arg: &[u8], number: u64) -> Result<Id, CommandError> {
         match arg {
             b"-" => Ok(Id(0, 0)),
             b"+" => Ok(Id::MAX),
@@ -59,7 +60,7 @@ impl Id {
     }
 
     /// The start of a range; `(` leaves the id itself out.
-    pub(super) fn start(arg: &[u8]) -> Result<Id, Wrong> {
+    pub(super) fn start(arg: &[u8]) -> Result<Id, CommandError> {
         match arg {
             [b'(', arg @ ..] => {
                 Id::parse(arg, 0)?.next().ok_or("ERR invalid start ID for the interval".into())
@@ -68,7 +69,7 @@ impl Id {
         }
     }
 
-    pub(super) fn end(arg: &[u8]) -> Result<Id, Wrong> {
+    pub(super) fn end(arg: &[u8]) -> Result<Id, CommandError> {
         match arg {
             [b'(', arg @ ..] => Id::parse(arg, u64::MAX)?
                 .before()
@@ -77,7 +78,7 @@ impl Id {
         }
     }
 
-    pub(super) fn said(self) -> Answer {
+    pub(super) fn to_answer(self) -> Answer {
         Answer::Bytes(self.to_string().into())
     }
 

@@ -1,12 +1,12 @@
 //! XINFO: what there is to know about a stream.
 
 use super::{Group, Id, Stream, entry, of_consumer, of_group, of_pending, parts, unknown_group};
-use crate::executor::Wrong;
+use crate::executor::CommandError;
 use crate::keyspace::Answer;
 use crate::redis::args::{integer, is};
 use crate::redis::collection::Side::Second;
 use crate::redis::errors::NO_SUCH_KEY;
-use crate::redis::{Call, Said};
+use crate::redis::{Call, CommandResult};
 use base::Bytes;
 
 /// Entries that Redis keeps together.
@@ -26,7 +26,7 @@ fn map(pairs: Vec<(&'static str, Answer)>) -> Answer {
 
 impl Stream {
     /// Entries that the group has not read yet, if that can be told.
-    fn lag(&mut self, on: &mut Call, group: Group) -> Result<Answer, Wrong> {
+    fn lag(&mut self, on: &mut Call, group: Group) -> Result<Answer, CommandError> {
         let read = match group.read {
             _ if self.added == 0 => return Ok(number(0)),
             Some(read) if !self.has_gaps_from(on, group.last)? => Some(read),
@@ -36,22 +36,22 @@ impl Stream {
     }
 
     /// What XINFO STREAM tells first.
-    fn facts(&mut self, on: &mut Call) -> Result<Vec<(&'static str, Answer)>, Wrong> {
+    fn facts(&mut self, on: &mut Call) -> Result<Vec<(&'static str, Answer)>, CommandError> {
         let nodes = self.len().div_ceil(NODE_ENTRIES);
         Ok(vec![
             ("length", number(self.len())),
             ("radix-tree-keys", number(nodes)),
             ("radix-tree-nodes", number(nodes + 1)),
-            ("last-generated-id", self.last.said()),
-            ("max-deleted-entry-id", self.deleted.said()),
+            ("last-generated-id", self.last.to_answer()),
+            ("max-deleted-entry-id", self.deleted.to_answer()),
             ("entries-added", number(self.added)),
-            ("recorded-first-entry-id", self.first_id(on)?.said()),
+            ("recorded-first-entry-id", self.first_id(on)?.to_answer()),
         ])
     }
 }
 
 /// XINFO STREAM key [FULL [COUNT count]]
-pub(in crate::redis) fn xinfo_stream(on: &mut Call) -> Said {
+pub(in crate::redis) fn xinfo_stream(on: &mut Call) -> CommandResult {
     let mut stream = on.stream(&on.args[2])?;
     if !stream.exists {
         return Err(NO_SUCH_KEY);
@@ -65,7 +65,7 @@ pub(in crate::redis) fn xinfo_stream(on: &mut Call) -> Said {
             _ => Some(10),
         },
         _ => {
-            return Err(Wrong::quoting(
+            return Err(CommandError::quoting(
                 "ERR unknown subcommand or wrong number of arguments for '",
                 &on.args[1],
                 "'. Try XINFO HELP.",
@@ -75,7 +75,7 @@ pub(in crate::redis) fn xinfo_stream(on: &mut Call) -> Said {
     let mut facts = stream.facts(on)?;
     let Some(most) = most else {
         let groups = stream.all(on, b"G")?.1;
-        let mut edge = |on: &mut Call, last| -> Result<Answer, Wrong> {
+        let mut edge = |on: &mut Call, last| -> Result<Answer, CommandError> {
             Ok(stream.edge(on, last)?.map_or(Answer::Nil, |(id, value)| entry(id, value)))
         };
         facts.push(("groups", number(groups)));
@@ -99,14 +99,14 @@ fn whole_group(
     name: &Bytes,
     group: Group,
     most: u64,
-) -> Result<Answer, Wrong> {
+) -> Result<Answer, CommandError> {
     let prefix = parts(b'P', &[name], b"");
     let (from, pending_count) = stream.all(on, &prefix)?;
     let mut pending = Vec::new();
     for (at, value) in stream.of.range(on, Second, from, pending_count.min(most))? {
         let of = of_pending(value);
         pending.push(Answer::List(vec![
-            Id::of_name(&at[prefix.len()..]).said(),
+            Id::of_name(&at[prefix.len()..]).to_answer(),
             Answer::Bytes(of.consumer),
             number(of.at_ms),
             number(of.times),
@@ -120,7 +120,11 @@ fn whole_group(
         for (at, _) in stream.of.range(on, Second, from, all.min(most))? {
             let id = Id::of_name(&at[prefix.len()..]);
             if let Some(of) = stream.pending(on, name, id)? {
-                pending.push(Answer::List(vec![id.said(), number(of.at_ms), number(of.times)]));
+                pending.push(Answer::List(vec![
+                    id.to_answer(),
+                    number(of.at_ms),
+                    number(of.times),
+                ]));
             }
         }
         let times = of_consumer(seen);
@@ -134,7 +138,7 @@ fn whole_group(
     }
     Ok(map(vec![
         ("name", Answer::Bytes(name.clone())),
-        ("last-delivered-id", group.last.said()),
+        ("last-delivered-id", group.last.to_answer()),
         ("entries-read", group.read.map_or(Answer::Nil, number)),
         ("lag", stream.lag(on, group)?),
         ("pel-count", number(pending_count)),
@@ -143,7 +147,7 @@ fn whole_group(
     ]))
 }
 
-pub(in crate::redis) fn xinfo_groups(on: &mut Call) -> Said {
+pub(in crate::redis) fn xinfo_groups(on: &mut Call) -> CommandResult {
     let mut stream = on.stream(&on.args[2])?;
     if !stream.exists {
         return Err(NO_SUCH_KEY);
@@ -158,7 +162,7 @@ pub(in crate::redis) fn xinfo_groups(on: &mut Call) -> Said {
             ("name", Answer::Bytes(name)),
             ("consumers", number(consumers)),
             ("pending", number(pending)),
-            ("last-delivered-id", group.last.said()),
+            ("last-delivered-id", group.last.to_answer()),
             ("entries-read", group.read.map_or(Answer::Nil, number)),
             ("lag", lag),
         ]));
@@ -166,7 +170,7 @@ pub(in crate::redis) fn xinfo_groups(on: &mut Call) -> Said {
     Ok(Answer::List(groups))
 }
 
-pub(in crate::redis) fn xinfo_consumers(on: &mut Call) -> Said {
+pub(in crate::redis) fn xinfo_consumers(on: &mut Call) -> CommandResult {
     let mut stream = on.stream(&on.args[2])?;
     if !stream.exists {
         return Err(NO_SUCH_KEY);

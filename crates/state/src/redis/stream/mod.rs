@@ -32,7 +32,7 @@ pub(super) use references::xdelex;
 
 use super::Call;
 use super::collection::Side::{First, Second};
-use crate::executor::Wrong;
+use crate::executor::CommandError;
 use crate::executor::collection::Collection;
 use crate::keyspace::Answer;
 use crate::keyspace::row::Kind;
@@ -91,7 +91,7 @@ fn read<T>(value: Bytes, read: impl FnOnce(&mut Reader) -> Result<T, DecodeError
 }
 
 impl Call<'_, '_> {
-    fn stream(&mut self, key: &[u8]) -> Result<Stream, Wrong> {
+    fn stream(&mut self, key: &[u8]) -> Result<Stream, CommandError> {
         let of = self.open(key, Kind::Stream)?;
         let exists = !of.state.is_empty();
         let (last, deleted, added) = match exists {
@@ -113,7 +113,7 @@ impl Call<'_, '_> {
     }
 
     fn now(&self) -> u64 {
-        self.turn.now_us() / 1_000
+        self.executor.now_us() / 1_000
     }
 }
 
@@ -128,7 +128,7 @@ fn fields(value: Bytes) -> Vec<Answer> {
 }
 
 fn entry(id: Id, value: Bytes) -> Answer {
-    Answer::List(vec![id.said(), Answer::List(fields(value))])
+    Answer::List(vec![id.to_answer(), Answer::List(fields(value))])
 }
 
 impl Stream {
@@ -136,11 +136,11 @@ impl Stream {
         self.of.len()
     }
 
-    fn place(&mut self, on: &mut Call, id: Id) -> Result<u64, Wrong> {
+    fn place(&mut self, on: &mut Call, id: Id) -> Result<u64, CommandError> {
         Ok(self.of.find(on, First, &id.name())?.0)
     }
 
-    fn get(&mut self, on: &mut Call, id: Id) -> Result<Option<Bytes>, Wrong> {
+    fn get(&mut self, on: &mut Call, id: Id) -> Result<Option<Bytes>, CommandError> {
         Ok(self.of.find(on, First, &id.name())?.1.map(|(_, value)| value))
     }
 
@@ -151,7 +151,7 @@ impl Stream {
         end: Id,
         most: u64,
         reverse: bool,
-    ) -> Result<Vec<(Id, Bytes)>, Wrong> {
+    ) -> Result<Vec<(Id, Bytes)>, CommandError> {
         let from = self.place(on, start)?;
         let to = match end.next() {
             Some(end) => self.place(on, end)?,
@@ -168,7 +168,7 @@ impl Stream {
     }
 
     /// The first entry, or the last one.
-    fn edge(&mut self, on: &mut Call, last: bool) -> Result<Option<(Id, Bytes)>, Wrong> {
+    fn edge(&mut self, on: &mut Call, last: bool) -> Result<Option<(Id, Bytes)>, CommandError> {
         if self.len() == 0 {
             return Ok(None);
         }
@@ -177,24 +177,24 @@ impl Stream {
         Ok(Some((Id::of_name(&name), value)))
     }
 
-    fn first_id(&mut self, on: &mut Call) -> Result<Id, Wrong> {
+    fn first_id(&mut self, on: &mut Call) -> Result<Id, CommandError> {
         Ok(self.edge(on, false)?.map_or(Id::default(), |(id, _)| id))
     }
 
     // ---- groups
 
-    fn record(&mut self, on: &mut Call, name: &[u8]) -> Result<Option<Bytes>, Wrong> {
+    fn record(&mut self, on: &mut Call, name: &[u8]) -> Result<Option<Bytes>, CommandError> {
         Ok(self.of.find(on, Second, name)?.1.map(|(_, value)| value))
     }
 
-    fn keep(&mut self, on: &mut Call, name: Bytes, value: Bytes) -> Result<(), Wrong> {
+    fn keep(&mut self, on: &mut Call, name: Bytes, value: Bytes) -> Result<(), CommandError> {
         match self.of.find(on, Second, &name)? {
             (at, Some(_)) => self.of.replace(on, Second, at, (name, value)),
             (at, None) => self.of.insert(on, Second, at, (name, value)),
         }
     }
 
-    fn forget(&mut self, on: &mut Call, name: &[u8]) -> Result<bool, Wrong> {
+    fn forget(&mut self, on: &mut Call, name: &[u8]) -> Result<bool, CommandError> {
         match self.of.find(on, Second, name)? {
             (at, Some(_)) => self.of.remove(on, Second, at).map(|_| true),
             (_, None) => Ok(false),
@@ -202,24 +202,28 @@ impl Stream {
     }
 
     /// The first place of the names that begin so, and how many there are.
-    fn all(&mut self, on: &mut Call, prefix: &[u8]) -> Result<(u64, u64), Wrong> {
+    fn all(&mut self, on: &mut Call, prefix: &[u8]) -> Result<(u64, u64), CommandError> {
         let from = self.of.find(on, Second, prefix)?.0;
         let end = prefix_end(prefix).unwrap_or_default();
         Ok((from, self.of.find(on, Second, &end)?.0 - from))
     }
 
     /// The last parts of the names that begin so, with what is kept there.
-    fn records(&mut self, on: &mut Call, prefix: &[u8]) -> Result<Vec<(Bytes, Bytes)>, Wrong> {
+    fn records(
+        &mut self,
+        on: &mut Call,
+        prefix: &[u8],
+    ) -> Result<Vec<(Bytes, Bytes)>, CommandError> {
         let (from, count) = self.all(on, prefix)?;
         let found = self.of.range(on, Second, from, count)?.into_iter();
         Ok(found.map(|(name, value)| (name.slice(prefix.len()..), value)).collect())
     }
 
-    fn group(&mut self, on: &mut Call, group: &[u8]) -> Result<Option<Group>, Wrong> {
+    fn group(&mut self, on: &mut Call, group: &[u8]) -> Result<Option<Group>, CommandError> {
         Ok(self.record(on, &parts(b'G', &[], group))?.map(of_group))
     }
 
-    fn keep_group(&mut self, on: &mut Call, name: &[u8], group: Group) -> Result<(), Wrong> {
+    fn keep_group(&mut self, on: &mut Call, name: &[u8], group: Group) -> Result<(), CommandError> {
         let mut out = Writer::with_capacity(24);
         group.last.write(&mut out);
         out.i64(group.read.map_or(-1, |read| read as i64));
@@ -231,7 +235,7 @@ impl Stream {
         on: &mut Call,
         group: &[u8],
         name: &[u8],
-    ) -> Result<Option<Consumer>, Wrong> {
+    ) -> Result<Option<Consumer>, CommandError> {
         Ok(self.record(on, &parts(b'C', &[group], name))?.map(of_consumer))
     }
 
@@ -242,7 +246,7 @@ impl Stream {
         group: &[u8],
         name: &[u8],
         is_active: bool,
-    ) -> Result<(), Wrong> {
+    ) -> Result<(), CommandError> {
         let before = self.consumer(on, group, name)?.and_then(|consumer| consumer.active_ms);
         let active_ms = if is_active { Some(on.now()) } else { before };
         let mut out = Writer::with_capacity(16);
@@ -254,7 +258,12 @@ impl Stream {
         self.keep(on, parts(b'C', &[group], name), out.finish())
     }
 
-    fn pending(&mut self, on: &mut Call, group: &[u8], id: Id) -> Result<Option<Pending>, Wrong> {
+    fn pending(
+        &mut self,
+        on: &mut Call,
+        group: &[u8],
+        id: Id,
+    ) -> Result<Option<Pending>, CommandError> {
         Ok(self.record(on, &parts(b'P', &[group], &id.name()))?.map(of_pending))
     }
 
@@ -265,7 +274,7 @@ impl Stream {
         group: &[u8],
         id: Id,
         pending: &Pending,
-    ) -> Result<(), Wrong> {
+    ) -> Result<(), CommandError> {
         self.acknowledge(on, group, id)?;
         let mut out = Writer::with_capacity(32);
         out.blob(&pending.consumer);
@@ -275,7 +284,7 @@ impl Stream {
         self.keep(on, parts(b'Q', &[group, &pending.consumer], &id.name()), Bytes::new())
     }
 
-    fn acknowledge(&mut self, on: &mut Call, group: &[u8], id: Id) -> Result<bool, Wrong> {
+    fn acknowledge(&mut self, on: &mut Call, group: &[u8], id: Id) -> Result<bool, CommandError> {
         let Some(pending) = self.pending(on, group, id)? else { return Ok(false) };
         self.forget(on, &parts(b'P', &[group], &id.name()))?;
         self.forget(on, &parts(b'Q', &[group, &pending.consumer], &id.name()))
@@ -283,13 +292,13 @@ impl Stream {
 
     /// Whether an entry was deleted at or behind this id, among those that are left, so that counting
     /// from there is no use.
-    fn has_gaps_from(&mut self, on: &mut Call, id: Id) -> Result<bool, Wrong> {
+    fn has_gaps_from(&mut self, on: &mut Call, id: Id) -> Result<bool, CommandError> {
         let deleted = self.len() > 0 && self.deleted != Id::default() && id <= self.deleted;
         Ok(deleted && self.first_id(on)? <= self.deleted)
     }
 
     /// How many entries were ever added up to this id, if that can be told.
-    fn added_until(&mut self, on: &mut Call, id: Id) -> Result<Option<u64>, Wrong> {
+    fn added_until(&mut self, on: &mut Call, id: Id) -> Result<Option<u64>, CommandError> {
         if self.added == 0 {
             return Ok(Some(0));
         }
@@ -330,12 +339,12 @@ fn of_pending(value: Bytes) -> Pending {
     })
 }
 
-fn no_group(key: &[u8], group: &[u8], behind: &str) -> Wrong {
+fn no_group(key: &[u8], group: &[u8], behind: &str) -> CommandError {
     let text = [b"NOGROUP No such key '", key, b"' or consumer group '", group, b"'"].concat();
     [&text[..], behind.as_bytes()].concat().into()
 }
 
-fn unknown_group(on: &Call) -> Wrong {
+fn unknown_group(on: &Call) -> CommandError {
     let (key, group) = (&on.args[2][..], &on.args[3][..]);
     [b"NOGROUP No such consumer group '", group, b"' for key name '", key, b"'"].concat().into()
 }

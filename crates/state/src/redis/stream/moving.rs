@@ -1,7 +1,7 @@
 //! Streams as Redis writes them, for DUMP and RESTORE.
 
 use super::{Group, Id, Pending, fields, of_group, of_pending, parts, read};
-use crate::executor::Wrong;
+use crate::executor::CommandError;
 use crate::keyspace::Answer;
 use crate::redis::collection::Side::First;
 use crate::redis::{Call, rdb};
@@ -14,7 +14,7 @@ impl Call<'_, '_> {
         &mut self,
         key: &[u8],
         (from, count): (u64, u64),
-    ) -> Result<rdb::Stream, Wrong> {
+    ) -> Result<rdb::Stream, CommandError> {
         let mut stream = self.stream(key)?;
         let plain = |id: Id| (id.0, id.1);
         let bytes = |value| {
@@ -49,7 +49,7 @@ impl Call<'_, '_> {
         &mut self,
         key: &[u8],
         from: rdb::Stream,
-    ) -> Result<(), Wrong> {
+    ) -> Result<(), CommandError> {
         let mut stream = self.stream(key)?;
         let id = |id: rdb::Id| Id(id.0, id.1);
         for (at, (name, fields)) in from.entries.into_iter().enumerate() {

@@ -1,13 +1,13 @@
 //! XREAD and XREADGROUP: what is new, for everybody or for a consumer of a group.
 
 use super::{Id, Pending, Stream, entry, no_group, parts};
-use crate::executor::Wrong;
+use crate::executor::CommandError;
 use crate::keyspace::Answer;
 use crate::keyspace::row::Kind;
 use crate::redis::args::{integer, is};
 use crate::redis::collection::Side::{First, Second};
 use crate::redis::errors::SYNTAX;
-use crate::redis::{Call, Said};
+use crate::redis::{Call, CommandResult};
 use base::Bytes;
 
 /// What XREAD and XREADGROUP are told.
@@ -22,7 +22,7 @@ struct Reading<'a> {
 
 impl<'a> Reading<'a> {
     /// `[GROUP group consumer] [COUNT count] [BLOCK ms] [NOACK] STREAMS key [key ...] id [id ...]`
-    fn read(on: &Call<'a, '_>) -> Result<Reading<'a>, Wrong> {
+    fn read(on: &Call<'a, '_>) -> Result<Reading<'a>, CommandError> {
         let grouped = on.name == "xreadgroup";
         let mut reading = Reading {
             group: None,
@@ -96,7 +96,7 @@ impl<'a> Reading<'a> {
 }
 
 /// XREAD: see [`Reading::read`].
-pub(in crate::redis) fn xread(on: &mut Call) -> Said {
+pub(in crate::redis) fn xread(on: &mut Call) -> CommandResult {
     let reading = Reading::read(on)?;
     let mut after = Vec::new();
     for (key, id) in reading.keys.iter().zip(reading.ids) {
@@ -148,7 +148,7 @@ pub(in crate::redis) fn xread(on: &mut Call) -> Said {
 }
 
 /// XREADGROUP: see [`Reading::read`].
-pub(in crate::redis) fn xreadgroup(on: &mut Call) -> Said {
+pub(in crate::redis) fn xreadgroup(on: &mut Call) -> CommandResult {
     let reading = Reading::read(on)?;
     let Some((group, consumer)) = reading.group else { return Err(SYNTAX) };
     let mut after = Vec::new();
@@ -199,7 +199,7 @@ impl Stream {
         on: &mut Call,
         reading: &Reading,
         after: Id,
-    ) -> Result<Vec<Answer>, Wrong> {
+    ) -> Result<Vec<Answer>, CommandError> {
         let Some((group, consumer)) = reading.group else { return Ok(Vec::new()) };
         let Some(start) = after.next() else { return Ok(Vec::new()) };
         let prefix = parts(b'Q', &[group, consumer], b"");
@@ -220,14 +220,18 @@ impl Stream {
                     }
                     answers.push(entry(id, value));
                 }
-                None => answers.push(Answer::List(vec![id.said(), Answer::NilList])),
+                None => answers.push(Answer::List(vec![id.to_answer(), Answer::NilList])),
             }
         }
         Ok(answers)
     }
 
     /// What no consumer of the group has seen yet; `None` if there is nothing.
-    fn news(&mut self, on: &mut Call, reading: &Reading) -> Result<Option<Vec<Answer>>, Wrong> {
+    fn news(
+        &mut self,
+        on: &mut Call,
+        reading: &Reading,
+    ) -> Result<Option<Vec<Answer>>, CommandError> {
         let Some((name, consumer)) = reading.group else { return Ok(None) };
         let Some(mut group) = self.group(on, name)? else { return Ok(None) };
         let Some(start) = group.last.next() else { return Ok(None) };

@@ -2,12 +2,12 @@
 //! and the same options of XADD and XTRIM.
 
 use super::{Id, Stream, of_group};
-use crate::executor::Wrong;
+use crate::executor::CommandError;
 use crate::keyspace::Answer;
 use crate::redis::args::{at_least, is};
 use crate::redis::collection::Side::First;
 use crate::redis::errors::SYNTAX;
-use crate::redis::{Call, Said};
+use crate::redis::{Call, CommandResult};
 use base::Bytes;
 
 const NOT_FOUND: i64 = -1;
@@ -41,7 +41,7 @@ impl Stream {
         on: &mut Call,
         id: Id,
         how: References,
-    ) -> Result<bool, Wrong> {
+    ) -> Result<bool, CommandError> {
         if how == References::Keep {
             return Ok(true);
         }
@@ -55,7 +55,7 @@ impl Stream {
         Ok(true)
     }
 
-    fn delete(&mut self, on: &mut Call, id: Id, how: References) -> Result<i64, Wrong> {
+    fn delete(&mut self, on: &mut Call, id: Id, how: References) -> Result<i64, CommandError> {
         if !self.release(on, id, how)? {
             return Ok(STILL_NEEDED);
         }
@@ -67,7 +67,7 @@ impl Stream {
 }
 
 /// `[KEEPREF|DELREF|ACKED] IDS count id [id ...]`, the option before or after the ids.
-fn options(mut args: &[Bytes]) -> Result<(References, Vec<Id>), Wrong> {
+fn options(mut args: &[Bytes]) -> Result<(References, Vec<Id>), CommandError> {
     let (mut how, mut ids) = (None, None);
     while let [word, rest @ ..] = args {
         args = rest;
@@ -87,7 +87,7 @@ fn options(mut args: &[Bytes]) -> Result<(References, Vec<Id>), Wrong> {
 }
 
 /// XDELEX key [option] IDS count id ..., and XACKDEL key group [option] IDS count id ...
-pub(in crate::redis) fn xdelex(on: &mut Call) -> Said {
+pub(in crate::redis) fn xdelex(on: &mut Call) -> CommandResult {
     let group = (on.name == "xackdel").then(|| &on.args[2]);
     let (how, ids) = options(&on.args[2 + usize::from(group.is_some())..])?;
     let mut stream = on.stream(&on.args[1])?;
@@ -103,7 +103,7 @@ pub(in crate::redis) fn xdelex(on: &mut Call) -> Said {
         }));
     }
     if stream.exists {
-        on.turn.name_events(&["xdel"]);
+        on.executor.name_events(&["xdel"]);
         on.keep_stream(&on.args[1], stream);
     }
     Ok(Answer::List(answers))

@@ -39,7 +39,7 @@ pub enum Format {
 
 /// Something that can't be read, and where.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Wrong {
+pub struct CommandError {
     /// The line, from 1.
     pub line: u64,
     /// What it is or has.
@@ -48,17 +48,17 @@ pub struct Wrong {
     pub help: Option<String>,
 }
 
-impl Wrong {
-    fn new(line: u64, why: impl Into<String>) -> Wrong {
-        Wrong { line, why: why.into(), help: None }
+impl CommandError {
+    fn new(line: u64, why: impl Into<String>) -> CommandError {
+        CommandError { line, why: why.into(), help: None }
     }
 
-    fn help(self, help: impl Into<String>) -> Wrong {
-        Wrong { help: Some(help.into()), ..self }
+    fn help(self, help: impl Into<String>) -> CommandError {
+        CommandError { help: Some(help.into()), ..self }
     }
 }
 
-impl fmt::Display for Wrong {
+impl fmt::Display for CommandError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: the line {}", self.line, self.why)
     }
@@ -82,7 +82,7 @@ impl Pairs {
         input: impl Read + 'static,
         format: Option<Format>,
         encoding: Option<&'static Encoding>,
-    ) -> Result<Pairs, Wrong> {
+    ) -> Result<Pairs, CommandError> {
         let mut text = Text::open(Box::new(input), encoding)?;
         let format = match format {
             Some(format) => format,
@@ -114,9 +114,9 @@ impl Pairs {
 }
 
 impl Iterator for Pairs {
-    type Item = Result<Pair, Wrong>;
+    type Item = Result<Pair, CommandError>;
 
-    fn next(&mut self) -> Option<Result<Pair, Wrong>> {
+    fn next(&mut self) -> Option<Result<Pair, CommandError>> {
         match &mut self.reader {
             Reader::Json(json) => json.next(&mut self.text),
             Reader::Table(table) => table.next(&mut self.text),

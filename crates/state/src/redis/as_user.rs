@@ -1,14 +1,14 @@
-//! Commands under a user's rules.
+//! Commands that carry their user's ACL rules.
 //!
-//! What a client asks for is checked where it comes in. What a script calls is known only to the leader
-//! that runs it, on whatever node; so the rules travel in front of the command:
+//! The gateway checks a client's own command. Only the leader that runs a script knows what the script
+//! calls, and that may be another node. The rules therefore travel in front of the command:
 //!
 //! ```text
 //! "\0under" "user alice on ~app:* -@all +@read +eval"    EVAL "return redis.call('GET', ARGV[1])" 0 x
 //! ```
 //!
-//! No client can say so: the name is in no table, and what comes in is looked up there first. A version
-//! that does not know it refuses the whole.
+//! A client cannot send this prefix, because the gateway finds it in no table. A version that does not
+//! know it refuses the whole command.
 
 use super::args::is;
 use crate::keyspace::spec::{CONNECTION, FAST, Group, READ, Spec};
@@ -30,7 +30,7 @@ pub(super) fn name(bucket: Bucket) -> &'static [u8] {
 }
 
 /// The command with the rules of whoever asks for it in the bucket of this name.
-pub fn under(user: &User, bucket: &[u8], args: &[Bytes]) -> Vec<Bytes> {
+pub fn as_user(user: &User, bucket: &[u8], args: &[Bytes]) -> Vec<Bytes> {
     let mut bare = User { seals: Vec::new(), ..user.clone() };
     let sets = std::iter::once(&mut bare.root).chain(&mut bare.selectors);
     for rules in sets.filter(|rules| !rules.buckets.is_empty()) {

@@ -1,11 +1,11 @@
 //! Buckets without a leader: what each side of a cut network does, and what is left when it is whole again.
 
 use super::*;
-use api::copies::{Ask, Quorum};
+use api::leaderless::{Ask, Quorum};
 use base::Random;
 use state::keyspace::cursor::Cursor;
 use state::kv::scan::{Found, Walk, WalkReply, WalkRequest};
-use state::leaderless::{sums, tombstones};
+use state::leaderless::{merkle, tombstones};
 use state::meta::{BucketRecord, Command, Members};
 
 const SECOND: u64 = 1_000 * MILLISECOND;
@@ -58,7 +58,7 @@ fn create_at(cluster: &mut Cluster, node: u64, name: &str, agrees: bool) -> Buck
 fn a_node_that_is_behind_lists_what_was_made_and_one_that_is_cut_off_what_it_knows() {
     let (mut cluster, _) = cluster(3);
     let listed = |cluster: &mut Cluster, node: NodeId| {
-        let reply = cluster.call(node.0, Call::Copies(Box::new(Ask::List)));
+        let reply = cluster.call(node.0, Call::Leaderless(Box::new(Ask::List)));
         let Ok(Reply::Kv(Outcome::Answers(answers))) = reply else { panic!("{reply:?}") };
         let [kv::Answer::List(buckets)] = &answers[..] else { panic!("{answers:?}") };
         buckets.len()
@@ -81,7 +81,7 @@ fn a_node_that_is_behind_lists_what_was_made_and_one_that_is_cut_off_what_it_kno
 
 fn ask(cluster: &mut Cluster, node: u64, bucket: Bucket, op: Op) -> Result<kv::Answer, Failure> {
     let ask = Ask::Do { bucket, op, quorum: Quorum::default() };
-    match cluster.call(node, Call::Copies(Box::new(ask)))? {
+    match cluster.call(node, Call::Leaderless(Box::new(ask)))? {
         Reply::Kv(Outcome::Answers(mut answers)) => Ok(answers.remove(0)),
         other => panic!("{other:?}"),
     }
@@ -105,7 +105,7 @@ fn scan(cluster: &mut Cluster, node: u64, bucket: Bucket) -> Vec<String> {
     let (mut cursor, mut keys) = (Cursor(0), Vec::new());
     loop {
         let walk = Walk::Page { cursor, matching: None, count: 10, values: false, kind: None };
-        let call = Call::Copies(Box::new(Ask::Walk(WalkRequest { bucket, walk })));
+        let call = Call::Leaderless(Box::new(Ask::Walk(WalkRequest { bucket, walk })));
         match cluster.call(node, call) {
             Ok(Reply::Walk(WalkReply::Page { next, found })) => {
                 let text = |found: Found| String::from_utf8(found.key.to_vec()).unwrap();
@@ -134,7 +134,7 @@ fn a_walk_shows_each_key_once_though_no_node_has_all() {
         expected.sort();
         assert_eq!(scan(&mut cluster, 5, bucket), expected, "agrees: {agrees}");
         let count = WalkRequest { bucket, walk: Walk::Count };
-        let counted = cluster.call(2, Call::Copies(Box::new(Ask::Walk(count))));
+        let counted = cluster.call(2, Call::Leaderless(Box::new(Ask::Walk(count))));
         assert_eq!(counted, Ok(Reply::Walk(WalkReply::Count(59))));
     }
 }
@@ -146,7 +146,7 @@ fn heal(cluster: &mut Cluster) {
 
 /// How many copies a node holds of a bucket's keys.
 fn held(cluster: &mut Cluster, node: u64, bucket: Bucket) -> u64 {
-    match cluster.call(node, Call::Copies(Box::new(Ask::Held(bucket)))) {
+    match cluster.call(node, Call::Leaderless(Box::new(Ask::Held(bucket)))) {
         Ok(Reply::Kv(Outcome::Answers(answers))) => match answers[0] {
             kv::Answer::Integer(count) => count as u64,
             ref other => panic!("{other:?}"),
@@ -378,7 +378,7 @@ fn together(
     let mut waits = Vec::new();
     for (conn, node) in (70..).map(ConnId).zip(nodes) {
         let (op, quorum) = (Op::Add(text("n"), 1), Quorum::default());
-        let call = Call::Copies(Box::new(Ask::Do { bucket, op, quorum }));
+        let call = Call::Leaderless(Box::new(Ask::Do { bucket, op, quorum }));
         waits.push((conn, ask_only(cluster, node, conn, call)));
     }
     cluster.run_until(cluster.now + 200 * MILLISECOND);
@@ -429,7 +429,7 @@ fn copies_that_agree_survive_disks_that_are_replaced_one_after_the_other() {
 fn a_walk_over_copies_that_move_misses_no_key() {
     let count = |cluster: &mut Cluster, node, bucket| {
         let walk = WalkRequest { bucket, walk: Walk::Count };
-        cluster.call(node, Call::Copies(Box::new(Ask::Walk(walk))))
+        cluster.call(node, Call::Leaderless(Box::new(Ask::Walk(walk))))
     };
     let members = (1..=3).map(|n| (NodeId(n), format!("node{n}:1"))).collect();
     let (mut counted, mut refused) = (0, 0);
@@ -493,9 +493,9 @@ fn a_bucket_that_is_dropped_takes_its_sums_and_graves_along_and_no_others() {
     };
     let rows = |cluster: &mut Cluster| {
         cluster.run_until(cluster.now + 3 * SECOND);
-        [sums::BUCKET, tombstones::BUCKET].map(|bucket| {
+        [merkle::BUCKET, tombstones::BUCKET].map(|bucket| {
             let ask = Ask::Of(NodeId(2), WalkRequest { bucket, walk: Walk::Count });
-            cluster.call(2, Call::Copies(Box::new(ask))).unwrap()
+            cluster.call(2, Call::Leaderless(Box::new(ask))).unwrap()
         })
     };
     fill(&mut cluster, kept, 10);
@@ -566,7 +566,7 @@ fn keys_are_found_before_their_new_homes_have_them() {
     (2..=4).for_each(|node| cluster.mend(NodeId(node)));
     cluster.run_until(cluster.now + 2 * SECOND);
     let count = Ask::Walk(WalkRequest { bucket, walk: Walk::Count });
-    let counted = cluster.call(4, Call::Copies(Box::new(count)));
+    let counted = cluster.call(4, Call::Leaderless(Box::new(count)));
     assert_eq!(counted, Ok(Reply::Walk(WalkReply::Count(keys.len() as u64))));
     for some in keys[..900].chunks(3) {
         let [read, added, deleted] = [0, 1, 2].map(|at| some[at].clone());

@@ -11,7 +11,7 @@
 //! ```
 //!
 //! Nothing here is ever written anywhere. If the log loses its end, all of it is forgotten and worked
-//! out anew.
+//! out again.
 
 use super::row_map::RowMap;
 use base::{Bytes, Index};
@@ -22,7 +22,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 /// Rows as they will be, where the log changes them.
 #[derive(Debug, Default)]
-pub(crate) struct Ahead {
+pub(crate) struct Speculation {
     /// Each with the entry that changes it last; `None`: it will be gone.
     rows: RowMap<(Index, Option<Bytes>)>,
     /// Spaces that will be emptied, and by which entry last.
@@ -33,10 +33,10 @@ pub(crate) struct Ahead {
     next: (Index, usize),
 }
 
-impl Ahead {
+impl Speculation {
     /// Forgets everything: the log is another one now.
     pub fn clear(&mut self) {
-        *self = Ahead::default();
+        *self = Speculation::default();
     }
 
     /// Where to go on looking, if everything up to `applied` is in the rows.
@@ -125,39 +125,42 @@ mod tests {
 
     #[test]
     fn the_last_entry_to_change_a_row_counts_until_it_is_applied() {
-        let (mut ahead, a, b) = (Ahead::default(), key(1, "a"), key(1, "b"));
-        assert_eq!(ahead.next(Index(4)), (Index(5), 0));
-        ahead.add((Index(5), 0), &vec![put(&a, "1"), put(&b, "1")]);
-        ahead.add((Index(5), 1), &vec![put(&a, "2")]);
-        ahead.add((Index(6), 0), &vec![put(&a, "3"), Change::Delete(b.clone())]);
-        assert_eq!((ahead.get(&a), ahead.get(&b)), (row("3"), Some(None)));
-        ahead.applied(Index(5));
-        assert_eq!((ahead.get(&a), ahead.get(&b)), (row("3"), Some(None)));
-        ahead.applied(Index(6));
-        assert_eq!((ahead.get(&a), ahead.get(&b)), (None, None));
-        assert_eq!(ahead.next(Index(6)), (Index(7), 0));
+        let (mut speculation, a, b) = (Speculation::default(), key(1, "a"), key(1, "b"));
+        assert_eq!(speculation.next(Index(4)), (Index(5), 0));
+        speculation.add((Index(5), 0), &vec![put(&a, "1"), put(&b, "1")]);
+        speculation.add((Index(5), 1), &vec![put(&a, "2")]);
+        speculation.add((Index(6), 0), &vec![put(&a, "3"), Change::Delete(b.clone())]);
+        assert_eq!((speculation.get(&a), speculation.get(&b)), (row("3"), Some(None)));
+        speculation.applied(Index(5));
+        assert_eq!((speculation.get(&a), speculation.get(&b)), (row("3"), Some(None)));
+        speculation.applied(Index(6));
+        assert_eq!((speculation.get(&a), speculation.get(&b)), (None, None));
+        assert_eq!(speculation.next(Index(6)), (Index(7), 0));
     }
 
     #[test]
     fn a_range_changes_with_any_key_in_it_until_that_is_applied() {
-        let (mut ahead, bucket) = (Ahead::default(), Bucket(3));
+        let (mut speculation, bucket) = (Speculation::default(), Bucket(3));
         let space = row::space(bucket);
-        ahead.add((Index(5), 0), &vec![put(&row::place(bucket, b"job:1"), "1")]);
-        assert!(ahead.changes(space, b"job:") && ahead.changes(space, b""));
-        assert!(!ahead.changes(space, b"job:2") && !ahead.changes(row::space(Bucket(4)), b"job:"));
-        ahead.applied(Index(5));
-        assert!(!ahead.changes(space, b"job:"));
-        ahead.add((Index(6), 0), &vec![Change::Reset(space)]);
-        assert!(ahead.changes(space, b"job:"));
+        speculation.add((Index(5), 0), &vec![put(&row::place(bucket, b"job:1"), "1")]);
+        assert!(speculation.changes(space, b"job:") && speculation.changes(space, b""));
+        assert!(
+            !speculation.changes(space, b"job:2")
+                && !speculation.changes(row::space(Bucket(4)), b"job:")
+        );
+        speculation.applied(Index(5));
+        assert!(!speculation.changes(space, b"job:"));
+        speculation.add((Index(6), 0), &vec![Change::Reset(space)]);
+        assert!(speculation.changes(space, b"job:"));
     }
 
     #[test]
     fn an_emptied_space_has_only_what_comes_later() {
-        let (mut ahead, a, b) = (Ahead::default(), key(1, "a"), key(1, "b"));
-        ahead.add((Index(5), 0), &vec![put(&a, "1"), Change::Reset(Space(1)), put(&b, "2")]);
-        assert_eq!((ahead.get(&a), ahead.get(&b)), (Some(None), row("2")));
-        assert_eq!(ahead.get(&key(2, "a")), None);
-        ahead.applied(Index(5));
-        assert_eq!((ahead.get(&a), ahead.get(&b)), (None, None));
+        let (mut speculation, a, b) = (Speculation::default(), key(1, "a"), key(1, "b"));
+        speculation.add((Index(5), 0), &vec![put(&a, "1"), Change::Reset(Space(1)), put(&b, "2")]);
+        assert_eq!((speculation.get(&a), speculation.get(&b)), (Some(None), row("2")));
+        assert_eq!(speculation.get(&key(2, "a")), None);
+        speculation.applied(Index(5));
+        assert_eq!((speculation.get(&a), speculation.get(&b)), (None, None));
     }
 }

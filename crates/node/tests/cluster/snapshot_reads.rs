@@ -1,10 +1,10 @@
 //! Views of all shards as of one moment, while clients write over shards and leaders are lost.
 
 use super::*;
-use api::copies::Ask;
+use api::leaderless::Ask;
 use base::Random;
 use state::kv::Answer;
-use state::kv::scan::{Moment, Walk, WalkReply, WalkRequest};
+use state::kv::scan::{SnapshotStep, Walk, WalkReply, WalkRequest};
 use std::collections::BTreeMap;
 
 const ACCOUNTS: u64 = 12;
@@ -95,7 +95,7 @@ impl World {
         self.cluster.seq += 1;
         let seq = self.cluster.seq;
         let deadline = Mono(self.cluster.now + 10_000 * MILLISECOND);
-        let (consistency, call) = (Consistency::Strong, Call::Copies(Box::new(ask)));
+        let (consistency, call) = (Consistency::Strong, Call::Leaderless(Box::new(ask)));
         let request = Request { conn: CONN, seq, deadline, consistency, call };
         self.cluster.send(
             self.cluster.now,
@@ -114,7 +114,7 @@ impl World {
 
     /// Opens a moment and reads all of it; `None` if a node was lost under it.
     fn moment(&mut self, node: u64) -> Option<Seen> {
-        let opened = self.ask(node, Ask::Moment);
+        let opened = self.ask(node, Ask::SnapshotStep);
         let Ok(Reply::Kv(Outcome::Answers(mut answers))) = opened else { return None };
         let Some(Answer::List(answers)) = answers.pop() else { panic!("{answers:?}") };
         let Answer::Bytes(view) = &answers[0] else { panic!("{answers:?}") };
@@ -129,8 +129,8 @@ impl World {
                 (base::ShardId(number(0)), NodeId(number(1)), number(2) as u16);
             let mut from = Bytes::new();
             loop {
-                let step = Moment::Page { shard, from };
-                let walk = Walk::Moment { view, step };
+                let step = SnapshotStep::Page { shard, from };
+                let walk = Walk::Snapshot { view, step };
                 let page =
                     self.ask(node, Ask::Of(holder, WalkRequest { bucket: Bucket(bucket), walk }));
                 let Ok(Reply::Walk(WalkReply::Part { next, found })) = page else { return None };
@@ -145,7 +145,7 @@ impl World {
                 }
             }
         }
-        let walk = Walk::Moment { view, step: Moment::End };
+        let walk = Walk::Snapshot { view, step: SnapshotStep::End };
         self.ask(node, Ask::Of(NodeId(node), WalkRequest { bucket: Bucket(0), walk })).ok();
         Some(seen)
     }

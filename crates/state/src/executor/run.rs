@@ -4,14 +4,14 @@
 //! later operation of the batch sees what an earlier one wrote. A batch that only the leader runs may
 //! write the same row many times, so its changes are taken from the overlay at the end.
 
-use super::collection::{Collection, Shelf};
+use super::collection::{Collection, OpenCollections};
 use crate::changes::{Change, Changes, RowKey, Space};
 use crate::keyspace::events::{self, Events};
 use crate::keyspace::limits::{APPLY_BYTES_MAX, LCS_CELLS_MAX};
 use crate::keyspace::listing::{ListRequest, Listed};
 use crate::keyspace::lock::{self, Lock};
 use crate::keyspace::row::trailer::Trailer;
-use crate::keyspace::row::{self, Kind, Large, Row};
+use crate::keyspace::row::{self, Kind, LargeValue, Row};
 use crate::keyspace::spec::Group;
 use crate::keyspace::{Answer, Batch, Bucket, Expiry, Op, Rows, Wait, channel};
 use base::{Bytes, Key, Refusal, Stamp};
@@ -29,7 +29,7 @@ pub(crate) enum Mode {
 }
 
 /// Runs the Redis command of an [`Op::Command`].
-pub(crate) type RunCommand = fn(&mut Turn, Bucket, &[Bytes]) -> Answer;
+pub(crate) type RunCommand = fn(&mut Executor, Bucket, &[Bytes]) -> Answer;
 
 /// What earlier operations of the batch did.
 #[derive(Default)]
@@ -41,7 +41,7 @@ struct Overlay {
 }
 
 /// The state of one run of a batch.
-pub(crate) struct Turn<'a> {
+pub(crate) struct Executor<'a> {
     /// Expiry is compared with this; writes carry it.
     pub(super) stamp: Stamp,
     /// What remains until an expiry is counted from here.
@@ -62,16 +62,16 @@ pub(crate) struct Turn<'a> {
     /// What a command waits for.
     pub(crate) waits: Option<Wait>,
     /// What commands have left open.
-    pub(crate) shelf: Shelf,
+    pub(crate) open: OpenCollections,
     /// Seeds that were given out.
     seeds: u64,
     /// See [`Batch::add_salt`].
     salt: u64,
-    /// Which events are said of keys.
+    /// Which keyspace notifications to publish.
     events: Events,
     /// Keys that were written or deleted, if events are said, and whether they are there now.
     pub(super) touched: Vec<(Bucket, Key, bool)>,
-    /// See [`Turn::name_events`].
+    /// See [`Executor::name_events`].
     event_names: Option<&'static [&'static str]>,
     /// A row was read that is live at `stamp` and not at `now`.
     pub(crate) due: bool,
@@ -83,7 +83,7 @@ pub(crate) struct Turn<'a> {
     pub(super) cells_left: u64,
 }
 
-impl<'a> Turn<'a> {
+impl<'a> Executor<'a> {
     pub(crate) fn new(
         (stamp, now): (Stamp, Stamp),
         batch: &Batch,
@@ -91,8 +91,8 @@ impl<'a> Turn<'a> {
         run_command: RunCommand,
         rows: &'a dyn Rows,
         changes: &'a mut Changes,
-    ) -> Turn<'a> {
-        Turn {
+    ) -> Executor<'a> {
+        Executor {
             stamp,
             now,
             rows,
@@ -104,7 +104,7 @@ impl<'a> Turn<'a> {
             late: batch.hurried(),
             broken: false,
             waits: None,
-            shelf: Shelf::default(),
+            open: OpenCollections::default(),
             seeds: 0,
             salt: batch.salt(),
             events: rows.events(),
@@ -183,7 +183,7 @@ impl<'a> Turn<'a> {
         let row = Row { stamp, expires_at_ms: end, kind, value };
         let live = row.live(stamp);
         if self.computed {
-            self.bury(bucket, &at, live.then_some(&row)); // Others need not have read the row.
+            self.release_pages(bucket, &at, live.then_some(&row)); // Others need not have read the row.
         }
         if !live {
             self.erase(bucket, key);
@@ -207,18 +207,18 @@ impl<'a> Turn<'a> {
 
     /// The key is gone, and with it its value's pages. It was looked at before.
     pub(crate) fn delete(&mut self, bucket: Bucket, key: &[u8]) {
-        self.bury(bucket, &row::place(bucket, key), None);
+        self.release_pages(bucket, &row::place(bucket, key), None);
         self.erase(bucket, key);
     }
 
     /// The pages of a value that is about to go are to go too, unless `next` is the same value.
-    pub(super) fn bury(&mut self, bucket: Bucket, at: &RowKey, next: Option<&Row>) {
-        let Some(gone) = self.look(at).and_then(|row| Large::of(&row)) else { return };
-        if next.and_then(Large::of).is_some_and(|next| next.home == gone.home) {
+    pub(super) fn release_pages(&mut self, bucket: Bucket, at: &RowKey, next: Option<&Row>) {
+        let Some(gone) = self.look(at).and_then(|row| LargeValue::of(&row)) else { return };
+        if next.and_then(LargeValue::of).is_some_and(|next| next.value_id == gone.value_id) {
             return;
         }
         for root in [0, 1] {
-            self.put_other(row::grave(bucket, gone.home, root), Some(Bytes::new()));
+            self.put_other(row::page_tombstone(bucket, gone.value_id, root), Some(Bytes::new()));
         }
     }
 
@@ -287,8 +287,8 @@ impl<'a> Turn<'a> {
         listed
     }
 
-    /// Says something on a channel, once what this comes to is applied.
-    pub(crate) fn say(&mut self, sharded: bool, channel: &[u8], text: Bytes) {
+    /// Publishes a message once the batch is applied.
+    pub(crate) fn publish(&mut self, sharded: bool, channel: &[u8], text: Bytes) {
         self.seeds += 1; // Counts what is left to chance, and serves as well to keep an order.
         let place = channel::place(self.stamp, self.seeds, sharded, channel);
         self.put_other(place, Some(text));
@@ -305,22 +305,22 @@ impl<'a> Turn<'a> {
         }
     }
 
-    pub(super) fn tell_of_op(&mut self, op: &Op) {
+    pub(super) fn notify_op(&mut self, op: &Op) {
         for (bucket, key, there) in std::mem::take(&mut self.touched) {
             let (letter, name) = match op {
                 _ if there => events::of_op(op),
                 Op::Rename { .. } => (b'g', "rename_from"),
                 _ => (b'g', "del"),
             };
-            self.tell(letter, name, bucket, &key);
+            self.notify(letter, name, bucket, &key);
             if there && events::sets_expiry(op) {
-                self.tell(b'g', "expire", bucket, &key);
+                self.notify(b'g', "expire", bucket, &key);
             }
         }
     }
 
-    /// Says what a command did to keys.
-    pub(crate) fn tell_of_command(&mut self, group: Group, name: &'static str, args: &[Bytes]) {
+    /// Publishes the notifications of a command.
+    pub(crate) fn notify_command(&mut self, group: Group, name: &'static str, args: &[Bytes]) {
         let event_names = self.event_names.take();
         for (bucket, key, there) in std::mem::take(&mut self.touched) {
             let name = match name {
@@ -338,18 +338,18 @@ impl<'a> Turn<'a> {
                 && !only_gone
             {
                 for name in event_names.unwrap_or(&[name]) {
-                    self.tell(letter, name, bucket, &key);
+                    self.notify(letter, name, bucket, &key);
                 }
             }
             if !there && name != "move_from" {
-                self.tell(b'g', "del", bucket, &key);
+                self.notify(b'g', "del", bucket, &key);
             }
         }
     }
 
-    fn tell(&mut self, letter: u8, name: &str, bucket: Bucket, key: &Key) {
-        for (channel, text) in self.events.told(letter, name, (bucket, key)) {
-            self.say(false, &channel, text);
+    fn notify(&mut self, letter: u8, name: &str, bucket: Bucket, key: &Key) {
+        for (channel, text) in self.events.messages(letter, name, (bucket, key)) {
+            self.publish(false, &channel, text);
         }
     }
 
@@ -377,7 +377,7 @@ impl<'a> Turn<'a> {
 
     /// Pushes what a computed batch came to.
     pub(super) fn conclude(&mut self) {
-        self.put_away();
+        self.store_collections();
         let Some(overlay) = self.overlay.take() else { return };
         self.changes.extend(overlay.emptied.into_iter().map(Change::Reset));
         let rows = overlay.rows.into_iter().map(|(at, row)| (at, row.map(|row| row.encode())));
@@ -532,8 +532,8 @@ impl<'a> Turn<'a> {
     }
 
     /// Writes what commands have left open, since somebody is about to look at rows.
-    pub(crate) fn put_away(&mut self) {
-        for (bucket, key, of) in std::mem::take(&mut self.shelf.values) {
+    pub(crate) fn store_collections(&mut self) {
+        for (bucket, key, of) in std::mem::take(&mut self.open.values) {
             self.store(bucket, &key, of);
         }
     }
@@ -550,20 +550,23 @@ impl<'a> Turn<'a> {
         self.put_value(bucket, key, (of.kind, of.encode()), end);
         let Some(large) = &of.large else { return };
         if large.is_new(self.now_ms()) {
-            let look = row::look(large.look_ms, bucket, large.home, key);
+            let look = row::orphan_check(large.check_ms, bucket, large.value_id, key);
             self.put_other(look, Some(Bytes::new()));
         }
-        let place = |number| row::page(bucket, large.home, number);
+        let place = |number| row::page(bucket, large.value_id, number);
         for tree in [of.first, of.second] {
-            let (kept, gone, buried) = tree.save();
+            let (kept, gone, released) = tree.save();
             for (number, page) in kept {
                 self.put_other(place(number), Some(page));
             }
             for number in gone {
                 self.put_other(place(number), None);
             }
-            for number in buried {
-                self.put_other(row::grave(bucket, large.home, number), Some(Bytes::new()));
+            for number in released {
+                self.put_other(
+                    row::page_tombstone(bucket, large.value_id, number),
+                    Some(Bytes::new()),
+                );
             }
         }
     }

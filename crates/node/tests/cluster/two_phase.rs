@@ -7,14 +7,14 @@ use base::{KeyRange, ShardId};
 use state::keyspace::computed::RowChange;
 use state::keyspace::row;
 use state::meta;
-use state::two_phase::{Name, Step};
+use state::two_phase::{Step, TransactionId};
 use underpin_node::KV;
 
-const NAME: Name = Name(7, 7);
+const NAME: TransactionId = TransactionId(7, 7);
 
 /// Whether the shard says yes.
 fn takes(cluster: &mut Cluster, shard: ShardId, step: Step) -> bool {
-    match cluster.call(1, Call::Leg { shard, step: Box::new(step) }) {
+    match cluster.call(1, Call::TwoPhase { shard, step: Box::new(step) }) {
         Ok(Reply::Kv(Outcome::Answers(answers))) => answers[0] != kv::Answer::Integer(0),
         other => panic!("{other:?}"),
     }
@@ -50,11 +50,11 @@ fn answers(cluster: &mut Cluster, conn: ConnId) -> Option<&[kv::Answer]> {
 }
 
 /// As the youngest of all transactions, for which others wait.
-fn hold_alone(name: Name, bucket: Bucket, key: &str) -> Step {
-    Step::Hold {
+fn hold_alone(name: TransactionId, bucket: Bucket, key: &str) -> Step {
+    Step::Lock {
         name,
         since: u64::MAX,
-        alone: true,
+        exclusive: true,
         rows: vec![row::place(bucket, key.as_bytes())],
     }
 }
@@ -62,12 +62,12 @@ fn hold_alone(name: Name, bucket: Bucket, key: &str) -> Step {
 fn pledge_deletion(
     cluster: &mut Cluster,
     (bucket, shard): (Bucket, ShardId),
-    name: Name,
+    name: TransactionId,
     key: &str,
 ) {
     let changes = vec![RowChange::Delete(row::place(bucket, key.as_bytes()))];
-    let pledge = Step::Prepare { name, home: KV, reads: Vec::new(), changes, takes: None };
-    assert!(takes(cluster, shard, hold_alone(name, bucket, key)) && takes(cluster, shard, pledge));
+    let prepare = Step::Prepare { name, coordinator: KV, reads: Vec::new(), changes, takes: None };
+    assert!(takes(cluster, shard, hold_alone(name, bucket, key)) && takes(cluster, shard, prepare));
 }
 
 fn part(start: &str, end: &str) -> KeyRange {
@@ -76,25 +76,30 @@ fn part(start: &str, end: &str) -> KeyRange {
 
 /// Begins a split at `m` that does not get on: the test holds `n`. Says which shard is new.
 fn stalled_split(cluster: &mut Cluster, bucket: Bucket, shard: ShardId) -> ShardId {
-    assert!(takes(cluster, shard, hold_alone(Name(9, 9), bucket, "n")));
+    assert!(takes(cluster, shard, hold_alone(TransactionId(9, 9), bucket, "n")));
     sharded::split(cluster, "m");
     spans(cluster, 1)[1].shard
 }
 
 /// Keys without rows go from one shard to another, which has yet to hear that they have.
-fn hand_over(cluster: &mut Cluster, bucket: Bucket, [home, to]: [ShardId; 2], range: KeyRange) {
+fn hand_over(
+    cluster: &mut Cluster,
+    bucket: Bucket,
+    [coordinator, to]: [ShardId; 2],
+    range: KeyRange,
+) {
     let (reads, changes, gives) = (Vec::new(), Vec::new(), Some(range.clone()));
-    assert!(takes(cluster, home, Step::HoldRange { name: NAME, bucket, range }));
+    assert!(takes(cluster, coordinator, Step::LockRange { name: NAME, bucket, range }));
     assert!(takes(
         cluster,
         to,
-        Step::Prepare { name: NAME, home, reads, changes, takes: gives.clone() }
+        Step::Prepare { name: NAME, coordinator, reads, changes, takes: gives.clone() }
     ));
-    assert!(takes(cluster, home, commit(vec![to], gives)));
+    assert!(takes(cluster, coordinator, commit(vec![to], gives)));
 }
 
 fn hold(bucket: Bucket) -> Step {
-    Step::Hold { name: NAME, since: 1, alone: false, rows: vec![row::place(bucket, b"key")] }
+    Step::Lock { name: NAME, since: 1, exclusive: false, rows: vec![row::place(bucket, b"key")] }
 }
 
 fn commit(others: Vec<ShardId>, gives: Option<KeyRange>) -> Step {
@@ -111,7 +116,7 @@ fn one_shard() -> (Cluster, Bucket, ShardId) {
 #[test]
 fn a_home_that_has_denied_a_decision_takes_none() {
     let (mut cluster, bucket, shard) = one_shard();
-    let range = Step::HoldRange { name: NAME, bucket, range: KeyRange::all() };
+    let range = Step::LockRange { name: NAME, bucket, range: KeyRange::all() };
     for (held, gives) in [(hold(bucket), None), (range, Some(KeyRange::all()))] {
         assert!(takes(&mut cluster, shard, held));
         assert!(!takes(&mut cluster, shard, Step::Ask { name: NAME }));
@@ -124,9 +129,10 @@ fn a_home_that_has_denied_a_decision_takes_none() {
 fn what_a_pledge_rests_on_is_held_by_the_next_leader() {
     let (mut cluster, bucket, shard) = one_shard();
     let reads = vec![row::place(bucket, b"key")];
-    let pledge = Step::Prepare { name: NAME, home: KV, reads, changes: Vec::new(), takes: None };
+    let prepare =
+        Step::Prepare { name: NAME, coordinator: KV, reads, changes: Vec::new(), takes: None };
     assert!(takes(&mut cluster, KV, hold(Bucket(0))) && takes(&mut cluster, shard, hold(bucket)));
-    assert!(takes(&mut cluster, shard, pledge));
+    assert!(takes(&mut cluster, shard, prepare));
     let before = spans(&cluster, 1)[0].leader;
     cluster.call(1, Call::Transfer { shard, to: None }).expect("another one leads");
     cluster.run_until(cluster.now + 20 * MILLISECOND);
@@ -161,7 +167,7 @@ fn a_shard_that_was_given_nothing_yet_has_no_keys_after_a_restart_either() {
     cluster.run_until(cluster.now + 3 * SECOND);
     let (shard, step) = (spans(&cluster, 1)[1].shard, Box::new(hold(bucket)));
     assert!(spans(&cluster, 1)[1].leader.is_some());
-    let held = ask(&mut cluster, Call::Leg { shard, step });
+    let held = ask(&mut cluster, Call::TwoPhase { shard, step });
     assert_eq!(answer(&mut cluster, held), None);
 }
 
@@ -169,17 +175,18 @@ fn a_shard_that_was_given_nothing_yet_has_no_keys_after_a_restart_either() {
 fn keys_that_the_log_gives_away_are_not_written_when_others_come_just_before() {
     for after in 0..20 {
         let (mut cluster, bucket, shard) = one_shard();
-        let (name, reads, changes) = (Name(8, 8), Vec::new(), Vec::new());
-        let hold = |range| Step::HoldRange { name: NAME, bucket, range };
-        let back = Step::Prepare { name, home: KV, reads, changes, takes: Some(part("x", "y")) };
+        let (name, reads, changes) = (TransactionId(8, 8), Vec::new(), Vec::new());
+        let hold = |range| Step::LockRange { name: NAME, bucket, range };
+        let back =
+            Step::Prepare { name, coordinator: KV, reads, changes, takes: Some(part("x", "y")) };
         let away = commit(Vec::new(), Some(part("x", "y")));
         for step in [hold(part("x", "y")), away, back, hold(part("k", "l"))] {
             assert!(takes(&mut cluster, shard, step));
         }
-        let leg = |step| Call::Leg { shard, step: Box::new(step) };
+        let step_call = |step| Call::TwoPhase { shard, step: Box::new(step) };
         let calls = [
-            (0, leg(Step::Settle { name, done: true })),
-            (5, leg(commit(Vec::new(), Some(part("k", "l"))))),
+            (0, step_call(Step::Resolve { name, committed: true })),
+            (5, step_call(commit(Vec::new(), Some(part("k", "l"))))),
             (6 + after, Call::Kv(Batch::one(bucket, Op::Add(text("key"), 1)))),
         ];
         let (leader, end) = (spans(&cluster, 1)[0].leader.unwrap(), cluster.now + 20 * DELAY);
@@ -190,15 +197,15 @@ fn keys_that_the_log_gives_away_are_not_written_when_others_come_just_before() {
             cluster.send(cluster.now + at * DELAY / 4, leader, input);
         }
         cluster.run_until(end);
-        let done = cluster.answers.iter().filter(|(_, answer)| answer.result.is_ok());
-        assert_eq!(done.map(|(_, answer)| answer.conn.0).collect::<Vec<_>>(), [100, 105]);
+        let committed = cluster.answers.iter().filter(|(_, answer)| answer.result.is_ok());
+        assert_eq!(committed.map(|(_, answer)| answer.conn.0).collect::<Vec<_>>(), [100, 105]);
     }
 }
 
 #[test]
 fn a_key_is_written_where_it_is_held_whatever_its_node_has_heard_since() {
     let (mut cluster, bucket, shard) = one_shard();
-    let (cluster, other) = (&mut cluster, Name(8, 8));
+    let (cluster, other) = (&mut cluster, TransactionId(8, 8));
     let new = stalled_split(cluster, bucket, shard);
     hand_over(cluster, bucket, [shard, new], part("m", "n"));
     assert!(takes(cluster, KV, hold_alone(other, Bucket(0), "home")));
@@ -216,7 +223,7 @@ fn a_request_for_a_moved_key_does_not_send_its_other_keys_after_it() {
     let cluster = &mut cluster;
     let new = stalled_split(cluster, bucket, shard);
     hand_over(cluster, bucket, [shard, new], part("m", "n"));
-    takes(cluster, new, Step::Settle { name: NAME, done: true });
+    takes(cluster, new, Step::Resolve { name: NAME, committed: true });
     let keys = ["z", "m2", "a", "m1"];
     let ops = keys.map(|key| (bucket, Op::Add(text(key), 1))).into();
     let written = ask(cluster, Call::Kv(Batch { conditions: Vec::new(), ops }));
@@ -231,10 +238,11 @@ fn a_pledge_holds_on_if_the_log_had_no_room_for_its_end() {
     options.raft.uncommitted_bytes_max = 1;
     let cluster = &mut Cluster::new(3, &options);
     let bucket = make_ordered(cluster, "bank", 64 << 20);
-    let (shard, settle) = (spans(cluster, 1)[0].shard, Step::Settle { name: NAME, done: true });
+    let (shard, settle) =
+        (spans(cluster, 1)[0].shard, Step::Resolve { name: NAME, committed: true });
     pledge_deletion(cluster, (bucket, shard), NAME, "key");
     ask(cluster, Call::Kv(Batch::one(bucket, Op::Add(text("other"), 1))));
-    let refused = ask(cluster, Call::Leg { shard, step: Box::new(settle.clone()) });
+    let refused = ask(cluster, Call::TwoPhase { shard, step: Box::new(settle.clone()) });
     assert_eq!(answer(cluster, refused), None);
     let added = ask_for(cluster, bucket, Op::Add(text("key"), 1));
     assert_eq!(answer(cluster, added), None, "it would be undone");
@@ -244,14 +252,14 @@ fn a_pledge_holds_on_if_the_log_had_no_room_for_its_end() {
 #[test]
 fn pages_come_only_from_who_is_bringing_their_keys_now() {
     let (mut cluster, bucket, shard) = one_shard();
-    let (cluster, name) = (&mut cluster, Name(8, 8));
+    let (cluster, name) = (&mut cluster, TransactionId(8, 8));
     let new = stalled_split(cluster, bucket, shard);
-    let awaits = || Step::HoldRange { name, bucket, range: part("m", "n") };
+    let awaits = || Step::LockRange { name, bucket, range: part("m", "n") };
     let fill = || Step::Fill { name, changes: Vec::new() };
     assert!(!takes(cluster, new, fill()));
     assert!(takes(cluster, new, awaits()) && takes(cluster, new, fill()));
     hand_over(cluster, bucket, [shard, new], part("m", "n"));
-    takes(cluster, new, Step::Settle { name: NAME, done: true });
+    takes(cluster, new, Step::Resolve { name: NAME, committed: true });
     assert!(!takes(cluster, new, fill()));
     assert!(takes(cluster, new, awaits()) && !takes(cluster, new, fill()));
 }
@@ -259,7 +267,7 @@ fn pages_come_only_from_who_is_bringing_their_keys_now() {
 #[test]
 fn keys_on_their_way_are_held_for_as_long_as_their_mover_is_heard_of() {
     let (mut cluster, bucket, shard) = one_shard();
-    takes(&mut cluster, shard, Step::HoldRange { name: NAME, bucket, range: part("m", "") });
+    takes(&mut cluster, shard, Step::LockRange { name: NAME, bucket, range: part("m", "") });
     for (seconds, holds) in [(6, true), (6, true), (11, false)] {
         cluster.run_until(cluster.now + seconds * SECOND);
         assert_eq!(
@@ -275,8 +283,8 @@ fn a_split_does_not_end_before_the_keys_of_the_one_before_have_arrived() {
     let cluster = &mut cluster;
     let new = stalled_split(cluster, bucket, shard);
     hand_over(cluster, bucket, [shard, new], part("m", "n"));
-    takes(cluster, new, Step::Settle { name: NAME, done: true });
-    takes(cluster, shard, Step::Release { name: Name(9, 9) });
+    takes(cluster, new, Step::Resolve { name: NAME, committed: true });
+    takes(cluster, shard, Step::Release { name: TransactionId(9, 9) });
     hand_over(cluster, bucket, [shard, new], part("n", ""));
     cluster.run_until(cluster.now + 400 * MILLISECOND);
     sharded::split(cluster, "t");
@@ -287,13 +295,13 @@ fn a_split_does_not_end_before_the_keys_of_the_one_before_have_arrived() {
 #[test]
 fn a_read_of_many_keys_waits_for_what_was_pledged_while_it_waited() {
     let (mut cluster, bucket, shard) = one_shard();
-    let (cluster, later) = (&mut cluster, Name(8, 8));
+    let (cluster, later) = (&mut cluster, TransactionId(8, 8));
     one(cluster, 1, bucket, Op::Add(text("key2"), 1));
     pledge_deletion(cluster, (bucket, shard), NAME, "key1");
     let read = ask_for(cluster, bucket, Op::Exists(sharded::keys(3_000)));
     pledge_deletion(cluster, (bucket, shard), later, "key2");
     for (name, due) in [(NAME, None), (later, Some(kv::Answer::Integer(0)))] {
-        takes(cluster, shard, Step::Settle { name, done: true });
+        takes(cluster, shard, Step::Resolve { name, committed: true });
         assert_eq!(answer(cluster, read), due);
     }
 }
@@ -332,7 +340,8 @@ fn no_sweep_takes_the_pages_of_a_value_that_a_pledge_keeps() {
     let (mut cluster, bucket, shard) = one_shard();
     let (cluster, at) = (&mut cluster, row::place(bucket, b"list"));
     one(cluster, 1, bucket, command(&[&["RPUSH", "list"][..], &["element"; 2_000]].concat()));
-    let held = ask(cluster, Call::Leg { shard, step: Box::new(hold_alone(NAME, bucket, "list")) });
+    let held =
+        ask(cluster, Call::TwoPhase { shard, step: Box::new(hold_alone(NAME, bucket, "list")) });
     let Some([_, kv::Answer::Bytes(endless)]) = answers(cluster, held) else { panic!("no row") };
     let (reads, changes) = (Vec::new(), vec![RowChange::Put(at, endless.clone())]);
     takes(cluster, shard, Step::Release { name: NAME });
@@ -341,10 +350,10 @@ fn no_sweep_takes_the_pages_of_a_value_that_a_pledge_keeps() {
     assert!(takes(
         cluster,
         shard,
-        Step::Prepare { name: NAME, home: KV, reads, changes, takes: None }
+        Step::Prepare { name: NAME, coordinator: KV, reads, changes, takes: None }
     ));
     cluster.run_until(cluster.now + 900 * MILLISECOND);
-    takes(cluster, shard, Step::Settle { name: NAME, done: true });
+    takes(cluster, shard, Step::Resolve { name: NAME, committed: true });
     cluster.run_until(cluster.now + SECOND);
     assert_eq!(
         one(cluster, 1, bucket, command(&["LINDEX", "list", "999"])),
@@ -389,11 +398,12 @@ fn a_pipeline_keeps_its_order_on_keys_that_go_to_another_shard() {
 
 #[test]
 fn nobody_waits_for_a_bucket_that_was_dropped() {
-    let (mut cluster, bucket, home) = one_shard();
+    let (mut cluster, bucket, coordinator) = one_shard();
     let (cluster, reads) = (&mut cluster, vec![row::place(Bucket(0), b"key")]);
     let popped = ask_for(cluster, bucket, command(&["BLPOP", "jobs", "0"]));
-    let pledge = Step::Prepare { name: NAME, home, reads, changes: Vec::new(), takes: None };
-    assert!(takes(cluster, KV, hold(Bucket(0))) && takes(cluster, KV, pledge));
+    let prepare =
+        Step::Prepare { name: NAME, coordinator, reads, changes: Vec::new(), takes: None };
+    assert!(takes(cluster, KV, hold(Bucket(0))) && takes(cluster, KV, prepare));
     let drop = meta::Command::DropBucket { name: "bank".into() };
     cluster.call(1, Call::Members(Box::new(drop))).unwrap();
     cluster.set(1, "key", "free");

@@ -1,12 +1,10 @@
-//! Elements that are left to chance: HRANDFIELD, SRANDMEMBER, ZRANDMEMBER, SPOP.
-//!
-//! Every element has a place, so drawing one is drawing a number.
+//! Picks random elements for `HRANDFIELD`, `SRANDMEMBER`, `ZRANDMEMBER` and `SPOP`, by drawing positions.
 
 use super::args::{is, signed_count};
 use super::collection::Side::First;
 use super::errors::SYNTAX;
-use super::{Call, Said};
-use crate::executor::Wrong;
+use super::{Call, CommandResult};
+use crate::executor::CommandError;
 use crate::executor::collection::Collection;
 use crate::executor::page::Entry;
 use crate::keyspace::Answer;
@@ -17,7 +15,7 @@ use std::collections::BTreeSet;
 const DRAWN_MAX: u64 = 1 << 20;
 
 /// `key [count [word]]`: how many, and whether with what belongs to them.
-pub(super) fn asked(on: &Call, word: &str) -> Result<Option<(i64, bool)>, Wrong> {
+pub(super) fn asked(on: &Call, word: &str) -> Result<Option<(i64, bool)>, CommandError> {
     let Some(count) = on.args.get(2) else { return Ok(None) };
     let count = signed_count(count)?;
     let with = match &on.args[3..] {
@@ -33,8 +31,8 @@ pub(super) fn asked(on: &Call, word: &str) -> Result<Option<(i64, bool)>, Wrong>
 
 /// Places of `count` of `length` elements, each once; of as many as `-count`, if that is negative,
 /// in which one may come again.
-pub(super) fn draw(on: &mut Call, length: u64, count: i64) -> Result<Vec<u64>, Wrong> {
-    let mut random = Random::new(on.turn.lot());
+pub(super) fn draw(on: &mut Call, length: u64, count: i64) -> Result<Vec<u64>, CommandError> {
+    let mut random = Random::new(on.executor.lot());
     let many = count.unsigned_abs();
     if length == 0 || count >= 0 && many >= length {
         return Ok((0..length).collect());
@@ -62,7 +60,7 @@ pub(super) fn elements(
     of: &mut Collection,
     asked: Option<(i64, bool)>,
     value: impl Fn(Entry) -> Answer,
-) -> Said {
+) -> CommandResult {
     let name = |entry: &Entry| Answer::Bytes(entry.0.clone());
     let Some((count, with)) = asked else {
         let drawn = draw(on, of.len(), -1)?;
@@ -81,7 +79,7 @@ pub(super) fn elements(
         }
     } else {
         let places = draw(on, of.len(), count)?;
-        of.foresee_places(on, &places)?;
+        of.prefetch_places(on, &places)?;
         for at in places {
             let entry = of.named(on, First, at, 1)?.swap_remove(0);
             answers.push(name(&entry));

@@ -1,15 +1,14 @@
-//! Sums over a node's copies, by which two nodes find what they differ in without sending it all.
+//! A Merkle tree over a node's replicas, with which two nodes find the keys in which they differ.
 //!
-//! Keys lie in the order of a hash. The hashes are divided into 256 *parts*, each with the same nodes for all
-//! of its keys, and each part into 64 *leaves*. A part and a leaf have a sum and a count of what lies there,
-//! kept up with every change:
+//! Keys are ordered by a hash. The hashes are divided into 256 *parts*, whose keys all have the same nodes,
+//! and each part into 64 *leaves*. Every part and leaf has a checksum and a count, which each write updates:
 //!
 //! ```text
 //! two nodes compare   256 parts  ->  64 leaves of each that differs  ->  the keys of each leaf that differs
 //! ```
 //!
-//! So of a million keys, one that differs costs some 60 others (a Merkle tree of three levels). A sum says
-//! nothing of when a copy was written here, so equal copies have equal sums.
+//! Among a million keys, finding one that differs means comparing about 60 others. A checksum does not
+//! include the time of the local write, so equal replicas have equal checksums.
 
 use crate::changes::{Change, Changes, RowKey};
 use crate::keyspace::row::{self, Kind, Row};
@@ -75,7 +74,7 @@ fn name(bucket: Bucket, level: u8, number: u16) -> Key {
 /// What lies in a part or a leaf.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Sum {
-    /// Of all copies.
+    /// Of all replicas.
     pub sum: u64,
     /// How many there are.
     pub count: u64,
@@ -96,7 +95,7 @@ impl Sum {
     }
 }
 
-/// The sum of one copy.
+/// The sum of one replica.
 pub fn of(key: &[u8], versions: &[u8]) -> u64 {
     hash64(versions, hash64(key, 0))
 }
@@ -107,7 +106,7 @@ pub(super) fn places(bucket: Bucket, key: &[u8]) -> [RowKey; 2] {
         .map(|name| row::place(BUCKET, &name))
 }
 
-/// A copy was one thing and is another.
+/// A replica was one thing and is another.
 pub(super) fn change(
     bucket: Bucket,
     key: &[u8],

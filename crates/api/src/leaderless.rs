@@ -13,7 +13,7 @@ pub enum Ask {
         bucket: Bucket,
         /// What to do.
         op: Op,
-        /// How many copies must answer.
+        /// How many replicas must answer.
         quorum: Quorum,
     },
     /// A walk over a bucket's keys; answered as [`Call::Walk`](super::Call::Walk).
@@ -28,12 +28,12 @@ pub enum Ask {
     Plan,
     /// The way through the index to the shard that has a key.
     Locate(Bucket, Bytes),
-    /// How many copies this node holds of a bucket's keys.
+    /// How many replicas this node holds of a bucket's keys.
     Held(Bucket),
     /// A view of all shards that have a leader, as of one moment. Answers its name; then of each shard its
     /// number, the node whose view it is, and its bucket, 0 for all databases.
-    Moment,
-    /// What that node has of it: [`Moment`](state::kv::scan::Moment).
+    SnapshotStep,
+    /// What that node has of it: [`SnapshotStep`](state::kv::scan::SnapshotStep).
     Of(NodeId, WalkRequest),
 }
 
@@ -44,7 +44,7 @@ impl Ask {
     }
 }
 
-/// How many copies must answer; 0: as many as the bucket says.
+/// How many replicas must answer; 0: as many as the bucket says.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Quorum {
     /// A read.
