@@ -68,7 +68,7 @@ impl View<'_> {
     /// Who leads a shard, and in which term.
     pub fn leader_of(&self, id: ShardId) -> Option<(NodeId, Term)> {
         match self.store.replicas.get(&id) {
-            Some(shard) => shard.leader.map(|node| (node, shard.raft.term())),
+            Some(shard) => shard.member.leader.map(|node| (node, shard.member.raft.term())),
             None => self.cluster.leaders.0.get(&id).map(|(node, lead)| (*node, lead.term)),
         }
     }
@@ -77,7 +77,7 @@ impl View<'_> {
     pub fn lead_here(&self, id: ShardId) -> Option<Leadership> {
         let shard =
             self.store.replicas.get(&id).filter(|shard| shard.leads() && shard.is_settled())?;
-        let (term, members) = (shard.raft.term(), shard.settled_members());
+        let (term, members) = (shard.member.raft.term(), shard.settled_members());
         Some(Leadership { shard: id, term, members, voters: shard.settled_voters() })
     }
 }

@@ -42,7 +42,9 @@ impl View<'_> {
         let span = self.map.spans.get(&shard);
         let nodes = match (span, self.store.replicas.get(&shard)) {
             (Some(span), _) => nodes_of(span),
-            (None, Some(replica)) => numbers(replica.raft.membership().voters.values().copied()),
+            (None, Some(replica)) => {
+                numbers(replica.member.raft.membership().voters.values().copied())
+            }
             (None, None) => numbers([].into_iter()),
         };
         let keyed = span.filter(|span| span.belongs_in_meta() && is_ordered(Bucket(span.bucket)));

@@ -24,7 +24,7 @@ impl View<'_> {
         }
         let meta::Command::Remove { node } = command else { return None };
         let votes = |shard: &Replica| {
-            let membership = shard.raft.membership();
+            let membership = shard.member.raft.membership();
             membership.voters.values().chain(membership.outgoing.values()).any(|home| home == node)
         };
         let has_copies = |bucket: &meta::BucketRecord| {

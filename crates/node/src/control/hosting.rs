@@ -66,11 +66,11 @@ impl Hosting {
     fn leaving(&self, cx: &Context) -> Vec<ShardId> {
         let given = ShardId(GIVEN_FIRST)..=ShardId(cx.cluster.map.given);
         let here =
-            cx.store.replicas.range(given).map(|(id, shard)| (*id, shard.descriptor.replica));
+            cx.store.replicas.range(given).map(|(id, shard)| (*id, shard.data.descriptor.replica));
         let leaves = |(id, replica): &(ShardId, ReplicaId)| match cx.cluster.map.spans.get(id) {
             None => cx.cluster.was_dropped(*id),
             Some(span) => {
-                let term = cx.store.replicas[id].raft.term();
+                let term = cx.store.replicas[id].member.raft.term();
                 span.home_of(*replica).is_none()
                     && cx.cluster.leaders.has_removed(*id, term, *replica)
             }
@@ -87,7 +87,7 @@ pub(crate) fn follow_spans(cx: &mut Context, before: &BTreeMap<ShardId, SpanReco
             cx.router.clients.keys_moved();
         }
         if let Some(shard) = cx.store.replicas.get_mut(id) {
-            shard.begins_empty.get_or_insert(span.from.is_some());
+            shard.data.begins_empty.get_or_insert(span.from.is_some());
         }
     }
     if before.keys().any(|id| !cx.cluster.has_shard(*id)) {

@@ -23,7 +23,7 @@ pub(crate) fn place_replicas(cx: &mut Context, round: &BTreeSet<ShardId>) {
         };
         if let Some(change) = change {
             let shard = cx.store.replicas.get_mut(&id).expect("just listed");
-            match shard.raft.propose_membership(cx.core.context(), &change) {
+            match shard.member.raft.propose_membership(cx.core.context(), &change) {
                 Ok((index, _)) => tracing::info!(
                     node = %cx.core.me, shard = %id, %index, "changing the membership: {change:?}"
                 ),
@@ -37,12 +37,12 @@ pub(crate) fn place_replicas(cx: &mut Context, round: &BTreeSet<ShardId>) {
 /// Nobody waits for a replica whose data directory was replaced: it will not answer.
 pub(crate) fn forget_gone_replicas(cx: &mut Context, round: &BTreeSet<ShardId>) {
     for id in round {
-        if cx.store.replicas.get(id).is_none_or(|shard| !shard.raft.remembers_removed()) {
+        if cx.store.replicas.get(id).is_none_or(|shard| !shard.member.raft.remembers_removed()) {
             continue;
         }
         let (map, Some(shard)) = (&cx.cluster.map, cx.store.replicas.get_mut(id)) else { continue };
         let span = map.spans.get(id);
-        shard.raft.forget(|replica, node| match span {
+        shard.member.raft.forget(|replica, node| match span {
             // It drops itself, whether it knows that it was removed or not.
             Some(span) => span.home_of(replica).is_none(),
             None => map.is_gone(replica, node),
@@ -55,10 +55,10 @@ fn wanted_change(cx: &Context, id: ShardId) -> Option<Change> {
     let patience = Duration::from_nanos(cx.core.options.lost_ns);
     let view = View {
         map: &cx.cluster.map,
-        membership: shard.raft.membership(),
+        membership: shard.member.raft.membership(),
         live: &|node| cx.core.hears(node),
         lost: &|node| cx.core.roster.is_silent_for(node, patience, now),
-        caught_up: &|replica| shard.raft.is_caught_up(replica),
+        caught_up: &|replica| shard.member.raft.is_caught_up(replica),
         needs_replica: &|node| {
             id == META
                 || cx.cluster.map.apply_level < INDEX_LEVEL
@@ -71,7 +71,7 @@ fn wanted_change(cx: &Context, id: ShardId) -> Option<Change> {
 /// Whether a dynamic shard's members are exactly those that the map says, and all vote.
 fn has_its_members(cx: &Context, id: ShardId) -> bool {
     let Some(span) = cx.cluster.map.spans.get(&id) else { return false };
-    let membership = cx.store.replicas[&id].raft.membership();
+    let membership = cx.store.replicas[&id].member.raft.membership();
     !membership.is_joint()
         && membership.learners.is_empty()
         && span.leaving.is_empty()
@@ -81,7 +81,7 @@ fn has_its_members(cx: &Context, id: ShardId) -> bool {
 /// The next change for a dynamic shard.
 fn wanted_of_span(cx: &Context, id: ShardId) -> Option<Change> {
     let (shard, now) = (&cx.store.replicas[&id], cx.core.now.mono);
-    let membership = shard.raft.membership();
+    let membership = shard.member.raft.membership();
     let map = map_of_span(cx, &cx.cluster.map.spans[&id], membership);
     let patience = Duration::from_nanos(cx.core.options.lost_ns);
     let view = View {
@@ -89,7 +89,7 @@ fn wanted_of_span(cx: &Context, id: ShardId) -> Option<Change> {
         membership,
         live: &|node| node == cx.core.me || cx.core.liveness.supported_by(node, now).is_some(),
         lost: &|node| cx.core.roster.is_silent_for(node, patience, now),
-        caught_up: &|replica| shard.raft.is_caught_up(replica),
+        caught_up: &|replica| shard.member.raft.is_caught_up(replica),
         needs_replica: &|_| true,
     };
     // A vote stays until the replica that is to have it is ready, also while that one's node is down.
@@ -109,7 +109,7 @@ fn end_move(cx: &mut Context, id: ShardId) {
     let (shard, Some(span)) = (&cx.store.replicas[&id], cx.cluster.map.spans.get(&id)) else {
         return;
     };
-    let memberships = [shard.raft.membership(), &shard.descriptor.applied.membership];
+    let memberships = [shard.member.raft.membership(), &shard.data.descriptor.applied.membership];
     let votes = |replica: &ReplicaId| memberships.iter().any(|it| it.votes(*replica));
     if shard.is_settled() && !span.leaving.is_empty() && !span.leaving.keys().any(votes) {
         cx.tell_meta(state::meta::Command::EndMove { shard: id, epoch: span.epoch });

@@ -14,7 +14,7 @@ use state::meta::{self, NodeRecord};
 /// has it wrong. Nobody waits for the outcome, since the next round checks again.
 pub(crate) fn tend(cx: &mut Context) {
     let Some(meta) = cx.store.replicas.get(&META) else { return };
-    if meta.loading.is_some() || cx.core.stopping {
+    if meta.data.loading.is_some() || cx.core.stopping {
         return;
     }
     let (nodes, own) = (&cx.cluster.map.nodes, own_record(cx.core));
@@ -25,7 +25,7 @@ pub(crate) fn tend(cx: &mut Context) {
     } else if nodes.get(&cx.core.me).is_none_or(|known| differs(known, &own)) {
         if meta.leads() {
             cx.store.propose(META, Command::Meta(Box::new(meta::Command::Register(own))));
-        } else if let Some(leader) = meta.leader.filter(|leader| *leader != cx.core.me) {
+        } else if let Some(leader) = meta.member.leader.filter(|leader| *leader != cx.core.me) {
             let request = Forwarded {
                 conn: Caller::Nobody.conn(),
                 seq: 0,
@@ -34,8 +34,10 @@ pub(crate) fn tend(cx: &mut Context) {
                 call: Call::Register(Box::new(own)),
                 trace: None,
             };
-            cx.core
-                .send(leader, &Message::Forward { shard: META, term: meta.raft.term(), request });
+            cx.core.send(
+                leader,
+                &Message::Forward { shard: META, term: meta.member.raft.term(), request },
+            );
         }
     }
 }

@@ -40,7 +40,9 @@ impl Shutdown {
         let now = cx.core.now.mono;
         // What is in the log is answered first, though another leads by now: nobody else knows who asked.
         let holds = |shard: &Replica| {
-            shard.role == Role::Leader || shard.delay_ns(now) > 0 || shard.is_half_way()
+            shard.member.role == Role::Leader
+                || shard.delay_ns(now) > 0
+                || shard.applier.is_half_way()
         };
         let leads = !cx.view().is_alone() && cx.store.shared().any(holds);
         // So is what others were asked to do. Who waits for something to come does not hold it up for long.

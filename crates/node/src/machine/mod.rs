@@ -100,6 +100,14 @@ impl Driver {
         }
     }
 
+    /// Answers a query about a log, or lets it wait.
+    pub fn query(&mut self, cx: &mut Context, query: log::LogQuery) {
+        match self {
+            Driver::Log(polls) => polls.query(cx, query),
+            Driver::Meta | Driver::Kv | Driver::Tree(_) => log::query_existence(cx, query),
+        }
+    }
+
     /// The replica has applied what it could in this turn.
     pub fn end_turn(&mut self, cx: &mut Context) {
         match self {

@@ -106,7 +106,7 @@ impl Node {
         self.router.levels.trade_tokens(&mut self.core, &mut self.router.clients);
         self.core.answered_bytes = 0;
         let keys = self.store.replicas.get(&KV);
-        self.core.position = keys.map_or(Stamp(0), |shard| shard.descriptor.applied.stamp);
+        self.core.position = keys.map_or(Stamp(0), |shard| shard.data.descriptor.applied.stamp);
         // Nodes of versions before could not read it.
         self.core.says_position = self.cluster.map.apply_level >= MEMBERS_LEVEL;
         self.core.says_reasons = self.cluster.map.apply_level >= REASONS_LEVEL;

@@ -37,11 +37,11 @@ const CACHE_SLACK: usize = 1_024;
 impl Node {
     /// The own replica of the meta shard has applied something, or was loaded.
     pub(super) fn map_changed(&mut self) {
-        let Some(meta) = self.store.replicas.get(&META).filter(|meta| meta.loading.is_none())
+        let Some(meta) = self.store.replicas.get(&META).filter(|meta| meta.data.loading.is_none())
         else {
             return;
         };
-        if let Machine::Meta(map) = &meta.machine {
+        if let Machine::Meta(map) = &meta.data.machine {
             self.learn_map(meta.applied(), map.clone());
         }
     }

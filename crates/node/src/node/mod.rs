@@ -215,11 +215,11 @@ impl Node {
                     self.store.start_snapshot(&mut self.core, shard, to)
                 }
                 Followup::Hash { shard, index, view } => {
-                    scans.hash(&replicas[&shard].descriptor, index, view)
+                    scans.hash(&replicas[&shard].data.descriptor, index, view)
                 }
                 Followup::List(shard, listing) => {
                     if let Some(replica) = replicas.get(&shard) {
-                        scans.list(&mut self.core, &replica.descriptor, listing);
+                        scans.list(&mut self.core, &replica.data.descriptor, listing);
                     }
                 }
                 Followup::Again(shard, mut request) => {

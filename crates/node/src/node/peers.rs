@@ -27,7 +27,7 @@ impl Node {
             let ours = self.core.identity.cluster;
             return Err(format!("this is cluster {ours}, and you belong to {cluster}"));
         }
-        if self.store.replicas.get(&META).is_some_and(|meta| meta.loading.is_some()) {
+        if self.store.replicas.get(&META).is_some_and(|meta| meta.data.loading.is_some()) {
             return Err("still starting; try again".into());
         }
         match self.cluster.map.nodes.get(&node) {

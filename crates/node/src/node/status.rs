@@ -1,8 +1,8 @@
 //! How the node is, for those who ask.
 
 use super::Node;
-use crate::replica::Observed;
 use crate::replica::disk_space::RoomCounts;
+use crate::replica::{Observed, status};
 use api::{NodeStatus, Status};
 use base::{NodeId, Time};
 use state::meta::ClusterMap;
@@ -17,7 +17,7 @@ impl Node {
             version: self.core.boot.version.clone(),
             uptime_ms: now.mono.since(self.core.boot.started) / base::time::MILLISECOND,
             nodes: self.node_statuses(now),
-            shards: self.store.shared().map(|shard| shard.status(self.core.me)).collect(),
+            shards: self.store.shared().map(|shard| status::status(shard, self.core.me)).collect(),
             disk_full: self.core.disk_full(),
             damaged_segments: self.damaged_segments(),
             requests_waiting: self.router.clients.waiting() as u64,
@@ -50,7 +50,7 @@ impl Node {
 
     /// Its replicas, in order of their shards.
     pub fn observe(&self) -> impl Iterator<Item = Observed> {
-        self.store.replicas.values().map(|shard| shard.observe())
+        self.store.replicas.values().map(status::observe)
     }
 
     /// Whether all copies of buckets without a leader are where they are to be, as far as this node knows.

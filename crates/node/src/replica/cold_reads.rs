@@ -1,6 +1,6 @@
 //! Reads that wait for rows from the tables. A fetch wakes only those that wait for its keys.
 
-use super::read::Read;
+use super::waiters::Read;
 use base::Bytes;
 use std::collections::BTreeMap;
 

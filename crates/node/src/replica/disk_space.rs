@@ -80,7 +80,7 @@ impl DiskSpace {
     }
 
     fn quorum_has_room(&self, core: &Core, replica: &Replica) -> bool {
-        let membership = replica.raft.membership();
+        let membership = replica.member.raft.membership();
         let majority = |voters: &BTreeMap<ReplicaId, NodeId>| {
             let full = voters.values().filter(|node| self.is_full(core, **node)).count();
             voters.is_empty() || voters.len() - full > voters.len() / 2
@@ -122,7 +122,7 @@ impl DiskSpace {
 
     /// The voter with the longest log among those on connected nodes with room.
     fn best_voter(&self, core: &Core, replica: &Replica) -> Option<ReplicaId> {
-        let status = replica.raft.status();
+        let status = replica.member.raft.status();
         let fit = status.membership.voters.iter().filter(|(_, node)| {
             **node != core.me && core.roster.is_linked(**node) && !self.is_full(core, **node)
         });

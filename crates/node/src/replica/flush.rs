@@ -11,9 +11,8 @@
 
 use super::scan::Scans;
 use super::{Replica, Replicas};
-use crate::core::Core;
-use crate::core::descriptor;
 use crate::core::effect::Effect;
+use crate::core::{Core, descriptor};
 use base::{Index, Mono, ShardId};
 use state::ShardKind;
 use std::collections::{BTreeSet, VecDeque};
@@ -99,12 +98,12 @@ impl Flush {
         let waited_for =
             self.frozen.is_empty() && (self.forced || Flush::log_is_held(core, shards));
         // A table must not have half of what an entry does.
-        let half = shards.awake().any(|shard| shard.is_half_way());
+        let half = shards.awake().any(|shard| shard.applier.is_half_way());
         if half || !(waited_for || core.engine.should_freeze()) {
             return;
         }
         self.forced = false;
-        let descriptors = shards.values().map(|shard| shard.descriptor.row());
+        let descriptors = shards.values().map(|shard| shard.data.descriptor.row());
         let dropped = std::mem::take(&mut self.dropped);
         let dropped = dropped.into_iter().map(descriptor::no_row);
         let rows: Vec<_> = descriptors.chain(dropped).chain([core.ids.row()]).collect();
@@ -112,7 +111,7 @@ impl Flush {
         let Some(job) = core.engine.freeze() else { return };
         let id = job.id;
         core.work.frozen += 1;
-        shards.values_quietly().for_each(|shard| shard.applied_bytes = 0);
+        shards.values_quietly().for_each(|shard| shard.applier.applied_bytes = 0);
         let applied = shards.iter().map(|(id, shard)| (*id, shard.applied())).collect();
         // What this turn has gathered for the log goes out with the next ticket.
         let gathered = !core.records.is_empty() || !core.owed.is_empty();
@@ -133,7 +132,7 @@ impl Flush {
         let log_bytes = core.options.flush_log_bytes;
         let unsynced_max = log_bytes.min(core.options.memtables_bytes_max as u64 / 2);
         core.files.unsynced_bytes() > unsynced_max
-            || shards.awake().any(|shard| shard.applied_bytes as u64 > log_bytes)
+            || shards.awake().any(|shard| shard.applier.applied_bytes as u64 > log_bytes)
     }
 
     /// A replica was dropped: flushes under way say nothing of the next one that its shard has here.
@@ -155,16 +154,17 @@ impl Flush {
         assert_eq!(flushed.id, id, "flushes end in order");
         core.engine.flushed(id, generation);
         core.effects.extend(flushed.removals.into_iter().map(Effect::Segments));
-        let is_log = |shard: &Replica| shard.descriptor.kind == ShardKind::Log;
-        let logs = shards.values().filter(|it| is_log(it) && it.raft.log_bytes() > 0).count();
+        let is_log = |shard: &Replica| shard.data.descriptor.kind == ShardKind::Log;
+        let logs =
+            shards.values().filter(|it| is_log(it) && it.member.raft.log_bytes() > 0).count();
         for (shard, applied) in flushed.applied {
             let Some(shard) = shards.get_mut(&shard) else { continue };
             shard.flushed = shard.flushed.max(applied);
             let to = shard.flushed;
-            let before = shard.raft.log_bytes();
+            let before = shard.member.raft.log_bytes();
             let budget = if is_log(shard) { LOGS_RETAIN_BYTES / logs.max(1) } else { usize::MAX };
             shard.drive(core, |raft, _, effects| raft.compact_within(to, budget, effects));
-            core.work.dropped += before - shard.raft.log_bytes();
+            core.work.dropped += before - shard.member.raft.log_bytes();
         }
         installs_durable(core, shards, flushed.installing);
         self.unused.retain(|id| !flushed.dead.contains(id));
@@ -186,6 +186,6 @@ impl Flush {
 
 /// The replicas whose snapshot becomes durable with the memtable that is about to be frozen.
 fn installing(shards: &Replicas) -> Vec<ShardId> {
-    let installing = shards.values().filter(|shard| shard.installing.is_some());
+    let installing = shards.values().filter(|shard| shard.data.installing.is_some());
     installing.map(|shard| shard.id).collect()
 }

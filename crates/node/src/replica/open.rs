@@ -6,8 +6,7 @@ use crate::core::descriptor::Descriptor;
 use crate::core::shard_ids::{FOUNDING, is_dynamic};
 use base::codec::DecodeError;
 use base::log::LogStart;
-use base::{Bytes, Index, Membership};
-use base::{Random, ReplicaId, ShardId};
+use base::{Bytes, Index, Membership, Random, ReplicaId, ShardId};
 use protocols::raft::{self, Raft};
 use state::meta::ClusterMap;
 use state::{Machine, ShardKind};
@@ -150,18 +149,19 @@ impl Store {
         let machine = Machine::new(descriptor.kind);
         let mut shard = Replica::new(raft, machine, descriptor, committed);
         if is_dynamic(id) {
-            shard.begins_empty = begins_empty;
+            shard.data.begins_empty = begins_empty;
             // Thousands may begin at once: one of each asks for votes first.
-            let voters = &shard.raft.membership().voters;
-            let before = voters.keys().take_while(|replica| **replica != shard.descriptor.replica);
+            let voters = &shard.member.raft.membership().voters;
+            let before =
+                voters.keys().take_while(|replica| **replica != shard.data.descriptor.replica);
             let before = before.count() as u32;
-            shard.raft.stand_back(before);
+            shard.member.raft.stand_back(before);
         }
         // What the machine keeps in memory is in the rows; a shard without rows has nothing to load.
-        let spans = shard.machine.memory_spans();
-        if spans.iter().any(|(space, _)| shard.descriptor.spaces.contains_key(space)) {
-            let scan = self.scans.load(core, &shard.descriptor, &shard.machine);
-            shard.loading = Some(scan);
+        let spans = shard.data.machine.memory_spans();
+        if spans.iter().any(|(space, _)| shard.data.descriptor.spaces.contains_key(space)) {
+            let scan = self.scans.load(core, &shard.data.descriptor, &shard.data.machine);
+            shard.data.loading = Some(scan);
         }
         self.replicas.insert(id, shard);
     }

@@ -151,7 +151,7 @@ impl Replicas {
         let Replicas { all, awake, due, walking, transacting, headless, .. } = self;
         awake.retain(|id| {
             let Some(shard) = all.get_mut(id) else { return false };
-            match shard.leader {
+            match shard.member.leader {
                 None => drop(headless.insert(*id)),
                 Some(_) => drop(headless.remove(id)),
             }

@@ -12,10 +12,9 @@ use crate::core::peer::{BlockMessage, Message};
 use crate::core::segment_files::Reader;
 use crate::core::shard_ids::{META, TREE, is_local};
 use crate::core::{Core, FetchPurpose, Origin};
-use crate::machine::Driver;
 use api::Reply;
 use base::codec::DecodeError;
-use base::{Failure, Mono, NodeId, ReplicaId, ShardId};
+use base::{Mono, NodeId, ReplicaId, ShardId};
 use partition::Write;
 use protocols::raft;
 use state::{Command, Machine, ShardKind};
@@ -90,20 +89,21 @@ impl Store {
 
     /// Removes a replica with all its data. Returns false if it is busy and must be dropped later.
     pub fn drop_replica(&mut self, core: &mut Core, id: ShardId) -> bool {
-        if self.replicas[&id].installing.is_some() || self.replicas[&id].is_half_way() {
+        if self.replicas[&id].data.installing.is_some() || self.replicas[&id].applier.is_half_way()
+        {
             return false;
         }
         let mut replica = self.replicas.remove(&id).expect("just seen");
-        tracing::info!(node = %core.me, shard = %id, "dropping replica {}", replica.descriptor.replica);
+        tracing::info!(node = %core.me, shard = %id, "dropping replica {}", replica.data.descriptor.replica);
         replica.abandon(core);
         let (receiver, mut cx) = self.receiver(core);
         receiver.drop_incoming(&mut cx, id);
         self.sender.forget(core, &mut self.scans, id);
-        if replica.descriptor.kind == ShardKind::Log {
+        if replica.data.descriptor.kind == ShardKind::Log {
             self.transfers.forget(id);
-            core.files.remove_later(Job::Retain(replica.owner(), u64::MAX, BTreeSet::new()));
+            core.files.remove_later(Job::Retain(replica.data.owner(), u64::MAX, BTreeSet::new()));
         }
-        replica.descriptor.spaces.into_values().for_each(|data| core.ids.release(data));
+        replica.data.descriptor.spaces.into_values().for_each(|data| core.ids.release(data));
         core.records.push(Record::Drop { shard: id });
         self.journal.forget(core, id);
         self.flush.forget(id);
@@ -113,7 +113,7 @@ impl Store {
 
     /// At the start, deletes the files of replicas that were dropped just before a crash.
     pub fn remove_orphaned_segments(&self, core: &mut Core) {
-        let owners = self.replicas.values().map(Replica::owner).collect();
+        let owners = self.replicas.values().map(|replica| replica.data.owner()).collect();
         core.effects.push(Effect::Segments(Job::RetainOwners(owners)));
     }
 
@@ -130,7 +130,7 @@ impl Store {
         let patience = 1 + (self.replicas.headless() / ELECTIONS_AT_ONCE) as u32;
         self.replicas.each_awake(|replica| {
             let waits = core.behind && !replica.leads();
-            if !waits && replica.raft.deadline(core).is_some_and(|at| at <= now) {
+            if !waits && replica.member.raft.deadline(core).is_some_and(|at| at <= now) {
                 replica.drive(core, |raft, context, effects| {
                     raft.set_patience(patience);
                     raft.step(context, raft::Input::Tick, effects);
@@ -148,18 +148,7 @@ impl Store {
     pub fn run_replicas(&mut self, core: &mut Core) {
         let budget = core.share_of(core.options.turn_commands);
         let scans = &mut self.scans;
-        self.replicas.each_awake(|replica| {
-            replica.flush_proposals(core);
-            replica.run_late(core);
-            replica.start_waiters(core);
-            replica.flush(core);
-            let left = replica.apply(core, budget);
-            core.work.full |= left == 0;
-            replica.run_waiting(core);
-            replica.tell_watchers(core);
-            replica.with_driver(core, Driver::end_turn);
-            start_scans(core, scans, replica);
-        });
+        self.replicas.each_awake(|replica| replica.run(core, scans, budget));
     }
 
     /// Runs a slice of the scans. What they have found is to be passed to [`Store::deliver`].
@@ -194,7 +183,7 @@ impl Store {
             Found::Sweep { shard, found } => {
                 if let Some(replica) = self.replicas.get_mut(&shard)
                     && replica.leads()
-                    && let Some(command) = replica.machine.sweep_command(found)
+                    && let Some(command) = replica.data.machine.sweep_command(found)
                 {
                     replica.propose(Origin::Own, command);
                 }
@@ -215,18 +204,19 @@ impl Store {
         machine: Result<Machine, DecodeError>,
     ) -> bool {
         // A snapshot may have replaced the rows that were being read.
-        let replica = self.replicas.get_mut(&id).filter(|replica| replica.loading == Some(scan));
+        let replica =
+            self.replicas.get_mut(&id).filter(|replica| replica.data.loading == Some(scan));
         let Some(replica) = replica else { return false };
         match machine {
-            Ok(machine) => replica.machine = machine,
+            Ok(machine) => replica.data.machine = machine,
             Err(error) => {
                 let text = format!("rows of {id}: {error}; run \"underpin node rebuild\"");
                 core.effects.push(Effect::Fatal(text));
                 return false;
             }
         }
-        replica.loading = None;
-        let stamp = replica.descriptor.applied.stamp;
+        replica.data.loading = None;
+        let stamp = replica.data.descriptor.applied.stamp;
         replica.with_driver(core, |driver, cx| driver.loaded(cx, stamp));
         self.transfers.forget(id);
         true
@@ -268,9 +258,9 @@ impl Store {
         self.disk_space.transfer_leaderships(core, &mut self.replicas);
         self.flush.forced |= self.disk_space.wants_flush(core, &self.replicas);
         for replica in round.iter().filter_map(|id| self.replicas.get(id)) {
-            if replica.leads() && replica.loading.is_none() {
-                let due = replica.machine.due_spans(replica.raft.shard_time(core));
-                self.scans.sweep(core, &replica.descriptor, due);
+            if replica.leads() && replica.data.loading.is_none() {
+                let due = replica.data.machine.due_spans(replica.member.raft.shard_time(core));
+                self.scans.sweep(core, &replica.data.descriptor, due);
             }
         }
         for id in round {
@@ -302,7 +292,7 @@ impl Store {
             (_, Fetched::Damaged(message)) => core.effects.push(Effect::Fatal(message)),
             (FetchPurpose::Rows { shard, rows: fetch, keys }, Fetched::Keys(rows)) => {
                 if let Some(replica) = self.replicas.get_mut(&shard) {
-                    replica.fetched(core, fetch, keys, rows);
+                    replica.fetched(core, fetch, &keys, rows);
                 }
             }
             (FetchPurpose::Slice { scan }, Fetched::Range(rows, until)) => {
@@ -355,16 +345,16 @@ impl Store {
         message: raft::Message,
     ) {
         let Some(replica) = self.replicas.get_mut(&id) else { return };
-        if replica.descriptor.replica != to {
-            tracing::debug!(%node, shard = %id, "message for {to}, here is {}", replica.descriptor.replica);
+        if replica.data.descriptor.replica != to {
+            tracing::debug!(%node, shard = %id, "message for {to}, here is {}", replica.data.descriptor.replica);
             return;
         }
-        replica.heard(from, node);
-        replica.note_leader_commit(&message);
+        replica.member.heard(from, node);
+        replica.member.note_leader_commit(&message);
         if !disk_space::is_too_much(core, &message) {
             step_raft(core, replica, raft::Input::Message { from, message });
         } else if id == TREE {
-            self.disk_space.tree_stuck_at = Some(replica.raft.last_index());
+            self.disk_space.tree_stuck_at = Some(replica.member.raft.last_index());
         }
     }
 
@@ -395,7 +385,7 @@ impl Store {
         match (message, self.replicas.get(&id)) {
             (BlockMessage::Request(extent), Some(replica)) => {
                 let reader = Reader::Peer(from, extent);
-                core.files.read(replica.owner(), vec![extent], reader, &mut core.effects);
+                core.files.read(replica.data.owner(), vec![extent], reader, &mut core.effects);
             }
             (BlockMessage::Request(extent), None) => {
                 core.send(from, &Message::Block(id, BlockMessage::Response(extent, None)));
@@ -423,24 +413,6 @@ impl Store {
 fn step_raft(core: &mut Core, replica: &mut Replica, input: raft::Input) {
     replica.drive(core, |raft, context, effects| raft.step(context, input, effects));
     if core.traces.writes() {
-        core.traces.stored(&replica.raft.status(), core.now.mono);
-    }
-}
-
-/// Starts the scans that a replica has ready, as far as there is room for them.
-fn start_scans(core: &mut Core, scans: &mut Scans, replica: &mut Replica) {
-    while let Some(walk) = replica.next_walk(scans.takes_walks(core)) {
-        if core.now.mono >= walk.until {
-            continue;
-        }
-        if let Some(name) = walk.opens() {
-            replica.open_snapshot_view(core, scans, &walk, name);
-            continue;
-        }
-        let Some(mut walk) = replica.unless_in_doubt(walk) else { continue };
-        match replica.bound_walk(&mut walk) {
-            Ok(()) => scans.begin(core, &replica.descriptor, walk.origin, walk.request),
-            Err(moved) => core.reply(walk.origin, Err(Failure::NotDone(moved))),
-        }
+        core.traces.stored(&replica.member.raft.status(), core.now.mono);
     }
 }

@@ -83,7 +83,9 @@ impl Levels {
         }
         // A node that has served without a replica must not show an empty one while it gets it.
         let is_empty = |replica: &Replica| {
-            id == KV && replica.descriptor.applied.stamp == Stamp(0) && replica.leader.is_some()
+            id == KV
+                && replica.data.descriptor.applied.stamp == Stamp(0)
+                && replica.member.leader.is_some()
         };
         let Some(shard) = cx.store.replicas.get(&id).filter(|replica| !is_empty(replica)) else {
             if id == KV {
@@ -91,7 +93,7 @@ impl Levels {
             }
             return false;
         };
-        let applied = shard.descriptor.applied.stamp;
+        let applied = shard.data.descriptor.applied.stamp;
         if id == KV && !clients.has_replica_caught_up(request, applied) {
             return false;
         }

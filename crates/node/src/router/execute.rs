@@ -35,11 +35,9 @@ pub(crate) fn forwarded(
         let until = cx.core.now.mono + Duration::from_millis(request.wait_ms);
         return local::execute(cx, origin, until, term.0, request.call);
     }
-    let open = cx
-        .store
-        .replicas
-        .get(&id)
-        .is_some_and(|replica| replica.raft.takes_proposals() && replica.raft.term() == term);
+    let open = cx.store.replicas.get(&id).is_some_and(|replica| {
+        replica.member.raft.takes_proposals() && replica.member.raft.term() == term
+    });
     if !open {
         // Never taken up under another leadership: a later request of the same connection may
         // have overtaken this one.
@@ -209,7 +207,7 @@ fn overload(cx: &Context, id: ShardId, until: Mono, call: &Call) -> Option<Failu
 
 fn transfer(cx: &mut Context, id: ShardId, origin: Origin, to: Option<NodeId>) {
     let replica = cx.store.replicas.get_mut(&id).expect("the caller found it");
-    let membership = replica.raft.membership().clone();
+    let membership = replica.member.raft.membership().clone();
     let target = to.map(|node| {
         membership.voters.iter().find(|(_, home)| **home == node).map(|(replica, _)| *replica)
     });

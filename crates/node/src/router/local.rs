@@ -19,7 +19,7 @@ pub(crate) fn execute(cx: &mut Context, origin: Origin, until: Mono, epoch: u64,
         return cx.store.scans.snapshot_step(cx.core, origin, request);
     }
     let id = local_shard(cx.core.me);
-    let ready = cx.store.replicas.get(&id).is_some_and(|shard| shard.raft.takes_proposals());
+    let ready = cx.store.replicas.get(&id).is_some_and(|shard| shard.member.raft.takes_proposals());
     let bucket = match &call {
         Call::LeaderlessStep(step) => step.bucket(),
         Call::Kv(batch) => batch.ops.first().map_or(Bucket(0), |(bucket, _)| *bucket),

@@ -103,7 +103,8 @@ impl Router {
         if !local && self.clients.follows(&request, id) {
             return;
         }
-        let leads = cx.store.replicas.get(&id).is_some_and(|shard| shard.raft.takes_proposals());
+        let leads =
+            cx.store.replicas.get(&id).is_some_and(|shard| shard.member.raft.takes_proposals());
         let to = match cx.view().leader_of(id).map(|(leader, _)| leader) {
             _ if local || leads => Some(cx.core.me),
             Some(leader)
@@ -226,7 +227,7 @@ impl Router {
         let wanted = parked.wanted().chain(parked.alone()).chain(awake);
         let wanted = wanted.chain(FOUNDING.map(|(id, _)| id)).collect::<BTreeSet<_>>();
         for (id, shard) in wanted.iter().filter_map(|id| Some((id, shards.get(id)?))) {
-            let membership = shard.raft.membership();
+            let membership = shard.member.raft.membership();
             let sets = [&membership.voters, &membership.outgoing].into_iter();
             let has_quorum = sets
                 .filter(|set| !set.is_empty())
@@ -367,6 +368,6 @@ fn retention_for(cx: &Context, shard: ShardId, call: &Call) -> Option<Retention>
 /// Whether a call of the tree may go to its present leader without breaking its connection's order.
 fn tree_call_may_go(cx: &mut Context, conn: ConnId, seq: u64) -> bool {
     let replica = cx.store.replicas.get_mut(&TREE).expect("the caller found it");
-    let term = replica.raft.term();
+    let term = replica.member.raft.term();
     replica.with_host(cx.core, |host, _, _| host.goes(conn, seq, term)) == Some(true)
 }

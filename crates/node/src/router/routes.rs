@@ -162,7 +162,7 @@ impl Routes {
                 continue;
             };
             let bounds =
-                view.store.replicas.get(&heir).and_then(|it| it.machine.ledger()?.bounds());
+                view.store.replicas.get(&heir).and_then(|it| it.data.machine.ledger()?.bounds());
             if heirs.insert(heir) || bounds.is_some_and(|it| it.around(&position).is_some()) {
                 is_new |= self.learn_moved_at(view.map, bucket, &position);
             }

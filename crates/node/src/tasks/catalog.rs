@@ -161,7 +161,7 @@ impl Catalog {
 
     fn has_map_of(&self, cx: &Context, stamp: Stamp) -> bool {
         let meta = cx.store.replicas.get(&META).filter(|meta| meta.applied() <= cx.cluster.map_at);
-        meta.is_some_and(|meta| meta.descriptor.applied.stamp >= stamp)
+        meta.is_some_and(|meta| meta.data.descriptor.applied.stamp >= stamp)
     }
 
     /// Whether a system bucket is missing from a map that may be stale. A service reads "no such

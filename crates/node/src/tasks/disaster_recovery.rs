@@ -40,17 +40,17 @@ pub(super) fn replicas_here(cx: &Context) -> Vec<Copy> {
 }
 
 fn describe(cx: &Context, shard: &Replica) -> Copy {
-    let last = shard.raft.last_index();
+    let last = shard.member.raft.last_index();
     Copy {
         shard: shard.id,
-        kind: shard.descriptor.kind,
+        kind: shard.data.descriptor.kind,
         node: cx.core.me,
-        replica: shard.descriptor.replica,
-        leads: shard.raft.holds_lease(cx.core.context()),
-        term: shard.raft.term_at(last).unwrap_or_default(),
+        replica: shard.data.descriptor.replica,
+        leads: shard.member.raft.holds_lease(cx.core.context()),
+        term: shard.member.raft.term_at(last).unwrap_or_default(),
         last,
-        stamp: shard.raft.last_stamp(),
-        membership: shard.raft.membership().clone(),
+        stamp: shard.member.raft.last_stamp(),
+        membership: shard.member.raft.membership().clone(),
     }
 }
 
@@ -93,19 +93,21 @@ fn inherit(cx: &mut Context, heir: &Survivor) -> Option<Result<(), &'static str>
             Ok(())
         });
     };
-    if shard.descriptor.replica != *replica {
+    if shard.data.descriptor.replica != *replica {
         return None;
     }
-    let is_empty = shard.raft.membership().voters.is_empty();
-    let led = shard.leader.is_some_and(|leader| cx.core.hears(leader));
+    let is_empty = shard.member.raft.membership().voters.is_empty();
+    let led = shard.member.leader.is_some_and(|leader| cx.core.hears(leader));
     let left = |voter: &ReplicaId| voter == replica || others.contains(voter);
     let why = if led {
         "it has a leader"
-    } else if (shard.raft.last_index(), shard.raft.term_at(*last)) != (*last, Some(*term)) {
+    } else if (shard.member.raft.last_index(), shard.member.raft.term_at(*last))
+        != (*last, Some(*term))
+    {
         "its log has changed since"
-    } else if has_majority(shard.raft.membership(), left) {
+    } else if has_majority(shard.member.raft.membership(), left) {
         "a majority of its voters is left"
-    } else if is_empty || shard.installing.is_some() || shard.loading.is_some() {
+    } else if is_empty || shard.data.installing.is_some() || shard.data.loading.is_some() {
         "it is being copied"
     } else {
         let shard = cx.store.replicas.get_mut(id).expect("just seen");

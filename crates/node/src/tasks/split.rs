@@ -125,7 +125,7 @@ impl Splits {
         };
         let Some(span) = span else { return };
         let (bucket, start, end) = (Bucket(span.bucket), span.start.clone(), map.end_of(from));
-        let ledger = cx.store.replicas.get(&from).and_then(|shard| shard.machine.ledger());
+        let ledger = cx.store.replicas.get(&from).and_then(|shard| shard.data.machine.ledger());
         let next = match ledger.and_then(|ledger| ledger.bounds()) {
             Some(bounds) => bounds.next(&start),
             None => Some(start.clone()),

@@ -77,7 +77,7 @@ impl SplitPoints {
                 self.measured.remove(id);
                 continue;
             }
-            if let Some(partition) = shard.partition() {
+            if let Some(partition) = shard.data.partition() {
                 self.bytes.insert(*id, partition.bounds().bytes);
                 self.asked.insert(*id, (now, 0, 0));
                 continue;
@@ -96,18 +96,18 @@ impl SplitPoints {
                 cx.cluster.map.sharded.get(&span.bucket).map_or(0, |it| it.split_bytes);
             let has = self.bytes.get(id).copied().unwrap_or_default();
             let more = has.max(MEASURED).min(split_bytes) / 4;
-            if !shard.descriptor.spaces.contains_key(&row::space(Bucket(span.bucket))) {
+            if !shard.data.descriptor.spaces.contains_key(&row::space(Bucket(span.bucket))) {
                 // There is nothing to measure, but its requests are reported all the same.
                 self.bytes.insert(*id, 0);
                 self.measured.remove(id);
                 continue;
             }
             let is_due = match self.measured.get(id) {
-                Some((written, _)) if shard.written > written + more => true,
+                Some((written, _)) if shard.applier.written > written + more => true,
                 // Deletes write little, so a shard that has shrunk is found only by looking again.
                 Some((written, at)) => {
                     let is_old = cx.core.options.merge_after.is_some_and(|it| *at + it / 2 <= now);
-                    shard.written > *written && load < QUIET && is_old
+                    shard.applier.written > *written && load < QUIET && is_old
                 }
                 // What it had when this node began to lead it, nobody here has counted.
                 None => true,
@@ -117,7 +117,7 @@ impl SplitPoints {
                 && self.measuring.len() < MEASURED_AT_ONCE
                 && self.measuring.insert(*id)
             {
-                self.measured.insert(*id, (shard.written, now));
+                self.measured.insert(*id, (shard.applier.written, now));
                 grown.push((*id, Bucket(span.bucket)));
             }
         }

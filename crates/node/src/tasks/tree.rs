@@ -152,7 +152,7 @@ impl TreeClients {
                 replica.propose(Origin::Own, Command::Tree(Box::new(command)));
             }
             TreeAction::Heard(sessions) => {
-                let leader = cx.store.replicas.get(&TREE).and_then(|replica| replica.leader);
+                let leader = cx.store.replicas.get(&TREE).and_then(|replica| replica.member.leader);
                 if let Some(leader) = leader.filter(|leader| *leader != cx.core.me) {
                     cx.core.send(leader, &Message::Sessions(sessions));
                 }
@@ -241,7 +241,7 @@ impl TreeClients {
             return;
         }
         let replica = cx.store.replicas.get_mut(&TREE).expect("it has a deadline");
-        let stamp = replica.raft.shard_time(cx.core);
+        let stamp = replica.member.raft.shard_time(cx.core);
         replica.with_host(cx.core, |host, tree, out| host.tick(now, tree, stamp, out));
         self.run_actions(cx);
     }
@@ -260,9 +260,11 @@ impl TreeClients {
         let live = |node: NodeId| cx.core.liveness.supported_by(node, now.mono).is_some();
         // Its clients would hear of no change, and their sessions would go on holding what they hold.
         let stuck = cx.core.disk_full()
-            && cx.store.disk_space.tree_stuck_at == Some(replica.raft.last_index());
-        let in_touch = match replica.leader {
-            Some(leader) if leader == cx.core.me => replica.raft.holds_lease(cx.core.context()),
+            && cx.store.disk_space.tree_stuck_at == Some(replica.member.raft.last_index());
+        let in_touch = match replica.member.leader {
+            Some(leader) if leader == cx.core.me => {
+                replica.member.raft.holds_lease(cx.core.context())
+            }
             leader => leader.is_some_and(live) && !stuck,
         };
         if in_touch {
@@ -286,5 +288,5 @@ pub(crate) fn deadline(store: &Store) -> Option<Mono> {
 
 /// Whether clients can be served from this replica.
 fn serves(replica: &Replica) -> bool {
-    replica.loading.is_none() && replica.installing.is_none()
+    replica.data.loading.is_none() && replica.data.installing.is_none()
 }

@@ -10,7 +10,7 @@
 
 use super::args::is;
 use super::errors::SYNTAX;
-use super::script::{World, keys_and_args, result, with_engine};
+use super::script::{World, keys_and_args, script_result, with_engine};
 use super::{Call, CommandResult, rdb};
 use crate::executor::CommandError;
 use crate::keyspace::row::Kind;
@@ -66,7 +66,7 @@ fn call_function(on: &mut Call, read_only: bool) -> CommandResult {
     let missing = || CommandError::of("ERR Function not found");
     let row = on.executor.find(FUNCTIONS, &function_key(&args[1])).ok_or_else(missing)?;
     let library = on.library(&row.value).ok_or_else(missing)?.map_err(|text| text.to_vec())?;
-    result(with_engine(|engine| {
+    script_result(with_engine(|engine| {
         engine.call_function(&library, &args[1], keys, argv, read_only, &mut World::of(on))
     }))
 }

@@ -224,7 +224,7 @@ pub(super) fn keys_and_args(args: &[Bytes]) -> Result<(&[Bytes], &[Bytes]), Comm
     }
 }
 
-pub(super) fn result(result: Result<Value, Abort>) -> CommandResult {
+pub(super) fn script_result(result: Result<Value, Abort>) -> CommandResult {
     // Who aborts runs again; nobody hears this.
     Ok(result.map_or(Answer::Nil, answer))
 }
@@ -232,7 +232,9 @@ pub(super) fn result(result: Result<Value, Abort>) -> CommandResult {
 fn run(on: &mut Call, source: &Bytes, read_only: bool) -> CommandResult {
     let args = on.args;
     let (keys, argv) = keys_and_args(args)?;
-    result(with_engine(|engine| engine.run(source, keys, argv, read_only, &mut World::of(on))))
+    script_result(with_engine(|engine| {
+        engine.run(source, keys, argv, read_only, &mut World::of(on))
+    }))
 }
 
 /// EVAL script numkeys [key ...] [arg ...]

@@ -32,7 +32,7 @@ fn name_of(score: f64, member: &[u8]) -> Bytes {
     [&bytes_of(score)[..], member].concat().into()
 }
 
-fn result(score: f64) -> Answer {
+fn score_answer(score: f64) -> Answer {
     Answer::Double(Double::of(score))
 }
 
@@ -196,7 +196,7 @@ pub(super) fn zadd(on: &mut Call) -> CommandResult {
     }
     on.close(&on.args[1], set);
     Ok(match by {
-        true => last.map_or(Answer::Nil, result),
+        true => last.map_or(Answer::Nil, score_answer),
         false => count(if changed { new + moved } else { new }),
     })
 }
@@ -219,13 +219,14 @@ pub(super) fn zcard(on: &mut Call) -> CommandResult {
 }
 
 pub(super) fn zscore(on: &mut Call) -> CommandResult {
-    Ok(on.sorted(&on.args[1])?.score(on, &on.args[2])?.map_or(Answer::Nil, result))
+    Ok(on.sorted(&on.args[1])?.score(on, &on.args[2])?.map_or(Answer::Nil, score_answer))
 }
 
 pub(super) fn zmscore(on: &mut Call) -> CommandResult {
     let mut set = on.sorted(&on.args[1])?;
     set.prefetch_names(on, Second, &on.args[2..])?;
-    let scores = on.args[2..].iter().map(|it| Ok(set.score(on, it)?.map_or(Answer::Nil, result)));
+    let scores =
+        on.args[2..].iter().map(|it| Ok(set.score(on, it)?.map_or(Answer::Nil, score_answer)));
     Ok(Answer::List(scores.collect::<Result<_, CommandError>>()?))
 }
 
@@ -488,7 +489,10 @@ fn members(found: Vec<(Bytes, f64)>, scores: bool) -> Answer {
 }
 
 fn flat(found: Vec<(Bytes, f64)>) -> Vec<Answer> {
-    found.into_iter().flat_map(|(member, score)| [Answer::Bytes(member), result(score)]).collect()
+    found
+        .into_iter()
+        .flat_map(|(member, score)| [Answer::Bytes(member), score_answer(score)])
+        .collect()
 }
 
 /// ZRANGE and all that answer a range: key min max [BYSCORE|BYLEX] [REV] [LIMIT offset count]
@@ -589,7 +593,8 @@ fn pop_any(on: &mut Call, args: &[Bytes], seconds: Option<&Bytes>) -> CommandRes
         if !set.is_empty() {
             let taken = set.pop_rated(on, end, most)?;
             on.close(key, set);
-            let pair = |(member, score)| Answer::List(vec![Answer::Bytes(member), result(score)]);
+            let pair =
+                |(member, score)| Answer::List(vec![Answer::Bytes(member), score_answer(score)]);
             let taken = Answer::List(taken.into_iter().map(pair).collect());
             return Ok(Answer::List(vec![Answer::Bytes(key.clone()), taken]));
         }
@@ -614,7 +619,7 @@ pub(super) fn bzmpop(on: &mut Call) -> CommandResult {
 pub(super) fn zrandmember(on: &mut Call) -> CommandResult {
     let asked = random::asked(on, "withscores")?;
     let mut set = on.sorted(&on.args[1])?;
-    random::elements(on, &mut set, asked, |(_, score)| result(score_of(&score)))
+    random::elements(on, &mut set, asked, |(_, score)| score_answer(score_of(&score)))
 }
 
 pub(super) fn zscan(on: &mut Call) -> CommandResult {

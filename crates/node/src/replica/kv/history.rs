@@ -3,9 +3,7 @@
 //! Every replica remembers them for itself, since all apply the same log: a watcher may come to any of
 //! them, with the version at which it stopped at another.
 
-use super::listings::Listings;
 use crate::core::{Core, Origin};
-use crate::replica::Replica;
 use api::watch::{KeyChange, Seen, Version, Watch, Watched};
 use api::{BYTES_IN_FLIGHT_MAX, Reply};
 use base::{Bytes, Key, Mono, ShardId, Stamp};
@@ -56,7 +54,6 @@ pub(in crate::replica) struct History {
     /// Changes up to here may be forgotten.
     forgotten: Stamp,
     watchers: Watchers,
-    pub listings: Listings,
 }
 
 impl History {
@@ -67,7 +64,6 @@ impl History {
 
     /// A command with this stamp changed these rows.
     pub fn note(&mut self, at: Stamp, changes: &Changes) {
-        self.listings.note(changes);
         for change in changes {
             let (space, key) = match change {
                 Change::Put(place, row) => (place.space, key_of(&place.key, Some(row.clone()))),
@@ -115,6 +111,63 @@ impl History {
                 let key = changed.key.as_ref();
                 changed.space == space && key.is_none_or(|(key, _)| keys.contains(key))
             })
+    }
+
+    /// Answers a watcher, or lets it wait. `is_partial` says that an entry is only partly applied.
+    pub fn watch(
+        &mut self,
+        core: &mut Core,
+        origin: Origin,
+        watch: Watch,
+        applied: Stamp,
+        is_partial: bool,
+    ) {
+        // A version that this replica has not reached comes from one that is ahead of it.
+        let after = watch.after.as_ref().map_or(applied, |after| Stamp(after.number()));
+        let seen = self.tell(&watch, after, applied);
+        if !seen.changes.is_empty() || seen.read_again || watch.wait_ms == 0 {
+            return core.reply(origin, Ok(Reply::Watch(Box::new(seen))));
+        }
+        let until = core.now.mono + Duration::from_millis(watch.wait_ms);
+        let after = after.max(applied);
+        self.watchers.add(Watcher { origin, watch, after, until });
+        if is_partial {
+            // What concerns it may be among the changes that it was not told.
+            self.watchers.woken.insert(self.watchers.next);
+        }
+    }
+
+    /// Tells watchers what was applied since they came, and those whose time is up that it is.
+    pub fn tell_watchers(&mut self, core: &mut Core, applied: Stamp) {
+        let (now, watchers) = (core.now.mono, &mut self.watchers);
+        let told = std::mem::replace(&mut watchers.told, applied);
+        let due = watchers.by_time.iter().take_while(|(at, _)| *at <= now).map(|(_, id)| *id);
+        let woken = std::mem::take(&mut watchers.woken);
+        let due: Vec<u64> = due.chain(woken.iter().copied()).collect();
+        for id in due {
+            let Some(watcher) = self.watchers.take(id) else { continue };
+            let Watcher { origin, mut watch, after, until } = watcher;
+            // Nothing concerned it before it was woken, however much of that is forgotten by now.
+            let after = after.max(if woken.contains(&id) { told } else { applied });
+            watch.after = Some(Version::One(after.0));
+            watch.wait_ms = until.since(now) / base::time::MILLISECOND;
+            self.watch(core, origin, watch, applied, false);
+        }
+    }
+
+    /// When the next watcher's time is up.
+    pub fn watches_until(&self) -> Option<Mono> {
+        self.watchers.by_time.first().map(|(at, _)| *at)
+    }
+
+    /// Nobody waits for the answers to these any more.
+    pub fn forget_watchers(&mut self, gone: impl Fn(Origin) -> bool) {
+        let watchers = &mut self.watchers;
+        if !watchers.all.is_empty() {
+            let gone = watchers.all.iter().filter(|(_, watcher)| gone(watcher.origin));
+            let gone: Vec<u64> = gone.map(|(id, _)| *id).collect();
+            gone.into_iter().for_each(|id| drop(watchers.take(id)));
+        }
     }
 
     /// What a watcher of `after` has to be told, everything up to `applied` being here.
@@ -237,68 +290,6 @@ impl Watchers {
             if let Some(ids) = self.prefixes.get(&(space, key.slice(..*length))) {
                 self.woken.extend(ids);
             }
-        }
-    }
-}
-
-impl Replica {
-    /// Answers a watcher, or lets it wait.
-    pub fn watch(&mut self, core: &mut Core, origin: Origin, watch: Watch) {
-        let applied = self.descriptor.applied.stamp;
-        // A version that this replica has not reached comes from one that is ahead of it.
-        let after = watch.after.as_ref().map_or(applied, |after| Stamp(after.number()));
-        let seen = self.history.tell(&watch, after, applied);
-        if !seen.changes.is_empty() || seen.read_again || watch.wait_ms == 0 {
-            return core.reply(origin, Ok(Reply::Watch(Box::new(seen))));
-        }
-        let until = core.now.mono + Duration::from_millis(watch.wait_ms);
-        let after = after.max(applied);
-        self.history.watchers.add(Watcher { origin, watch, after, until });
-        if self.is_half_way() {
-            // What concerns it may be among the changes that it was not told.
-            self.history.watchers.woken.insert(self.history.watchers.next);
-        }
-    }
-
-    /// Tells watchers what was applied since they came, and those whose time is up that it is.
-    pub fn tell_watchers(&mut self, core: &mut Core) {
-        if self.is_half_way() {
-            return;
-        }
-        let (now, watchers) = (core.now.mono, &mut self.history.watchers);
-        let applied = self.descriptor.applied.stamp;
-        let told = std::mem::replace(&mut watchers.told, applied);
-        let due = watchers.by_time.iter().take_while(|(at, _)| *at <= now).map(|(_, id)| *id);
-        let woken = std::mem::take(&mut watchers.woken);
-        let due: Vec<u64> = due.chain(woken.iter().copied()).collect();
-        for id in due {
-            let Some(watcher) = self.history.watchers.take(id) else { continue };
-            let Watcher { origin, mut watch, after, until } = watcher;
-            // Nothing concerned it before it was woken, however much of that is forgotten by now.
-            let after = after.max(if woken.contains(&id) { told } else { applied });
-            watch.after = Some(Version::One(after.0));
-            watch.wait_ms = until.since(now) / base::time::MILLISECOND;
-            self.watch(core, origin, watch);
-        }
-    }
-
-    /// Rows changed that nobody saw change: a snapshot took their place.
-    pub fn forget_history(&mut self) {
-        self.history.forget(self.descriptor.applied.stamp);
-    }
-
-    /// When the next watcher's time is up.
-    pub fn watches_until(&self) -> Option<Mono> {
-        self.history.watchers.by_time.first().map(|(at, _)| *at)
-    }
-
-    /// Nobody waits for the answers to these any more.
-    pub(in crate::replica) fn forget_watchers(&mut self, gone: impl Fn(Origin) -> bool) {
-        let watchers = &mut self.history.watchers;
-        if !watchers.all.is_empty() {
-            let gone = watchers.all.iter().filter(|(_, watcher)| gone(watcher.origin));
-            let gone: Vec<u64> = gone.map(|(id, _)| *id).collect();
-            gone.into_iter().for_each(|id| drop(watchers.take(id)));
         }
     }
 }

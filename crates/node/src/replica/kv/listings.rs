@@ -3,9 +3,8 @@
 //! A script waits for a listing exactly as it waits for a row, under a key that no row can have.
 
 use crate::core::{Core, Followup};
-use crate::replica::Replica;
-use base::Bytes;
 use base::codec::{Reader, Writer};
+use base::{Bytes, ShardId};
 use state::keyspace::listing::{ListRequest, Listing};
 use state::{Change, Changes};
 use std::collections::BTreeMap;
@@ -41,6 +40,30 @@ impl Listings {
         }
     }
 
+    /// Starts a listing if the key stands for one, and returns whether it does.
+    pub fn ask(&mut self, core: &mut Core, shard: ShardId, key: &Bytes) -> bool {
+        if !key.starts_with(&PREFIX) {
+            return false;
+        }
+        let request = ListRequest::decode(&mut Reader::new(key.slice(PREFIX.len()..)));
+        let listing = Listing::new(request.expect("`key_of` has made the key"));
+        if self.0.len() >= LISTINGS_MAX {
+            self.clear();
+        }
+        let entry = Entry { listing: listing.clone(), is_complete: false };
+        self.0.insert(listing.request.clone(), entry);
+        core.followups.push(Followup::List(shard, Box::new(listing)));
+        true
+    }
+
+    /// Stores the result of a listing's scan.
+    pub fn complete(&mut self, mut listing: Listing) {
+        if let Some(entry) = self.0.get_mut(&listing.request) {
+            listing.merge(&entry.listing);
+            *entry = Entry { listing, is_complete: true };
+        }
+    }
+
     pub fn clear(&mut self) {
         self.0.clear();
     }
@@ -52,33 +75,4 @@ pub(in crate::replica) fn key_of(request: &ListRequest) -> Bytes {
     out.raw(&PREFIX);
     request.encode(&mut out);
     out.finish()
-}
-
-impl Replica {
-    /// Has a listing made if the key stands for one, and returns whether it does.
-    pub(in crate::replica) fn ask_for_listing(&mut self, core: &mut Core, key: &Bytes) -> bool {
-        if !key.starts_with(&PREFIX) {
-            return false;
-        }
-        let request = ListRequest::decode(&mut Reader::new(key.slice(PREFIX.len()..)));
-        let listing = Listing::new(request.expect("`key_of` has made the key"));
-        let listings = &mut self.history.listings;
-        if listings.0.len() >= LISTINGS_MAX {
-            listings.clear();
-        }
-        let entry = Entry { listing: listing.clone(), is_complete: false };
-        listings.0.insert(listing.request.clone(), entry);
-        core.followups.push(Followup::List(self.id, Box::new(listing)));
-        true
-    }
-
-    /// The walk for a listing has ended.
-    pub fn listed(&mut self, core: &mut Core, mut listing: Listing) {
-        let key = key_of(&listing.request);
-        if let Some(entry) = self.history.listings.0.get_mut(&listing.request) {
-            listing.merge(&entry.listing);
-            *entry = Entry { listing, is_complete: true };
-        }
-        self.arrived(core, &[key]);
-    }
 }

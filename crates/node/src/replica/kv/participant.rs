@@ -3,16 +3,17 @@
 
 use crate::core::{Core, Origin};
 use crate::machine::Proposal;
-use crate::machine::kv::locks::Admission;
-use crate::replica::Replica;
+use crate::machine::kv::locks::{Admission, KeyLocks};
+use crate::replica::data::Data;
+use crate::replica::member::Member;
 use api::Reply;
-use base::{Bytes, Index, KeyRange, Mono, NodeId, Stamp};
+use base::{Bytes, Index, Mono, NodeId, Stamp, Term};
 use state::keyspace::computed::RowChange;
 use state::keyspace::row;
-use state::keyspace::sharded::is_sharded;
-use state::kv::{self, BUCKETS, Batch, Bucket, Op};
-use state::two_phase::{self, Bounds, Ledger, Step, TransactionId, Vote, changed_key, position};
+use state::kv::{self, BUCKETS, Bucket, Op};
+use state::two_phase::{Bounds, Step, Vote, changed_key};
 use state::{Change, Changes, Command, RowKey};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 /// The answer to a step that cannot be taken, after which the transaction is retried.
@@ -20,101 +21,56 @@ pub(in crate::replica) fn refused() -> Reply {
     Reply::Kv(Vote::No.into())
 }
 
-impl Replica {
+/// The key locks of a shard's leader.
+#[derive(Debug, Default)]
+pub(in crate::replica) struct Participant {
+    pub locks: KeyLocks,
+    /// The term in which the locks were taken from the prepare records.
+    pub term: Option<Term>,
+}
+
+impl Participant {
     /// A new leader knows the locks once it has applied the log that it inherited. Until then,
     /// returns the last entry of that log.
-    pub(in crate::replica) fn begin_locks(&mut self, now: Mono) -> Option<Index> {
-        let ledger = self.machine.ledger()?;
-        if !self.leads() || self.writes.locks_of == Some(self.raft.term()) {
+    pub fn begin(
+        &mut self,
+        member: &Member,
+        data: &Data,
+        now: Mono,
+        inherited: Option<Index>,
+    ) -> Option<Index> {
+        let (ledger, term) = (data.machine.ledger()?, member.raft.term());
+        if !member.leads() || self.term == Some(term) {
             return None;
         }
-        if let Some((last, _)) = self.writes.inherited.filter(|(last, _)| self.applied() < *last) {
+        if let Some(last) = inherited.filter(|last| data.applied() < *last) {
             return Some(last);
         }
-        self.writes.locks.begin(ledger, now);
-        self.writes.locks_of = Some(self.raft.term());
+        self.locks.begin(ledger, now);
+        self.term = Some(term);
         None
     }
 
-    /// The leadership has changed. The commands that waited for locks are refused, or go on.
-    pub(in crate::replica) fn end_locks(&mut self) {
-        let mut waited = self.writes.locks.leave();
-        waited.append(&mut self.writes.queue);
-        self.writes.queue = waited;
-        self.writes.locks_of = None;
+    /// Drops all locks, and returns the commands that waited for them.
+    pub fn end(&mut self) -> VecDeque<Proposal> {
+        self.term = None;
+        self.locks.leave()
     }
 
-    /// Which keys the shard has, unless it has all that it can be asked for.
-    pub(in crate::replica) fn bounds(&self) -> Option<Arc<Bounds>> {
-        let bounds = self.machine.ledger().and_then(|ledger| ledger.bounds().cloned());
-        bounds.or_else(|| self.begins_empty.unwrap_or(true).then(Arc::default))
-    }
-
-    /// Whether this replica leads, knows which keys it has, and is about to be given no others.
-    pub fn knows_bounds(&self) -> bool {
-        let is_quiet = self.machine.ledger().is_some_and(|ledger| ledger.coming().next().is_none());
-        self.leads() && self.is_settled() && self.loading.is_none() && is_quiet
-    }
-
-    /// The same, and it has all of these keys.
-    pub fn has_for_sure(&self, keys: &KeyRange) -> bool {
-        self.knows_bounds() && self.bounds().is_none_or(|bounds| bounds.cover(keys))
-    }
-
-    /// Whether a merge has taken all its keys. It then joins no further transaction, so that it can be
-    /// removed once its present ones are over.
-    fn is_retired(&self) -> bool {
-        self.machine.ledger().and_then(Ledger::bounds).is_some_and(|bounds| bounds.are_empty())
-    }
-
-    /// Whether a batch is about a key that the shard has given to another one, or not been given yet; or about
-    /// all keys, of which it has some.
-    pub(in crate::replica) fn is_foreign(&self, batch: &Batch) -> bool {
-        let empties = |(bucket, op): &(Bucket, Op)| is_sharded(*bucket) && matches!(op, Op::Flush);
-        self.bounds().is_some_and(|bounds| {
-            kv::rows(batch)
-                .filter_map(|row| position(&row))
-                .any(|key| bounds.around(&key).is_none())
-                || !bounds.are_all() && batch.ops.iter().any(empties)
-        })
-    }
-
-    /// The same of a step's rows.
-    pub(in crate::replica) fn is_foreign_step(&self, step: &Step) -> bool {
-        let joins = matches!(
-            step,
-            Step::Lock { .. } | Step::Guard { .. } | Step::LockRange { .. } | Step::Prepare { .. }
-        );
-        if joins && self.is_retired() {
-            return true;
-        }
-        let (Some(bounds), Step::Lock { rows, .. }) = (self.bounds(), step) else {
-            return false;
-        };
-        rows.iter().filter_map(position).any(|key| bounds.around(&key).is_none())
-    }
-
-    /// The shard's bounds have changed.
-    pub(in crate::replica) fn note_bounds(&mut self, stamp: Stamp, changes: &Changes) {
-        let bounds =
-            |change: &Change| matches!(change, Change::Put(at, _) if two_phase::is_bounds(at));
-        if changes.iter().any(bounds)
-            && let Some(ledger) = self.machine.ledger()
-        {
-            self.writes.locks.bounds_changed(ledger);
-            // What became of the keys that came or went is in another shard's history.
-            self.history.forget(stamp);
-            // Commands that are blocked on a key that has moved must follow it.
-            for waiter in self.writes.blocked.leave().into_iter().rev() {
-                self.writes.queue.push_front(waiter.woken());
+    /// Releases the locks of the transactions that have been silent since `before` or have lost
+    /// their node.
+    pub fn release_overdue(&mut self, before: Mono, gone: impl Fn(NodeId) -> bool) {
+        if !self.locks.are_none() {
+            for name in self.locks.overdue(before, gone) {
+                self.locks.abandon(name);
             }
         }
     }
 
     /// Whether a command must wait: it writes a locked key, or follows a waiting command of its
     /// connection.
-    pub(in crate::replica) fn must_wait_for_lock(&self, me: NodeId, next: &Proposal) -> bool {
-        let locks = &self.writes.locks;
+    pub fn must_wait_for_lock(&self, me: NodeId, next: &Proposal) -> bool {
+        let locks = &self.locks;
         let whole = |bucket| RowKey { space: row::space(bucket), key: Bytes::new() };
         match &next.command {
             Command::TwoPhase(_) => false,
@@ -133,8 +89,8 @@ impl Replica {
     }
 
     /// Whether an executed command changes a locked key, so that it must wait.
-    pub(in crate::replica) fn would_write_locked(&self, changes: &Changes) -> bool {
-        let locks = &self.writes.locks;
+    pub fn would_write_locked(&self, changes: &Changes) -> bool {
+        let locks = &self.locks;
         !locks.are_none()
             && changes.iter().any(|change| match change {
                 Change::Put(key, _) | Change::Delete(key) => {
@@ -147,9 +103,8 @@ impl Replica {
     }
 
     /// Whether a transaction may take a step at `stamp`.
-    pub(in crate::replica) fn admit(&mut self, stamp: Stamp, step: &Step) -> Admission {
-        let bounds = self.bounds();
-        let locks = &mut self.writes.locks;
+    pub fn admit(&mut self, stamp: Stamp, step: &Step, bounds: Option<Arc<Bounds>>) -> Admission {
+        let locks = &mut self.locks;
         if locks.are_writes_paused() {
             match step {
                 Step::Lock { .. } | Step::Guard { .. } => return Admission::Wait,
@@ -197,14 +152,8 @@ impl Replica {
     }
 
     /// A transaction has taken a step.
-    pub(in crate::replica) fn took_step(
-        &mut self,
-        origin: Origin,
-        now: Mono,
-        step: &Step,
-        reply: &state::Reply,
-    ) {
-        let locks = &mut self.writes.locks;
+    pub fn took_step(&mut self, origin: Origin, now: Mono, step: &Step, reply: &state::Reply) {
+        let locks = &mut self.locks;
         let state::Reply::Kv(outcome) = reply else { return };
         let Some(vote) = Vote::of(outcome) else { return };
         match step {
@@ -246,36 +195,12 @@ impl Replica {
         }
     }
 
-    /// Whether transactions over several shards have anything here.
-    pub fn has_transactions(&self) -> bool {
-        !self.writes.locks.are_none() || !self.machine.ledger().is_none_or(Ledger::is_idle)
-    }
-
-    /// Releases the locks of abandoned transactions. It also makes a new leader lock the keys of
-    /// the prepare records, which no write may have caused yet.
-    pub fn release_overdue(&mut self, now: Mono, before: Mono, gone: impl Fn(NodeId) -> bool) {
-        if self.loading.is_none() {
-            self.begin_locks(now);
-        }
-        if !self.writes.locks.are_none() {
-            let overdue = self.writes.locks.overdue(before, gone);
-            for name in overdue {
-                self.writes.locks.abandon(name);
-            }
-        }
-    }
-
     /// Refuses the waiting lock requests of a node's transactions.
     pub fn refuse_lock_waiters_of(&mut self, core: &mut Core, node: NodeId) {
         let is_it = |waits: &Proposal| matches!((waits.origin, &waits.command), (Origin::Peer(from, ..), Command::TwoPhase(_)) if from == node);
-        for waits in self.writes.locks.take_aside_if(is_it) {
+        for waits in self.locks.take_aside_if(is_it) {
             core.reply(waits.origin, Ok(refused()));
         }
-    }
-
-    /// The transactions that prepared here before `before` and are not settled.
-    pub fn unsettled(&self, before: Mono) -> Vec<TransactionId> {
-        if self.leads() { self.writes.locks.unsettled(before) } else { Vec::new() }
     }
 }
 

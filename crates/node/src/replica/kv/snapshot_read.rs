@@ -3,65 +3,62 @@
 
 use super::participant::refused;
 use crate::core::{Core, Origin};
-use crate::replica::Replica;
-use crate::replica::read::{Told, Waiter, Walk};
-use crate::replica::scan::{Scans, Wanted};
+use crate::machine::kv::locks::KeyLocks;
+use crate::replica::context::Context;
+use crate::replica::data::Data;
+use crate::replica::scan::Scans;
+use crate::replica::waiters::{Unlogged, Waiter, Walk};
 use api::{Consistency, Reply};
 use base::Index;
 use state::Machine;
-use state::kv::scan::{self, SnapshotStep, WalkReply, WalkRequest};
+use state::kv::scan::WalkReply;
 use state::two_phase::Vote;
 use std::time::Duration;
 
-impl Walk {
-    /// The snapshot whose view it opens, if any.
-    pub fn opens(&self) -> Option<u64> {
-        match &self.request {
-            Wanted::Walk(WalkRequest {
-                walk: scan::Walk::Snapshot { view, step: SnapshotStep::Open { .. } },
-                ..
-            }) => Some(*view),
-            _ => None,
-        }
+/// Pauses writes. What is in the log already will be in the view.
+pub(in crate::replica) fn pause_writes(
+    cx: &mut Context,
+    locks: &mut KeyLocks,
+    walk: Walk,
+    ms: u64,
+) {
+    let until = cx.core.now.mono + Duration::from_millis(ms);
+    if let Some(name) = walk.opens() {
+        locks.pause_writes(name, until);
     }
+    cx.inbox.add(Waiter::Walk(walk), Consistency::Strong);
 }
 
-impl Replica {
-    /// Pauses writes. What is in the log already will be in the view.
-    pub fn pause_writes(&mut self, core: &Core, walk: Walk, ms: u64) {
-        let until = core.now.mono + Duration::from_millis(ms);
-        if let Some(name) = walk.opens() {
-            self.writes.locks.pause_writes(name, until);
-        }
-        self.wait(Waiter::Walk(walk), Consistency::Strong);
+/// Resumes writes, and votes yes if they were paused all the time and this replica still leads.
+pub(in crate::replica) fn resume_writes(
+    cx: &mut Context,
+    locks: &mut KeyLocks,
+    origin: Origin,
+    name: u64,
+) {
+    if !locks.resume_writes(name) {
+        return cx.core.reply(origin, Ok(refused()));
     }
+    let reply = state::Reply::Kv(Vote::Yes.into());
+    let told = Unlogged { origin, reply, after: Index(0), term: cx.member.raft.term() };
+    cx.inbox.add_unlogged(told);
+}
 
-    /// Resumes writes, and votes yes if they were paused all the time and this replica still leads.
-    pub fn resume_writes(&mut self, core: &mut Core, origin: Origin, name: u64) {
-        if !self.writes.locks.resume_writes(name) {
-            return core.reply(origin, Ok(refused()));
+/// Opens the view, now that the whole log is applied.
+pub(in crate::replica) fn open_view(
+    core: &mut Core,
+    data: &Data,
+    scans: &mut Scans,
+    origin: Origin,
+    name: u64,
+) {
+    let shards = match &data.machine {
+        Machine::Meta(map) => map.shards_sum(),
+        _ => {
+            scans.open_snapshot_view(core, &data.descriptor, name);
+            0
         }
-        let reply = state::Reply::Kv(Vote::Yes.into());
-        let told = Told { origin, reply, after: Index(0), term: self.raft.term() };
-        self.wait(Waiter::Told(Box::new(told)), Consistency::Strong);
-    }
-
-    /// Opens the view, now that the whole log is applied.
-    pub fn open_snapshot_view(
-        &mut self,
-        core: &mut Core,
-        scans: &mut Scans,
-        walk: &Walk,
-        name: u64,
-    ) {
-        let shards = match &self.machine {
-            Machine::Meta(map) => map.shards_sum(),
-            _ => {
-                scans.open_snapshot_view(core, &self.descriptor, name);
-                0
-            }
-        };
-        let opened = WalkReply::Opened { node: core.me, shards };
-        core.reply(walk.origin, Ok(Reply::Walk(opened)));
-    }
+    };
+    let opened = WalkReply::Opened { node: core.me, shards };
+    core.reply(origin, Ok(Reply::Walk(opened)));
 }

@@ -41,8 +41,8 @@ pub(super) fn batches_read(
     // A file that was deleted since the read began is not damaged.
     if let Err(Damage { extent, text }) = &result
         && let Some(shard) = shards.get(&owner.0)
-        && shard.owner() == owner
-        && shard.holds(*extent)
+        && shard.data.owner() == owner
+        && shard.data.holds(*extent)
     {
         if matches!(reader, Reader::Peer(..)) {
             // A replica that is ahead may have asked before this one had applied the batches.

@@ -34,7 +34,7 @@ impl Scrubber {
             return;
         }
         for (id, shard) in shards.range(self.cursor.0..) {
-            let Some(partition) = shard.partition() else { continue };
+            let Some(partition) = shard.data.partition() else { continue };
             let offset = if *id == self.cursor.0 { self.cursor.1 } else { 0 };
             if offset == 0 {
                 self.end = partition.bounds().end;
@@ -44,7 +44,12 @@ impl Scrubber {
             self.cursor = if until < self.end { (*id, until) } else { (ShardId(id.0 + 1), 0) };
             self.is_reading = true;
             let extents = blocks.iter().map(|(extent, _)| *extent).collect();
-            return core.files.read(shard.owner(), extents, Reader::Scrubber, &mut core.effects);
+            return core.files.read(
+                shard.data.owner(),
+                extents,
+                Reader::Scrubber,
+                &mut core.effects,
+            );
         }
         self.cursor = (ShardId(0), 0);
         self.resumes_at = core.now.mono + Duration::from_nanos(core.options.scrub_ns);

@@ -120,7 +120,7 @@ impl Transfers {
             && in_flight < NODE_WINDOW
             && let Some(extent) = transfer.next()
         {
-            if transfer.sender.is_none() && !shard.holds(extent) {
+            if transfer.sender.is_none() && !shard.data.holds(extent) {
                 transfer.lacking.remove(&extent);
                 continue;
             }
@@ -148,10 +148,14 @@ impl Transfers {
             return transfer.sender.filter(|_| was_asked).map(|_| Outcome::Failed);
         };
         let is_for_snapshot = transfer.sender.is_some();
-        if !transfer.lacking.remove(&extent) || !(is_for_snapshot || shard.holds(extent)) {
+        if !transfer.lacking.remove(&extent) || !(is_for_snapshot || shard.data.holds(extent)) {
             return None;
         }
-        core.files.change(shard.owner(), FileChange::Write(extent, batches), &mut core.effects);
+        core.files.change(
+            shard.data.owner(),
+            FileChange::Write(extent, batches),
+            &mut core.effects,
+        );
         if is_for_snapshot {
             self.received.entry(shard.id).or_default().insert(extent);
         }
@@ -175,7 +179,7 @@ impl Transfer {
     fn source(&self, core: &Core, shard: &Replica) -> Option<NodeId> {
         let mut nodes: Vec<NodeId> = match self.sender {
             Some(sender) => vec![sender],
-            None => shard.raft.membership().all().into_values().collect(),
+            None => shard.member.raft.membership().all().into_values().collect(),
         };
         nodes.retain(|node| *node != core.me && core.hears(*node));
         nodes.get(self.failures.checked_rem(nodes.len())?).copied()
@@ -183,5 +187,5 @@ impl Transfer {
 }
 
 fn own_extents(shard: &Replica) -> BTreeSet<Extent> {
-    shard.partition().into_iter().flat_map(Partition::extents).collect()
+    shard.data.partition().into_iter().flat_map(Partition::extents).collect()
 }

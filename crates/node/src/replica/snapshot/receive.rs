@@ -71,7 +71,7 @@ impl Receiver {
     pub fn chunk(&mut self, cx: &mut Context, from: NodeId, message: ChunkMessage) {
         let ChunkMessage { shard: id, to, stream, number, data } = message;
         let Some(shard) = cx.replicas.get(&id) else { return };
-        if shard.descriptor.replica != to {
+        if shard.data.descriptor.replica != to {
             return;
         }
         let next = match Chunk::decode(data) {
@@ -170,7 +170,7 @@ impl Receiver {
         if *outcome == Outcome::Complete && !shard.leads() {
             return self.flip(cx, from, id);
         }
-        let to = shard.descriptor.replica;
+        let to = shard.data.descriptor.replica;
         self.drop_incoming(cx, id);
         cx.core.send(from, &Message::ChunkAck { shard: id, to, stream, next: REFUSED });
     }
@@ -216,12 +216,12 @@ impl Receiver {
         log_start: LogStart,
     ) -> bool {
         let shard = &cx.replicas[&id];
-        if shard.installing.is_some() || log_start.index <= shard.applied() || shard.leads() {
+        if shard.data.installing.is_some() || log_start.index <= shard.applied() || shard.leads() {
             return false;
         }
-        let partition = (shard.descriptor.kind == ShardKind::Log).then(Box::default);
+        let partition = (shard.data.descriptor.kind == ShardKind::Log).then(Box::default);
         // A log that is being loaded does not know yet which blocks it has.
-        let is_early = partition.is_some() && shard.loading.is_some();
+        let is_early = partition.is_some() && shard.data.loading.is_some();
         if is_early || cx.core.now.mono < self.rest_until {
             return false;
         }
@@ -265,17 +265,18 @@ impl Receiver {
             return self.finish_install(cx.core, cx.replicas, id);
         }
         let spaces = std::mem::take(&mut incoming.spaces);
-        for old in std::mem::replace(&mut shard.descriptor.spaces, spaces).into_values() {
+        for old in std::mem::replace(&mut shard.data.descriptor.spaces, spaces).into_values() {
             cx.core.ids.release(old);
         }
-        shard.descriptor.applied = incoming.log_start.clone();
-        shard.forget_history();
+        shard.data.descriptor.applied = incoming.log_start.clone();
+        shard.data.forget_history(incoming.log_start.stamp);
         cx.core.cached.all_gone(&mut cx.core.effects);
-        shard.forget_half(cx.core);
-        shard.installing = Some(incoming.log_start.clone());
-        if !shard.machine.memory_spans().is_empty() {
-            shard.loading = Some(cx.scans.load(cx.core, &shard.descriptor, &shard.machine));
-            let stamp = shard.descriptor.applied.stamp;
+        shard.rows_replaced(cx.core);
+        shard.data.installing = Some(incoming.log_start.clone());
+        if !shard.data.machine.memory_spans().is_empty() {
+            shard.data.loading =
+                Some(cx.scans.load(cx.core, &shard.data.descriptor, &shard.data.machine));
+            let stamp = shard.data.descriptor.applied.stamp;
             shard.with_driver(cx.core, |driver, cx| driver.rows_replaced(cx, stamp));
         }
         cx.flush.forced = true;
@@ -301,7 +302,7 @@ impl Receiver {
     fn finish_install(&mut self, core: &mut Core, shards: &Replicas, id: ShardId) {
         let Some(incoming) = self.incoming.remove(&id) else { return };
         incoming.spaces.into_values().for_each(|data| core.ids.release(data));
-        let to = shards[&id].descriptor.replica;
+        let to = shards[&id].data.descriptor.replica;
         if let Some(node) = incoming.flipped {
             let (stream, next) = (incoming.stream, incoming.next);
             core.send(node, &Message::ChunkAck { shard: id, to, stream, next });
@@ -312,7 +313,7 @@ impl Receiver {
     pub fn repeat_acknowledgements(&self, core: &mut Core, shards: &Replicas) {
         for (id, incoming) in &self.incoming {
             if let Some(from) = incoming.fetches_from.filter(|_| !core.disk_full()) {
-                let (to, stream) = (shards[id].descriptor.replica, incoming.stream);
+                let (to, stream) = (shards[id].data.descriptor.replica, incoming.stream);
                 let next = incoming.next - 1;
                 core.send(from, &Message::ChunkAck { shard: *id, to, stream, next });
             }

@@ -75,22 +75,22 @@ impl Sender {
             return;
         }
         let Some(shard) = shards.get_mut(&id) else { return };
-        let node = shard.node_of(to).filter(|node| core.roster.is_linked(*node));
-        let Some(node) =
-            node.filter(|_| shard.leads() && shard.loading.is_none() && !shard.is_half_way())
-        else {
+        let node = shard.member.node_of(to).filter(|node| core.roster.is_linked(*node));
+        let Some(node) = node.filter(|_| {
+            shard.leads() && shard.data.loading.is_none() && !shard.applier.is_half_way()
+        }) else {
             return shard.snapshot_outcome(core, to, Index(0), false);
         };
-        let log_start = shard.descriptor.applied.clone();
+        let log_start = shard.data.descriptor.applied.clone();
         let index = log_start.index;
-        shard.raft.snapshot_started(to, index);
-        let is_limited = is_dynamic(id) && !shard.raft.membership().votes(to);
-        let growth = LogGrowth { last_bytes: shard.raft.log_bytes(), grown_bytes: 0 };
+        shard.member.raft.snapshot_started(to, index);
+        let is_limited = is_dynamic(id) && !shard.member.raft.membership().votes(to);
+        let growth = LogGrowth { last_bytes: shard.member.raft.log_bytes(), grown_bytes: 0 };
         let outgoing = Outgoing {
             stream: core.random.u64(),
-            from: shard.descriptor.replica,
+            from: shard.data.descriptor.replica,
             node,
-            scan: scans.snapshot(core, &shard.descriptor, to),
+            scan: scans.snapshot(core, &shard.data.descriptor, to),
             index,
             log_start: Some(log_start),
             hash: StateHash::new(),
@@ -148,7 +148,7 @@ impl Sender {
     /// Ends the rate limit for the shards whose logs have grown by a quarter of what is kept.
     pub fn lift_limits(&mut self, core: &Core, shards: &Replicas) {
         for ((shard, _), outgoing) in &mut self.outgoing {
-            let bytes = shards[shard].raft.log_bytes();
+            let bytes = shards[shard].member.raft.log_bytes();
             outgoing.limited.take_if(|growth| {
                 growth.grown_bytes += bytes.saturating_sub(growth.last_bytes);
                 growth.last_bytes = bytes;

@@ -80,7 +80,7 @@ fn add_entries(cx: &mut Context, entries: &[Entry]) -> bool {
     let mut added: Vec<ShardId> = Vec::new();
     for entry in entries.iter().filter(|entry| cx.cluster.cache_entry(entry, cx.core.me)) {
         if let Some(replica) = cx.store.replicas.get_mut(&entry.span.shard) {
-            replica.begins_empty.get_or_insert(false);
+            replica.data.begins_empty.get_or_insert(false);
         }
         added.push(entry.span.shard);
     }

@@ -28,7 +28,8 @@ impl Cleanup {
     /// Goes on with deleting what dropped buckets have left.
     pub(super) fn tend(&mut self, cx: &mut Context) {
         let own = cx.store.replicas.get_mut(&local_shard(cx.core.me));
-        let Some(own) = own.filter(|shard| shard.raft.takes_proposals() && !self.asked) else {
+        let Some(own) = own.filter(|shard| shard.member.raft.takes_proposals() && !self.asked)
+        else {
             return;
         };
         let dropped = cx.cluster.map.buckets.values().filter(|record| record.name.is_empty());

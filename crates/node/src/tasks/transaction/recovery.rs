@@ -41,7 +41,7 @@ impl Recovery {
                 continue;
             };
             shard.release_overdue(now, before(LOCK_TIMEOUT), gone);
-            let Some(ledger) = shard.machine.ledger() else { continue };
+            let Some(ledger) = shard.data.machine.ledger() else { continue };
             if !ledger.has_no_prepare_records() {
                 let old = shard.unsettled(before(PREPARE_TIMEOUT));
                 let old = ledger.prepare_records().filter(|(name, _)| old.contains(name));

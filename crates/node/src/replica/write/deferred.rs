@@ -7,8 +7,7 @@
 //! A deferred command could lose its pages to other fetches again and again. After a few attempts it
 //! therefore halts the queue instead, which keeps every page that it has fetched in memory.
 
-use super::Replica;
-use crate::core::{Core, Origin};
+use crate::core::Origin;
 use crate::machine::{Attempts, Proposal};
 use base::{Bytes, ConnId, NodeId};
 use std::collections::{BTreeMap, VecDeque};
@@ -16,7 +15,7 @@ use std::collections::{BTreeMap, VecDeque};
 type Stream = (NodeId, ConnId);
 
 #[derive(Debug, Default)]
-pub(super) struct Deferred {
+pub(in crate::replica) struct Deferred {
     commands: BTreeMap<Stream, VecDeque<Proposal>>,
     /// The keys that each failed attempt has asked for, and the connections that wait for them.
     awaited: Vec<(Vec<Bytes>, Vec<Stream>)>,
@@ -50,53 +49,41 @@ impl Deferred {
     pub fn retain(&mut self, keep: impl Fn(&Proposal) -> bool) {
         self.commands.values_mut().for_each(|line| line.retain(&keep));
     }
-}
 
-impl Replica {
-    /// Asks for the missing rows of commands that have a connection, and lets them wait.
-    pub(super) fn defer(
+    /// Lets commands of clients wait for the rows with these engine keys.
+    pub fn add(
         &mut self,
-        core: &mut Core,
+        me: NodeId,
         commands: impl IntoIterator<Item = Proposal>,
         attempts: Attempts,
         missing: Vec<Bytes>,
     ) {
-        let (deferred, mut streams) = (&mut self.writes.deferred, Vec::new());
+        let mut streams = Vec::new();
         for command in commands {
-            let stream =
-                command.origin.stream(core.me).expect("only clients' commands are deferred");
-            let line = deferred.commands.entry(stream).or_default();
+            let stream = command.origin.stream(me).expect("only clients' commands are deferred");
+            let line = self.commands.entry(stream).or_default();
             if line.is_empty() {
                 streams.push(stream);
             }
             line.push_back(Proposal { attempts: Some(attempts), ..command });
         }
-        deferred.awaited.push((missing.clone(), streams));
-        self.ask(core, missing);
+        self.awaited.push((missing, streams));
     }
 
-    /// Returns to the queue the commands whose rows have all come.
-    pub(super) fn resume_deferred(&mut self) {
-        let (fetches, awaited) = (&self.fetches, &mut self.writes.deferred.awaited);
-        let ready = awaited.extract_if(.., |(keys, _)| fetches.next_awaited(keys).is_none());
-        let streams = ready.flat_map(|(_, streams)| streams).collect();
-        self.resume(streams);
-    }
-
-    /// Returns all of them, since the leadership has changed.
-    pub(super) fn resume_all_deferred(&mut self) {
-        let awaited = std::mem::take(&mut self.writes.deferred.awaited);
-        self.resume(awaited.into_iter().flat_map(|(_, streams)| streams).collect());
-    }
-
-    fn resume(&mut self, streams: Vec<Stream>) {
+    /// Returns the commands whose rows have all come to the front of the queue.
+    pub fn resume(
+        &mut self,
+        queue: &mut VecDeque<Proposal>,
+        mut have_come: impl FnMut(&mut Vec<Bytes>) -> bool,
+    ) {
+        let ready = self.awaited.extract_if(.., |(keys, _)| have_come(keys));
+        let streams: Vec<Stream> = ready.flat_map(|(_, streams)| streams).collect();
         if streams.is_empty() {
             return;
         }
-        let (queue, commands) = (&mut self.writes.queue, &mut self.writes.deferred.commands);
         // A blocked command that was woken stays first.
         let first = queue.pop_front_if(|first| first.waited.is_some());
-        for line in streams.iter().rev().filter_map(|stream| commands.remove(stream)) {
+        for line in streams.iter().rev().filter_map(|stream| self.commands.remove(stream)) {
             line.into_iter().rev().for_each(|command| queue.push_front(command));
         }
         first.into_iter().for_each(|first| queue.push_front(first));

@@ -1,0 +1,98 @@
+//! What becomes of the changes and the reply of an applied command.
+
+use crate::core::{Core, Followup};
+use crate::replica::context::Context;
+use crate::replica::write::Writer;
+use api::{Reply, channel};
+use base::{Failure, Index, Stamp};
+use state::{Change, Changes, ShardKind, two_phase};
+
+/// Writes a command's changes to the rows, and informs watchers, caches and subscribers. `ours` says
+/// that this node has proposed the command.
+pub(super) fn store(
+    cx: &mut Context,
+    writer: &mut Writer,
+    stamp: Stamp,
+    changes: &mut Changes,
+    ours: bool,
+) {
+    if cx.data.descriptor.kind == ShardKind::Kv {
+        cx.data.note(cx.core, stamp, changes);
+        let sets_bounds =
+            |it: &Change| matches!(it, Change::Put(at, _) if two_phase::is_bounds(at));
+        if changes.iter().any(sets_bounds)
+            && let Some(ledger) = cx.data.machine.ledger()
+        {
+            writer.queue.participant.locks.bounds_changed(ledger);
+            // The changes of the keys that came or went are in another shard's history.
+            cx.data.forget_history(stamp);
+            writer.queue.wake_all();
+        }
+        if cx.core.cached.any() {
+            cx.core.cached.changed(changes, &mut cx.core.effects);
+        }
+        publish(cx.core, changes, ours);
+    }
+    cx.data.write(cx.core, changes);
+}
+
+/// Removes the messages for channels, which no replica stores. Only the node that proposed the command
+/// publishes them, since the others apply it too, and perhaps again after a restart.
+fn publish(core: &mut Core, changes: &mut Changes, ours: bool) {
+    changes.retain(|change| {
+        let Change::Put(place, text) = change else { return true };
+        let Some((sharded, channel)) = state::keyspace::channel::of_place(place) else {
+            return true;
+        };
+        if ours {
+            let message = channel::Message { sharded, channel, text: text.clone() };
+            core.followups.push(Followup::Say(message));
+        }
+        false
+    });
+}
+
+pub(in crate::replica) fn api_reply(reply: state::Reply, index: Index) -> Result<Reply, Failure> {
+    match reply {
+        state::Reply::Kv(outcome) => Ok(Reply::Kv(outcome)),
+        state::Reply::Session(session) => Ok(Reply::Session(session)),
+        state::Reply::Done => Ok(Reply::Index(index)),
+        state::Reply::Log(answer, _) => Ok(Reply::Log(answer)),
+        state::Reply::Id(answer) => Ok(Reply::Id(answer)),
+        state::Reply::Meta(state::meta::Answer::Joined(node)) => Ok(Reply::Node(node)),
+        state::Reply::Meta(state::meta::Answer::Bucket(number)) => {
+            let answer = state::kv::Answer::Integer(i64::from(number));
+            Ok(Reply::Kv(state::kv::Outcome::Answers(vec![answer])))
+        }
+        state::Reply::Meta(state::meta::Answer::Stale) => Err(crate::core::TRY_AGAIN),
+        state::Reply::Meta(answer) => match meta_failure(&answer) {
+            None => Ok(Reply::Done),
+            Some(why) => Err(Failure::Refused(base::Refusal::Invalid(why))),
+        },
+        state::Reply::Tree(..) => unreachable!("its host hears of it"),
+        state::Reply::Failed(failure) => Err(failure),
+    }
+}
+
+fn meta_failure(answer: &state::meta::Answer) -> Option<&'static str> {
+    use state::meta::Answer;
+    match answer {
+        Answer::Done | Answer::Joined(_) | Answer::Bucket(_) | Answer::Stale => None,
+        Answer::BucketTaken => Some("bucket: there is one of that name, with other settings"),
+        Answer::UnknownBucket => Some("bucket: there is none of that name"),
+        Answer::AddressTaken(_) => Some(
+            "address: another node has it; use `node replace` to bring that node back on a new \
+             disk",
+        ),
+        Answer::NotDrained(_) => Some("node: drain it first"),
+        Answer::LastNode(_) => Some("node: it is the last one that votes"),
+        Answer::OtherCluster(_) => Some("cluster: the node belongs to another one"),
+        Answer::UnknownNode(_) => Some("node: there is no node with that number"),
+        Answer::OtherIncarnation { .. } => {
+            Some("incarnation: the node is registered with another one")
+        }
+        Answer::DeadIncarnation { .. } => Some("incarnation: it was replaced and can't come back"),
+        Answer::LevelTooLow { .. } => Some("apply level: the cluster needs a newer version"),
+        Answer::Invalid(what) => Some(what),
+    }
+}

@@ -1,0 +1,234 @@
+//! The applied state of a replica: its rows, its state machine and its key bounds.
+
+use super::fetches::Fetches;
+use super::kv::history::{self, History};
+use super::rows::{LeaderState, Loaded, View};
+use crate::core::Core;
+use crate::core::descriptor::{Descriptor, write_engine_key};
+use base::log::LogStart;
+use base::{Bytes, Index, Stamp};
+use partition::{Extent, Partition};
+use state::keyspace::computed::RowChange;
+use state::keyspace::row;
+use state::keyspace::sharded::is_sharded;
+use state::kv::{self, Batch, Bucket, Op};
+use state::two_phase::{Bounds, Ledger, Step, position};
+use state::{Change, Changes, Command, Machine, RowKey};
+use std::sync::Arc;
+use storage::engine::{Engine, Lookup};
+use storage::segments::Owner;
+
+/// Keys whose rows the processor is asked to bring at a time: more would drive out the first ones
+/// again.
+const WARM_KEYS: usize = 1_024;
+
+#[derive(Debug)]
+pub(crate) struct Data {
+    pub descriptor: Descriptor,
+    pub machine: Machine,
+    /// A snapshot's rows are in place, but not durably; Raft does not know yet.
+    pub installing: Option<LogStart>,
+    /// The machine's memory is being rebuilt by this scan; nothing is applied meanwhile.
+    pub loading: Option<u64>,
+    /// Whether the shard was created for keys that another one has yet to give it. Only the
+    /// cluster's map says so, and a starting node may not know that part of it yet.
+    pub begins_empty: Option<bool>,
+    pub(super) fetches: Fetches,
+    pub(super) history: History,
+}
+
+impl Data {
+    pub fn new(descriptor: Descriptor, machine: Machine) -> Data {
+        let history = History::from(descriptor.applied.stamp);
+        let fetches = Fetches::default();
+        Data {
+            descriptor,
+            machine,
+            installing: None,
+            loading: None,
+            begins_empty: Some(false),
+            fetches,
+            history,
+        }
+    }
+
+    /// The applied index.
+    pub fn applied(&self) -> Index {
+        self.descriptor.applied.index
+    }
+
+    /// The rows that are in memory, with what a leader knows besides.
+    pub(super) fn view<'a>(
+        &'a self,
+        engine: &'a mut Engine,
+        lead: Option<LeaderState<'a>>,
+    ) -> View<'a> {
+        View::new(&self.descriptor, (&self.history, &self.fetches.listings), engine, lead)
+    }
+
+    /// Looks the rows up in memory; the engine's keys of those that must be fetched otherwise.
+    pub(super) fn resolve(&self, core: &mut Core, keys: Vec<RowKey>) -> Result<Loaded, Vec<Bytes>> {
+        let (mut loaded, mut missing) = (Loaded::default(), Vec::new());
+        for key in keys {
+            match self.descriptor.look_up(&mut core.engine, &key) {
+                Lookup::Found(row) => loaded.rows.insert(key, Some(row)),
+                Lookup::Absent => loaded.rows.insert(key, None),
+                Lookup::Unknown => missing.extend(self.descriptor.engine_key(&key)),
+            }
+        }
+        if missing.is_empty() { Ok(loaded) } else { Err(missing) }
+    }
+
+    /// Has the rows that are read or written next brought from memory together.
+    pub(super) fn warm<'a>(
+        &self,
+        engine: &Engine,
+        batches: impl Iterator<Item = &'a Batch>,
+        to_write: bool,
+    ) {
+        let (mut full, mut hashes) = (Vec::new(), Vec::new());
+        for (bucket, op) in batches.flat_map(|batch| &batch.ops).take(WARM_KEYS) {
+            let Some(data) = self.descriptor.spaces.get(&row::space(*bucket)) else { continue };
+            op.keys().take(WARM_KEYS - hashes.len()).for_each(|key| {
+                full.clear();
+                full.extend_from_slice(&data.to_be_bytes());
+                row::write_place(*bucket, key, &mut full);
+                hashes.push(engine.hash(&full));
+            });
+        }
+        if hashes.len() > 1 {
+            engine.warm(&hashes, to_write);
+        }
+    }
+
+    /// The same for the rows that a leader has computed, which are written next.
+    pub(super) fn warm_computed(&self, core: &mut Core, commands: &[Command]) {
+        let mut hashes = Vec::new();
+        for command in commands {
+            let Command::Rows(rows) = command else { continue };
+            for row in rows.iter().take(WARM_KEYS - hashes.len()) {
+                if let RowChange::Put(at, _) | RowChange::Edit(at, _) = row
+                    && let Some(data) = self.descriptor.spaces.get(&at.space)
+                {
+                    write_engine_key(*data, &at.key, &mut core.engine_key);
+                    hashes.push(core.engine.hash(&core.engine_key));
+                }
+            }
+        }
+        if hashes.len() > 1 {
+            core.engine.warm(&hashes, true);
+        }
+    }
+
+    /// The rows that an entry's commands declare, or the engine's keys of those that must be
+    /// fetched first.
+    pub(super) fn all_in_memory(
+        &self,
+        core: &mut Core,
+        commands: &[Command],
+    ) -> Result<Loaded, Vec<Bytes>> {
+        let mut reads = Vec::new();
+        for command in commands {
+            reads.append(&mut self.machine.reads(command));
+        }
+        self.resolve(core, reads)
+    }
+
+    /// Lets the history, the listings and the ledger of a `kv` shard follow applied changes.
+    pub(super) fn note(&mut self, core: &Core, stamp: Stamp, changes: &Changes) {
+        self.fetches.listings.note(changes);
+        self.history.note(stamp, changes);
+        self.history.trim(history::share(self.descriptor.shard, core.shards_here));
+        self.machine.note(changes);
+    }
+
+    /// Forgets the history, since rows have changed that it has not seen.
+    pub(super) fn forget_history(&mut self, until: Stamp) {
+        self.history.forget(until);
+        self.fetches.listings.clear();
+    }
+
+    pub(super) fn write(&mut self, core: &mut Core, changes: &mut Changes) {
+        if changes.is_empty() {
+            return;
+        }
+        core.engine.begin_write();
+        for change in changes.drain(..) {
+            let (data, key, row) = match change {
+                Change::Put(key, row) => (Some(self.data_id(core, key.space)), key, Some(row)),
+                Change::Delete(key) => (self.descriptor.spaces.get(&key.space).copied(), key, None),
+                Change::Reset(space) => {
+                    if let Some(old) = self.descriptor.spaces.remove(&space) {
+                        core.ids.release(old);
+                    }
+                    continue;
+                }
+            };
+            if let Some(data) = data {
+                write_engine_key(data, &key.key, &mut core.engine_key);
+                core.engine.put(&core.engine_key, row);
+            }
+        }
+    }
+
+    fn data_id(&mut self, core: &mut Core, space: state::Space) -> u64 {
+        *self.descriptor.spaces.entry(space).or_insert_with(|| core.ids.fresh())
+    }
+
+    /// Which keys the shard has, unless it has all that it can be asked for.
+    pub(super) fn bounds(&self) -> Option<Arc<Bounds>> {
+        let bounds = self.machine.ledger().and_then(|ledger| ledger.bounds().cloned());
+        bounds.or_else(|| self.begins_empty.unwrap_or(true).then(Arc::default))
+    }
+
+    /// Whether a merge has taken all its keys. It then joins no further transaction, so that it can be
+    /// removed once its present ones are over.
+    fn is_retired(&self) -> bool {
+        self.machine.ledger().and_then(Ledger::bounds).is_some_and(|bounds| bounds.are_empty())
+    }
+
+    /// Whether a batch is about a key that the shard has given to another one, or not been given yet; or about
+    /// all keys, of which it has some.
+    pub(super) fn is_foreign(&self, batch: &Batch) -> bool {
+        let empties = |(bucket, op): &(Bucket, Op)| is_sharded(*bucket) && matches!(op, Op::Flush);
+        self.bounds().is_some_and(|bounds| {
+            kv::rows(batch)
+                .filter_map(|row| position(&row))
+                .any(|key| bounds.around(&key).is_none())
+                || !bounds.are_all() && batch.ops.iter().any(empties)
+        })
+    }
+
+    /// The same of a step's rows.
+    pub(super) fn is_foreign_step(&self, step: &Step) -> bool {
+        let joins = matches!(
+            step,
+            Step::Lock { .. } | Step::Guard { .. } | Step::LockRange { .. } | Step::Prepare { .. }
+        );
+        if joins && self.is_retired() {
+            return true;
+        }
+        let (Some(bounds), Step::Lock { rows, .. }) = (self.bounds(), step) else {
+            return false;
+        };
+        rows.iter().filter_map(position).any(|key| bounds.around(&key).is_none())
+    }
+
+    /// The state of a log, unless this is another kind of shard or its rows are being loaded.
+    pub fn partition(&self) -> Option<&Partition> {
+        match &self.machine {
+            Machine::Log(partition) if self.loading.is_none() => Some(partition),
+            _ => None,
+        }
+    }
+
+    /// The name under which this replica keeps its segment files.
+    pub fn owner(&self) -> Owner {
+        (self.descriptor.shard, self.descriptor.replica)
+    }
+
+    /// Whether this replica needs an extent, and should have it.
+    pub fn holds(&self, extent: Extent) -> bool {
+        self.partition().is_some_and(|partition| partition.holds(extent))
+    }
+}

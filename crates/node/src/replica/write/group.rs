@@ -1,0 +1,173 @@
+//! Runs consecutive commands on collections as one batch.
+//!
+//! Many clients often push to the same list or update the same sorted set. Alone, each command would
+//! decode the same pages, encode them again and log their difference. As a group they do that once, and
+//! each client still gets its own answer.
+//!
+//! ```text
+//! LPUSH q a | LPUSH q b | ZADD z 1 c     three commands in the entry: empty, empty, the changes of q and z
+//! ```
+//!
+//! The result is that of running them one by one, except for those who must see every step. A command
+//! therefore runs alone if a client is blocked on its key, or if keyspace notifications are enabled.
+
+use super::executor::{Drafting, Executed};
+use super::queue::{Halt, Queue};
+use crate::core::{Core, Origin};
+use crate::machine::{Attempts, Proposal};
+use crate::replica::context::Context;
+use crate::replica::waiters::Unlogged;
+use base::Stamp;
+use state::kv::{self, Answer, Batch, Op, Outcome};
+use state::{Command, Reply, redis};
+
+/// So many at most, so that one that goes wrong has few to do again.
+const GROUP_MAX: usize = 256;
+
+/// Commands, each with who proposed it.
+#[derive(Debug, Default)]
+pub(super) struct Group {
+    origins: Vec<Origin>,
+    /// An operation of each.
+    batch: Batch,
+    attempts: Option<Attempts>,
+}
+
+impl Group {
+    /// Whether it is one command of a client on the elements of one key.
+    pub fn joins(next: &Proposal) -> bool {
+        let Command::Kv(batch) = &next.command else { return false };
+        if next.origin == Origin::Own {
+            return false;
+        }
+        match (&batch.conditions[..], &batch.ops[..]) {
+            ([], [(_, Op::Command(args))]) => {
+                next.waited.is_none() && redis::changes_elements(args)
+            }
+            _ => false,
+        }
+    }
+
+    fn add(&mut self, next: Proposal) {
+        if let Command::Kv(batch) = next.command {
+            self.batch.ops.extend(batch.ops);
+            self.origins.push(next.origin);
+            self.attempts = Attempts::most(self.attempts, next.attempts);
+        }
+    }
+
+    fn into_proposals(self) -> impl DoubleEndedIterator<Item = Proposal> {
+        let attempts = self.attempts;
+        self.origins.into_iter().zip(self.batch.ops).map(move |(origin, (bucket, op))| Proposal {
+            attempts,
+            ..Proposal::new(origin, Command::Kv(Batch::one(bucket, op)))
+        })
+    }
+
+    /// Returns the commands to the front of the queue.
+    fn give_back(self, queue: &mut Queue) {
+        self.into_proposals().rev().for_each(|next| queue.ready.push_front(next));
+    }
+}
+
+/// Takes commands that can run together from the front of the queue, if there are at least two.
+pub(super) fn take_group(cx: &Context, on: &mut Drafting) -> Option<Group> {
+    if on.executor.singly > 0 {
+        on.executor.singly -= 1;
+        return None;
+    }
+    let options = &cx.core.options;
+    let room = options.entry_commands_max.saturating_sub(on.draft.commands.len());
+    let mut bytes = on.draft.bytes();
+    let fits = |next: &&Proposal| {
+        bytes += next.command.bytes_about();
+        Group::joins(next)
+            && is_free(cx.core, on.queue, next)
+            && bytes <= options.entry_bytes_max.min(options.entry_whole_bytes_max)
+    };
+    let count = on.queue.ready.iter().take(room.min(GROUP_MAX)).take_while(fits).count();
+    let may_run = || {
+        !cx.core.events.any()
+            && cx.member.raft.takes_proposals()
+            && on.in_flight.awaited(cx.data.applied()).is_none()
+    };
+    if count < 2 || !may_run() {
+        return None;
+    }
+    let mut group = Group::default();
+    on.queue.ready.drain(..count).for_each(|next| group.add(next));
+    Some(group)
+}
+
+/// Whether a command has nothing to wait for, and no blocked command to wake.
+fn is_free(core: &Core, queue: &Queue, next: &Proposal) -> bool {
+    let Command::Kv(batch) = &next.command else { return false };
+    let participant = &queue.participant;
+    !queue.fenced.contains(next.origin)
+        && !queue.deferred.holds_up(core.me, next.origin)
+        && (participant.locks.are_none() || !participant.must_wait_for_lock(core.me, next))
+        && (queue.blocked.is_empty() || !kv::rows(batch).any(|it| queue.blocked.awaits(&it)))
+}
+
+/// Executes a group, and adds its changes to the draft.
+pub(super) fn compute_group(cx: &mut Context, on: &mut Drafting, mut group: Group) {
+    let (entry, place) = (cx.member.raft.last_index().next(), on.draft.commands.len());
+    let first = cx.member.raft.next_stamp(cx.core.context());
+    let last = place + group.origins.len() - 1;
+    let command = Command::Kv(std::mem::take(&mut group.batch));
+    let origin = group.origins[0];
+    let first_run = on.executor.first_run(origin).or(group.attempts.map(|it| it.first_run));
+    let stamp = Stamp(first.0 + last as u64);
+    cx.core.work.runs += 1;
+    let ran = on.run(cx, (entry, first), (stamp, &command), first_run, false);
+    if let Command::Kv(batch) = command {
+        group.batch = batch;
+    }
+    let Executed { reply, changes, logged, looked, met_ended, met_held, met_foreign } = match ran {
+        Ok(ran) => ran,
+        Err(missing) => {
+            if let Some(attempts) = Attempts::after(group.attempts, stamp) {
+                return on.queue.defer(cx, group.into_proposals(), attempts, missing);
+            }
+            on.executor.lacked = Some((origin, first_run.unwrap_or(stamp)));
+            on.queue.ask_for_rows(cx, missing);
+            group.give_back(on.queue);
+            on.queue.halt = Some(Halt::Rows);
+            return;
+        }
+    };
+    *on.budget = on.budget.saturating_sub(group.origins.len() + looked);
+    let logged = Command::Rows(logged);
+    let fits = on.draft.bytes() + logged.bytes_about() <= cx.core.options.entry_whole_bytes_max;
+    let has_keys = !met_held && !met_foreign && !on.queue.participant.would_write_locked(&changes);
+    // Something is wrong with one of them, or too much for all: which, it will say by itself.
+    let wrong = |answer: &Answer| matches!(answer, Answer::Refused(_)) || answer.is_broken();
+    let answers = match reply {
+        Reply::Kv(Outcome::Answers(answers)) if fits && has_keys && !answers.iter().any(wrong) => {
+            answers
+        }
+        _ => {
+            on.executor.singly = group.origins.len();
+            return group.give_back(on.queue);
+        }
+    };
+    let replies = answers.into_iter().map(|answer| Reply::Kv(Outcome::Answers(vec![answer])));
+    if changes.is_empty() {
+        if met_ended {
+            on.draft.push(Origin::Own, Command::Stamp);
+        }
+        let after = if on.draft.commands.is_empty() { entry.prev() } else { entry };
+        for (origin, reply) in group.origins.into_iter().zip(replies) {
+            let told = Unlogged { origin, reply, after, term: cx.member.raft.term() };
+            cx.inbox.add_unlogged(told);
+        }
+        return;
+    }
+    on.executor.speculation.add((entry, last), &changes);
+    let mut logged = Some(logged);
+    for (at, (origin, reply)) in (place..).zip(group.origins.into_iter().zip(replies)) {
+        on.draft.answers.push_back((at, reply));
+        let rows = if at == last { logged.take() } else { None };
+        on.draft.push(origin, rows.unwrap_or(Command::Rows(Vec::new())));
+    }
+}
