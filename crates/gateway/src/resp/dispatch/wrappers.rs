@@ -17,13 +17,16 @@ use crate::resp::reply::errors::Wrong;
 use crate::resp::reply::format::Format;
 use crate::resp::server::access;
 use crate::resp::server::shared::Server;
-use crate::resp::table::{self, Context, Run};
+use crate::resp::table::{self, Context, Run, Spec};
 use api::{Call, FromConn};
 use base::Bytes;
 use state::kv::{Batch, Condition, Op};
 use state::lock;
 use state::redis::Shape;
 use state::redis::args::natural;
+
+/// The position of the inner command among a wrapper's arguments.
+const INNER: usize = 3;
 
 /// UNDERPIN.ONCE session number command [argument ...]
 pub fn once(
@@ -35,7 +38,7 @@ pub fn once(
     out: &mut Vec<FromConn>,
 ) -> Result<(), Wrong> {
     let (session, number) = (natural(&args[1])?, natural(&args[2])?);
-    let inner = &args[3..];
+    let inner = &args[INNER..];
     let spec = table::find(inner)?;
     admit(conn, server, context.now, spec, inner)?;
     let session = session::own(&conn.state.user, session)?;
@@ -43,31 +46,12 @@ pub fn once(
         exec::run(conn, server, context, Some((session, number)), args, cost, out);
         return Ok(());
     }
-    if conn.multi.is_some() {
-        return Err("ERR inside MULTI only EXEC can be UNDERPIN.ONCE".into());
-    }
-    let inner_context = Context { now: context.now, db: context.db, spec };
-    let planned = match spec.run {
-        Run::Op(plan) => plan(&inner_context.of_keys(), inner),
-        Run::Data => {
-            let command = access::command(&conn.state, server, spec, inner);
-            Ok((Op::Command(command), Shape::Plain))
-        }
-        _ => {
-            let text =
-                format!("ERR '{}' can't be UNDERPIN.ONCE: it does not operate on keys", spec.name);
-            return Err(text.into());
-        }
+    let Some((op, shape)) = plan(conn, server, context, "UNDERPIN.ONCE", spec, args, cost)? else {
+        return Ok(());
     };
-    match planned {
-        Ok(_) if conn.pipeline.reads_wait() => conn.pipeline.stall(args, cost),
-        Ok((op, shape)) => {
-            let batch = Batch::one(context.db, op);
-            let call = Call::Once { session, number, batch };
-            send(conn, server, context.now, spec, call, Format::Kv(shape), cost, out);
-        }
-        Err(wrong) => conn.error(wrong),
-    }
+    let batch = Batch::one(context.db, op);
+    let call = Call::Once { session, number, batch };
+    send(conn, server, context.now, spec, call, Format::Kv(shape), cost, out);
     Ok(())
 }
 
@@ -82,7 +66,7 @@ pub fn fenced(
 ) -> Result<(), Wrong> {
     let (key, version) = (args[1].clone(), natural(&args[2])?);
     let condition = Condition { bucket: lock::BUCKET, key, version };
-    let inner = &args[3..];
+    let inner = &args[INNER..];
     let spec = table::find(inner)?;
     admit(conn, server, context.now, spec, inner)?;
     if spec.name == "exec" {
@@ -90,9 +74,33 @@ pub fn fenced(
         exec::run(conn, server, context, None, args, cost, out);
         return Ok(());
     }
-    if conn.multi.is_some() {
-        return Err("ERR inside MULTI only EXEC can be LOCK.FENCED".into());
+    let Some((op, shape)) = plan(conn, server, context, "LOCK.FENCED", spec, args, cost)? else {
+        return Ok(());
+    };
+    let mut batch = Batch::one(context.db, op);
+    batch.conditions.push(condition);
+    if batch.blocks() {
+        batch.never_wait();
     }
+    send(conn, server, context.now, spec, Call::Kv(batch), Format::Fenced(shape), cost, out);
+    Ok(())
+}
+
+/// Plans the inner command, which `spec` describes. Returns `None` if there is nothing to send now:
+/// the client has been told that its arguments are wrong, or the request waits for earlier reads.
+fn plan(
+    conn: &mut Conn,
+    server: &mut Server,
+    context: &Context,
+    wrapper: &str,
+    spec: &'static Spec,
+    args: &[Bytes],
+    cost: usize,
+) -> Result<Option<(Op, Shape)>, Wrong> {
+    if conn.multi.is_some() {
+        return Err(format!("ERR inside MULTI only EXEC can be {wrapper}").into());
+    }
+    let inner = &args[INNER..];
     let inner_context = Context { now: context.now, db: context.db, spec };
     let planned = match spec.run {
         Run::Op(plan) => plan(&inner_context.of_keys(), inner),
@@ -102,30 +110,14 @@ pub fn fenced(
         }
         _ => {
             let text =
-                format!("ERR '{}' can't be LOCK.FENCED: it does not operate on keys", spec.name);
+                format!("ERR '{}' can't be {wrapper}: it does not operate on keys", spec.name);
             return Err(text.into());
         }
     };
     match planned {
         Ok(_) if conn.pipeline.reads_wait() => conn.pipeline.stall(args, cost),
-        Ok((op, shape)) => {
-            let mut batch = Batch::one(context.db, op);
-            batch.conditions.push(condition);
-            if batch.blocks() {
-                batch.never_wait();
-            }
-            send(
-                conn,
-                server,
-                context.now,
-                spec,
-                Call::Kv(batch),
-                Format::Fenced(shape),
-                cost,
-                out,
-            );
-        }
+        Ok(planned) => return Ok(Some(planned)),
         Err(wrong) => conn.error(wrong),
     }
-    Ok(())
+    Ok(None)
 }
