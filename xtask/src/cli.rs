@@ -18,8 +18,9 @@ cargo xtask COMMAND
   ci               the gate, which .ci/run runs: check, 48 simulated clusters, and the end-to-end
                    tests with real processes and clients
   deep [AREA…]     the deep tier, or some of its areas: simulation (250 clusters), zoo, raft (beside
-                   raft-rs), chaos, counts, zookeeper (beside a real one), and tests (the long tests
-                   and comparisons, named deep_…; `deep tests FILTER` runs some of them)
+                   raft-rs), chaos, counts, memcheck (unsafe code under valgrind), zookeeper (beside
+                   a real one), and tests (the long tests and comparisons, named deep_…;
+                   `deep tests FILTER` runs some of them)
   tidy             only the repository's own rules: arrows between crates, map, status, leftovers
   sizes            lines by crate, and the long files
   sim ARGS…        the simulator; `cargo xtask sim --help` for its own options

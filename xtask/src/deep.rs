@@ -1,19 +1,20 @@
 //! The deep tier: checks that take too long for the gate, by area.
 
 use crate::steps::{Steps, ignored_tests};
-use crate::{bench, cargo, chaos, counts, debian, e2e, root, target};
+use crate::{bench, cargo, chaos, counts, debian, e2e, memcheck, root, target};
 use std::process::{Command, ExitCode};
 
 /// Runs the checks of one area.
 type Area = fn(&mut Steps);
 
 /// The areas by name.
-const AREAS: [(&str, Area); 7] = [
+const AREAS: [(&str, Area); 8] = [
     ("simulation", simulation),
     ("zoo", zoo),
     ("raft", |steps| _ = steps.run("raft-rs", &mut opponent(&["--schedules", "200"]))),
     ("chaos", |steps| steps.run_own("chaos", chaos::quick)),
     ("counts", instruction_counts),
+    ("memcheck", memcheck::run),
     ("zookeeper", zookeeper),
     ("tests", |steps| tests(steps, "")),
 ];

@@ -17,6 +17,7 @@ pub mod deep;
 pub mod e2e;
 pub mod fuzz;
 pub mod lints;
+pub mod memcheck;
 pub mod package;
 pub mod redis;
 pub mod steps;

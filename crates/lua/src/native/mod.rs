@@ -19,7 +19,8 @@
 //! owns things and calls only what never raises (reading the stack, on which room was made
 //! before), as in `arguments` and `answer`, or it may raise and holds nothing but references and
 //! numbers, as in `push`, `functions` and `guards`. What has to outlive a raise lies in
-//! [`Control`]. `tests/lua/hostile.rs` has memory run out at every place.
+//! [`Control`]. `tests/lua/hostile.rs` has memory run out at every place, and
+//! `cargo xtask deep memcheck` runs it under valgrind.
 //!
 //! A `Control` is reached through a pointer that functions carry as an upvalue. It lives in a box
 //! beside the state, is dropped after it, and is used by the one thread that runs the script. All

@@ -73,6 +73,9 @@ fn give_back() {
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
     use super::*;
+    use mimalloc::MiMalloc;
+    use std::alloc::{GlobalAlloc, Layout};
+    use std::sync::atomic::AtomicPtr;
 
     /// Memory of this process, in MiB.
     fn resident_mib() -> usize {
@@ -82,9 +85,23 @@ mod tests {
     }
 
     /// Allocates and frees so many KiB, as memtables do: here and there.
+    /// It calls mimalloc directly, which is not the global allocator of unit tests.
+    #[allow(unsafe_code)]
     fn use_kib(count: usize) {
-        let blocks: Vec<Vec<u8>> = (0..count).map(|at| vec![at as u8; 1 << 10]).collect();
-        std::thread::spawn(move || drop(blocks)).join().expect("blocks are freed");
+        let layout = Layout::new::<[u8; 1 << 10]>();
+        // SAFETY: the layout is not empty, and exactly its bytes are written.
+        let allocate = |at| unsafe {
+            let block = MiMalloc.alloc(layout);
+            assert!(!block.is_null());
+            block.write_bytes(at as u8, layout.size());
+            AtomicPtr::new(block)
+        };
+        // SAFETY: each block was allocated with this layout, and is freed once.
+        let free =
+            move |block: AtomicPtr<u8>| unsafe { MiMalloc.dealloc(block.into_inner(), layout) };
+        let blocks: Vec<AtomicPtr<u8>> = (0..count).map(allocate).collect();
+        let thread = std::thread::spawn(move || blocks.into_iter().for_each(free));
+        thread.join().expect("blocks are freed");
     }
 
     #[test]

@@ -2,11 +2,18 @@
 //!
 //! mimalloc reuses a freed block only after all other free blocks of its page. Short-lived
 //! allocations therefore wander through megabytes, and miss the processor's cache. A stack of freed
-//! blocks for each size keeps them in a few cache lines.
+//! blocks for each size keeps them in a few cache lines. Measured with callgrind, this saves 1.3 to
+//! 2.7 % of a request's instructions, and 3 to 10 % of its misses in the first-level cache.
+//!
+//! In unit tests the system allocator takes the place of mimalloc, because valgrind cannot see
+//! mimalloc's blocks. `cargo xtask deep memcheck` runs the tests below under valgrind.
 
 #![allow(unsafe_code)]
 
-use mimalloc::MiMalloc;
+#[cfg(not(test))]
+use mimalloc::MiMalloc as Backing;
+#[cfg(test)]
+use std::alloc::System as Backing;
 use std::alloc::{GlobalAlloc, Layout};
 use std::cell::Cell;
 use std::ptr;
@@ -56,7 +63,7 @@ impl Drop for Guard {
         for class in 0..CLASSES {
             while let Some(block) = pop(class) {
                 // SAFETY: a stack holds only blocks that mimalloc gave out with its class's layout.
-                unsafe { MiMalloc.dealloc(block, class_layout(class)) }
+                unsafe { Backing.dealloc(block, class_layout(class)) }
             }
             STACKS.with(|stacks| stacks[class].room.set(0));
         }
@@ -106,25 +113,25 @@ unsafe impl GlobalAlloc for Reusing {
         // SAFETY: neither layout has the size zero.
         class
             .and_then(pop)
-            .unwrap_or_else(|| unsafe { MiMalloc.alloc(class.map_or(layout, class_layout)) })
+            .unwrap_or_else(|| unsafe { Backing.alloc(class.map_or(layout, class_layout)) })
     }
 
     #[inline]
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         let class = class_of(layout.size(), layout.align());
         // SAFETY: neither layout has the size zero.
-        unsafe { MiMalloc.alloc_zeroed(class.map_or(layout, class_layout)) }
+        unsafe { Backing.alloc_zeroed(class.map_or(layout, class_layout)) }
     }
 
     #[inline]
     unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
         let Some(class) = class_of(layout.size(), layout.align()) else {
             // SAFETY: it was allocated by mimalloc with this layout.
-            return unsafe { MiMalloc.dealloc(block, layout) };
+            return unsafe { Backing.dealloc(block, layout) };
         };
         STACKS.with(|stacks| match (&stacks[class], stacks[class].room.get()) {
             // SAFETY: it was allocated by mimalloc with the layout of its class.
-            (_, 0) => unsafe { MiMalloc.dealloc(block, class_layout(class)) },
+            (_, 0) => unsafe { Backing.dealloc(block, class_layout(class)) },
             (stack, room) => {
                 // SAFETY: the caller gives up the block, which has at least 16 aligned bytes.
                 unsafe { block.cast::<*mut u8>().write(stack.top.replace(block)) };
@@ -137,7 +144,7 @@ unsafe impl GlobalAlloc for Reusing {
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
         match (class_of(layout.size(), layout.align()), class_of(size, layout.align())) {
             // SAFETY: mimalloc has allocated it with this layout, and the caller vouches for the size.
-            (None, None) => unsafe { MiMalloc.realloc(block, layout, size) },
+            (None, None) => unsafe { Backing.realloc(block, layout, size) },
             (before, after) if before == after => block,
             // SAFETY: the caller vouches for the block and the size. The new block is another one,
             // and both hold the bytes that are copied.
@@ -166,6 +173,110 @@ mod tests {
             assert!(class == 0 || class_layout(class - 1).size() < size, "{size}");
         }
         assert_eq!([class_of(BYTES_MAX + 1, 8), class_of(64, 2 * ALIGN)], [None, None]);
+    }
+
+    /// A block in which every byte is written, so that valgrind notices if it is too small.
+    struct Block(*mut u8, Layout);
+
+    impl Block {
+        fn new(size: usize, align: usize, is_zeroed: bool) -> Block {
+            let layout = Layout::from_size_align(size, align).unwrap();
+            // SAFETY: no test asks for the size zero.
+            let start = unsafe {
+                if is_zeroed { Reusing.alloc_zeroed(layout) } else { Reusing.alloc(layout) }
+            };
+            let block = Block(start, layout);
+            block.check_and_fill(if is_zeroed { size } else { 0 }, 0);
+            block
+        }
+
+        fn resize(&mut self, size: usize) {
+            let kept = size.min(self.1.size());
+            // SAFETY: the block has this layout, and no test asks for the size zero.
+            self.0 = unsafe { Reusing.realloc(self.0, self.1, size) };
+            self.1 = Layout::from_size_align(size, self.1.align()).unwrap();
+            self.check_and_fill(kept, FILL);
+        }
+
+        /// Checks that the first `count` bytes are `expected`, and then overwrites all bytes.
+        fn check_and_fill(&self, count: usize, expected: u8) {
+            assert!(!self.0.is_null() && self.0.addr().is_multiple_of(self.1.align()));
+            // SAFETY: the block has its layout's size, and its first `count` bytes are initialized.
+            unsafe {
+                assert_eq!(std::slice::from_raw_parts(self.0, count), vec![expected; count]);
+                self.0.write_bytes(FILL, self.1.size());
+            }
+        }
+    }
+
+    impl Drop for Block {
+        fn drop(&mut self) {
+            // SAFETY: the block has this layout, and is not used again.
+            unsafe { Reusing.dealloc(self.0, self.1) }
+        }
+    }
+
+    const FILL: u8 = 0xa5;
+
+    /// Runs a test on a thread with stacks, and waits until the thread has emptied them.
+    fn with_stacks(test: fn()) {
+        let thread = std::thread::spawn(move || {
+            reuse_on_this_thread();
+            test();
+        });
+        thread.join().unwrap();
+    }
+
+    #[test]
+    fn a_block_fits_every_request_that_reuses_or_resizes_it() {
+        with_stacks(|| {
+            // The smallest and the largest size of each class, and the first size without a class.
+            let largest = (0..CLASSES).map(|class| class_layout(class).size());
+            let sizes: Vec<usize> =
+                [1].into_iter().chain(largest.flat_map(|it| [it, it + 1])).collect();
+            for align in [1, ALIGN, 2 * ALIGN] {
+                for &from in &sizes {
+                    for &to in &sizes {
+                        Block::new(from, align, to % 2 == 0).resize(to);
+                    }
+                }
+            }
+        });
+    }
+
+    #[test]
+    fn a_stack_returns_the_newest_block_first_and_keeps_no_more_than_its_limit() {
+        with_stacks(|| {
+            let (class, limit) = (CLASSES - 1, KEPT_BYTES / BYTES_MAX);
+            let blocks: Vec<Block> =
+                (0..2 * limit).map(|_| Block::new(BYTES_MAX, 1, false)).collect();
+            let starts: Vec<*mut u8> = blocks.iter().map(|block| block.0).collect();
+            drop(blocks);
+            for start in starts[..limit].iter().rev() {
+                assert_eq!(pop(class), Some(*start));
+                // SAFETY: the stack has given up this block of its class.
+                unsafe { Backing.dealloc(*start, class_layout(class)) }
+            }
+            assert_eq!(pop(class), None);
+        });
+    }
+
+    /// A block that stayed on a stack would be lost with its thread, which valgrind reports.
+    #[test]
+    fn blocks_may_be_freed_while_their_thread_ends() {
+        thread_local! {
+            static BEFORE: Cell<Option<Block>> = const { Cell::new(None) };
+            static AFTER: Cell<Option<Block>> = const { Cell::new(None) };
+        }
+        // In whichever order destructors run, one of the two runs after the guard's.
+        let thread = std::thread::spawn(|| {
+            BEFORE.set(Some(Block::new(100, 1, false)));
+            reuse_on_this_thread();
+            AFTER.set(Some(Block::new(100, 1, false)));
+        });
+        thread.join().unwrap();
+        // The next thread takes over the memory of this one, with any pointer that was left there.
+        with_stacks(|| ());
     }
 
     /// `Reusing` is the allocator of these tests too.
