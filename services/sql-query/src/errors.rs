@@ -17,7 +17,9 @@ pub fn store_error(error: sql_store::Error) -> Error {
         Store::Aborted(why) => {
             Error::new(1213, format!("Transaction aborted: {why}; try restarting transaction"))
         }
-        Store::Unavailable(_) => Error::new(1297, format!("Got temporary error: {error}")),
+        Store::Unavailable(_) | Store::Restoring => {
+            Error::new(1297, format!("Got temporary error: {error}"))
+        }
         Store::Unknown(_) => Error::new(1180, format!("Got error during COMMIT: {error}")),
         Store::TooLarge { what: "key", .. } => Error::new(1071, format!("Key too long: {error}")),
         Store::TooLarge { what: "value", .. } => {

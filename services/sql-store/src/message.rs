@@ -5,6 +5,7 @@ use crate::{Committed, Mode, Snapshot};
 use base::KeyRange;
 use base::codec::{DecodeError, Reader, Writer};
 use bytes::Bytes;
+use kit::restore::UNFINISHED_MESSAGE;
 
 /// How the targets that are names begin.
 const NAMES: &[u8] = b"n";
@@ -280,6 +281,15 @@ pub fn name_point(name: &[u8]) -> Bytes {
 impl Reply {
     pub fn failed(why: impl ToString) -> Reply {
         Reply::Failed(why.to_string().into())
+    }
+
+    /// How [`crate::Error::Restoring`] is sent. Nodes of earlier versions recognize it by its text.
+    pub fn restoring() -> Reply {
+        Reply::failed(UNFINISHED_MESSAGE)
+    }
+
+    pub fn is_restoring(&self) -> bool {
+        matches!(self, Reply::Failed(why) if why == UNFINISHED_MESSAGE)
     }
 
     /// The error for a reply that is not the one of success.

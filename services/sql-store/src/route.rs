@@ -9,7 +9,6 @@ use bytes::Bytes;
 use handle::db::Database;
 use handle::db::election::Election;
 use handle::peers::{CallError, Peers};
-use kit::restore::UNFINISHED_MESSAGE;
 use std::sync::{Arc, Mutex};
 use tokio::sync::Notify;
 
@@ -63,7 +62,7 @@ impl Route {
         let reply = match Request::decode(request) {
             Ok(request) => match self.ask_here(request).await {
                 // No other node could manage either, and the caller's client must learn why.
-                Err(Error::Unavailable(why)) if why == UNFINISHED_MESSAGE => Reply::failed(why),
+                Err(Error::Restoring) => Reply::restoring(),
                 result => result.unwrap_or(Reply::NotManager),
             },
             Err(error) => Reply::failed(format!("the manager cannot decode the call: {error}")),
@@ -99,9 +98,7 @@ impl Route {
                 Ok(Reply::NotManager | Reply::Interrupted) => {
                     Error::Unavailable("no transaction manager has answered".into())
                 }
-                Ok(Reply::Failed(why)) if why == UNFINISHED_MESSAGE => {
-                    Error::Unavailable(UNFINISHED_MESSAGE.into())
-                }
+                Ok(reply) if reply.is_restoring() => Error::Restoring,
                 Ok(reply) => return Ok(reply),
                 Err(error) => error,
             };

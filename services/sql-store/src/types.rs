@@ -1,6 +1,7 @@
 //! The plain values of the interface.
 
 use bytes::Bytes;
+use kit::restore::UNFINISHED_MESSAGE;
 use std::fmt;
 use std::time::Duration;
 
@@ -119,6 +120,8 @@ pub enum Error {
     Aborted(String),
     /// The cluster did not answer in time. The call had no effect.
     Unavailable(String),
+    /// A restore has not finished, so no transaction can begin. The call had no effect.
+    Restoring,
     /// The cluster stayed unavailable for so long that the outcome of a commit is not known.
     Unknown(String),
     /// A key, a value or the transaction exceeds its limit. The call had no effect.
@@ -154,6 +157,7 @@ impl fmt::Display for Error {
             Error::Deadlock => f.write_str("a deadlock was found; run the transaction again"),
             Error::Aborted(why) => write!(f, "{why}; run the transaction again"),
             Error::Unavailable(why) => write!(f, "the cluster is unavailable: {why}"),
+            Error::Restoring => write!(f, "the cluster is unavailable: {UNFINISHED_MESSAGE}"),
             Error::Unknown(why) => write!(f, "the outcome of the commit is unknown: {why}"),
             Error::TooLarge { what, bytes, bytes_max } => {
                 write!(f, "a {what} has {bytes} bytes, and the limit is {bytes_max}")

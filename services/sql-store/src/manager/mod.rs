@@ -25,7 +25,7 @@ use bytes::Bytes;
 use handle::db::Database;
 use holders::Holders;
 use kit::metrics::{Counter, Gauge, Registry};
-use kit::restore::{UNFINISHED, UNFINISHED_MESSAGE};
+use kit::restore::UNFINISHED;
 use rows::Rows;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -358,7 +358,7 @@ async fn raise_epoch(db: &Database) -> Result<(Head, Tenure)> {
         let keys = vec![HEAD.into(), TENURE.into(), UNFINISHED.into()];
         let found = txn.get_many(&BUCKET, keys).await?;
         if found[2].is_some() {
-            return Err(Error::Unavailable(UNFINISHED_MESSAGE.into()));
+            return Err(Error::Restoring);
         }
         let mut head = found[0].clone().map(Head::decode).transpose()?.unwrap_or_default();
         let mut tenure = found[1].clone().map(Tenure::decode).transpose()?.unwrap_or_default();

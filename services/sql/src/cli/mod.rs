@@ -108,7 +108,9 @@ impl Shell<'_> {
         // The answer says how the server reads quotes.
         self.exchange(b"DO 0".into())?;
         while let Some(Statement { text, line }) = reader.next_statement(self.quoting)? {
-            self.send(text).map_err(|failed| at_line(failed, line))?;
+            let answer = self.exchange(text).map_err(|failed| at_line(failed, line, false))?;
+            let is_syntax_error = answer["error"]["code"] == 1064;
+            self.conclude(&answer).map_err(|failed| at_line(failed, line, is_syntax_error))?;
         }
         if self.is_uncommitted {
             let what = "the input ended inside a transaction, which was rolled back";
@@ -120,7 +122,12 @@ impl Shell<'_> {
     /// Runs a statement in the shell's session, and prints its result.
     fn send(&mut self, text: Vec<u8>) -> Result<(), Failed> {
         let answer = self.exchange(text)?;
-        self.show(&answer)?;
+        self.conclude(&answer)
+    }
+
+    /// Prints a statement's answer, and fails if it is an error or the session was not kept.
+    fn conclude(&self, answer: &Value) -> Result<(), Failed> {
+        self.show(answer)?;
         if self.session.is_null() {
             let what = "the node has too many sessions of this shell";
             return Err(Failed::new(Exit::Unavailable, what));
@@ -204,8 +211,8 @@ fn check_dump() -> Result<(), Failed> {
 
 /// Adds the line of the script to the failure of the statement that begins on line `first`. A
 /// syntax error ends with a line of the statement.
-fn at_line(failed: Failed, first: u64) -> Failed {
-    let parts = failed.what.rsplit_once(" at line ").filter(|_| failed.what.starts_with("1064 "));
+fn at_line(failed: Failed, first: u64, is_syntax_error: bool) -> Failed {
+    let parts = failed.what.rsplit_once(" at line ").filter(|_| is_syntax_error);
     let what = match parts.and_then(|(text, line)| Some((text, line.parse::<u64>().ok()?))) {
         Some((text, line)) => format!("{text} at line {}", first + line - 1),
         None => format!("{} (in the statement at line {first})", failed.what),
