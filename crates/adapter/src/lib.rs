@@ -17,7 +17,7 @@ mod reads;
 mod writes;
 
 use api::{Call, Reply};
-use base::{Bytes, Failure, KeyRange, Refusal};
+use base::{Bytes, Failure, KeyRange, MetaRefusal, Refusal};
 use handle::db::{
     Backend, Bucket, Changes, Commit, Database, Error, Page, Position, Version, Versioned, Write,
 };
@@ -26,9 +26,6 @@ use state::kv::guarded::covering_prefix;
 use state::kv::{Answer, Batch, Outcome};
 use std::sync::Arc;
 use std::time::Duration;
-
-/// How a node refuses a bucket number that is not in its map.
-const NO_SUCH_BUCKET: [&str; 2] = ["bucket: there is none", "bucket: it has been dropped"];
 
 /// The node that a service runs on.
 pub trait Node: Send + Sync + 'static {
@@ -56,15 +53,15 @@ struct Link {
 impl Link {
     async fn call(&self, call: Call, timeout: Duration) -> Result<Reply, Error> {
         self.node.call(call, timeout).await.map_err(|failure| match failure {
-            Failure::NotDone(why) => Error::NotDone(why.to_string()),
+            Failure::NotDone(why) => why.into(),
             Failure::Unknown => Error::Unknown("no answer came in time".into()),
             // Either the bucket was dropped, or this node's map does not have it yet. The next
             // attempt looks it up, and so finds out which.
-            Failure::Refused(Refusal::Invalid(why))
-                if NO_SUCH_BUCKET.iter().any(|text| why.starts_with(text)) =>
-            {
+            Failure::Refused(Refusal::Meta(
+                why @ (MetaRefusal::UnknownBucket | MetaRefusal::BucketDropped),
+            )) => {
                 self.numbers.forget_all();
-                Error::NotDone(why.into())
+                Error::NotDone(why.text().into())
             }
             Failure::Refused(refusal) => {
                 // A user's bucket may have been dropped and created again under another number.
@@ -178,6 +175,7 @@ fn refused(refusal: &Refusal) -> Error {
         Refusal::NotAnInteger | Refusal::Overflow => "the result is no 64-bit integer".into(),
         Refusal::WrongType => "the key holds another type than a string".into(),
         Refusal::Invalid(why) | Refusal::Unsupported(why) => (*why).into(),
+        Refusal::Meta(why) => why.text().into(),
         other => format!("{other:?}"),
     })
 }

@@ -81,6 +81,73 @@ pub enum Refusal {
     Unsupported(&'static str),
     /// The command is malformed for the service that received it.
     Invalid(&'static str),
+    /// The cluster's map does not allow it, for a reason that callers act on.
+    Meta(MetaRefusal),
+}
+
+impl Refusal {
+    /// The text of a refusal that passes between nodes as text: [`Refusal::Invalid`] and
+    /// [`Refusal::Meta`].
+    pub fn reason(&self) -> Option<&'static str> {
+        match self {
+            Refusal::Invalid(reason) => Some(reason),
+            Refusal::Meta(refusal) => Some(refusal.text()),
+            _ => None,
+        }
+    }
+
+    /// The inverse of [`Refusal::reason`], for a text that has arrived from another node.
+    pub fn from_reason(reason: &'static str) -> Refusal {
+        MetaRefusal::from_text(reason).map_or(Refusal::Invalid(reason), Refusal::Meta)
+    }
+}
+
+/// Declares [`MetaRefusal`] from one list, so that no variant can lack its text or be missing from
+/// [`MetaRefusal::ALL`].
+macro_rules! meta_refusals {
+    ($($(#[$doc:meta])* $variant:ident => $text:literal,)+) => {
+        /// The refusals about buckets and nodes that some caller acts on. Those that are only shown
+        /// to a person are [`Refusal::Invalid`].
+        ///
+        /// Nodes and clients of other versions recognize these by their texts, which therefore must
+        /// not change.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+        pub enum MetaRefusal {
+            $($(#[$doc])* $variant,)+
+        }
+
+        impl MetaRefusal {
+            /// Every variant.
+            pub const ALL: &[MetaRefusal] = &[$(MetaRefusal::$variant),+];
+
+            /// What users are shown, and what peers and clients are sent.
+            pub const fn text(self) -> &'static str {
+                match self {
+                    $(MetaRefusal::$variant => $text,)+
+                }
+            }
+        }
+    };
+}
+
+meta_refusals! {
+    /// A bucket of that name exists, with other settings.
+    BucketExists => "bucket: there is one of that name, with other settings",
+    /// No bucket has that name.
+    UnknownBucket => "bucket: there is none of that name",
+    /// The bucket's number is not in the node's map: it was dropped, or the map is stale.
+    BucketDropped => "bucket: it has been dropped",
+    /// The node cannot be removed until other nodes have taken over its replicas.
+    ReplicasMoving => "node: its replicas are still moving to other nodes; try again in a moment",
+    /// The node cannot be removed while it votes in a shard.
+    NodeVotes => "node: it still has voting replicas; drain it first",
+}
+
+impl MetaRefusal {
+    /// The inverse of [`MetaRefusal::text`].
+    pub fn from_text(text: &str) -> Option<MetaRefusal> {
+        MetaRefusal::ALL.iter().copied().find(|refusal| refusal.text() == text)
+    }
 }
 
 /// As a person is told; a protocol with words of its own has those.
@@ -99,5 +166,18 @@ impl fmt::Display for NotDone {
             NotDone::DiskFull => "the disk is full",
             NotDone::Stopping => "the node is stopping; use another one",
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refusal_keeps_its_type_when_it_travels_as_text() {
+        let typed = MetaRefusal::ALL.iter().copied().map(Refusal::Meta);
+        for refusal in typed.chain([Refusal::Invalid("node: drain it first")]) {
+            assert_eq!(Refusal::from_reason(refusal.reason().unwrap()), refusal);
+        }
     }
 }

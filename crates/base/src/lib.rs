@@ -14,7 +14,7 @@ pub mod log;
 pub mod random;
 pub mod time;
 
-pub use failure::{Failure, NotDone, Refusal};
+pub use failure::{Failure, MetaRefusal, NotDone, Refusal};
 pub use id::{ClusterId, ConnId, Incarnation, NodeId, ReplicaId, ShardId};
 pub use key::{Key, KeyRange};
 pub use log::{Entry, EntryKind, HardState, Index, LogStart, Membership, Stamp, Term};

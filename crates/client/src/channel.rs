@@ -1,9 +1,9 @@
 //! Hearing what is published, on a connection of its own.
 
-use crate::connection::{Connection, Lost, TIMEOUT, Unusable};
+use crate::connection::{Connection, Lost, Unusable};
 use crate::{Level, Options, Value};
 use resp_client::Command;
-use resp_client::error::{Attempt, Error, split};
+use resp_client::error::{Attempt, Error, ErrorCode};
 use std::time::{Duration, Instant};
 
 /// A subscription to one channel. What is published while there is no connection is not heard: who
@@ -19,20 +19,8 @@ impl Channel {
     pub fn open(options: &Options, name: &str) -> Result<Channel, Error> {
         let mut tried = Vec::new();
         for endpoint in &options.endpoints {
-            let deadline = Instant::now() + options.login_timeout();
-            match Connection::open(endpoint, options, 0, Level::Strong, deadline) {
-                Ok(connection) => {
-                    let mut channel = Channel { connection, endpoint: endpoint.clone() };
-                    match channel.subscribe(name, deadline) {
-                        Ok(()) => return Ok(channel),
-                        Err(Lost::AfterSent(message)) if message.starts_with("NOPERM") => {
-                            return Err(Error::Denied { endpoint: endpoint.clone(), message });
-                        }
-                        Err(Lost::BeforeSent(reason) | Lost::AfterSent(reason)) => {
-                            tried.push(Attempt { endpoint: endpoint.clone(), reason });
-                        }
-                    }
-                }
+            match subscribe(endpoint, options, name) {
+                Ok(connection) => return Ok(Channel { connection, endpoint: endpoint.clone() }),
                 Err(Unusable::Denied(message)) => {
                     return Err(Error::Denied { endpoint: endpoint.clone(), message });
                 }
@@ -44,34 +32,37 @@ impl Channel {
         Err(Error::NotDone { tried, timeout: false })
     }
 
-    fn subscribe(&mut self, name: &str, deadline: Instant) -> Result<(), Lost> {
-        let mut bytes = Vec::new();
-        Command::read(["SUBSCRIBE", name]).encode(&[], &mut bytes);
-        self.connection.send(&bytes, deadline)?;
-        match self.connection.receive(deadline)? {
-            Value::Error(text) => Err(Lost::AfterSent(text)),
-            _ => Ok(()),
-        }
-    }
-
     /// The next message, or `None` if there was none for so long.
     pub fn next(&mut self, limit: Duration) -> Result<Option<Value>, Error> {
         match self.connection.receive(Instant::now() + limit) {
             // The kind, the channel, the message.
             Ok(Value::Array(mut items)) if items.len() == 3 => Ok(items.pop()),
-            Ok(Value::Error(text)) => {
-                let (code, message) = split(&text);
-                Err(Error::Refused { code: code.into(), message: message.into() })
-            }
+            Ok(Value::Error(text)) => Err(Error::refused(&text)),
             Ok(other) => Err(Error::Refused {
                 code: "ERR".into(),
                 message: format!("the server sent {other:?} where a message was expected"),
             }),
-            Err(Lost::AfterSent(reason)) if reason == TIMEOUT => Ok(None),
-            Err(Lost::BeforeSent(reason) | Lost::AfterSent(reason)) => Err(Error::NotDone {
-                tried: vec![Attempt { endpoint: self.endpoint.clone(), reason }],
+            Err(Lost::TimedOut) => Ok(None),
+            Err(lost) => Err(Error::NotDone {
+                tried: vec![Attempt {
+                    endpoint: self.endpoint.clone(),
+                    reason: lost.into_reason(),
+                }],
                 timeout: false,
             }),
         }
+    }
+}
+
+/// A new connection that has subscribed to the channel.
+fn subscribe(endpoint: &str, options: &Options, name: &str) -> Result<Connection, Unusable> {
+    let deadline = Instant::now() + options.login_timeout();
+    let mut connection = Connection::open(endpoint, options, 0, Level::Strong, deadline)?;
+    match connection.ask(&Command::read(["SUBSCRIBE", name]), deadline)? {
+        Value::Error(text) if ErrorCode::of(&text) == ErrorCode::NoPerm => {
+            Err(Unusable::Denied(text))
+        }
+        Value::Error(text) => Err(Unusable::Unreachable(text)),
+        _ => Ok(connection),
     }
 }

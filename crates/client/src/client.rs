@@ -9,7 +9,7 @@ use crate::connection::{Connection, Lost, Unusable};
 use crate::options::Options;
 use bytes::Bytes;
 use resp_client::Command;
-use resp_client::error::{Attempt, Error, Failure, split};
+use resp_client::error::{Attempt, Error, ErrorCode, Failure};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 use wire::resp::Value;
@@ -202,8 +202,7 @@ impl Client {
             Err(_) => return commands.iter().map(|_| Err(Failure::NotDone)).collect(),
         };
         // Of a batch that left in part, some commands may have left whole.
-        let mut lost =
-            sent.err().map(|(Lost::BeforeSent(why) | Lost::AfterSent(why))| self.lose(why));
+        let mut lost = sent.err().map(|lost| self.lose(lost.into_reason()));
         let mut results = Vec::with_capacity(commands.len());
         for _ in commands {
             let reply = match (&mut self.connection, &lost) {
@@ -252,8 +251,8 @@ impl Client {
                 self.lose(reason);
                 Err(Failure::NotDone)
             }
-            Err(Lost::AfterSent(reason)) => {
-                let (sent_to, reason) = self.lose(reason);
+            Err(lost @ (Lost::AfterSent(_) | Lost::TimedOut)) => {
+                let (sent_to, reason) = self.lose(lost.into_reason());
                 Err(Failure::Open { sent_to, reason })
             }
         }
@@ -262,7 +261,7 @@ impl Client {
     fn judge_error(&mut self, text: &str) -> Failure {
         let failure = Failure::of(self.endpoint(), text);
         match failure {
-            Failure::NotDone if split(text).0 == "TRYAGAIN" => {
+            Failure::NotDone if ErrorCode::of(text) == ErrorCode::TryAgain => {
                 self.failures[self.at] = Some(text.to_owned())
             }
             // A node that sees no quorum may be cut off while another is not.
@@ -289,5 +288,5 @@ impl Client {
 
 /// Whether a refusal only says that the session can no longer tell.
 fn forgets(error: &Error) -> bool {
-    matches!(error, Error::Refused { code, .. } if code == "NOSESSION")
+    error.code() == Some(ErrorCode::NoSession)
 }

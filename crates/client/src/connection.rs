@@ -4,7 +4,7 @@ use crate::level::Level;
 use crate::options::Options;
 use crate::stream::{self, SCHEME, Stream};
 use resp_client::Command;
-use resp_client::error::{Verdict, split, verdict};
+use resp_client::error::{ErrorCode, ErrorReason, Verdict, verdict};
 use std::io::{ErrorKind, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::time::{Duration, Instant};
@@ -26,6 +26,18 @@ pub(crate) enum Lost {
     BeforeSent(String),
     /// All of it left, and no whole reply came.
     AfterSent(String),
+    /// All of it left, and the deadline passed before a whole reply came.
+    TimedOut,
+}
+
+impl Lost {
+    /// The cause in a few plain words.
+    pub fn into_reason(self) -> String {
+        match self {
+            Lost::BeforeSent(reason) | Lost::AfterSent(reason) => reason,
+            Lost::TimedOut => TIMEOUT.into(),
+        }
+    }
 }
 
 /// Why an endpoint can't be used.
@@ -50,10 +62,11 @@ impl Connection {
         let stream = reach(endpoint, options, connected_by).map_err(Unusable::Unreachable)?;
         let mut connection = Connection { stream, received: Replies::default() };
         if let Some(login) = &options.login() {
-            match connection.greet(login, deadline) {
+            match connection.ask(login, deadline)? {
                 // Whoever knows a password may also ask a cluster that has none.
-                Err(Unusable::Unreachable(why)) if why.contains("without any password") => {}
-                greeted => greeted?,
+                Value::Error(text)
+                    if ErrorReason::of(&text) == Some(ErrorReason::NoPasswordConfigured) => {}
+                reply => check_greeting(reply)?,
             }
         }
         if let (Some(user), None) = (&options.user, options.login()) {
@@ -79,29 +92,24 @@ impl Connection {
 
     /// Logs in as `user` unless the client certificate has already done so.
     fn confirm_user(&mut self, user: &str, deadline: Instant) -> Result<(), Unusable> {
-        let mut bytes = Vec::new();
-        Command::read(["ACL", "WHOAMI"]).encode(&[], &mut bytes);
-        match self.send(&bytes, deadline).and_then(|()| self.receive(deadline)) {
+        match self.ask(&Command::read(["ACL", "WHOAMI"]), deadline)? {
             // The connection is logged in, but its user may not ask for its own name.
-            Ok(Value::Error(text)) if text.starts_with("NOPERM") => Ok(()),
-            Ok(name) if name.text() == Some(user) => Ok(()),
-            Ok(_) => self.greet(&Command::read(["AUTH", user, ""]), deadline),
-            Err(Lost::BeforeSent(why) | Lost::AfterSent(why)) => Err(Unusable::Unreachable(why)),
+            Value::Error(text) if ErrorCode::of(&text) == ErrorCode::NoPerm => Ok(()),
+            name if name.text() == Some(user) => Ok(()),
+            _ => self.greet(&Command::read(["AUTH", user, ""]), deadline),
         }
     }
 
     fn greet(&mut self, command: &Command, deadline: Instant) -> Result<(), Unusable> {
+        check_greeting(self.ask(command, deadline)?)
+    }
+
+    /// Sends a command that sets up the connection, and returns its reply.
+    pub fn ask(&mut self, command: &Command, deadline: Instant) -> Result<Value, Unusable> {
         let mut bytes = Vec::new();
         command.encode(&[], &mut bytes);
         let reply = self.send(&bytes, deadline).and_then(|()| self.receive(deadline));
-        match reply {
-            Ok(Value::Error(text)) => match verdict(split(&text).0) {
-                Verdict::Denied => Err(Unusable::Denied(text)),
-                _ => Err(Unusable::Unreachable(text)),
-            },
-            Ok(_) => Ok(()),
-            Err(Lost::BeforeSent(why) | Lost::AfterSent(why)) => Err(Unusable::Unreachable(why)),
-        }
+        reply.map_err(|lost| Unusable::Unreachable(lost.into_reason()))
     }
 
     /// Sends `bytes`, which are whole requests.
@@ -146,7 +154,7 @@ impl Connection {
             if let Some(value) = reply {
                 return Ok(value);
             }
-            let left = left(deadline).ok_or_else(|| Lost::AfterSent(TIMEOUT.into()))?;
+            let left = left(deadline).ok_or(Lost::TimedOut)?;
             self.stream.socket().set_read_timeout(Some(left)).map_err(after_sent)?;
             match self.stream.read(&mut buffer) {
                 Ok(0) => return Err(Lost::AfterSent(CLOSED.into())),
@@ -158,8 +166,17 @@ impl Connection {
     }
 }
 
-pub(crate) const TIMEOUT: &str = "no reply in time";
+const TIMEOUT: &str = "no reply in time";
 pub(crate) const CLOSED: &str = "connection closed before the reply";
+
+/// Whether the reply to a command that sets up the connection lets it be used.
+fn check_greeting(reply: Value) -> Result<(), Unusable> {
+    match reply {
+        Value::Error(text) if verdict(&text) == Verdict::Denied => Err(Unusable::Denied(text)),
+        Value::Error(text) => Err(Unusable::Unreachable(text)),
+        _ => Ok(()),
+    }
+}
 
 /// A socket to the endpoint, with TLS if it is to have that.
 fn reach(endpoint: &str, options: &Options, deadline: Instant) -> Result<Stream, String> {
@@ -200,7 +217,10 @@ fn before_sent(error: std::io::Error) -> Lost {
 }
 
 fn after_sent(error: std::io::Error) -> Lost {
-    Lost::AfterSent(describe(&error))
+    match error.kind() {
+        ErrorKind::TimedOut | ErrorKind::WouldBlock => Lost::TimedOut,
+        _ => Lost::AfterSent(describe(&error)),
+    }
 }
 
 /// The cause in a few plain words.

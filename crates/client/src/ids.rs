@@ -12,7 +12,7 @@
 use crate::{Client, Command, Options};
 use base::{Bytes, Mono};
 use protocols::snowflake::{Recipe, Refill, Run, Short, Stock, Supply};
-use resp_client::error::{Attempt, Error};
+use resp_client::error::{Attempt, Error, ErrorCode};
 use std::ops::Range;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread::{sleep, spawn};
@@ -231,9 +231,9 @@ fn ask(client: &mut Client, namespace: &Bytes, wish: Refill) -> Result<Answer, E
     match client.call(&Command::repeatable(words)) {
         Ok(Value::Simple(word)) if word == "STRICT" => Ok(Answer::Strict),
         Ok(value) => Ok(Answer::Supply(supply(&value)?)),
-        Err(Error::Refused { code, .. }) if code == "NOLEASE" => Ok(Answer::LeaseLost),
+        Err(error) if error.code() == Some(ErrorCode::NoLease) => Ok(Answer::LeaseLost),
         // It is there from the first id on that any node made of it.
-        Err(Error::Refused { code, .. }) if code == "NONAMESPACE" && namespace == DEFAULT => {
+        Err(error) if error.code() == Some(ErrorCode::NoNamespace) && namespace == DEFAULT => {
             client.call(&Command::repeatable(["ID.NEXT"])).map_err(certain)?;
             ask(client, namespace, wish)
         }

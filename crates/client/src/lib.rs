@@ -81,7 +81,10 @@ pub use lock::{Lock, Wish};
 pub use options::Options;
 /// What ids look like, to take them apart without asking anybody.
 pub use protocols::snowflake;
-pub use resp_client::{Attempt, Change, Cluster, Command, Error, Range, Seen, Watched, Word};
+pub use resp_client::{
+    Attempt, Change, Cluster, Command, Error, ErrorCode, ErrorReason, MetaRefusal, Range, Seen,
+    Watched, Word,
+};
 pub use sockets::connect;
 pub use stream::{Stream, secure, tls_config};
 pub use watch::Watcher;

@@ -17,6 +17,8 @@ use std::time::{Duration, Instant};
 use wire::zookeeper::jute::{Malformed, Reader, Writer};
 use wire::zookeeper::op;
 
+pub use wire::zookeeper::is_word_disabled;
+
 /// Who may do what with a node, as ZooKeeper has it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Acl {
@@ -349,6 +351,11 @@ impl TreeClient {
 
     /// The next frame.
     fn frame(&mut self, deadline: Instant) -> Result<Reader, String> {
+        self.poll_frame(deadline)?.ok_or_else(|| TIMEOUT.into())
+    }
+
+    /// The next frame, or `None` if the deadline passes first.
+    fn poll_frame(&mut self, deadline: Instant) -> Result<Option<Reader>, String> {
         let mut buffer = [0; 16 << 10];
         loop {
             if let Some((head, rest)) = self.received.split_first_chunk::<4>() {
@@ -359,12 +366,12 @@ impl TreeClient {
                 if let Some(frame) = rest.get(..length) {
                     let frame = Reader::new(frame.to_vec().into());
                     self.received.drain(..4 + length);
-                    return Ok(frame);
+                    return Ok(Some(frame));
                 }
             }
             let left = deadline.saturating_duration_since(Instant::now());
             if left.is_zero() {
-                return Err(TIMEOUT.into());
+                return Ok(None);
             }
             self.stream.set_read_timeout(Some(left)).map_err(|error| error.to_string())?;
             match self.stream.read(&mut buffer) {
@@ -374,7 +381,7 @@ impl TreeClient {
                 Err(error)
                     if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) =>
                 {
-                    return Err(TIMEOUT.into());
+                    return Ok(None);
                 }
                 Err(error) => return Err(error.to_string()),
             }

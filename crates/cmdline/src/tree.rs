@@ -1,7 +1,7 @@
 //! The flags and errors of commands that use the coordination tree.
 
 use crate::connect::duration;
-use client::tree::{TreeClient, TreeError, code, four_letters};
+use client::tree::{TreeClient, TreeError, code, four_letters, is_word_disabled};
 use kit::cli::report::{Exit, Failed};
 use std::time::Duration;
 
@@ -57,7 +57,7 @@ impl Connect {
         let mut tried = Vec::new();
         for endpoint in self.endpoints() {
             match four_letters(&endpoint, word, self.timeout) {
-                Ok(said) if said.contains("not in the whitelist") => {
+                Ok(said) if is_word_disabled(&said) => {
                     let what = format!("{endpoint} does not answer `{word}`");
                     return Err(Failed::new(Exit::Usage, what)
                         .help("set [zookeeper] words = \"all\" on the servers"));

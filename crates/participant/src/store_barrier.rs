@@ -2,7 +2,7 @@
 
 use crate::barrier::{check_back, decide};
 use crate::call::{Call, Error, Outcome, Result};
-use client::{Client, Command, Transaction};
+use client::{Client, Command, ErrorCode, Transaction};
 
 /// A barrier in keys with a prefix, by default `barrier:`. The keys never expire, because a very
 /// late try would pass a barrier that has forgotten its cancel.
@@ -79,7 +79,7 @@ fn transact<T>(
         })
     });
     match (result, failure) {
-        (Err(client::Error::Refused { code, .. }), Some(failure)) if code == "ERR" => Err(failure),
+        (Err(error), Some(failure)) if error.code() == Some(ErrorCode::Err) => Err(failure),
         (result, _) => Ok(result?),
     }
 }

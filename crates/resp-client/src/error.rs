@@ -3,6 +3,8 @@
 use std::fmt;
 use wire::resp::Value;
 
+pub use wire::resp::{ErrorCode, ErrorReason, split_error as split};
+
 /// One endpoint and how the last attempt there failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Attempt {
@@ -81,6 +83,21 @@ impl Error {
         Error::Refused { code: code.to_owned(), message: message.to_owned() }
     }
 
+    /// The code of the server's error reply, if the request was refused or denied.
+    pub fn code(&self) -> Option<ErrorCode> {
+        match self {
+            Error::Refused { code, .. } => Some(ErrorCode::of(code)),
+            Error::Denied { message, .. } => Some(ErrorCode::of(message)),
+            Error::NotDone { .. } | Error::Unknown { .. } => None,
+        }
+    }
+
+    /// Why the request was refused, if that is one of the reasons that callers act on.
+    pub fn reason(&self) -> Option<ErrorReason> {
+        let Error::Refused { code, message } = self else { return None };
+        ErrorReason::of_message(ErrorCode::of(code), message)
+    }
+
     pub(crate) fn unexpected(answer: &Value, to: &str) -> Error {
         Error::refused(&format!("ERR the server answered {answer:?} to {to}"))
     }
@@ -116,7 +133,7 @@ impl Failure {
     /// What an endpoint's error reply means.
     pub fn of(endpoint: &str, text: &str) -> Failure {
         let endpoint = endpoint.to_owned();
-        match verdict(split(text).0) {
+        match verdict(text) {
             Verdict::NotDone => Failure::NotDone,
             Verdict::Unknown => Failure::Open { sent_to: endpoint, reason: text.to_owned() },
             Verdict::Denied => Failure::Final(Error::Denied { endpoint, message: text.to_owned() }),
@@ -138,17 +155,14 @@ pub enum Verdict {
     Refused,
 }
 
-/// Reads the first word of an error reply. The codes are the server's promise (`docs/compat/redis.md`).
-pub fn verdict(code: &str) -> Verdict {
-    match code {
-        "TRYAGAIN" | "CLUSTERDOWN" | "LOADING" | "BUSY" => Verdict::NotDone,
-        "UNKNOWN" => Verdict::Unknown,
-        "NOAUTH" | "WRONGPASS" | "NOPERM" => Verdict::Denied,
+/// What an error reply says about its request. The first word alone will do.
+pub fn verdict(reply: &str) -> Verdict {
+    match ErrorCode::of(reply) {
+        ErrorCode::TryAgain | ErrorCode::ClusterDown | ErrorCode::Loading | ErrorCode::Busy => {
+            Verdict::NotDone
+        }
+        ErrorCode::Unknown => Verdict::Unknown,
+        ErrorCode::NoAuth | ErrorCode::WrongPass | ErrorCode::NoPerm => Verdict::Denied,
         _ => Verdict::Refused,
     }
-}
-
-/// Splits an error reply's text into its first word and the rest.
-pub fn split(text: &str) -> (&str, &str) {
-    text.split_once(' ').unwrap_or((text, ""))
 }

@@ -54,9 +54,10 @@ pub mod steps;
 mod transaction;
 pub mod watch;
 
+pub use base::MetaRefusal;
 pub use cluster::Cluster;
 pub use command::Command;
-pub use error::{Attempt, Error};
+pub use error::{Attempt, Error, ErrorCode, ErrorReason};
 pub use handle::{Bytes, Later, Line, Pending, Range, Task, Word, World};
 pub use pool::Settings;
 pub use transaction::Transaction;

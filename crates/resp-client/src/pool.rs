@@ -1,7 +1,7 @@
 //! Connections to one bucket, each lent to one call at a time, and what a failure on one means.
 
 use crate::command::Command;
-use crate::error::{Attempt, Error, Failure, Verdict, split, verdict};
+use crate::error::{Attempt, Error, ErrorReason, Failure, Verdict, verdict};
 use handle::{Line, Tries, World, locked, until};
 use std::future::poll_fn;
 use std::sync::{Arc, Mutex};
@@ -145,8 +145,8 @@ impl Pool {
         for failure in answers.into_iter().filter_map(Result::err) {
             match failure {
                 // Whoever knows a password may also ask a cluster that has none.
-                Failure::Final(Error::Refused { message, .. })
-                    if message.contains("without any password") => {}
+                Failure::Final(error)
+                    if error.reason() == Some(ErrorReason::NoPasswordConfigured) => {}
                 Failure::Final(Error::Denied { .. }) => return Err(failure),
                 // This node may have too many clients, or not know of a new bucket yet.
                 Failure::Final(error) => {
@@ -191,7 +191,7 @@ impl Pool {
     fn judge(&self, endpoint: usize, reply: Value) -> Result<Value, Failure> {
         let Value::Error(text) = reply else { return Ok(reply) };
         // This node may be cut off, or stopping, while another is not.
-        if matches!(verdict(split(&text).0), Verdict::NotDone | Verdict::Unknown) {
+        if matches!(verdict(&text), Verdict::NotDone | Verdict::Unknown) {
             self.leave(endpoint, &text);
         }
         Err(Failure::of(&self.endpoints[endpoint], &text))

@@ -20,10 +20,10 @@ use axum::extract::{Extension, Path, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use base::Bytes;
+use base::{Bytes, MetaRefusal};
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
-use wire::resp::Value as RespValue;
+use wire::resp::{ErrorCode, ErrorReason, Value as RespValue};
 
 /// Settings that are numbers, and those that are there or not.
 const NUMBERS: [&str; 5] = ["copies", "read", "write", "shards", "split"];
@@ -122,12 +122,14 @@ async fn one(
     let answers = ask(site, &site.nodes[0], client, login, &[command]).await;
     match answers.map_err(IntoResponse::into_response)?.remove(0) {
         RespValue::Error(why) => {
-            let code = match why.split(' ').next().unwrap_or_default() {
-                "NOPERM" => StatusCode::FORBIDDEN,
-                "TRYAGAIN" | "CLUSTERDOWN" => StatusCode::SERVICE_UNAVAILABLE,
-                "UNKNOWN" => StatusCode::GATEWAY_TIMEOUT,
-                _ if why.contains("there is none of that name") => StatusCode::NOT_FOUND,
-                _ if why.contains("there is one of that name") => StatusCode::CONFLICT,
+            let code = match (ErrorCode::of(&why), ErrorReason::of(&why)) {
+                (ErrorCode::NoPerm, _) => StatusCode::FORBIDDEN,
+                (ErrorCode::TryAgain | ErrorCode::ClusterDown, _) => {
+                    StatusCode::SERVICE_UNAVAILABLE
+                }
+                (ErrorCode::Unknown, _) => StatusCode::GATEWAY_TIMEOUT,
+                (_, Some(ErrorReason::Meta(MetaRefusal::UnknownBucket))) => StatusCode::NOT_FOUND,
+                (_, Some(ErrorReason::Meta(MetaRefusal::BucketExists))) => StatusCode::CONFLICT,
                 _ => StatusCode::BAD_REQUEST,
             };
             Err((code, why + "\n").into_response())

@@ -10,7 +10,7 @@ use crate::{Client, Site};
 use axum::http::StatusCode;
 use runtime::Cluster;
 use std::time::Duration;
-use wire::resp::{Replies, Value as RespValue, write_request};
+use wire::resp::{ErrorCode, ErrorReason, Replies, Value as RespValue, write_request};
 use wire::visitor::Visitor;
 
 /// How long all commands may take, those that wait for others' writes too.
@@ -91,7 +91,8 @@ impl Exchange {
     /// Whether the client came in, and all of the preface succeeded.
     fn check(&self, answers: &[RespValue]) -> Result<(), Unanswered> {
         let unknown = |why: &str| {
-            why.starts_with("NOAUTH") || why.starts_with("ERR Protocol error: unauthenticated")
+            ErrorCode::of(why) == ErrorCode::NoAuth
+                || ErrorReason::of(why) == Some(ErrorReason::TooLargeBeforeLogin)
         };
         match answers.first() {
             Some(RespValue::Error(why)) if unknown(why) => {
@@ -112,10 +113,10 @@ impl Exchange {
 
 /// HTTP's code for an error after which nothing was done.
 fn status(error: &str) -> StatusCode {
-    match error.split(' ').next().unwrap_or_default() {
-        "WRONGPASS" => StatusCode::UNAUTHORIZED,
-        "NOPERM" => StatusCode::FORBIDDEN,
-        "ERR" => StatusCode::BAD_REQUEST,
+    match ErrorCode::of(error) {
+        ErrorCode::WrongPass => StatusCode::UNAUTHORIZED,
+        ErrorCode::NoPerm => StatusCode::FORBIDDEN,
+        ErrorCode::Err => StatusCode::BAD_REQUEST,
         _ => StatusCode::SERVICE_UNAVAILABLE,
     }
 }

@@ -165,6 +165,7 @@ async fn new(
         Err(Failure::Refused(Refusal::Invalid(why) | Refusal::Unsupported(why))) => {
             Err(Refused::wrong(why))
         }
+        Err(Failure::Refused(Refusal::Meta(why))) => Err(Refused::wrong(why.text())),
         Err(Failure::Refused(why)) => Err(odd(&why)),
     }
 }

@@ -32,7 +32,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use wire::resp::Value as RespValue;
+use wire::resp::{ErrorCode, Value as RespValue};
 
 /// The header that says what was read.
 const TOKEN: &str = "x-garage-causality-token";
@@ -110,23 +110,20 @@ async fn run_commands(
             format!("{bucket}: there is no such bucket; `underpin bucket create` makes one\n");
         return Err((StatusCode::NOT_FOUND, text).into_response());
     }
-    match answers
-        .iter()
-        .find_map(|answer| if let RespValue::Error(text) = answer { Some(text) } else { None })
-    {
-        None => Ok(answers.split_off(first)),
-        Some(text) if text.starts_with("UNKNOWN") => {
+    let error = answers.iter().find_map(|answer| match answer {
+        RespValue::Error(text) => Some(text),
+        _ => None,
+    });
+    let Some(text) = error else { return Ok(answers.split_off(first)) };
+    Err(match ErrorCode::of(text) {
+        ErrorCode::Unknown => {
             let text = "it may or may not have been stored: read it again".to_owned();
-            Err(Unanswered(StatusCode::GATEWAY_TIMEOUT, text).into_response())
+            Unanswered(StatusCode::GATEWAY_TIMEOUT, text).into_response()
         }
-        Some(text) if text.starts_with("NOPERM") => {
-            Err(Unanswered(StatusCode::FORBIDDEN, text.to_string()).into_response())
-        }
-        Some(text) if text.starts_with("ERR") => Err(wrong(text).into_response()),
-        Some(text) => {
-            Err(Unanswered(StatusCode::SERVICE_UNAVAILABLE, text.to_string()).into_response())
-        }
-    }
+        ErrorCode::NoPerm => Unanswered(StatusCode::FORBIDDEN, text.to_string()).into_response(),
+        ErrorCode::Err => wrong(text).into_response(),
+        _ => Unanswered(StatusCode::SERVICE_UNAVAILABLE, text.to_string()).into_response(),
+    })
 }
 
 /// What is known of an item: a token, and its values.

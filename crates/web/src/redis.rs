@@ -200,10 +200,16 @@ impl From<Failure> for Unanswered {
                  may have taken effect"
                 ),
             ),
-            Failure::Refused(why) => {
-                Unanswered(StatusCode::BAD_REQUEST, format!("refused: {why:?}"))
-            }
+            Failure::Refused(why) => Unanswered(StatusCode::BAD_REQUEST, refusal_text(&why)),
         }
+    }
+}
+
+/// The body of a response that reports a refusal.
+pub(crate) fn refusal_text(refusal: &Refusal) -> String {
+    match refusal.reason() {
+        Some(reason) => format!("refused: Invalid({reason:?})"),
+        None => format!("refused: {refusal:?}"),
     }
 }
 

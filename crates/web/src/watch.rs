@@ -18,7 +18,7 @@
 use crate::events::Watcher;
 use crate::exchange::Exchange;
 use crate::password::{Barred, Denied, admit};
-use crate::redis::words;
+use crate::redis::{refusal_text, words};
 use crate::{Client, Site};
 use api::watch::{KeyChange, Seen, Watch, Watched};
 use api::{Call, Consistency, Reply};
@@ -158,7 +158,7 @@ pub(crate) async fn ask(site: &Site, watch: Watch) -> Result<Seen, Wrong> {
         match node.call(call, Consistency::Eventual, within).await {
             Ok(Reply::Watch(seen)) => return Ok(*seen),
             Ok(_) => why = "the node's answer made no sense".to_owned(),
-            Err(Failure::Refused(refused)) => why = format!("refused: {refused:?}"),
+            Err(Failure::Refused(refused)) => why = refusal_text(&refused),
             Err(Failure::NotDone(_) | Failure::Unknown) => {
                 why = "no answer in time; ask again".to_owned();
             }

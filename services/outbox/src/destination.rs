@@ -1,7 +1,7 @@
 //! Where messages go: an HTTP endpoint, or a stream in Redis or Underpin.
 
 use crate::table::Message;
-use client::{Client, Command};
+use client::{Client, Command, ErrorCode};
 use kit::cli::escape;
 use participant::http::{self, Agent};
 use percent_encoding::percent_decode_str;
@@ -123,7 +123,9 @@ fn append(client: &mut Client, name: &str, message: &Message) -> Result<(), Prob
     let fields = ["id", message_id, "topic", topic, "key", key, "payload", payload];
     match client.call(&Command::write(["XADD", &stream, "*"].into_iter().chain(fields))) {
         Ok(_) => Ok(()),
-        Err(client::Error::Refused { code, message }) if code == "WRONGTYPE" || code == "ERR" => {
+        Err(client::Error::Refused { code, message })
+            if matches!(ErrorCode::of(&code), ErrorCode::WrongType | ErrorCode::Err) =>
+        {
             Err(Problem::Failed(format!("{code} {message}")))
         }
         Err(error) => Err(Problem::Unavailable(error.to_string())),

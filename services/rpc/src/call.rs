@@ -5,7 +5,8 @@ use crate::gateway::{Connection, Profile};
 use crate::proto::RequestId;
 use crate::{Server, reply, request_ids};
 use kit::Caller;
-use resp_client::{Command, Value};
+use resp_client::error::{Verdict, verdict};
+use resp_client::{Command, ErrorCode, ErrorReason, Value};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tonic::Code;
@@ -13,8 +14,6 @@ use tonic::Code;
 /// The pauses before a command that was not done is sent again. They bridge a change of leader or
 /// a shard's split. After that the client is told, so that it can try another node.
 const RETRY_PAUSES_MS: [u64; 4] = [5, 20, 75, 200];
-/// How the reply to a request that its session no longer remembers ends. No retry can succeed.
-pub const FORGOTTEN: &str = "below the session's window";
 const BUCKET_NAME_BYTES_MAX: usize = 256;
 
 /// A call in progress. Its clones share the token.
@@ -89,7 +88,7 @@ impl Call {
             let replies = self.exchange(bucket, &commands).await?;
             let Some(text) = replies.iter().find_map(failure) else { return Ok(replies) };
             match pauses.next() {
-                Some(pause) if text.starts_with("TRYAGAIN") => {
+                Some(pause) if ErrorCode::of(text) == ErrorCode::TryAgain => {
                     tokio::time::sleep(Duration::from_millis(*pause)).await;
                 }
                 _ if retried.is_empty() && Error::from_reply(text).code == Code::Unavailable => {
@@ -153,9 +152,10 @@ impl Call {
 /// The text of an error reply that is about the cluster or the user, and not about the command.
 fn failure(reply: &Value) -> Option<&str> {
     let Value::Error(text) = reply else { return None };
-    let word = resp_client::error::split(text).0;
-    let refused = resp_client::error::verdict(word) == resp_client::error::Verdict::Refused;
-    (word == "OOM" || !refused && !text.ends_with(FORGOTTEN)).then_some(text)
+    // No retry can succeed for a request that its session no longer remembers.
+    let is_final = verdict(text) == Verdict::Refused
+        || ErrorReason::of(text) == Some(ErrorReason::NumberForgotten);
+    (!is_final || ErrorCode::of(text) == ErrorCode::Oom).then_some(text)
 }
 
 /// Says what an unknown outcome means for this kind of command.

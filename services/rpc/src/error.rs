@@ -6,7 +6,7 @@
 
 use crate::proto::Method;
 use kit::Denied;
-use resp_client::Value;
+use resp_client::{ErrorCode, Value};
 use tonic::Code;
 
 /// The result of a call.
@@ -82,14 +82,16 @@ impl Error {
     /// Translates an error reply of the Redis gateway.
     pub fn from_reply(text: &str) -> Error {
         let (word, message) = resp_client::error::split(text);
-        let code = match word {
-            "TRYAGAIN" | "CLUSTERDOWN" | "LOADING" | "BUSY" => Code::Unavailable,
-            "NOAUTH" | "WRONGPASS" => Code::Unauthenticated,
-            "NOPERM" => Code::PermissionDenied,
-            "OOM" => Code::ResourceExhausted,
-            "WRONGTYPE" => Code::FailedPrecondition,
-            "NONAMESPACE" => Code::NotFound,
-            "UNKNOWN" => return Error::outcome_unknown(),
+        let code = match ErrorCode::of(word) {
+            ErrorCode::TryAgain | ErrorCode::ClusterDown | ErrorCode::Loading | ErrorCode::Busy => {
+                Code::Unavailable
+            }
+            ErrorCode::NoAuth | ErrorCode::WrongPass => Code::Unauthenticated,
+            ErrorCode::NoPerm => Code::PermissionDenied,
+            ErrorCode::Oom => Code::ResourceExhausted,
+            ErrorCode::WrongType => Code::FailedPrecondition,
+            ErrorCode::NoNamespace => Code::NotFound,
+            ErrorCode::Unknown => return Error::outcome_unknown(),
             _ => Code::InvalidArgument,
         };
         Error::not_done(code, message)

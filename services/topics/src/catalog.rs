@@ -317,9 +317,9 @@ impl Catalog {
             Ok(topic)
         };
         let topic = match self.db.with_timeout(FIRST_TRY).transact(delete).await {
-            Err(Error::Failed(db::Error::NotDone(why))) => {
+            Err(Error::Failed(error @ db::Error::NotDone(_))) => {
                 // A full disk refuses the row of the deleted topic, so the records must go first.
-                if why.contains(&base::NotDone::DiskFull.to_string()) {
+                if error.is_disk_full() {
                     self.db.delete_logs(id.unwrap_or(self.get(name).await?.id)).await?;
                 }
                 self.db.transact(delete).await?

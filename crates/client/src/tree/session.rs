@@ -102,14 +102,14 @@ impl TreeClient {
             if now >= end {
                 return Ok(None);
             }
-            match self.frame(end.min(now + self.timeout / 3)) {
-                Ok(frame) => {
+            match self.poll_frame(end.min(now + self.timeout / 3)).map_err(TreeError::Lost)? {
+                Some(frame) => {
                     heard = Instant::now();
                     self.sort(frame).map_err(malformed)?;
                 }
                 // Pings are answered, unless there is nobody any more.
-                Err(why) if why == TIMEOUT && heard.elapsed() < self.timeout => self.ping()?,
-                Err(why) => return Err(TreeError::Lost(why)),
+                None if heard.elapsed() < self.timeout => self.ping()?,
+                None => return Err(TreeError::Lost(TIMEOUT.into())),
             }
         }
     }

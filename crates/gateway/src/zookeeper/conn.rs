@@ -20,7 +20,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 use wire::visitor::Visitor;
 use wire::zookeeper::jute::{Malformed, Reader};
-use wire::zookeeper::{Connect, op};
+use wire::zookeeper::{Connect, op, word_disabled};
 
 /// How long a client waits until it has a session, and may take to ask for one (ZooKeeper's
 /// sessionlessCnxnTimeout).
@@ -266,8 +266,7 @@ impl Conn {
         if shared.options.words.iter().any(|known| known == word || known == "*") {
             return self.ask(now, Format::Word(word), Call::Facts, out);
         }
-        let refused = format!("{word} is not executed because it is not in the whitelist.\n");
-        self.output.extend_from_slice(refused.as_bytes());
+        self.output.extend_from_slice(word_disabled(word).as_bytes());
     }
 
     fn join(

@@ -52,6 +52,7 @@ use crate::backoff::Tries;
 use crate::task::{Task, locked};
 use crate::word::Word;
 use crate::world::{Later, Pending, World, until};
+use base::NotDone;
 use bytes::Bytes;
 use std::borrow::Cow;
 use std::fmt;
@@ -128,6 +129,20 @@ pub enum Error {
     /// A key had another version than expected, or a transaction met conflicts until its timeout.
     /// Nothing happened.
     Conflict,
+}
+
+impl Error {
+    /// Whether nothing happened because the cluster's disks are full. Deletes still work then.
+    pub fn is_disk_full(&self) -> bool {
+        // The variants hold strings in the SDK's public interface, so the cause is read back here.
+        matches!(self, Error::NotDone(why) if why.contains(&NotDone::DiskFull.to_string()))
+    }
+}
+
+impl From<NotDone> for Error {
+    fn from(cause: NotDone) -> Error {
+        Error::NotDone(cause.to_string())
+    }
 }
 
 impl fmt::Display for Error {

@@ -7,7 +7,7 @@
 //!   help   is a node running there? `underpin dev` starts a cluster on this machine
 //! ```
 
-use resp_client::Attempt;
+use resp_client::{Attempt, ErrorCode, ErrorReason};
 use std::io::{IsTerminal, Write};
 
 /// Exit codes; `underpin --help` explains them.
@@ -100,16 +100,18 @@ impl Failed {
                 tried_lines(failed, tried.iter().filter(|attempt| attempt.endpoint != sent_to))
                     .help("look before sending it again; with --once a write is safe to repeat")
             }
-            Error::Refused { code, message } => match code.as_str() {
-                "CONFLICT" => Failed::new(Exit::Conflict, format!("conflict: {message}")),
-                "OOM" => Failed::new(Exit::Unavailable, message),
-                "NOSESSION" => Failed::new(Exit::Conflict, message),
-                "NONAMESPACE" => Failed::new(Exit::No, "there is no such namespace of ids")
-                    .help("`underpin id namespaces` lists them, `underpin id create` makes one"),
-                "ERR" => Failed::new(Exit::Usage, format!("refused: {message}")),
+            Error::Refused { code, message } => match ErrorCode::of(&code) {
+                ErrorCode::Conflict => Failed::new(Exit::Conflict, format!("conflict: {message}")),
+                ErrorCode::Oom => Failed::new(Exit::Unavailable, message),
+                ErrorCode::NoSession => Failed::new(Exit::Conflict, message),
+                ErrorCode::NoNamespace => {
+                    Failed::new(Exit::No, "there is no such namespace of ids")
+                        .help("`underpin id namespaces` lists them, `underpin id create` makes one")
+                }
+                ErrorCode::Err => Failed::new(Exit::Usage, format!("refused: {message}")),
                 _ => Failed::new(Exit::Usage, format!("refused: {code} {message}")),
             },
-            Error::Denied { endpoint, message } if message.starts_with("NOPERM") => {
+            Error::Denied { endpoint, message } if ErrorCode::of(&message) == ErrorCode::NoPerm => {
                 Failed::new(Exit::Denied, "this user may not do that")
                     .line("tried", format!("{endpoint}   {message}"))
                     .help("`underpin user show` tells what it may; another one: --user")
@@ -125,19 +127,17 @@ impl Failed {
 }
 
 fn not_done(tried: &[Attempt], timeout: bool) -> Failed {
-    if tried.iter().any(|attempt| {
-        attempt.reason.starts_with("ERR there is no such bucket")
-            || attempt.reason.starts_with("ERR DB index")
-    }) {
+    if tried
+        .iter()
+        .any(|attempt| ErrorReason::of(&attempt.reason) == Some(ErrorReason::NoSuchBucket))
+    {
         return Failed::new(Exit::Usage, "there is no such bucket")
             .help("the databases are 0 to 15; `underpin bucket list` shows the others");
     }
     // A node that answered was reached: then the cluster is the trouble, not the way to it.
-    let answered = |attempt: &Attempt| {
-        attempt.reason.starts_with("TRYAGAIN") || attempt.reason.starts_with("CLUSTERDOWN")
-    };
-    let reached = tried.iter().any(answered);
-    let no_quorum = tried.iter().any(|attempt| attempt.reason.starts_with("CLUSTERDOWN"));
+    let answered = |code| tried.iter().any(|attempt| ErrorCode::of(&attempt.reason) == code);
+    let no_quorum = answered(ErrorCode::ClusterDown);
+    let reached = no_quorum || answered(ErrorCode::TryAgain);
     let what = match (reached, timeout) {
         _ if no_quorum => "the cluster has no quorum; nothing was done",
         (true, _) => "the cluster could not do it in time; nothing was done",

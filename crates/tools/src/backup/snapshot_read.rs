@@ -5,7 +5,7 @@
 
 use super::file::{DUMP, Key, STRING};
 use base::Bytes;
-use client::{Client, Command, Error, Value};
+use client::{Client, Command, Error, ErrorReason, Value};
 use kit::cli::report::{Exit, Failed};
 use state::redis::rdb;
 use std::collections::BTreeSet;
@@ -35,12 +35,12 @@ impl SnapshotRead {
     /// Everything as it is now.
     pub fn open(client: &mut Client) -> Result<SnapshotRead, Failed> {
         let answer = client.call(&Command::read(["UNDERPIN.MOMENT", "OPEN"]));
-        let answer = answer.map_err(|error| match error {
-            Error::Refused { message, .. } if message.starts_with("unknown command") => {
+        let answer = answer.map_err(|error| match error.reason() {
+            Some(ErrorReason::UnknownCommand) => {
                 Failed::new(Exit::Usage, "the cluster is of an earlier version")
                     .help("back it up with that version's `underpin backup`")
             }
-            error => Failed::call(error),
+            _ => Failed::call(error),
         })?;
         let snapshot_read = || {
             let (name, rest) = answer.items()?.split_first()?;

@@ -7,7 +7,7 @@
 
 use super::file::{Format, NAMES, Pair, Pairs, Wrong, encoding};
 use super::{Common, walk};
-use client::{Client, Command, Error, Value};
+use client::{Client, Command, ErrorCode, Value};
 use cmdline::Done;
 use cmdline::progress::Progress;
 use encoding_rs::Encoding;
@@ -174,7 +174,7 @@ fn fetch(client: &mut Client, keys: &[Vec<u8>], others: &mut u64) -> Result<Vec<
     for key in keys {
         let mut next = || answers.next().expect("an answer to each");
         let (value, ttl) = (next(), next());
-        if matches!(&value, Err(Error::Refused { code, .. }) if code == "WRONGTYPE") {
+        if matches!(&value, Err(error) if error.code() == Some(ErrorCode::WrongType)) {
             *others += 1;
             continue;
         }

@@ -8,7 +8,7 @@
 use super::pieces::Words;
 use super::store::shown;
 use base::Bytes;
-use client::{Client, Command, Error, Options, Value};
+use client::{Client, Command, Error, ErrorCode, Options, Value};
 use kit::cli::report::{Exit, Failed, say};
 use state::redis::table::{self, NO_SCRIPT};
 use std::collections::BTreeMap;
@@ -69,7 +69,7 @@ impl Complaints {
     /// Adds a command that the cluster refused, with its key.
     fn refused(&mut self, words: &[Bytes], why: &str) {
         // The import renewed the TTL of a field whose hash has been overwritten since.
-        if words[0] == "HPEXPIREAT" && why.starts_with("WRONGTYPE") {
+        if words[0] == "HPEXPIREAT" && ErrorCode::of(why) == ErrorCode::WrongType {
             return;
         }
         let head: Vec<String> = words.iter().take(2).map(|word| shown(word)).collect();

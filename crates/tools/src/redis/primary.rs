@@ -19,7 +19,7 @@ use std::net::{TcpStream, ToSocketAddrs};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
-use wire::resp::write_request;
+use wire::resp::{ErrorCode, write_request};
 
 /// How long a connection may take.
 const CONNECT: Duration = Duration::from_secs(5);
@@ -94,8 +94,8 @@ impl Wire {
     fn ask(&mut self, words: &[&str]) -> Result<String, Failed> {
         let said = self.send(words).and_then(|()| self.line()).map_err(broke)?;
         let Some(error) = said.strip_prefix('-') else { return Ok(said) };
-        let exit = match error.split(' ').next() {
-            Some("WRONGPASS" | "NOAUTH" | "NOPERM") => Exit::Denied,
+        let exit = match ErrorCode::of(error) {
+            ErrorCode::WrongPass | ErrorCode::NoAuth | ErrorCode::NoPerm => Exit::Denied,
             _ => Exit::Usage,
         };
         let failed = Failed::new(exit, format!("the Redis refused {}: {error}", words[0]));

@@ -5,7 +5,7 @@ use crate::connect::Connect;
 use crate::report::{Exit, Failed, put, say};
 use crate::status::{ask, list as items, word};
 use crate::table::Table;
-use client::{Client, Command, Error};
+use client::{Client, Command, Error, ErrorReason, MetaRefusal};
 use serde_json::Value;
 use std::time::{Duration, Instant};
 
@@ -37,10 +37,6 @@ pub struct ZoneArgs {
 
 /// How long nothing may change until somebody is told why that may be.
 const PATIENCE: Duration = Duration::from_secs(15);
-
-/// What a node is refused by that still has copies which others don't, or votes in a change of members that is
-/// not over.
-const MOVES: [&str; 2] = ["are still moving", "has voting replicas"];
 
 fn number(text: &str) -> Result<u64, String> {
     let digits = text.strip_prefix(['n', 'N']).unwrap_or(text);
@@ -162,9 +158,7 @@ pub fn remove(args: &OneArgs) -> Done {
     empty(&mut client, node)?;
     crate::services::hooks::wait_until_drained(&args.connect, node)?;
     while let Err(error) = send(&mut client, "REMOVE", node) {
-        let moves = matches!(&error, Error::Refused { message, .. } 
-            if MOVES.iter().any(|why| message.contains(why)));
-        if !moves {
+        if !is_still_draining(&error) {
             return Err(Failed::call(error));
         }
         if !told {
@@ -179,6 +173,14 @@ pub fn remove(args: &OneArgs) -> Done {
     put(&format!("n{node} is out of the cluster; its data directory can be deleted"))
 }
 
+/// Whether a removal was refused only because the node's replicas or votes have not all moved yet.
+fn is_still_draining(error: &Error) -> bool {
+    matches!(
+        error.reason(),
+        Some(ErrorReason::Meta(MetaRefusal::ReplicasMoving | MetaRefusal::NodeVotes))
+    )
+}
+
 fn tell(client: &mut Client, word: &str, node: u64) -> Done {
     send(client, word, node).map_err(Failed::call)
 }
@@ -187,4 +189,23 @@ fn send(client: &mut Client, word: &str, node: u64) -> Result<(), Error> {
     // Saying it twice changes nothing.
     let command = Command::repeatable(["UNDERPIN.NODE".to_owned(), word.into(), node.to_string()]);
     client.call(&command).map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The replies are spelled out, because servers of earlier versions send exactly these.
+    #[test]
+    fn remove_waits_only_while_the_node_is_draining() {
+        let waits = |reply| is_still_draining(&Error::refused(reply));
+        assert!(waits(
+            "ERR node: its replicas are still moving to other nodes; try again in a moment"
+        ));
+        assert!(waits("ERR node: it still has voting replicas; drain it first"));
+        assert!(!waits("ERR node: drain it first"));
+        assert!(!waits("ERR node: it is the last one that votes"));
+        assert!(!waits("ERR node: there is no node with that number"));
+        assert!(!is_still_draining(&Error::NotDone { tried: Vec::new(), timeout: true }));
+    }
 }

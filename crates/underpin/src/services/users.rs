@@ -67,7 +67,6 @@ impl NodeUsers {
         let answer =
             redis.call(&Command::repeatable(words)).await.map_err(|error| match error {
                 resp_client::Error::Denied { .. } => UserError::Denied,
-                resp_client::Error::Refused { code, .. } if code == "NOPERM" => UserError::Denied,
                 resp_client::Error::Refused { message, .. } => UserError::Refused(message),
                 error => UserError::Unavailable(error.to_string()),
             })?;

@@ -4,7 +4,7 @@ use super::{line, seal};
 use crate::cli::Done;
 use crate::connect::Connect;
 use crate::report::{Exit, Failed, list, put, say};
-use client::{Client, Command};
+use client::{Client, Command, ErrorReason};
 use state::users::{Users, decode};
 
 /// Manage access keys, with which S3 and RocketMQ clients act as a user
@@ -76,13 +76,13 @@ fn users(client: &mut Client) -> Result<Users, Failed> {
 
 fn change(client: &mut Client, user: &[u8], rule: &str) -> Done {
     let words = [b"ACL", &b"SETUSER"[..], user, rule.as_bytes()].map(base::Bytes::copy_from_slice);
-    client.call(&Command::repeatable(words)).map(drop).map_err(|error| match error {
+    client.call(&Command::repeatable(words)).map(drop).map_err(|error| match error.reason() {
         // An older leader does not know the rule, and would quote the secret.
-        client::Error::Refused { message, .. } if message.ends_with("Syntax error") => {
+        Some(ErrorReason::AclRuleSyntax) => {
             Failed::new(Exit::No, "access keys need a newer version on every node")
                 .help("finish the upgrade")
         }
-        error => Failed::call(error),
+        _ => Failed::call(error),
     })
 }
 

@@ -30,7 +30,7 @@ use std::fmt;
 /// Milliseconds after which an unfinished handshake is given up.
 pub const TIMEOUT_MS: u64 = 5_000;
 /// How a refusal ends that no later try can change. Whoever hears it from a peer that proved itself stops.
-pub const FOR_GOOD: &str = "; this directory never comes back";
+const FOR_GOOD: &str = "; this directory never comes back";
 /// Characters of a refusal that are shown.
 const TEXT_MAX: usize = 600;
 
@@ -187,13 +187,8 @@ pub struct Refused {
     pub by_peer: bool,
     /// What to tell the operator.
     pub text: String,
-}
-
-impl Refused {
-    /// Whether the other side says that this node's data directory is over.
-    pub fn for_good(&self) -> bool {
-        self.by_peer && self.text.ends_with(FOR_GOOD)
-    }
+    /// Whether the other side says that this node's data directory can never join again.
+    pub for_good: bool,
 }
 
 impl fmt::Display for Refused {
@@ -282,7 +277,12 @@ impl Handshake {
     pub fn refuse(&mut self, text: String, out: &mut BytesMut) -> Refused {
         self.state = State::Done;
         frame::encode(Kind::Refuse, shown(&text).as_bytes(), out);
-        Refused { by_peer: false, text }
+        Refused { by_peer: false, text, for_good: false }
+    }
+
+    /// Refuses a peer whose data directory can never join again.
+    pub fn refuse_for_good(&mut self, text: String, out: &mut BytesMut) -> Refused {
+        self.refuse(text + FOR_GOOD, out)
     }
 
     fn hello(&mut self, theirs_bytes: Bytes, out: &mut BytesMut) -> Result<Step, String> {
@@ -383,7 +383,8 @@ impl Handshake {
 
 /// The text of a refusal that a peer sent, fit for a log line.
 pub fn refused_by_peer(body: &[u8]) -> Refused {
-    Refused { by_peer: true, text: shown(&String::from_utf8_lossy(body)) }
+    let text = shown(&String::from_utf8_lossy(body));
+    Refused { by_peer: true, for_good: text.ends_with(FOR_GOOD), text }
 }
 
 /// Bounded, and without control characters that would play tricks on a terminal.

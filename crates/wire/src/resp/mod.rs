@@ -15,17 +15,20 @@
 //! [`Out`] writes replies, in version 2 or 3 of the protocol. Version 3 has types of its own for
 //! null, maps, sets and so on; in version 2 they become what clients of that time expect.
 //!
-//! [`Replies`] and [`write_request`] are the client's side.
+//! [`Replies`] and [`write_request`] are the client's side. [`ErrorCode`] and [`ErrorReason`] decode
+//! its error replies.
 //!
 //! Specification: <https://redis.io/docs/latest/develop/reference/protocol-spec/>. Where it is
 //! silent (the exact errors, what ends a line), Redis 7.0's behaviour is what we copy.
 
+mod error;
 mod number;
 mod out;
 mod parser;
 mod reply;
 mod request;
 
+pub use error::{ErrorCode, ErrorReason, split_error};
 pub use number::{integer, write_integer};
 pub use out::Out;
 pub use parser::{Broken, Limits, Parser, Step};

@@ -8,6 +8,19 @@ pub mod jute;
 
 use jute::{Malformed, Reader, Writer};
 
+/// How ZooKeeper's answer to a four-letter word ends if that word is not enabled.
+const WORD_DISABLED: &str = "is not executed because it is not in the whitelist.";
+
+/// The answer to a four-letter word that is not enabled.
+pub fn word_disabled(word: &str) -> String {
+    format!("{word} {WORD_DISABLED}\n")
+}
+
+/// Whether the answer to a four-letter word says that the word is not enabled.
+pub fn is_word_disabled(answer: &str) -> bool {
+    answer.contains(WORD_DISABLED)
+}
+
 /// Codes of operations (`ZooDefs.OpCode`).
 #[allow(missing_docs)]
 pub mod op {

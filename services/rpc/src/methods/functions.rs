@@ -9,14 +9,14 @@ use crate::proto::{
     ListLibrariesResponse, StoredFunction,
 };
 use crate::reply;
-use resp_client::{Command, Value};
+use resp_client::{Command, ErrorReason, Value};
 use tonic::Code;
 
 pub async fn deploy(call: &Call, request: DeployLibraryRequest) -> Result<DeployLibraryResponse> {
     let words = ["FUNCTION", "LOAD"].into_iter().chain(request.replace.then_some("REPLACE"));
     let command = Command::write(words).word(required("source", request.source)?);
     match call.write_unchecked("", request.request_id, command).await? {
-        Value::Error(text) if text.ends_with(" already exists") => {
+        Value::Error(text) if ErrorReason::of(&text) == Some(ErrorReason::AlreadyExists) => {
             Err(Error { code: Code::AlreadyExists, ..Error::from_reply(&text) })
         }
         name => Ok(DeployLibraryResponse { name: reply::text(&check(name)?) }),
@@ -33,7 +33,7 @@ pub async fn list(call: &Call, request: ListLibrariesRequest) -> Result<ListLibr
 pub async fn delete(call: &Call, request: DeleteLibraryRequest) -> Result<DeleteLibraryResponse> {
     let command = Command::write(["FUNCTION", "DELETE"]).word(required("name", request.name)?);
     match call.write_unchecked("", request.request_id, command).await? {
-        Value::Error(text) if text == "ERR Library not found" => {
+        Value::Error(text) if ErrorReason::of(&text) == Some(ErrorReason::LibraryNotFound) => {
             Ok(DeleteLibraryResponse { deleted: false })
         }
         other => check(other).map(|_| DeleteLibraryResponse { deleted: true }),
@@ -47,7 +47,7 @@ pub async fn call(call: &Call, request: CallFunctionRequest) -> Result<CallFunct
     let command = command.word(&name).word(keys.len().to_string());
     let command = keys.into_iter().chain(arguments).fold(command, Command::word);
     match call.write_unchecked(&bucket, request_id.filter(|_| !read_only), command).await? {
-        Value::Error(text) if text == "ERR Function not found" => {
+        Value::Error(text) if ErrorReason::of(&text) == Some(ErrorReason::FunctionNotFound) => {
             let message = format!("no library has a function named {name:.100}; deploy it first");
             Err(Error::not_done(Code::NotFound, message))
         }

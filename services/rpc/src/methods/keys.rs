@@ -7,7 +7,7 @@ use crate::proto::{
     PutRequest, PutResponse,
 };
 use crate::{limits, reply};
-use resp_client::{Command, Value};
+use resp_client::{Command, ErrorCode, Value};
 
 pub async fn get(call: &Call, request: GetRequest) -> Result<GetResponse> {
     let command = Command::read(["UNDERPIN.GET"]).word(request.key.clone());
@@ -29,7 +29,7 @@ pub async fn put(call: &Call, request: PutRequest) -> Result<PutResponse> {
     }
     match call.write_unchecked(&request.bucket, request.request_id, command).await? {
         // "CONFLICT the key's version is 17"
-        Value::Error(text) if text.starts_with("CONFLICT ") => {
+        Value::Error(text) if ErrorCode::of(&text) == ErrorCode::Conflict => {
             let version = text.rsplit(' ').next().and_then(|version| version.parse().ok());
             Ok(PutResponse { written: false, version })
         }

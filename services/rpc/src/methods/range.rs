@@ -7,7 +7,7 @@ use crate::proto::{RangeRequest, RangeResponse};
 use crate::reply;
 use bytes::Bytes;
 use prost::Message;
-use resp_client::{Command, Value};
+use resp_client::{Command, ErrorCode, Value};
 
 const LIMIT_DEFAULT: usize = 1_000;
 const LIMIT_MAX: i64 = 10_000;
@@ -32,7 +32,7 @@ pub async fn range(call: &Call, request: RangeRequest) -> Result<RangeResponse> 
         let read = |key| Command::read(["UNDERPIN.GET"]).word(key);
         let reads: Vec<Command> = keys.iter().map(read).collect();
         for (key, found) in keys.iter().zip(call.pipeline(&request.bucket, reads).await?) {
-            if matches!(&found, Value::Error(text) if text.starts_with("WRONGTYPE")) {
+            if matches!(&found, Value::Error(text) if ErrorCode::of(text) == ErrorCode::WrongType) {
                 continue;
             }
             let Some(entry) = reply::entry(key.clone(), &check(found)?)? else { continue };
@@ -66,7 +66,7 @@ async fn ordered_keys(
         .word("COUNT")
         .word(limit.to_string());
     let page = match call.run_unchecked(bucket, command).await? {
-        Value::Error(text) if text.starts_with("ERR ") => return Ok(None),
+        Value::Error(text) if ErrorCode::of(&text) == ErrorCode::Err => return Ok(None),
         page => check(page)?,
     };
     let [next, keys] = reply::tuple(&page)?;

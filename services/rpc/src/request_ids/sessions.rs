@@ -10,7 +10,7 @@ use crate::error::{Error, Result};
 use crate::reply;
 use bytes::Bytes;
 use handle::db::{self, Version, Write};
-use resp_client::{Command, Value};
+use resp_client::{Command, ErrorReason, Value};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -74,23 +74,21 @@ pub async fn write(
     for _ in 0..2 {
         let once = Command::repeatable(["UNDERPIN.ONCE"]).word(&session).word(sequence.to_string());
         let once = write.words().iter().cloned().fold(once, Command::word);
-        match call.run_unchecked(bucket, once).await? {
+        let reply = call.run_unchecked(bucket, once).await?;
+        let Value::Error(text) = &reply else { return Ok(reply) };
+        match ErrorReason::of(text) {
             // The session has expired, so its requests are older than the retention.
-            Value::Error(text) if text.starts_with("NOSESSION no such session") => {
+            Some(ErrorReason::NoSuchSession) => {
                 session = find_or_open(call, &key, Some(&session)).await?;
             }
-            Value::Error(text) if text.starts_with("DONE this was done") => {
-                return Err(result_lost());
-            }
-            Value::Error(text) if text.starts_with("ERR this number was used") => {
-                return Err(id_reused());
-            }
-            Value::Error(text) if text.ends_with(crate::call::FORGOTTEN) => {
+            Some(ErrorReason::AnswerForgotten) => return Err(result_lost()),
+            Some(ErrorReason::NumberReused) => return Err(id_reused()),
+            Some(ErrorReason::NumberForgotten) => {
                 let message = "request_id.sequence is more than 255 below the highest one of this \
                                id, so it is no longer known whether the write took effect";
                 return Err(Error::unknown(Code::Unknown, message));
             }
-            reply => return Ok(reply),
+            _ => return Ok(reply),
         }
     }
     Err(Error::unavailable("the session of this request id ended at once; try again"))

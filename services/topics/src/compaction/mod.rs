@@ -131,13 +131,11 @@ pub async fn compact(topics: &Topics, partition: &Partition) -> Result<()> {
 pub(crate) async fn keep_tombstones(topics: &Topics, log: LogId) -> Result<()> {
     let keep = |txn: db::Transaction| async move {
         txn.write(&CHECKPOINTS, keep_key(log), Write::set_with_ttl("", KEEP_FOR));
-        Ok(())
+        Ok::<(), db::Error>(())
     };
     match topics.database().with_timeout(KEEP_TIMEOUT).transact(keep).await {
         // A cluster with a full disk must still be able to make a backup.
-        Err(db::Error::NotDone(why)) if why.contains(&base::NotDone::DiskFull.to_string()) => {
-            Ok(())
-        }
+        Err(error) if error.is_disk_full() => Ok(()),
         result => Ok(result?),
     }
 }

@@ -4,11 +4,13 @@
 use api::Reply;
 use base::{Bytes, Failure};
 use state::kv::{Answer, Outcome};
+use wire::resp::ErrorReason;
 
 /// Whether the leader is of a version whose sessions have no owners, as during a rolling upgrade.
 pub fn is_unknown_to_leader(result: &Result<Reply, Failure>) -> bool {
-    matches!(result, Ok(Reply::Kv(Outcome::Answers(answers)))
-        if matches!(answers.first(), Some(Answer::Error(text)) if text == "ERR unknown command"))
+    let Ok(Reply::Kv(Outcome::Answers(answers))) = result else { return false };
+    let Some(Answer::Error(reply)) = answers.first() else { return false };
+    ErrorReason::of(&String::from_utf8_lossy(reply)) == Some(ErrorReason::UnknownCommand)
 }
 
 /// The request that opens a session.

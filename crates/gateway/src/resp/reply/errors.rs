@@ -139,3 +139,35 @@ pub fn refusal(denied: &Denied) -> Wrong {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::resp::table;
+    use base::{MetaRefusal, Refusal};
+    use state::redis::errors::DB_RANGE;
+    use wire::resp::ErrorReason;
+
+    #[test]
+    fn clients_decode_the_errors_that_they_act_on() {
+        let spec = table::find(&["PING".into()]).unwrap();
+        let refused = |refusal| failure(spec, &Failure::Refused(refusal));
+        let mut errors = vec![
+            (table::find(&["NOTHING".into()]).err().unwrap(), ErrorReason::UnknownCommand),
+            (SYNTAX, ErrorReason::Syntax),
+            (NO_PASSWORD, ErrorReason::NoPasswordConfigured),
+            (DB_RANGE, ErrorReason::NoSuchBucket),
+            (refused(Refusal::NoSuchSession), ErrorReason::NoSuchSession),
+            (refused(Refusal::AnswerForgotten), ErrorReason::AnswerForgotten),
+            (refused(Refusal::NumberForgotten), ErrorReason::NumberForgotten),
+            (refused(Refusal::NumberReused), ErrorReason::NumberReused),
+        ];
+        for &refusal in MetaRefusal::ALL {
+            errors.push((refused(Refusal::Meta(refusal)), ErrorReason::Meta(refusal)));
+        }
+        for (error, reason) in errors {
+            let reply = String::from_utf8_lossy(error.as_bytes());
+            assert_eq!(ErrorReason::of(&reply), Some(reason), "{reply}");
+        }
+    }
+}

@@ -70,7 +70,7 @@ impl Shared {
                     Err(text) if self.is_over(peer) => {
                         // It stops on that, and must know that an authenticated peer says so.
                         machine.admit(&mut out);
-                        machine.refuse(text + handshake::FOR_GOOD, &mut out)
+                        machine.refuse_for_good(text, &mut out)
                     }
                     Err(text) => machine.refuse(text, &mut out),
                 },
@@ -92,7 +92,7 @@ impl Shared {
     /// the node stops: with others like it, it could still take itself for the cluster.
     pub(super) fn dismissed(&self, core: &mut Core, refused: &Refused) -> LinkError {
         // One that has heard of its removal ends in good order.
-        if refused.for_good() && !core.node.is_stopping() {
+        if refused.for_good && !core.node.is_stopping() {
             core.exit = Some(Exit::Fatal(refused.to_string()));
             self.wake.notify_one();
         }
