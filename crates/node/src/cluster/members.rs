@@ -10,8 +10,6 @@ use state::meta::{self, BucketRecord, NodeRecord, ShardRecord, SpanRecord};
 use std::time::Duration;
 use storage::directory::Identity;
 
-/// Why a node can't be removed just now.
-const MOVING: &str = "node: its replicas are still moving to other nodes; try again in a moment";
 /// A node that is silent for so long is not expected to hand anything over.
 const SILENCE: Duration = Duration::from_secs(10);
 
@@ -33,10 +31,10 @@ impl View<'_> {
         };
         let has_copies = self.map.buckets.values().any(has_copies) || self.hands_over(*node);
         if has_copies || self.spans_left(*node) > 0 || self.map.has_gaps() {
-            return Some(Refusal::Invalid(MOVING));
+            return Some(Refusal::Meta(base::MetaRefusal::ReplicasMoving));
         }
         let votes = self.map.nodes.contains_key(node) && self.store.shared().any(votes);
-        votes.then_some(Refusal::Invalid("node: it still has voting replicas; drain it first"))
+        votes.then_some(Refusal::Meta(base::MetaRefusal::NodeVotes))
     }
 
     /// Whether this node is the whole cluster.

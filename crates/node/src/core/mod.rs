@@ -431,8 +431,8 @@ impl Core {
             self.traces.answered(origin, answer.result.is_err());
         }
         let position = if self.says_position { self.position } else { Stamp(0) };
-        if let Answer { conn, seq, result: Err(Failure::Refused(Refusal::Invalid(reason))), .. } =
-            answer
+        if let Answer { conn, seq, result: Err(Failure::Refused(ref refusal)), .. } = answer
+            && let Some(reason) = Refusal::reason(refusal)
             && self.says_reasons
             && !state::kv::pack::is_word(reason)
         {

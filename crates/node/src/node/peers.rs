@@ -76,7 +76,8 @@ impl Node {
                 self.answered(Answer { conn, ..answer }, at);
             }
             Message::Invalid { conn, seq, at, reason } => {
-                let result = Err(Failure::Refused(Refusal::Invalid(self.reasons.intern(&reason))));
+                let refusal = Refusal::from_reason(self.reasons.intern(&reason));
+                let result = Err(Failure::Refused(refusal));
                 self.answered(
                     Answer { conn: self.core.aliased(conn), seq, more: false, result },
                     at,

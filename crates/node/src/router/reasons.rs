@@ -14,6 +14,10 @@ pub(crate) struct Reasons(BTreeSet<&'static str>);
 impl Reasons {
     pub fn intern(&mut self, reason: &[u8]) -> &'static str {
         let reason = String::from_utf8_lossy(reason);
+        // A refusal that callers act on must get through even when the set is full.
+        if let Some(refusal) = base::MetaRefusal::from_text(&reason) {
+            return refusal.text();
+        }
         if let Some(known) = self.0.get(&*reason) {
             return known;
         }

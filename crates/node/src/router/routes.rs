@@ -22,7 +22,7 @@ pub(crate) enum Route {
     Unknown,
 }
 
-const DROPPED: Refusal = Refusal::Invalid("bucket: it has been dropped");
+const DROPPED: Refusal = Refusal::Meta(base::MetaRefusal::BucketDropped);
 
 /// Routes by the cluster map, corrected by what shards have said about splits and merges in progress.
 #[derive(Debug, Default)]

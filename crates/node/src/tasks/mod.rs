@@ -98,7 +98,7 @@ impl Tasks {
 
 /// The failure when a shard cannot be found because its bucket was dropped.
 fn gone() -> Failure {
-    Failure::Refused(Refusal::Invalid("bucket: it has been dropped"))
+    Failure::Refused(Refusal::Meta(base::MetaRefusal::BucketDropped))
 }
 
 /// The failure when no time is left.

@@ -78,13 +78,13 @@ pub const WORDS: &[&str] = &[
     "hashtable",
     "skiplist",
     "not for a node's own shard",
-    "bucket: there is one of that name, with other settings",
-    "bucket: there is none of that name",
+    base::MetaRefusal::BucketExists.text(),
+    base::MetaRefusal::UnknownBucket.text(),
     "bucket: a name has a letter first, then letters, digits, '-', '_' and '.', 64 at most",
     "bucket: all numbers are used up",
     "copies: a key has 1 to 9 replicas",
     "quorum: it must be between 1 and the number of replicas",
-    "node: its replicas are still moving to other nodes; try again in a moment",
+    base::MetaRefusal::ReplicasMoving.text(),
 ];
 
 fn word_code(word: &str) -> Option<u64> {
@@ -677,8 +677,23 @@ pub fn encode_refusal(refusal: &Refusal, out: &mut Writer) {
         }
         Refusal::Unsupported(what) => text(out, 11, what),
         Refusal::Invalid(what) => text(out, 12, what),
+        Refusal::Meta(refusal) => text(out, 12, nearest_word(*refusal).text()),
         Refusal::AnswerForgotten => out.u8(13),
         Refusal::WrongType => out.u8(14),
+    }
+}
+
+/// The refusal among [`WORDS`] on which callers act in the same way. Nodes of earlier versions cannot
+/// decode a new word, so a refusal without one passes between nodes as text. This stands in for it
+/// while the cluster's apply level does not allow that.
+fn nearest_word(refusal: base::MetaRefusal) -> base::MetaRefusal {
+    use base::MetaRefusal::{
+        BucketDropped, BucketExists, NodeVotes, ReplicasMoving, UnknownBucket,
+    };
+    match refusal {
+        BucketExists => BucketExists,
+        UnknownBucket | BucketDropped => UnknownBucket,
+        ReplicasMoving | NodeVotes => ReplicasMoving,
     }
 }
 
@@ -701,7 +716,7 @@ pub fn decode_refusal(reader: &mut Reader) -> Result<Refusal, DecodeError> {
         9 => Refusal::NumberReused,
         10 => Refusal::TooCostly { seen: reader.varint()?, allowed: reader.varint()? },
         11 => Refusal::Unsupported(word(reader)?),
-        12 => Refusal::Invalid(word(reader)?),
+        12 => Refusal::from_reason(word(reader)?),
         13 => Refusal::AnswerForgotten,
         14 => Refusal::WrongType,
         seen => return Err(DecodeError::unknown("refusal", seen)),

@@ -124,5 +124,6 @@ pub fn refusal(name: &str, refusal: &Refusal) -> CommandError {
         }
         Refusal::TooCostly { seen, allowed } => too_costly(name, *seen, *allowed),
         Refusal::Unsupported(text) | Refusal::Invalid(text) => format!("ERR {text}").into(),
+        Refusal::Meta(refusal) => format!("ERR {}", refusal.text()).into(),
     }
 }

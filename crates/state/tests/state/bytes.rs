@@ -255,6 +255,24 @@ fn outcomes_failures_and_walks_are_read_back() {
     }
 }
 
+/// The numbers are those that nodes of earlier versions send and expect.
+#[test]
+fn a_refusal_that_callers_act_on_never_becomes_other() {
+    use base::MetaRefusal::{self, *};
+    for &refusal in MetaRefusal::ALL {
+        let (word, expected) = match refusal {
+            BucketExists => (41, BucketExists),
+            UnknownBucket | BucketDropped => (42, UnknownBucket),
+            ReplicasMoving | NodeVotes => (47, ReplicasMoving),
+        };
+        let mut out = Writer::new();
+        pack::encode_refusal(&Refusal::Meta(refusal), &mut out);
+        let bytes = out.finish();
+        assert_eq!(bytes[..], [12, word]);
+        assert_eq!(pack::decode_refusal(&mut Reader::new(bytes)), Ok(Refusal::Meta(expected)));
+    }
+}
+
 /// A text that is not among our words, in a refusal that a newer version sends, is still a refusal.
 #[test]
 fn an_unknown_word_of_a_refusal_becomes_other() {

@@ -67,32 +67,36 @@ pub(in crate::replica) fn api_reply(reply: state::Reply, index: Index) -> Result
         state::Reply::Meta(state::meta::Answer::Stale) => Err(crate::core::TRY_AGAIN),
         state::Reply::Meta(answer) => match meta_failure(&answer) {
             None => Ok(Reply::Done),
-            Some(why) => Err(Failure::Refused(base::Refusal::Invalid(why))),
+            Some(refusal) => Err(Failure::Refused(refusal)),
         },
         state::Reply::Tree(..) => unreachable!("its host hears of it"),
         state::Reply::Failed(failure) => Err(failure),
     }
 }
 
-fn meta_failure(answer: &state::meta::Answer) -> Option<&'static str> {
+fn meta_failure(answer: &state::meta::Answer) -> Option<base::Refusal> {
+    use base::{MetaRefusal, Refusal};
     use state::meta::Answer;
+    let invalid = |reason| Some(Refusal::Invalid(reason));
     match answer {
         Answer::Done | Answer::Joined(_) | Answer::Bucket(_) | Answer::Stale => None,
-        Answer::BucketTaken => Some("bucket: there is one of that name, with other settings"),
-        Answer::UnknownBucket => Some("bucket: there is none of that name"),
-        Answer::AddressTaken(_) => Some(
+        Answer::BucketTaken => Some(Refusal::Meta(MetaRefusal::BucketExists)),
+        Answer::UnknownBucket => Some(Refusal::Meta(MetaRefusal::UnknownBucket)),
+        Answer::AddressTaken(_) => invalid(
             "address: another node has it; use `node replace` to bring that node back on a new \
              disk",
         ),
-        Answer::NotDrained(_) => Some("node: drain it first"),
-        Answer::LastNode(_) => Some("node: it is the last one that votes"),
-        Answer::OtherCluster(_) => Some("cluster: the node belongs to another one"),
-        Answer::UnknownNode(_) => Some("node: there is no node with that number"),
+        Answer::NotDrained(_) => invalid("node: drain it first"),
+        Answer::LastNode(_) => invalid("node: it is the last one that votes"),
+        Answer::OtherCluster(_) => invalid("cluster: the node belongs to another one"),
+        Answer::UnknownNode(_) => invalid("node: there is no node with that number"),
         Answer::OtherIncarnation { .. } => {
-            Some("incarnation: the node is registered with another one")
+            invalid("incarnation: the node is registered with another one")
         }
-        Answer::DeadIncarnation { .. } => Some("incarnation: it was replaced and can't come back"),
-        Answer::LevelTooLow { .. } => Some("apply level: the cluster needs a newer version"),
-        Answer::Invalid(what) => Some(what),
+        Answer::DeadIncarnation { .. } => {
+            invalid("incarnation: it was replaced and can't come back")
+        }
+        Answer::LevelTooLow { .. } => invalid("apply level: the cluster needs a newer version"),
+        Answer::Invalid(what) => invalid(what),
     }
 }
