@@ -96,7 +96,7 @@ fn plan(
     spec: &'static Spec,
     args: &[Bytes],
     cost: usize,
-) -> Result<Option<(Op, Shape)>, Wrong> {
+) -> Result<Option<(Op, Shape)>, CommandError> {
     if conn.multi.is_some() {
         return Err(format!("ERR inside MULTI only EXEC can be {wrapper}").into());
     }
