@@ -5,8 +5,11 @@
 //! that a MySQL client would send.
 
 use crate::engine::Engine;
-use crate::session::{Collected, Script, Session};
-use crate::{access, locked};
+use crate::results::Collected;
+use crate::session::Session;
+use crate::syntax::script::Script;
+use crate::util::locked;
+use crate::{access, execution};
 use axum::body::Body;
 use axum::extract::{Query, State};
 use axum::http::{StatusCode, request::Parts};
@@ -149,7 +152,7 @@ impl Api {
             // The statement before it may have been SET NAMES.
             let text = if is_encoded { session.variables.decode(text) } else { text.into() };
             let mut result = Collected::with_limit(room);
-            match session.collect(&text, &mut result).await {
+            match execution::collect(&mut session, &text, &mut result).await {
                 Ok(()) => results.push(result_json(&session, &result)),
                 Err(failure) => error = Some(error_json(&failure)),
             }

@@ -2,62 +2,90 @@
 //!
 //! Every node runs the engine, and any node serves any statement. `sql_store` has the transactions,
 //! `sql_query` plans and runs queries, and `sql_types` has the values. This crate is the server
-//! around them.
+//! around them. To follow a statement, start at `execution::execute`.
+//!
+//! A module may use only those above it in this table, which `cargo xtask tidy` enforces.
 //!
 //! | module | what it does |
 //! | --- | --- |
-//! | `wire` | MySQL's protocol: login, commands and results |
-//! | `http`, `cli` | the same statements over HTTP, and `underpin sql` |
-//! | `session` | one client's state, and the way of a statement through it |
+//! | `settings` | the version, the listener and the names of settings |
+//! | `util` | helpers for mutexes and the clock |
+//! | `text` | quotes names and strings |
+//! | `access` | checks privileges |
+//! | `restore` | says which rows a restore may replace |
+//! | `statistics` | counts a node's statements, and lists the slow ones |
+//! | `process` | lists and kills sessions |
 //! | `syntax` | parses the statements that are not queries |
-//! | `catalog` | the stored definitions, and each node's copy of them |
-//! | `ddl` | changes definitions, and builds indexes |
-//! | `show`, `information_schema` | describe definitions as MySQL does |
-//! | `variables` | system variables and SET |
-//! | `access`, `accounts` | privileges, CREATE USER and GRANT |
-//! | `replication` | the binlog, and the statements that steer a replica |
+//! | `catalog` | stores definitions, and caches them on each node |
+//! | `schema` | computes and prints a table's definition, without I/O |
+//! | `scratch` | removes the data of temporary tables and abandoned copies |
+//! | `results` | receives rows and warnings |
+//! | `variables` | defines the system variables, and holds a session's values |
+//! | `engine` | holds what a node's sessions share |
+//! | `session` | holds one client's state, with its transactions and locks |
+//! | `binlog` | records changes for replicas |
+//! | `builtins` | computes the functions and variables that depend on the session |
+//! | `views` | plans a view's query to find its columns |
+//! | `listing` | builds the results of SHOW and similar statements |
+//! | `information_schema` | computes the rows of `information_schema` |
+//! | `environment` | answers what the planner and the executor ask of a session |
+//! | `maintenance` | runs CHECK TABLE and ANALYZE TABLE |
 //! | `analyzer` | collects the planner's statistics in the background |
-//! | `load` | LOAD DATA LOCAL |
-//! | `restore` | which rows a restore may replace |
-//! | `engine`, `process`, `statistics` | what a node's sessions share |
+//! | `forward` | runs a replica's writes on its source |
+//! | `query` | plans and runs queries and changes of rows |
+//! | `ddl` | changes definitions, and builds indexes |
+//! | `load` | runs LOAD DATA LOCAL |
+//! | `statements` | runs the other statements, such as SET, SHOW and GRANT |
+//! | `execution` | takes a statement from its text to its result |
+//! | `wire` | speaks MySQL's protocol |
+//! | `http` | serves SQL over HTTP |
+//! | `cli` | has `underpin sql` and `underpin import mysql://…` |
+//! | `replication` | applies a source's binlog |
 
 mod access;
-mod accounts;
 mod analyzer;
+mod binlog;
+mod builtins;
 mod catalog;
 mod cli;
 mod ddl;
 mod engine;
+mod environment;
+mod execution;
+mod forward;
 mod http;
 mod information_schema;
+mod listing;
 mod load;
+mod maintenance;
 mod process;
+mod query;
 mod replication;
 mod restore;
+mod results;
+mod schema;
+mod scratch;
 mod session;
-mod show;
+mod settings;
+mod statements;
 mod statistics;
 mod syntax;
 #[cfg(test)]
 mod tests;
 mod text;
+mod util;
 mod variables;
+mod views;
 mod wire;
 
-pub use crate::replication::import::Import;
+pub use crate::cli::import::Import;
 
 use engine::Engine;
-use kit::{Context, Listener, Service, Setting, SettingKind, Started, StreamHandler, Tab};
+use kit::{Context, Service, Setting, SettingKind, Started, StreamHandler, Tab};
+use settings::{BINLOG_RETENTION, MYSQL};
 use sql_store::Store;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
-
-/// Clients choose their dialect by this text.
-const VERSION: &str = "8.4.0-Underpin";
-
-const BINLOG_RETENTION: &str = "binlog_retention_hours";
-
-const MYSQL: Listener = Listener { name: "mysql", protocol: "MySQL", default_port: 3306 };
+use std::sync::Arc;
+use std::time::Duration;
 
 /// What this service adds to the binary.
 pub const SERVICE: Service = Service {
@@ -101,7 +129,7 @@ pub const SERVICE: Service = Service {
 fn start(context: &Context) -> Result<Started, String> {
     let feed_retention = Duration::from_secs(3600 * context.settings().number(BINLOG_RETENTION));
     let options = sql_store::Options { feed_retention, ..Default::default() };
-    let engine = Engine::start(context, Store::start_with(context, options));
+    let engine = Engine::start(context, Store::start_with(context, options), ddl::resume);
     crate::replication::start(&engine);
     let served = Arc::clone(&engine);
     let handler: StreamHandler =
@@ -112,14 +140,4 @@ fn start(context: &Context) -> Result<Started, String> {
         preambles: vec![(MYSQL.name, Arc::new(wire::TlsPreamble(engine)))],
         ..Started::default()
     })
-}
-
-/// Locks a mutex. A panic elsewhere leaves nothing half done behind any of ours.
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-/// The time by this node's clock, as NOW() has it.
-fn now_micros() -> i64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_micros() as i64
 }

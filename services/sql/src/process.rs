@@ -2,7 +2,7 @@
 //!
 //! A connection's id holds its node's number, so any node can kill any connection.
 
-use crate::locked;
+use crate::util::locked;
 use bytes::Bytes;
 use handle::peers::Peers;
 use serde::{Deserialize, Serialize};

@@ -1,6 +1,6 @@
 //! A node's metrics, and its list of slow statements.
 
-use crate::locked;
+use crate::util::locked;
 use kit::metrics::{Counter, Gauge, Histogram, Registry};
 use serde::Serialize;
 use std::collections::VecDeque;

@@ -1,12 +1,14 @@
-//! `underpin sql`.
+//! The commands `underpin sql` and `underpin import mysql://…`.
 //!
 //! | module | what it does |
 //! | --- | --- |
 //! | `reader` | splits standard input into statements |
 //! | `dump`, `utf16` | recognise dumps, and decode files from Windows |
 //! | `output` | prints results |
+//! | `import` | `underpin import mysql://…` |
 
 mod dump;
+pub mod import;
 mod output;
 mod reader;
 mod utf16;

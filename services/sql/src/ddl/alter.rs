@@ -10,15 +10,16 @@
 //!
 //! A new check or foreign key reads all rows, and writes wait for that too.
 
-use super::draft::{Draft, check_name};
-use super::{Operation, build, copy, create, numbering, references, scratch};
-use crate::access;
+use super::operation::Operation;
+use super::{build, copy, create, numbering, operation, references};
 use crate::catalog::stored::{Key, Record};
 use crate::catalog::{Catalog, Object, StoredTable, StoredView};
-use crate::session::Collected;
+use crate::results::Collected;
+use crate::schema::draft::check_name;
+use crate::syntax::change::{Change, Requirement};
 use crate::syntax::cursor::Name;
-use crate::syntax::table::{Change, Requirement};
 use crate::text::quote_name;
+use crate::{access, schema, scratch};
 use sql_query::schema::{Column, ColumnDefault, Index, IndexId, Table, TableName};
 use sql_query::{Outcome, layout, store_error};
 use sql_store::{Direction, View};
@@ -50,7 +51,7 @@ pub async fn table(op: &mut Operation<'_>, name: &Name, changes: &[Change]) -> R
     let name = op.session.resolve(name)?;
     let new_name = lock(op, &name, changes).await?;
     let old = op.session.base_table(&name)?;
-    let mut new = Draft::new(&old, op.cx).apply(changes)?;
+    let mut new = schema::apply(&old, op.cx, changes)?;
     let (table, strict) =
         (Arc::make_mut(&mut new.table), op.session.variables.settings.foreign_key_checks);
     references::check(&op.session.catalog, &old.table, table, strict)?;
@@ -59,11 +60,11 @@ pub async fn table(op: &mut Operation<'_>, name: &Name, changes: &[Change]) -> R
     let way = choose(op, &old.table, table, changes).await?;
     check_requirements(changes, way, unchecked.is_some())?;
     if way == Way::Build {
-        return build::start(op, &old, new).await.map(|()| super::records(0, op.cx));
+        return build::start(op, &old, new).await.map(|()| operation::records(0, op.cx));
     }
     if way == Way::Copy {
         table.id = op.new_table_id().await?;
-        scratch::mark(op.session, table.id).await?;
+        op.session.engine.scratch.mark(&op.session.store, table.id).await?;
         // The session removes the copy after the statement, unless its mark is taken off by then.
         op.session.discarded.push(table.id);
         numbering::begin(op, &old.table, table, changes).await?;
@@ -72,11 +73,11 @@ pub async fn table(op: &mut Operation<'_>, name: &Name, changes: &[Change]) -> R
     if let Some(unchecked) = unchecked {
         copy::validate(op, &new.table, unchecked).await?;
     }
-    if let Some(next) = super::next_id(changes) {
+    if let Some(next) = operation::next_id(changes) {
         set_next_id(op, &new.table, next).await?;
     }
     Arc::make_mut(&mut new.table).name = new_name;
-    replace(op, &old, new).await.map(|()| super::records(copied, op.cx))
+    replace(op, &old, new).await.map(|()| operation::records(copied, op.cx))
 }
 
 pub async fn rename(op: &mut Operation<'_>, pairs: &[(Name, Name)]) -> Result<()> {
@@ -278,9 +279,9 @@ async fn replace(op: &mut Operation<'_>, old: &StoredTable, mut new: StoredTable
         return Ok(());
     }
     if old_id == new_id {
-        destroy_dropped_indexes(op, &old.table, &new.table);
+        build::destroy_dropped_indexes(op, &old.table, &new.table);
     } else {
-        scratch::unmark(&op.session.engine, &op.txn, new_id).await?;
+        op.session.engine.scratch.unmark(&op.txn, new_id).await?;
         scratch::destroy(&op.txn, old_id);
     }
     let mut edit = op.edit().await?;
@@ -299,10 +300,4 @@ async fn replace(op: &mut Operation<'_>, old: &StoredTable, mut new: StoredTable
         numbering::repeat_rows(op, &table).await;
     }
     Ok(())
-}
-
-pub fn destroy_dropped_indexes(op: &Operation, old: &Table, new: &Table) {
-    for index in old.indexes.iter().filter(|index| !new.indexes.iter().any(|i| i.id == index.id)) {
-        op.txn.destroy_range(layout::index_range(old.id, index.id));
-    }
 }

@@ -12,24 +12,23 @@
 //! builders at once do no harm, because adding an entry twice changes nothing.
 
 use super::copy::{BATCH_ROWS_FIRST, next_batch};
-use super::draft::Draft;
-use super::{Operation, alter, columns, indexes};
+use super::operation::Operation;
+use super::retry::{OWNER_WAIT, RETRY_PAUSE, is_transient};
+use crate::binlog;
 use crate::catalog::stored::{self, progress_key};
 use crate::catalog::{Build, Catalog, StoredTable};
 use crate::engine::Engine;
-use crate::replication::binlog;
+use crate::schema::draft::Draft;
+use crate::schema::{columns, indexes};
 use crate::session::Session;
+use crate::util::locked;
 use serde::{Deserialize, Serialize};
 use sql_query::schema::{Index, IndexId, IndexState, Table, TableId};
-use sql_query::{TableWriter, store_error};
+use sql_query::{TableWriter, layout, store_error};
 use sql_store::{Isolation, Mode, Transaction, View, Wait};
 use sql_types::{Error, Result, SqlMode};
 use std::sync::Arc;
 use std::time::Duration;
-
-/// The pause before a step is tried again after the cluster has failed it.
-pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(200);
-pub(super) const OWNER_WAIT: Wait = Wait::For(Duration::from_secs(3600));
 
 /// How far a build has come.
 #[derive(Default, Serialize, Deserialize)]
@@ -79,7 +78,7 @@ pub async fn start(op: &mut Operation<'_>, old: &StoredTable, mut new: StoredTab
 pub fn watch(engine: &Arc<Engine>, catalog: &Catalog) {
     let tables = catalog.objects.values().filter_map(|object| object.as_table());
     for stored in tables.filter(|stored| stored.build.is_some()) {
-        if !crate::locked(&engine.watched_builds).insert(identity(&stored.table)) {
+        if !locked(&engine.watched_builds).insert(identity(&stored.table)) {
             continue;
         }
         let (engine, stored) = (Arc::clone(engine), Arc::clone(stored));
@@ -88,7 +87,7 @@ pub fn watch(engine: &Arc<Engine>, catalog: &Catalog) {
                 tracing::debug!(%error, "an index build could not be taken over yet");
                 tokio::time::sleep(5 * RETRY_PAUSE).await;
             }
-            crate::locked(&engine.watched_builds).remove(&identity(&stored.table));
+            locked(&engine.watched_builds).remove(&identity(&stored.table));
         });
     }
 }
@@ -216,7 +215,7 @@ async fn finish(op: &mut Operation<'_>, stored: &StoredTable, succeeded: bool) -
         columns.retain(|column| !columns::is_hidden(column) || is_indexed(column.id));
     }
     let mut new = StoredTable { build: None, ..draft.into_stored() };
-    alter::destroy_dropped_indexes(op, table, &new.table);
+    destroy_dropped_indexes(op, table, &new.table);
     op.txn.delete(key).map_err(store_error)?;
     if succeeded {
         new.complete_since = edit.catalog().generation;
@@ -243,9 +242,9 @@ fn owner_lock(table: &Table) -> Vec<u8> {
     format!("build\0{}\0{}", table.id.0, table.next_index_id).into_bytes()
 }
 
-/// Whether a step failed for a lock or because the cluster was unavailable.
-pub(super) fn is_transient(error: &Error) -> bool {
-    let (reason, code) = (String::new, |error| store_error(error).code);
-    let outages = [sql_store::Error::Unavailable(reason()), sql_store::Error::Unknown(reason())];
-    matches!(error.code, 1205 | 1213) || outages.map(code).contains(&error.code)
+/// Has the entries of the indexes that `new` lacks removed when the operation commits.
+pub fn destroy_dropped_indexes(op: &Operation, old: &Table, new: &Table) {
+    for index in old.indexes.iter().filter(|index| !new.indexes.iter().any(|i| i.id == index.id)) {
+        op.txn.destroy_range(layout::index_range(old.id, index.id));
+    }
 }

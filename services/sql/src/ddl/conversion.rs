@@ -3,7 +3,7 @@
 //! Most are stored as an INSERT would store them. But MySQL converts some types by another way when
 //! it copies a table: the integer 2 becomes the ENUM label `'2'`, and not the second label.
 
-use super::Operation;
+use super::operation::Operation;
 use sql_query::schema::{Column, IndexId, Table};
 use sql_query::{StoredRow, layout, store_error};
 use sql_store::{Direction, View};

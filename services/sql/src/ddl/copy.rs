@@ -1,6 +1,7 @@
 //! Reads all rows of a table that is locked, to copy them or to check them.
 
-use super::{Operation, numbering};
+use super::numbering;
+use super::operation::Operation;
 use sql_query::schema::{ColumnDefault, IndexId, Table};
 use sql_query::{OnDuplicate, StoredRow, TableWriter, layout, store_error};
 use sql_store::{Isolation, Transaction};

@@ -1,12 +1,15 @@
 //! CREATE DATABASE and CREATE TABLE.
 
-use super::draft::{self, Draft, check_name};
-use super::{Operation, columns, constraints, references, scratch};
-use crate::access;
+use super::operation::Operation;
+use super::{operation, references};
 use crate::catalog::StoredTable;
 use crate::catalog::stored::Record;
-use crate::session::Collected;
-use crate::syntax::table::{Change, CreateTable};
+use crate::results::Collected;
+use crate::schema::draft::{self, check_name};
+use crate::schema::{columns, constraints};
+use crate::syntax::change::Change;
+use crate::syntax::table::CreateTable;
+use crate::{access, schema};
 use sql_query::schema::{Column, ColumnDefault, Table, TableName, same_name};
 use sql_query::{OnDuplicate, Outcome, ResultColumn, TableWriter, layout, store_error};
 use sql_types::{Collation, Error, Result, SqlMode};
@@ -64,12 +67,12 @@ pub async fn table(op: &mut Operation<'_>, statement: &CreateTable) -> Result<Ou
     let mut stored = define(op, name, statement, columns)?;
     let id = op.new_table_id().await?;
     Arc::make_mut(&mut stored.table).id = id;
-    if let Some(next @ 2..) = super::next_id(&statement.changes) {
+    if let Some(next @ 2..) = operation::next_id(&statement.changes) {
         let counter = layout::auto_increment_counter(id);
         op.txn.set_counter(&counter, next - 1).await.map_err(store_error)?;
     }
     if statement.temporary {
-        scratch::mark(op.session, id).await?;
+        op.session.engine.scratch.mark(&op.session.store, id).await?;
     }
     let filled = match source.zip(statement.query.as_ref()) {
         Some((source, (_, on_duplicate))) => fill(op, &stored.table, source, *on_duplicate).await,
@@ -89,8 +92,8 @@ pub async fn table(op: &mut Operation<'_>, statement: &CreateTable) -> Result<Ou
         return op.publish(edit).await.map(|()| outcome);
     }
     // A replica gets the definition and the rows, since it may not have what they were made from.
-    let next_id = super::next_id(&statement.changes);
-    let mut text = crate::show::create_table::table(&stored, next_id, op.cx)?;
+    let next_id = operation::next_id(&statement.changes);
+    let mut text = schema::create_table::table(&stored, next_id, op.cx)?;
     if outcome.affected_rows > 0 {
         text += " START TRANSACTION";
     }
@@ -142,7 +145,7 @@ fn define(
         let column = selected_column(table, result)?;
         table.columns.push(column);
     }
-    let mut stored = Draft::new(&empty, op.cx).apply(&statement.changes)?;
+    let mut stored = schema::apply(&empty, op.cx, &statement.changes)?;
     let table = Arc::make_mut(&mut stored.table);
     // The columns that only the definition has come first, and then those of the query.
     let place = |column: &Column| selected.iter().position(|r| same_name(&r.name, &column.name));
@@ -203,7 +206,7 @@ async fn read_source(
     // `sql_select_limit` is only for the rows that go to the client.
     settings.select_limit = u64::MAX;
     settings.stores_result = on_duplicate != OnDuplicate::Ignore;
-    let result = crate::session::query::run_once(op.session, op.cx, &statement, &mut source).await;
+    let result = crate::query::run_once(op.session, op.cx, &statement, &mut source).await;
     op.session.variables.settings = usual;
     result.map(|_| source)
 }
@@ -232,5 +235,5 @@ async fn fill(
     if table.temporary && open.is_none() {
         txn.commit().await.map_err(store_error)?;
     }
-    Ok(super::records(count, op.cx))
+    Ok(operation::records(count, op.cx))
 }

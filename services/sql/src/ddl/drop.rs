@@ -1,11 +1,12 @@
 //! DROP DATABASE, DROP TABLE and TRUNCATE.
 
-use super::{Operation, references, scratch};
-use crate::access;
+use super::operation::Operation;
+use super::references;
 use crate::catalog::stored::Key;
 use crate::catalog::{Catalog, Edit, Object, StoredTable};
 use crate::syntax::cursor::Name;
 use crate::text::quote_names;
+use crate::{access, scratch};
 use sql_query::schema::{Table, TableName};
 use sql_types::{Error, Result};
 use std::collections::BTreeSet;
@@ -79,7 +80,7 @@ pub async fn truncate(op: &mut Operation<'_>, name: &Name) -> Result<()> {
     let table = Arc::new(Table { id, ..Table::clone(&old.table) });
     let mut new = StoredTable { table, ..StoredTable::clone(&old) };
     if old.table.temporary {
-        scratch::mark(op.session, id).await?;
+        op.session.engine.scratch.mark(&op.session.store, id).await?;
         op.session.temporary.insert(name, Arc::new(new));
         op.session.discarded.push(old.table.id);
         return Ok(());

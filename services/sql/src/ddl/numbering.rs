@@ -6,10 +6,12 @@
 //! then has the same row under each id. An Underpin replica checks that it has, or stops.
 
 use super::copy::{BATCH_ROWS_FIRST, next_batch};
-use super::{Operation, indexes};
+use super::operation;
+use super::operation::Operation;
+use crate::binlog;
 use crate::catalog::{StoredTable, metadata_lock};
-use crate::replication::binlog;
-use crate::syntax::table::Change;
+use crate::schema::indexes;
+use crate::syntax::change::Change;
 use bytes::Bytes;
 use sql_query::schema::{AutoIncrement, Column, Index, IndexId, IndexPart, Table};
 use sql_query::{StoredRow, TableWriter, layout, store_error};
@@ -48,7 +50,7 @@ pub(super) async fn begin(
     new: &Table,
     changes: &[Change],
 ) -> Result<()> {
-    let (Some(_), Some(first @ 2..)) = (column(old, new), super::next_id(changes)) else {
+    let (Some(_), Some(first @ 2..)) = (column(old, new), operation::next_id(changes)) else {
         return Ok(());
     };
     let counter = layout::auto_increment_counter(new.id);

@@ -1,8 +1,8 @@
 //! What a table's definition must have in common with those of other tables.
 
-use super::{constraints, indexes};
 use crate::catalog::stored::Key;
 use crate::catalog::{Catalog, Edit, StoredTable};
+use crate::schema::{constraints, indexes};
 use sql_query::schema::{ColumnId, ForeignKey, Table, TableName, same_name};
 use sql_types::{Error, Result, Type};
 use std::collections::BTreeSet;

@@ -10,7 +10,7 @@
 //! No row changes, so the binlog gets nothing. Every step can be repeated: after a crash, the node
 //! that gets the repair's named lock begins that index again.
 
-use super::build::{OWNER_WAIT, RETRY_PAUSE, is_transient};
+use super::retry::{OWNER_WAIT, RETRY_PAUSE, is_transient};
 use crate::catalog::{Catalog, Edit, StoredTable, metadata_lock};
 use crate::engine::Engine;
 use crate::session::Session;

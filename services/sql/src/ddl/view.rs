@@ -1,14 +1,13 @@
 //! CREATE VIEW, ALTER VIEW and DROP VIEW.
 
-use super::Operation;
-use super::draft::check_name;
-use crate::access;
+use super::operation::Operation;
 use crate::catalog::stored::{Key, Record};
-use crate::catalog::{Edit, Object, StoredView, wrong_kind};
-use crate::replication::binlog;
-use crate::session::{Session, expanded_view};
+use crate::catalog::{Object, StoredView, wrong_kind};
+use crate::schema::draft::check_name;
 use crate::syntax::cursor::{NAME_MAX, Name};
 use crate::syntax::definition::{CreateView, ExistingView};
+use crate::views::expanded_view;
+use crate::{access, binlog};
 use sql_query::schema::{View, same_name};
 use sql_types::{Error, Result};
 use std::collections::BTreeSet;
@@ -84,21 +83,6 @@ pub async fn drop(op: &mut Operation<'_>, names: &[Name], if_exists: bool) -> Re
         op.tolerate(if_exists, super::drop::unknown_tables(&missing))?;
     }
     op.publish(edit).await
-}
-
-/// Expands the views that an earlier release has stored, before `edit` changes what they name. A
-/// view that cannot be expanded now, as when its table is missing, stays as it is.
-pub fn expand_stored(session: &Session, edit: &mut Edit) -> Result<()> {
-    let expand = |object: &Object| match object {
-        Object::View(stored) if !stored.view.expanded => {
-            let expand = sql_query::expand_stored_view;
-            let view = expanded_view(session, edit.catalog(), &stored.view, expand).ok()?;
-            Some(StoredView { view, ..StoredView::clone(stored) })
-        }
-        _ => None,
-    };
-    let views: Vec<_> = edit.catalog().objects.values().filter_map(expand).collect();
-    views.into_iter().try_for_each(|view| edit.put(Record::View(view)))
 }
 
 fn column_names(op: &mut Operation, statement: &CreateView) -> Result<Vec<String>> {

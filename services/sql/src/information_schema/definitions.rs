@@ -1,15 +1,14 @@
-//! The rows that describe tables and views, in the order of the columns in `layout`.
+//! The rows that describe tables and views, in the order of the columns in `system_tables`.
 
-use super::{Row, row};
 use crate::access::INFORMATION_SCHEMA;
 use crate::catalog::{Catalog, Object, StoredTable, StoredView};
-use crate::ddl::{columns, indexes};
+use crate::listing::{Row, row};
+use crate::schema::create_table::{action_name, default_text, now_text};
+use crate::schema::indexes::public_indexes;
+use crate::schema::{columns, indexes};
 use crate::session::Session;
-use crate::show::create_table::{action_name, default_text, now_text};
 use futures_util::future::try_join_all;
-use sql_query::schema::{
-    AutoIncrement, Column, ColumnDefault, Index, IndexId, IndexState, Table, TableName,
-};
+use sql_query::schema::{AutoIncrement, Column, ColumnDefault, Index, IndexId, Table, TableName};
 use sql_query::{layout, store_error};
 use sql_types::{Context, DateTime, Kind, Result, Type, Value};
 
@@ -56,7 +55,7 @@ pub fn table_columns(table: &Table, cx: &Context) -> Vec<Row> {
 
 pub fn view_columns(session: &Session, catalog: &Catalog, stored: &StoredView) -> Result<Vec<Row>> {
     let cx = session.new_context();
-    let table = crate::session::describe_view(session, catalog, &stored.view, &cx)?;
+    let table = crate::views::describe_view(session, catalog, &stored.view, &cx)?;
     Ok(table_columns(&table, &cx))
 }
 
@@ -150,10 +149,6 @@ pub fn references(catalog: &Catalog, table: &Table) -> Vec<Row> {
         rows.push(row);
     }
     rows
-}
-
-pub fn public_indexes(table: &Table) -> impl Iterator<Item = &Index> {
-    table.indexes.iter().filter(|index| index.state == IndexState::Public)
 }
 
 fn yes_no(yes: bool) -> &'static str {

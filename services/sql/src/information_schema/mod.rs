@@ -3,24 +3,15 @@
 //! A user sees the tables on which it has any privilege.
 
 pub mod definitions;
-mod layout;
 pub mod server;
-
-pub use layout::{make_table, names, table};
 
 use crate::access::INFORMATION_SCHEMA;
 use crate::catalog::{Catalog, Object, StoredTable};
+use crate::listing::{Row, row};
+use crate::schema::system_tables::names;
 use crate::session::Session;
 use sql_query::schema::Table;
 use sql_types::{Collation, Result, Value};
-
-pub type Row = Vec<Value>;
-
-/// Builds a [`Row`] from values of different types.
-macro_rules! row {
-    ($($value:expr),* $(,)?) => { vec![$(sql_types::Value::from($value)),*] };
-}
-pub(crate) use row;
 
 /// The rows of a table. `equal` names columns that the query compares with constants.
 pub async fn rows(session: &Session, table: &Table, equal: &[(usize, Value)]) -> Result<Vec<Row>> {

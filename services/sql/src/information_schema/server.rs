@@ -1,7 +1,7 @@
 //! The rows that describe the server.
 
-use super::{Row, row};
 use crate::access;
+use crate::listing::{Row, row};
 use crate::session::Session;
 use sql_types::{Charset, Collation};
 

@@ -4,9 +4,10 @@
 mod destination;
 mod reader;
 
-use crate::access;
-use crate::session::{Collected, Done, Scope, Session, query};
+use crate::results::{Collected, Done};
+use crate::session::{Scope, Session};
 use crate::syntax::load::{LoadData, Target};
+use crate::{access, query};
 use destination::Destination;
 use reader::{Line, Reader};
 use sql_query::schema::{Table, TableName};

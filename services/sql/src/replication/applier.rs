@@ -1,12 +1,16 @@
 //! The session in which the replica's applier runs.
 
-use super::{definitions, determinism, settings, statements};
+use super::{definitions, determinism, settings};
 use crate::catalog::metadata_lock;
-use crate::ddl;
 use crate::engine::Engine;
-use crate::session::{Collected, Session};
-use crate::syntax::{self, Statement, cursor::Cursor, definition::Definition};
+use crate::results::Collected;
+use crate::session::Session;
+use crate::statements::replication::set_read_only;
+use crate::syntax::cursor::Cursor;
+use crate::syntax::definition::Definition;
+use crate::syntax::{self, Statement};
 use crate::text::quote_string;
+use crate::{ddl, execution};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use replication::replica::{self, Changes, Claim, Trigger};
@@ -143,7 +147,7 @@ impl replica::Session for Applier {
     }
 
     fn make_writable(&mut self) -> BoxFuture<'_, Result<()>> {
-        Box::pin(statements::set_read_only(&mut self.session, false))
+        Box::pin(set_read_only(&mut self.session, false))
     }
 }
 
@@ -199,7 +203,7 @@ impl Applier {
         );
         let session = &mut self.session;
         if settings != self.settings {
-            session.collect(settings.as_bytes(), &mut Collected::default()).await?;
+            execution::collect(session, settings.as_bytes(), &mut Collected::default()).await?;
             self.settings = settings;
         }
         session.variables.settings.foreign_key_checks = query.foreign_key_checks;

@@ -1,16 +1,18 @@
 //! Makes a replicated definition give the source's table and rows, or refuses it.
 
-use super::{binlog, determinism, settings};
+use super::{determinism, settings};
 use crate::catalog::StoredTable;
-use crate::ddl::draft::{Draft, names_other_engine};
 use crate::ddl::{alter, numbering};
-use crate::session::{Collected, Session};
+use crate::results::Collected;
+use crate::schema::draft::names_other_engine;
+use crate::session::Session;
+use crate::syntax::change::Change;
 use crate::syntax::column::ColumnSpec;
 use crate::syntax::cursor::Cursor;
 use crate::syntax::definition::Definition;
-use crate::syntax::table::Change;
 use crate::syntax::{self, Statement};
 use crate::text::{quote_name, quote_names};
+use crate::{binlog, execution, schema};
 use replication::replica::dialect;
 use replication::{Query, Setting};
 use sql_query::Call;
@@ -76,7 +78,7 @@ pub async fn check(
         Definition::AlterTable(name, changes) => {
             session.refresh().await?;
             let old = session.base_table(&session.resolve(name)?)?;
-            let new = Draft::new(&old, &session.new_context()).apply(changes)?;
+            let new = schema::apply(&old, &session.new_context(), changes)?;
             check_engine(new.has_other_engine, changes)?;
             check_defaults(session, &old.table, &new.table).await?;
             if query.time_zone.is_some() || alter::copies(&old.table, &new.table, changes) {
@@ -200,7 +202,7 @@ async fn count_to_two(session: &mut Session, table: &Table, condition: &str) -> 
     let name = quote_names([&*table.name.database, &*table.name.name], ".");
     let (query, mut found) =
         (format!("SELECT 1 FROM {name} WHERE {condition} LIMIT 2"), Collected::default());
-    session.collect(query.as_bytes(), &mut found).await.map(|()| found.rows.len())
+    execution::collect(session, query.as_bytes(), &mut found).await.map(|()| found.rows.len())
 }
 
 /// The word JSON may also be a name. It is a type where replacing it leaves one JSON column fewer.

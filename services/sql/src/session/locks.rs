@@ -12,9 +12,7 @@
 use super::Session;
 use crate::access;
 use crate::catalog::{Object, metadata_lock};
-use crate::syntax::cursor::Name;
 use crate::syntax::{Control, Statement};
-use crate::text::quote_name;
 use bytes::Bytes;
 use sql_query::schema::TableName;
 use sql_query::{layout, store_error};
@@ -22,6 +20,9 @@ use sql_store::{Isolation, KeyRange, Mode, NamedLock, Transaction, View, Wait};
 use sql_types::{Error, Result};
 use std::collections::BTreeMap;
 use std::time::Duration;
+
+/// Writers hold this lock shared, and `SET GLOBAL read_only` waits for them.
+pub const WRITERS_LOCK: &[u8] = b"writers";
 
 #[derive(Default)]
 pub struct Locks {
@@ -126,19 +127,8 @@ impl Locks {
     }
 }
 
-pub async fn lock_tables(session: &mut Session, wanted: &[(Name, bool)]) -> Result<()> {
-    session.transactions.commit().await?;
-    session.locks.unlock_named_tables().await;
-    let mut tables = BTreeMap::new();
-    for (name, writes) in wanted {
-        let name = session.resolve(name)?;
-        if !session.temporary.contains_key(&name) {
-            session.access.require(&access::LOCK, &name)?;
-            for name in with_base_tables(session, name).await? {
-                *tables.entry(name).or_default() |= *writes;
-            }
-        }
-    }
+/// Takes the locks of LOCK TABLES. The map says whether each table is locked for writing.
+pub async fn lock_tables(session: &mut Session, tables: BTreeMap<TableName, bool>) -> Result<()> {
     let txn = begin_locking(session).await?;
     let wait = Wait::For(session.variables.metadata_lock_wait());
     session.process.set_state("Waiting for table metadata lock");
@@ -177,7 +167,7 @@ pub async fn lock_all(session: &mut Session) -> Result<()> {
     session.access.require_on_server(&access::ADMIN)?;
     session.transactions.commit().await?;
     // mysqldump reads the GTIDs under this lock, when the identity could not be created.
-    crate::replication::identity(&session.engine).await?;
+    session.engine.identity().await?;
     let txn = begin_locking(session).await?;
     let wait = Wait::For(session.variables.metadata_lock_wait());
     let locked = txn.lock_range(KeyRange::of_prefix(b""), Mode::Shared, wait);
@@ -192,22 +182,6 @@ pub async fn unlock_tables(session: &mut Session) -> Result<()> {
     }
     session.locks.unlock_tables().await;
     Ok(())
-}
-
-/// Returns a name and, if it is that of a view, the names of the tables that the view reads.
-async fn with_base_tables(session: &mut Session, name: TableName) -> Result<Vec<TableName>> {
-    session.refresh().await?;
-    let mut names = Vec::new();
-    if let Ok(Object::View(_)) = session.catalog.object(&name) {
-        let (database, view) = (quote_name(&name.database), quote_name(&name.name));
-        let (text, cx) = (format!("SELECT 1 FROM {database}.{view}"), session.new_context());
-        // The session cannot use a view that it cannot plan, so there is nothing to protect.
-        if let Ok(plan) = sql_query::parse(text.as_bytes(), cx.mode)?.plan(session, &cx, &[]) {
-            names.extend(plan.tables().iter().map(|(table, _)| table.name.clone()));
-        }
-    }
-    names.push(name);
-    Ok(names)
 }
 
 /// Commits marks, and returns a transaction whose commit removes them.

@@ -1,50 +1,40 @@
-//! One client's state, and the way of a statement through it.
+//! The state of one client: its user, database, variables, transaction and locks.
 //!
-//! A session knows nothing of sockets: the wire, the HTTP API and background work all use it.
+//! A session knows nothing of sockets, so the wire, the HTTP API and background work all use it.
+//! The module `execution` runs statements in it.
 //!
-//! | module | what it does |
+//! | module | what it holds |
 //! | --- | --- |
-//! | `dispatch` | hands each kind of statement to its module |
-//! | `query` | plans and runs queries and changes of rows, against the right catalog |
-//! | `environment`, `functions` | what those statements ask of their session |
-//! | `transactions`, `locks` | transactions and savepoints; LOCK TABLES and GET_LOCK |
-//! | `xa` | transactions that the client commits in two phases |
-//! | `prepared`, `script` | prepared statements, and several statements in one text |
-//! | `maintenance`, `describe` | CHECK TABLE; the columns of a view |
-//! | `results` | where rows and warnings go |
+//! | `transactions`, `xa` | the open transaction with its savepoints, and its XA branch |
+//! | `locks` | the locks of LOCK TABLES and GET_LOCK |
+//! | `prepared` | prepared statements and their plans |
+//! | `replication` | what the session records for the binlog |
+//! | `source_link` | the connection over which a replica forwards writes |
 
-mod describe;
-mod dispatch;
-mod environment;
-pub mod functions;
-mod locks;
-pub mod maintenance;
+pub mod locks;
 mod prepared;
-pub mod query;
-mod results;
-mod script;
-mod transactions;
-mod xa;
+mod replication;
+pub mod source_link;
+pub mod transactions;
+pub mod xa;
 
-pub use describe::{describe_view, expanded_view};
-pub use prepared::{PREPARED_MAX, Prepared};
-pub use results::{Collected, Diagnostics, Presentation, ResultSink};
-pub use script::Script;
+pub use self::replication::Facts;
+pub use locks::WRITERS_LOCK;
+pub use prepared::{CachedPlan, PREPARED_MAX, Prepared};
 pub use transactions::Scope;
 
+use self::replication::ReplicationState;
 use crate::access::{self, Access, INFORMATION_SCHEMA};
 use crate::catalog::{Catalog, StoredTable};
-use crate::ddl::scratch;
 use crate::engine::Engine;
-use crate::load::Load;
 use crate::process::{self, Process};
-use crate::replication::{self, syntax::Command};
+use crate::results::{Diagnostics, Done};
 use crate::statistics::SlowStatement;
-use crate::syntax::{self, Statement, cursor::Name};
+use crate::syntax::cursor::Name;
 use crate::variables::Variables;
 use kit::Caller;
+use sql_query::Privilege;
 use sql_query::schema::{Table, TableId, TableName};
-use sql_query::{Outcome, Privilege};
 use sql_types::{Context, Error, Result, Type, Value};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -72,34 +62,19 @@ pub struct Session {
     pub listing: Option<(Arc<Table>, Vec<Vec<Value>>)>,
     /// Changes whenever something of the session changes that plans depend on.
     pub plan_epoch: u64,
-    pub replication: replication::State,
-    planning: Planning,
+    pub replication: ReplicationState,
+    pub planning: Planning,
     /// The statements of PREPARE, by name.
-    prepared: BTreeMap<String, Prepared>,
+    pub prepared: BTreeMap<String, Prepared>,
 }
 
 /// What the planner has asked the session for.
 #[derive(Default)]
-struct Planning {
+pub struct Planning {
     /// Each with the definer of the view that needs it, if there is one.
-    privileges: Vec<(Privilege, TableName, Option<String>)>,
-    read_catalog: bool,
-    read_variables: bool,
-}
-
-/// A statement to run.
-pub enum Request<'a> {
-    Text(&'a [u8]),
-    Prepared(&'a mut Prepared, &'a [Value]),
-}
-
-/// How a statement has ended.
-pub enum Done {
-    Ok(Outcome),
-    /// Its rows have gone to the sink.
-    Rows,
-    /// It goes on when the client has sent a file.
-    NeedsFile(Box<Load>),
+    pub privileges: Vec<(Privilege, TableName, Option<String>)>,
+    pub read_catalog: bool,
+    pub read_variables: bool,
 }
 
 impl Session {
@@ -112,7 +87,7 @@ impl Session {
     ) -> Result<Session> {
         let catalog = engine.newest_catalog().await?;
         engine.learn_port().await;
-        let variables = Variables::new(&engine, &catalog)?;
+        let variables = Variables::new(&engine.context, &catalog)?;
         let owner = caller.as_ref().map(|caller| caller.user.clone()).unwrap_or_default();
         let address = caller.as_ref().map(|caller| caller.address.to_string()).unwrap_or_default();
         let process = engine.processes.add(id, owner, user.clone(), address);
@@ -135,7 +110,7 @@ impl Session {
             overlay: None,
             listing: None,
             plan_epoch: 0,
-            replication: replication::State::default(),
+            replication: ReplicationState::default(),
             planning: Planning::default(),
             prepared: BTreeMap::new(),
         })
@@ -164,51 +139,6 @@ impl Session {
         self.locks.release_all().await;
     }
 
-    /// Runs one statement. The future must not be dropped; [`Process::kill`] ends it early.
-    pub async fn execute(
-        &mut self,
-        request: Request<'_>,
-        sink: &mut dyn ResultSink,
-    ) -> Result<Done> {
-        let (started, mut cx) = (Instant::now(), self.new_context());
-        let (text, result, keeps_warnings) = match request {
-            Request::Text(text) => match syntax::parse(text, cx.mode) {
-                Ok(statement) => {
-                    let shown = self.begin(&statement, text);
-                    let result = match self.locks.check_before(&statement).await {
-                        Ok(()) => dispatch::run(self, &mut cx, &statement, text, sink).await,
-                        Err(error) => Err(error),
-                    };
-                    (shown, result, dispatch::reads_warnings(&statement))
-                }
-                Err(error) => (&b""[..], Err(error), false),
-            },
-            Request::Prepared(prepared, values) => {
-                self.begin(&prepared.statement, &prepared.text);
-                let result = match self.locks.check_before(&prepared.statement).await {
-                    Ok(()) => prepared.run(self, &mut cx, values, sink).await,
-                    Err(error) => Err(error),
-                };
-                let statement = &prepared.statement;
-                (shown(statement, &prepared.text), result, dispatch::reads_warnings(statement))
-            }
-        };
-        if !matches!(result, Ok(Done::NeedsFile(_))) {
-            self.end(&cx, text, started, result.as_ref(), keeps_warnings).await;
-        }
-        result
-    }
-
-    /// Runs one statement for a client that has no files.
-    pub async fn collect(&mut self, text: &[u8], collected: &mut Collected) -> Result<()> {
-        match self.execute(Request::Text(text), collected).await? {
-            Done::NeedsFile(load) => load.finish(self, Err(Load::disabled())).await.map(drop)?,
-            Done::Ok(outcome) => collected.outcome = outcome,
-            Done::Rows => {}
-        }
-        Ok(())
-    }
-
     /// Records how a statement has ended.
     pub async fn end(
         &mut self,
@@ -223,7 +153,7 @@ impl Session {
         }
         if !self.discarded.is_empty() && self.transactions.open().is_none() {
             // If this fails, the data is removed when the node has restarted.
-            let _ = scratch::discard(&self.engine, &std::mem::take(&mut self.discarded)).await;
+            let _ = self.engine.scratch.discard(&std::mem::take(&mut self.discarded)).await;
         }
         self.diagnostics.end_statement(cx, result, keeps_warnings);
         let (statistics, took) = (&self.engine.statistics, started.elapsed());
@@ -342,14 +272,6 @@ impl Session {
             self.process.kill(false);
         }
     }
-
-    /// Shows a statement in the process list, and returns the text that is shown.
-    fn begin<'a>(&mut self, statement: &Statement, text: &'a [u8]) -> &'a [u8] {
-        replication::variables::forget(self);
-        let text = shown(statement, text);
-        self.process.begin(Some(text), self.database.as_deref());
-        text
-    }
 }
 
 impl Drop for Session {
@@ -360,18 +282,9 @@ impl Drop for Session {
         tables.extend(self.temporary.values().map(|stored| stored.table.id));
         if !tables.is_empty() {
             let engine = Arc::clone(&self.engine);
-            let discard = async move { scratch::discard(&engine, &tables).await };
+            let discard = async move { engine.scratch.discard(&tables).await };
             self.engine.store.database().spawn(discard);
         }
-    }
-}
-
-/// What others may see of a statement. Passwords stay hidden.
-fn shown<'a>(statement: &Statement, text: &'a [u8]) -> &'a [u8] {
-    match statement {
-        Statement::Account(_) => b"(a statement about users)",
-        Statement::Replication(Command::ChangeSource(_)) => b"CHANGE REPLICATION SOURCE TO ...",
-        _ => text,
     }
 }
 

@@ -1,66 +1,34 @@
-//! Prepared statements.
-//!
-//! A query keeps its plan between runs. Any other statement has its parameters written into its
-//! text as literals, and is parsed again.
+//! The prepared statements of a session, with their cached plans.
 
-use super::query::{self, CachedPlan};
-use super::{Done, ResultSink, Session, dispatch};
-use crate::replication::forward;
-use crate::syntax::{self, Statement};
-use sql_query::ResultColumn;
-use sql_query::syntax::{byte_range, tokenize};
-use sql_types::{Charset, Context, Error, Result, SqlMode, Value};
-use sqlparser::tokenizer::Token;
+use crate::syntax::Statement;
+use sql_query::schema::TableName;
+use sql_query::{Plan, Privilege};
+use sql_types::Error;
 use std::ops::Range;
 
 /// The most statements that one session may have prepared.
 pub const PREPARED_MAX: usize = 16_382;
 
 pub struct Prepared {
-    pub(super) text: Vec<u8>,
-    pub(super) statement: Statement,
+    pub text: Vec<u8>,
+    pub statement: Statement,
     /// The places of the parameters in the text.
-    placeholders: Vec<Range<usize>>,
+    pub placeholders: Vec<Range<usize>>,
     /// The default database when it was prepared, which it keeps.
-    database: Option<String>,
-    plan: Option<CachedPlan>,
+    pub database: Option<String>,
+    pub plan: Option<CachedPlan>,
+}
+
+/// A plan with what it was made for.
+pub struct CachedPlan {
+    pub plan: Plan,
+    /// The catalog's version and the session's epoch, or `None` if the plan is good for one run.
+    pub valid_for: Option<(u64, u64)>,
+    pub privileges: Vec<(Privilege, TableName, Option<String>)>,
+    pub read_catalog: bool,
 }
 
 impl Prepared {
-    /// Prepares a statement, and returns the columns of its result if they can be known now.
-    pub async fn new(session: &mut Session, text: &[u8]) -> Result<(Prepared, Vec<ResultColumn>)> {
-        let cx = session.new_context();
-        let text = syntax::trim(text);
-        let tokens = tokenize(text, cx.mode)?;
-        let marks = tokens.iter().filter(|token| matches!(token.token, Token::Placeholder(_)));
-        let placeholders: Vec<_> = marks.map(byte_range).collect();
-        let statement = syntax::parse(text, cx.mode).or_else(|error| {
-            let blanks = vec![Value::from(""); placeholders.len()];
-            match syntax::parse(&substitute(text, &placeholders, &blanks, &cx), cx.mode) {
-                Ok(Statement::Query(_)) | Err(_) => Err(error),
-                other => other,
-            }
-        })?;
-        let columns = match &statement {
-            Statement::Query(query) => {
-                let nulls = vec![Value::Null; placeholders.len()];
-                session.refresh().await?;
-                query.plan(session, &cx, &nulls)?.columns().unwrap_or_default().to_vec()
-            }
-            Statement::Prepare { .. }
-            | Statement::Execute { .. }
-            | Statement::Deallocate(_)
-            | Statement::Load(_) => {
-                let message =
-                    "This command is not supported in the prepared statement protocol yet";
-                return Err(Error::new(1295, message));
-            }
-            _ => Vec::new(),
-        };
-        let (text, database) = (text.to_vec(), session.database.clone());
-        Ok((Prepared { text, statement, placeholders, database, plan: None }, columns))
-    }
-
     pub fn parameter_count(&self) -> usize {
         self.placeholders.len()
     }
@@ -74,53 +42,4 @@ impl Prepared {
             format!("Can't create more than {PREPARED_MAX} prepared statements in a session");
         Error::new(1461, message)
     }
-
-    pub(super) async fn run(
-        &mut self,
-        session: &mut Session,
-        cx: &mut Context,
-        values: &[Value],
-        sink: &mut dyn ResultSink,
-    ) -> Result<Done> {
-        let Statement::Query(query) = &self.statement else {
-            let text = substitute(&self.text, &self.placeholders, values, cx);
-            return dispatch::run(session, cx, &syntax::parse(&text, cx.mode)?, &text, sink).await;
-        };
-        std::mem::swap(&mut session.database, &mut self.database);
-        let mut forwarded = Ok(None);
-        if forward::is_active(session) {
-            let request = (&self.statement, &self.text[..], values);
-            forwarded = Box::pin(forward::run(session, cx, request, sink)).await;
-        }
-        let result = match forwarded.transpose() {
-            Some(result) => result,
-            None => query::run(session, cx, query, &mut self.plan, values, sink).await,
-        };
-        std::mem::swap(&mut session.database, &mut self.database);
-        result
-    }
-}
-
-fn substitute(text: &[u8], places: &[Range<usize>], values: &[Value], cx: &Context) -> Vec<u8> {
-    let (mut result, mut copied) = (Vec::new(), 0);
-    let is_latin1 = cx.collation.charset() == Charset::Latin1;
-    for (place, value) in places.iter().zip(values) {
-        let literal = match value.as_str() {
-            // As text, these bytes would be converted to the connection's character set.
-            Some(string)
-                if matches!(value, Value::Binary(_)) && is_latin1 && !string.is_ascii() =>
-            {
-                format!("_binary {}", value.to_sql(cx))
-            }
-            Some(string) if cx.mode.has(SqlMode::NO_BACKSLASH_ESCAPES) => {
-                format!("'{}'", string.replace('\'', "''"))
-            }
-            Some(string) => crate::text::quote_string(string),
-            None => value.to_sql(cx),
-        };
-        result.extend([&text[copied..place.start], b" ", literal.as_bytes(), b" "].concat());
-        copied = place.end;
-    }
-    result.extend(&text[copied..]);
-    result
 }

@@ -3,10 +3,10 @@
 //! Error 1213 tells a client that its transaction is gone. So it is the error of every failure that
 //! rolls a transaction back, and no transaction stays open after it.
 
+use super::source_link::Link;
 use super::{Session, xa};
-use crate::replication::forward::Link;
-use crate::replication::syntax::{Command, Transfer};
 use crate::syntax::definition::Definition;
+use crate::syntax::replication::{Command, Transfer};
 use crate::syntax::{Control, Maintenance, Statement};
 use crate::variables::Variables;
 use sql_query::schema::TableName;
@@ -21,7 +21,7 @@ pub struct Transactions {
     /// The error of the last commit, until the session goes on to other work. COMMIT repeats it.
     failed_commit: Option<Error>,
     /// Set from XA START until the branch is prepared or has ended.
-    pub(super) xa: Option<Box<xa::Attached>>,
+    pub xa: Option<Box<xa::Attached>>,
     /// What SET TRANSACTION has chosen for the next transaction.
     pub next_isolation: Option<Isolation>,
     pub next_read_only: Option<bool>,
@@ -160,7 +160,7 @@ impl Transactions {
         self.check_no_branch().map_err(|_| Error::new(4091, message))
     }
 
-    pub(super) fn begin_branch(&mut self, variables: &Variables) -> Transaction {
+    pub fn begin_branch(&mut self, variables: &Variables) -> Transaction {
         self.begin(variables, None).txn.clone()
     }
 
@@ -222,7 +222,8 @@ pub async fn check_access_mode(session: &mut Session, statement: &Statement) -> 
         Statement::Definition(Definition::DropTables { temporary, .. }) => (!temporary, true),
         Statement::Definition(_)
         | Statement::Account(_)
-        | Statement::Replication(Command::Transfer(Transfer::Copy) | Command::Changefeed(_))
+        | Statement::Transfer(Transfer::Copy)
+        | Statement::Replication(Command::Changefeed(_))
         | Statement::Maintain(Maintenance::Optimize | Maintenance::Repair, _) => (true, true),
         Statement::LockTables(tables) => {
             (true, tables.iter().any(|(name, writes)| *writes && is_stored(name)))

@@ -1,9 +1,10 @@
 //! The statements that change the catalog.
 
 use super::account;
+use super::change::{Change, IndexKind};
 use super::column::CollationSpec;
 use super::cursor::{Cursor, Name};
-use super::table::{self, Change, CreateTable, IndexKind};
+use super::table::{self, CreateTable};
 use sql_types::{Collation, Error, Result, SqlMode};
 use sqlparser::tokenizer::Token;
 

@@ -4,10 +4,14 @@
 //! parses when they are used, so nothing here recurses and nesting needs no limit.
 
 pub mod account;
+pub mod change;
 pub mod column;
+mod column_definition;
 pub mod cursor;
 pub mod definition;
 pub mod load;
+pub mod replication;
+pub mod script;
 pub mod set;
 pub mod show;
 pub mod table;
@@ -56,7 +60,9 @@ pub enum Statement {
         variables: Vec<String>,
     },
     Deallocate(String),
-    Replication(crate::replication::syntax::Command),
+    Replication(replication::Command),
+    /// A step of an import.
+    Transfer(replication::Transfer),
 }
 
 /// A statement that begins or ends a transaction, or a part of it.
@@ -118,8 +124,8 @@ pub fn parse(text: &[u8], mode: SqlMode) -> Result<Statement> {
     if is_query(&cursor) {
         return query();
     }
-    let statement = match crate::replication::syntax::parse(&mut cursor)? {
-        Some(command) => Statement::Replication(command),
+    let statement = match replication::parse(&mut cursor)? {
+        Some(statement) => statement,
         None => statement(&mut cursor, mode)?,
     };
     cursor.take_token(&Token::SemiColon);

@@ -1,9 +1,13 @@
 //! CREATE TABLE, ALTER TABLE and CREATE INDEX. Each is read as a list of changes to a table.
 
-use super::column::{self, CollationSpec, ColumnSpec, DefaultSpec};
+use super::change::{
+    Change, IndexKind, IndexSpec, PartSource, PartSpec, Place, Requirement, check, constraint_name,
+    optional_name, references,
+};
+use super::column::CollationSpec;
+use super::column_definition;
 use super::cursor::{Cursor, Name};
 use sql_query::OnDuplicate;
-use sql_query::schema::ReferentialAction;
 use sql_types::{Error, Result, SqlMode};
 use sqlparser::tokenizer::Token;
 
@@ -15,101 +19,6 @@ pub struct CreateTable {
     pub changes: Vec<Change>,
     /// The text of the query that fills the table.
     pub query: Option<(Vec<u8>, OnDuplicate)>,
-}
-
-/// One clause of ALTER TABLE, or one element or option of CREATE TABLE.
-pub enum Change {
-    AddColumn(ColumnSpec, Option<Place>),
-    /// MODIFY or CHANGE, with the old name.
-    ReplaceColumn(String, ColumnSpec, Option<Place>),
-    RenameColumn(String, String),
-    SetDefault(String, Option<DefaultSpec>),
-    SetColumnInvisible(String, bool),
-    DropColumn(String),
-    AddIndex(IndexSpec),
-    RenameIndex(String, String),
-    SetIndexInvisible(String, bool),
-    DropIndex(String),
-    AddForeignKey(ForeignKeySpec),
-    DropForeignKey(String),
-    AddCheck {
-        name: Option<String>,
-        expression: Vec<u8>,
-        enforced: bool,
-    },
-    SetEnforced(String, bool),
-    DropCheck(String),
-    /// Drops the key or check of this name, whichever it is.
-    DropConstraint(String),
-    Rename(Name),
-    /// The default for new columns.
-    Collation(CollationSpec),
-    /// CONVERT TO CHARACTER SET, which changes the columns too.
-    Convert(CollationSpec),
-    Comment(String),
-    AutoIncrement(u64),
-    /// Every engine is InnoDB here.
-    Engine(String),
-    /// An option about InnoDB's files, which is kept only to be shown again.
-    StorageOption(&'static str, String),
-    /// ALGORITHM=INSTANT, ALGORITHM=INPLACE or LOCK=NONE.
-    Requires(Requirement),
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Requirement {
-    Instant,
-    NoLock,
-}
-
-pub enum Place {
-    First,
-    After(String),
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum IndexKind {
-    Primary,
-    Unique,
-    Plain,
-}
-
-pub struct IndexSpec {
-    pub name: Option<String>,
-    pub kind: IndexKind,
-    pub parts: Vec<PartSpec>,
-    pub invisible: bool,
-    pub comment: String,
-}
-
-pub struct PartSpec {
-    pub source: PartSource,
-    pub descending: bool,
-}
-
-pub enum PartSource {
-    /// A column, with the length of its indexed prefix.
-    Column(String, Option<u64>),
-    Expression(Vec<u8>),
-}
-
-pub struct ForeignKeySpec {
-    pub name: Option<String>,
-    pub index_name: Option<String>,
-    pub columns: Vec<String>,
-    pub parent: Name,
-    pub parent_columns: Vec<String>,
-    pub on_delete: ReferentialAction,
-    pub on_update: ReferentialAction,
-}
-
-impl IndexSpec {
-    /// An unnamed index on one column.
-    pub fn on(column: &str, kind: IndexKind) -> IndexSpec {
-        let source = PartSource::Column(column.to_owned(), None);
-        let parts = vec![PartSpec { source, descending: false }];
-        IndexSpec { name: None, kind, parts, invisible: false, comment: String::new() }
-    }
 }
 
 /// Reads what follows CREATE [TEMPORARY] TABLE.
@@ -178,52 +87,9 @@ pub fn drop_index(cursor: &mut Cursor) -> Result<(Name, Vec<Change>)> {
     Ok((table, changes))
 }
 
-/// Reads `CONSTRAINT [name]`, if it comes next.
-pub fn constraint_name(cursor: &mut Cursor) -> Result<Option<String>> {
-    if cursor.take("CONSTRAINT") { optional_name(cursor) } else { Ok(None) }
-}
-
-/// Reads what follows CHECK.
-pub fn check(cursor: &mut Cursor, name: Option<String>) -> Result<Change> {
-    let expression = cursor.parenthesized()?;
-    let enforced = cursor.take_any(&["ENFORCED", "NOT ENFORCED"]) != Some("NOT ENFORCED");
-    Ok(Change::AddCheck { name, expression, enforced })
-}
-
-/// Reads the REFERENCES clause of a foreign key.
-pub fn references(
-    cursor: &mut Cursor,
-    name: Option<String>,
-    index_name: Option<String>,
-    columns: Vec<String>,
-) -> Result<ForeignKeySpec> {
-    cursor.expect("REFERENCES")?;
-    let parent = cursor.name()?;
-    let listed = cursor.peek() == &Token::LParen;
-    let parent_columns = if listed { cursor.group(Cursor::identifier)? } else { Vec::new() };
-    cursor.take_any(&["MATCH FULL", "MATCH PARTIAL", "MATCH SIMPLE"]);
-    let (mut on_delete, mut on_update) = (ReferentialAction::NoAction, ReferentialAction::NoAction);
-    while let Some(event) = cursor.take_any(&["ON DELETE", "ON UPDATE"]) {
-        let actions = ["RESTRICT", "CASCADE", "SET NULL", "NO ACTION", "SET DEFAULT"];
-        let action = match cursor.expect_any(&actions)? {
-            "RESTRICT" => ReferentialAction::Restrict,
-            "CASCADE" => ReferentialAction::Cascade,
-            "SET NULL" => ReferentialAction::SetNull,
-            "NO ACTION" => ReferentialAction::NoAction,
-            other => return Err(Error::unsupported(format!("{event} {other}"))),
-        };
-        *(if event == "ON DELETE" { &mut on_delete } else { &mut on_update }) = action;
-    }
-    Ok(ForeignKeySpec { name, index_name, columns, parent, parent_columns, on_delete, on_update })
-}
-
 fn sees_query(cursor: &Cursor) -> bool {
     cursor.peek() == &Token::LParen
         || matches!(&*cursor.keyword(), "SELECT" | "WITH" | "TABLE" | "VALUES")
-}
-
-fn optional_name(cursor: &mut Cursor) -> Result<Option<String>> {
-    cursor.sees_identifier().then(|| cursor.identifier()).transpose()
 }
 
 /// Reads a column, a key or a check. `placed` allows FIRST and AFTER.
@@ -247,7 +113,7 @@ fn element(cursor: &mut Cursor, mode: SqlMode, placed: bool, out: &mut Vec<Chang
     } else if cursor.take("CHECK") {
         out.push(check(cursor, constraint)?);
     } else {
-        let column = column::parse(cursor, mode, out)?;
+        let column = column_definition::parse(cursor, mode, out)?;
         out.push(Change::AddColumn(column, if placed { place(cursor)? } else { None }));
     }
     Ok(())
@@ -385,7 +251,7 @@ fn clause(cursor: &mut Cursor, mode: SqlMode, out: &mut Vec<Change>) -> Result<(
         cursor.take("COLUMN");
         let old =
             if verb == "CHANGE" { cursor.identifier()? } else { cursor.clone().identifier()? };
-        Change::ReplaceColumn(old, column::parse(cursor, mode, out)?, place(cursor)?)
+        Change::ReplaceColumn(old, column_definition::parse(cursor, mode, out)?, place(cursor)?)
     } else if cursor.take("DROP") {
         drop_clause(cursor)?
     } else if cursor.take("RENAME") {
@@ -448,7 +314,7 @@ fn alter_clause(cursor: &mut Cursor) -> Result<Change> {
     Ok(match cursor.expect_any(verbs)? {
         verb @ ("VISIBLE" | "INVISIBLE") => Change::SetIndexInvisible(name, verb == "INVISIBLE"),
         verb @ ("ENFORCED" | "NOT ENFORCED") => Change::SetEnforced(name, verb == "ENFORCED"),
-        "SET DEFAULT" => Change::SetDefault(name, Some(column::default(cursor)?)),
+        "SET DEFAULT" => Change::SetDefault(name, Some(column_definition::default(cursor)?)),
         "DROP DEFAULT" => Change::SetDefault(name, None),
         verb => Change::SetColumnInvisible(name, verb == "SET INVISIBLE"),
     })

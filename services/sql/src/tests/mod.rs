@@ -12,7 +12,10 @@ mod views;
 mod xa;
 
 use crate::engine::Engine;
-use crate::session::{Collected, Script, Session};
+use crate::execution;
+use crate::results::Collected;
+use crate::session::Session;
+use crate::syntax::script::Script;
 use kit::testing::Cluster;
 use sql_store::Store;
 use sql_types::Result;
@@ -20,7 +23,7 @@ use std::sync::Arc;
 
 fn engine(cluster: &Cluster, node: u64) -> Arc<Engine> {
     let context = cluster.context(&crate::SERVICE, node);
-    Engine::start(&context, Store::start(&context))
+    Engine::start(&context, Store::start(&context), crate::ddl::resume)
 }
 
 /// A session in the database `d`.
@@ -35,7 +38,7 @@ async fn run(session: &mut Session, text: &str) -> Result<String> {
     let (mut script, mut result) = (Script::new(text.as_bytes(), true), Collected::default());
     while let Some(statement) = script.next(session.variables.mode) {
         result = Collected::default();
-        session.collect(statement, &mut result).await?;
+        execution::collect(session, statement, &mut result).await?;
     }
     let line = |row: Vec<Option<String>>| {
         row.into_iter().map(|cell| cell.unwrap_or("NULL".into())).collect::<Vec<_>>().join(" ")

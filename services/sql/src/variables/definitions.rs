@@ -3,6 +3,7 @@
 //! A variable that would change results and is not implemented is [`Kind::Fixed`]. The other ones
 //! that are not implemented, such as the sizes of buffers, accept any value and have no effect.
 
+use crate::settings::VERSION;
 use sql_types::{Charset, Collation, Context, Error, Level, Result, SqlMode, TimeZone, Value};
 
 pub struct Definition {
@@ -227,7 +228,7 @@ pub const ALL: &[Definition] = &[
     both("transaction_read_only", Kind::Switch, "OFF"),
     both("underpin_max_staleness", Kind::Number(0, 4_000), "0"),
     both("unique_checks", Kind::Switch, "ON"),
-    constant("version", Kind::Text, crate::VERSION),
+    constant("version", Kind::Text, VERSION),
     constant("version_comment", Kind::Text, "Underpin"),
     constant("version_compile_machine", Kind::Text, std::env::consts::ARCH),
     constant("version_compile_os", Kind::Text, "Linux"),

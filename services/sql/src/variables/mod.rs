@@ -1,20 +1,17 @@
-//! System variables, and the SET statement.
+//! The system variables: `definitions` lists them, and [`Variables`] holds a session's values.
 //!
 //! Global values are entries of the catalog. So unlike MySQL's, they hold for the whole cluster and
 //! survive restarts.
 
-mod assign;
 pub mod definitions;
 
-pub use assign::{assign, store_globals};
-
 use crate::catalog::Catalog;
-use crate::engine::Engine;
-use crate::session::{Presentation, Session};
+use crate::results::Presentation;
+use crate::util::now_micros;
 use definitions::{Definition, Reach};
-use sql_query::{Settings, VariableScope};
+use sql_query::Settings;
 use sql_store::Isolation;
-use sql_types::{Charset, Collation, Context, Error, Result, SqlMode, TimeZone, Value};
+use sql_types::{Charset, Collation, Context, Result, SqlMode, TimeZone, Value};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -52,12 +49,10 @@ pub struct Variables {
 
 impl Variables {
     /// The values of a new session.
-    pub fn new(engine: &Engine, catalog: &Catalog) -> Result<Variables> {
+    pub fn new(context: &kit::Context, catalog: &Catalog) -> Result<Variables> {
         let mut variables = Variables::default();
-        variables.settings.memory_bytes_max =
-            engine.context.settings().number("query_memory") as usize;
-        variables.settings.spill_directory =
-            Some(Arc::new(engine.context.directory_path().join("spill")));
+        variables.settings.memory_bytes_max = context.settings().number("query_memory") as usize;
+        variables.settings.spill_directory = Some(Arc::new(context.directory_path().join("spill")));
         for (name, value) in &catalog.globals {
             // A newer node may have set a variable that this one does not know.
             if let Ok(definition @ Definition { scope: Reach::Both, .. }) = definitions::find(name)
@@ -70,11 +65,11 @@ impl Variables {
     }
 
     pub fn context(&self, seed: u64) -> Context {
-        let mut cx = Context::new(self.fixed_micros.unwrap_or_else(crate::now_micros), seed);
+        let mut cx = Context::new(self.fixed_micros.unwrap_or_else(now_micros), seed);
         (cx.mode, cx.zone, cx.collation) = (self.mode, self.zone.clone(), self.collation);
         (cx.max_allowed_packet, cx.group_concat_max_len) = (self.packet_max, self.group_concat_max);
         cx.div_precision_increment = self.division_digits;
-        cx.clock = Some(crate::now_micros);
+        cx.clock = Some(now_micros);
         cx
     }
 
@@ -151,6 +146,11 @@ impl Variables {
         self.values.get(name).cloned().unwrap_or_else(default)
     }
 
+    /// Stores a value that has been checked. Call [`parse`](Self::parse) after the last one.
+    pub fn set(&mut self, name: &'static str, value: Value) {
+        self.values.insert(name, value);
+    }
+
     fn number(&self, name: &str) -> u64 {
         match self.value(name) {
             Value::UInt(number) => number,
@@ -169,7 +169,7 @@ impl Variables {
     }
 
     /// Brings the parsed forms up to date.
-    fn parse(&mut self) -> Result<()> {
+    pub fn parse(&mut self) -> Result<()> {
         self.autocommit = self.number("autocommit") == 1;
         self.isolation = isolation(&self.text("transaction_isolation"));
         self.read_only = self.number("transaction_read_only") == 1;
@@ -211,55 +211,8 @@ impl Variables {
     }
 }
 
-/// Whether reading a variable in this scope depends on the catalog.
-pub fn is_read_globally(scope: VariableScope, name: &str) -> bool {
-    scope == VariableScope::Global
-        || definitions::find(name).is_ok_and(|it| it.scope == Reach::Global)
-}
-
-/// The value of `@@name`.
-pub fn read(session: &Session, scope: VariableScope, name: &str) -> Result<Value> {
-    let definition = definitions::find(name)?;
-    let only = |kind| Err(Error::new(1238, format!("Variable '{name}' is a {kind} variable")));
-    match (scope, definition.scope) {
-        (VariableScope::Session, Reach::Global | Reach::Constant) => only("GLOBAL"),
-        (VariableScope::Global, Reach::Session) => only("SESSION"),
-        (VariableScope::Global, _) | (_, Reach::Global | Reach::Constant) => {
-            Ok(global_value(session, definition))
-        }
-        _ => Ok(session_value(session, name)),
-    }
-}
-
-fn global_value(session: &Session, definition: &Definition) -> Value {
-    if let Some(value) = crate::replication::variables::read(session, definition.name) {
-        return value;
-    }
-    match definition.name {
-        "hostname" => format!("node-{}", session.engine.context.node()).into(),
-        "port" => Value::UInt(session.engine.port.get().copied().unwrap_or(0).into()),
-        name => session.catalog.globals.get(name).cloned().unwrap_or(definition.default_value()),
-    }
-}
-
-fn session_value(session: &Session, name: &str) -> Value {
-    let current = session.database.as_ref().and_then(|name| session.catalog.databases.get(name));
-    let current = || session.variables.database_collation().or(current.copied());
-    let collation = || current().unwrap_or_else(|| session.variables.server_collation());
-    match name {
-        "character_set_database" => collation().charset().name().into(),
-        "collation_database" => collation().name().into(),
-        "last_insert_id" | "identity" => session.diagnostics.last_insert_id.into(),
-        "warning_count" => (session.diagnostics.warning_count as u64).into(),
-        "error_count" => (session.diagnostics.error_count() as u64).into(),
-        "pseudo_thread_id" => u64::from(session.process.id).into(),
-        "timestamp" => (session.new_context().now_micros as f64 / 1e6).into(),
-        _ => session.variables.value(name),
-    }
-}
-
 /// READ UNCOMMITTED is served as READ COMMITTED, which the standard allows.
-fn isolation(name: &str) -> Isolation {
+pub fn isolation(name: &str) -> Isolation {
     match name {
         "SERIALIZABLE" => Isolation::Serializable,
         "REPEATABLE-READ" => Isolation::RepeatableRead,

@@ -7,8 +7,12 @@ use super::packet::{Packets, ReadError};
 use super::parameters::Parameters;
 use super::reply::{self, Status};
 use super::rows::{self, Encoding, RowWriter};
+use crate::execution;
+use crate::execution::{Request, Response};
 use crate::load::Load;
-use crate::session::{Done, PREPARED_MAX, Prepared, Request, Script, Session};
+use crate::results::Done;
+use crate::session::{PREPARED_MAX, Prepared, Session};
+use crate::syntax::script::Script;
 use bytes::{BufMut, Bytes};
 use replication::source::{COM_BINLOG_DUMP, COM_BINLOG_DUMP_GTID};
 use sql_query::{Outcome, ResultColumn};
@@ -157,8 +161,7 @@ impl Connection {
 
     /// Sends the binlog until its end, or until the client leaves.
     async fn dump(&mut self, command: u8, payload: Bytes) -> Result<()> {
-        let mut dump =
-            crate::replication::binlog::dump(&mut self.session, command, payload).await?;
+        let mut dump = crate::binlog::dump(&mut self.session, command, payload).await?;
         let process = Arc::clone(&self.session.process);
         loop {
             let events = tokio::select! {
@@ -188,7 +191,7 @@ impl Connection {
             return Err(Prepared::too_many());
         }
         let text = self.session.variables.decode(text);
-        let (prepared, columns) = Prepared::new(&mut self.session, &text).await?;
+        let (prepared, columns) = execution::prepare(&mut self.session, &text).await?;
         let count = u16::try_from(prepared.parameter_count())
             .map_err(|_| Error::new(1390, "Prepared statement contains too many placeholders"))?;
         let column_count =
@@ -242,7 +245,7 @@ impl Connection {
     async fn list_fields(&mut self, table: &[u8]) -> Result<()> {
         let table = self.session.variables.decode_name(table);
         let query = format!("SELECT * FROM {}", crate::text::quote_name(&table));
-        let (_, columns) = Prepared::new(&mut self.session, query.as_bytes()).await?;
+        let (_, columns) = execution::prepare(&mut self.session, query.as_bytes()).await?;
         let presentation = self.session.variables.presentation();
         for column in &columns {
             self.packets.output.write(|out| {
@@ -346,16 +349,16 @@ async fn answer(
     };
     let done = tokio::select! {
         biased;
-        done = session.execute(request, &mut rows) => done?,
+        done = execution::execute(session, request, &mut rows) => done?,
         never = abandoned => never,
     };
     let outcome = match done {
-        Done::Rows => {
+        Response::Done(Done::Rows) => {
             rows.finish(status(session));
             return Ok(());
         }
-        Done::Ok(outcome) => outcome,
-        Done::NeedsFile(load) => receive_file(session, packets, agreed, load).await?,
+        Response::Done(Done::Ok(outcome)) => outcome,
+        Response::NeedsFile(load) => receive_file(session, packets, agreed, load).await?,
     };
     reply::ok(&mut packets.output, &outcome, status(session));
     Ok(())

@@ -1,6 +1,7 @@
 //! The packets with which a connection begins.
 
 use super::fields::{Malformed, Reader, put_terminated};
+use crate::settings::VERSION;
 use bytes::{BufMut, Bytes};
 
 /// What a client or the server can do. A connection uses what both can.
@@ -63,7 +64,7 @@ pub fn put_greeting(out: &mut Vec<u8>, connection_id: u32, nonce: &Nonce, offere
     const PROTOCOL: u8 = 10;
     const UTF8MB4_0900_AI_CI: u8 = 255;
     out.push(PROTOCOL);
-    put_terminated(out, crate::VERSION.as_bytes());
+    put_terminated(out, VERSION.as_bytes());
     out.put_u32_le(connection_id);
     put_terminated(out, &nonce[..8]);
     out.put_u16_le(offered.0 as u16);

@@ -1,76 +1,27 @@
-//! The beginning of a connection: the greeting, TLS and the login.
+//! The login: the server's greeting, and the check of the client's proof.
 //!
 //! The cluster stores a verifier for both of MySQL's password methods. So `caching_sha2_password`
 //! always takes its fast path, and a password is never sent, neither through TLS nor with RSA.
 
-use super::connection;
-use super::handshake::{self, CACHING_SHA2, Capabilities, Login, NATIVE, Nonce, Response};
+use super::handshake::{self, CACHING_SHA2, Capabilities, Login, NATIVE, Nonce};
 use super::packet::Packets;
-use super::reply;
 use crate::engine::Engine;
 use crate::session::Session;
-use futures_util::future::BoxFuture;
-use kit::{Caller, Connection, Credentials, Denied, Preamble, Stream, StreamHandler};
+use kit::{Caller, Connection, Credentials, Denied};
 use ring::rand::{SecureRandom, SystemRandom};
 use sql_types::{Collation, Error, Result};
-use std::io;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 /// MySQL's `connect_timeout`, and some time for a node that has just started.
-const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
+pub const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
 /// The most that a client may send in one packet before it has logged in.
-const LOGIN_PACKET_MAX: usize = 128 << 10;
-/// The length of a client's request for TLS.
-const TLS_REQUEST: usize = 32;
-
+pub const LOGIN_PACKET_MAX: usize = 128 << 10;
 /// What the server has told a client in its greeting.
 #[derive(Clone, Copy)]
 pub struct Greeting {
     pub id: u32,
     nonce: Nonce,
-}
-
-/// Serves a client of the port without TLS.
-pub async fn serve(engine: Arc<Engine>, stream: Box<dyn Stream>, peer: Connection) {
-    let (greeting, mut packets) = (Greeting::new(&engine), Packets::new(stream));
-    packets.output.write(|out| greeting.put(out, Capabilities::SERVER));
-    if packets.output.flush().await.is_ok() {
-        serve_greeted(engine, packets, peer, greeting).await;
-    }
-}
-
-/// Greets the clients of the port with TLS, and refuses those that do not ask for it.
-pub struct TlsPreamble(pub Arc<Engine>);
-
-impl Preamble for TlsPreamble {
-    fn exchange<'a>(
-        &'a self,
-        stream: &'a mut dyn Stream,
-    ) -> BoxFuture<'a, io::Result<StreamHandler>> {
-        Box::pin(async move {
-            let greeting = Greeting::new(&self.0);
-            let offered = Capabilities::SERVER | Capabilities::SSL;
-            stream.write_all(&small_packet(0, |out| greeting.put(out, offered))).await?;
-            let length = (stream.read_u32_le().await? & 0xff_ffff) as usize;
-            let mut payload = vec![0; length.min(LOGIN_PACKET_MAX)];
-            stream.read_exact(&mut payload).await?;
-            if length != TLS_REQUEST {
-                let error =
-                    Error::new(3159, "This port requires TLS; connect with --ssl-mode=REQUIRED");
-                stream.write_all(&small_packet(2, |out| reply::put_error(out, &error))).await?;
-                return Err(io::Error::other("the client has not asked for TLS"));
-            }
-            let engine = Arc::clone(&self.0);
-            let handler: StreamHandler = Arc::new(move |stream, peer| {
-                let mut packets = Packets::new(stream);
-                packets.output.sequence = 2;
-                Box::pin(serve_greeted(Arc::clone(&engine), packets, peer, greeting))
-            });
-            Ok(handler)
-        })
-    }
 }
 
 /// Checks a client's proof, and opens its session.
@@ -111,7 +62,7 @@ pub async fn open_session(
 }
 
 impl Greeting {
-    fn new(engine: &Engine) -> Greeting {
+    pub fn new(engine: &Engine) -> Greeting {
         engine.statistics.connections.add(1);
         let mut nonce = Nonce::default();
         SystemRandom::new().fill(&mut nonce).expect("the system has random numbers");
@@ -119,31 +70,8 @@ impl Greeting {
         Greeting { id: engine.processes.new_id(), nonce: nonce.map(|byte| b'0' + byte % 64) }
     }
 
-    fn put(&self, out: &mut Vec<u8>, offered: u32) {
+    pub fn put(&self, out: &mut Vec<u8>, offered: u32) {
         handshake::put_greeting(out, self.id, &self.nonce, Capabilities(offered));
-    }
-}
-
-async fn serve_greeted(
-    engine: Arc<Engine>,
-    mut packets: Packets,
-    peer: Connection,
-    greeting: Greeting,
-) {
-    let log_in = async {
-        let payload = packets.read(LOGIN_PACKET_MAX).await.map_err(|_| bad_handshake())?;
-        let Ok(Response::Login(agreed, login)) = Response::parse(payload) else {
-            return Err(bad_handshake());
-        };
-        Ok((open_session(&engine, &mut packets, (&peer, greeting, agreed), login).await?, agreed))
-    };
-    let late = |_| Error::new(1159, "Got timeout reading communication packets");
-    match tokio::time::timeout(LOGIN_TIMEOUT, log_in).await.map_err(late).flatten() {
-        Ok((session, agreed)) => connection::run(packets, session, peer, greeting, agreed).await,
-        Err(error) => {
-            reply::error(&mut packets.output, &error);
-            let _ = tokio::time::timeout(LOGIN_TIMEOUT, packets.output.flush()).await;
-        }
     }
 }
 
@@ -182,14 +110,8 @@ fn denial(denied: &Denied, user: &str, peer: &Connection, has_proof: bool) -> Er
     }
 }
 
-fn bad_handshake() -> Error {
+pub fn bad_handshake() -> Error {
     Error::new(1043, "Bad handshake")
-}
-
-fn small_packet(sequence: u8, build: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
-    let mut payload = Vec::new();
-    build(&mut payload);
-    [&(payload.len() as u32).to_le_bytes()[..3], &[sequence], &payload].concat()
 }
 
 /// The collation that a handshake asks for. If it is missing here, the client's bytes must still be

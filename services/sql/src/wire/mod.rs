@@ -4,10 +4,12 @@
 //! | --- | --- |
 //! | `packet`, `fields` | framing, and the fields of a payload |
 //! | `handshake`, `login` | the packets that begin a connection, and the login |
+//! | `accept` | takes a new connection through TLS and the login |
 //! | `connection` | reads commands and has the session run them |
 //! | `reply`, `rows` | OK, ERR and results in both encodings |
 //! | `parameters` | the parameters of a prepared statement |
 
+mod accept;
 mod connection;
 pub mod fields;
 pub mod handshake;
@@ -17,4 +19,4 @@ mod parameters;
 mod reply;
 mod rows;
 
-pub use login::{TlsPreamble, serve};
+pub use accept::{TlsPreamble, serve};

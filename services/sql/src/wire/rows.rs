@@ -4,7 +4,7 @@ use super::fields::{put_length, put_string};
 use super::handshake::Capabilities;
 use super::packet::Output;
 use super::reply::{self, Status};
-use crate::session::{Presentation, ResultSink};
+use crate::results::{Presentation, ResultSink};
 use bytes::BufMut;
 use futures_util::future::BoxFuture;
 use sql_query::schema::{IndexId, Table};

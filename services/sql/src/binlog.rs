@@ -1,0 +1,188 @@
+//! Records a session's changes for the binlog, and begins sending the binlog to a replica.
+
+use crate::access;
+use crate::session::Session;
+use crate::syntax::cursor::{Cursor, bare_word};
+use crate::text::quote_name;
+use bytes::Bytes;
+use replication::Query;
+use replication::source::{Dump, DumpSettings, Recorder, RowSettings};
+use sql_query::schema::{Column, Generated, Table};
+use sql_query::syntax::{byte_range, tokenize};
+use sql_store::Transaction;
+use sql_types::{Collation, Context, Kind, Result, SqlMode, Value};
+use sqlparser::tokenizer::Token;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The copy of a table that is being rebuilt is not recorded: the replica makes its own.
+pub fn records_rows(session: &Session) -> bool {
+    session.variables.logs_changes && (session.overlay.is_none() || session.replication.fills_table)
+}
+
+pub fn row_changed(
+    session: &mut Session,
+    txn: &Transaction,
+    table: &Arc<Table>,
+    change: (Option<&[Value]>, Option<&[Value]>),
+) -> Result<()> {
+    if table.temporary || !records_rows(session) {
+        return Ok(());
+    }
+    let is_zoned = table.columns.iter().any(|column| depends_on_zone(table, column));
+    let settings = RowSettings {
+        foreign_key_checks: session.variables.settings.foreign_key_checks,
+        time_zone: is_zoned.then(|| logged_zone(&session.variables.context(0))),
+    };
+    session.replication.recorder.row_changed(txn, table, change, settings)
+}
+
+/// Whether a column is a stored generated one whose values may depend on the session's time zone.
+pub fn depends_on_zone(table: &Table, column: &Column) -> bool {
+    let Some(Generated { expression, stored: true }) = &column.generated else { return false };
+    // The stored form has columns in backticks and functions in lower case.
+    let is_used =
+        |other: &Column| other.id == column.id || expression.contains(&quote_name(&other.name));
+    expression.contains("from_unixtime(")
+        || table.columns.iter().any(|other| other.ty.kind == Kind::Timestamp && is_used(other))
+}
+
+/// The replica's system may be in another zone than `SYSTEM` is here.
+fn logged_zone(cx: &Context) -> String {
+    Some(cx.zone.to_string()).filter(|zone| zone != "SYSTEM").unwrap_or_else(|| "+00:00".into())
+}
+
+/// Call this in the transaction that makes a definition public.
+pub async fn definition(
+    session: &Session,
+    cx: &Context,
+    txn: &Transaction,
+    (database, text): (Option<String>, &[u8]),
+) -> Result<()> {
+    claim(session, txn).await?;
+    if !session.variables.logs_changes {
+        return Ok(());
+    }
+    if let Some(origin) = &session.replication.origin {
+        Recorder::origin(txn, origin)?;
+    }
+    let settings = &session.variables.settings;
+    let query = Query {
+        text: name_innodb(&hide_extensions(text, cx.mode)?, cx.mode)?.into(),
+        database,
+        mode: cx.mode,
+        foreign_key_checks: settings.foreign_key_checks,
+        client_collation: Collation::Utf8mb4GeneralCi.id(),
+        connection_collation: cx.collation.id(),
+        server_collation: session.variables.server_collation().id(),
+        time_zone: Some(logged_zone(cx)),
+        now_micros: cx.now_micros,
+        auto_increment: (
+            settings.auto_increment_increment as u16,
+            settings.auto_increment_offset as u16,
+        ),
+        utf8mb4_collation: Collation::DEFAULT.id(),
+        is_mariadb: false,
+        settings: Vec::new(),
+    };
+    Recorder::definition(txn, &query)
+}
+
+/// Moves the keyword SNOWFLAKE into a comment that MySQL ignores and Underpin reads.
+fn hide_extensions(text: &[u8], mode: SqlMode) -> Result<Vec<u8>> {
+    let (mut hidden, mut copied) = (Vec::new(), 0);
+    for pair in tokenize(text, mode)?.windows(2) {
+        let is = |at: usize, word| {
+            bare_word(&pair[at].token).is_some_and(|it| it.eq_ignore_ascii_case(word))
+        };
+        let (before, keyword) = (byte_range(&pair[0]), byte_range(&pair[1]));
+        let is_hidden = text[before.end..keyword.start].trim_ascii_end().ends_with(b"/*U!");
+        if is(0, "AUTO_INCREMENT") && is(1, "SNOWFLAKE") && !is_hidden {
+            hidden.extend([&text[copied..keyword.start], b"/*U! SNOWFLAKE */"].concat());
+            copied = keyword.end;
+        }
+    }
+    hidden.extend(&text[copied..]);
+    Ok(hidden)
+}
+
+/// Replaces the engine of a table with InnoDB, which is how it behaves here. With MyISAM, a replica
+/// would not run the cascades of foreign keys, and with MEMORY it would lose the rows at a restart.
+fn name_innodb(text: &[u8], mode: SqlMode) -> Result<Vec<u8>> {
+    let (tokens, mut named, mut copied) = (tokenize(text, mode)?, Vec::new(), 0);
+    let start = Cursor::new(text, &tokens);
+    let is_table = start.sees("CREATE TABLE") || start.sees("ALTER TABLE");
+    for at in (1..tokens.len()).filter(|_| is_table) {
+        // A column may be called `engine`, in an expression or where it gets a new name.
+        let mut before = Cursor::new(text, &tokens[at - 1..]);
+        let mut cursor = Cursor::new(text, &tokens[at..]);
+        if !cursor.take("ENGINE") || before.take_any(&["CHANGE", "COLUMN"]).is_some() {
+            continue;
+        }
+        let count = |token: Token| tokens[..at].iter().filter(|it| it.token == token).count();
+        let value = at + 1 + usize::from(cursor.take_token(&Token::Eq));
+        let engine = cursor.word_or_string().unwrap_or_default().to_lowercase();
+        if matches!(&*engine, "myisam" | "memory" | "heap")
+            && count(Token::LParen) == count(Token::RParen)
+        {
+            let place = byte_range(&tokens[value]);
+            named.extend([&text[copied..place.start], b" InnoDB "].concat());
+            copied = place.end;
+        }
+    }
+    Ok([&named, &text[copied..]].concat())
+}
+
+/// A CREATE VIEW or ALTER VIEW that names its definer, who would otherwise be a replica's applier.
+pub fn with_definer(text: &[u8], mode: SqlMode, definer: &str) -> Result<Vec<u8>> {
+    let tokens = tokenize(text, mode)?;
+    let start_of = |words: &[&str]| {
+        let is_one = |word: &str| words.iter().any(|it| it.eq_ignore_ascii_case(word));
+        let found = tokens.iter().find(|it| bare_word(&it.token).is_some_and(is_one));
+        found.map_or(text.len(), |token| byte_range(token).start)
+    };
+    let (start, end) = (start_of(&["DEFINER", "SQL", "VIEW"]), start_of(&["SQL", "VIEW"]));
+    let clause = format!("DEFINER = {}@`%` ", quote_name(definer));
+    Ok([&text[..start], clause.as_bytes(), &text[end..]].concat())
+}
+
+/// In the applier's session, moves its position past the running statement.
+pub async fn claim(session: &Session, txn: &Transaction) -> Result<()> {
+    match &session.replication.claim {
+        Some((claim, false)) => claim.store(txn).await,
+        _ => Ok(()),
+    }
+}
+
+/// Call this when the transaction of [`claim`] has committed and the statement goes on. An index
+/// build does that, because it is finished by another node if this one dies.
+pub fn note_claimed(session: &mut Session) {
+    if let Some((_, is_stored)) = &mut session.replication.claim {
+        *is_stored = true;
+    }
+}
+
+pub async fn dump(session: &mut Session, command: u8, payload: Bytes) -> Result<Dump> {
+    session.access.require_on_server(&access::REPLICATE)?;
+    session.transactions.rollback().await;
+    let variable = |name: &str| {
+        let names = ["source", "master"].map(|prefix| format!("{prefix}_{name}"));
+        names.iter().find_map(|name| Some(&session.user_variables.get(name)?.0))
+    };
+    let nanos = variable("heartbeat_period").and_then(|it| it.to_u64(&Context::default()).ok());
+    let heartbeat = nanos.filter(|it| *it > 0).map(|it| Duration::from_nanos(it.max(1_000_000)));
+    let checksum = variable("binlog_checksum").and_then(Value::as_str).map(String::from);
+    let (identity, settings) =
+        (session.engine.identity().await?, DumpSettings { heartbeat, checksum });
+    session.process.begin(Some(b"Binlog Dump"), None);
+    Dump::begin(&session.engine.store, identity, (command, payload), settings).await
+}
+
+#[cfg(test)]
+#[test]
+fn only_the_bare_keyword_snowflake_is_hidden() {
+    let hide = |text: &str| hide_extensions(text.as_bytes(), SqlMode::default()).unwrap();
+    let hidden = "CREATE TABLE snowflake (id BIGINT auto_increment /*U! SNOWFLAKE */ KEY)";
+    let bare = "CREATE TABLE snowflake (id BIGINT auto_increment snowflake KEY)";
+    assert_eq!([hide(bare), hide(hidden)], [hidden.as_bytes(); 2]);
+}

@@ -1,0 +1,135 @@
+//! One attempt at a statement that changes definitions: its metadata locks, and the edit of the
+//! catalog that makes its effect public.
+
+use super::repair;
+use crate::binlog;
+use crate::catalog::{Catalog, Edit, metadata_lock};
+use crate::session::Session;
+use crate::syntax::change::Change;
+use crate::views;
+use sql_query::schema::{TableId, TableName};
+use sql_query::{Environment, Outcome, store_error};
+use sql_store::{Isolation, Mode, Transaction, Wait};
+use sql_types::{Context, Error, Level, Result};
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// How often a statement looks whether an index build on its table has ended.
+const BUILD_POLL: Duration = Duration::from_millis(200);
+
+/// One attempt at a statement.
+pub struct Operation<'a> {
+    pub session: &'a mut Session,
+    pub cx: &'a mut Context,
+    /// Holds the metadata locks, and carries the edit of the catalog.
+    pub txn: Transaction,
+    /// The statement as the client sent it.
+    pub text: &'a [u8],
+}
+
+impl Operation<'_> {
+    /// Locks the tables that `wanted` names, and brings the session's catalog up to date. It waits
+    /// for index builds on them to end.
+    pub async fn lock(&mut self, wanted: impl Fn(&Catalog) -> BTreeSet<TableName>) -> Result<()> {
+        let mut held = BTreeSet::new();
+        loop {
+            let names = wanted(&self.session.catalog);
+            let catalog = &self.session.catalog;
+            if names.iter().filter_map(|name| catalog.table(name)).any(|t| t.build.is_some()) {
+                // The build needs these locks to finish.
+                self.restart().await;
+                held.clear();
+                self.session.process.set_state("Waiting for an index build");
+                self.session.process.interruptible(tokio::time::sleep(BUILD_POLL)).await?;
+                self.session.refresh().await?;
+            } else if names.is_subset(&held) {
+                return Ok(());
+            } else {
+                for name in names.difference(&held) {
+                    self.lock_table(name).await?;
+                }
+                held.extend(names);
+                self.session.catch_up(self.txn.catalog_version()).await?;
+            }
+        }
+    }
+
+    pub async fn lock_table(&mut self, name: &TableName) -> Result<()> {
+        let (process, lock) = (&self.session.process, metadata_lock(name));
+        let wait = Wait::For(self.session.variables.metadata_lock_wait());
+        process.set_state("Waiting for table metadata lock");
+        let locked = process.interruptible(self.txn.lock_name(&lock, Mode::Exclusive, wait)).await;
+        process.set_state("executing");
+        locked?.map_err(store_error)
+    }
+
+    /// Releases the locks, and goes on in a new transaction.
+    pub async fn restart(&mut self) {
+        self.txn.rollback().await;
+        self.txn = self.session.store.begin(Isolation::ReadCommitted);
+    }
+
+    pub async fn edit(&mut self) -> Result<Edit> {
+        let engine = &self.session.engine;
+        let is_upgraded = repair::is_cluster_upgraded(engine).await;
+        let mut edit = Edit::begin(&engine.store, &engine.catalog, &self.txn).await?;
+        edit.has_older_writers = !is_upgraded;
+        views::expand_stored(self.session, &mut edit).map(|()| edit)
+    }
+
+    /// Commits the edit that makes the statement's effect public.
+    pub async fn publish(&mut self, edit: Edit) -> Result<()> {
+        self.publish_text(edit, self.text).await
+    }
+
+    /// The same, with the text that the binlog is to have.
+    pub async fn publish_text(&mut self, edit: Edit, text: &[u8]) -> Result<()> {
+        self.session.locks.fence(edit.transaction());
+        self.publish_as(edit, self.session.database.clone(), text).await
+    }
+
+    /// The same, with the default database too.
+    pub async fn publish_as(
+        &mut self,
+        edit: Edit,
+        database: Option<String>,
+        text: &[u8],
+    ) -> Result<()> {
+        binlog::definition(self.session, self.cx, edit.transaction(), (database, text)).await?;
+        edit.commit().await?;
+        // The statement has succeeded, and the next one catches up if this fails.
+        let _ = self.session.refresh().await;
+        Ok(())
+    }
+
+    pub async fn new_table_id(&self) -> Result<TableId> {
+        self.txn.next_ids(b"catalog: table ids", 1).await.map(TableId).map_err(store_error)
+    }
+
+    pub fn environment<'b>(&'b mut self, transaction: &'b Transaction) -> Environment<'b> {
+        Environment { session: self.session, transaction, context: self.cx }
+    }
+
+    /// Turns an error into a note if the statement said IF EXISTS or IF NOT EXISTS.
+    pub fn tolerate(&self, tolerated: bool, error: Error) -> Result<()> {
+        if !tolerated {
+            return Err(error);
+        }
+        self.cx.record(Level::Note, error);
+        Ok(())
+    }
+}
+
+/// The answer of the statements that copy rows.
+pub fn records(count: u64, cx: &Context) -> Outcome {
+    let info = format!("Records: {count}  Duplicates: 0  Warnings: {}", cx.warning_count());
+    Outcome { affected_rows: count, info, ..Outcome::default() }
+}
+
+/// The number of the AUTO_INCREMENT option, if the changes have one.
+pub fn next_id(changes: &[Change]) -> Option<u64> {
+    changes.iter().rev().find_map(|change| match change {
+        Change::AutoIncrement(next) => Some(*next),
+        _ => None,
+    })
+}

@@ -1,0 +1,155 @@
+//! Answers what the planner and the executor of `sql_query` ask of a session: tables, privileges,
+//! variables and functions.
+
+use crate::access::{self, INFORMATION_SCHEMA};
+use crate::builtins::{functions, gtids, variables};
+use crate::schema::system_tables;
+use crate::session::Session;
+use crate::{binlog, information_schema};
+use futures_util::future::BoxFuture;
+use sql_query::schema::{Statistics, Table, TableName};
+use sql_query::{Privilege, Relation, Settings, VariableScope};
+use sql_store::Transaction;
+use sql_types::{Result, Type, Value};
+use std::sync::Arc;
+
+impl sql_query::Session for Session {
+    fn database(&self) -> Option<&str> {
+        self.database.as_deref()
+    }
+
+    fn settings(&self) -> Settings {
+        Settings { report_changes: binlog::records_rows(self), ..self.variables.settings.clone() }
+    }
+
+    fn relation(&mut self, name: &TableName) -> Result<Option<Relation>> {
+        if name.database.eq_ignore_ascii_case(INFORMATION_SCHEMA) {
+            let listing = self.listing.as_ref().filter(|(table, _)| table.name == *name);
+            let table =
+                listing.map_or_else(|| system_tables::table(&name.name), |it| Ok(it.0.clone()));
+            return Ok(Some(Relation::Virtual(table?)));
+        }
+        let temporary = self.temporary.get(name).map(|stored| &stored.table);
+        if let Some(table) = self.overlay.as_ref().filter(|it| it.name == *name).or(temporary) {
+            return Ok(Some(Relation::Table(Arc::clone(table))));
+        }
+        self.planning.read_catalog = true;
+        if !self.catalog.objects.contains_key(name) && !self.access.sees(name) {
+            // A user must not learn which tables exist from the kind of error.
+            self.access.require(&access::SELECT, name)?;
+        }
+        Ok(Some(self.catalog.object(name)?.relation()))
+    }
+
+    fn parent(&mut self, name: &TableName) -> Option<Arc<Table>> {
+        let stored = || self.catalog.table(name).map(|stored| &stored.table);
+        let table = self.overlay.as_ref().filter(|it| it.name == *name).or_else(stored).cloned();
+        self.planning.read_catalog = true;
+        table
+    }
+
+    fn children(&mut self, parent: &TableName) -> Vec<Arc<Table>> {
+        if self.overlay.is_some() {
+            return Vec::new();
+        }
+        self.catalog.children(parent).map(|child| Arc::clone(&child.table)).collect()
+    }
+
+    fn statistics(&mut self, table: &Table) -> Option<Arc<Statistics>> {
+        let stored =
+            self.catalog.table(&table.name).filter(|stored| stored.table.id == table.id)?;
+        stored.statistics.clone().map(Arc::new)
+    }
+
+    fn check_privilege(&mut self, privilege: Privilege, table: &TableName) -> Result<()> {
+        self.planning.privileges.push((privilege, table.clone(), None));
+        check_privilege(self, privilege, table, None)
+    }
+
+    fn check_definer(&mut self, definer: &str, it: Privilege, table: &TableName) -> Result<()> {
+        self.planning.privileges.push((it, table.clone(), Some(definer.to_owned())));
+        check_privilege(self, it, table, Some(definer))
+    }
+
+    fn virtual_rows<'a>(
+        &'a mut self,
+        table: &'a Table,
+        equal: &'a [(usize, Value)],
+    ) -> BoxFuture<'a, Result<Vec<Vec<Value>>>> {
+        Box::pin(async move {
+            match self.listing.as_ref().filter(|(listed, _)| listed.name == table.name) {
+                Some((_, rows)) => Ok(rows.clone()),
+                None => information_schema::rows(self, table, equal).await,
+            }
+        })
+    }
+
+    fn system_variable(&mut self, scope: VariableScope, name: &str) -> Result<Value> {
+        self.planning.read_variables = true;
+        self.planning.read_catalog |= variables::is_read_globally(scope, name);
+        gtids::note_read(self, name);
+        variables::read(self, scope, name)
+    }
+
+    fn user_variable(&self, name: &str) -> Option<(Value, Type)> {
+        self.user_variables.get(name).cloned()
+    }
+
+    fn set_user_variable(&mut self, name: &str, value: Value, ty: Type) {
+        self.plan_epoch += 1;
+        self.user_variables.insert(name.to_owned(), (value, ty));
+    }
+
+    fn function_type(&self, name: &str, arguments: &[Type]) -> Option<Result<Type>> {
+        functions::result_type(name, arguments.len())
+    }
+
+    fn call<'a>(
+        &'a mut self,
+        name: &'a str,
+        arguments: &'a [Value],
+    ) -> BoxFuture<'a, Result<Value>> {
+        Box::pin(functions::call(self, name, arguments))
+    }
+
+    fn snowflake_id(&mut self) -> BoxFuture<'_, Result<u64>> {
+        Box::pin(self.engine.snowflake_id())
+    }
+
+    fn check_cancelled(&self) -> Result<()> {
+        self.process.check()
+    }
+
+    fn row_changed(
+        &mut self,
+        transaction: &Transaction,
+        table: &Arc<Table>,
+        before: Option<&[Value]>,
+        after: Option<&[Value]>,
+    ) -> Result<()> {
+        binlog::row_changed(self, transaction, table, (before, after))
+    }
+}
+
+pub fn check_privilege(
+    session: &Session,
+    privilege: Privilege,
+    table: &TableName,
+    definer: Option<&str>,
+) -> Result<()> {
+    let action = match privilege {
+        _ if session.temporary.contains_key(table) => return Ok(()),
+        _ if session.overlay.as_ref().is_some_and(|it| it.name == *table) => return Ok(()),
+        Privilege::Select if table.database.eq_ignore_ascii_case(INFORMATION_SCHEMA) => {
+            return Ok(());
+        }
+        Privilege::Select => &access::SELECT,
+        Privilege::Insert => &access::INSERT,
+        Privilege::Update => &access::UPDATE,
+        Privilege::Delete => &access::DELETE,
+    };
+    match definer.and_then(|definer| session.access.of_user(definer)) {
+        Some(definer) => definer.require(action, table),
+        None => session.access.require(action, table),
+    }
+}

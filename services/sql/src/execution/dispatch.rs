@@ -1,0 +1,142 @@
+//! Hands each kind of statement to the module that runs it.
+
+use super::{prepared, transfer};
+use crate::load::Load;
+use crate::results::{Done, ResultSink};
+use crate::session::{PREPARED_MAX, Prepared, Session, locks, transactions};
+use crate::statements::{accounts, lock_tables, replication, set, show, xa};
+use crate::syntax::Statement;
+use crate::syntax::show::{Show, Subject};
+use crate::{access, ddl, forward, maintenance, query, syntax};
+use futures_util::future::BoxFuture;
+use sql_query::Outcome;
+use sql_types::{Context, Error, Result, Value};
+
+pub async fn run(
+    session: &mut Session,
+    cx: &mut Context,
+    statement: &Statement,
+    text: &[u8],
+    sink: &mut dyn ResultSink,
+) -> Result<Done> {
+    if forward::is_active(session)
+        && let Some(done) =
+            Box::pin(forward::run(session, cx, (statement, text, &[]), sink)).await?
+    {
+        return Ok(done);
+    }
+    match statement {
+        Statement::Query(query) => query::run_unprepared(session, cx, query, sink).await,
+        Statement::Transaction(control) => {
+            transactions::control(session, control).await.map(|()| Done::Ok(Outcome::default()))
+        }
+        // The rare statements are boxed, which keeps the future of the common ones small.
+        _ => run_rare(session, cx, statement, text, sink).await,
+    }
+}
+
+/// Runs a prepared statement with values for its parameters.
+pub async fn run_prepared(
+    session: &mut Session,
+    cx: &mut Context,
+    statement: &mut Prepared,
+    values: &[Value],
+    sink: &mut dyn ResultSink,
+) -> Result<Done> {
+    if matches!(statement.statement, Statement::Query(_)) {
+        return prepared::run_query(session, cx, statement, values, sink).await;
+    }
+    let text = prepared::substitute(&statement.text, &statement.placeholders, values, cx);
+    run(session, cx, &syntax::parse(&text, cx.mode)?, &text, sink).await
+}
+
+/// Whether a statement leaves the warnings of the one before it in place.
+pub fn reads_warnings(statement: &Statement) -> bool {
+    let Statement::Show(Show { subject, .. }) = statement else { return false };
+    matches!(subject, Subject::Warnings { .. } | Subject::WarningCount { .. })
+}
+
+fn run_rare<'a>(
+    session: &'a mut Session,
+    cx: &'a mut Context,
+    statement: &'a Statement,
+    text: &'a [u8],
+    sink: &'a mut dyn ResultSink,
+) -> BoxFuture<'a, Result<Done>> {
+    Box::pin(async move {
+        transactions::check_access_mode(session, statement).await?;
+        match statement {
+            Statement::Nothing | Statement::Query(_) | Statement::Transaction(_) => {}
+            Statement::Definition(definition) => {
+                return ddl::execute(session, cx, definition, text).await.map(Done::Ok);
+            }
+            Statement::Show(statement) => return show::run(session, cx, statement, sink).await,
+            Statement::Xa(statement) => return xa::run(session, statement, sink).await,
+            // It needs the client's file, so `execution::execute` begins it. It cannot be prepared.
+            Statement::Load(_) => return Err(Load::disabled()),
+            Statement::Transfer(step) => return transfer::run(session, *step, sink).await,
+            Statement::Maintain(kind, names) => {
+                return maintenance::run(session, cx, *kind, names, sink).await;
+            }
+            Statement::Replication(command) => {
+                return replication::run(session, cx, command, sink).await;
+            }
+            Statement::Execute { name, variables } => {
+                return execute(session, cx, name, variables, sink).await;
+            }
+            Statement::Account(account) => {
+                session.transactions.commit().await?;
+                accounts::execute(session, cx, account).await?;
+            }
+            Statement::Set(assignments) => set::assign(session, cx, assignments).await?,
+            Statement::Use(name) => session.use_database(name).await?,
+            Statement::LockTables(tables) => lock_tables::run(session, tables).await?,
+            Statement::LockAll => locks::lock_all(session).await?,
+            Statement::UnlockTables => locks::unlock_tables(session).await?,
+            Statement::Flush => {
+                session.access.require_on_server(&access::ADMIN)?;
+                session.transactions.commit().await?;
+            }
+            Statement::Kill { query_only, id } => {
+                let (id, _) = query::evaluate(session, cx, id).await?;
+                session.kill(id.to_u64(cx)?, *query_only).await?;
+            }
+            Statement::Prepare { name, text } => prepare(session, cx, name, text).await?,
+            Statement::Deallocate(name) => {
+                let unknown = || Prepared::unknown(name, "DEALLOCATE PREPARE");
+                session.prepared.remove(name).ok_or_else(unknown)?;
+            }
+        }
+        Ok(Done::Ok(Outcome::default()))
+    })
+}
+
+async fn prepare(session: &mut Session, cx: &mut Context, name: &str, source: &[u8]) -> Result<()> {
+    session.prepared.remove(name);
+    if session.prepared.len() >= PREPARED_MAX {
+        return Err(Prepared::too_many());
+    }
+    let text = query::evaluate(session, cx, source).await?.0.to_bytes(cx);
+    let (prepared, _) = prepared::prepare(session, &text).await?;
+    session.prepared.insert(name.to_owned(), prepared);
+    Ok(())
+}
+
+async fn execute(
+    session: &mut Session,
+    cx: &mut Context,
+    name: &str,
+    variables: &[String],
+    sink: &mut dyn ResultSink,
+) -> Result<Done> {
+    let value = |name| session.user_variables.get(name).map_or(Value::Null, |it| it.0.clone());
+    let values: Vec<Value> = variables.iter().map(value).collect();
+    let prepared = session.prepared.remove(name);
+    let mut prepared = prepared.ok_or_else(|| Prepared::unknown(name, "EXECUTE"))?;
+    let result = match values.len() == prepared.parameter_count() {
+        true => run_prepared(session, cx, &mut prepared, &values, sink).await,
+        false => Err(Error::wrong_arguments("EXECUTE")),
+    };
+    session.prepared.insert(name.to_owned(), prepared);
+    result
+}

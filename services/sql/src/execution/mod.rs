@@ -1,0 +1,104 @@
+//! Takes a statement from its text to its result.
+//!
+//! [`execute`] parses the statement, shows it in the process list, checks that the session still
+//! has its locks, runs it, and records its warnings and its duration.
+//!
+//! | module | what it does |
+//! | --- | --- |
+//! | `dispatch` | hands each kind of statement to the module that runs it |
+//! | `prepared` | prepares statements, and runs them with their parameters |
+//! | `transfer` | runs the steps of an import, which execute further statements |
+
+mod dispatch;
+mod prepared;
+mod transfer;
+
+pub use prepared::prepare;
+
+use crate::builtins::gtids;
+use crate::load::Load;
+use crate::results::{Collected, Done, ResultSink};
+use crate::session::{Prepared, Session};
+use crate::syntax::replication::Command;
+use crate::syntax::{self, Statement};
+use sql_types::{Result, Value};
+use tokio::time::Instant;
+
+/// A statement to run.
+pub enum Request<'a> {
+    Text(&'a [u8]),
+    Prepared(&'a mut Prepared, &'a [Value]),
+}
+
+/// What [`execute`] returns.
+pub enum Response {
+    Done(Done),
+    /// The statement goes on when the client has sent a file.
+    NeedsFile(Box<Load>),
+}
+
+/// Runs one statement. The future must not be dropped; killing the session's process ends it early.
+pub async fn execute(
+    session: &mut Session,
+    request: Request<'_>,
+    sink: &mut dyn ResultSink,
+) -> Result<Response> {
+    let (started, mut cx) = (Instant::now(), session.new_context());
+    let (text, result, keeps_warnings) = match request {
+        Request::Text(text) => match syntax::parse(text, cx.mode) {
+            Ok(statement) => {
+                let shown = begin(session, &statement, text);
+                let result = match (session.locks.check_before(&statement).await, &statement) {
+                    (Err(error), _) => Err(error),
+                    (Ok(()), Statement::Load(load)) => {
+                        match Box::pin(Load::begin(session, load, text)).await {
+                            Ok(load) => return Ok(Response::NeedsFile(load)),
+                            Err(error) => Err(error),
+                        }
+                    }
+                    (Ok(()), _) => dispatch::run(session, &mut cx, &statement, text, sink).await,
+                };
+                (shown, result, dispatch::reads_warnings(&statement))
+            }
+            Err(error) => (&b""[..], Err(error), false),
+        },
+        Request::Prepared(prepared, values) => {
+            begin(session, &prepared.statement, &prepared.text);
+            let result = match session.locks.check_before(&prepared.statement).await {
+                Ok(()) => dispatch::run_prepared(session, &mut cx, prepared, values, sink).await,
+                Err(error) => Err(error),
+            };
+            let statement = &prepared.statement;
+            (shown(statement, &prepared.text), result, dispatch::reads_warnings(statement))
+        }
+    };
+    session.end(&cx, text, started, result.as_ref(), keeps_warnings).await;
+    result.map(Response::Done)
+}
+
+/// Runs one statement for a client that has no files.
+pub async fn collect(session: &mut Session, text: &[u8], collected: &mut Collected) -> Result<()> {
+    match execute(session, Request::Text(text), collected).await? {
+        Response::NeedsFile(load) => load.finish(session, Err(Load::disabled())).await.map(drop)?,
+        Response::Done(Done::Ok(outcome)) => collected.outcome = outcome,
+        Response::Done(Done::Rows) => {}
+    }
+    Ok(())
+}
+
+/// Shows a statement in the process list, and returns the text that is shown.
+fn begin<'a>(session: &mut Session, statement: &Statement, text: &'a [u8]) -> &'a [u8] {
+    gtids::forget(session);
+    let text = shown(statement, text);
+    session.process.begin(Some(text), session.database.as_deref());
+    text
+}
+
+/// What others may see of a statement. Passwords stay hidden.
+fn shown<'a>(statement: &Statement, text: &'a [u8]) -> &'a [u8] {
+    match statement {
+        Statement::Account(_) => b"(a statement about users)",
+        Statement::Replication(Command::ChangeSource(_)) => b"CHANGE REPLICATION SOURCE TO ...",
+        _ => text,
+    }
+}

@@ -1,0 +1,103 @@
+//! Prepares statements, and runs them with their parameters.
+//!
+//! A query keeps its plan between runs. Any other statement has its parameters written into its
+//! text as literals, and is parsed again.
+
+use crate::forward;
+use crate::query;
+use crate::results::{Done, ResultSink};
+use crate::session::{Prepared, Session};
+use crate::syntax::{self, Statement};
+use sql_query::ResultColumn;
+use sql_query::syntax::{byte_range, tokenize};
+use sql_types::{Charset, Context, Error, Result, SqlMode, Value};
+use sqlparser::tokenizer::Token;
+use std::ops::Range;
+
+/// Prepares a statement, and returns the columns of its result if they can be known now.
+pub async fn prepare(session: &mut Session, text: &[u8]) -> Result<(Prepared, Vec<ResultColumn>)> {
+    let cx = session.new_context();
+    let text = syntax::trim(text);
+    let tokens = tokenize(text, cx.mode)?;
+    let marks = tokens.iter().filter(|token| matches!(token.token, Token::Placeholder(_)));
+    let placeholders: Vec<_> = marks.map(byte_range).collect();
+    let statement = syntax::parse(text, cx.mode).or_else(|error| {
+        let blanks = vec![Value::from(""); placeholders.len()];
+        match syntax::parse(&substitute(text, &placeholders, &blanks, &cx), cx.mode) {
+            Ok(Statement::Query(_)) | Err(_) => Err(error),
+            other => other,
+        }
+    })?;
+    let columns = match &statement {
+        Statement::Query(query) => {
+            let nulls = vec![Value::Null; placeholders.len()];
+            session.refresh().await?;
+            query.plan(session, &cx, &nulls)?.columns().unwrap_or_default().to_vec()
+        }
+        Statement::Prepare { .. }
+        | Statement::Execute { .. }
+        | Statement::Deallocate(_)
+        | Statement::Load(_) => {
+            let message = "This command is not supported in the prepared statement protocol yet";
+            return Err(Error::new(1295, message));
+        }
+        _ => Vec::new(),
+    };
+    let (text, database) = (text.to_vec(), session.database.clone());
+    Ok((Prepared { text, statement, placeholders, database, plan: None }, columns))
+}
+
+/// Runs a prepared query or change of rows in the database that it was prepared in.
+pub(super) async fn run_query(
+    session: &mut Session,
+    cx: &mut Context,
+    prepared: &mut Prepared,
+    values: &[Value],
+    sink: &mut dyn ResultSink,
+) -> Result<Done> {
+    let Prepared { text, statement, database, plan, .. } = prepared;
+    let Statement::Query(query) = &*statement else {
+        return Err(Error::internal("the prepared statement is not a query"));
+    };
+    std::mem::swap(&mut session.database, database);
+    let mut forwarded = Ok(None);
+    if forward::is_active(session) {
+        forwarded = Box::pin(forward::run(session, cx, (statement, text, values), sink)).await;
+    }
+    let result = match forwarded.transpose() {
+        Some(result) => result,
+        None => query::run(session, cx, query, plan, values, sink).await,
+    };
+    std::mem::swap(&mut session.database, database);
+    result
+}
+
+/// Writes values into a text as literals.
+pub(super) fn substitute(
+    text: &[u8],
+    places: &[Range<usize>],
+    values: &[Value],
+    cx: &Context,
+) -> Vec<u8> {
+    let (mut result, mut copied) = (Vec::new(), 0);
+    let is_latin1 = cx.collation.charset() == Charset::Latin1;
+    for (place, value) in places.iter().zip(values) {
+        let literal = match value.as_str() {
+            // As text, these bytes would be converted to the connection's character set.
+            Some(string)
+                if matches!(value, Value::Binary(_)) && is_latin1 && !string.is_ascii() =>
+            {
+                format!("_binary {}", value.to_sql(cx))
+            }
+            Some(string) if cx.mode.has(SqlMode::NO_BACKSLASH_ESCAPES) => {
+                format!("'{}'", string.replace('\'', "''"))
+            }
+            Some(string) => crate::text::quote_string(string),
+            None => value.to_sql(cx),
+        };
+        result.extend([&text[copied..place.start], b" ", literal.as_bytes(), b" "].concat());
+        copied = place.end;
+    }
+    result.extend(&text[copied..]);
+    result
+}

@@ -1,0 +1,224 @@
+//! Read/write splitting: with `replica_forward_writes`, a read-only replica runs its clients'
+//! writes and transactions on its source.
+//!
+//! A forwarded statement is planned here first, which checks the client's privileges and gives the
+//! columns of its result. The session keeps an empty transaction of its own open beside the one on
+//! the source, so everything that ends a transaction ends both. Before the session reads here
+//! again, it waits until the replica has applied what it wrote.
+
+mod text;
+
+use crate::results::{Done, ResultSink};
+use crate::session::source_link::Link;
+use crate::session::{Session, source_link};
+use crate::syntax::{Control, Statement};
+use replication::replica::{Answer, Upstream};
+use sql_query::Plan;
+use sql_types::{Context, Error, Level, Result, Value};
+use std::sync::Arc;
+
+const SWITCH: &str = "replica_forward_writes";
+
+/// Whether [`run`] must see the session's statements.
+pub fn is_active(session: &Session) -> bool {
+    session.transactions.link.is_some() || is_wanted(session)
+}
+
+/// Runs a statement on the source, or returns `None` when it may run here.
+pub async fn run(
+    session: &mut Session,
+    cx: &Context,
+    (statement, text, values): (&Statement, &[u8], &[Value]),
+    sink: &mut dyn ResultSink,
+) -> Result<Option<Done>> {
+    let is_begun = session.transactions.link.as_ref().is_some_and(|link| link.in_transaction);
+    let is_forwarded = is_begun || (is_wanted(session) && is_in_writable_transaction(session));
+    match statement {
+        Statement::Query(query) if query.parameter_count() == values.len() => {
+            let is_behind = session.transactions.link.as_ref().is_some_and(|it| it.has_written());
+            let lock_calls = text::lock_calls(text, cx.mode)?;
+            let locks = !lock_calls.is_empty() && is_wanted(session);
+            if !is_forwarded && !is_behind && !locks && !query.changes_rows() {
+                return Ok(None);
+            }
+            session.refresh().await?;
+            let plan = query.plan(session, cx, values)?;
+            // The statement is planned again, here or there.
+            cx.take_warnings();
+            if !locks && plan.tables().iter().all(|(table, _)| table.temporary) {
+                return Ok(None);
+            }
+            let needs_source = is_forwarded || locks || plan.writes() && may_write(session);
+            if needs_source && connect(session).await? {
+                if !is_forwarded && !may_write(session) {
+                    let what = "named locks in a read-only transaction while writes are forwarded";
+                    return Err(Error::unsupported(what));
+                }
+                if query.assigns_variables() || plan.tables().iter().any(|it| it.0.temporary) {
+                    let what = "forwarding statements that use temporary tables or set variables";
+                    return Err(Error::unsupported(what));
+                }
+                let text = text::statement(session, cx, text, values).await?;
+                return forward(session, cx, &text, Some(&plan), &lock_calls, sink).await.map(Some);
+            }
+        }
+        Statement::Transaction(
+            Control::Savepoint(_) | Control::RollbackTo(_) | Control::Release(_),
+        ) if is_forwarded && connect(session).await? => {
+            let text = text::statement(session, cx, text, values).await?;
+            forward(session, cx, &text, None, &[], sink).await?;
+            // It runs here too, for the temporary tables.
+            return Ok(None);
+        }
+        Statement::Transaction(Control::Begin { snapshot: true, .. })
+        | Statement::LockTables(_)
+        | Statement::LockAll => session.transactions.commit().await?,
+        // CREATE TEMPORARY TABLE may have a query.
+        Statement::Definition(_) => {}
+        _ => return Ok(None),
+    }
+    let timeout = session.variables.settings.lock_wait;
+    if let Some(link) = &mut session.transactions.link {
+        session.process.set_state("Waiting for the replica to apply this session's writes");
+        session.process.interruptible(link.await_own_writes(timeout)).await??;
+        session.process.set_state("executing");
+    }
+    Ok(None)
+}
+
+/// A session that has locked tables would block the applier, and then wait for it. An XA
+/// transaction would be prepared here without its writes.
+fn is_wanted(session: &Session) -> bool {
+    session.catalog.globals.contains_key(SWITCH)
+        && session.check_writable().is_err_and(|error| error.code == 1290)
+        && !session.locks.has_tables()
+        && session.transactions.check_no_branch().is_ok()
+}
+
+/// A transaction stays here if it is read-only, or if it has taken its snapshot here.
+fn may_write(session: &Session) -> bool {
+    match session.transactions.open() {
+        Some(txn) => !session.transactions.is_read_only() && txn.snapshot_taken().is_none(),
+        None => !session.transactions.next_read_only.unwrap_or(session.variables.read_only),
+    }
+}
+
+fn is_in_writable_transaction(session: &Session) -> bool {
+    (session.transactions.open().is_some() || !session.variables.autocommit) && may_write(session)
+}
+
+/// Makes sure of the connection, and returns false if there is nothing to forward to.
+async fn connect(session: &mut Session) -> Result<bool> {
+    if session.transactions.link.as_ref().is_some_and(|link| link.in_transaction) {
+        return Ok(true);
+    }
+    let replica = &session.engine.replication.replica;
+    let source = if is_wanted(session) { replica.source().await? } else { None };
+    let Some(source) = source else { return Ok(false) };
+    let link = session.transactions.link.get_or_insert_with(|| Link::new(Arc::clone(replica)));
+    let connected = link.connect(source, session.variables.settings.found_rows);
+    session.process.interruptible(connected).await?.map(|()| true)
+}
+
+async fn forward(
+    session: &mut Session,
+    cx: &Context,
+    text: &[u8],
+    plan: Option<&Plan>,
+    lock_calls: &[&str],
+    sink: &mut dyn ResultSink,
+) -> Result<Done> {
+    let scope = session.transactions.enter(&session.variables, true);
+    let (is_alone, isolation) = (scope.is_alone(), scope.txn.isolation());
+    if is_alone {
+        session.transactions.forget_next();
+    }
+    let prelude = text::prelude(session, isolation);
+    let mut link = session.transactions.link.take().expect("the session is connected");
+    let process = Arc::clone(&session.process);
+    process.set_state("Waiting for the source");
+    // Whoever takes a lock must then read what its last holder wrote, as if it were its own write.
+    let takes_lock = lock_calls.contains(&"get_lock");
+    let writes = takes_lock || plan.is_some_and(Plan::writes);
+    let work = async {
+        let upstream = link.prepare(prelude, is_alone, writes).await?;
+        exchange(session, cx, upstream, (text, plan), sink).await
+    };
+    let result = process.interruptible(work).await;
+    let is_cut_short = matches!(&result, Err(_) | Ok(Err(Failure::CutShort(_))));
+    let result = match result.unwrap_or_else(|error| Err(Failure::CutShort(error))) {
+        Ok(done) => Ok(done),
+        Err(Failure::Refused(error)) => Err(error),
+        Err(Failure::CutShort(error)) => Err(link.cut(error)),
+    };
+    link.may_hold_locks &= !(result.is_ok() && lock_calls.contains(&"release_all_locks"));
+    link.may_hold_locks |= takes_lock && !is_cut_short;
+    if is_alone && !is_cut_short {
+        link.note_position().await;
+    }
+    link.last_insert_id = session.diagnostics.last_insert_id;
+    session.transactions.link = Some(link);
+    if result.as_ref().is_err_and(|error| error.code == 1213) {
+        session.transactions.rollback().await;
+    }
+    result
+}
+
+/// Why a forwarded statement has failed.
+enum Failure {
+    /// The source has answered with an error.
+    Refused(Error),
+    /// The connection cannot be used any more.
+    CutShort(Error),
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Failure {
+        if source_link::is_lost(&error) {
+            Failure::CutShort(error)
+        } else {
+            Failure::Refused(error)
+        }
+    }
+}
+
+async fn exchange(
+    session: &mut Session,
+    cx: &Context,
+    upstream: &mut Upstream,
+    (text, plan): (&[u8], Option<&Plan>),
+    sink: &mut dyn ResultSink,
+) -> Result<Done, Failure> {
+    let Answer::Done(mut outcome, warnings) = upstream.send(text).await? else {
+        let columns = plan.and_then(Plan::columns).unwrap_or_default();
+        let (reading, mut count) = (text::reading_context(cx), 0);
+        sink.begin(columns, session.variables.presentation());
+        while let Some(row) = upstream.next_row().await? {
+            let row = text::values(row, columns, &reading).map_err(Failure::CutShort)?;
+            if sink.push(&row).map_err(Failure::CutShort)? {
+                sink.flush().await.map_err(Failure::CutShort)?;
+            }
+            count += 1;
+        }
+        if plan.is_some_and(Plan::counts_found_rows) {
+            let found = upstream.query("SELECT FOUND_ROWS()").await?.concat().concat();
+            count = found.parse().unwrap_or(count);
+        }
+        session.diagnostics.found_rows = count;
+        return Ok(Done::Rows);
+    };
+    if warnings > 0 {
+        for [level, code, message] in upstream.query("SHOW WARNINGS").await?.concat().as_chunks().0
+        {
+            let level = if level == "Note" { Level::Note } else { Level::Warning };
+            cx.record(level, Error::new(code.parse().unwrap_or(1105), message));
+        }
+    }
+    // The id of the OK packet may also be one that the statement gave itself.
+    if outcome.insert_id != 0 {
+        let id = upstream.query("SELECT LAST_INSERT_ID()").await?.concat().concat();
+        outcome.generated_id = id.parse().ok();
+    }
+    session.diagnostics.count(&mut outcome);
+    Ok(Done::Ok(outcome))
+}

@@ -1,0 +1,300 @@
+//! Runs queries and changes of rows.
+//!
+//! A statement is planned with the catalog that the session has, which may be stale. It then takes
+//! its metadata locks or its snapshot, whose answers carry the catalog's version. If that is newer,
+//! the statement is planned again. So it needs no request of its own to be sure of the catalog.
+
+use crate::builtins::gtids;
+use crate::catalog::metadata_lock;
+use crate::catalog::stored::{self, GENERATION};
+use crate::results::{Collected, Done, ResultSink};
+use crate::session::transactions::read_only_error;
+use crate::session::{CachedPlan, Planning, Scope, Session, WRITERS_LOCK, locks};
+use crate::{forward, syntax};
+use sql_query::schema::{Table, TableName};
+use sql_query::{Environment, Outcome, Plan, Statement, store_error};
+use sql_store::{Isolation, Mode, View, Wait};
+use sql_types::{Context, Error, Result, Type, Value};
+use std::sync::Arc;
+
+/// How often a statement outside of a transaction is run if it loses a deadlock or its locks.
+const ATTEMPTS: u32 = 4;
+
+/// Runs a statement without parameters, and forgets its plan.
+pub async fn run_once(
+    session: &mut Session,
+    cx: &mut Context,
+    statement: &Statement,
+    sink: &mut dyn ResultSink,
+) -> Result<Done> {
+    run(session, cx, statement, &mut None, &[], sink).await
+}
+
+/// The same for a statement that a client has sent as text.
+pub async fn run_unprepared(
+    session: &mut Session,
+    cx: &mut Context,
+    statement: &Statement,
+    sink: &mut dyn ResultSink,
+) -> Result<Done> {
+    if statement.parameter_count() > 0 {
+        return Err(Error::syntax("a placeholder is allowed only in a prepared statement"));
+    }
+    run(session, cx, statement, &mut None, &[], sink).await
+}
+
+/// The value and the type of an expression.
+pub async fn evaluate(
+    session: &mut Session,
+    cx: &mut Context,
+    text: &[u8],
+) -> Result<(Value, Type)> {
+    let text = [b"SELECT (", text, b") LIMIT 1"].concat();
+    let query = sql_query::parse(&text, cx.mode)?.for_assignment();
+    let (found_rows, mut result) =
+        (session.diagnostics.found_rows, Collected::with_limit(usize::MAX));
+    Box::pin(run_or_forward(session, cx, query, &text, &mut result)).await?;
+    session.diagnostics.found_rows = found_rows;
+    let value = result.rows.pop().and_then(|mut row| row.pop()).unwrap_or_default();
+    Ok((value, result.columns.pop().map_or_else(Type::null, |column| column.ty)))
+}
+
+pub async fn run(
+    session: &mut Session,
+    cx: &mut Context,
+    statement: &Statement,
+    cache: &mut Option<CachedPlan>,
+    values: &[Value],
+    sink: &mut dyn ResultSink,
+) -> Result<Done> {
+    let mut attempt = 1;
+    let (last_insert_id, named_locks) =
+        (session.diagnostics.last_insert_id, session.locks.named_count());
+    loop {
+        let cached = plan(session, cx, statement, cache.take(), values).await?;
+        let CachedPlan { plan, read_catalog, .. } = &*cache.insert(cached);
+        let mut scope = session.transactions.enter(&session.variables, !plan.tables().is_empty());
+        let is_alone = scope.is_alone();
+        let result =
+            match secure(session, &mut scope, plan.tables(), plan.writes(), *read_catalog).await {
+                Ok(false) => {
+                    session.transactions.leave(scope, Ok(())).await?;
+                    cx.take_warnings();
+                    continue;
+                }
+                Ok(true) if scope.read_only && plan.locks_for_update() => Err(read_only_error()),
+                Ok(true) => execute(session, cx, &scope, plan, values, sink).await,
+                Err(error) => Err(error),
+            };
+        let mut outcome = match session.transactions.leave(scope, result).await {
+            // No row has been sent, so the client cannot have acted on anything. A statement that
+            // has changed its session's variables or locks would do so twice.
+            Err(error)
+                if error.code == 1213
+                    && is_alone
+                    && plan.columns().is_none()
+                    && !statement.assigns_variables()
+                    && session.locks.named_count() == named_locks
+                    && attempt < ATTEMPTS =>
+            {
+                session.diagnostics.last_insert_id = last_insert_id;
+                attempt += 1;
+                cx.take_warnings();
+                continue;
+            }
+            result => result?,
+        };
+        if is_alone && !plan.tables().is_empty() {
+            session.transactions.forget_next();
+        }
+        for (table, _) in plan.tables().iter().filter(|(_, written)| *written) {
+            crate::analyzer::note_changes(session, table, outcome.affected_rows);
+        }
+        session.diagnostics.count(&mut outcome);
+        return Ok(if plan.columns().is_some() { Done::Rows } else { Done::Ok(outcome) });
+    }
+}
+
+/// Makes sure that the definitions of `tables` are current and stay so while the statement runs,
+/// and that it may write those that it does. Returns false if the catalog has changed.
+pub async fn secure(
+    session: &mut Session,
+    scope: &mut Scope,
+    tables: &[(Arc<Table>, bool)],
+    writes: bool,
+    read_catalog: bool,
+) -> Result<bool> {
+    for (table, _) in tables {
+        match table.temporary {
+            true => session.transactions.check_temporary()?,
+            false => session.transactions.check_active()?,
+        }
+    }
+    let stored = || tables.iter().filter(|(table, _)| !table.temporary);
+    let names: Vec<&TableName> = stored().map(|(table, _)| &table.name).collect();
+    let version = if names.is_empty() {
+        if !read_catalog {
+            return Ok(true);
+        }
+        session.engine.store.newest().await.map_err(store_error)?.catalog_version
+    } else if scope.is_alone() && !writes {
+        // A lone query is serializable on a snapshot, and needs no locks.
+        if scope.txn.isolation() == Isolation::Serializable {
+            scope.txn = session.store.begin(Isolation::RepeatableRead);
+        }
+        if let Some(age) = session.variables.staleness_max {
+            scope.txn.reuse_snapshot(age, session.catalog.version);
+        }
+        if locks::any_is_marked(&scope.txn, &names).await? {
+            // The snapshot may show the half-done work of a session that has locked a table.
+            scope.txn = session.store.begin(scope.txn.isolation());
+            lock_definitions(session, scope, names, false).await?;
+        }
+        scope.txn.snapshot().await.map_err(store_error)?.catalog_version
+    } else {
+        lock_definitions(session, scope, names, writes).await?;
+        scope.txn.catalog_version()
+    };
+    if session.catch_up(version).await? {
+        return Ok(false);
+    }
+    for (table, _) in stored().filter(|(_, written)| *written) {
+        if scope.read_only {
+            return Err(read_only_error());
+        }
+        session.check_writable()?;
+        session.locks.check_write(&table.name)?;
+    }
+    if writes {
+        session.locks.fence(&scope.txn);
+    }
+    check_snapshot(session, scope, tables).await.map(|()| true)
+}
+
+/// Runs a query here, or on the replica's source if the session's statements go there.
+async fn run_or_forward(
+    session: &mut Session,
+    cx: &mut Context,
+    query: Statement,
+    text: &[u8],
+    sink: &mut dyn ResultSink,
+) -> Result<Done> {
+    let statement = syntax::Statement::Query(Box::new(query));
+    if forward::is_active(session)
+        && let Some(done) = forward::run(session, cx, (&statement, text, &[]), sink).await?
+    {
+        return Ok(done);
+    }
+    let syntax::Statement::Query(query) = &statement else { unreachable!() };
+    run_unprepared(session, cx, query, sink).await
+}
+
+async fn plan(
+    session: &mut Session,
+    cx: &Context,
+    statement: &Statement,
+    cached: Option<CachedPlan>,
+    values: &[Value],
+) -> Result<CachedPlan> {
+    if let Some(cached) = cached
+        && cached.valid_for == Some((session.catalog.version, session.plan_epoch))
+        && cached.plan.accepts(values)
+    {
+        for (privilege, table, definer) in &cached.privileges {
+            super::environment::check_privilege(session, *privilege, table, definer.as_deref())?;
+        }
+        return Ok(cached);
+    }
+    loop {
+        session.planning = Planning::default();
+        let (result, version) = (statement.plan(session, cx, values), session.catalog.version);
+        let Planning { privileges, read_catalog, read_variables } =
+            std::mem::take(&mut session.planning);
+        if gtids::were_missed(session) {
+            Box::pin(gtids::load(session)).await?;
+            continue;
+        }
+        let error = match result {
+            Ok(plan) => {
+                let valid_for = (!read_variables).then_some((version, session.plan_epoch));
+                return Ok(CachedPlan { plan, valid_for, privileges, read_catalog });
+            }
+            Err(error) => error,
+        };
+        // The table or column that is missing may have been created since.
+        if read_catalog {
+            session.refresh().await?;
+        }
+        if session.catalog.version == version {
+            return Err(error);
+        }
+        cx.take_warnings();
+    }
+}
+
+async fn lock_definitions(
+    session: &mut Session,
+    scope: &Scope,
+    mut names: Vec<&TableName>,
+    writes: bool,
+) -> Result<()> {
+    names.retain(|name| !session.transactions.holds(name));
+    if names.is_empty() && !writes {
+        return Ok(());
+    }
+    let wait = Wait::For(session.variables.metadata_lock_wait());
+    let locks: Vec<_> = names.iter().map(|name| metadata_lock(name)).collect();
+    let locks: Vec<_> =
+        locks.iter().map(Vec::as_slice).chain(writes.then_some(WRITERS_LOCK)).collect();
+    let locked = scope.txn.lock_names(&locks, Mode::Shared, wait);
+    session.process.set_state("Waiting for table metadata lock");
+    session.process.interruptible(locked).await?.map_err(store_error)?;
+    session.process.set_state("executing");
+    names.into_iter().for_each(|name| session.transactions.note_held(name));
+    Ok(())
+}
+
+/// Fails if the transaction's snapshot is older than the data of one of the tables.
+async fn check_snapshot(
+    session: &Session,
+    scope: &Scope,
+    tables: &[(Arc<Table>, bool)],
+) -> Result<()> {
+    let catalog = &session.catalog;
+    if scope.txn.snapshot_taken().is_none_or(|taken| taken.catalog_version >= catalog.version) {
+        return Ok(());
+    }
+    let generation = scope.txn.get(&GENERATION, View::Snapshot).await.map_err(store_error)?;
+    let generation = stored::generation(generation)?;
+    let stored = tables.iter().filter(|(table, _)| !table.temporary);
+    if stored
+        .filter_map(|(table, _)| catalog.table(&table.name))
+        .any(|it| it.complete_since > generation)
+    {
+        return Err(Error::new(1412, "Table definition has changed, please retry transaction"));
+    }
+    Ok(())
+}
+
+async fn execute(
+    session: &mut Session,
+    cx: &mut Context,
+    scope: &Scope,
+    plan: &Plan,
+    values: &[Value],
+    sink: &mut dyn ResultSink,
+) -> Result<Outcome> {
+    let process = Arc::clone(&session.process);
+    if let Some(columns) = plan.columns() {
+        sink.begin(columns, session.variables.presentation());
+        if let Some(limit) = plan.time_limit().or(session.variables.execution_time_max) {
+            process.limit(limit);
+        }
+    }
+    let environment = Environment { session, transaction: &scope.txn, context: cx };
+    let work = process.interruptible(plan.execute(environment, values, sink));
+    match plan.columns() {
+        Some(_) => process.while_attended(work).await??,
+        None => work.await?,
+    }
+}

@@ -1,0 +1,156 @@
+//! Receives the results of statements: a sink takes the rows, and the session's diagnostics keep
+//! the warnings and counts.
+
+use futures_util::future::BoxFuture;
+use sql_query::{Outcome, ResultColumn, RowSink};
+use sql_types::{Charset, Collation, Context, Error, Level, Result, Type, Value, Warning};
+use std::borrow::Cow;
+
+/// Receives a result.
+pub trait ResultSink: RowSink {
+    /// Called before the first row, also if there is none.
+    fn begin(&mut self, columns: &[ResultColumn], presentation: Presentation);
+}
+
+/// How a client wants values written.
+#[derive(Default)]
+pub struct Presentation {
+    /// Holds the time zone.
+    pub cx: Context,
+    /// `None` and `binary` leave each text in its column's character set.
+    pub collation: Option<Collation>,
+}
+
+impl Presentation {
+    pub fn collation_for(&self, ty: &Type) -> Collation {
+        self.collation.unwrap_or(ty.collation)
+    }
+
+    /// Converts UTF-8, which is a name or a value of type `ty`.
+    pub fn encode<'a>(&self, text: &'a [u8], ty: Option<&Type>) -> Cow<'a, [u8]> {
+        let collation =
+            self.collation.filter(|it| *it != Collation::Binary).or(ty.map(|ty| ty.collation));
+        collation.map_or(Charset::Utf8mb4, Collation::charset).encode(text)
+    }
+}
+
+/// A result in memory.
+pub struct Collected {
+    pub columns: Vec<ResultColumn>,
+    pub rows: Vec<Vec<Value>>,
+    pub presentation: Presentation,
+    /// What a statement without a result did.
+    pub outcome: Outcome,
+    bytes_max: usize,
+    bytes: usize,
+}
+
+impl Collected {
+    pub fn with_limit(bytes_max: usize) -> Collected {
+        let (columns, rows, presentation, outcome) = Default::default();
+        Collected { columns, rows, presentation, outcome, bytes_max, bytes: 0 }
+    }
+
+    /// How many more bytes it would take.
+    pub fn room(&self) -> usize {
+        self.bytes_max.saturating_sub(self.bytes)
+    }
+
+    /// The rows as a client of the text protocol sees them. Bytes that are no text are shown in
+    /// hexadecimal digits.
+    pub fn texts(&self) -> Vec<Vec<Option<String>>> {
+        let text = |(value, column): (&Value, &ResultColumn)| {
+            let bytes = value.display(&column.ty, &self.presentation.cx)?;
+            Some(
+                std::str::from_utf8(&bytes)
+                    .map_or_else(|_| crate::text::hex(&bytes), str::to_owned),
+            )
+        };
+        self.rows.iter().map(|row| row.iter().zip(&self.columns).map(text).collect()).collect()
+    }
+}
+
+impl Default for Collected {
+    fn default() -> Collected {
+        Collected::with_limit(32 << 20)
+    }
+}
+
+impl ResultSink for Collected {
+    fn begin(&mut self, columns: &[ResultColumn], presentation: Presentation) {
+        (self.columns, self.presentation) = (columns.to_vec(), presentation);
+    }
+}
+
+impl RowSink for Collected {
+    fn push(&mut self, row: &[Value]) -> Result<bool> {
+        self.bytes += row.iter().map(Value::size).sum::<usize>();
+        if self.bytes > self.bytes_max {
+            let message = format!("The result exceeds {} bytes; add a LIMIT", self.bytes_max);
+            return Err(Error::new(1104, message));
+        }
+        self.rows.push(row.to_vec());
+        Ok(false)
+    }
+
+    fn flush(&mut self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async { Ok(()) })
+    }
+}
+
+/// What a session remembers of its last statements.
+#[derive(Default)]
+pub struct Diagnostics {
+    /// For SHOW WARNINGS.
+    pub warnings: Vec<Warning>,
+    /// The number of warnings, which may be more than were kept.
+    pub warning_count: usize,
+    /// The number that the answer to the last statement carries.
+    pub reported: usize,
+    pub row_count: i64,
+    pub found_rows: u64,
+    pub last_insert_id: u64,
+    /// The argument of LAST_INSERT_ID(x) in the running statement.
+    pub assigned_insert_id: Option<u64>,
+    /// Of the running statement.
+    pub rows_examined: u64,
+}
+
+impl Diagnostics {
+    pub fn error_count(&self) -> usize {
+        self.warnings.iter().filter(|warning| matches!(warning.level, Level::Error)).count()
+    }
+
+    /// Takes over what a query or a change of rows has counted.
+    pub fn count(&mut self, outcome: &mut Outcome) {
+        self.rows_examined += outcome.rows_examined;
+        self.found_rows = outcome.found_rows.unwrap_or(self.found_rows);
+        self.last_insert_id = outcome.generated_id.unwrap_or(self.last_insert_id);
+        if let Some(id) = self.assigned_insert_id.filter(|_| outcome.generated_id.is_none()) {
+            outcome.insert_id = id;
+        }
+    }
+
+    pub fn end_statement(&mut self, cx: &Context, result: Result<&Done, &Error>, keeps: bool) {
+        (self.reported, self.assigned_insert_id) = (cx.warning_count(), None);
+        self.row_count = match result {
+            Ok(Done::Ok(outcome)) => outcome.affected_rows as i64,
+            _ => -1,
+        };
+        if keeps {
+            return;
+        }
+        (self.warning_count, self.warnings) = (cx.warning_count(), cx.take_warnings());
+        if let Err(error) = result {
+            self.warning_count += 1;
+            self.warnings.push(Warning { level: Level::Error, error: error.clone() });
+        }
+    }
+}
+
+/// How a statement has ended.
+pub enum Done {
+    Ok(Outcome),
+    /// Its rows have gone to the sink.
+    Rows,
+}

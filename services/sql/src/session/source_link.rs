@@ -1,0 +1,194 @@
+//! A session's connection to the replica's source, over which `forward` sends its writes. It tracks
+//! the transaction there, and which writes the replica may not have applied yet.
+
+use replication::replica::{Mark, Replica, Source, Upstream};
+use sql_query::store_error;
+use sql_types::{Error, Result};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// What a new session has.
+pub const RUNNING_CLOCK: &str = "SET timestamp = DEFAULT";
+
+/// What the source's session must have before a statement.
+pub struct Prelude {
+    /// Statements, each of which is sent when it has changed.
+    pub settings: [String; 4],
+    pub last_insert_id: u64,
+}
+
+pub struct Link {
+    replica: Arc<Replica>,
+    upstream: Option<Upstream>,
+    /// The statements that have given the source's session its present settings.
+    settings: [String; 4],
+    /// `LAST_INSERT_ID()` on the source.
+    pub last_insert_id: u64,
+    pub in_transaction: bool,
+    /// Whether the running transaction or lone statement has sent a write.
+    is_writing: bool,
+    written: Written,
+    /// Whether the source's session may have locks of GET_LOCK.
+    pub may_hold_locks: bool,
+}
+
+/// What the session has committed on the source that may not have been applied here.
+enum Written {
+    Nothing,
+    Before(Mark),
+    /// The source has yet to be asked for its position.
+    Unlocated,
+}
+
+impl Link {
+    pub fn new(replica: Arc<Replica>) -> Box<Link> {
+        let (upstream, settings, last_insert_id, in_transaction, is_writing) = Default::default();
+        let written = Written::Nothing;
+        Box::new(Link {
+            replica,
+            upstream,
+            settings,
+            last_insert_id,
+            in_transaction,
+            is_writing,
+            written,
+            may_hold_locks: false,
+        })
+    }
+
+    pub fn has_written(&self) -> bool {
+        !matches!(self.written, Written::Nothing)
+    }
+
+    pub async fn connect(&mut self, source: Source, found_rows: bool) -> Result<()> {
+        if !self.upstream.as_mut().is_some_and(|it| it.is_usable_for(&source)) {
+            (self.upstream, self.settings, self.last_insert_id) = Default::default();
+            if std::mem::take(&mut self.may_hold_locks) {
+                let why =
+                    "the connection to the source has ended, and with it the locks of GET_LOCK";
+                return Err(store_error(sql_store::Error::Aborted(why.into())));
+            }
+            let connected = Upstream::connect(source, found_rows).await;
+            self.upstream = Some(connected.map_err(|error| unavailable(&error))?);
+        }
+        Ok(())
+    }
+
+    /// Brings the source's session into the state for a statement.
+    pub async fn prepare(
+        &mut self,
+        prelude: Prelude,
+        is_alone: bool,
+        writes: bool,
+    ) -> Result<&mut Upstream> {
+        let upstream = self.upstream.as_mut().expect("the session is connected");
+        for (sent, wanted) in self.settings.iter_mut().zip(prelude.settings) {
+            let is_default = sent.is_empty() && wanted == RUNNING_CLOCK;
+            if *sent != wanted && !wanted.is_empty() && !is_default {
+                upstream.query(&wanted).await?;
+                *sent = wanted;
+            }
+        }
+        if prelude.last_insert_id != self.last_insert_id {
+            upstream.query(&format!("SET last_insert_id = {}", prelude.last_insert_id)).await?;
+        }
+        if !is_alone && !self.in_transaction {
+            upstream.query("BEGIN").await?;
+            self.in_transaction = true;
+        }
+        self.is_writing |= writes;
+        Ok(upstream)
+    }
+
+    /// Drops the connection, which makes the source roll back. Returns the error for the client.
+    pub fn cut(&mut self, error: Error) -> Error {
+        let may_have_committed = self.is_writing && !self.in_transaction;
+        let was_in_transaction = self.in_transaction;
+        (self.upstream, self.in_transaction, self.is_writing) = Default::default();
+        let why = format!("the source of this replica: {}", error.message);
+        if may_have_committed {
+            self.written = Written::Unlocated;
+            store_error(sql_store::Error::Unknown(why))
+        } else if was_in_transaction {
+            store_error(sql_store::Error::Aborted(why))
+        } else if is_lost(&error) {
+            unavailable(&error)
+        } else {
+            error
+        }
+    }
+
+    /// Asks for the source's position after a commit, while it is sure to be reachable.
+    pub async fn note_position(&mut self) {
+        if let Some(upstream) = &mut self.upstream
+            && std::mem::take(&mut self.is_writing)
+        {
+            let mark = upstream.mark().await;
+            self.upstream.take_if(|_| mark.as_ref().is_err_and(is_lost));
+            self.written = mark.map_or(Written::Unlocated, Written::Before);
+        }
+    }
+
+    pub async fn commit(&mut self) -> Result<()> {
+        let Some(upstream) = self.upstream.as_mut().filter(|_| self.in_transaction) else {
+            return Ok(());
+        };
+        // After a promotion, a commit on the former source would never arrive here.
+        match self.replica.source().await {
+            Ok(Some(source)) if upstream.is_usable_for(&source) => {}
+            Ok(_) => return Err(self.cut(Error::new(1213, "it has changed or gone away"))),
+            Err(error) => return Err(self.cut(error)),
+        }
+        self.in_transaction = false;
+        match upstream.query("COMMIT").await {
+            Err(error) if is_lost(&error) => Err(self.cut(error)),
+            result => {
+                self.note_position().await;
+                result.map(drop)
+            }
+        }
+    }
+
+    pub async fn rollback(&mut self) {
+        self.is_writing = false;
+        if let Some(upstream) = &mut self.upstream
+            && std::mem::take(&mut self.in_transaction)
+            && upstream.query("ROLLBACK").await.is_err()
+        {
+            self.upstream = None;
+        }
+    }
+
+    pub async fn await_own_writes(&mut self, timeout: Duration) -> Result<()> {
+        if let Written::Unlocated = self.written {
+            self.written = match self.replica.source().await? {
+                None => Written::Nothing,
+                Some(source) => {
+                    let mark = async { Upstream::connect(source, false).await?.mark().await };
+                    Written::Before(mark.await.map_err(|error| unavailable(&error))?)
+                }
+            };
+        }
+        if let Written::Before(mark) = &self.written
+            && !self.replica.reach(mark, timeout).await?
+        {
+            let message = "The replica has not applied this session's writes within \
+                           innodb_lock_wait_timeout; see SHOW REPLICA STATUS";
+            return Err(Error::new(1205, message));
+        }
+        self.written = Written::Nothing;
+        Ok(())
+    }
+}
+
+/// The numbers of a client's own errors, and those with which a server closes a connection.
+pub fn is_lost(error: &Error) -> bool {
+    matches!(error.code, 2000..3000 | 1053 | 1153 | 1927 | 4031)
+}
+
+fn unavailable(why: &Error) -> Error {
+    store_error(sql_store::Error::Unavailable(format!(
+        "the source of this replica: {}",
+        why.message
+    )))
+}

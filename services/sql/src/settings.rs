@@ -1,0 +1,10 @@
+//! The names and values by which the service is configured and known.
+
+use kit::Listener;
+
+/// Clients choose their dialect by this text.
+pub const VERSION: &str = "8.4.0-Underpin";
+
+pub const BINLOG_RETENTION: &str = "binlog_retention_hours";
+
+pub const MYSQL: Listener = Listener { name: "mysql", protocol: "MySQL", default_port: 3306 };

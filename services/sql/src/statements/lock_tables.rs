@@ -1,0 +1,42 @@
+//! LOCK TABLES: finds the stored tables behind its names, and has the session lock them.
+
+use crate::access;
+use crate::catalog::Object;
+use crate::session::{Session, locks};
+use crate::syntax::cursor::Name;
+use crate::text::quote_name;
+use sql_query::schema::TableName;
+use sql_types::Result;
+use std::collections::BTreeMap;
+
+pub async fn run(session: &mut Session, wanted: &[(Name, bool)]) -> Result<()> {
+    session.transactions.commit().await?;
+    session.locks.unlock_named_tables().await;
+    let mut tables = BTreeMap::new();
+    for (name, writes) in wanted {
+        let name = session.resolve(name)?;
+        if !session.temporary.contains_key(&name) {
+            session.access.require(&access::LOCK, &name)?;
+            for name in with_base_tables(session, name).await? {
+                *tables.entry(name).or_default() |= *writes;
+            }
+        }
+    }
+    locks::lock_tables(session, tables).await
+}
+
+/// Returns a name and, if it is that of a view, the names of the tables that the view reads.
+async fn with_base_tables(session: &mut Session, name: TableName) -> Result<Vec<TableName>> {
+    session.refresh().await?;
+    let mut names = Vec::new();
+    if let Ok(Object::View(_)) = session.catalog.object(&name) {
+        let (database, view) = (quote_name(&name.database), quote_name(&name.name));
+        let (text, cx) = (format!("SELECT 1 FROM {database}.{view}"), session.new_context());
+        // The session cannot use a view that it cannot plan, so there is nothing to protect.
+        if let Ok(plan) = sql_query::parse(text.as_bytes(), cx.mode)?.plan(session, &cx, &[]) {
+            names.extend(plan.tables().iter().map(|(table, _)| table.name.clone()));
+        }
+    }
+    names.push(name);
+    Ok(names)
+}

@@ -1,0 +1,168 @@
+//! Runs the statements of replication.
+
+use super::{changefeeds, replica_status};
+use crate::access;
+use crate::listing::{Listing, row};
+use crate::results::{Done, ResultSink};
+use crate::session::Session;
+use crate::statements::set;
+use crate::syntax::replication::Command;
+use replication::replica::{Replica, Source, Status};
+use replication::source::{self, Position};
+use sql_query::{Outcome, store_error};
+use sql_store::Isolation;
+use sql_types::{Context, Error, Result, Value};
+use std::sync::Arc;
+
+pub async fn run(
+    session: &mut Session,
+    cx: &Context,
+    command: &Command,
+    sink: &mut dyn ResultSink,
+) -> Result<Done> {
+    if let Command::ShowReplica { .. }
+    | Command::ShowPosition
+    | Command::ShowFiles
+    | Command::ShowChangefeeds = command
+    {
+        if !session.access.may_on_server(&access::ADMIN)
+            && !session.access.may_on_server(&access::REPLICATE)
+        {
+            session.access.require_on_server(&access::PROCESS)?;
+        }
+    } else {
+        session.access.require_on_server(&access::ADMIN)?;
+        session.transactions.commit().await?;
+    }
+    let process = Arc::clone(&session.process);
+    match process.interruptible(execute(session, cx, command)).await?? {
+        Some(listing) => listing.send(session, sink).await,
+        None => Ok(Done::Ok(Outcome::default())),
+    }
+}
+
+async fn execute(
+    session: &mut Session,
+    cx: &Context,
+    command: &Command,
+) -> Result<Option<Listing>> {
+    let engine = Arc::clone(&session.engine);
+    let (replica, store) = (&engine.replication.replica, &engine.store);
+    match command {
+        Command::ChangeSource(options) => change_source(replica, options, cx).await?,
+        Command::Start(roles) => {
+            if replica.status().await?.is_some() {
+                set_read_only(session, true).await?;
+            }
+            replica.start(*roles).await?;
+        }
+        Command::Stop(roles) => replica.stop(*roles).await?,
+        Command::Reset { all } => replica.reset(*all).await?,
+        Command::Purge(name) => source::purge(store, name).await?,
+        Command::Changefeed(change) => changefeeds::change(session, change).await?,
+        Command::ShowChangefeeds => return changefeeds::listing(session).await.map(Some),
+        Command::Promote => {
+            let status = replica.drain().await?;
+            set_read_only(session, false).await?;
+            return replica.reset(true).await.map(|()| Some(promotion(&status)));
+        }
+        Command::ShowReplica { old_names } => {
+            let executed = Replica::executed(
+                &store.begin(Isolation::RepeatableRead),
+                &engine.identity().await?,
+            )
+            .await?;
+            return Ok(Some(replica_status::listing(
+                replica.status().await?,
+                &executed.gtids,
+                *old_names,
+            )));
+        }
+        Command::ShowPosition => {
+            let (identity, txn) =
+                (engine.identity().await?, store.begin(Isolation::RepeatableRead));
+            let end = Position::of(txn.snapshot().await.map_err(store_error)?.feed_bytes);
+            let gtids = Replica::executed(&txn, &identity).await?.gtids.to_string();
+            let headings =
+                "File,Position:uint,Binlog_Do_DB,Binlog_Ignore_DB,Executed_Gtid_Set:text";
+            return Ok(Some(Listing::with(
+                headings,
+                vec![row![end.file_name(), end.offset, "", "", gtids]],
+            )));
+        }
+        Command::ShowFiles => {
+            let files = source::files(store).await?.into_iter();
+            let rows = files.map(|end| row![end.file_name(), end.offset, "No"]).collect();
+            return Ok(Some(Listing::with("Log_name,File_size:uint,Encrypted", rows)));
+        }
+    }
+    Ok(None)
+}
+
+async fn change_source(replica: &Replica, options: &[(String, Value)], cx: &Context) -> Result<()> {
+    let mut source = replica.status().await?.map_or_else(Source::default, |status| status.source);
+    let (mut file, mut offset) = (None, None);
+    for (name, value) in options {
+        let wrong = || Error::wrong_arguments(&format!("the option {name}"));
+        let text = || {
+            value
+                .as_str()
+                .filter(|it| it.len() < 512 && !it.contains('\0'))
+                .map(String::from)
+                .ok_or_else(wrong)
+        };
+        let number = |max: u64| match value {
+            Value::Int(number) => {
+                u64::try_from(*number).ok().filter(|it| *it <= max).ok_or_else(wrong)
+            }
+            _ => Err(wrong()),
+        };
+        match name.as_str() {
+            "HOST" => source.host = text()?,
+            "PORT" => source.port = number(u16::MAX.into())? as u16,
+            "USER" => source.user = text()?,
+            "PASSWORD" => source.password = text()?,
+            "LOG_FILE" => file = Some(text()?),
+            "LOG_POS" => offset = Some(number(u32::MAX.into())?),
+            "AUTO_POSITION" | "USE_GTID" => source.auto_position = number(1)? == 1,
+            "SSL" => source.ssl = number(1)? == 1,
+            "SSL_CA" => source.ssl_ca = text()?,
+            "GET_PUBLIC_KEY" => source.get_public_key = number(1)? == 1,
+            "CONNECT_RETRY" => source.connect_retry_seconds = number(u32::MAX.into())?,
+            "AUTO_PROMOTE_SECONDS" => source.auto_promote_seconds = number(u32::MAX.into())?,
+            // The certificate is always verified, and the receiver never gives up.
+            "SSL_VERIFY_SERVER_CERT" | "RETRY_COUNT" => {}
+            "HEARTBEAT_PERIOD" => {
+                let seconds = Some(value.to_f64(cx)?).filter(|it| (0.001..=3600.0).contains(it));
+                source.heartbeat_ms = (seconds.ok_or_else(wrong)? * 1000.0) as u64;
+            }
+            _ => {
+                return Err(Error::unsupported(format!(
+                    "the option {name} of a replication source"
+                )));
+            }
+        }
+    }
+    replica.change_source(source, file, offset).await
+}
+
+pub async fn set_read_only(session: &mut Session, is_on: bool) -> Result<()> {
+    let values = ["read_only", "super_read_only"].map(|name| (name, Value::from(is_on)));
+    set::store_globals(session, values.into()).await
+}
+
+fn promotion(Status { applied, is_connected, .. }: &Status) -> Listing {
+    let warning = match is_connected {
+        true => {
+            "The source was still reachable. What it committed after this position is not here. \
+                 Make sure that nothing writes to it any more."
+        }
+        false => {
+            "The source was not reachable. What it committed after this position is lost, \
+                  unless you recover it from its binlog."
+        }
+    };
+    let gtids = [applied.gtids.to_string(), applied.domains_text()].concat();
+    let row = row![&*applied.file, applied.offset, gtids, warning];
+    Listing::with("Source_Log_File,Source_Log_Pos:uint,Source_Gtids:text,Warning:text", vec![row])
+}

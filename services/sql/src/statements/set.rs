@@ -1,0 +1,164 @@
+//! The SET statement. All values are computed and checked before the first is assigned.
+
+use crate::builtins::gtids;
+use crate::builtins::variables::{global_value, session_value};
+use crate::catalog::Edit;
+use crate::catalog::stored::{Key, Record};
+use crate::session::{Session, WRITERS_LOCK};
+use crate::syntax::set::{Assignment, Scope, Source};
+use crate::variables::definitions::{self, Definition, Reach};
+use crate::variables::isolation;
+use crate::{access, query};
+use sql_store::{Isolation, Mode, Wait};
+use sql_types::{Charset, Collation, Context, Error, Result, Value};
+
+pub async fn assign(session: &mut Session, cx: &mut Context, all: &[Assignment]) -> Result<()> {
+    let (mut users, mut system) = (Vec::new(), Vec::new());
+    for assignment in all {
+        let mut set = |name, value: &str| system.push((Scope::Session, name, Value::from(value)));
+        match assignment {
+            Assignment::User(name, text) => {
+                let (value, ty) = query::evaluate(session, cx, text).await?;
+                let before = session.user_variables.get(name).map(|(_, ty)| ty);
+                users.push((name.clone(), sql_query::variable_content(value, &ty, before, cx)?));
+            }
+            Assignment::Names(collation) => {
+                set("character_set_client", collation.charset().name());
+                set("character_set_results", collation.charset().name());
+                set("collation_connection", collation.name());
+            }
+            Assignment::CharacterSet(charset) => {
+                set("character_set_client", charset.name());
+                set("character_set_results", charset.name());
+                let collation = session_value(session, "collation_database");
+                set("collation_connection", collation.as_str().unwrap_or_default());
+            }
+            Assignment::System(scope, name, source) => {
+                let definition = definitions::find(name)?;
+                check_scope(session, *scope, definition)?;
+                let value = match source {
+                    Source::Default if *scope == Scope::Global => definition.default_value(),
+                    Source::Default => global_value(session, definition),
+                    Source::Constant(value) => value.clone(),
+                    Source::Expression(text) => query::evaluate(session, cx, text).await?.0,
+                };
+                system.push((*scope, definition.name, definition.check(&value, cx)?));
+            }
+        }
+    }
+    session.plan_epoch += 1;
+    session.user_variables.extend(users);
+    apply(session, system).await
+}
+
+async fn apply(session: &mut Session, values: Vec<(Scope, &'static str, Value)>) -> Result<()> {
+    let (mut globals, mut variables) = (Vec::new(), session.variables.clone());
+    for (scope, name, value) in values {
+        let companion = companion(scope, name, &value)?;
+        for (name, value) in [(name, value)].into_iter().chain(companion) {
+            match (scope, name, value) {
+                (Scope::Global, _, value) => {
+                    if !gtids::assign(session, name, &value).await? {
+                        globals.push((name, value));
+                    }
+                }
+                (Scope::NextTransaction, _, Value::Int(switch)) => {
+                    session.transactions.next_read_only = Some(switch == 1);
+                }
+                (Scope::NextTransaction, _, level) => {
+                    session.transactions.next_isolation = level.as_str().map(isolation);
+                }
+                (_, "last_insert_id" | "identity", Value::UInt(id)) => {
+                    session.diagnostics.last_insert_id = id;
+                }
+                (Scope::Session, _, value) => {
+                    // The session's new value also replaces that of the next transaction.
+                    let transactions = &mut session.transactions;
+                    transactions.next_read_only.take_if(|_| name == "transaction_read_only");
+                    transactions.next_isolation.take_if(|_| name == "transaction_isolation");
+                    variables.set(name, value);
+                }
+            }
+        }
+    }
+    variables.parse()?;
+    if variables.autocommit && !session.variables.autocommit {
+        session.transactions.commit().await?;
+    }
+    session.variables = variables;
+    if globals.is_empty() { Ok(()) } else { store_globals(session, globals).await }
+}
+
+fn check_scope(session: &Session, scope: Scope, definition: &Definition) -> Result<()> {
+    let name = definition.name;
+    let (code, message) = match (scope, definition.scope) {
+        _ if definition.scope == Reach::Constant
+            || matches!(name, "warning_count" | "error_count") =>
+        {
+            (1238, format!("Variable '{name}' is a read only variable"))
+        }
+        (Scope::Global, Reach::Session) => (
+            1228,
+            format!("Variable '{name}' is a SESSION variable and can't be used with SET GLOBAL"),
+        ),
+        (Scope::Global, _) => return session.access.require_on_server(&access::ADMIN),
+        (_, Reach::Global) => (
+            1229,
+            format!("Variable '{name}' is a GLOBAL variable and should be set with SET GLOBAL"),
+        ),
+        _ if name == "max_allowed_packet" => (
+            1621,
+            format!("SESSION variable '{name}' is read-only. Use SET GLOBAL to assign the value"),
+        ),
+        (Scope::NextTransaction, _) if session.transactions.open().is_some() => {
+            let message =
+                "Transaction characteristics can't be changed while a transaction is in progress";
+            (1568, message.into())
+        }
+        _ if name == "sql_log_bin" => return session.access.require_on_server(&access::ADMIN),
+        _ => return Ok(()),
+    };
+    Err(Error::new(code, message))
+}
+
+/// The other variable that an assignment changes.
+fn companion(scope: Scope, name: &str, value: &Value) -> Result<Option<(&'static str, Value)>> {
+    let text = value.as_str().unwrap_or_default();
+    let collation = || Charset::from_name(text).map(|it| it.default_collation().name().into());
+    let charset = || Collation::from_name(text).map(|it| it.charset().name().into());
+    Ok(match (name, value) {
+        ("character_set_connection", _) => Some(("collation_connection", collation()?)),
+        ("character_set_database", _) => Some(("collation_database", collation()?)),
+        ("character_set_server", _) => Some(("collation_server", collation()?)),
+        ("collation_connection", _) => Some(("character_set_connection", charset()?)),
+        ("collation_server", _) => Some(("character_set_server", charset()?)),
+        ("super_read_only", Value::Int(1)) if scope == Scope::Global => {
+            Some(("read_only", true.into()))
+        }
+        ("read_only", Value::Int(0)) => Some(("super_read_only", false.into())),
+        _ => None,
+    })
+}
+
+pub async fn store_globals(
+    session: &mut Session,
+    values: Vec<(&'static str, Value)>,
+) -> Result<()> {
+    let (engine, txn) = (&session.engine, session.store.begin(Isolation::ReadCommitted));
+    if values.iter().any(|(name, value)| {
+        matches!(*name, "read_only" | "super_read_only") && *value == true.into()
+    }) {
+        let wait = Wait::For(session.variables.metadata_lock_wait());
+        let locked = txn.lock_name(WRITERS_LOCK, Mode::Exclusive, wait);
+        session.process.interruptible(locked).await?.map_err(sql_query::store_error)?;
+    }
+    let mut edit = Edit::begin(&engine.store, &engine.catalog, &txn).await?;
+    for (name, value) in values {
+        match value == definitions::find(name)?.default_value() {
+            true => edit.remove(Key::Global(name.into()))?,
+            false => edit.put(Record::Global { name: name.into(), value })?,
+        }
+    }
+    edit.commit().await?;
+    session.refresh().await
+}

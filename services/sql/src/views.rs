@@ -1,0 +1,145 @@
+//! Plans a view's query against a catalog, to find the types of its columns or to expand it.
+
+use crate::access::INFORMATION_SCHEMA;
+use crate::builtins::{functions, variables};
+use crate::catalog::stored::Record;
+use crate::catalog::{Catalog, Edit, Object, StoredView};
+use crate::schema::{columns, draft, system_tables};
+use crate::session::Session;
+use crate::text::quote_names;
+use futures_util::future::BoxFuture;
+use sql_query::schema::{Table, TableName, View};
+use sql_query::{Privilege, Relation, Settings, VariableScope};
+use sql_store::Transaction;
+use sql_types::{Context, Error, Result, SqlMode, Type, Value};
+use std::sync::Arc;
+
+/// A table that has the columns of a view.
+pub fn describe_view(
+    session: &Session,
+    catalog: &Catalog,
+    view: &View,
+    cx: &Context,
+) -> Result<Table> {
+    let mut planner = Planner { session, catalog, database: view.default_database.as_deref() };
+    let name = quote_names([&*view.name.database, &*view.name.name], ".");
+    let query = sql_query::parse(format!("SELECT * FROM {name}").as_bytes(), SqlMode::default())?;
+    let plan = query.plan(&mut planner, cx, &[]).map_err(|error| view.failure(error))?;
+    let mut table =
+        Arc::unwrap_or_clone(draft::empty(view.name.clone(), cx.collation, false, cx).table);
+    for (name, result) in view.columns.iter().zip(plan.columns().unwrap_or_default()) {
+        let mut column =
+            columns::plain(&mut table, name.clone(), columns::type_for_result(name, &result.ty)?);
+        column.ty.nullable = result.ty.nullable;
+        column.default =
+            result.origin.as_ref().and_then(|(it, at)| it.columns[*at].default.clone());
+        table.columns.push(column);
+    }
+    Ok(table)
+}
+
+/// A view whose query has been rewritten by `expand`.
+pub fn expanded_view(
+    session: &Session,
+    catalog: &Catalog,
+    view: &View,
+    expand: fn(&View, &mut dyn sql_query::Session) -> Result<String>,
+) -> Result<Arc<View>> {
+    let mut planner = Planner { session, catalog, database: view.default_database.as_deref() };
+    Ok(Arc::new(View { query: expand(view, &mut planner)?, expanded: true, ..view.clone() }))
+}
+
+/// A session that can plan but not run anything.
+struct Planner<'a> {
+    session: &'a Session,
+    catalog: &'a Catalog,
+    database: Option<&'a str>,
+}
+
+fn not_run<'a, T: Send + 'a>() -> BoxFuture<'a, Result<T>> {
+    Box::pin(std::future::ready(Err(Error::internal("the plan was made only for its columns"))))
+}
+
+impl sql_query::Session for Planner<'_> {
+    fn database(&self) -> Option<&str> {
+        self.database
+    }
+
+    fn settings(&self) -> Settings {
+        Settings::default()
+    }
+
+    fn relation(&mut self, name: &TableName) -> Result<Option<Relation>> {
+        if name.database.eq_ignore_ascii_case(INFORMATION_SCHEMA) {
+            return system_tables::table(&name.name).map(|it| Some(Relation::Virtual(it)));
+        }
+        Ok(self.catalog.objects.get(name).map(Object::relation))
+    }
+
+    fn children(&mut self, _: &TableName) -> Vec<Arc<Table>> {
+        Vec::new()
+    }
+
+    fn check_privilege(&mut self, _: Privilege, _: &TableName) -> Result<()> {
+        Ok(())
+    }
+
+    fn virtual_rows<'a>(
+        &'a mut self,
+        _: &'a Table,
+        _: &'a [(usize, Value)],
+    ) -> BoxFuture<'a, Result<Vec<Vec<Value>>>> {
+        not_run()
+    }
+
+    fn system_variable(&mut self, scope: VariableScope, name: &str) -> Result<Value> {
+        variables::read(self.session, scope, name)
+    }
+
+    fn user_variable(&self, _: &str) -> Option<(Value, Type)> {
+        None
+    }
+
+    fn set_user_variable(&mut self, _: &str, _: Value, _: Type) {}
+
+    fn function_type(&self, name: &str, arguments: &[Type]) -> Option<Result<Type>> {
+        functions::result_type(name, arguments.len())
+    }
+
+    fn call<'a>(&'a mut self, _: &'a str, _: &'a [Value]) -> BoxFuture<'a, Result<Value>> {
+        not_run()
+    }
+
+    fn snowflake_id(&mut self) -> BoxFuture<'_, Result<u64>> {
+        not_run()
+    }
+
+    fn check_cancelled(&self) -> Result<()> {
+        Ok(())
+    }
+
+    fn row_changed(
+        &mut self,
+        _: &Transaction,
+        _: &Arc<Table>,
+        _: Option<&[Value]>,
+        _: Option<&[Value]>,
+    ) -> Result<()> {
+        Ok(())
+    }
+}
+
+/// Expands the views that an earlier release has stored, before `edit` changes what they name. A
+/// view that cannot be expanded now, as when its table is missing, stays as it is.
+pub fn expand_stored(session: &Session, edit: &mut Edit) -> Result<()> {
+    let expand = |object: &Object| match object {
+        Object::View(stored) if !stored.view.expanded => {
+            let expand = sql_query::expand_stored_view;
+            let view = expanded_view(session, edit.catalog(), &stored.view, expand).ok()?;
+            Some(StoredView { view, ..StoredView::clone(stored) })
+        }
+        _ => None,
+    };
+    let views: Vec<_> = edit.catalog().objects.values().filter_map(expand).collect();
+    views.into_iter().try_for_each(|view| edit.put(Record::View(view)))
+}
