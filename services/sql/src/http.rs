@@ -37,10 +37,10 @@ const ANSWER_BYTES_MAX: usize = 32 << 20;
 struct Api {
     engine: Arc<Engine>,
     /// The kept sessions that no request is using.
-    kept: Arc<Mutex<BTreeMap<String, Kept>>>,
+    kept: Arc<Mutex<BTreeMap<String, IdleSession>>>,
 }
 
-struct Kept {
+struct IdleSession {
     session: Session,
     /// Dropping it ends the task that would end the session.
     _timer: oneshot::Sender<()>,
@@ -182,8 +182,9 @@ impl Api {
                 (self.engine.processes.new_id(), String::from_utf8_lossy(&caller.user).into());
             return Session::open(Arc::clone(&self.engine), id, Some(caller), user).await;
         };
-        let is_own =
-            |kept: &Kept| kept.session.access.caller().is_some_and(|it| it.user == caller.user);
+        let is_own = |kept: &IdleSession| {
+            kept.session.access.caller().is_some_and(|it| it.user == caller.user)
+        };
         let mut kept = locked(&self.kept);
         let found = kept.get(name).is_some_and(is_own);
         let session = found.then(|| kept.remove(name)).flatten().map(|kept| kept.session);
@@ -201,7 +202,7 @@ impl Api {
             return None;
         }
         let (_timer, taken) = oneshot::channel();
-        locked(&kept).insert(name.clone(), Kept { session, _timer });
+        locked(&kept).insert(name.clone(), IdleSession { session, _timer });
         let key = name.clone();
         database.spawn(async move {
             tokio::select! {

@@ -37,7 +37,7 @@ pub struct Process {
 enum Interruption {
     None,
     /// The client has gone. A write is completed, as in MySQL, but a query is given up.
-    Abandoned,
+    Disconnected,
     Query,
     Connection,
 }
@@ -94,16 +94,16 @@ impl Process {
         self.interruption.send_modify(|interruption| *interruption = new.max(*interruption));
     }
 
-    pub fn abandon(&self) {
-        self.interruption.send_modify(|it| *it = Interruption::Abandoned.max(*it));
+    pub fn note_disconnect(&self) {
+        self.interruption.send_modify(|it| *it = Interruption::Disconnected.max(*it));
     }
 
     /// Runs `work` unless the client goes away first.
-    pub async fn while_attended<T>(&self, work: impl Future<Output = T>) -> Result<T> {
+    pub async fn while_connected<T>(&self, work: impl Future<Output = T>) -> Result<T> {
         tokio::select! {
             biased;
             done = work => Ok(done),
-            () = self.reaches(Interruption::Abandoned) => Err(Error::interrupted()),
+            () = self.reaches(Interruption::Disconnected) => Err(Error::interrupted()),
         }
     }
 

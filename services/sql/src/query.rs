@@ -74,9 +74,11 @@ pub async fn run(
         let cached = plan(session, cx, statement, cache.take(), values).await?;
         let CachedPlan { plan, read_catalog, .. } = &*cache.insert(cached);
         let mut scope = session.transactions.enter(&session.variables, !plan.tables().is_empty());
-        let is_alone = scope.is_alone();
+        let is_autocommit = scope.is_autocommit();
         let result =
-            match secure(session, &mut scope, plan.tables(), plan.writes(), *read_catalog).await {
+            match open_tables(session, &mut scope, plan.tables(), plan.writes(), *read_catalog)
+                .await
+            {
                 Ok(false) => {
                     session.transactions.leave(scope, Ok(())).await?;
                     cx.take_warnings();
@@ -91,7 +93,7 @@ pub async fn run(
             // has changed its session's variables or locks would do so twice.
             Err(error)
                 if error.code == 1213
-                    && is_alone
+                    && is_autocommit
                     && plan.columns().is_none()
                     && !statement.assigns_variables()
                     && session.locks.named_count() == named_locks
@@ -104,7 +106,7 @@ pub async fn run(
             }
             result => result?,
         };
-        if is_alone && !plan.tables().is_empty() {
+        if is_autocommit && !plan.tables().is_empty() {
             session.transactions.forget_next();
         }
         for (table, _) in plan.tables().iter().filter(|(_, written)| *written) {
@@ -117,7 +119,7 @@ pub async fn run(
 
 /// Makes sure that the definitions of `tables` are current and stay so while the statement runs,
 /// and that it may write those that it does. Returns false if the catalog has changed.
-pub async fn secure(
+pub async fn open_tables(
     session: &mut Session,
     scope: &mut Scope,
     tables: &[(Arc<Table>, bool)],
@@ -137,7 +139,7 @@ pub async fn secure(
             return Ok(true);
         }
         session.engine.store.newest().await.map_err(store_error)?.catalog_version
-    } else if scope.is_alone() && !writes {
+    } else if scope.is_autocommit() && !writes {
         // A lone query is serializable on a snapshot, and needs no locks.
         if scope.txn.isolation() == Isolation::Serializable {
             scope.txn = session.store.begin(Isolation::RepeatableRead);
@@ -294,7 +296,7 @@ async fn execute(
     let environment = Environment { session, transaction: &scope.txn, context: cx };
     let work = process.interruptible(plan.execute(environment, values, sink));
     match plan.columns() {
-        Some(_) => process.while_attended(work).await??,
+        Some(_) => process.while_connected(work).await??,
         None => work.await?,
     }
 }

@@ -3,7 +3,7 @@
 //! Planning reads variables and cannot wait. So it notes that it has missed them, they are loaded,
 //! and the statement is planned again. They are kept until the statement ends.
 
-use crate::session::{Facts, Session};
+use crate::session::{ReplicationVariables, Session};
 use crate::settings::BINLOG_RETENTION;
 use replication::GtidSet;
 use replication::replica::Replica;
@@ -19,17 +19,19 @@ const POLL: Duration = Duration::from_millis(100);
 
 /// Called when planning reads a variable.
 pub fn note_read(session: &mut Session, name: &str) {
-    if matches!(session.replication.facts, Facts::Unread) && COMPUTED.contains(&name) {
-        session.replication.facts = Facts::Missed;
+    if matches!(session.replication.variables, ReplicationVariables::Unread)
+        && COMPUTED.contains(&name)
+    {
+        session.replication.variables = ReplicationVariables::Missed;
     }
 }
 
 pub fn were_missed(session: &Session) -> bool {
-    matches!(session.replication.facts, Facts::Missed)
+    matches!(session.replication.variables, ReplicationVariables::Missed)
 }
 
 pub fn forget(session: &mut Session) {
-    session.replication.facts = Facts::Unread;
+    session.replication.variables = ReplicationVariables::Unread;
 }
 
 pub async fn load(session: &mut Session) -> Result<()> {
@@ -38,7 +40,7 @@ pub async fn load(session: &mut Session) -> Result<()> {
     let executed = Replica::executed(&txn, &identity).await?;
     let feed_start = store.feed_start().await.map_err(store_error)?;
     let purged = Replica::purged(&txn, &identity, feed_start).await?;
-    session.replication.facts = Facts::Read { identity, executed, purged };
+    session.replication.variables = ReplicationVariables::Read { identity, executed, purged };
     Ok(())
 }
 
@@ -46,7 +48,8 @@ pub fn read(session: &Session, name: &str) -> Option<Value> {
     if name == "binlog_expire_logs_seconds" {
         return Some((session.engine.context.settings().number(BINLOG_RETENTION) * 3600).into());
     }
-    let Facts::Read { identity, executed, purged } = &session.replication.facts else {
+    let ReplicationVariables::Read { identity, executed, purged } = &session.replication.variables
+    else {
         return None;
     };
     Some(match name {

@@ -2,14 +2,14 @@
 
 use super::gtids;
 use crate::session::Session;
-use crate::variables::definitions::{self, Definition, Reach};
+use crate::variables::definitions::{self, Definition, VarScope};
 use sql_query::VariableScope;
 use sql_types::{Error, Result, Value};
 
 /// Whether reading a variable in this scope depends on the catalog.
 pub fn is_read_globally(scope: VariableScope, name: &str) -> bool {
     scope == VariableScope::Global
-        || definitions::find(name).is_ok_and(|it| it.scope == Reach::Global)
+        || definitions::find(name).is_ok_and(|it| it.scope == VarScope::Global)
 }
 
 /// The value of `@@name`.
@@ -17,9 +17,9 @@ pub fn read(session: &Session, scope: VariableScope, name: &str) -> Result<Value
     let definition = definitions::find(name)?;
     let only = |kind| Err(Error::new(1238, format!("Variable '{name}' is a {kind} variable")));
     match (scope, definition.scope) {
-        (VariableScope::Session, Reach::Global | Reach::Constant) => only("GLOBAL"),
-        (VariableScope::Global, Reach::Session) => only("SESSION"),
-        (VariableScope::Global, _) | (_, Reach::Global | Reach::Constant) => {
+        (VariableScope::Session, VarScope::Global | VarScope::Constant) => only("GLOBAL"),
+        (VariableScope::Global, VarScope::Session) => only("SESSION"),
+        (VariableScope::Global, _) | (_, VarScope::Global | VarScope::Constant) => {
             Ok(global_value(session, definition))
         }
         _ => Ok(session_value(session, name)),

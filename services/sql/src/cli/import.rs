@@ -11,7 +11,7 @@ use std::time::Duration;
 const POLL: Duration = Duration::from_millis(200);
 const POLLS_BETWEEN_REPORTS: u32 = 10;
 /// How long one of its statements may take.
-const PATIENCE: Duration = Duration::from_secs(30 * 86_400);
+const STATEMENT_TIMEOUT: Duration = Duration::from_secs(30 * 86_400);
 
 type Row = BTreeMap<String, String>;
 
@@ -173,7 +173,7 @@ impl Cluster {
     fn rows(&self, statement: &str) -> Result<Vec<Row>, Failed> {
         // The mode decides how the strings of the statement are read.
         let body = json!({"sql": format!("SET sql_mode = ''; {statement}")});
-        let answer = self.0.json("POST", "/v1/sql", Some(&body), PATIENCE)?.json()?;
+        let answer = self.0.json("POST", "/v1/sql", Some(&body), STATEMENT_TIMEOUT)?.json()?;
         if !answer["error"].is_null() {
             return Err(super::failure(&answer["error"]));
         }

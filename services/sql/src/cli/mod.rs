@@ -29,7 +29,7 @@ use std::time::Duration;
 
 /// How long a statement of a script may take without `--timeout`. Giving up early would leave a
 /// dump half loaded.
-const SCRIPT_PATIENCE: Duration = Duration::from_secs(3_600);
+const SCRIPT_TIMEOUT: Duration = Duration::from_secs(3_600);
 /// A file that has not shown itself as a dump by this statement is not checked before it runs.
 const DUMP_SHOWS_WITHIN: usize = 20;
 
@@ -79,7 +79,7 @@ fn run(matches: &ArgMatches, remote: &dyn Remote) -> Result<(), Failed> {
         shell.converse()
     } else {
         if matches.value_source("timeout") != Some(ValueSource::CommandLine) {
-            shell.extra_time = SCRIPT_PATIENCE;
+            shell.extra_time = SCRIPT_TIMEOUT;
         }
         shell.run_script()
     };
@@ -189,7 +189,7 @@ fn check_dump() -> Result<(), Failed> {
     let Ok(mut file) = io::stdin().as_fd().try_clone_to_owned().map(File::from) else {
         return Ok(());
     };
-    let is_file = file.metadata().is_ok_and(|facts| facts.is_file());
+    let is_file = file.metadata().is_ok_and(|variables| variables.is_file());
     let Some(start) = file.stream_position().ok().filter(|_| is_file) else { return Ok(()) };
     let mut reader = Reader::of_script(BufReader::new(&file))?;
     for count in 1.. {

@@ -1,11 +1,11 @@
 //! ALTER TABLE, RENAME TABLE and ALTER DATABASE.
 //!
-//! ALTER TABLE computes the new definition, and then takes the cheapest of three ways to it.
+//! ALTER TABLE computes the new definition, and then chooses the cheapest of three algorithms.
 //!
-//! | way | when | writes |
+//! | algorithm | when | writes |
 //! | --- | --- | --- |
-//! | only the definition changes | the stored rows can be read with it | wait for a moment |
-//! | [`build`] | the statement only adds indexes | go on |
+//! | instant: only the definition changes | the stored rows can be read with it | wait for a moment |
+//! | in place: an index [`build`] | the statement only adds indexes | go on |
 //! | [`copy`] | everything else | wait until the copy is done |
 //!
 //! A new check or foreign key reads all rows, and writes wait for that too.
@@ -28,9 +28,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Way {
-    Definition,
-    Build,
+enum Algorithm {
+    Instant,
+    InPlace,
     Copy,
 }
 
@@ -57,19 +57,23 @@ pub async fn table(op: &mut Operation<'_>, name: &Name, changes: &[Change]) -> R
     references::check(&op.session.catalog, &old.table, table, strict)?;
     super::conversion::check_added_dates(op, &old.table, table).await?;
     let unchecked = unchecked(&old.table, table, strict);
-    let way = choose(op, &old.table, table, changes).await?;
-    check_requirements(changes, way, unchecked.is_some())?;
-    if way == Way::Build {
+    let algorithm = choose(op, &old.table, table, changes).await?;
+    check_requirements(changes, algorithm, unchecked.is_some())?;
+    if algorithm == Algorithm::InPlace {
         return build::start(op, &old, new).await.map(|()| operation::records(0, op.cx));
     }
-    if way == Way::Copy {
+    if algorithm == Algorithm::Copy {
         table.id = op.new_table_id().await?;
         op.session.engine.scratch.mark(&op.session.store, table.id).await?;
         // The session removes the copy after the statement, unless its mark is taken off by then.
         op.session.discarded.push(table.id);
         numbering::begin(op, &old.table, table, changes).await?;
     }
-    let copied = if way == Way::Copy { copy::rows(op, &old.table, &new.table).await? } else { 0 };
+    let copied = if algorithm == Algorithm::Copy {
+        copy::rows(op, &old.table, &new.table).await?
+    } else {
+        0
+    };
     if let Some(unchecked) = unchecked {
         copy::validate(op, &new.table, unchecked).await?;
     }
@@ -160,21 +164,26 @@ fn check_rename(op: &Operation, old: &TableName, new: &TableName) -> Result<()> 
     access.require(&access::CREATE, new)
 }
 
-async fn choose(op: &Operation<'_>, old: &Table, new: &Table, changes: &[Change]) -> Result<Way> {
+async fn choose(
+    op: &Operation<'_>,
+    old: &Table,
+    new: &Table,
+    changes: &[Change],
+) -> Result<Algorithm> {
     if !keeps_rows(old, new) {
-        return Ok(Way::Copy);
+        return Ok(Algorithm::Copy);
     }
     if new.indexes.iter().all(|index| is_kept(old, index)) {
-        return Ok(Way::Definition);
+        return Ok(Algorithm::Instant);
     }
     let rows = layout::index_range(old.id, IndexId::PRIMARY);
     let mut rows = op.txn.scan(rows, Direction::Forward, View::Newest).expecting(1);
     let is_empty = rows.next().await.map_err(store_error)?.is_none();
     let keeps_ids = new.indexes.iter().all(|i| is_kept(old, i) || i.id.0 >= old.next_index_id);
     Ok(match () {
-        () if is_empty && keeps_ids => Way::Definition,
-        () if only_adds_indexes(changes) && !old.temporary => Way::Build,
-        () => Way::Copy,
+        () if is_empty && keeps_ids => Algorithm::Instant,
+        () if only_adds_indexes(changes) && !old.temporary => Algorithm::InPlace,
+        () => Algorithm::Copy,
     })
 }
 
@@ -233,11 +242,11 @@ fn unchecked(old: &Table, new: &Table, foreign_key_checks: bool) -> Option<Table
     (!table.foreign_keys.is_empty() || !table.checks.is_empty()).then_some(table)
 }
 
-fn check_requirements(changes: &[Change], way: Way, validates: bool) -> Result<()> {
-    let blocks = way == Way::Copy || validates;
+fn check_requirements(changes: &[Change], algorithm: Algorithm, validates: bool) -> Result<()> {
+    let blocks = algorithm == Algorithm::Copy || validates;
     for change in changes {
         let (code, refused) = match change {
-            Change::Requires(Requirement::Instant) if blocks || way == Way::Build => {
+            Change::Requires(Requirement::Instant) if blocks || algorithm == Algorithm::InPlace => {
                 (1845, "ALGORITHM=INSTANT is not supported for this operation. Try ALGORITHM=COPY.")
             }
             Change::Requires(Requirement::NoLock) if blocks => {

@@ -83,7 +83,7 @@ pub fn watch(engine: &Arc<Engine>, catalog: &Catalog) {
         }
         let (engine, stored) = (Arc::clone(engine), Arc::clone(stored));
         engine.store.database().clone().spawn(async move {
-            while let Err(error) = adopt(&engine, &stored).await {
+            while let Err(error) = take_over(&engine, &stored).await {
                 tracing::debug!(%error, "an index build could not be taken over yet");
                 tokio::time::sleep(5 * RETRY_PAUSE).await;
             }
@@ -92,7 +92,7 @@ pub fn watch(engine: &Arc<Engine>, catalog: &Catalog) {
     }
 }
 
-async fn adopt(engine: &Arc<Engine>, stored: &StoredTable) -> Result<()> {
+async fn take_over(engine: &Arc<Engine>, stored: &StoredTable) -> Result<()> {
     let owner = engine.store.session();
     let _owner = owner
         .lock_name(&owner_lock(&stored.table), Mode::Exclusive, OWNER_WAIT)

@@ -55,7 +55,7 @@ pub struct Engine {
     pub port: OnceCell<u16>,
     on_new_catalog: CatalogHook,
     /// The newest version of the catalog that the hook has seen.
-    searched: AtomicU64,
+    seen_version: AtomicU64,
     snowflakes: tokio::sync::Mutex<Range<u64>>,
 }
 
@@ -75,7 +75,7 @@ impl Engine {
             is_upgraded: AtomicBool::new(false),
             port: OnceCell::new(),
             on_new_catalog,
-            searched: AtomicU64::new(0),
+            seen_version: AtomicU64::new(0),
             snowflakes: tokio::sync::Mutex::default(),
         })
     }
@@ -99,11 +99,11 @@ impl Engine {
     /// The catalog at `version` or later. Work that a crash has left undone is taken up here.
     pub async fn catalog_at(self: &Arc<Self>, version: u64) -> Result<Arc<Catalog>> {
         let catalog = self.catalog.at_least(&self.store, version).await?;
-        let searched = self.searched.fetch_max(catalog.version, Ordering::Relaxed);
-        if searched < catalog.version {
+        let seen_version = self.seen_version.fetch_max(catalog.version, Ordering::Relaxed);
+        if seen_version < catalog.version {
             (self.on_new_catalog)(self, &catalog);
         }
-        if searched == 0 && catalog.version > 0 {
+        if seen_version == 0 && catalog.version > 0 {
             self.replication.wake();
             let engine = Arc::clone(self);
             // If this fails, it is tried again before new scratch data is written.

@@ -129,8 +129,8 @@ async fn forward(
     sink: &mut dyn ResultSink,
 ) -> Result<Done> {
     let scope = session.transactions.enter(&session.variables, true);
-    let (is_alone, isolation) = (scope.is_alone(), scope.txn.isolation());
-    if is_alone {
+    let (is_autocommit, isolation) = (scope.is_autocommit(), scope.txn.isolation());
+    if is_autocommit {
         session.transactions.forget_next();
     }
     let prelude = text::prelude(session, isolation);
@@ -141,7 +141,7 @@ async fn forward(
     let takes_lock = lock_calls.contains(&"get_lock");
     let writes = takes_lock || plan.is_some_and(Plan::writes);
     let work = async {
-        let upstream = link.prepare(prelude, is_alone, writes).await?;
+        let upstream = link.prepare(prelude, is_autocommit, writes).await?;
         exchange(session, cx, upstream, (text, plan), sink).await
     };
     let result = process.interruptible(work).await;
@@ -153,7 +153,7 @@ async fn forward(
     };
     link.may_hold_locks &= !(result.is_ok() && lock_calls.contains(&"release_all_locks"));
     link.may_hold_locks |= takes_lock && !is_cut_short;
-    if is_alone && !is_cut_short {
+    if is_autocommit && !is_cut_short {
         link.note_position().await;
     }
     link.last_insert_id = session.diagnostics.last_insert_id;

@@ -262,7 +262,7 @@ async fn open(
     loop {
         let destination = Destination::new(session, name, replaces, cx)?;
         let mut scope = session.transactions.enter(&session.variables, true);
-        match query::secure(session, &mut scope, &destination.used, true, true).await {
+        match query::open_tables(session, &mut scope, &destination.used, true, true).await {
             Ok(true) => return Ok((scope, destination)),
             other => drop(session.transactions.leave(scope, other).await?),
         }

@@ -2,7 +2,7 @@
 
 use super::draft::{Draft, cannot_drop, check_name};
 use super::expression;
-use crate::syntax::change::{Change, Place};
+use crate::syntax::change::{Change, ColumnPosition};
 use crate::syntax::column::{ColumnSpec, DefaultSpec};
 use sql_query::describe_expression;
 use sql_query::schema::{
@@ -163,14 +163,19 @@ fn check_storage(old: &Column, spec: &ColumnSpec) -> Result<()> {
     Ok(())
 }
 
-fn insert(draft: &mut Draft, column: Column, place: Option<&Place>, usual: usize) -> Result<()> {
+fn insert(
+    draft: &mut Draft,
+    column: Column,
+    place: Option<&ColumnPosition>,
+    usual: usize,
+) -> Result<()> {
     if draft.table.columns.len() >= COLUMNS_MAX {
         return Err(Error::new(1117, "Too many columns"));
     }
     let position = match place {
         None => usual,
-        Some(Place::First) => 0,
-        Some(Place::After(name)) => new_position(&draft.table, name)? + 1,
+        Some(ColumnPosition::First) => 0,
+        Some(ColumnPosition::After(name)) => new_position(&draft.table, name)? + 1,
     };
     draft.table.columns.insert(position, column);
     Ok(())

@@ -33,7 +33,7 @@ pub struct Locks {
     /// The transaction that holds the lock of FLUSH TABLES WITH READ LOCK.
     everything: Option<Transaction>,
     /// A lock that is taken before those two, and so is lost whenever they are.
-    witness: Option<NamedLock>,
+    sentinel: Option<NamedLock>,
     /// The locks of GET_LOCK, each with the number of times that it was taken.
     pub named: BTreeMap<String, (NamedLock, u64)>,
 }
@@ -77,8 +77,8 @@ impl Locks {
     }
 
     fn fences(&self) -> impl Iterator<Item = &NamedLock> {
-        let witness = self.witness.iter().filter(|_| self.has_tables());
-        witness.chain(self.named.values().map(|(lock, _)| lock))
+        let sentinel = self.sentinel.iter().filter(|_| self.has_tables());
+        sentinel.chain(self.named.values().map(|(lock, _)| lock))
     }
 
     /// Fails if the session has locked a table only for reading.
@@ -110,7 +110,7 @@ impl Locks {
 
     pub async fn unlock_tables(&mut self) {
         self.unlock_named_tables().await;
-        self.witness = None;
+        self.sentinel = None;
         if let Some(txn) = self.everything.take() {
             txn.rollback().await;
         }
@@ -205,8 +205,8 @@ fn mark_key(table: &TableName) -> Bytes {
 /// Returns a transaction to hold the locks of tables.
 async fn begin_locking(session: &mut Session) -> Result<Transaction> {
     if session.locks.everything.is_none() {
-        let witness = session.store.lock_name(b"witness", Mode::Shared, Wait::No).await;
-        session.locks.witness = Some(witness.map_err(store_error)?);
+        let sentinel = session.store.lock_name(b"witness", Mode::Shared, Wait::No).await;
+        session.locks.sentinel = Some(sentinel.map_err(store_error)?);
     }
     Ok(session.store.begin(Isolation::ReadCommitted))
 }

@@ -18,7 +18,7 @@ pub mod source_link;
 pub mod transactions;
 pub mod xa;
 
-pub use self::replication::Facts;
+pub use self::replication::ReplicationVariables;
 pub use locks::WRITERS_LOCK;
 pub use prepared::{CachedPlan, PREPARED_MAX, Prepared};
 pub use transactions::Scope;

@@ -14,14 +14,15 @@ pub struct ReplicationState {
     pub claim: Option<(Claim, bool)>,
     /// Where the running definition came from, if it is replicated.
     pub origin: Option<Vec<u8>>,
-    pub facts: Facts,
+    pub variables: ReplicationVariables,
 }
 
 /// The values of the variables of replication, such as `gtid_executed`, for the running statement.
 #[derive(Default)]
-pub enum Facts {
+pub enum ReplicationVariables {
     #[default]
     Unread,
+    /// Planning has asked for one, so they must be loaded and the statement planned again.
     Missed,
     Read {
         identity: Identity,

@@ -78,7 +78,7 @@ impl Link {
     pub async fn prepare(
         &mut self,
         prelude: Prelude,
-        is_alone: bool,
+        is_autocommit: bool,
         writes: bool,
     ) -> Result<&mut Upstream> {
         let upstream = self.upstream.as_mut().expect("the session is connected");
@@ -92,7 +92,7 @@ impl Link {
         if prelude.last_insert_id != self.last_insert_id {
             upstream.query(&format!("SET last_insert_id = {}", prelude.last_insert_id)).await?;
         }
-        if !is_alone && !self.in_transaction {
+        if !is_autocommit && !self.in_transaction {
             upstream.query("BEGIN").await?;
             self.in_transaction = true;
         }

@@ -47,7 +47,8 @@ pub struct Scope {
 }
 
 impl Scope {
-    pub fn is_alone(&self) -> bool {
+    /// Whether the statement is a transaction by itself.
+    pub fn is_autocommit(&self) -> bool {
         self.savepoint.is_none()
     }
 }
@@ -111,7 +112,7 @@ impl Transactions {
         // A statement that was killed, or that found the cluster unavailable, must not wait again.
         let is_cut_short =
             matches!(&result, Err(it) if matches!(it.code, 1213 | 1297 | 1317 | 3024));
-        if !scope.is_alone() && !is_cut_short {
+        if !scope.is_autocommit() && !is_cut_short {
             result = scope.txn.check_locks().await.map_err(store_error).and(result);
         }
         match (scope.savepoint, &result) {

@@ -6,7 +6,7 @@ use crate::catalog::Edit;
 use crate::catalog::stored::{Key, Record};
 use crate::session::{Session, WRITERS_LOCK};
 use crate::syntax::set::{Assignment, Scope, Source};
-use crate::variables::definitions::{self, Definition, Reach};
+use crate::variables::definitions::{self, Definition, VarScope};
 use crate::variables::isolation;
 use crate::{access, query};
 use sql_store::{Isolation, Mode, Wait};
@@ -92,17 +92,17 @@ async fn apply(session: &mut Session, values: Vec<(Scope, &'static str, Value)>)
 fn check_scope(session: &Session, scope: Scope, definition: &Definition) -> Result<()> {
     let name = definition.name;
     let (code, message) = match (scope, definition.scope) {
-        _ if definition.scope == Reach::Constant
+        _ if definition.scope == VarScope::Constant
             || matches!(name, "warning_count" | "error_count") =>
         {
             (1238, format!("Variable '{name}' is a read only variable"))
         }
-        (Scope::Global, Reach::Session) => (
+        (Scope::Global, VarScope::Session) => (
             1228,
             format!("Variable '{name}' is a SESSION variable and can't be used with SET GLOBAL"),
         ),
         (Scope::Global, _) => return session.access.require_on_server(&access::ADMIN),
-        (_, Reach::Global) => (
+        (_, VarScope::Global) => (
             1229,
             format!("Variable '{name}' is a GLOBAL variable and should be set with SET GLOBAL"),
         ),

@@ -9,9 +9,9 @@ use sqlparser::tokenizer::Token;
 
 /// One clause of ALTER TABLE, or one element or option of CREATE TABLE.
 pub enum Change {
-    AddColumn(ColumnSpec, Option<Place>),
+    AddColumn(ColumnSpec, Option<ColumnPosition>),
     /// MODIFY or CHANGE, with the old name.
-    ReplaceColumn(String, ColumnSpec, Option<Place>),
+    ReplaceColumn(String, ColumnSpec, Option<ColumnPosition>),
     RenameColumn(String, String),
     SetDefault(String, Option<DefaultSpec>),
     SetColumnInvisible(String, bool),
@@ -52,7 +52,7 @@ pub enum Requirement {
     NoLock,
 }
 
-pub enum Place {
+pub enum ColumnPosition {
     First,
     After(String),
 }

@@ -1,8 +1,8 @@
 //! CREATE TABLE, ALTER TABLE and CREATE INDEX. Each is read as a list of changes to a table.
 
 use super::change::{
-    Change, IndexKind, IndexSpec, PartSource, PartSpec, Place, Requirement, check, constraint_name,
-    optional_name, references,
+    Change, ColumnPosition, IndexKind, IndexSpec, PartSource, PartSpec, Requirement, check,
+    constraint_name, optional_name, references,
 };
 use super::column::CollationSpec;
 use super::column_definition;
@@ -157,10 +157,10 @@ fn part(cursor: &mut Cursor) -> Result<PartSpec> {
     Ok(PartSpec { source, descending: cursor.take_any(&["ASC", "DESC"]) == Some("DESC") })
 }
 
-fn place(cursor: &mut Cursor) -> Result<Option<Place>> {
+fn place(cursor: &mut Cursor) -> Result<Option<ColumnPosition>> {
     Ok(match cursor.take_any(&["FIRST", "AFTER"]) {
-        Some("FIRST") => Some(Place::First),
-        Some(_) => Some(Place::After(cursor.identifier()?)),
+        Some("FIRST") => Some(ColumnPosition::First),
+        Some(_) => Some(ColumnPosition::After(cursor.identifier()?)),
         None => None,
     })
 }

@@ -8,14 +8,14 @@ use sql_types::{Charset, Collation, Context, Error, Level, Result, SqlMode, Time
 
 pub struct Definition {
     pub name: &'static str,
-    pub scope: Reach,
+    pub scope: VarScope,
     pub kind: Kind,
     default: &'static str,
 }
 
 /// Where a variable has a value.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Reach {
+pub enum VarScope {
     /// In each session, and globally as the default of new sessions.
     Both,
     Global,
@@ -48,19 +48,19 @@ const DEFAULT_MODE: &str = "ONLY_FULL_GROUP_BY,STRICT_TRANS_TABLES,NO_ZERO_IN_DA
     ERROR_FOR_DIVISION_BY_ZERO,NO_ENGINE_SUBSTITUTION";
 
 const fn both(name: &'static str, kind: Kind, default: &'static str) -> Definition {
-    Definition { name, scope: Reach::Both, kind, default }
+    Definition { name, scope: VarScope::Both, kind, default }
 }
 
 const fn global(name: &'static str, kind: Kind, default: &'static str) -> Definition {
-    Definition { name, scope: Reach::Global, kind, default }
+    Definition { name, scope: VarScope::Global, kind, default }
 }
 
 const fn session(name: &'static str, kind: Kind, default: &'static str) -> Definition {
-    Definition { name, scope: Reach::Session, kind, default }
+    Definition { name, scope: VarScope::Session, kind, default }
 }
 
 const fn constant(name: &'static str, kind: Kind, default: &'static str) -> Definition {
-    Definition { name, scope: Reach::Constant, kind, default }
+    Definition { name, scope: VarScope::Constant, kind, default }
 }
 
 /// Sorted by name.

@@ -8,7 +8,7 @@ pub mod definitions;
 use crate::catalog::Catalog;
 use crate::results::Presentation;
 use crate::util::now_micros;
-use definitions::{Definition, Reach};
+use definitions::{Definition, VarScope};
 use sql_query::Settings;
 use sql_store::Isolation;
 use sql_types::{Charset, Collation, Context, Result, SqlMode, TimeZone, Value};
@@ -55,7 +55,8 @@ impl Variables {
         variables.settings.spill_directory = Some(Arc::new(context.directory_path().join("spill")));
         for (name, value) in &catalog.globals {
             // A newer node may have set a variable that this one does not know.
-            if let Ok(definition @ Definition { scope: Reach::Both, .. }) = definitions::find(name)
+            if let Ok(definition @ Definition { scope: VarScope::Both, .. }) =
+                definitions::find(name)
             {
                 variables.values.insert(definition.name, value.clone());
             }

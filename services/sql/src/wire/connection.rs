@@ -342,15 +342,15 @@ async fn answer(
         (Arc::clone(&session.process), session.variables.write_timeout());
     let mut rows =
         RowWriter::new(&mut packets.output, agreed, encoding, status(session), write_timeout);
-    let abandoned = async {
+    let disconnected = async {
         packets.input.closed().await;
-        process.abandon();
+        process.note_disconnect();
         std::future::pending().await
     };
     let done = tokio::select! {
         biased;
         done = execution::execute(session, request, &mut rows) => done?,
-        never = abandoned => never,
+        never = disconnected => never,
     };
     let outcome = match done {
         Response::Done(Done::Rows) => {
