@@ -16,6 +16,7 @@ pub mod markdown;
 pub mod node_parts;
 pub mod purity;
 pub mod sizes;
+pub mod sql_parts;
 pub mod test_binaries;
 
 use std::path::{Path, PathBuf};
@@ -148,6 +149,7 @@ pub fn run(repository: &Repository) -> Vec<Problem> {
     problems.extend(machine::check(sources));
     problems.extend(node_parts::check(sources));
     problems.extend(purity::check(sources));
+    problems.extend(sql_parts::check(sources));
     problems.extend(test_binaries::check(&repository.paths));
     problems
 }
