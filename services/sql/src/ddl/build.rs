@@ -11,7 +11,7 @@
 //! lock, and carries on from the recorded place if the build is still there when it gets it. Two
 //! builders at once do no harm, because adding an entry twice changes nothing.
 
-use super::copy::{BATCH_ROWS_FIRST, next_batch};
+use super::batch_size::{BATCH_ROWS_FIRST, next_batch};
 use super::operation::Operation;
 use super::retry::{OWNER_WAIT, RETRY_PAUSE, is_transient};
 use crate::binlog;

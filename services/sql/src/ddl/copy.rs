@@ -1,5 +1,6 @@
 //! Reads all rows of a table that is locked, to copy them or to check them.
 
+use super::batch_size::{BATCH_ROWS_FIRST, next_batch};
 use super::numbering;
 use super::operation::Operation;
 use sql_query::schema::{ColumnDefault, IndexId, Table};
@@ -7,18 +8,6 @@ use sql_query::{OnDuplicate, StoredRow, TableWriter, layout, store_error};
 use sql_store::{Isolation, Transaction};
 use sql_types::{Error, Result, SqlMode, recode};
 use std::sync::Arc;
-
-/// How many bytes of rows one transaction should handle.
-const BATCH_BYTES: usize = 4 << 20;
-const BATCH_ROWS_MAX: usize = 2_000;
-/// The size of the first batch, before the size of the rows is known.
-pub const BATCH_ROWS_FIRST: usize = 32;
-
-/// The size of the batch that follows these rows.
-pub fn next_batch(rows: &[StoredRow]) -> usize {
-    let bytes: usize = rows.iter().flat_map(|row| &row.values).map(|value| value.size()).sum();
-    (BATCH_BYTES * rows.len() / bytes.max(1)).clamp(1, BATCH_ROWS_MAX.min(4 * rows.len().max(1)))
-}
 
 /// Copies the rows of `old` to `new`, and returns their number.
 pub async fn rows(op: &mut Operation<'_>, old: &Arc<Table>, new: &Arc<Table>) -> Result<u64> {

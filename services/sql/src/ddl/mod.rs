@@ -13,10 +13,12 @@
 //! | `repair` | repairs the indexes whose entries an earlier release has computed |
 //! | `retry` | says which failures those two retry |
 //! | `copy` | copies a table's rows to a new definition |
+//! | `batch_size` | chooses how many rows a copy or a build handles at a time |
 //! | `numbering` | gives the rows of a table the ids of a new AUTO_INCREMENT column |
 //! | `conversion` | the values that existing rows get in changed and added columns |
 
 pub mod alter;
+mod batch_size;
 mod build;
 mod conversion;
 mod copy;

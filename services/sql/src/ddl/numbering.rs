@@ -5,7 +5,7 @@
 //! such a statement is followed in the binlog by an update of each row to itself. A MySQL replica
 //! then has the same row under each id. An Underpin replica checks that it has, or stops.
 
-use super::copy::{BATCH_ROWS_FIRST, next_batch};
+use super::batch_size::{BATCH_ROWS_FIRST, next_batch};
 use super::operation;
 use super::operation::Operation;
 use crate::binlog;

@@ -60,7 +60,13 @@ pub const CACHING_SHA2: &str = "caching_sha2_password";
 pub const NATIVE: &str = "mysql_native_password";
 
 /// The server's first packet.
-pub fn put_greeting(out: &mut Vec<u8>, connection_id: u32, nonce: &Nonce, offered: Capabilities) {
+pub fn put_greeting(
+    out: &mut Vec<u8>,
+    connection_id: u32,
+    nonce: &Nonce,
+    offered: Capabilities,
+    status: u16,
+) {
     const PROTOCOL: u8 = 10;
     const UTF8MB4_0900_AI_CI: u8 = 255;
     out.push(PROTOCOL);
@@ -69,7 +75,7 @@ pub fn put_greeting(out: &mut Vec<u8>, connection_id: u32, nonce: &Nonce, offere
     put_terminated(out, &nonce[..8]);
     out.put_u16_le(offered.0 as u16);
     out.push(UTF8MB4_0900_AI_CI);
-    out.put_u16_le(super::reply::AUTOCOMMIT);
+    out.put_u16_le(status);
     out.put_u16_le((offered.0 >> 16) as u16);
     out.push(nonce.len() as u8 + 1);
     out.put_bytes(0, 10);

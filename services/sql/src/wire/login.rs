@@ -5,6 +5,7 @@
 
 use super::handshake::{self, CACHING_SHA2, Capabilities, Login, NATIVE, Nonce};
 use super::packet::Packets;
+use super::reply;
 use crate::engine::Engine;
 use crate::session::Session;
 use kit::{Caller, Connection, Credentials, Denied};
@@ -71,7 +72,13 @@ impl Greeting {
     }
 
     pub fn put(&self, out: &mut Vec<u8>, offered: u32) {
-        handshake::put_greeting(out, self.id, &self.nonce, Capabilities(offered));
+        handshake::put_greeting(
+            out,
+            self.id,
+            &self.nonce,
+            Capabilities(offered),
+            reply::AUTOCOMMIT,
+        );
     }
 }
 
