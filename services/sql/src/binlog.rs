@@ -7,7 +7,7 @@ use crate::text::quote_name;
 use bytes::Bytes;
 use replication::Query;
 use replication::source::{Dump, DumpSettings, Recorder, RowSettings};
-use sql_query::schema::{Column, Generated, Table};
+use sql_query::schema::{Column, ForeignKey, Generated, ReferentialAction, Table, TableName};
 use sql_query::syntax::{byte_range, tokenize};
 use sql_store::Transaction;
 use sql_types::{Collation, Context, Kind, Result, SqlMode, Value};
@@ -33,8 +33,42 @@ pub fn row_changed(
     let settings = RowSettings {
         foreign_key_checks: session.variables.settings.foreign_key_checks,
         time_zone: is_zoned.then(|| logged_zone(&session.variables.context(0))),
+        cascades: cascades(session, table, change),
     };
     session.replication.recorder.row_changed(txn, table, change, settings)
+}
+
+/// The tables that foreign keys may change, directly or in turn, when a row changes like this.
+fn cascades(
+    session: &Session,
+    table: &Table,
+    (before, after): (Option<&[Value]>, Option<&[Value]>),
+) -> Vec<TableName> {
+    let Some(before) = before.filter(|_| session.variables.settings.foreign_key_checks) else {
+        return Vec::new();
+    };
+    let writes = |action| matches!(action, ReferentialAction::Cascade | ReferentialAction::SetNull);
+    let fires = |key: &ForeignKey| match after {
+        None => writes(key.on_delete),
+        Some(after) => {
+            let mut referenced = key.parent_columns.iter().filter_map(|it| table.column_named(it));
+            writes(key.on_update) && referenced.any(|at| before[at] != after[at])
+        }
+    };
+    let children = |parent: &TableName, fires: &dyn Fn(&ForeignKey) -> bool| {
+        let all = session.catalog.children(parent).map(|child| &child.table);
+        let reached =
+            all.filter(|it| it.foreign_keys.iter().any(|key| key.parent == *parent && fires(key)));
+        Vec::from_iter(reached.map(|child| child.name.clone()))
+    };
+    let (mut found, mut pending) = (Vec::new(), children(&table.name, &fires));
+    while let Some(name) = pending.pop() {
+        if !found.contains(&name) {
+            pending.extend(children(&name, &|key| writes(key.on_delete) || writes(key.on_update)));
+            found.push(name);
+        }
+    }
+    found
 }
 
 /// Whether a column is a stored generated one whose values may depend on the session's time zone.

@@ -4,6 +4,8 @@ use super::event::{Event, QUERY, SUPPRESS_USE, THREAD_SPECIFIC};
 use super::{Decoded, ReadExt, WriteExt, text};
 use base::codec::{Reader, Writer};
 use bytes::Bytes;
+use sql_query::schema::TableName;
+use sql_query::syntax::{byte_range, tokenize};
 use sql_types::{Collation, SqlMode};
 
 const AUTO_IS_NULL: u32 = 1 << 14;
@@ -71,6 +73,8 @@ pub enum Setting {
     DivisionDigits(u8),
     /// The source's global `default_storage_engine`, which no event has, is not InnoDB.
     OtherDefaultEngine,
+    /// The source has reported another engine than InnoDB for the statement's table.
+    OtherEngine,
 }
 
 impl Query {
@@ -93,6 +97,23 @@ impl Query {
             is_mariadb: false,
             settings: Vec::new(),
         }
+    }
+
+    /// The table of the statement, if that begins with `verb`, such as `TRUNCATE`, and names one.
+    pub(crate) fn table_after(&self, verb: &str) -> Option<TableName> {
+        let tokens = tokenize(&self.text, self.mode).ok()?;
+        let words = Vec::from_iter(tokens.iter().map(|token| &self.text[byte_range(token)]));
+        let is = |word: &[u8], keyword: &str| word.eq_ignore_ascii_case(keyword.as_bytes());
+        let (first, rest) = words.split_first()?;
+        let keywords = ["OR", "REPLACE", "IGNORE", "TABLE", "IF", "NOT", "EXISTS"];
+        let start = rest.iter().position(|word| !keywords.iter().any(|it| is(word, it)))?;
+        let (database, name) = match rest[start..] {
+            _ if !is(first, verb) => return None,
+            [database, b".", name, ..] => (unquote(database), name),
+            [b".", name, ..] | [name, ..] => (self.database.clone()?, name),
+            [] => return None,
+        };
+        Some(TableName { database, name: unquote(name) })
     }
 
     pub(crate) fn to_event(&self) -> Event {
@@ -218,5 +239,16 @@ impl Query {
 
     fn note(&mut self, setting: Setting, is_on: bool) {
         self.settings.extend(is_on.then_some(setting));
+    }
+}
+
+/// A name without its quotes.
+fn unquote(word: &[u8]) -> String {
+    match word {
+        [quote @ (b'`' | b'"'), inner @ .., _] => {
+            let quote = char::from(*quote).to_string();
+            text(inner).replace(&quote.repeat(2), &quote)
+        }
+        _ => text(word),
     }
 }

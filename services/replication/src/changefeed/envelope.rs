@@ -53,6 +53,12 @@ impl Envelope<'_> {
         records
     }
 
+    /// The record of a TRUNCATE, which has neither a key nor rows.
+    pub fn truncation(&self) -> Record {
+        let value = format!("{{{}}}", self.members("t", 0)).into();
+        Record { timestamp_ms: self.time_ms, value: Some(value), ..Record::default() }
+    }
+
     fn key(&self, row: &[Value]) -> Option<Bytes> {
         let key = &self.shape.key;
         (!key.is_empty()).then(|| self.object(row, key.iter().copied()).into())
@@ -67,6 +73,11 @@ impl Envelope<'_> {
     ) -> Bytes {
         let image = |row: &[Value]| self.object(row, 0..row.len());
         let [before, after] = [before, after].map(|row| row.map_or("null".into(), image));
+        format!(r#"{{"before":{before},"after":{after},{}}}"#, self.members(op, row)).into()
+    }
+
+    /// The members of a value that follow its rows.
+    fn members(&self, op: &str, row: u64) -> String {
         let (uuid, number) = self.identity.gtid(self.transaction);
         let source = json!({
             "version": env!("CARGO_PKG_VERSION"),
@@ -83,7 +94,7 @@ impl Envelope<'_> {
             "row": row,
         });
         let rest = format!(r#""op":"{op}","ts_ms":{},"transaction":null"#, self.time_ms);
-        format!(r#"{{"before":{before},"after":{after},"source":{source},{rest}}}"#).into()
+        format!(r#""source":{source},{rest}"#)
     }
 
     /// The members are in the order of the columns.
@@ -94,6 +105,11 @@ impl Envelope<'_> {
         };
         format!("{{{}}}", Vec::from_iter(positions.map(member)).join(","))
     }
+}
+
+/// Whether a record is one of [`Envelope::truncation`].
+pub fn is_truncation(record: &Record) -> bool {
+    record.value.as_ref().is_some_and(|value| value.starts_with(br#"{"source":"#))
 }
 
 fn field(value: &Value, ty: &Type) -> Json {

@@ -6,6 +6,7 @@
 //! numbers, so a partition that has its batch ignores the second. The row is replaced only by
 //! compare-and-set, so two publishers cannot begin different rounds.
 
+use super::envelope::is_truncation;
 use super::reader::{Place, Reader};
 use super::{BUCKET, Changefeed, Changefeeds, POLL, topic_error};
 use crate::{Identity, database_error, is_transient};
@@ -115,6 +116,11 @@ impl Publisher<'_> {
         let (mut spread, mut batches) = (Topic::clone(topic), Batches::new());
         spread.partitions = *partitions;
         for record in records {
+            // It must lie between the earlier and the later changes of every key.
+            if is_truncation(&record) {
+                (0..*partitions).for_each(|at| batches.entry(at).or_default().push(record.clone()));
+                continue;
+            }
             // The records of tables without a key stay in order, in the first partition.
             let partition = record.key.as_ref().map_or(0, |key| spread.partition_of(key));
             batches.entry(partition).or_default().push(record);

@@ -4,11 +4,13 @@ use super::Changefeed;
 use super::envelope::Envelope;
 use crate::Identity;
 use crate::binlog::event::{self, Event};
+use crate::binlog::query::Query;
 use crate::binlog::shape::Shape;
 use crate::binlog::table::{Rows, damaged};
-use crate::source::Position;
+use crate::source::{Position, cascaded_tables};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use sql_query::schema::TableName;
 use sql_query::store_error;
 use sql_store::{FeedEntry, Store};
 use sql_types::{Error, Result};
@@ -81,10 +83,14 @@ impl<'a> Reader<'a> {
         if self.entries.is_empty() {
             self.fetch(wait).await?;
         }
-        let (mut records, mut bytes) = (Vec::new(), 0);
+        let (mut records, mut bytes, start) = (Vec::new(), 0, self.place());
         while !self.entries.is_empty() {
             let Some(record) = self.ready.front() else {
-                self.decode_event()?;
+                match self.decode_event() {
+                    // What precedes a failure is published first.
+                    Err(_) if self.place() > start => break,
+                    result => result?,
+                }
                 continue;
             };
             bytes += record.memory_bytes();
@@ -112,6 +118,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Decodes the next event of the first transaction, or moves past that. No record is ready.
+    /// After a failure, the reader is where it was.
     fn decode_event(&mut self) -> Result<()> {
         let Some(entry) = self.entries.front_mut().filter(|it| !it.events.is_empty()) else {
             self.entries.pop_front();
@@ -120,8 +127,29 @@ impl<'a> Reader<'a> {
         };
         let mut input = base::codec::Reader::new(entry.events.clone());
         let event = Event::read(&mut input, true).map_err(damaged)?;
-        entry.events = input.rest();
-        if event.kind == event::TABLE_MAP {
+        let envelope = |shape| Envelope {
+            name: &self.feed.topic,
+            shape,
+            identity: self.identity,
+            transaction: entry.sequence,
+            position: Position::of(entry.offset),
+            time_ms: entry.time.as_millis() as i64,
+        };
+        if event.kind == event::QUERY {
+            let (query, _) = Query::from_event(&event, false).map_err(damaged)?;
+            let cascaded = cascaded_tables(&query).unwrap_or_default();
+            if let Some(table) = cascaded.iter().find(|it| self.feed.includes(it)) {
+                return Err(cascade_error(table, entry.sequence));
+            }
+            // Nearly all statements are a BEGIN, which is not worth reading.
+            let truncated = (query.text != "BEGIN").then(|| query.table_after("TRUNCATE"));
+            if let Some(name) = truncated.flatten().filter(|it| self.feed.includes(it)) {
+                let shape = Shape { name, columns: Vec::new(), key: Vec::new() };
+                let record = envelope(&shape).truncation();
+                self.ready.extend((self.decoded >= self.start).then_some(record));
+                self.decoded.record += 1;
+            }
+        } else if event.kind == event::TABLE_MAP {
             if self.shapes.len() >= SHAPES_KEPT {
                 self.shapes.clear();
             }
@@ -133,14 +161,7 @@ impl<'a> Reader<'a> {
         } else if Rows::is_rows(event.kind)
             && let Some(shape) = self.shape.as_ref().filter(|it| self.feed.includes(&it.name))
         {
-            let envelope = Envelope {
-                name: &self.feed.topic,
-                shape,
-                identity: self.identity,
-                transaction: entry.sequence,
-                position: Position::of(entry.offset),
-                time_ms: entry.time.as_millis() as i64,
-            };
+            let envelope = envelope(shape);
             for change in Rows::from_event(&event).map_err(damaged)?.decode_as(shape)? {
                 for record in envelope.records(&change, self.decoded.record) {
                     self.ready.extend((self.decoded >= self.start).then_some(record));
@@ -148,6 +169,17 @@ impl<'a> Reader<'a> {
                 }
             }
         }
+        entry.events = input.rest();
         Ok(())
     }
+}
+
+fn cascade_error(TableName { database, name }: &TableName, transaction: u64) -> Error {
+    let message = format!(
+        "In transaction {transaction}, a cascading foreign key may have changed {database}.{name}, \
+         and such changes cannot be published. Let the consumers read the tables again, and \
+         create the changefeed again FROM {}",
+        transaction + 1
+    );
+    Error::new(1236, message)
 }

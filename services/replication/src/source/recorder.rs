@@ -12,7 +12,7 @@ use crate::binlog::{Decoded, table};
 use crate::gtid::Uuid;
 use base::codec::{DecodeError, Reader, Writer};
 use bytes::Bytes;
-use sql_query::schema::Table;
+use sql_query::schema::{Table, TableName};
 use sql_query::store_error;
 use sql_store::Transaction;
 use sql_types::{Result, Value};
@@ -21,6 +21,8 @@ use std::sync::Arc;
 /// The headings of pieces that are not rows. That of rows begins with the kind of their event.
 const ORIGIN: Bytes = Bytes::from_static(&[event::GTID]);
 const DEFINITION: Bytes = Bytes::from_static(&[event::QUERY]);
+/// Begins the statement that names the tables of a cascade. Replicas see an unused savepoint.
+const CASCADE_NOTE: &str = "SAVEPOINT `cascade` /* ";
 /// An event takes further rows until it has this size.
 const ROWS_EVENT_BYTES: usize = 64 << 10;
 const HEADINGS_KEPT: usize = 12;
@@ -32,7 +34,8 @@ pub struct Recorder {
     headings: Vec<(Arc<Table>, u8, RowSettings, Bytes)>,
 }
 
-/// The settings of a session that a replica needs to apply its rows.
+/// The settings of a session that a replica needs to apply its rows, and what else their
+/// readers must know.
 #[derive(Clone, PartialEq, Eq)]
 pub struct RowSettings {
     /// `foreign_key_checks`.
@@ -40,6 +43,9 @@ pub struct RowSettings {
     /// `time_zone`, if the table's stored generated columns depend on it. A MySQL replica computes
     /// those again, whatever values the event has.
     pub time_zone: Option<String>,
+    /// The tables that foreign keys may have changed with the row. The binlog lacks those changes,
+    /// because a replica makes them itself, so a changefeed of these tables must stop.
+    pub cascades: Vec<TableName>,
 }
 
 /// Where a replicated transaction came from. The applier may join several into one.
@@ -97,7 +103,15 @@ impl Recorder {
             let query = Query::control("SAVEPOINT `time_zone`");
             Query { time_zone: Some(zone), ..query }.to_event().encode()
         });
-        out.bytes(&[zone.unwrap_or_default(), table::table_map(table).encode()].concat());
+        let cascades = (!settings.cascades.is_empty()).then(|| cascade_note(&settings.cascades));
+        out.bytes(
+            &[
+                cascades.unwrap_or_default(),
+                zone.unwrap_or_default(),
+                table::table_map(table).encode(),
+            ]
+            .concat(),
+        );
         out.raw(table::begin_rows(table, kind, settings.foreign_key_checks).buffer());
         let heading = out.finish();
         self.headings.truncate(HEADINGS_KEPT - 1);
@@ -133,6 +147,19 @@ impl Origin {
         });
         Event { server_id: self.server_id, ..event }
     }
+}
+
+/// The tables that a statement of this cluster's binlog names as those of a cascade.
+pub(crate) fn cascaded_tables(query: &Query) -> Option<Vec<TableName>> {
+    let json = query.text.strip_prefix(CASCADE_NOTE.as_bytes())?.strip_suffix(b" */")?;
+    serde_json::from_slice(json).ok()
+}
+
+fn cascade_note(tables: &[TableName]) -> Bytes {
+    // A name must not end the comment.
+    let json = serde_json::json!(tables).to_string().replace('*', "\\u002a");
+    let text = format!("{CASCADE_NOTE}{json} */").into();
+    Query { text, ..Query::control("") }.to_event().encode()
 }
 
 fn append(txn: &Transaction, heading: Bytes, data: Bytes) -> Result<()> {

@@ -134,3 +134,37 @@ async fn each_change_is_published_once_and_in_order_while_nodes_die() {
     }
     assert_eq!(seen, vec![ROUNDS + 1; ROWS as usize]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_truncate_reaches_every_partition() {
+    let cluster = Cluster::new(1);
+    let engine = engine(&cluster, 1);
+    let topics = Topics::new(engine.store.database());
+    topics.catalog().create("t", 2, topics::Config::default()).await.unwrap();
+    let script = "CREATE TABLE t (a INT); CREATE TABLE other (a INT); CREATE CHANGEFEED t FOR d.t;
+        TRUNCATE other; TRUNCATE t; truncate TABLE d.`t`";
+    run(&mut session(&engine).await, script).await.unwrap();
+    for records in published(&engine, "t").await {
+        let summary =
+            records.iter().map(|(key, it)| format!("{key} {} {}", it["op"], it["source"]["table"]));
+        assert_eq!(Vec::from_iter(summary), [r#"null "t" "t""#; 2]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cascade_stops_only_the_changefeeds_of_the_tables_that_it_reaches() {
+    let cluster = Cluster::new(1);
+    let engine = engine(&cluster, 1);
+    let script = "CREATE TABLE p (id INT PRIMARY KEY, n INT);
+        CREATE TABLE c (p INT, FOREIGN KEY (p) REFERENCES p (id) ON DELETE CASCADE);
+        CREATE CHANGEFEED c FOR d.c; CREATE CHANGEFEED p FOR d.p; INSERT INTO p VALUES (1, 0);
+        UPDATE p SET n = 1; INSERT INTO c VALUES (1); DELETE FROM p";
+    let session = &mut session(&engine).await;
+    run(session, script).await.unwrap();
+    tokio::time::sleep(Duration::from_secs(60)).await;
+    let listing = run(session, "SHOW CHANGEFEEDS").await.unwrap();
+    assert!(listing.lines().next().unwrap().contains("may have changed d.c"), "{listing}");
+    run(session, "DROP CHANGEFEED c").await.unwrap();
+    assert_eq!(published(&engine, "c").await.concat().len(), 1);
+    assert_eq!(published(&engine, "p").await.concat().len(), 4);
+}
