@@ -77,6 +77,11 @@ const ANY_SOURCE: &[Case] = &[
         Stop("whose engine ignores it"),
     ),
     (
+        "SET default_storage_engine = MyISAM;
+        CREATE TABLE own (a INT, FOREIGN KEY (a) REFERENCES ledger (id) ON DELETE CASCADE)",
+        Stop("whose engine ignores it"),
+    ),
+    (
         "SET explicit_defaults_for_timestamp = OFF;\nCREATE TABLE implicit (t TIMESTAMP)",
         Stop("explicit_defaults_for_timestamp"),
     ),
@@ -119,7 +124,7 @@ const MARIADB: &[Case] = &[
     (
         "CREATE TABLE shares (id INT AUTO_INCREMENT PRIMARY KEY, n DECIMAL(5, 2), text TEXT);
         SET binlog_format = MIXED, div_precision_increment = 12;
-        INSERT INTO shares (n, text) VALUES (10 / 3, WEEK('2024-12-30', 3))",
+        INSERT INTO shares (n, text) VALUES (10.0 / 3, WEEK('2024-12-30', 3))",
         Same("SELECT * FROM shares"),
     ),
     (
@@ -131,6 +136,27 @@ const MARIADB: &[Case] = &[
         UPDATE shares SET n = WEEK('2024-12-30')",
         Stop("default_week_format"),
     ),
+    (
+        "SET binlog_format = MIXED, div_precision_increment = 0;\nUPDATE shares SET n = 10 / 3",
+        Stop("div_precision_increment"),
+    ),
+    (
+        "CREATE TABLE amounts (k INT, exact DECIMAL(5, 2), approximate DOUBLE);
+        INSERT INTO amounts VALUES (1, 0.1, 1e20), (1, 0.2, 1), (1, 0.3, -1e20);
+        SET binlog_format = STATEMENT;
+        UPDATE shares SET n = (SELECT SUM(exact) FROM amounts GROUP BY k)",
+        Same("SELECT n FROM shares"),
+    ),
+    (
+        "SET binlog_format = STATEMENT;
+        UPDATE shares SET n = (SELECT SUM(approximate) FROM amounts)",
+        Stop("the order of rows in SUM()"),
+    ),
+    (
+        "SET binlog_format = STATEMENT;
+        UPDATE shares SET n = (SELECT exact FROM amounts GROUP BY k)",
+        Stop("an ungrouped column"),
+    ),
     // With MIXED, MariaDB would log the rows of this statement.
     (
         "SET binlog_format = STATEMENT;
@@ -140,6 +166,10 @@ const MARIADB: &[Case] = &[
     (
         "SET binlog_format = MIXED;\nUPDATE shares SET text = JSON_OBJECT('b', 1, 'a', 2)",
         Stop("MariaDB's own JSON_OBJECT()"),
+    ),
+    (
+        "SET binlog_format = MIXED;\nUPDATE shares SET text = JSON_EXTRACT('[1.50]', '$')",
+        Stop("MariaDB's own JSON_EXTRACT()"),
     ),
     ("ALTER TABLE parent ADD u TEXT DEFAULT (UUID())", Stop("values depend on UUID()")),
     (

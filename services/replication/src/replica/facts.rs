@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use sql_query::schema::TableName;
 use sql_query::syntax::{byte_range, tokenize};
 use sql_types::{Error, Result};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// MariaDB looks at the files of every table to list its triggers.
@@ -32,6 +33,9 @@ pub struct Facts {
     /// Whether the global `default_storage_engine` is another than InnoDB.
     #[serde(default)]
     has_other_engine: bool,
+    /// The tables that were not InnoDB when a statement of this epoch depended on their engine.
+    #[serde(default)]
+    pub other_engine_tables: BTreeSet<TableName>,
 }
 
 /// A trigger of the source.
@@ -82,7 +86,36 @@ impl Facts {
             logs_temporary_tables: format != "ROW",
             division_digits: digits.parse().ok(),
             has_other_engine: engine != "InnoDB",
+            other_engine_tables: BTreeSet::new(),
         })
+    }
+
+    /// The table of a definition whose effect depends on the table's engine: it adds a foreign key,
+    /// or may number existing rows.
+    pub fn needs_engine_of(relayed: &Relayed) -> Option<TableName> {
+        let first = relayed.events.first().filter(|event| event.kind == event::QUERY)?;
+        let (query, _) = Query::from_event(first, false).ok()?;
+        let has = |keyword: &[u8]| {
+            let mut words = query.text.split(|byte| !byte.is_ascii_alphabetic() && *byte != b'_');
+            words.any(|word| word.eq_ignore_ascii_case(keyword))
+        };
+        match has(b"REFERENCES") {
+            true => defined_table(&query),
+            false => has(b"AUTO_INCREMENT").then(|| query.table_after("ALTER"))?,
+        }
+    }
+
+    /// Whether a table of the source is not InnoDB. The session that created it may have had a
+    /// default engine of its own, which no event has.
+    pub async fn ask_engine(connection: &mut Connection, table: &TableName) -> Result<bool> {
+        let hex = |name: &str| String::from_iter(name.bytes().map(|byte| format!("{byte:02x}")));
+        let question = format!(
+            "SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA = _utf8mb4 x'{}' \
+             AND TABLE_NAME = _utf8mb4 x'{}' AND ENGINE <> 'InnoDB'",
+            hex(&table.database),
+            hex(&table.name)
+        );
+        Ok(!connection.query(&question).await?.is_empty())
     }
 
     /// Whether a transaction may have given a table a trigger.
@@ -130,6 +163,11 @@ impl Facts {
     pub fn add_settings(&self, query: &mut Query) {
         query.settings.extend(self.division_digits.map(Setting::DivisionDigits));
         query.settings.extend(self.has_other_engine.then_some(Setting::OtherDefaultEngine));
+        if !self.other_engine_tables.is_empty()
+            && defined_table(query).is_some_and(|it| self.other_engine_tables.contains(&it))
+        {
+            query.settings.push(Setting::OtherEngine);
+        }
     }
 
     pub fn update(&mut self, newer: &Facts) {
@@ -161,4 +199,8 @@ impl Facts {
         }
         Ok(())
     }
+}
+
+fn defined_table(query: &Query) -> Option<TableName> {
+    query.table_after("CREATE").or_else(|| query.table_after("ALTER"))
 }

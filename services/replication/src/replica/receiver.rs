@@ -66,6 +66,19 @@ pub async fn receive(replica: &Replica, config: &Config) -> Result<()> {
             second.quit().await;
             replica.report(config.receiver.run, |config| config.facts.update(&facts)).await?;
         }
+        let tables = Vec::from_iter(segment.iter().filter_map(Facts::needs_engine_of));
+        if !tables.is_empty() {
+            let mut second = login::connect(source, 0).await?;
+            for table in tables {
+                if Facts::ask_engine(&mut second, &table).await? {
+                    let noted = replica.report(config.receiver.run, |config| {
+                        config.facts.other_engine_tables.insert(table.clone());
+                    });
+                    noted.await?;
+                }
+            }
+            second.quit().await;
+        }
         if segment.iter().any(Facts::creates_temporary_table) {
             let run = config.receiver.run;
             replica.report(run, |config| config.facts.logs_temporary_tables = true).await?;

@@ -1,6 +1,6 @@
 //! The session in which the replica's applier runs.
 
-use super::{definitions, determinism, settings};
+use super::{definitions, determinism, row_order, settings};
 use crate::catalog::metadata_lock;
 use crate::engine::Engine;
 use crate::results::Collected;
@@ -40,8 +40,8 @@ const ACCOUNTS: &[&str] = &[
 ];
 /// The statements that change neither rows nor definitions.
 const MAINTENANCE: &[&str] = &["FLUSH", "ANALYZE", "OPTIMIZE", "REPAIR"];
-/// The highest `div_precision_increment`.
-const DIVISION_DIGITS_MAX: u8 = 30;
+/// The lowest and the highest `div_precision_increment`.
+const DIVISION_DIGITS: [u8; 2] = [0, 30];
 /// The errors that say nothing about a statement's result: it waited in vain, or was interrupted.
 const INTERRUPTIONS: [u16; 4] = [1205, 1213, 1297, 1317];
 
@@ -244,15 +244,18 @@ impl Applier {
         determinism::check(statement, &tokens, &written)?;
         determinism::check_triggers(&tokens, &written, triggers)?;
         settings::check_calls(&plan)?;
-        let trial = match plan.has_call(Call::Division) {
-            true => Some(self.try_with_most_digits(txn, statement, &parsed).await?),
-            false => None,
-        };
+        row_order::check(&mut self.session, &parsed, &tokens)?;
+        let mut trials = Vec::new();
+        if plan.has_call(Call::Division) {
+            for digits in DIVISION_DIGITS {
+                trials.push(self.try_with_digits(txn, statement, &parsed, digits).await?);
+            }
+        }
         let start = txn.begin_statement();
         let environment =
             Environment { session: &mut self.session, transaction: txn, context: &mut cx };
         plan.execute(environment, &[], &mut Collected::default()).await?;
-        if trial.is_some_and(|changes| changes != Some(txn.events_since(start))) {
+        if trials.into_iter().any(|changes| changes != Some(txn.events_since(start))) {
             return determinism::refuse(Some("div_precision_increment".into()));
         }
         settings::check_warnings(&statement.query, &written, &cx.take_warnings())
@@ -265,17 +268,18 @@ impl Applier {
         self.session.user_variables = statement.variables.iter().cloned().collect();
     }
 
-    /// The source's session may have divided with more digits than the global setting gives. This
-    /// runs a statement with the most digits and undoes it. Returns the row changes that it has
+    /// The source's session may have divided with other digits than the global setting gives. This
+    /// runs a statement with these digits and undoes it. Returns the row changes that it has
     /// logged, or `None` if it has failed.
-    async fn try_with_most_digits(
+    async fn try_with_digits(
         &mut self,
         txn: &Transaction,
         statement: &replication::Statement,
         parsed: &sql_query::Statement,
+        digits: u8,
     ) -> Result<Option<Vec<Bytes>>> {
         let mut cx = self.adopt(&statement.query).await?;
-        cx.div_precision_increment = DIVISION_DIGITS_MAX;
+        cx.div_precision_increment = digits;
         let plan = parsed.plan(&mut self.session, &cx, &[])?;
         let start = txn.begin_statement();
         let environment =

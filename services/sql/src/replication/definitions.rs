@@ -1,6 +1,6 @@
 //! Makes a replicated definition give the source's table and rows, or refuses it.
 
-use super::{determinism, settings};
+use super::{determinism, row_order, settings};
 use crate::catalog::StoredTable;
 use crate::ddl::{alter, numbering};
 use crate::results::Collected;
@@ -41,12 +41,16 @@ pub fn translate(query: &Query, text: &[u8]) -> Result<Vec<u8>> {
     with_json_as_text(dialect::with_foreign_keys(&text, query.mode)?, query.mode)
 }
 
-/// Gives a new table that names no engine the source's default. All but InnoDB count as MyISAM.
+/// Gives a new table that names no engine the one that it has on the source, or else the source's
+/// default. All but InnoDB count as MyISAM.
 pub fn add_default_engine(query: &Query, definition: &mut Definition) {
     if let Definition::CreateTable(table) = definition
         && table.like.is_none()
         && names_other_engine(&table.changes).is_none()
-        && query.settings.contains(&Setting::OtherDefaultEngine)
+        && query
+            .settings
+            .iter()
+            .any(|it| matches!(it, Setting::OtherDefaultEngine | Setting::OtherEngine))
     {
         table.changes.push(Change::Engine("MyISAM".into()));
     }
@@ -66,8 +70,10 @@ pub async fn check(
                 settings::check_expressions(query, tokens)?;
                 session.refresh().await?;
                 let cx = session.new_context();
-                let plan = sql_query::parse(select, query.mode)?.plan(session, &cx, &[])?;
+                let select = sql_query::parse(select, query.mode)?;
+                let plan = select.plan(session, &cx, &[])?;
                 settings::check_calls(&plan)?;
+                row_order::check(session, &select, tokens)?;
                 // The setting also decides the type of the new column.
                 let divides = plan.has_call(Call::Division);
                 determinism::refuse(divides.then(|| "div_precision_increment".into()))?;
@@ -79,7 +85,8 @@ pub async fn check(
             session.refresh().await?;
             let old = session.base_table(&session.resolve(name)?)?;
             let new = schema::apply(&old, &session.new_context(), changes)?;
-            check_engine(new.has_other_engine, changes)?;
+            let is_reported = query.settings.contains(&Setting::OtherEngine);
+            check_engine(new.has_other_engine || is_reported, changes)?;
             check_defaults(session, &old.table, &new.table).await?;
             if query.time_zone.is_some() || alter::copies(&old.table, &new.table, changes) {
                 check_generated(session, &old.table, &new.table).await?;
@@ -179,7 +186,9 @@ async fn check_numbering(
     let Some(column) = numbering::column(table, new) else { return Ok(()) };
     let is_consecutive =
         query.auto_increment.0 == 1 && column.auto_increment == Some(AutoIncrement::Sequential);
-    let is_ordered = numbering::order(table).is_some() && !old.has_other_engine;
+    let is_ordered = numbering::order(table).is_some()
+        && !old.has_other_engine
+        && !query.settings.contains(&Setting::OtherEngine);
     if is_consecutive && is_ordered || query.text.ends_with(numbering::ROWS_FOLLOW) {
         return Ok(());
     }

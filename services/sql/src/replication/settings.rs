@@ -15,11 +15,14 @@ use std::sync::Arc;
 /// The functions that write the names of days and months.
 const LOCALIZED: [&str; 4] = ["DATE_FORMAT", "DAYNAME", "FROM_UNIXTIME", "MONTHNAME"];
 
-/// The functions whose text MariaDB writes otherwise. It keeps the order of an object's members,
-/// reads `\1` in a replacement as a group, and finds an empty string where MySQL finds NULL.
+/// The functions whose text MariaDB writes otherwise. It keeps the order of an object's members and the
+/// digits of a number, reads `\1` in a replacement as a group, and finds an empty string where
+/// MySQL finds NULL.
 const MARIADB_DIFFERS: &[&str] = &[
+    "JSON_ARRAY",
     "JSON_ARRAY_APPEND",
     "JSON_ARRAY_INSERT",
+    "JSON_EXTRACT",
     "JSON_INSERT",
     "JSON_KEYS",
     "JSON_MERGE",
@@ -27,9 +30,12 @@ const MARIADB_DIFFERS: &[&str] = &[
     "JSON_MERGE_PRESERVE",
     "JSON_OBJECT",
     "JSON_OBJECTAGG",
+    "JSON_PRETTY",
     "JSON_REMOVE",
     "JSON_REPLACE",
+    "JSON_SEARCH",
     "JSON_SET",
+    "JSON_VALUE",
     "REGEXP_REPLACE",
     "REGEXP_SUBSTR",
 ];

@@ -44,13 +44,16 @@ async fn a_statement_is_applied_only_if_no_unlogged_setting_can_change_its_rows(
     let engine = &engine(&cluster, 1);
     let client = &mut session(engine).await;
     let setup = "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, n DECIMAL(5, 2), text TEXT);
-        CREATE TABLE u (a INT); CREATE VIEW v AS SELECT GROUP_CONCAT(a) AS list FROM u";
+        CREATE TABLE u (a INT); CREATE VIEW v AS SELECT GROUP_CONCAT(a) AS list FROM u;
+        CREATE VIEW w AS SELECT ANY_VALUE(a) AS one FROM u";
     run(client, setup).await.unwrap();
-    let insert = "INSERT INTO t (n, text) VALUES (10 / 3, WEEK('2024-12-30', 3))";
+    let insert = "INSERT INTO t (n, text) VALUES (10.0 / 3, WEEK('2024-12-30', 3))";
     apply(engine, insert, &[]).await.unwrap();
     apply(engine, "UPDATE t SET n = n / 2 + 1", &[]).await.unwrap();
     for (statement, reason) in [
         ("UPDATE t SET text = n / 7", "div_precision_increment"),
+        ("UPDATE t SET n = 10 / 3", "div_precision_increment"),
+        ("UPDATE t SET n = (SELECT one FROM w)", "the order of rows in ANY_VALUE()"),
         ("UPDATE t SET n = WEEK('2024-12-30')", "default_week_format"),
         ("UPDATE t SET n = EXTRACT(WEEK FROM '2024-12-30')", "default_week_format"),
         ("UPDATE t SET text = (SELECT list FROM v)", "group_concat_max_len"),
