@@ -5,8 +5,11 @@
 //! that a MySQL client would send.
 
 use crate::engine::Engine;
-use crate::session::{Collected, Script, Session};
-use crate::{access, locked};
+use crate::results::Collected;
+use crate::session::Session;
+use crate::syntax::script::Script;
+use crate::util::locked;
+use crate::{access, execution};
 use axum::body::Body;
 use axum::extract::{Query, State};
 use axum::http::{StatusCode, request::Parts};
@@ -34,10 +37,10 @@ const ANSWER_BYTES_MAX: usize = 32 << 20;
 struct Api {
     engine: Arc<Engine>,
     /// The kept sessions that no request is using.
-    kept: Arc<Mutex<BTreeMap<String, Kept>>>,
+    kept: Arc<Mutex<BTreeMap<String, IdleSession>>>,
 }
 
-struct Kept {
+struct IdleSession {
     session: Session,
     /// Dropping it ends the task that would end the session.
     _timer: oneshot::Sender<()>,
@@ -149,7 +152,7 @@ impl Api {
             // The statement before it may have been SET NAMES.
             let text = if is_encoded { session.variables.decode(text) } else { text.into() };
             let mut result = Collected::with_limit(room);
-            match session.collect(&text, &mut result).await {
+            match execution::collect(&mut session, &text, &mut result).await {
                 Ok(()) => results.push(result_json(&session, &result)),
                 Err(failure) => error = Some(error_json(&failure)),
             }
@@ -179,8 +182,9 @@ impl Api {
                 (self.engine.processes.new_id(), String::from_utf8_lossy(&caller.user).into());
             return Session::open(Arc::clone(&self.engine), id, Some(caller), user).await;
         };
-        let is_own =
-            |kept: &Kept| kept.session.access.caller().is_some_and(|it| it.user == caller.user);
+        let is_own = |kept: &IdleSession| {
+            kept.session.access.caller().is_some_and(|it| it.user == caller.user)
+        };
         let mut kept = locked(&self.kept);
         let found = kept.get(name).is_some_and(is_own);
         let session = found.then(|| kept.remove(name)).flatten().map(|kept| kept.session);
@@ -198,7 +202,7 @@ impl Api {
             return None;
         }
         let (_timer, taken) = oneshot::channel();
-        locked(&kept).insert(name.clone(), Kept { session, _timer });
+        locked(&kept).insert(name.clone(), IdleSession { session, _timer });
         let key = name.clone();
         database.spawn(async move {
             tokio::select! {

@@ -1,12 +1,14 @@
-//! `underpin sql`.
+//! The commands `underpin sql` and `underpin import mysql://…`.
 //!
 //! | module | what it does |
 //! | --- | --- |
 //! | `reader` | splits standard input into statements |
 //! | `dump`, `utf16` | recognise dumps, and decode files from Windows |
 //! | `output` | prints results |
+//! | `import` | `underpin import mysql://…` |
 
 mod dump;
+pub mod import;
 mod output;
 mod reader;
 mod utf16;
@@ -27,7 +29,7 @@ use std::time::Duration;
 
 /// How long a statement of a script may take without `--timeout`. Giving up early would leave a
 /// dump half loaded.
-const SCRIPT_PATIENCE: Duration = Duration::from_secs(3_600);
+const SCRIPT_TIMEOUT: Duration = Duration::from_secs(3_600);
 /// A file that has not shown itself as a dump by this statement is not checked before it runs.
 const DUMP_SHOWS_WITHIN: usize = 20;
 
@@ -77,7 +79,7 @@ fn run(matches: &ArgMatches, remote: &dyn Remote) -> Result<(), Failed> {
         shell.converse()
     } else {
         if matches.value_source("timeout") != Some(ValueSource::CommandLine) {
-            shell.extra_time = SCRIPT_PATIENCE;
+            shell.extra_time = SCRIPT_TIMEOUT;
         }
         shell.run_script()
     };
@@ -194,7 +196,7 @@ fn check_dump() -> Result<(), Failed> {
     let Ok(mut file) = io::stdin().as_fd().try_clone_to_owned().map(File::from) else {
         return Ok(());
     };
-    let is_file = file.metadata().is_ok_and(|facts| facts.is_file());
+    let is_file = file.metadata().is_ok_and(|variables| variables.is_file());
     let Some(start) = file.stream_position().ok().filter(|_| is_file) else { return Ok(()) };
     let mut reader = Reader::of_script(BufReader::new(&file))?;
     for count in 1.. {

@@ -4,9 +4,10 @@
 mod destination;
 mod reader;
 
-use crate::access;
-use crate::session::{Collected, Done, Scope, Session, query};
+use crate::results::{Collected, Done};
+use crate::session::{Scope, Session};
 use crate::syntax::load::{LoadData, Target};
+use crate::{access, query};
 use destination::Destination;
 use reader::{Line, Reader};
 use sql_query::schema::{Table, TableName};
@@ -261,7 +262,7 @@ async fn open(
     loop {
         let destination = Destination::new(session, name, replaces, cx)?;
         let mut scope = session.transactions.enter(&session.variables, true);
-        match query::secure(session, &mut scope, &destination.used, true, true).await {
+        match query::open_tables(session, &mut scope, &destination.used, true, true).await {
             Ok(true) => return Ok((scope, destination)),
             other => drop(session.transactions.leave(scope, other).await?),
         }

@@ -3,18 +3,19 @@
 //! A variable that would change results and is not implemented is [`Kind::Fixed`]. The other ones
 //! that are not implemented, such as the sizes of buffers, accept any value and have no effect.
 
+use crate::settings::VERSION;
 use sql_types::{Charset, Collation, Context, Error, Level, Result, SqlMode, TimeZone, Value};
 
 pub struct Definition {
     pub name: &'static str,
-    pub scope: Reach,
+    pub scope: VarScope,
     pub kind: Kind,
     default: &'static str,
 }
 
 /// Where a variable has a value.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Reach {
+pub enum VarScope {
     /// In each session, and globally as the default of new sessions.
     Both,
     Global,
@@ -47,19 +48,19 @@ const DEFAULT_MODE: &str = "ONLY_FULL_GROUP_BY,STRICT_TRANS_TABLES,NO_ZERO_IN_DA
     ERROR_FOR_DIVISION_BY_ZERO,NO_ENGINE_SUBSTITUTION";
 
 const fn both(name: &'static str, kind: Kind, default: &'static str) -> Definition {
-    Definition { name, scope: Reach::Both, kind, default }
+    Definition { name, scope: VarScope::Both, kind, default }
 }
 
 const fn global(name: &'static str, kind: Kind, default: &'static str) -> Definition {
-    Definition { name, scope: Reach::Global, kind, default }
+    Definition { name, scope: VarScope::Global, kind, default }
 }
 
 const fn session(name: &'static str, kind: Kind, default: &'static str) -> Definition {
-    Definition { name, scope: Reach::Session, kind, default }
+    Definition { name, scope: VarScope::Session, kind, default }
 }
 
 const fn constant(name: &'static str, kind: Kind, default: &'static str) -> Definition {
-    Definition { name, scope: Reach::Constant, kind, default }
+    Definition { name, scope: VarScope::Constant, kind, default }
 }
 
 /// Sorted by name.
@@ -227,7 +228,7 @@ pub const ALL: &[Definition] = &[
     both("transaction_read_only", Kind::Switch, "OFF"),
     both("underpin_max_staleness", Kind::Number(0, 4_000), "0"),
     both("unique_checks", Kind::Switch, "ON"),
-    constant("version", Kind::Text, crate::VERSION),
+    constant("version", Kind::Text, VERSION),
     constant("version_comment", Kind::Text, "Underpin"),
     constant("version_compile_machine", Kind::Text, std::env::consts::ARCH),
     constant("version_compile_os", Kind::Text, "Linux"),

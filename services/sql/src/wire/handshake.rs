@@ -1,6 +1,7 @@
 //! The packets with which a connection begins.
 
 use super::fields::{Malformed, Reader, put_terminated};
+use crate::settings::VERSION;
 use bytes::{BufMut, Bytes};
 
 /// What a client or the server can do. A connection uses what both can.
@@ -59,16 +60,22 @@ pub const CACHING_SHA2: &str = "caching_sha2_password";
 pub const NATIVE: &str = "mysql_native_password";
 
 /// The server's first packet.
-pub fn put_greeting(out: &mut Vec<u8>, connection_id: u32, nonce: &Nonce, offered: Capabilities) {
+pub fn put_greeting(
+    out: &mut Vec<u8>,
+    connection_id: u32,
+    nonce: &Nonce,
+    offered: Capabilities,
+    status: u16,
+) {
     const PROTOCOL: u8 = 10;
     const UTF8MB4_0900_AI_CI: u8 = 255;
     out.push(PROTOCOL);
-    put_terminated(out, crate::VERSION.as_bytes());
+    put_terminated(out, VERSION.as_bytes());
     out.put_u32_le(connection_id);
     put_terminated(out, &nonce[..8]);
     out.put_u16_le(offered.0 as u16);
     out.push(UTF8MB4_0900_AI_CI);
-    out.put_u16_le(super::reply::AUTOCOMMIT);
+    out.put_u16_le(status);
     out.put_u16_le((offered.0 >> 16) as u16);
     out.push(nonce.len() as u8 + 1);
     out.put_bytes(0, 10);
