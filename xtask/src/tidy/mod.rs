@@ -7,7 +7,7 @@
 pub mod architecture;
 pub mod arrows;
 pub mod dependencies;
-pub mod gateway_parts;
+pub mod layers;
 pub mod leftovers;
 pub mod links;
 pub mod machine;
@@ -16,7 +16,6 @@ pub mod markdown;
 pub mod node_parts;
 pub mod purity;
 pub mod sizes;
-pub mod sql_parts;
 pub mod test_binaries;
 
 use std::path::{Path, PathBuf};
@@ -145,11 +144,10 @@ pub fn run(repository: &Repository) -> Vec<Problem> {
     ));
     problems.extend(links::check(sources, &repository.paths));
     problems.extend(leftovers::check(sources));
-    problems.extend(gateway_parts::check(sources));
+    problems.extend(layers::check(sources));
     problems.extend(machine::check(sources));
     problems.extend(node_parts::check(sources));
     problems.extend(purity::check(sources));
-    problems.extend(sql_parts::check(sources));
     problems.extend(test_binaries::check(&repository.paths));
     problems
 }

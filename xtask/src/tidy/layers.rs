@@ -1,0 +1,202 @@
+//! The modules of some folders are layers: each may use only those before it.
+
+use super::{Problem, Source};
+
+/// A folder whose modules are layers.
+struct Layered {
+    root: &'static str,
+    /// How the folder's files name it, up to a module's name.
+    prefix: &'static str,
+    /// Lowest first. The folder's own `lib.rs` or `mod.rs` joins them all.
+    layers: &'static [&'static str],
+}
+
+const FOLDERS: [Layered; 4] = [
+    Layered {
+        root: "crates/state/src/",
+        prefix: "crate::",
+        layers: &[
+            "progress",
+            "changes",
+            "hash",
+            "keyspace",
+            "users",
+            "executor",
+            "redis",
+            "kv",
+            "leaderless",
+            "two_phase",
+            "id",
+            "meta",
+            "tree",
+            "log",
+            "machine",
+        ],
+    },
+    Layered {
+        root: "crates/gateway/src/resp/",
+        prefix: "crate::resp::",
+        layers: &["options", "table", "reply", "conn", "server", "commands", "dispatch"],
+    },
+    Layered {
+        root: "crates/node/src/replica/",
+        prefix: "crate::replica::",
+        layers: &[
+            "timed",
+            "member",
+            "scan",
+            "fetches",
+            "rows",
+            "data",
+            "waiters",
+            "context",
+            "kv",
+            "multipart",
+            "write",
+            "apply",
+            "cold_reads",
+            "inquiry",
+            "read",
+            "instance",
+            "status",
+            "set",
+            "journal",
+            "flush",
+            "disk_space",
+            "segments",
+            "snapshot",
+            "store",
+            "open",
+        ],
+    },
+    Layered {
+        root: "services/sql/src/",
+        prefix: "crate::",
+        layers: &[
+            "settings",
+            "util",
+            "text",
+            "access",
+            "restore",
+            "statistics",
+            "process",
+            "syntax",
+            "catalog",
+            "schema",
+            "scratch",
+            "results",
+            "variables",
+            "engine",
+            "session",
+            "binlog",
+            "builtins",
+            "views",
+            "listing",
+            "information_schema",
+            "environment",
+            "maintenance",
+            "analyzer",
+            "forward",
+            "query",
+            "ddl",
+            "load",
+            "statements",
+            "execution",
+            "wire",
+            "http",
+            "cli",
+            "replication",
+            "tests",
+        ],
+    },
+];
+
+/// Checks every file below these folders, except for its tests.
+pub fn check(sources: &[Source]) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    for source in sources.iter().filter(|source| source.is_rust()) {
+        for folder in &FOLDERS {
+            let path = source.path.strip_prefix(folder.root);
+            if let Some(path) = path.filter(|path| !["lib.rs", "mod.rs"].contains(path)) {
+                folder.check(source, path, &mut problems);
+            }
+        }
+    }
+    problems
+}
+
+impl Layered {
+    fn check(&self, source: &Source, path: &str, problems: &mut Vec<Problem>) {
+        let module = path.split(['/', '.']).next().unwrap_or_default();
+        let Some(layer) = self.layers.iter().position(|layer| *layer == module) else {
+            let message = "move it into one of the layers in xtask/src/tidy/layers.rs, or add its module there";
+            return problems.push(Problem::in_file(&source.path, message));
+        };
+        // In a layer's topmost file, `super` is the folder itself.
+        let is_top = path == format!("{module}.rs") || path == format!("{module}/mod.rs");
+        let lines = source.text.lines().take_while(|line| *line != "mod tests {");
+        for (number, line) in (1..).zip(lines) {
+            let code = line.split("//").next().unwrap_or_default();
+            if let Some(message) = self.violation(layer, is_top, code) {
+                problems.push(Problem::in_line(&source.path, number, message));
+            }
+        }
+    }
+
+    fn violation(&self, layer: usize, is_top: bool, code: &str) -> Option<String> {
+        let prefix = self.prefix;
+        if code.contains("super::super") || code.trim_end().ends_with(&format!("{prefix}{{")) {
+            return Some(format!(
+                "write `{prefix}MODULE` on one line, so that the module can be checked"
+            ));
+        }
+        let relative = code.split("super::").skip(1).filter(|_| is_top);
+        let mut used = code.split(prefix).skip(1).chain(relative).flat_map(modules);
+        let later = used.find(|module| self.layers[layer + 1..].contains(module))?;
+        Some(format!(
+            "`{}` may not use `{later}`; return a value to the caller",
+            self.layers[layer]
+        ))
+    }
+}
+
+/// The modules at the start of a path: one, or a list in braces.
+fn modules(path: &str) -> impl Iterator<Item = &str> {
+    let count = if path.starts_with('{') { usize::MAX } else { 1 };
+    let paths = path.trim_start_matches('{').split(',').take(count);
+    paths.filter_map(|path| path.trim().split(|c: char| !c.is_alphanumeric() && c != '_').next())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn messages(path: &str, text: &str) -> Vec<String> {
+        check(&[Source::new(path, text)]).into_iter().map(|problem| problem.message).collect()
+    }
+
+    #[test]
+    fn a_module_uses_only_earlier_ones() {
+        let is_refused = |path, text| messages(path, text)[0].contains("may not use");
+        assert!(messages("services/sql/src/query.rs", "use crate::{access, forward};").is_empty());
+        assert!(
+            messages("services/sql/src/session/a.rs", "use crate::syntax::{load, replication};")
+                .is_empty()
+        );
+        assert!(is_refused("services/sql/src/query.rs", "use crate::{access, ddl};"));
+        assert!(is_refused("crates/state/src/executor/a.rs", "use crate::redis::Call;"));
+        assert!(is_refused("crates/gateway/src/resp/conn/a.rs", "use crate::resp::server::a;"));
+        assert!(is_refused("crates/node/src/replica/write/mod.rs", "use super::read::Reader;"));
+        assert!(messages("crates/state/src/stray.rs", "")[0].contains("move it"));
+    }
+
+    #[test]
+    fn tests_and_the_folders_own_file_may_use_everything() {
+        assert!(
+            messages("crates/state/src/users/a.rs", "mod tests {\nuse crate::redis;").is_empty()
+        );
+        assert!(
+            messages("crates/gateway/src/resp/mod.rs", "use crate::resp::dispatch;").is_empty()
+        );
+    }
+}
