@@ -48,17 +48,17 @@ pub(crate) fn routes() -> Router<Arc<Site>> {
     Router::new().route("/v1/watch", get(watch))
 }
 
-pub(crate) struct CommandError(StatusCode, String);
+pub(crate) struct WatchError(StatusCode, String);
 
-impl IntoResponse for CommandError {
+impl IntoResponse for WatchError {
     fn into_response(self) -> Response {
         (self.0, format!("{}\n", self.1)).into_response()
     }
 }
 
 /// What a request asks for.
-fn asked(query: &BTreeMap<String, String>) -> Result<Watch, CommandError> {
-    let wrong = |text: String| CommandError(StatusCode::BAD_REQUEST, text);
+fn asked(query: &BTreeMap<String, String>) -> Result<Watch, WatchError> {
+    let wrong = |text: String| WatchError(StatusCode::BAD_REQUEST, text);
     let number = |name: &str| match query.get(name) {
         None => Ok(None),
         Some(text) => text
@@ -150,7 +150,7 @@ pub(crate) async fn ask_while_allowed(
 }
 
 /// Asks the first node of this process that answers.
-pub(crate) async fn ask(site: &Site, watch: Watch) -> Result<Seen, CommandError> {
+pub(crate) async fn ask(site: &Site, watch: Watch) -> Result<Seen, WatchError> {
     let within = Duration::from_millis(watch.wait_ms) + Duration::from_secs(5);
     let mut why = "this process is stopping".to_owned();
     for node in &site.nodes {
@@ -164,7 +164,7 @@ pub(crate) async fn ask(site: &Site, watch: Watch) -> Result<Seen, CommandError>
             }
         }
     }
-    Err(CommandError(StatusCode::SERVICE_UNAVAILABLE, why))
+    Err(WatchError(StatusCode::SERVICE_UNAVAILABLE, why))
 }
 
 /// Bytes as a text, or as what they are.

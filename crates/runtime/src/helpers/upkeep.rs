@@ -112,6 +112,6 @@ fn tell(done: Done, post: &Post) {
             post.tables_full.store(full, Ordering::Relaxed);
             post.report(Report::TablesFull(full));
         }
-        Done::RuleError | Done::Lent(_) => {}
+        Done::Unfit | Done::Lent(_) => {}
     }
 }

@@ -282,7 +282,7 @@ impl World<'_> {
     fn upkeep_did(&mut self, number: usize, done: Done) {
         match done {
             Done::Flushed { id, generation, .. } => self.told_flushed(number, id, generation),
-            Done::RuleError => self.hit(Mark::TablesFull),
+            Done::Unfit => self.hit(Mark::TablesFull),
             Done::Merged { fits: true, .. } => self.hit(Mark::Compacted),
             Done::Merged { fits: false, .. } => {}
             Done::Lent(bytes) => {

@@ -36,8 +36,10 @@ impl Trigger {
     /// What a step is, and another shard that takes part.
     fn of(step: &Step, random: &mut Random) -> Option<(Trigger, Option<ShardId>)> {
         match step {
-            Step::Prepare { takes: Some(_), home, .. } => Some((Trigger::Split, Some(*home))),
-            Step::Prepare { home, .. } => Some((Trigger::Prepare, Some(*home))),
+            Step::Prepare { takes: Some(_), coordinator, .. } => {
+                Some((Trigger::Split, Some(*coordinator)))
+            }
+            Step::Prepare { coordinator, .. } => Some((Trigger::Prepare, Some(*coordinator))),
             Step::Commit { others, .. } => Some((Trigger::Commit, Some(*random.pick(others)?))),
             Step::Resolve { committed: true, .. } => Some((Trigger::Settle, None)),
             _ => None,

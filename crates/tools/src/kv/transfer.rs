@@ -5,7 +5,7 @@
 //! meanwhile. An export is not one moment's picture: keys that change while it runs may be in it
 //! as before or as after.
 
-use super::file::{CommandError, Format, NAMES, Pair, Pairs, encoding};
+use super::file::{Format, NAMES, Pair, Pairs, ParseError, encoding};
 use super::{Common, walk};
 use client::{Client, Command, ErrorCode, Value};
 use cmdline::Done;
@@ -54,7 +54,7 @@ const FETCH_KEYS: usize = 16;
 /// Stores a file's keys.
 pub fn import(args: &Import) -> Done {
     let mut client = args.common.client()?;
-    let wrong = |wrong: CommandError| {
+    let wrong = |wrong: ParseError| {
         let failed = Failed::new(Exit::Usage, format!("{}:{wrong}", args.file.display()));
         wrong.help.into_iter().fold(failed, Failed::help)
     };

@@ -22,7 +22,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::time::Duration;
 
 /// The copies of all primaries.
-struct Leaderless<'a> {
+struct Copies<'a> {
     job: &'a Job,
     /// Whether the cluster has keys besides those of one primary, and may not be flushed.
     is_shared: bool,
@@ -61,7 +61,7 @@ pub fn import(job: &Job, source: &Source) -> Done {
         check_slots(source, slots.as_ref(), &primaries)?;
     }
     say(&source.left_out()?);
-    let copies = Leaderless {
+    let copies = Copies {
         job,
         is_shared: job.merges || primaries.len() > 1,
         behind: AtomicUsize::new(primaries.len()),
@@ -99,7 +99,7 @@ fn check_slots(source: &Source, before: Option<&Slots>, primaries: &[Source]) ->
     Err(Failed::new(Exit::Conflict, what).help("import again into a new cluster"))
 }
 
-impl Leaderless<'_> {
+impl Copies<'_> {
     /// Copies one primary, and starts again if it has lost the changes that are needed.
     fn copy(&self, source: &Source) -> Result<Copied, Failed> {
         let only = source.address.database;

@@ -327,8 +327,8 @@ impl KeyLocks {
     pub fn begin(&mut self, ledger: &Ledger, now: Mono) {
         (self.by_name, self.by_key) = (BTreeMap::new(), BTreeMap::new());
         self.ranges = ledger.coming().map(|(name, range)| (name, range.clone())).collect();
-        for (name, prepared_ids) in ledger.prepare_records() {
-            for (keys, exclusive) in [(&prepared_ids.changes, true), (&prepared_ids.reads, false)] {
+        for (name, prepared) in ledger.prepare_records() {
+            for (keys, exclusive) in [(&prepared.changes, true), (&prepared.reads, false)] {
                 self.take((name, 0, exclusive), Origin::Own, now, keys.iter().cloned(), u64::MAX);
             }
             self.prepare(name, now);

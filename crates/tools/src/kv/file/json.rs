@@ -2,7 +2,7 @@
 //! one, so that a list of any length takes no more memory than its longest object.
 
 use super::text::{Text, utf8};
-use super::{CommandError, Pair};
+use super::{Pair, ParseError};
 use serde_json::Value;
 
 /// Where one is in a file of objects.
@@ -14,14 +14,14 @@ pub struct Json {
 
 impl Json {
     /// The next pair.
-    pub fn next(&mut self, text: &mut Text) -> Result<Option<Pair>, CommandError> {
+    pub fn next(&mut self, text: &mut Text) -> Result<Option<Pair>, ParseError> {
         loop {
             let (byte, line) = (text.first()?, text.line());
             match (byte, self.list) {
                 (Some(b'{'), _) => return read(text, line).map(Some),
                 (None, None) => return Ok(None),
                 (None, Some(line)) => {
-                    return Err(CommandError::new(line, "begins a list that does not end")
+                    return Err(ParseError::new(line, "begins a list that does not end")
                         .help("the file was cut short; what is in it was stored"));
                 }
                 // Between the objects of a list; and where someone cut one into lines.
@@ -31,7 +31,7 @@ impl Json {
                 (Some(_), _) => {
                     let rest = text.take_line()?.unwrap_or_default();
                     let shown: String = rest.chars().take(20).collect();
-                    return Err(CommandError::new(
+                    return Err(ParseError::new(
                         line,
                         format!("has `{shown}` where an object begins"),
                     )
@@ -43,20 +43,20 @@ impl Json {
     }
 }
 
-fn read(text: &mut Text, line: u64) -> Result<Pair, CommandError> {
+fn read(text: &mut Text, line: u64) -> Result<Pair, ParseError> {
     let object = cut(text, line)?;
     let value: Value = serde_json::from_str(&object).map_err(|error| {
         let why = error.to_string();
         let why = why.rfind(" at line ").map_or(&*why, |at| &why[..at]);
         let line = line + (error.line() as u64).saturating_sub(1);
-        CommandError::new(line, format!("is not valid JSON: {why}"))
+        ParseError::new(line, format!("is not valid JSON: {why}"))
     })?;
     let Value::Object(object) = value else { unreachable!("it begins with a brace") };
-    Pair::from_object(object).map_err(|why| CommandError::new(line, why))
+    Pair::from_object(object).map_err(|why| ParseError::new(line, why))
 }
 
 /// The text of the object that begins here.
-fn cut(text: &mut Text, line: u64) -> Result<String, CommandError> {
+fn cut(text: &mut Text, line: u64) -> Result<String, ParseError> {
     let mut object = Vec::new();
     let (mut depth, mut quoted, mut escaped) = (0, false, false);
     while let Some(byte) = text.take_exact()? {
@@ -80,5 +80,5 @@ fn cut(text: &mut Text, line: u64) -> Result<String, CommandError> {
     } else {
         "begins an object that does not end"
     };
-    Err(CommandError::new(line, what))
+    Err(ParseError::new(line, what))
 }

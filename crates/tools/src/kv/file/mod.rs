@@ -39,7 +39,7 @@ pub enum Format {
 
 /// Something that can't be read, and where.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CommandError {
+pub struct ParseError {
     /// The line, from 1.
     pub line: u64,
     /// What it is or has.
@@ -48,17 +48,17 @@ pub struct CommandError {
     pub help: Option<String>,
 }
 
-impl CommandError {
-    fn new(line: u64, why: impl Into<String>) -> CommandError {
-        CommandError { line, why: why.into(), help: None }
+impl ParseError {
+    fn new(line: u64, why: impl Into<String>) -> ParseError {
+        ParseError { line, why: why.into(), help: None }
     }
 
-    fn help(self, help: impl Into<String>) -> CommandError {
-        CommandError { help: Some(help.into()), ..self }
+    fn help(self, help: impl Into<String>) -> ParseError {
+        ParseError { help: Some(help.into()), ..self }
     }
 }
 
-impl fmt::Display for CommandError {
+impl fmt::Display for ParseError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: the line {}", self.line, self.why)
     }
@@ -82,7 +82,7 @@ impl Pairs {
         input: impl Read + 'static,
         format: Option<Format>,
         encoding: Option<&'static Encoding>,
-    ) -> Result<Pairs, CommandError> {
+    ) -> Result<Pairs, ParseError> {
         let mut text = Text::open(Box::new(input), encoding)?;
         let format = match format {
             Some(format) => format,
@@ -114,9 +114,9 @@ impl Pairs {
 }
 
 impl Iterator for Pairs {
-    type Item = Result<Pair, CommandError>;
+    type Item = Result<Pair, ParseError>;
 
-    fn next(&mut self) -> Option<Result<Pair, CommandError>> {
+    fn next(&mut self) -> Option<Result<Pair, ParseError>> {
         match &mut self.reader {
             Reader::Json(json) => json.next(&mut self.text),
             Reader::Table(table) => table.next(&mut self.text),

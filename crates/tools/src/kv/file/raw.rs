@@ -2,16 +2,16 @@
 //! put other separators and quotes.
 
 use super::text::Text;
-use super::{CommandError, Pair, pairs};
+use super::{Pair, ParseError, pairs};
 use base::base64;
 
 /// The next pair.
-pub fn next(text: &mut Text) -> Result<Option<Pair>, CommandError> {
+pub fn next(text: &mut Text) -> Result<Option<Pair>, ParseError> {
     loop {
         let line = text.line();
         let Some(row) = text.take_line()? else { return Ok(None) };
         if !row.trim_matches(is_separator).is_empty() {
-            return parse(&row).map(Some).map_err(|why| CommandError::new(line, why));
+            return parse(&row).map(Some).map_err(|why| ParseError::new(line, why));
         }
     }
 }

@@ -6,7 +6,7 @@
 //! not guessed.
 
 use super::text::{Text, utf8};
-use super::{CommandError, Pair, pairs};
+use super::{Pair, ParseError, pairs};
 
 /// Where one is in a table.
 #[derive(Debug)]
@@ -36,7 +36,7 @@ struct Cell {
 
 impl Table {
     /// Finds the names and takes them, with all that stands above.
-    pub fn open(text: &mut Text) -> Result<Table, CommandError> {
+    pub fn open(text: &mut Text) -> Result<Table, ParseError> {
         let ahead = text.ahead()?;
         let lines = ahead.split(['\n', '\r']).filter(|line| !line.trim().is_empty());
         let (mut title, mut found) = (Vec::new(), None);
@@ -76,14 +76,14 @@ impl Table {
 
     /// Other columns are left out, and that is told at the end. But keys that are to end must not stay
     /// because their column has another name.
-    fn checked(mut self, line: u64) -> Result<Table, CommandError> {
+    fn checked(mut self, line: u64) -> Result<Table, ParseError> {
         for (at, name) in self.names.iter().enumerate().filter(|(_, name)| !name.is_empty()) {
             if self.names[..at].contains(name) {
-                return Err(CommandError::new(line, format!("names two columns `{name}`")));
+                return Err(ParseError::new(line, format!("names two columns `{name}`")));
             }
             if let Err(why) = pairs::check_name(name) {
                 if name.contains("ttl") || name.contains("expir") {
-                    return Err(CommandError::new(line, why));
+                    return Err(ParseError::new(line, why));
                 }
                 self.others.push(name.clone());
             }
@@ -92,7 +92,7 @@ impl Table {
     }
 
     /// The next pair.
-    pub fn next(&mut self, text: &mut Text) -> Result<Option<Pair>, CommandError> {
+    pub fn next(&mut self, text: &mut Text) -> Result<Option<Pair>, ParseError> {
         loop {
             let line = text.line();
             let Some(cells) = self.row(text)? else { return Ok(None) };
@@ -104,7 +104,7 @@ impl Table {
                 self.repeated += 1;
                 continue;
             }
-            return self.pair(cells).map(Some).map_err(|why| CommandError::new(line, why));
+            return self.pair(cells).map(Some).map_err(|why| ParseError::new(line, why));
         }
     }
 
@@ -139,7 +139,7 @@ impl Table {
     }
 
     /// The next row's cells.
-    fn row(&self, text: &mut Text) -> Result<Option<Vec<Cell>>, CommandError> {
+    fn row(&self, text: &mut Text) -> Result<Option<Vec<Cell>>, ParseError> {
         if text.peek()?.is_none() {
             return Ok(None);
         }
@@ -154,7 +154,7 @@ impl Table {
     }
 
     /// The next cell, and whether the row goes on.
-    fn cell(&self, text: &mut Text) -> Result<(Cell, bool), CommandError> {
+    fn cell(&self, text: &mut Text) -> Result<(Cell, bool), ParseError> {
         while self.spaced && text.peek()? == Some(b' ') {
             text.take()?;
         }
@@ -170,7 +170,7 @@ impl Table {
                 None | Some(b'\n') => return Ok((self.end(cell, quoted), false)),
                 Some(b' ') if quoted => {}
                 Some(_) if quoted => {
-                    return Err(CommandError::new(line, "continues after a closing quote")
+                    return Err(ParseError::new(line, "continues after a closing quote")
                         .help("a quote within a cell is written twice: \"\""));
                 }
                 Some(byte) => cell.push(byte),
@@ -185,7 +185,7 @@ impl Table {
     }
 
     /// What stands in quotes.
-    fn quoted(&self, text: &mut Text, cell: &mut Vec<u8>) -> Result<(), CommandError> {
+    fn quoted(&self, text: &mut Text, cell: &mut Vec<u8>) -> Result<(), ParseError> {
         let line = text.line();
         text.take()?;
         while let Some(byte) = text.take_exact()? {
@@ -197,7 +197,7 @@ impl Table {
             }
             cell.push(byte);
         }
-        Err(CommandError::new(line, "opens a quote that is never closed"))
+        Err(ParseError::new(line, "opens a quote that is never closed"))
     }
 
     /// What was taken for a title, for a person to see.
@@ -229,15 +229,15 @@ fn are_names(names: &[String]) -> bool {
     (has("key") || has("key_base64")) && (has("value") || has("value_base64"))
 }
 
-fn nameless(line: u64, lines: &[String]) -> CommandError {
+fn nameless(line: u64, lines: &[String]) -> ParseError {
     let first: String = lines.first().map(|it| it.chars().take(40).collect()).unwrap_or_default();
     if lines.iter().position(|it| it.trim_start().starts_with(['{', '['])).is_some_and(|at| at > 0)
     {
-        return CommandError::new(line, format!("`{first}` stands above what looks like JSON"))
+        return ParseError::new(line, format!("`{first}` stands above what looks like JSON"))
             .help("JSON has no titles or comments: take such lines out");
     }
     let why = format!("`{first}` is not JSON, and no line names columns `key` and `value`");
-    CommandError::new(line, why).help(
+    ParseError::new(line, why).help(
         "put a line `key,value` above the first pair; or say how the file is written: --format",
     )
 }

@@ -21,11 +21,11 @@ fn read_as(
     bytes: &[u8],
     format: Option<Format>,
     encoding: Option<&'static Encoding>,
-) -> Result<Vec<Pair>, CommandError> {
+) -> Result<Vec<Pair>, ParseError> {
     Pairs::open(std::io::Cursor::new(bytes.to_vec()), format, encoding)?.collect()
 }
 
-fn read(text: &str) -> Result<Vec<Pair>, CommandError> {
+fn read(text: &str) -> Result<Vec<Pair>, ParseError> {
     read_as(text.as_bytes(), None, None)
 }
 

@@ -4,7 +4,7 @@
 //! byte of plain text. Anything else is UTF-8 or what the user says it is: a code page can't be told
 //! from another, and a wrong guess would store garbage.
 
-use super::CommandError;
+use super::ParseError;
 use cmdline::text::without_mark;
 use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8};
 use std::io::Read;
@@ -24,7 +24,7 @@ pub struct Text {
     line: u64,
     bytes: u64,
     /// The input has no more, or can't be read beyond `text`.
-    end: Option<Result<(), CommandError>>,
+    end: Option<Result<(), ParseError>>,
 }
 
 /// The encoding of this name.
@@ -57,7 +57,7 @@ impl Text {
     pub fn open(
         input: Box<dyn Read>,
         encoding: Option<&'static Encoding>,
-    ) -> Result<Text, CommandError> {
+    ) -> Result<Text, ParseError> {
         let decoder = UTF_8.new_decoder_without_bom_handling();
         let (raw, text) = (Vec::new(), Vec::new());
         let mut opened = Text {
@@ -74,7 +74,7 @@ impl Text {
         while opened.raw.len() < 64 && opened.read()? {}
         let head = &opened.raw;
         if let Some((_, what, help)) = OTHERS.iter().find(|(mark, ..)| head.starts_with(mark)) {
-            return Err(CommandError::new(1, *what).help(*help));
+            return Err(ParseError::new(1, *what).help(*help));
         }
         let marked = Encoding::for_bom(head);
         let told = encoding.or_else(|| without_mark(head)).map(|encoding| (encoding, 0));
@@ -96,7 +96,7 @@ impl Text {
     }
 
     /// The next byte.
-    pub fn peek(&mut self) -> Result<Option<u8>, CommandError> {
+    pub fn peek(&mut self) -> Result<Option<u8>, ParseError> {
         while self.at == self.text.len() {
             if !self.decode()? {
                 return Ok(None);
@@ -106,7 +106,7 @@ impl Text {
     }
 
     /// The next byte, which is taken. Each way to end a line is one `\n`.
-    pub fn take(&mut self) -> Result<Option<u8>, CommandError> {
+    pub fn take(&mut self) -> Result<Option<u8>, ParseError> {
         let byte = self.take_exact()?;
         if byte != Some(b'\r') {
             return Ok(byte);
@@ -121,7 +121,7 @@ impl Text {
     }
 
     /// The next byte as it is, which is taken.
-    pub fn take_exact(&mut self) -> Result<Option<u8>, CommandError> {
+    pub fn take_exact(&mut self) -> Result<Option<u8>, ParseError> {
         let byte = self.peek()?;
         self.at += usize::from(byte.is_some());
         self.line += u64::from(byte == Some(b'\n'));
@@ -129,7 +129,7 @@ impl Text {
     }
 
     /// The first byte that is no space, with what stands before it taken.
-    pub fn first(&mut self) -> Result<Option<u8>, CommandError> {
+    pub fn first(&mut self) -> Result<Option<u8>, ParseError> {
         while let Some(byte) = self.peek()? {
             if !byte.is_ascii_whitespace() {
                 return Ok(Some(byte));
@@ -140,7 +140,7 @@ impl Text {
     }
 
     /// A line without its end; `None` if there are no more.
-    pub fn take_line(&mut self) -> Result<Option<String>, CommandError> {
+    pub fn take_line(&mut self) -> Result<Option<String>, ParseError> {
         if self.peek()?.is_none() {
             return Ok(None);
         }
@@ -152,7 +152,7 @@ impl Text {
     }
 
     /// What is ahead, as far as it fits in memory without harm.
-    pub fn ahead(&mut self) -> Result<String, CommandError> {
+    pub fn ahead(&mut self) -> Result<String, ParseError> {
         while self.text.len() - self.at < CHUNK && self.end.is_none() {
             // Whoever gets there is told what is wrong.
             if !self.decode().unwrap_or(false) {
@@ -164,7 +164,7 @@ impl Text {
     }
 
     /// Reads some more; whether there was any.
-    fn read(&mut self) -> Result<bool, CommandError> {
+    fn read(&mut self) -> Result<bool, ParseError> {
         let from = self.raw.len();
         self.raw.resize(from + CHUNK, 0);
         let read = loop {
@@ -173,7 +173,7 @@ impl Text {
                 read => break read,
             }
         };
-        let wrong = |error| CommandError::new(self.line, format!("can't be read: {error}"));
+        let wrong = |error| ParseError::new(self.line, format!("can't be read: {error}"));
         let read = read.map_err(wrong)?;
         self.raw.truncate(from + read);
         self.bytes += read as u64;
@@ -181,7 +181,7 @@ impl Text {
     }
 
     /// Decodes some more; whether there was any.
-    fn decode(&mut self) -> Result<bool, CommandError> {
+    fn decode(&mut self) -> Result<bool, ParseError> {
         if let Some(end) = &self.end {
             return end.clone().map(|()| false);
         }
@@ -208,14 +208,14 @@ impl Text {
         Ok(true)
     }
 
-    fn malformed(&self, at: usize) -> CommandError {
+    fn malformed(&self, at: usize) -> ParseError {
         let lines = self.text.iter().filter(|byte| **byte == b'\n').count() as u64;
         let name = self.encoding.name();
         let why = match self.raw.get(at) {
             Some(byte) => format!("has a byte {byte:#04x}, which is not valid in {name}"),
             None => format!("ends within a character of {name}"),
         };
-        let wrong = CommandError::new(self.line + lines, why);
+        let wrong = ParseError::new(self.line + lines, why);
         wrong.help(
             "save the file as UTF-8, or say how it was saved: --encoding windows-1252 (Western \
              Europe), gbk (Chinese), shift_jis (Japanese), …",
