@@ -127,6 +127,13 @@ impl Host {
                 FromConn::Cancel(conn, seq) => {
                     self.waiting.retain(|waiting| (waiting.conn, waiting.seq) != (conn, seq));
                 }
+                FromConn::Unblock(conn, seq) => {
+                    let mut waiting = self.waiting.iter_mut();
+                    let request = waiting.find(|it| (it.conn, it.seq) == (conn, seq));
+                    if let Some(Request { call: Call::Kv(batch), .. }) = request {
+                        batch.hurry();
+                    }
+                }
                 FromConn::Close(conn) => self.channels.leave(conn),
                 FromConn::Trace(_) => {}
             }

@@ -4,7 +4,7 @@
 //! level has reached the feature's.
 
 /// The apply level that this build supports: logs hold only what every node can apply.
-pub(crate) const APPLY_LEVEL: u32 = 14;
+pub(crate) const APPLY_LEVEL: u32 = 15;
 /// The apply level from which on logs may hold commands about ids.
 pub(crate) const IDS_LEVEL: u32 = 2;
 /// The apply level from which on logs may hold rows that a leader computed, and keys other types than
@@ -43,6 +43,8 @@ pub(crate) const RAFT_FRAMES_LEVEL: u32 = 11;
 pub(crate) const USAGE_LEVEL: u32 = 12;
 /// The apply level from which on a write to a `log` shard may have a condition.
 pub(crate) const LOG_CONDITIONS_LEVEL: u32 = 14;
+/// The apply level from which on a node can time out a command that is blocked at another one.
+pub(crate) const UNBLOCK_LEVEL: u32 = 15;
 
 /// The peer protocol's and the log's versions that this build speaks.
 pub(crate) const PROTOCOL: (u32, u32) = (1, 1);

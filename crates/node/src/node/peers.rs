@@ -130,6 +130,9 @@ impl Node {
                 }
             }
             Message::Load(load) => drop(self.cluster.loads.insert(from, load)),
+            Message::Unblock { conn, seq } => self.store.time_out(|origin| {
+                matches!(origin, Origin::Peer(node, of, it) if (node, of, Attempt::seq_of(it)) == (from, conn, seq))
+            }),
             Message::Forget { conn, seq } => {
                 let gone = |origin| matches!(origin, Origin::Peer(node, of, it) if node == from && of == conn && seq.is_none_or(|seq| seq == Attempt::seq_of(it)));
                 self.core.traces.forget(gone);

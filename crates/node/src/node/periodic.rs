@@ -55,6 +55,7 @@ impl Node {
         let now = self.core.now.mono;
         self.router.parked.stir();
         self.forget_unwanted_fragments();
+        self.unblock();
         // These are answered at once: a request that was "not done" must not be sent later in this turn.
         for (conn, seq, failure) in self.router.clients.overdue(now) {
             self.with_router(|router, cx| router.cancel(cx, conn, Some(seq)));

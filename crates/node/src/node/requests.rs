@@ -3,12 +3,13 @@
 use super::Node;
 use crate::core::levels::{
     COMPUTED_LEVEL, IDS_LEVEL, LEADERLESS_LEVEL, LOG_CONDITIONS_LEVEL, MEMBERS_LEVEL, PARTS_LEVEL,
-    RANGES_LEVEL, SHARDS_LEVEL, ZONES_LEVEL,
+    RANGES_LEVEL, SHARDS_LEVEL, UNBLOCK_LEVEL, ZONES_LEVEL,
 };
+use crate::core::peer::Message;
 use crate::core::shard_ids::{KV, is_dynamic};
 use crate::core::{BUSY, Caller, Core, Origin, TRY_AGAIN};
-use crate::router::Route;
 use crate::router::streams::bulky_bytes;
+use crate::router::{Route, Router};
 use crate::tasks::catalog::{self, About};
 use crate::tasks::ids::{self, Ids};
 use crate::tasks::{Context, leaderless};
@@ -47,6 +48,10 @@ impl Node {
                 self.router.clients.answered(conn, seq, false, Stamp(0));
                 self.core.traces.answered(Origin::Client(conn, seq), true);
             }
+            FromConn::Unblock(conn, seq) => {
+                self.router.unblocking.insert((conn, seq));
+                self.unblock();
+            }
             FromConn::Close(conn) => {
                 // Every call of a service ends with a close, which must not visit all shards.
                 if self.router.clients.has_unanswered(conn) {
@@ -58,6 +63,29 @@ impl Node {
                     tasks.pubsub.close(cx.core, conn);
                     tasks.tree.close(cx, conn);
                 });
+            }
+        }
+    }
+
+    /// Times out the requests that were unblocked. This is repeated until they are answered, since
+    /// they may be on their way to a leader.
+    pub(super) fn unblock(&mut self) {
+        let Router { unblocking, clients, .. } = &mut self.router;
+        unblocking.retain(|(conn, seq)| clients.wants(*conn, *seq));
+        for (conn, seq) in unblocking.clone() {
+            let origin = Origin::Client(conn, seq);
+            self.store.time_out(|it| it == origin);
+            self.with_tasks(|tasks, cx| tasks.transactions.time_out(origin, cx.core.now.mono));
+            for node in self.router.clients.asleep(conn, Some(seq)) {
+                if self.cluster.map.apply_level >= UNBLOCK_LEVEL {
+                    let conn = self.core.aliased(conn);
+                    self.core.send(node, &Message::Unblock { conn, seq });
+                } else {
+                    // A leader of an earlier version can only drop the request.
+                    self.with_router(|router, cx| router.cancel(cx, conn, Some(seq)));
+                    let nothing = state::kv::Outcome::Answers(vec![state::kv::Answer::NilList]);
+                    self.answer(origin, Ok(Reply::Kv(nothing)));
+                }
             }
         }
     }

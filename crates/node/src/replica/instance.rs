@@ -200,6 +200,16 @@ impl Replica {
         self.writer.queue.forget(gone);
     }
 
+    /// Whether any command is blocked here.
+    pub fn has_blocked(&self) -> bool {
+        !self.writer.queue.blocked.is_empty()
+    }
+
+    /// Times out the blocked commands of these requests.
+    pub fn time_out(&mut self, which: impl Fn(Origin) -> bool) {
+        self.writer.queue.blocked.time_out(which);
+    }
+
     /// Calls the driver of the shard's kind.
     pub fn with_driver<T>(
         &mut self,

@@ -83,6 +83,14 @@ impl Store {
         self.replicas.values_quietly().for_each(|replica| replica.forget(&is_gone));
     }
 
+    /// Times out the blocked commands of these requests.
+    pub fn time_out(&mut self, which: impl Fn(Origin) -> bool) {
+        let ids = self.replicas.values().filter(|it| it.has_blocked()).map(|it| it.id);
+        for id in ids.collect::<Vec<_>>() {
+            self.replicas.get_mut(&id).expect("just listed").time_out(&which);
+        }
+    }
+
     pub fn room_counts(&self) -> RoomCounts {
         RoomCounts { left: self.disk_space.transfers, refused: self.receiver.refused_for_space }
     }

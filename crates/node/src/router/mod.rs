@@ -63,6 +63,8 @@ impl Context<'_> {
 #[derive(Debug, Default)]
 pub(crate) struct Router {
     pub clients: Clients,
+    /// The blocking requests that are to time out, until they are answered.
+    pub unblocking: BTreeSet<(ConnId, u64)>,
     pub routes: Routes,
     pub levels: Levels,
     pub parked: Parked,

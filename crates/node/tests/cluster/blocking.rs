@@ -116,3 +116,35 @@ fn a_blocked_pop_keeps_waiting_while_its_key_has_another_type() {
     let conns: Vec<u64> = answered(&mut cluster).into_iter().map(|it| it.0).collect();
     assert_eq!(conns, [10, 11, 12]);
 }
+
+#[test]
+fn an_unblocked_pop_times_out_or_gets_its_element_but_never_loses_it() {
+    for node in (1..=3).map(NodeId) {
+        let mut cluster = Cluster::new(3, &Options::default());
+        cluster.does(1, "HSET warm up 1");
+        cluster.run_until(cluster.now + 2_000 * MILLISECOND);
+        let request = |cluster: &mut Cluster, conn, at, line| {
+            let (deadline, consistency) = (Mono(u64::MAX / 2), Consistency::Strong);
+            let call = Call::Kv(Batch::one(Bucket(0), op(line)));
+            let request = Request { conn: ConnId(conn), seq: 1, deadline, consistency, call };
+            cluster.send(cluster.now, at, Input::Client(FromConn::Request(request)));
+        };
+        let mut outcomes = std::collections::BTreeSet::new();
+        // The push comes ever later, from before the UNBLOCK until after it.
+        for round in 0..20 {
+            let (popper, pusher, leader) = (100 + round, 200 + round, cluster.leader());
+            request(&mut cluster, popper, node, "BLPOP k 0");
+            cluster.run_until(cluster.now + 20 * MILLISECOND);
+            let unblock = Input::Client(FromConn::Unblock(ConnId(popper), 1));
+            cluster.send(cluster.now + 5 * MILLISECOND, node, unblock);
+            cluster.run_until(cluster.now + round * MILLISECOND / 2);
+            request(&mut cluster, pusher, leader, "LPUSH k a");
+            let answers = answered(&mut cluster);
+            let popped = answers.iter().find(|(conn, _)| *conn == popper).expect("an answer");
+            let has_element = popped.1 != Value::NilList;
+            assert_eq!(cluster.does(1, "DEL k"), Value::Integer(i64::from(!has_element)));
+            outcomes.insert(has_element);
+        }
+        assert_eq!(outcomes.len(), 2, "the push came both before and after the UNBLOCK");
+    }
+}

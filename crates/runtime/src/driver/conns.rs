@@ -322,7 +322,7 @@ impl Shared {
                     }
                 }
                 FromConn::Cancel(conn, seq) => drop(core.settled(*conn, *seq)),
-                FromConn::Close(_) | FromConn::Trace(_) => {}
+                FromConn::Close(_) | FromConn::Trace(_) | FromConn::Unblock(..) => {}
             }
         }
     }

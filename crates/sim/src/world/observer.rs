@@ -243,7 +243,7 @@ impl Observer {
                 self.deadlines.insert((host, conn, seq), deadline);
             }
             FromConn::Cancel(conn, seq) => self.forget_request(host, *conn, *seq),
-            FromConn::Trace(_) => {}
+            FromConn::Trace(_) | FromConn::Unblock(..) => {}
             FromConn::Close(conn) => {
                 let range = (host, *conn, 0)..=(host, *conn, u64::MAX);
                 let gone: Vec<u64> =

@@ -57,6 +57,8 @@ pub struct Pipeline {
     pub stalled: Option<(Vec<Bytes>, usize)>,
     /// Nothing is consumed before this request's answer: it may change the state back.
     pub barrier: Option<u64>,
+    /// The request that CLIENT UNBLOCK has timed out, and whether that is to be an error.
+    pub unblocked: Option<(u64, bool)>,
     /// About how many bytes an answer takes.
     pub(super) answer_bytes: usize,
     /// Bytes of replies that are there and not written yet.
@@ -80,6 +82,7 @@ impl Pipeline {
             logged_waiting: 0,
             stalled: None,
             barrier: None,
+            unblocked: None,
             answer_bytes: ANSWER_BYTES_GUESS,
             answered_bytes: 0,
             closing: false,

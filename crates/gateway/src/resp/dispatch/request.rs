@@ -159,8 +159,7 @@ fn request(
         }),
         _ => {
             if let Some(Unblock { id, error }) = execute(conn, server, now, spec, args, cost, out) {
-                let unblocked =
-                    server.with(id, |server, other| unblock(other, server, now, error, out));
+                let unblocked = server.with(id, |_, other| unblock(other, error, out));
                 reply(conn, server, spec, |conn, _, buffer| {
                     Out::new(buffer, conn.state.resp3).integer(i64::from(unblocked == Some(true)));
                 });
@@ -190,6 +189,14 @@ pub fn answer(
     out: &mut Vec<FromConn>,
 ) {
     conn.watch.missing.answered(answer.seq, &mut answer.result);
+    if let Some((_, true)) =
+        conn.pipeline.unblocked.take_if(|(seq, _)| *seq == answer.seq && !answer.more)
+        && let Ok(Reply::Kv(Outcome::Answers(answers))) = &mut answer.result
+        && let Some(timeout @ (kv::Answer::NilList | kv::Answer::Nil)) = answers.first_mut()
+    {
+        let text = Bytes::from_static(b"UNBLOCKED client unblocked via CLIENT UNBLOCK");
+        *timeout = kv::Answer::Error(text);
+    }
     let Some(at) = conn.pipeline.slot_of(answer.seq) else { return };
     let Answer { conn: id, seq, more, .. } = answer;
     match std::mem::take(&mut conn.pipeline.slots[at].joined) {
@@ -248,23 +255,14 @@ fn resume(conn: &mut Conn, server: &mut Server, now: Time, out: &mut Vec<FromCon
     }
 }
 
-/// Ends a blocked command as if it had timed out, or with an error. Returns whether there was one.
-fn unblock(
-    conn: &mut Conn,
-    server: &mut Server,
-    now: Time,
-    error: bool,
-    out: &mut Vec<FromConn>,
-) -> bool {
-    if !conn.pipeline.is_blocked() {
-        return false;
-    }
-    let Some(seq) = conn.pipeline.barrier else { return false };
-    out.push(FromConn::Cancel(conn.id, seq));
-    let text = Bytes::from_static(b"UNBLOCKED client unblocked via CLIENT UNBLOCK");
-    let found = if error { kv::Answer::Error(text) } else { kv::Answer::NilList };
-    let result = Ok(Reply::Kv(Outcome::Answers(vec![found])));
-    answer(conn, server, now, Answer { conn: conn.id, seq, more: false, result }, out);
+/// Asks the node to time out a blocked command. Returns whether there was one. Only the node can
+/// answer it, since it may have taken an element just now.
+fn unblock(conn: &mut Conn, error: bool, out: &mut Vec<FromConn>) -> bool {
+    let pipeline = &mut conn.pipeline;
+    let is_blocked = pipeline.is_blocked() && pipeline.unblocked.is_none();
+    let Some(seq) = pipeline.barrier.filter(|_| is_blocked) else { return false };
+    pipeline.unblocked = Some((seq, error));
+    out.push(FromConn::Unblock(conn.id, seq));
     true
 }
 

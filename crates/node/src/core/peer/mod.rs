@@ -85,6 +85,8 @@ pub(crate) enum Message {
     Load(NodeLoad),
     /// About shards that not every node knows. Only said to nodes that know it: apply level 13.
     Shards(ShardsMessage),
+    /// A blocking request of the sender is to time out now. Only said to nodes that know it: apply level 15.
+    Unblock { conn: ConnId, seq: u64 },
 }
 
 /// Answers larger than this travel in parts of this size, in bytes: votes never wait behind them,
@@ -288,6 +290,11 @@ impl Message {
                 out.u8(19);
                 message.encode(out);
             }
+            Message::Unblock { conn, seq } => {
+                out.u8(23);
+                out.u64(conn.0);
+                out.u64(*seq);
+            }
             Message::Load(load) => {
                 out.u8(21);
                 load.encode(out);
@@ -394,6 +401,7 @@ impl Message {
             19 => Message::Multicast(multicast::Message::decode(&mut r)?),
             21 => Message::Load(NodeLoad::decode(&mut r)?),
             22 => Message::Shards(ShardsMessage::decode(&mut r)?),
+            23 => Message::Unblock { conn: ConnId(r.u64()?), seq: r.u64()? },
             BATCH => Message::Batch(decode_batch(&mut r)?),
             seen => return Err(DecodeError::unknown("peer message", seen)),
         };

@@ -156,6 +156,16 @@ impl BlockedCommands {
         }
     }
 
+    /// Makes the timeouts of these requests expire.
+    pub fn time_out(&mut self, which: impl Fn(Origin) -> bool) {
+        let tickets = self.all.values().filter(|one| which(one.origin)).map(|one| one.ticket);
+        for ticket in tickets.collect::<Vec<_>>() {
+            if let Some(waiter) = self.take(ticket) {
+                self.add(BlockedCommand { until: Some(Mono(0)), ..waiter });
+            }
+        }
+    }
+
     /// Whether somebody waits for this row.
     pub fn awaits(&self, row: &RowKey) -> bool {
         self.by_row.contains_key(row)

@@ -693,6 +693,13 @@ impl Transactions {
         transaction.again_at = Some(now + rest);
     }
 
+    /// Lets a blocking command time out at its next attempt.
+    pub fn time_out(&mut self, origin: Origin, now: Mono) {
+        for transaction in self.open.values_mut().filter(|it| it.origin == origin) {
+            transaction.patience = transaction.patience.map(|until| until.min(now));
+        }
+    }
+
     /// A blocking command has found nothing, and tries again until its timeout.
     fn wait_for_more(&mut self, cx: &mut Context, id: u64, wait: &kv::Wait) {
         self.abort(cx, id);
