@@ -45,6 +45,8 @@ pub(crate) const USAGE_LEVEL: u32 = 12;
 pub(crate) const LOG_CONDITIONS_LEVEL: u32 = 14;
 /// The apply level from which on a node can time out a command that is blocked at another one.
 pub(crate) const UNBLOCK_LEVEL: u32 = 15;
+/// The apply level from which on nodes tell each other how many subscribers they have.
+pub(crate) const SUBSCRIBERS_LEVEL: u32 = 15;
 
 /// The peer protocol's and the log's versions that this build speaks.
 pub(crate) const PROTOCOL: (u32, u32) = (1, 1);

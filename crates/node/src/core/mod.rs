@@ -149,6 +149,7 @@ pub(crate) struct Core {
     pub followups: Vec<Followup>,
     /// Who is told when which keys change.
     pub cached: Cached,
+    pub subscribers: subscribers::Subscribers,
     /// Which keyspace notifications to publish.
     pub events: Events,
     /// What the tree's host wants to be done.
@@ -216,6 +217,7 @@ impl Core {
             retained: Retained::new(now.mono),
             followups: Vec::new(),
             cached: Default::default(),
+            subscribers: Default::default(),
             events: Default::default(),
             tree_actions: Vec::new(),
             fetches: BTreeMap::new(),

@@ -130,6 +130,12 @@ impl Node {
                 }
             }
             Message::Load(load) => drop(self.cluster.loads.insert(from, load)),
+            Message::Subscribers { reset, counts } => {
+                if reset {
+                    self.core.subscribers.forget(from);
+                }
+                self.core.subscribers.update(from, &counts);
+            }
             Message::Unblock { conn, seq } => self.store.time_out(|origin| {
                 matches!(origin, Origin::Peer(node, of, it) if (node, of, Attempt::seq_of(it)) == (from, conn, seq))
             }),

@@ -64,6 +64,7 @@ impl Node {
         self.with_tasks(|tasks, cx| {
             tasks.pubsub.answer_overdue(cx);
             tasks.pubsub.tend_multicast(cx);
+            tasks.pubsub.announce(cx.core);
         });
         if self.timers.control_at <= now {
             self.timers.control_at = now + Duration::from_nanos(self.core.options.sweep_ns);

@@ -8,6 +8,7 @@ use super::kv::history::History;
 use super::kv::listings;
 use super::kv::listings::Listings;
 use crate::core::descriptor::Descriptor;
+use crate::core::subscribers::Subscribers;
 use crate::machine::Proposal;
 use crate::machine::kv::blocked::BlockedCommands;
 use crate::machine::kv::locks::KeyLocks;
@@ -89,6 +90,8 @@ pub(super) struct LeaderState<'a> {
     pub has_waited: bool,
     /// See [`Rows::apply_level`].
     pub apply_level: u32,
+    /// See [`Rows::subscribers`].
+    pub subscribers: &'a Subscribers,
     /// Which keyspace notifications to publish.
     pub events: Events,
 }
@@ -257,6 +260,10 @@ impl Rows for View<'_> {
 
     fn events(&self) -> Events {
         self.lead.as_ref().map(|lead| lead.events).unwrap_or_default()
+    }
+
+    fn subscribers(&self, sharded: bool, channel: &Bytes) -> u64 {
+        self.lead.as_ref().map_or(0, |lead| lead.subscribers.count(sharded, channel))
     }
 
     /// A read stores nothing, so no level restricts it.

@@ -98,7 +98,7 @@ fn a_transaction_says_what_it_publishes_once_and_only_if_it_takes_place() {
         conditions: vec![state::kv::Condition { bucket: Bucket(0), key: text("k"), version }],
         ops: vec![command("PUBLISH c first"), command("HSET k a 1"), command("PUBLISH c second")],
     };
-    let answers = [Answer::Integer(0), Answer::Integer(1), Answer::Integer(0)];
+    let answers = [Answer::Integer(3), Answer::Integer(1), Answer::Integer(3)];
     let done = cluster.call(2, Call::Kv(batch(0)));
     assert_eq!(done, Ok(Reply::Kv(Outcome::Answers(answers.into()))));
     let said = |node| [(node, "first"), (node, "second")];
@@ -106,6 +106,26 @@ fn a_transaction_says_what_it_publishes_once_and_only_if_it_takes_place() {
     // The key is there by now.
     assert_eq!(cluster.call(2, Call::Kv(batch(0))), Ok(Reply::Kv(Outcome::Aborted)));
     assert_eq!(cluster.hears(), []);
+}
+
+#[test]
+fn a_script_that_publishes_counts_the_subscribers_of_all_nodes() {
+    let mut cluster = Cluster::new(3, &Options::default());
+    cluster.subscribe(1, Kind::Channel, "news");
+    cluster.subscribe(2, Kind::Pattern, "n*");
+    cluster.subscribe(3, Kind::Sharded, "news");
+    cluster.publish(1, "other", "warm");
+    let count = |cluster: &mut Cluster, command: &str| {
+        cluster.run_until(cluster.now + 500 * MILLISECOND);
+        let script = format!("return redis.call('{command}', 'news', 'x')");
+        cluster.kv(1, Op::Command(vec![text("EVAL"), text(&script), text("0")]))
+    };
+    assert_eq!(count(&mut cluster, "PUBLISH"), Answer::Integer(2));
+    assert_eq!(count(&mut cluster, "SPUBLISH"), Answer::Integer(1));
+    cluster.channels(2, channel::Call::Unsubscribe(Kind::Pattern, Vec::new()));
+    assert_eq!(count(&mut cluster, "PUBLISH"), Answer::Integer(1));
+    cluster.channels(1, channel::Call::Leave);
+    assert_eq!(count(&mut cluster, "PUBLISH"), Answer::Integer(0));
 }
 
 #[test]

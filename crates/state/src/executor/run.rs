@@ -436,6 +436,11 @@ impl<'a> Executor<'a> {
         self.computed
     }
 
+    /// See [`Rows::subscribers`].
+    pub(crate) fn subscribers(&self, sharded: bool, channel: &Bytes) -> u64 {
+        self.rows.subscribers(sharded, channel)
+    }
+
     /// See [`Rows::apply_level`].
     pub(crate) fn apply_level(&self) -> u32 {
         self.rows.apply_level()

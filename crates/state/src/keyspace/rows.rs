@@ -69,6 +69,11 @@ pub trait Rows {
         u32::MAX
     }
 
+    /// How many clients of the cluster subscribe to a channel, or to a pattern that matches it.
+    fn subscribers(&self, _sharded: bool, _channel: &Bytes) -> u64 {
+        0
+    }
+
     /// Whether somebody waits at this leader until the row is written.
     fn is_awaited(&self, _: &RowKey) -> bool {
         true

@@ -5,9 +5,9 @@ use crate::keyspace::Answer;
 
 /// PUBLISH channel message, SPUBLISH channel message
 ///
-/// Who hears it is not known before it takes effect, so the answer is 0.
+/// The message is sent after the commit. The answer counts those who subscribe now.
 pub(super) fn publish(on: &mut Call) -> CommandResult {
     let (sharded, channel, text) = (on.name == "spublish", &on.args[1], on.args[2].clone());
     on.executor.publish(sharded, channel, text);
-    Ok(Answer::Integer(0))
+    Ok(Answer::Integer(on.executor.subscribers(sharded, channel) as i64))
 }

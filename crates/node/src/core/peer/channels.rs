@@ -1,5 +1,6 @@
 //! What nodes ask each other about channels, as bytes.
 
+use crate::core::subscribers::Count;
 use api::channel::{Ask, Heard, Kind, Message};
 use api::recover::{Copy, TakeOver};
 use api::trace::Span;
@@ -22,6 +23,19 @@ fn decode_kind(r: &mut Reader) -> Result<Kind, DecodeError> {
         2 => Kind::Sharded,
         seen => return Err(DecodeError::unknown("kind of a channel", seen)),
     })
+}
+
+pub(super) fn encode_counts(counts: &[Count], out: &mut Writer) {
+    out.u32(counts.len() as u32);
+    for (kind, name, count) in counts {
+        encode_kind(*kind, out);
+        out.bytes(name);
+        out.varint(*count);
+    }
+}
+
+pub(super) fn decode_counts(r: &mut Reader) -> Result<Vec<Count>, DecodeError> {
+    (0..r.count(6)?).map(|_| Ok((decode_kind(r)?, r.bytes()?, r.varint()?))).collect()
 }
 
 fn encode_names<'a>(names: impl ExactSizeIterator<Item = &'a Bytes>, out: &mut Writer) {

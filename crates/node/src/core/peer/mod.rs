@@ -13,6 +13,7 @@ pub(crate) use blocks::BlockMessage;
 pub(crate) use reports::{Leadership, NodeLoad, Size};
 pub(crate) use shards::ShardsMessage;
 
+use crate::core::subscribers::Count;
 use api::channel::{Ask, Heard};
 use api::failover::{Inquiry, Notice};
 use api::recover::{kind_byte, kind_of};
@@ -87,6 +88,9 @@ pub(crate) enum Message {
     Shards(ShardsMessage),
     /// A blocking request of the sender is to time out now. Only said to nodes that know it: apply level 15.
     Unblock { conn: ConnId, seq: u64 },
+    /// New numbers of subscribers at the sender. With `reset`, its earlier ones no longer count. Only
+    /// said to nodes that know it: apply level 15.
+    Subscribers { reset: bool, counts: Vec<Count> },
 }
 
 /// Answers larger than this travel in parts of this size, in bytes: votes never wait behind them,
@@ -295,6 +299,11 @@ impl Message {
                 out.u64(conn.0);
                 out.u64(*seq);
             }
+            Message::Subscribers { reset, counts } => {
+                out.u8(24);
+                out.bool(*reset);
+                channels::encode_counts(counts, &mut out);
+            }
             Message::Load(load) => {
                 out.u8(21);
                 load.encode(out);
@@ -402,6 +411,9 @@ impl Message {
             21 => Message::Load(NodeLoad::decode(&mut r)?),
             22 => Message::Shards(ShardsMessage::decode(&mut r)?),
             23 => Message::Unblock { conn: ConnId(r.u64()?), seq: r.u64()? },
+            24 => {
+                Message::Subscribers { reset: r.bool()?, counts: channels::decode_counts(&mut r)? }
+            }
             BATCH => Message::Batch(decode_batch(&mut r)?),
             seen => return Err(DecodeError::unknown("peer message", seen)),
         };

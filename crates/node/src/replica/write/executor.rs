@@ -4,13 +4,16 @@ use super::draft::Draft;
 use super::in_flight::InFlight;
 use super::queue::Queue;
 use crate::core::Origin;
+use crate::core::subscribers::Subscribers;
 use crate::machine::kv::speculation::Speculation;
 use crate::replica::context::Context;
+use crate::replica::data::Data;
 use crate::replica::rows::{LeaderState, View};
 use base::{Bytes, Index, Stamp};
 use state::keyspace::computed;
 use state::keyspace::events::Events;
 use state::{Changes, Command};
+use storage::engine::Engine;
 
 #[derive(Debug, Default)]
 pub(super) struct Executor {
@@ -61,7 +64,7 @@ impl Executor {
         &'a self,
         queue: &'a Queue,
         events: Events,
-        apply_level: u32,
+        (apply_level, subscribers): (u32, &'a Subscribers),
     ) -> LeaderState<'a> {
         LeaderState {
             speculation: &self.speculation,
@@ -74,6 +77,7 @@ impl Executor {
             has_waited: false,
             events,
             apply_level,
+            subscribers,
         }
     }
 }
@@ -90,10 +94,15 @@ impl Drafting<'_> {
         has_waited: bool,
     ) -> Result<Executed, Vec<Bytes>> {
         self.speculate(cx, entry)?;
-        let lead = self.executor.lead(self.queue, cx.core.events, cx.core.apply_level);
+        let lead = self.executor.lead(
+            self.queue,
+            cx.core.events,
+            (cx.core.apply_level, &cx.core.subscribers),
+        );
+        let bounds = cx.data.bounds();
         run(
-            cx,
-            LeaderState { bounds: cx.data.bounds(), first_run, has_waited, ..lead },
+            (cx.data, &mut cx.core.engine),
+            LeaderState { bounds, first_run, has_waited, ..lead },
             stamp,
             command,
         )
@@ -116,9 +125,13 @@ impl Drafting<'_> {
                 commands.iter().enumerate().skip(if index == next { place } else { 0 })
             {
                 // Its notifications are published when it is applied.
-                let lead = self.executor.lead(self.queue, Events::default(), cx.core.apply_level);
+                let lead = self.executor.lead(
+                    self.queue,
+                    Events::default(),
+                    (cx.core.apply_level, &cx.core.subscribers),
+                );
                 let ran = run(
-                    cx,
+                    (cx.data, &mut cx.core.engine),
                     LeaderState { locks: None, ..lead },
                     Stamp(first.0 + at as u64),
                     command,
@@ -131,14 +144,13 @@ impl Drafting<'_> {
 }
 
 fn run(
-    cx: &mut Context,
+    (data, engine): (&mut Data, &mut Engine),
     lead: LeaderState,
     stamp: Stamp,
     command: &Command,
 ) -> Result<Executed, Vec<Bytes>> {
-    let data = &mut *cx.data;
     let recent = (&data.history, &data.fetches.listings);
-    let view = View::new(&data.descriptor, recent, &mut cx.core.engine, Some(lead)).at(stamp);
+    let view = View::new(&data.descriptor, recent, engine, Some(lead)).at(stamp);
     let mut changes = Changes::new();
     let reply = data.machine.apply(stamp, command, &view, &mut changes);
     let logged = match command.is_computed() {

@@ -12,6 +12,7 @@
 //! it, as with Redis. Channels can be configured to travel over a multicast tree instead, which spares
 //! the publisher's node and repairs short outages (`multicast`).
 
+mod announce;
 mod multicast;
 mod subscriptions;
 
@@ -22,6 +23,7 @@ use crate::core::effect::Effect;
 use crate::core::levels::{COMPUTED_LEVEL, MULTICAST_LEVEL, TRACES_LEVEL};
 use crate::core::peer::Message;
 use crate::core::{Core, Origin};
+use announce::Announcer;
 use api::channel::{Ask, Call, Heard, Reply as Answered};
 use api::{Push, Reply, Told};
 use base::time::MILLISECOND;
@@ -46,6 +48,7 @@ const NOBODYS: u64 = 0;
 pub(crate) struct PubSub {
     channels: Channels,
     multicast: Multicast,
+    announcer: Announcer,
     /// Numbers go on from the number of this start of the process, so that no answer to a former life
     /// is taken for one to this.
     next: u64,
@@ -67,6 +70,7 @@ impl PubSub {
         PubSub {
             channels: Channels::default(),
             multicast: Multicast::new(core.now.wall),
+            announcer: Announcer::default(),
             next: core.boot.life,
             open: BTreeMap::new(),
             events_at_ms: 0,
@@ -82,6 +86,15 @@ impl PubSub {
     pub fn close(&mut self, core: &mut Core, conn: ConnId) {
         self.channels.leave(conn);
         core.cached.set(conn, None);
+        let changes = self.channels.take_changes();
+        if !changes.is_empty() {
+            self.announcer.announce(core, &changes);
+        }
+    }
+
+    /// Tells the other nodes what they do not know about this one's subscribers.
+    pub fn announce(&mut self, core: &mut Core) {
+        self.announcer.announce(core, &self.channels.take_changes());
     }
 
     fn number(&mut self) -> u64 {
@@ -132,6 +145,7 @@ impl PubSub {
             }
             Call::Ask(ask) => return self.ask_all(cx, origin, &ask),
         };
+        self.announce(cx.core);
         cx.core.reply(origin, Ok(Reply::Channel(Box::new(Answered::Now(subscribed)))));
     }
 
@@ -268,6 +282,7 @@ impl PubSub {
         for open in self.open.values_mut() {
             open.missing.remove(&gone);
         }
+        self.announcer.link_down(cx.core, gone);
         self.answer_overdue(cx);
     }
 

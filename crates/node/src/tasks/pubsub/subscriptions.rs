@@ -1,5 +1,6 @@
 //! Which of this node's connections have subscribed to what.
 
+use crate::core::subscribers::Count;
 use api::channel::{Ask, Counts, Heard, Kind, Message, Subscribed, Told};
 use base::{Bytes, ConnId};
 use state::keyspace::glob;
@@ -14,6 +15,8 @@ pub struct Channels {
     /// By kind and name.
     wanted: BTreeMap<(Kind, Bytes), BTreeSet<ConnId>>,
     conns: BTreeMap<ConnId, Conn>,
+    /// The names whose number of subscribers has changed since [`Channels::take_changes`].
+    changed: BTreeSet<(Kind, Bytes)>,
 }
 
 #[derive(Debug, Default)]
@@ -34,6 +37,7 @@ impl Channels {
             // A copy: a short name must not keep its request's bytes.
             let place = (kind, Bytes::copy_from_slice(&name));
             if conn.names.insert(place.clone()) {
+                self.changed.insert(place.clone());
                 self.wanted.entry(place).or_default().insert(id);
                 *conn.counts.of(kind) += 1;
             }
@@ -83,6 +87,16 @@ impl Channels {
                 self.wanted.remove(&place);
             }
         }
+        self.changed.insert(place);
+    }
+
+    /// The numbers of subscribers that have changed since the last call.
+    pub(super) fn take_changes(&mut self) -> Vec<Count> {
+        let count = |place: (Kind, Bytes)| {
+            let count = self.wanted.get(&place).map_or(0, BTreeSet::len);
+            (place.0, place.1, count as u64)
+        };
+        std::mem::take(&mut self.changed).into_iter().map(count).collect()
     }
 
     /// A connection hears nothing any more.

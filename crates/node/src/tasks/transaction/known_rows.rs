@@ -1,5 +1,6 @@
 //! The rows on which a transaction is executed.
 
+use crate::core::subscribers::Subscribers;
 use base::{Bytes, Stamp};
 use state::keyspace::events::Events;
 use state::{RowKey, Rows};
@@ -13,6 +14,7 @@ pub(super) struct Known<'a> {
     pub missing: RefCell<BTreeSet<RowKey>>,
     pub events: Events,
     pub apply_level: u32,
+    pub subscribers: &'a Subscribers,
     pub now: Stamp,
     pub has_waited: bool,
 }
@@ -51,6 +53,10 @@ impl Rows for Known<'_> {
 
     fn events(&self) -> Events {
         self.events
+    }
+
+    fn subscribers(&self, sharded: bool, channel: &Bytes) -> u64 {
+        self.subscribers.count(sharded, channel)
     }
 
     fn apply_level(&self) -> u32 {

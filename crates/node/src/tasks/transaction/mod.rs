@@ -449,6 +449,7 @@ impl Transactions {
             missing: RefCell::default(),
             events,
             apply_level: cx.core.apply_level,
+            subscribers: &cx.core.subscribers,
             now,
             has_waited: *has_waited,
         };
