@@ -154,6 +154,11 @@ fn every_node_says_what_happens_to_keys_once_if_that_is_asked_for() {
     let gone = does("HDEL h a");
     assert_eq!(gone[0], "__keyspace@0__:h hdel");
     assert_eq!(gone[2..], ["__keyspace@0__:h del", "__keyevent@0__:del h"]);
+    assert_eq!(does("XADD s MAXLEN 1 1 f v").len(), 2);
+    assert_eq!(
+        does("XADD s MAXLEN 1 2 f v")[2..],
+        ["__keyspace@0__:s xtrim", "__keyevent@0__:xtrim s"]
+    );
     // An operation that every replica applies by itself, whoever leads.
     let set = does("SET k v PX 100");
     assert_eq!(set[0], "__keyspace@0__:k set");

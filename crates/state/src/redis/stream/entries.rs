@@ -178,8 +178,10 @@ pub(in crate::redis) fn xadd(on: &mut Call) -> CommandResult {
     let length = stream.len();
     stream.of.insert(on, First, length, entry)?;
     (stream.last, stream.added) = (id, stream.added + 1);
-    if let Some(trim) = trim {
-        stream.trim(on, &trim)?;
+    if let Some(trim) = trim
+        && stream.trim(on, &trim)? > 0
+    {
+        on.executor.name_events(&["xadd", "xtrim"]);
     }
     on.keep_stream(&on.args[1], stream);
     Ok(id.to_answer())
