@@ -1,9 +1,11 @@
 //! All replicas of a node, with the write-ahead log, tables and files that they share.
 
+use super::Waiter;
+use super::Walk;
 use super::disk_space::{self, DiskSpace, RoomCounts};
 use super::flush::Flush;
 use super::journal::Journal;
-use super::scan::{Found, Scans};
+use super::scan::{Found, Postponed, Scans, Wanted};
 use super::segments::{self, Scrubber, Transfers};
 use super::snapshot::{self, ChunkMessage};
 use super::{Replica, Replicas};
@@ -12,9 +14,9 @@ use crate::core::peer::{BlockMessage, Message};
 use crate::core::segment_files::Reader;
 use crate::core::shard_ids::{META, TREE, is_local};
 use crate::core::{Core, FetchPurpose, Origin};
-use api::Reply;
+use api::{Consistency, Reply};
 use base::codec::DecodeError;
-use base::{Mono, NodeId, ReplicaId, ShardId};
+use base::{Mono, NodeId, NotDone, ReplicaId, ShardId};
 use partition::Write;
 use protocols::raft;
 use state::{Command, Machine, ShardKind};
@@ -188,6 +190,7 @@ impl Store {
                     replica.listed(core, *listing);
                 }
             }
+            Found::Expired(scan, has_expired) => self.resume_scan(core, *scan, has_expired),
             Found::Sweep { shard, found } => {
                 if let Some(replica) = self.replicas.get_mut(&shard)
                     && replica.leads()
@@ -201,6 +204,29 @@ impl Store {
             }
         }
         false
+    }
+
+    /// Takes a strong scan of a client. A scan sees the keys as of the last applied entry, so a new
+    /// stamp is committed first if a key has expired since.
+    pub fn scan_keys(&mut self, core: &mut Core, scan: Postponed) {
+        let replica = &self.replicas[&scan.shard];
+        let now = replica.member.raft.shard_time(core);
+        if let Some(scan) = self.scans.postpone(core, &replica.data.descriptor, now, scan) {
+            self.resume_scan(core, scan, false);
+        }
+    }
+
+    fn resume_scan(&mut self, core: &mut Core, scan: Postponed, needs_stamp: bool) {
+        let Postponed { shard, origin, request, until } = scan;
+        let Some(replica) = self.replicas.get_mut(&shard) else {
+            return core.reply(origin, Err(Failure::NotDone(NotDone::LeaderChanged)));
+        };
+        if needs_stamp && replica.leads() {
+            // As a write of the same connection, it is applied before the scan begins.
+            replica.propose(origin.beside(), Command::Stamp);
+        }
+        let walk = Walk { origin, request: Wanted::Walk(request), until };
+        replica.wait(Waiter::Walk(walk), Consistency::Strong);
     }
 
     /// Returns whether the replica has its state machine now.

@@ -6,7 +6,7 @@ use crate::core::peer::Forwarded;
 use crate::core::shard_ids::{META, is_dynamic, local_shard};
 use crate::core::{BUSY, Origin, TRY_AGAIN};
 use crate::machine::log::LogQuery;
-use crate::replica::scan::Wanted;
+use crate::replica::scan::{Postponed, Wanted};
 use crate::replica::{Read, Waiter, Walk};
 use api::leaderless::Ask;
 use api::trace::Step;
@@ -114,6 +114,9 @@ pub(crate) fn execute(
             }
             _ => replica.resume_writes(cx.core, origin, view),
         },
+        Call::Walk(request) if consistency == Consistency::Strong && lists_keys(&request) => {
+            cx.store.scan_keys(cx.core, Postponed { shard: id, origin, request, until });
+        }
         Call::Walk(request) => {
             let request = Wanted::Walk(request);
             replica.wait(Waiter::Walk(Walk { origin, request, until }), consistency);
@@ -220,4 +223,12 @@ fn transfer(cx: &mut Context, id: ShardId, origin: Origin, to: Option<NodeId>) {
         None => replica.transfer(cx.core, None),
     };
     cx.core.reply(origin, result.map(|()| Reply::Done));
+}
+
+/// Whether a scan shows a client which keys exist. The scans of backups carry each key's expiry.
+fn lists_keys(request: &WalkRequest) -> bool {
+    use Sought::{Any, Count, Keys, Page, Range};
+    use kv::BucketKind::{Database, Hashed, Ordered};
+    matches!(request.bucket.kind(), Database | Hashed | Ordered)
+        && matches!(request.walk, Page { .. } | Keys { .. } | Count | Range { .. } | Any { .. })
 }

@@ -1340,3 +1340,18 @@ fn a_node_whose_disk_takes_no_more_of_the_tree_sends_its_clients_away() {
     cluster.run_until(cluster.now + 2_500 * MILLISECOND);
     assert!(cluster.call(full, call(api::tree::Call::Ping)).is_err());
 }
+
+#[test]
+fn a_scan_does_not_show_a_key_that_has_expired_since_the_last_write() {
+    use kv::scan::{Walk, WalkReply, WalkRequest};
+    let mut cluster = Cluster::new(3, &Options::default());
+    cluster.set(1, "stays", "v");
+    for node in 1..=3 {
+        let (expiry, when) = (kv::Expiry::InMs(20), kv::When::Always);
+        cluster.kv(node, Op::Set { key: text("goes"), value: text("v"), expiry, when, old: false });
+        let count = Call::Walk(WalkRequest { bucket: Bucket(0), walk: Walk::Count });
+        assert_eq!(cluster.call(node, count.clone()), Ok(Reply::Walk(WalkReply::Count(2))));
+        cluster.run_until(cluster.now + 21 * MILLISECOND);
+        assert_eq!(cluster.call(node, count), Ok(Reply::Walk(WalkReply::Count(1))));
+    }
+}

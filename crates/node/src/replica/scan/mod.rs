@@ -23,10 +23,11 @@ use api::Reply;
 use api::watch::{Seen, Version};
 use base::codec::DecodeError;
 use base::key::prefix_end;
-use base::{Bytes, Index, KeyRange, ReplicaId, ShardId, Stamp};
+use base::{Bytes, Index, KeyRange, Mono, ReplicaId, ShardId, Stamp};
 use state::hash::StateHash;
 use state::keyspace::cursor::Cursor;
 use state::keyspace::listing::Listing;
+use state::keyspace::row;
 use state::kv::scan::{SnapshotStep, Walk, WalkReply, WalkRequest};
 use state::kv::{Batch, Outcome, Pieces, Progress, Walker, read_piece};
 use state::{Loader, Machine, RowKey, Space};
@@ -120,6 +121,17 @@ enum Purpose {
         to: ReplicaId,
     },
     List(ShardId, Box<Listing>),
+    /// Looks for keys that have expired since the last applied entry; set if there is one.
+    Expired(Box<Postponed>, bool),
+}
+
+/// A client's scan that waits until it is known whether keys have expired.
+#[derive(Debug)]
+pub(crate) struct Postponed {
+    pub shard: ShardId,
+    pub origin: Origin,
+    pub request: WalkRequest,
+    pub until: Mono,
 }
 
 /// What a client wants to have scanned.
@@ -147,6 +159,8 @@ pub(crate) enum Found {
     Load { shard: ShardId, scan: u64, machine: Box<Result<Machine, DecodeError>> },
     /// Keys that a script waits for.
     List(ShardId, Box<Listing>),
+    /// A postponed scan, and whether a key has expired since the last applied entry.
+    Expired(Box<Postponed>, bool),
     /// Rows that are due.
     Sweep { shard: ShardId, found: Vec<(Space, Bytes)> },
     /// Rows of a snapshot; the scan pauses until [`Scans::resume`]. The last has `last` set.
@@ -332,6 +346,26 @@ impl Scans {
     pub fn list(&mut self, core: &mut Core, descriptor: &Descriptor, listing: Box<Listing>) {
         let left = placed(descriptor, vec![listing.rows()]);
         self.start(core.engine.open_view(), left, Purpose::List(descriptor.shard, listing));
+    }
+
+    /// Finds out whether a key has expired between the last applied entry and `now`. Returns the
+    /// scan if it need not wait for that, because no key can have.
+    pub fn postpone(
+        &mut self,
+        core: &mut Core,
+        descriptor: &Descriptor,
+        now: Stamp,
+        scan: Postponed,
+    ) -> Option<Postponed> {
+        let (applied, has_index) =
+            (descriptor.applied.stamp, descriptor.spaces.contains_key(&Space::SHARD));
+        if !has_index || now.millis() <= applied.millis() {
+            return Some(scan);
+        }
+        let left = placed(descriptor, vec![row::expiring_between(applied, now)]);
+        let id = self.start(core.engine.open_view(), left, Purpose::Expired(Box::new(scan), false));
+        self.scans.get_mut(&id).expect("just started").slice_rows = 1;
+        None
     }
 
     /// Looks for rows that are due.
@@ -567,6 +601,12 @@ impl Scan {
                     self.left.clear();
                 }
             }
+            Purpose::Expired(_, has_expired) => {
+                if rows.into_iter().next().is_some() {
+                    *has_expired = true;
+                    self.left.clear();
+                }
+            }
             Purpose::Sweep { found, .. } => {
                 found.extend(rows.map(|(key, _)| (space, key)));
                 if found.len() >= state::SWEEP_ROWS_MAX {
@@ -663,6 +703,7 @@ impl Purpose {
                 out.push(Found::Load { shard, scan: id, machine: Box::new(machine) });
             }
             Purpose::List(shard, listing) => out.push(Found::List(shard, listing)),
+            Purpose::Expired(scan, has_expired) => out.push(Found::Expired(scan, has_expired)),
             Purpose::Sweep { shard, found } => out.push(Found::Sweep { shard, found }),
             Purpose::Snapshot { shard, to } => {
                 let rows = Vec::new();

@@ -323,6 +323,13 @@ pub(crate) fn big_endian(reader: &mut Reader) -> Result<u64, DecodeError> {
     Ok(reader.u64()?.swap_bytes())
 }
 
+/// The rows of the expiry index whose time lies after `applied`, and not after `now`.
+pub fn expiring_between(applied: Stamp, now: Stamp) -> (Space, KeyRange) {
+    let after =
+        |at: Stamp| Bytes::from([&[TAG_EXPIRY][..], &(at.millis() + 1).to_be_bytes()].concat());
+    (Space::SHARD, KeyRange { start: after(applied), end: Some(after(now)) })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
