@@ -25,6 +25,7 @@ pub mod receipts;
 mod roster;
 pub mod segment_files;
 pub mod shard_ids;
+pub mod subscribers;
 mod traces;
 mod tree_action;
 pub mod work;

@@ -16,7 +16,7 @@ use crate::core::shard_ids::{META, TREE, is_local};
 use crate::core::{Core, FetchPurpose, Origin};
 use api::{Consistency, Reply};
 use base::codec::DecodeError;
-use base::{Mono, NodeId, NotDone, ReplicaId, ShardId};
+use base::{Failure, Mono, NodeId, NotDone, ReplicaId, ShardId};
 use partition::Write;
 use protocols::raft;
 use state::{Command, Machine, ShardKind};

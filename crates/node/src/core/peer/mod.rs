@@ -302,7 +302,7 @@ impl Message {
             Message::Subscribers { reset, counts } => {
                 out.u8(24);
                 out.bool(*reset);
-                channels::encode_counts(counts, &mut out);
+                channels::encode_counts(counts, out);
             }
             Message::Load(load) => {
                 out.u8(21);
