@@ -73,7 +73,7 @@ pub enum Setting {
     DivisionDigits(u8),
     /// The source's global `default_storage_engine`, which no event has, is not InnoDB.
     OtherDefaultEngine,
-    /// The source has reported another engine than InnoDB for the statement's table.
+    /// The source has not confirmed InnoDB as the engine of the statement's table.
     OtherEngine,
 }
 
@@ -114,6 +114,23 @@ impl Query {
             [] => return None,
         };
         Some(TableName { database, name: unquote(name) })
+    }
+
+    /// The tables of a `DROP TABLE` in this cluster's binlog, which quotes all names.
+    pub(crate) fn dropped_tables(&self) -> Vec<TableName> {
+        if !self.text.starts_with(b"DROP TABLE ") {
+            return Vec::new();
+        }
+        let tokens = tokenize(&self.text, self.mode).unwrap_or_default();
+        let words = Vec::from_iter(tokens.iter().map(|token| &self.text[byte_range(token)]));
+        let table = |words: &[&[u8]]| match words {
+            [.., database, b".", name] => {
+                Some(TableName { database: unquote(database), name: unquote(name) })
+            }
+            [.., name] => Some(TableName { database: self.database.clone()?, name: unquote(name) }),
+            [] => None,
+        };
+        words.split(|word| *word == b",").filter_map(table).collect()
     }
 
     pub(crate) fn to_event(&self) -> Event {

@@ -53,10 +53,11 @@ impl Envelope<'_> {
         records
     }
 
-    /// The record of a TRUNCATE, which has neither a key nor rows.
+    /// The record of a TRUNCATE or a DROP TABLE, which has no rows. Its key names the table.
     pub fn truncation(&self) -> Record {
         let value = format!("{{{}}}", self.members("t", 0)).into();
-        Record { timestamp_ms: self.time_ms, value: Some(value), ..Record::default() }
+        let key = Some(json!([self.shape.name.database, self.shape.name.name]).to_string().into());
+        Record { timestamp_ms: self.time_ms, key, value: Some(value), ..Record::default() }
     }
 
     fn key(&self, row: &[Value]) -> Option<Bytes> {

@@ -115,9 +115,11 @@ impl Publisher<'_> {
         }
         let (mut spread, mut batches) = (Topic::clone(topic), Batches::new());
         spread.partitions = *partitions;
-        for record in records {
+        for mut record in records {
             // It must lie between the earlier and the later changes of every key.
             if is_truncation(&record) {
+                // Only a compacted topic needs a key.
+                record.key.take_if(|_| !topic.config.is_compacted());
                 (0..*partitions).for_each(|at| batches.entry(at).or_default().push(record.clone()));
                 continue;
             }

@@ -143,9 +143,11 @@ impl<'a> Reader<'a> {
             }
             // Nearly all statements are a BEGIN, which is not worth reading.
             let truncated = (query.text != "BEGIN").then(|| query.table_after("TRUNCATE"));
-            if let Some(name) = truncated.flatten().filter(|it| self.feed.includes(it)) {
-                let shape = Shape { name, columns: Vec::new(), key: Vec::new() };
-                let record = envelope(&shape).truncation();
+            let emptied = truncated.flatten().into_iter().chain(query.dropped_tables());
+            let shape = |name| Shape { name, columns: Vec::new(), key: Vec::new() };
+            let shapes = Vec::from_iter(emptied.filter(|it| self.feed.includes(it)).map(shape));
+            for shape in &shapes {
+                let record = envelope(shape).truncation();
                 self.ready.extend((self.decoded >= self.start).then_some(record));
                 self.decoded.record += 1;
             }

@@ -136,18 +136,18 @@ async fn each_change_is_published_once_and_in_order_while_nodes_die() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_truncate_reaches_every_partition() {
+async fn a_truncate_or_a_drop_reaches_every_partition() {
     let cluster = Cluster::new(1);
     let engine = engine(&cluster, 1);
     let topics = Topics::new(engine.store.database());
     topics.catalog().create("t", 2, topics::Config::default()).await.unwrap();
     let script = "CREATE TABLE t (a INT); CREATE TABLE other (a INT); CREATE CHANGEFEED t FOR d.t;
-        TRUNCATE other; TRUNCATE t; truncate TABLE d.`t`";
+        TRUNCATE other; TRUNCATE t; truncate TABLE d.`t`; DROP TABLE other, t";
     run(&mut session(&engine).await, script).await.unwrap();
     for records in published(&engine, "t").await {
         let summary =
             records.iter().map(|(key, it)| format!("{key} {} {}", it["op"], it["source"]["table"]));
-        assert_eq!(Vec::from_iter(summary), [r#"null "t" "t""#; 2]);
+        assert_eq!(Vec::from_iter(summary), [r#"null "t" "t""#; 3]);
     }
 }
 
