@@ -29,8 +29,8 @@ mod statement;
 pub mod syntax;
 mod write;
 
-pub use bind::row::{ExpressionInfo, check_new_expression, describe_expression};
-pub use bind::{expand_stored_view, expand_view, restate_view, variable_content};
+pub use bind::row::{ExpressionInfo, check_new_expression, describe_expression, expression_calls};
+pub use bind::{BoundCall, expand_stored_view, expand_view, restate_view, variable_content};
 pub use errors::store_error;
 pub use session::{
     Environment, Outcome, Privilege, Relation, ResultColumn, RowSink, Session, Settings,

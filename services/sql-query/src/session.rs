@@ -155,6 +155,10 @@ pub struct Settings {
     pub auto_increment_offset: u64,
     /// The first id that a replicated statement generated on its source. Default: none.
     pub insert_id: Option<u64>,
+    /// Whether an UPDATE fails if its join gives one row different values. Default: false.
+    pub refuses_ambiguous_updates: bool,
+    /// Whether a negative zero is assigned as zero, as in MariaDB. Default: false.
+    pub stores_positive_zero: bool,
     /// `sql_select_limit`. Default: no limit.
     pub select_limit: u64,
     /// Whether a query's rows are stored, so that strict mode holds for it. Default: false.
@@ -180,6 +184,8 @@ impl Default for Settings {
             auto_increment_increment: 1,
             auto_increment_offset: 1,
             insert_id: None,
+            refuses_ambiguous_updates: false,
+            stores_positive_zero: false,
             select_limit: u64::MAX,
             stores_result: false,
             recursion_depth_max: 1000,

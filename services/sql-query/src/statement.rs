@@ -8,7 +8,7 @@ use std::time::Duration;
 use sql_types::{Context, Error, Level, Result, SqlMode, Type, Value};
 use sqlparser::ast::SetExpr;
 
-use crate::bind::{Binder, Bindings, parameter_type, with_stack};
+use crate::bind::{Binder, Bindings, BoundCall, parameter_type, with_stack};
 use crate::exec::{Cursor, Run};
 use crate::explain;
 use crate::expr::Expr;
@@ -142,6 +142,14 @@ impl Statement {
             reusable: !bindings.reads_variables,
             time_limit: self.0.time_limit,
         })
+    }
+
+    /// Returns all calls in the statement and its views. It must have no parameters.
+    pub fn calls(&self, session: &mut dyn Session, cx: &Context) -> Result<Vec<BoundCall>> {
+        let mut bindings = Bindings::new(Vec::new(), self.0.assigns);
+        bindings.seen = Some(Vec::new());
+        with_stack(|| self.bind(session, cx, &mut bindings))?;
+        Ok(bindings.seen.unwrap_or_default())
     }
 
     fn bind(

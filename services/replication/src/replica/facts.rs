@@ -33,7 +33,7 @@ pub struct Facts {
     /// Whether the global `default_storage_engine` is another than InnoDB.
     #[serde(default)]
     has_other_engine: bool,
-    /// The tables that were not InnoDB when a statement of this epoch depended on their engine.
+    /// The tables not known to be InnoDB when a statement of this epoch depended on their engine.
     #[serde(default)]
     pub other_engine_tables: BTreeSet<TableName>,
 }
@@ -99,23 +99,26 @@ impl Facts {
             let mut words = query.text.split(|byte| !byte.is_ascii_alphabetic() && *byte != b'_');
             words.any(|word| word.eq_ignore_ascii_case(keyword))
         };
-        match has(b"REFERENCES") {
+        if has(b"ENGINE") && has(b"InnoDB") && query.table_after("CREATE").is_some() {
+            return None;
+        }
+        match has(b"REFERENCES") && (has(b"CASCADE") || has(b"SET")) {
             true => defined_table(&query),
             false => has(b"AUTO_INCREMENT").then(|| query.table_after("ALTER"))?,
         }
     }
 
-    /// Whether a table of the source is not InnoDB. The session that created it may have had a
-    /// default engine of its own, which no event has.
+    /// Whether a table of the source is not InnoDB, or is gone or hidden from the user. The session
+    /// that created it may have had a default engine of its own, which no event has.
     pub async fn ask_engine(connection: &mut Connection, table: &TableName) -> Result<bool> {
         let hex = |name: &str| String::from_iter(name.bytes().map(|byte| format!("{byte:02x}")));
         let question = format!(
             "SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA = _utf8mb4 x'{}' \
-             AND TABLE_NAME = _utf8mb4 x'{}' AND ENGINE <> 'InnoDB'",
+             AND TABLE_NAME = _utf8mb4 x'{}' AND ENGINE = 'InnoDB'",
             hex(&table.database),
             hex(&table.name)
         );
-        Ok(!connection.query(&question).await?.is_empty())
+        Ok(connection.query(&question).await?.is_empty())
     }
 
     /// Whether a transaction may have given a table a trigger.

@@ -67,7 +67,7 @@ pub async fn receive(replica: &Replica, config: &Config) -> Result<()> {
             replica.report(config.receiver.run, |config| config.facts.update(&facts)).await?;
         }
         let tables = Vec::from_iter(segment.iter().filter_map(Facts::needs_engine_of));
-        if !tables.is_empty() {
+        if !tables.is_empty() && !connection.server_version.contains("Underpin") {
             let mut second = login::connect(source, 0).await?;
             for table in tables {
                 if Facts::ask_engine(&mut second, &table).await? {

@@ -57,6 +57,7 @@ impl<'a> Binder<'a> {
         };
         let distinct = list.duplicate_treatment == Some(DuplicateTreatment::Distinct);
         let mut args = self.expressions(&arguments_of(call))?;
+        self.record(&name, &args);
         if matches!(name.as_str(), "min" | "max" | "group_concat") {
             args = args.iter().map(|arg| arg.clone().converted(&arg.ty)).collect();
         }

@@ -108,6 +108,7 @@ impl<'a> Binder<'a> {
 
     /// Binds a call of a function or operator of `sql_types`.
     pub(super) fn function(&mut self, name: &str, args: Vec<Expr>) -> Result<Expr> {
+        self.record(name, &args);
         let args = self.convertible(name, unmix(name, args)?)?;
         let arguments = args
             .iter()
@@ -135,6 +136,7 @@ impl<'a> Binder<'a> {
         };
         let types: Vec<Type> = args.iter().map(|arg| arg.ty.clone()).collect();
         let Some(ty) = session.function_type(name, &types) else { return Ok(None) };
+        self.record(name, args);
         // Those with arguments, such as SLEEP and GET_LOCK, have effects.
         let volatile = !args.is_empty() || name == "release_all_locks";
         self.bindings.volatile_count += usize::from(volatile);
@@ -210,6 +212,7 @@ impl<'a> Binder<'a> {
             function = function.returning();
         }
         let ty = function.ty.clone();
+        self.record_conversion("cast", &value, &ty);
         Ok(Expr::new(Op::Call("cast".into(), function), vec![value.read_as(&ty)], ty))
     }
 

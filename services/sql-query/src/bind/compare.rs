@@ -78,6 +78,9 @@ impl<'a> Binder<'a> {
         let Some(common) = common.filter(|_| hashes && is_plain) else {
             return spelled_out.map_or_else(|| self.comparison("in", [left, values].concat()), Ok);
         };
+        for (value, item) in left.iter().cycle().zip(&values) {
+            self.record("in", [value, item]);
+        }
         let comparators = left.iter().zip(common).map(|(a, b)| Comparator::new(&a.ty, b));
         let comparators = comparators.collect::<Result<_>>()?;
         if left.len() == 1 {
@@ -121,6 +124,7 @@ impl<'a> Binder<'a> {
             return Err(wrong_width(left.len()));
         }
         for (value, item) in left.iter_mut().zip(&mut block.items) {
+            self.record("in", [&*value, &item.expr]);
             let sides = unmix(operator, vec![value.clone(), item.expr.clone()])?;
             let mut sides = self.convertible(operator, sides)?;
             (*value, item.expr) = (sides.remove(0), sides.remove(0));

@@ -199,6 +199,9 @@ impl<'a> Binder<'a> {
             });
             append(nodes.collect())
         };
+        if operands.iter().any(|operand| !operand.all) {
+            self.record("distinct", items.iter().map(|item| &item.expr));
+        }
         let recursive = Recursive {
             id,
             anchor: fill(anchors, |value, column| value.converted(&column.expr.ty)),

@@ -6,6 +6,7 @@
 
 mod aggregate;
 mod call;
+mod calls_seen;
 mod charsets;
 mod compare;
 mod convertible;
@@ -40,6 +41,7 @@ use crate::statement::Call;
 use crate::syntax::rewrite::Edits;
 use crate::syntax::too_deep;
 
+pub use calls_seen::BoundCall;
 pub(crate) use convertible::check_latin1;
 pub(crate) use literal::parameter_type;
 pub(crate) use scope::Clause;
@@ -63,6 +65,8 @@ pub(crate) struct Bindings {
     pub reads_variables: bool,
     /// The calls in the statement and its views whose results the rows alone do not decide.
     pub calls: BTreeSet<Call>,
+    /// All calls so far, if they are wanted.
+    pub seen: Option<Vec<BoundCall>>,
     /// Whether user variables may change while the statement runs.
     pub assigns: bool,
     /// Whether FOR UPDATE applies to a table that is not temporary.

@@ -129,6 +129,9 @@ impl<'a> Binder<'a> {
         let (first, items) =
             self.new_columns(parts[0].columns.iter().map(|c| c.name.clone()), types);
         let keys: Vec<Expr> = items.iter().map(|item| item.expr.clone()).collect();
+        if operands[1..].iter().any(|it| !it.all || it.operator != SetOperator::Union) {
+            self.record("distinct", &keys);
+        }
 
         let mut chain = Chain { inputs: Vec::new(), distinct: false, levels: 0, keys };
         for (operand, part) in operands.iter().zip(parts) {

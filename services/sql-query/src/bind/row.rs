@@ -9,7 +9,7 @@ use sql_types::{Context, Result, SqlMode, Type};
 use super::convertible::check_literals;
 use super::scope::{Clause, Scope};
 use super::table::table_fields;
-use super::{Binder, Bindings};
+use super::{Binder, Bindings, BoundCall};
 use crate::expr::{Expr, Op, slots_of};
 use crate::schema::Table;
 use crate::syntax::statement::parse_expression;
@@ -44,7 +44,7 @@ pub fn check_new_expression(sql: &str, table: &Table, cx: &Context) -> Result<()
         return Ok(());
     }
     let table = Arc::new(table.clone());
-    match bind(sql, &table, cx, true) {
+    match bind(sql, &table, cx, true, &mut Bindings::default()) {
         Ok(expr) => check_literals(&expr, None),
         Err(error) if row_expression(sql, &table, cx).is_ok() => Err(error),
         Err(_) => Ok(()),
@@ -52,17 +52,29 @@ pub fn check_new_expression(sql: &str, table: &Table, cx: &Context) -> Result<()
 }
 
 pub(crate) fn row_expression(sql: &str, table: &Arc<Table>, cx: &Context) -> Result<Expr> {
-    bind(sql, table, cx, false)
+    bind(sql, table, cx, false, &mut Bindings::default())
 }
 
-fn bind(sql: &str, table: &Arc<Table>, cx: &Context, is_new: bool) -> Result<Expr> {
+/// Returns the calls in an expression of a table's definition.
+pub fn expression_calls(sql: &str, table: &Arc<Table>, cx: &Context) -> Result<Vec<BoundCall>> {
+    let mut bindings = Bindings { seen: Some(Vec::new()), ..Bindings::default() };
+    bind(sql, table, cx, false, &mut bindings)?;
+    Ok(bindings.seen.unwrap_or_default())
+}
+
+fn bind(
+    sql: &str,
+    table: &Arc<Table>,
+    cx: &Context,
+    is_new: bool,
+    bindings: &mut Bindings,
+) -> Result<Expr> {
     // What the expression means must not depend on the session that evaluates it.
     let mut neutral = Context::new(cx.now_micros, 0);
     neutral.zone = cx.zone.clone();
     let syntax = parse_expression(sql.as_bytes(), SqlMode::default())?;
-    let mut bindings = Bindings::default();
     bindings.slots.allocate(table.columns.len());
-    let mut binder = Binder::new(None, &neutral, &mut bindings);
+    let mut binder = Binder::new(None, &neutral, bindings);
     binder.is_new = is_new;
     let fields = table_fields(table, &table.name.name, 0);
     binder.scopes.push(Scope { fields, ..Scope::new(Clause::Assignment) });

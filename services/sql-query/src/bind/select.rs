@@ -78,6 +78,8 @@ impl<'a> Binder<'a> {
         }
         (block.items, block.windows) = (scope.items, scope.windows);
         (block.early, block.late) = (scope.early, scope.late);
+        let distinct = block.items.iter().filter(|_| block.distinct).map(|item| &item.expr);
+        self.record("distinct", distinct.chain(&scope.group_keys));
         if aggregated {
             let (keys, calls) = (scope.group_keys, scope.aggregates);
             block.grouping = Some(Grouping { keys, calls, rollup: None });

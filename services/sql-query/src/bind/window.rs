@@ -145,6 +145,7 @@ impl<'a> Binder<'a> {
             return Ok((WindowFunction::Aggregate(call.aggregate), call.args, ty));
         }
         let mut args = self.expressions(&arguments_of(call))?;
+        self.record(name, &args);
         let is_count = |arg: &Expr| arg.is_fixed() && !arg.waits;
         let (count, fraction) = (Type::unsigned_bigint().not_null(), Type::double().not_null());
         let value = args.first().map_or_else(Type::null, |arg| arg.ty.clone().with_nullable(true));

@@ -164,6 +164,7 @@ impl<'a> Binder<'a> {
         }
         let mut rows = plan_block(block, false, &mut self.bindings.slots);
         for (output, &at) in rows.outputs.iter_mut().zip(columns) {
+            self.record_conversion("store", output, &target.table.columns[at].ty);
             *output = stored_form(output.clone(), &target.table.columns[at].ty);
         }
         Ok((NewRows::Query(rows), upsert))
@@ -228,7 +229,9 @@ impl<'a> Binder<'a> {
         if target.table.columns[at].generated.is_some() {
             return Err(generated_column(&target.table, at));
         }
-        Ok(Some(stored_form(self.expression(value)?, &target.table.columns[at].ty)))
+        let (value, ty) = (self.expression(value)?, &target.table.columns[at].ty);
+        self.record_conversion("store", &value, ty);
+        Ok(Some(stored_form(value, ty)))
     }
 
     pub(crate) fn change(&mut self, change: &'a Change) -> Result<ChangePlan> {

@@ -3,7 +3,7 @@
 //! The statement first finds and locks all its rows and computes their new values, and only then
 //! writes them. So it never meets its own changes.
 
-use std::collections::HashSet;
+use std::collections::HashMap;
 
 use bytes::Bytes;
 use sql_types::{Error, Result, Value};
@@ -18,6 +18,9 @@ use crate::exec::{Cursor, Run};
 use crate::expr::Slot;
 use crate::plan::{Node, Operator};
 use crate::session::Outcome;
+
+const AMBIGUOUS: &str = "statement events whose join gives one row different values; set \
+                         binlog_format=ROW on the source";
 
 pub(crate) struct ChangePlan {
     /// Leaves the rows of the targets in their slots.
@@ -102,7 +105,7 @@ impl ChangePlan {
     /// the values of the assignments.
     async fn find(&self, run: &mut Run<'_>) -> Result<(Vec<Sorted>, u64)> {
         let mut found: Vec<_> =
-            self.targets.iter().map(|_| (Sorter::new(&run.memory, None), HashSet::new())).collect();
+            self.targets.iter().map(|_| (Sorter::new(&run.memory, None), HashMap::new())).collect();
         let (mut cursor, mut reservation, mut matched) =
             (Cursor::new(&self.node), run.memory.reserve(), 0);
         while cursor.next(run).await? {
@@ -111,19 +114,33 @@ impl ChangePlan {
                 let mut row = run.slots[first..=first + own.table().columns.len()].to_vec();
                 // An outer join may have found no row of this table.
                 let Some(Value::Binary(key)) = row.last() else { continue };
-                if self.joins {
-                    if !seen.insert(key.to_vec()) {
-                        continue;
-                    }
-                    reservation.require(row_bytes(key, &[]), "the keys of the changed rows")?;
+                let (key, compares) =
+                    (key.clone(), self.joins && run.settings.refuses_ambiguous_updates);
+                let earlier: Option<&Vec<Value>> = seen.get(&key);
+                if earlier.is_some() && !compares {
+                    continue;
                 }
-                matched += 1;
+                matched += u64::from(earlier.is_none());
+                let mut assigned = Vec::new();
                 if !self.deletes {
                     let place = Place { number: matched, refuses_null: false };
                     let new = own.assign(&target.assignments, first, place, run).await?;
                     run.fill(first, row.iter().cloned());
-                    row.extend(target.assignments.iter().map(|given| new[given.column].clone()));
+                    assigned
+                        .extend(target.assignments.iter().map(|given| new[given.column].clone()));
                 }
+                if let Some(earlier) = earlier {
+                    if *earlier == assigned {
+                        continue;
+                    }
+                    return Err(Error::unsupported(AMBIGUOUS));
+                }
+                if self.joins {
+                    let kept = if compares { assigned.clone() } else { Vec::new() };
+                    reservation.require(row_bytes(&key, &kept), "the keys of the changed rows")?;
+                    seen.insert(Bytes::copy_from_slice(&key), kept);
+                }
+                row.extend(assigned);
                 rows.push(Bytes::new(), row)?;
             }
         }

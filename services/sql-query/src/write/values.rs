@@ -36,7 +36,14 @@ impl Target {
         run: &Run<'_>,
     ) -> Result<Value> {
         let column = &self.table().columns[at];
-        store(value, &column.ty, &column.name, place.number, run.cx)
+        Ok(match store(value, &column.ty, &column.name, place.number, run.cx)? {
+            // The sum of both zeros is the positive one.
+            Value::Float(number) if run.settings.stores_positive_zero => Value::Float(number + 0.0),
+            Value::Double(number) if run.settings.stores_positive_zero => {
+                Value::Double(number + 0.0)
+            }
+            value => value,
+        })
     }
 
     /// Prepares the value of `expr` for a column of another type.

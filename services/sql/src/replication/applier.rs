@@ -1,6 +1,6 @@
 //! The session in which the replica's applier runs.
 
-use super::{definitions, determinism, row_order, settings};
+use super::{definitions, determinism, mariadb, row_order, settings};
 use crate::catalog::metadata_lock;
 use crate::engine::Engine;
 use crate::results::Collected;
@@ -207,6 +207,8 @@ impl Applier {
             self.settings = settings;
         }
         session.variables.settings.foreign_key_checks = query.foreign_key_checks;
+        session.variables.settings.refuses_ambiguous_updates = true;
+        session.variables.settings.stores_positive_zero = query.is_mariadb;
         session.database.clone_from(&query.database);
         let mut cx = session.new_context();
         cx.now_micros = query.now_micros;
@@ -245,6 +247,12 @@ impl Applier {
         determinism::check_triggers(&tokens, &written, triggers)?;
         settings::check_calls(&plan)?;
         row_order::check(&mut self.session, &parsed, &tokens)?;
+        let calls = parsed.calls(&mut self.session, &cx)?;
+        row_order::check_calls(&calls, false)?;
+        determinism::refuse(
+            statement.query.is_mariadb.then(|| mariadb::differing_call(&calls)).flatten(),
+        )?;
+        settings::check_columns(&statement.query, &tokens, plan.tables(), &cx)?;
         let mut trials = Vec::new();
         if plan.has_call(Call::Division) {
             for digits in DIVISION_DIGITS {

@@ -1,6 +1,6 @@
 //! Makes a replicated definition give the source's table and rows, or refuses it.
 
-use super::{determinism, row_order, settings};
+use super::{determinism, mariadb, row_order, settings};
 use crate::catalog::StoredTable;
 use crate::ddl::{alter, numbering};
 use crate::results::Collected;
@@ -22,6 +22,7 @@ use sql_query::schema::{
 use sql_query::syntax::{byte_range, tokenize};
 use sql_types::{Error, Kind, Result, SqlMode};
 use sqlparser::tokenizer::TokenWithSpan;
+use std::sync::Arc;
 
 /// What the type JSON is another name for on MariaDB.
 const MARIADB_JSON: &[u8] = b"LONGTEXT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin";
@@ -74,6 +75,9 @@ pub async fn check(
                 let plan = select.plan(session, &cx, &[])?;
                 settings::check_calls(&plan)?;
                 row_order::check(session, &select, tokens)?;
+                let calls = select.calls(session, &cx)?;
+                row_order::check_calls(&calls, true)?;
+                determinism::refuse(mariadb::differing_call(&calls).filter(|_| query.is_mariadb))?;
                 // The setting also decides the type of the new column.
                 let divides = plan.has_call(Call::Division);
                 determinism::refuse(divides.then(|| "div_precision_increment".into()))?;
@@ -88,6 +92,7 @@ pub async fn check(
             let is_reported = query.settings.contains(&Setting::OtherEngine);
             check_engine(new.has_other_engine || is_reported, changes)?;
             check_defaults(session, &old.table, &new.table).await?;
+            check_computed(session, query, &old.table, &new.table, changes).await?;
             if query.time_zone.is_some() || alter::copies(&old.table, &new.table, changes) {
                 check_generated(session, &old.table, &new.table).await?;
             }
@@ -137,8 +142,8 @@ fn check_engine(has_other_engine: bool, changes: &[Change]) -> Result<()> {
         _ => false,
     };
     let ignores_cascades = has_other_engine && changes.iter().any(cascades);
-    let what = "a cascading foreign key on a table whose engine ignores it on the source; use \
-                InnoDB there, or leave the key out";
+    let what = "a cascading foreign key on a table whose engine ignores it on the source, or could \
+                not be found out; if it is InnoDB, run the statement here and skip it";
     if ignores_cascades { Err(Error::unsupported(what)) } else { Ok(()) }
 }
 
@@ -153,6 +158,30 @@ async fn check_defaults(session: &mut Session, old: &Table, new: &Table) -> Resu
             return Err(Error::unsupported(format!(
                 "a new column whose values depend on {part}; copy the table again, and in future \
                  add such a column without a default and fill it with UPDATE"
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// A statement that copies a table computes new defaults and all stored generated columns.
+async fn check_computed(
+    session: &mut Session,
+    query: &Query,
+    old: &Table,
+    new: &Arc<Table>,
+    changes: &[Change],
+) -> Result<()> {
+    let (cx, copies) = (session.new_context(), alter::copies(old, new, changes));
+    for column in &new.columns {
+        if copies
+            && column.generated.as_ref().map_or(is_added(old, column), |it| it.stored)
+            && let Some(reason) = settings::column_dependency(query, new, column, &cx)?
+            && count_to_two(session, old, "TRUE").await? > 0
+        {
+            return Err(Error::unsupported(format!(
+                "computing values that depend on {reason}; run the statement here, skip it and \
+                 COMPARE WITH REPLICATION SOURCE"
             )));
         }
     }

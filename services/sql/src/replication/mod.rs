@@ -6,12 +6,14 @@
 //! | `applier` | executes the events of the relay log |
 //! | `determinism` | refuses statements whose result may differ from run to run |
 //! | `row_order` | refuses queries whose result depends on the order of their rows |
+//! | `mariadb` | lists the calls that give the same result on MariaDB |
 //! | `settings` | refuses statements that depended on a setting that the applier lacks |
 //! | `definitions` | gives a schema change the meaning that it had on the source, or refuses it |
 
 pub mod applier;
 mod definitions;
 mod determinism;
+mod mariadb;
 mod row_order;
 mod settings;
 

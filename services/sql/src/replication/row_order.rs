@@ -4,12 +4,10 @@
 use super::determinism::{is_word, refuse, varying_part};
 use crate::catalog::Object;
 use crate::session::{Planning, Session};
-use sql_query::Statement;
-use sql_query::schema::{Table, same_name};
 use sql_query::syntax::tokenize;
-use sql_types::{Kind, Result, SqlMode};
+use sql_query::{BoundCall, Statement};
+use sql_types::{Argument, Coercibility, Kind, Result, SqlMode};
 use sqlparser::tokenizer::{Token, TokenWithSpan};
-use std::sync::Arc;
 
 /// The functions that choose among rows that tie, or that round after each row.
 const FUNCTIONS: &[&str] = &[
@@ -44,49 +42,66 @@ pub fn check(session: &mut Session, statement: &Statement, tokens: &[TokenWithSp
     let mut cx = session.new_context();
     cx.mode.0 |= SqlMode::ONLY_FULL_GROUP_BY.0;
     session.planning = Planning::default();
-    let plan = match statement.plan(session, &cx, &[]) {
+    match statement.plan(session, &cx, &[]) {
         Err(error) if UNGROUPED.contains(&error.code) => {
             return refuse(Some("the row that a group takes an ungrouped column from".into()));
         }
-        plan => plan?,
-    };
-    let mut reason = ordered_part(tokens, plan.tables());
+        plan => drop(plan?),
+    }
+    let mut reason = ordered_part(tokens);
     for (_, name, _) in &session.planning.privileges {
         if let Some(Object::View(stored)) = session.catalog.objects.get(name) {
             let tokens = tokenize(stored.view.query.as_bytes(), SqlMode::default())?;
-            reason = reason.or(varying_part(&tokens)).or(ordered_part(&tokens, plan.tables()));
+            reason = reason.or(varying_part(&tokens)).or(ordered_part(&tokens));
         }
     }
     refuse(reason)
 }
 
-fn ordered_part(tokens: &[TokenWithSpan], tables: &[(Arc<Table>, bool)]) -> Option<String> {
-    let is_float = |token: &TokenWithSpan| {
-        let Token::Word(word) = &token.token else { return false };
-        let mut columns = tables.iter().flat_map(|(table, _)| &table.columns);
-        columns.any(|it| {
-            matches!(it.ty.kind, Kind::Float | Kind::Double) && same_name(&it.name, &word.value)
-        })
+/// Checks for sums that round after each row, and for a choice among texts that compare as equal.
+/// `stores_all` says that the statement stores all of its query's columns.
+pub fn check_calls(calls: &[BoundCall], stores_all: bool) -> Result<()> {
+    let is_exact = |it: &Argument| it.ty.is_integer() || it.ty.kind == Kind::Decimal;
+    let rounds = |call: &&BoundCall| {
+        matches!(&*call.name, "sum" | "avg") && !call.arguments.iter().all(is_exact)
     };
+    if let Some(call) = calls.iter().find(rounds) {
+        return refuse(Some(format!("the order of rows in {}()", call.name.to_uppercase())));
+    }
+    let chooses = |call: &BoundCall| {
+        matches!(&*call.name, "min" | "max" | "distinct") && call.arguments.iter().any(may_tie)
+    };
+    let shows_choice = |BoundCall { name, arguments }: &BoundCall| match &**name {
+        "min" | "max" | "distinct" | "count" | "isnull" => false,
+        "store" => may_tie(&arguments[0]),
+        "=" | "<>" | "<" | "<=" | ">" | ">=" | "<=>" | "in" | "between" => {
+            let deciding = arguments
+                .iter()
+                .filter(|it| it.ty.is_string() && it.ty.coercibility <= Coercibility::Implicit);
+            let mut pairs = deciding.clone().zip(deciding.skip(1));
+            pairs.any(|(a, b)| a.ty.collation != b.ty.collation)
+        }
+        _ => arguments.iter().any(may_tie),
+    };
+    let differs = calls.iter().any(chooses) && (stores_all || calls.iter().any(shows_choice));
+    refuse(differs.then(|| "the choice among texts that compare as equal".into()))
+}
+
+/// Whether two of its values can be equal without being the same.
+fn may_tie(Argument { ty, constant }: &Argument) -> bool {
+    let is_text = ty.is_text() && !matches!(ty.kind, Kind::Enum | Kind::Set);
+    let ignores = !ty.collation.is_exact() || ty.collation.pads();
+    constant.is_none() && (is_text && ignores || ty.kind == Kind::Json)
+}
+
+fn ordered_part(tokens: &[TokenWithSpan]) -> Option<String> {
     let has_window = tokens.iter().any(|it| is_word(it, "OVER"));
     tokens.iter().enumerate().find_map(|(at, token)| {
         if has_window && is_word(token, "ROWS") {
             return Some("the order of rows in a window's frame".into());
         }
-        let arguments = parenthesized(&tokens[at + 1..])?;
-        let sum =
-            ["SUM", "AVG"].iter().find(|it| is_word(token, it) && arguments.iter().any(is_float));
-        let name = sum.or(FUNCTIONS.iter().find(|it| is_word(token, it)))?;
+        tokens.get(at + 1).filter(|next| next.token == Token::LParen)?;
+        let name = FUNCTIONS.iter().find(|it| is_word(token, it))?;
         Some(format!("the order of rows in {name}()"))
     })
-}
-
-/// The tokens up to the parenthesis that closes the first, if the first opens one.
-fn parenthesized(tokens: &[TokenWithSpan]) -> Option<&[TokenWithSpan]> {
-    let mut depth = 0;
-    let end = tokens.iter().position(|it| {
-        depth += i32::from(it.token == Token::LParen) - i32::from(it.token == Token::RParen);
-        depth <= 0
-    })?;
-    (end > 0).then(|| &tokens[..end])
 }

@@ -3,42 +3,18 @@
 //! A setting stops the replica only at the statements that it could have affected.
 
 use super::determinism::{is_word, refuse};
+use super::mariadb;
 use crate::syntax::cursor::is_string;
 use replication::{Query, Setting};
-use sql_query::schema::Table;
+use sql_query::schema::{Column, ColumnDefault, Table};
 use sql_query::syntax::{byte_range, string_bytes, tokenize};
-use sql_query::{Call, Plan};
-use sql_types::{Collation, Error, Kind, Result, Warning};
+use sql_query::{BoundCall, Call, Plan, expression_calls};
+use sql_types::{Collation, Context, Error, Kind, Result, Warning};
 use sqlparser::tokenizer::TokenWithSpan;
 use std::sync::Arc;
 
 /// The functions that write the names of days and months.
 const LOCALIZED: [&str; 4] = ["DATE_FORMAT", "DAYNAME", "FROM_UNIXTIME", "MONTHNAME"];
-
-/// The functions whose text MariaDB writes otherwise. It keeps the order of an object's members and the
-/// digits of a number, reads `\1` in a replacement as a group, and finds an empty string where
-/// MySQL finds NULL.
-const MARIADB_DIFFERS: &[&str] = &[
-    "JSON_ARRAY",
-    "JSON_ARRAY_APPEND",
-    "JSON_ARRAY_INSERT",
-    "JSON_EXTRACT",
-    "JSON_INSERT",
-    "JSON_KEYS",
-    "JSON_MERGE",
-    "JSON_MERGE_PATCH",
-    "JSON_MERGE_PRESERVE",
-    "JSON_OBJECT",
-    "JSON_OBJECTAGG",
-    "JSON_PRETTY",
-    "JSON_REMOVE",
-    "JSON_REPLACE",
-    "JSON_SEARCH",
-    "JSON_SET",
-    "JSON_VALUE",
-    "REGEXP_REPLACE",
-    "REGEXP_SUBSTR",
-];
 
 /// Checks that the text of any statement is read here as it was on the source.
 pub fn check_text(query: &Query) -> Result<()> {
@@ -78,8 +54,8 @@ pub fn check_expressions(query: &Query, tokens: &[TokenWithSpan]) -> Result<()> 
     if Collation::from_id(number).is_none() && tokens.iter().any(|it| is_string(&it.token)) {
         return refuse(Some(format!("the collation number {number}")));
     }
-    if let Some(name) = MARIADB_DIFFERS.iter().find(|name| query.is_mariadb && has(name)) {
-        return refuse(Some(format!("MariaDB's own {name}()")));
+    if query.is_mariadb && has("JSON_TABLE") {
+        return refuse(Some("MariaDB's own JSON_TABLE()".into()));
     }
     let tests_null = |pair: &[TokenWithSpan]| is_word(&pair[0], "IS") && is_word(&pair[1], "NULL");
     let matters = |setting: &Setting| match setting {
@@ -101,6 +77,56 @@ pub fn check_calls(plan: &Plan) -> Result<()> {
         (Call::JsonArrayAgg, "the order of rows in JSON_ARRAYAGG()"),
     ];
     refuse(reasons.into_iter().find(|(call, _)| plan.has_call(*call)).map(|(_, it)| it.into()))
+}
+
+/// Checks the defaults and generated columns that a statement may compute.
+pub fn check_columns(
+    query: &Query,
+    tokens: &[TokenWithSpan],
+    tables: &[(Arc<Table>, bool)],
+    cx: &Context,
+) -> Result<()> {
+    let has = |word: &str| tokens.iter().any(|it| is_word(it, word));
+    let begins = |word| is_word(&tokens[0], word);
+    let takes_defaults = begins("INSERT") || begins("REPLACE") || has("DEFAULT");
+    for (table, is_written) in tables {
+        for column in &table.columns {
+            let is_computed = match &column.generated {
+                Some(generated) => !generated.stored || *is_written && !begins("DELETE"),
+                None => *is_written && takes_defaults,
+            };
+            if is_computed {
+                refuse(column_dependency(query, table, column, cx)?)?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// What may give a column's default or generated value another result on the source.
+pub fn column_dependency(
+    query: &Query,
+    table: &Arc<Table>,
+    column: &Column,
+    cx: &Context,
+) -> Result<Option<String>> {
+    let sql = match (&column.generated, &column.default) {
+        (Some(generated), _) => &generated.expression,
+        (_, Some(ColumnDefault::Expression(sql))) => sql,
+        _ => return Ok(None),
+    };
+    let calls = expression_calls(sql, table, cx)?;
+    let setting = |call: &BoundCall| match (&*call.name, &call.arguments[..]) {
+        ("/", _) => Some("div_precision_increment"),
+        ("week", [_]) => Some("default_week_format"),
+        ("extract", [unit, _]) if unit.constant.as_ref()?.as_str() == Some("WEEK") => {
+            Some("default_week_format")
+        }
+        _ => None,
+    };
+    let reason = calls.iter().find_map(setting).map(String::from);
+    let reason = reason.or_else(|| mariadb::differing_call(&calls).filter(|_| query.is_mariadb));
+    Ok(reason.map(|it| format!("{it} in the column {}", column.name)))
 }
 
 /// MariaDB stores the current time for a NULL in a TIMESTAMP that is NOT NULL, and so does MySQL

@@ -10,6 +10,15 @@ use sql_types::{Collation, Result, SqlMode};
 use std::sync::Arc;
 
 async fn apply(engine: &Arc<Engine>, text: &'static str, settings: &[Setting]) -> Result<()> {
+    apply_from(engine, text, settings, false).await
+}
+
+async fn apply_from(
+    engine: &Arc<Engine>,
+    text: &'static str,
+    settings: &[Setting],
+    is_mariadb: bool,
+) -> Result<()> {
     let collation = Collation::DEFAULT.id();
     let query = Query {
         text: text.into(),
@@ -23,7 +32,7 @@ async fn apply(engine: &Arc<Engine>, text: &'static str, settings: &[Setting]) -
         now_micros: 1,
         auto_increment: (1, 1),
         utf8mb4_collation: collation,
-        is_mariadb: false,
+        is_mariadb,
         settings: settings.to_vec(),
     };
     let statement =
@@ -65,4 +74,39 @@ async fn a_statement_is_applied_only_if_no_unlogged_setting_can_change_its_rows(
     let rounded = apply(engine, "UPDATE t SET n = 10 / 3", &[Setting::DivisionDigits(0)]).await;
     assert_eq!(rounded.unwrap_err().code, 1235);
     assert_eq!(run(client, "SELECT * FROM t").await.unwrap(), "7 2.67 1");
+}
+
+#[tokio::test(start_paused = true)]
+async fn ordinary_statements_of_mariadb_pass_and_those_that_could_differ_stop() {
+    let cluster = Cluster::new(1);
+    let engine = &engine(&cluster, 1);
+    let setup = "CREATE TABLE t (n INT, d DECIMAL(5, 2), s TEXT, at DATETIME);
+        CREATE TABLE u (n INT, s TEXT); INSERT INTO u VALUES (1, 'a'), (1, 'A');
+        CREATE TABLE q (n INT, q DOUBLE AS (n / 3) STORED);
+        CREATE TABLE w (d DATE, w INT DEFAULT (WEEK(d)))";
+    run(&mut session(engine).await, setup).await.unwrap();
+    for statement in [
+        "INSERT INTO t VALUES (1, -1.5, CONCAT('a', 1), NOW() + INTERVAL 1 DAY)",
+        "UPDATE t SET d = ROUND(GREATEST(d * 2, 0), 1) WHERE at < '2024-01-01' AND s LIKE 'a%'",
+        "UPDATE t JOIN u USING (n) SET t.d = u.n",
+        "UPDATE t JOIN (SELECT s, COUNT(*) AS c FROM u GROUP BY s) AS g USING (s) SET n = c",
+    ] {
+        apply_from(engine, statement, &[], true).await.expect(statement);
+    }
+    for (statement, reason) in [
+        ("UPDATE t SET n = GREATEST(n, s)", "MariaDB's own GREATEST()"),
+        ("UPDATE t SET n = CAST(d AS UNSIGNED)", "MariaDB's own CAST()"),
+        ("UPDATE t SET n = UNIX_TIMESTAMP(at)", "MariaDB's own UNIX_TIMESTAMP()"),
+        ("UPDATE t SET s = LPAD(s, 9, '')", "MariaDB's own LPAD()"),
+        ("UPDATE t SET s = ROUND(d, 3)", "MariaDB's own STORE()"),
+        ("UPDATE t SET s = (SELECT MIN(s) FROM u)", "compare as equal"),
+        ("UPDATE t SET s = (SELECT DISTINCT s FROM u)", "compare as equal"),
+        ("UPDATE t SET d = (SELECT SUM(s) FROM u)", "the order of rows in SUM()"),
+        ("UPDATE t JOIN u USING (n) SET t.s = u.s", "one row different values"),
+        ("INSERT INTO q (n) VALUES (1)", "div_precision_increment in the column q"),
+        ("INSERT INTO w (d) VALUES (NULL)", "default_week_format in the column w"),
+    ] {
+        let error = apply_from(engine, statement, &[], true).await.expect_err(statement);
+        assert!(error.message.contains(reason), "{statement}: {error}");
+    }
 }
