@@ -19,6 +19,45 @@ def test_a_script_is_answered_as_by_mysql(name):
     assert printed == (SCRIPTS / f"{name}.out").read_text()
 
 
+@pytest.mark.parametrize(
+    ("setting", "column", "seen"),
+    [
+        ("time_zone = '+05:00'", "DATE(ts)", "2020-01-02"),
+        ("time_zone = '+05:00'", "CAST(CONCAT(ts_text, '+00:00') AS DATE)", "2020-01-02"),
+        ("sql_mode = 'TIME_TRUNCATE_FRACTIONAL'", "CAST(late AS DATETIME)", "2020-01-01"),
+    ],
+)
+def test_an_index_on_a_virtual_column_serves_sessions_of_any_settings(db, setting, column, seen):
+    """The dates are those that MySQL gives without the index. With it, MySQL corrupts the index."""
+    rows(
+        db,
+        "CREATE TABLE t (id INT PRIMARY KEY, ts TIMESTAMP DEFAULT '2020-01-01 23:00:00',"
+        " ts_text CHAR(19) DEFAULT '2020-01-01 23:00:00',"
+        f" late DATETIME(1) DEFAULT '2020-01-01 23:59:59.7', v DATE AS ({column}), KEY (v))",
+    )
+    rows(db, "INSERT INTO t (id) VALUES (1), (2)")
+    rows(db, f"SET {setting}")
+    rows(db, "INSERT INTO t (id) VALUES (3), (4)")
+    rows(db, "DELETE FROM t WHERE id = 1")
+    assert rows(db, f"SELECT COUNT(*) FROM t FORCE INDEX (v) WHERE v = '{seen}'") == [(3,)]
+    assert rows(db, "CHECK TABLE t")[0][3] == "OK"
+    rows(db, "SET time_zone = DEFAULT, sql_mode = DEFAULT")
+    rows(db, "DELETE FROM t WHERE id = 3")
+    assert rows(db, "SELECT id FROM t FORCE INDEX (v) ORDER BY v, id") == [(2,), (4,)]
+    assert rows(db, "CHECK TABLE t")[0][3] == "OK"
+
+
+def test_a_unique_index_refuses_a_virtual_value_that_depends_on_the_session(db):
+    rows(db, "CREATE TABLE t (n INT, ts TIMESTAMP, UNIQUE ((DATE(ts))))")
+    rows(db, "INSERT INTO t VALUES (1, '2020-01-01 23:00:00')")
+    rows(db, "SET time_zone = '+05:00'")
+    rows(db, "INSERT INTO t VALUES (2, '2020-02-01 12:00:00')")
+    assert error_of(rows, db, "INSERT INTO t VALUES (3, '2020-02-01 01:00:00')") == 1235
+    rows(db, "UPDATE t SET n = n + 1")
+    rows(db, "DELETE FROM t")
+    assert rows(db, "CHECK TABLE t")[0][3] == "OK"
+
+
 def test_the_shown_definition_of_a_view_means_the_same_after_its_table_changed(db):
     rows(db, "CREATE TABLE t (id INT, n INT)")
     rows(db, "INSERT INTO t VALUES (1, 10)")

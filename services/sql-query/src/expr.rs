@@ -5,7 +5,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use sql_types::{Comparator, Function, Type, Value};
+use sql_types::{Charset, Comparator, Function, Type, Value};
 
 use crate::bind::with_stack;
 use crate::plan::{Node, Rows};
@@ -66,8 +66,8 @@ pub(crate) enum Op {
     Retype,
     /// Returns a binary string that is about to become part of a text. It must be UTF-8.
     ValidText,
-    /// Returns a text that is about to become latin1. If it cannot, this is the error's code.
-    ValidLatin1(u16),
+    /// Returns a text that is about to get this character set. If it cannot, the error has this code.
+    ValidIn(Charset, u16),
     /// Returns its argument, which need not depend on the grouping keys.
     AnyValue,
     /// Returns its argument, and keeps it for `Kept`.
@@ -309,7 +309,7 @@ impl Expr {
             (Op::UserVariable(a), Op::UserVariable(b)) | (Op::Session(a), Op::Session(b)) => a == b,
             (Op::InList(a), Op::InList(b)) => all_same(&a.items, &b.items),
             (Op::Convert, Op::Convert) | (Op::Retype, Op::Retype) => same_type(),
-            (Op::ValidText, Op::ValidText) | (Op::ValidLatin1(_), Op::ValidLatin1(_)) => true,
+            (Op::ValidText, Op::ValidText) | (Op::ValidIn(..), Op::ValidIn(..)) => true,
             (Op::And, Op::And) | (Op::Or, Op::Or) | (Op::Case, Op::Case) => true,
             (Op::Coalesce, Op::Coalesce) | (Op::Grouping, Op::Grouping) => true,
             _ => false,

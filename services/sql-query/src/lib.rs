@@ -20,6 +20,7 @@ mod errors;
 mod exec;
 mod explain;
 mod expr;
+mod indexed;
 pub mod layout;
 mod plan;
 pub mod revision;

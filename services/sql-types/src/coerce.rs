@@ -144,7 +144,7 @@ impl Value {
                 let micros = cx.local_now().midnight().total_micros() + time.micros;
                 exact(DateTime::from_micros(micros, time.digits)?, true)
             }
-            Value::Json(json) => json.to_scalar()?.read_datetime(cx),
+            Value::Json(json) => json_date(json)?.read_datetime(cx),
             _ => match self.as_bytes() {
                 Some(text) => parse::datetime(&microseconds(text, cx), &cx.zone),
                 None => parse::datetime_from_number(&self.to_decimal(cx).ok()?),
@@ -160,7 +160,7 @@ impl Value {
             Value::Date(_) | Value::DateTime(_) | Value::Timestamp(_) => {
                 Some((self.read_datetime(cx)?.value.time(), false))
             }
-            Value::Json(json) => json.to_scalar()?.read_time(cx),
+            Value::Json(json) => json_date(json)?.read_time(cx),
             _ => match self.as_bytes() {
                 Some(text) => parse::time(&microseconds(text, cx), &cx.zone),
                 None => Some((parse::time_from_number(&self.to_decimal(cx).ok()?)?, false)),
@@ -179,6 +179,14 @@ fn microseconds<'a>(text: &'a [u8], cx: &Context) -> Cow<'a, [u8]> {
         return [&text[..point + 7], rest].concat().into();
     }
     text.into()
+}
+
+/// A JSON number is not a date or a time, although a number of SQL can be one.
+fn json_date(json: &Json) -> Option<Value> {
+    let is_number = |value: &Value| {
+        matches!(value, Value::Int(_) | Value::UInt(_) | Value::Decimal(_) | Value::Double(_))
+    };
+    json.to_scalar().filter(|value| !is_number(value))
 }
 
 fn json_number(json: &Json, kind: &str, cx: &Context) -> Result<Value> {

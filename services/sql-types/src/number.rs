@@ -113,6 +113,58 @@ pub(crate) fn double_text(double: f64) -> String {
     scientific
 }
 
+/// A double that is rounded to `width` characters, with or without an exponent as MySQL chooses.
+/// The flag is false if MySQL finds the width too small for it. Then the text may be longer.
+pub(crate) fn fitted_text(double: f64, width: usize) -> (String, bool) {
+    let whole = double_text(double);
+    if whole.len() <= width || double == 0.0 {
+        return (whole, true);
+    }
+    let room = width as i32 - i32::from(double < 0.0);
+    let (digits, exponent) = significant(double, room);
+    // The characters before the first significant digit of a fraction, as in `0.00`.
+    let lead = if exponent < 0 { 1 - exponent } else { 0 };
+    let plain_width = match exponent {
+        ..0 => lead + digits,
+        _ if digits > exponent + 1 => digits + 1,
+        _ => exponent + 1,
+    };
+    let suffix = format!("e{exponent}").len() as i32;
+    let only_exponent_shows_digits = exponent < 0 && room <= lead && room > suffix;
+    let is_plain = match plain_width <= room {
+        true => exponent >= -15 && (exponent < 15 || digits > exponent + 1),
+        false => (-3..room).contains(&exponent) && !only_exponent_shows_digits,
+    };
+    let rounded = |digits: i32| format!("{double:.*e}", (digits - 1).max(0) as usize);
+    let reread = |text: String| text.parse().unwrap_or(double);
+    if !is_plain {
+        let kept = digits.min(room - suffix - i32::from(digits > 1));
+        return (format!("{:e}", reread(rounded(kept))), kept > 0);
+    } else if plain_width <= room {
+        return (reread(rounded(digits)).to_string(), true);
+    }
+    let decimals = room - 1 - (exponent + 1).max(1);
+    match reread(format!("{double:.*}", decimals.max(0) as usize)) {
+        // Not even `0.` has room.
+        _ if decimals < 0 && exponent < 0 => ("0".to_owned(), false),
+        0.0 => ("0".to_owned(), true),
+        short => (short.to_string(), true),
+    }
+}
+
+/// The number of digits and the exponent of a double that is rounded to at most `most` digits.
+fn significant(double: f64, most: i32) -> (i32, i32) {
+    let measure = |text: String| {
+        let (mantissa, exponent) = text.split_once('e').unwrap_or((&text, "0"));
+        let digits = mantissa.trim_end_matches('0').bytes().filter(u8::is_ascii_digit).count();
+        (digits as i32, exponent.parse().unwrap_or(0))
+    };
+    match measure(format!("{double:e}")) {
+        shortest if shortest.0 <= most => shortest,
+        _ => measure(format!("{double:.*e}", (most - 1).max(0) as usize)),
+    }
+}
+
 /// A FLOAT shows six significant digits.
 pub(crate) fn float_text(float: f32) -> String {
     double_text(format!("{float:.5e}").parse().unwrap_or_default())

@@ -241,22 +241,30 @@ impl Target<'_> {
     }
 
     /// A number is stored with all the digits that it carries, which may be more than it shows.
-    fn text(&self, value: &Value) -> Bytes {
-        match value {
+    fn text(&self, value: &Value) -> Result<Bytes> {
+        Ok(match value {
             Value::Decimal(decimal) => decimal.clone().with_all_digits().to_string().into(),
-            Value::Float(float) if !self.ty.is_blob() => {
-                let texts = [number::double_text((*float).into()), float.to_string()];
-                let whole = texts.into_iter().find(|text| text.len() <= self.ty.length as usize);
-                whole.unwrap_or_else(|| value.to_text(self.cx)).into()
+            Value::Float(_) | Value::Double(_) if !self.ty.is_blob() => {
+                let width = self.ty.length as usize;
+                let (mut text, fits) = number::fitted_text(value.to_f64(self.cx)?, width);
+                if !fits {
+                    self.cx.warn(if self.cx.strict {
+                        self.too_long()
+                    } else {
+                        self.truncated()
+                    })?;
+                    text.truncate(width);
+                }
+                text.into()
             }
             _ => value.to_bytes(self.cx),
-        }
+        })
     }
 
     /// The value as a string of the column's character set.
     fn valid_text(&self, value: &Value) -> Result<Bytes> {
         let charset = self.ty.collation.charset();
-        let bytes = self.text(value);
+        let bytes = self.text(value)?;
         if charset == Charset::Binary || bytes.is_ascii() {
             return Ok(bytes);
         }

@@ -92,6 +92,7 @@ impl<'a> Binder<'a> {
         let aggregate = Aggregate::resolve(&name, &types, self.cx)?;
         self.bindings.calls.extend(super::call::dependent_call(&name, &args));
         let args = args.into_iter().map(|arg| arg.read_as(&aggregate.ty)).collect();
+        let args = super::dates::dates_for_call(&name, &aggregate.ty, args);
         Ok(AggregateCall { name, aggregate, args, distinct, order, slot: 0 })
     }
 }

@@ -7,6 +7,7 @@ use sqlparser::ast;
 
 use super::Binder;
 use super::charsets::{require_text, unmix};
+use super::dates::{date_for_number, dates_for_call};
 use super::expression::{column_path, without_json};
 use super::operands::known_value;
 use super::variables::read_for_call;
@@ -125,6 +126,7 @@ impl<'a> Binder<'a> {
         // RAND(seed) keeps its generator in the function, so each run needs a new one.
         self.bindings.reads_variables |= volatile && !args.is_empty();
         let args = read_for_call(name, &ty, require_text(name, &ty, args));
+        let args = dates_for_call(name, &ty, args);
         let call = Expr::with_volatility(Op::Call(name.to_owned(), function), args, ty, volatile);
         self.without_invalid_matches(call)
     }
@@ -210,6 +212,7 @@ impl<'a> Binder<'a> {
             function = function.returning();
         }
         let ty = function.ty.clone();
+        let value = if ty.is_numeric() { date_for_number(value) } else { value };
         Ok(Expr::new(Op::Call("cast".into(), function), vec![value.read_as(&ty)], ty))
     }
 

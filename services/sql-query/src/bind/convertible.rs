@@ -2,6 +2,7 @@
 //!
 //! A column decides the character set over a literal. In `latin1_column = 'ж'` the literal would
 //! become `?`, and in `utf8_column = X'FF'` it would become U+FFFD, so both would find wrong rows.
+//! The same holds for ascii, and for an emoji beside utf8mb3.
 //!
 //! Views, generated columns and checks that are already stored are not checked. Earlier releases
 //! accepted them, and their tables must stay usable.
@@ -25,7 +26,7 @@ const EDITING: &str = "replace insert lpad rpad trim ltrim rtrim substring_index
 impl Binder<'_> {
     /// Makes the arguments of the function `name` fail where converting them would change them.
     pub(super) fn convertible(&self, name: &str, args: Vec<Expr>) -> Result<Vec<Expr>> {
-        let is_risky = |arg: &Expr| is_in(arg, Charset::Latin1) || is_in(arg, Charset::Binary);
+        let is_risky = |arg: &Expr| arg.ty.is_string() && !is_in(arg, Charset::Utf8mb4);
         if self.is_stored() || !args.iter().any(is_risky) {
             return Ok(args);
         }
@@ -38,23 +39,19 @@ impl Binder<'_> {
             }
             _ => return Ok(args),
         };
-        match deciding.and_then(common_charset) {
-            Some(Charset::Latin1) => args.into_iter().map(|arg| in_latin1(arg, code)).collect(),
-            Some(Charset::Utf8mb3 | Charset::Utf8mb4) if !MATCHING.contains(&name) => {
-                let check = |arg: Expr| match may_be_invalid(&arg) {
-                    true => checked(Op::ValidText, arg),
-                    false => arg,
-                };
-                Ok(args.into_iter().map(check).collect())
-            }
-            _ => Ok(args),
-        }
+        let Some(charset) = deciding.and_then(common_charset) else { return Ok(args) };
+        let is_utf8 = matches!(charset, Charset::Utf8mb3 | Charset::Utf8mb4);
+        let check = |arg: Expr| match is_utf8 && !MATCHING.contains(&name) && may_be_invalid(&arg) {
+            true => Ok(checked(Op::ValidText, arg)),
+            false => within(charset, arg, code),
+        };
+        args.into_iter().map(check).collect()
     }
 
     /// The same for one of `count` alternatives of the type `ty`, as in CASE or UNION.
     pub(super) fn alternative(&self, value: Expr, ty: &Type, count: usize) -> Result<Expr> {
-        match ty.is_text() && ty.collation.charset() == Charset::Latin1 && !self.is_stored() {
-            true => in_latin1(value, mix_code(count)),
+        match ty.is_text() && !self.is_stored() {
+            true => within(ty.collation.charset(), value, mix_code(count)),
             false => Ok(value),
         }
     }
@@ -81,39 +78,53 @@ impl Binder<'_> {
     }
 }
 
-/// Fails with the error `code` if `value` has a character that latin1 lacks.
-pub(crate) fn check_latin1(value: &Value, code: u16, cx: &Context) -> Result<()> {
-    let Some(lacking) = value.to_text(cx).chars().find(|&it| !Charset::Latin1.contains(it)) else {
+/// Fails with the error `code` if `value` has a character that `charset` lacks.
+pub(crate) fn check_charset(
+    value: &Value,
+    charset: Charset,
+    code: u16,
+    cx: &Context,
+) -> Result<()> {
+    let Some(lacking) = value.to_text(cx).chars().find(|&it| !charset.contains(it)) else {
         return Ok(());
     };
     let message = format!(
-        "Cannot convert '{lacking}' to latin1, which is the character set of another operand; \
-         convert that one with CONVERT(... USING utf8mb4)"
+        "Cannot convert '{lacking}' to {}, which is the character set of another operand; \
+         convert that one with CONVERT(... USING utf8mb4)",
+        charset.name()
     );
     Err(Error::new(code, message))
 }
 
-/// Fails if a literal that latin1 cannot hold is part of an operand that becomes latin1.
-pub(super) fn check_literals(expr: &Expr, code: Option<u16>) -> Result<()> {
-    let code = match (&expr.op, code) {
-        (Op::Constant(value), Some(code)) if expr.ty.is_text() => {
-            return check_latin1(value, code, &Context::default());
+/// Fails if a literal is part of an operand that gets a character set which cannot hold it.
+/// `target` is that set with the code of the error, if `expr` is part of such an operand.
+pub(super) fn check_literals(expr: &Expr, target: Option<(Charset, u16)>) -> Result<()> {
+    let target = match (&expr.op, target) {
+        (Op::Constant(value), Some((charset, code))) if expr.ty.is_text() => {
+            return check_charset(value, charset, code, &Context::default());
         }
-        (Op::ValidLatin1(code), _) => Some(*code),
-        // What only a condition or a number is computed from does not become latin1.
-        _ => code.filter(|_| expr.ty.is_text()),
+        (Op::ValidIn(charset, code), _) => Some((*charset, *code)),
+        // What only a condition or a number is computed from is not converted.
+        _ => target.filter(|_| expr.ty.is_text()),
     };
-    expr.args.iter().try_for_each(|arg| check_literals(arg, code))
+    expr.args.iter().try_for_each(|arg| check_literals(arg, target))
 }
 
-fn in_latin1(operand: Expr, code: u16) -> Result<Expr> {
-    if !is_in(&operand, Charset::Utf8mb4) && !is_in(&operand, Charset::Utf8mb3) {
+/// Makes an operand fail if it has a character that `charset` lacks.
+fn within(charset: Charset, operand: Expr, code: u16) -> Result<Expr> {
+    let wider: &[Charset] = match charset {
+        Charset::Ascii => &[Charset::Latin1, Charset::Utf8mb3, Charset::Utf8mb4],
+        Charset::Latin1 => &[Charset::Utf8mb3, Charset::Utf8mb4],
+        Charset::Utf8mb3 => &[Charset::Utf8mb4],
+        Charset::Utf8mb4 | Charset::Binary => &[],
+    };
+    if !wider.iter().any(|&wider| is_in(&operand, wider)) {
         return Ok(operand);
     }
     match &operand.op {
-        Op::Constant(value) => check_latin1(value, code, &Context::default())?,
-        Op::Parameter(_) => return Ok(checked(Op::ValidLatin1(3988), operand)),
-        _ => return Ok(checked(Op::ValidLatin1(code), operand)),
+        Op::Constant(value) => check_charset(value, charset, code, &Context::default())?,
+        Op::Parameter(_) => return Ok(checked(Op::ValidIn(charset, 3988), operand)),
+        _ => return Ok(checked(Op::ValidIn(charset, code), operand)),
     }
     Ok(operand)
 }

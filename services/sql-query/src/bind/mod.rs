@@ -10,6 +10,7 @@ mod charsets;
 mod compare;
 mod convertible;
 mod cte;
+mod dates;
 mod expression;
 mod from;
 mod grouping;
@@ -40,7 +41,7 @@ use crate::statement::Call;
 use crate::syntax::rewrite::Edits;
 use crate::syntax::too_deep;
 
-pub(crate) use convertible::check_latin1;
+pub(crate) use convertible::check_charset;
 pub(crate) use literal::parameter_type;
 pub(crate) use scope::Clause;
 pub use variables::variable_content;

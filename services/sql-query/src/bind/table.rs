@@ -116,9 +116,14 @@ impl<'a> Binder<'a> {
         let keys =
             unique.map(|index| index.parts.iter().map(|part| slots.start + part.column).collect());
         let keys = keys.collect();
-        let (usable, forced) = apply_hints(&layout, alias, hints)?;
+        let (mut usable, forced) = apply_hints(&layout, alias, hints)?;
+        let computed = super::row::generated_columns(&table, self.cx, true)?;
+        let differing = crate::indexed::differing_columns(&computed, self.cx);
+        for (index, usable) in layout.indexes.iter().zip(&mut usable) {
+            *usable &= !index.parts.iter().any(|part| differing.contains(&part.column));
+        }
         let stored = Stored {
-            computed: super::row::generated_columns(&table, self.cx, true)?,
+            computed,
             usable,
             forced,
             lock: self.bindings.default_lock,

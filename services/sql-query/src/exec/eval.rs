@@ -8,7 +8,7 @@ use futures_util::future::BoxFuture;
 use sql_types::{Context, Error, Result, Type, Value, convert, recode, store};
 
 use super::Run;
-use crate::bind::{check_latin1, variable_content, without_padding};
+use crate::bind::{check_charset, variable_content, without_padding};
 use crate::expr::{Expr, Op};
 
 impl Run<'_> {
@@ -58,8 +58,17 @@ impl Run<'_> {
         if columns.is_empty() {
             return Ok(());
         }
-        let quiet = self.cx.quiet();
-        let cx = std::mem::replace(self.cx, quiet);
+        self.generate_under(self.cx.quiet(), row, columns)
+    }
+
+    /// Computes generated columns under other settings than the session's.
+    pub fn generate_under(
+        &mut self,
+        settings: Context,
+        row: &mut Vec<Value>,
+        columns: &[(usize, Expr)],
+    ) -> Result<()> {
+        let cx = std::mem::replace(self.cx, settings);
         let result = self.generate(row, columns);
         *self.cx = cx;
         result
@@ -140,7 +149,9 @@ impl Run<'_> {
                 }
                 _ => Ok(first()),
             },
-            Op::ValidLatin1(code) => check_latin1(&values[0], *code, self.cx).map(|()| first()),
+            Op::ValidIn(charset, code) => {
+                check_charset(&values[0], *charset, *code, self.cx).map(|()| first())
+            }
             Op::Retype | Op::AnyValue => Ok(first()),
             Op::Present => Ok(Value::from(!values[0].is_null())),
             Op::Keep(id) => {

@@ -188,7 +188,7 @@ impl Pass<'_> {
         self.number += 1;
         let old = match self.reloads {
             true => self.editor.load(OWN, &key, run).await?,
-            false => Some(Image::new(own, StoredRow { key: key.clone(), values: row })),
+            false => Some(Image::new(own, StoredRow { key: key.clone(), values: row }, run)?),
         };
         let Some(old) = old else { return Ok(None) };
         if self.plan.deletes {
@@ -200,6 +200,6 @@ impl Pass<'_> {
         let new = own.complete_update(&old.row.values, new, assignments, place, run);
         let Some(new) = forgive(new, self.plan.ignore, run)?.flatten() else { return Ok(None) };
         let passes = self.target.writer.passes_views(&new, self.plan.ignore, run).await?;
-        Ok(passes.then(|| (old, Some(Image::of_values(own, new, &key)))))
+        passes.then(|| Ok((old, Some(Image::of_values(own, new, &key, run)?)))).transpose()
     }
 }

@@ -3,6 +3,7 @@
 //! Every key that a change writes is locked first, index entries too. So a locking read of an index
 //! range waits for a transaction that has changed the range, and a commit never waits for a lock.
 
+use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 
 use bytes::Bytes;
@@ -22,22 +23,36 @@ pub(super) struct Image {
     pub row: StoredRow,
     /// One for each secondary index, in the layout's order.
     entries: Vec<Entry>,
+    /// The unique indexes in which the session's own values would give another key.
+    unenforceable: Vec<usize>,
 }
 
 impl Image {
-    pub fn new(target: &Target, row: StoredRow) -> Image {
-        let secondary = PRIMARY + 1..target.layout.indexes.len();
-        let entries = secondary.map(|at| target.layout.entry(at, &row.key, &row.values)).collect();
-        Image { row, entries }
+    pub fn new(target: &Target, row: StoredRow, run: &mut Run<'_>) -> Result<Image> {
+        let (layout, indexed) = (&target.layout, target.indexed(&row.values, run)?);
+        let secondary = PRIMARY + 1..layout.indexes.len();
+        let entries = secondary.clone().map(|at| layout.entry(at, &row.key, &indexed)).collect();
+        let differs = |&at: &usize| {
+            matches!(indexed, Cow::Owned(_))
+                && layout.indexes[at].unique
+                && layout.parts_key(at, &indexed) != layout.parts_key(at, &row.values)
+        };
+        let unenforceable = secondary.filter(differs).collect();
+        Ok(Image { row, entries, unenforceable })
     }
 
     /// Makes the image of new values. `row_id_key` is the key if the table has no primary key.
-    pub fn of_values(target: &Target, values: Vec<Value>, row_id_key: &Bytes) -> Image {
+    pub fn of_values(
+        target: &Target,
+        values: Vec<Value>,
+        row_id_key: &Bytes,
+        run: &mut Run<'_>,
+    ) -> Result<Image> {
         let key = match target.layout.has_row_ids() {
             true => row_id_key.clone(),
             false => target.layout.parts_key(PRIMARY, &values).into(),
         };
-        Image::new(target, StoredRow { key, values })
+        Image::new(target, StoredRow { key, values }, run)
     }
 }
 
@@ -60,6 +75,20 @@ impl<'c> Change<'c> {
             let (old, new) = (entry(self.old), entry(self.new));
             (old != new).then_some((at, old, new.filter(|_| index.state != IndexState::DeleteOnly)))
         })
+    }
+
+    /// Fails if a unique index would compare other [values](crate::indexed) than the session sees.
+    fn check_enforceable(self, target: &Target) -> Result<()> {
+        let Some(new) = self.new else { return Ok(()) };
+        let key = |image: &Image, index| target.layout.parts_key(index, &image.row.values);
+        let changes =
+            |&&index: &&usize| self.old.is_none_or(|old| key(old, index) != key(new, index));
+        let Some(&index) = new.unenforceable.iter().find(changes) else { return Ok(()) };
+        Err(Error::unsupported(format_args!(
+            "a value in the unique index {} that depends on the session's time_zone or sql_mode; \
+             index a STORED column instead",
+            target.layout.indexes[index].name
+        )))
     }
 
     /// Returns the key of the new row, unless the old row has it too.
@@ -185,7 +214,7 @@ impl<'w> Editor<'w> {
         let (target, Some(data)) = (&self.writer.targets[target], &self.known[key]) else {
             return Ok(None);
         };
-        Ok(Some(Image::new(target, target.decode(key.clone(), data, run)?)))
+        Image::new(target, target.decode(key.clone(), data, run)?, run).map(Some)
     }
 
     /// Returns the first unique index in which another row has the new values, and that row's key.
@@ -196,6 +225,7 @@ impl<'w> Editor<'w> {
         run: &mut Run<'_>,
     ) -> Result<Option<(usize, Bytes)>> {
         let (at, target) = (target, &self.writer.targets[target]);
+        change.check_enforceable(target)?;
         self.lock(target, &[change], run).await?;
         if let Some(key) = change.new_key().filter(|key| self.value(key).is_some()) {
             return Ok(Some((PRIMARY, key.clone())));

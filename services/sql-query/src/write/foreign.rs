@@ -391,7 +391,7 @@ impl Cascade<'_> {
                 .ok_or_else(refusal)?;
         }
         target.generate(&mut values, place, run)?;
-        Ok(Some((row, Some(Image::of_values(target, values, key)))))
+        Ok(Some((row, Some(Image::of_values(target, values, key, run)?))))
     }
 }
 

@@ -263,9 +263,9 @@ impl<'w> Inserter<'w> {
         }
         let images = rows.iter_mut().zip(row_ids).map(|(row, row_id)| {
             let values = std::mem::take(&mut row.values);
-            Image::of_values(target, values, &target.layout.row_id_key(row_id))
+            Image::of_values(target, values, &target.layout.row_id_key(row_id), run)
         });
-        let images: Vec<Image> = images.collect();
+        let images = images.collect::<Result<Vec<Image>>>()?;
         let changes: Vec<_> =
             images.iter().map(|new| Change { old: None, new: Some(new) }).collect();
         self.editor.clear();
@@ -296,7 +296,7 @@ impl<'w> Inserter<'w> {
         {
             let mut values = image.row.values;
             self.spare_ids.push_back(std::mem::replace(&mut values[column], spare));
-            image = Image::of_values(self.target(), values, &image.row.key);
+            image = Image::of_values(self.target(), values, &image.row.key, run)?;
         }
         let change = Change { old: None, new: Some(&image) };
         let inserted = match self.upsert {
@@ -376,7 +376,7 @@ impl<'w> Inserter<'w> {
         if !self.editor.writer.passes_views(&new, ignores, run).await? {
             return Ok(());
         }
-        let new = Image::of_values(target, new, key);
+        let new = Image::of_values(target, new, key, run)?;
         let change = Change { old: Some(&old), new: Some(&new) };
         self.editor.prepare(OWN, &[change], run).await?;
         if self.editor.commit_row(change, ignores, run).await? {

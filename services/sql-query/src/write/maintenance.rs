@@ -84,7 +84,7 @@ impl TableWriter {
                 let id = run.transaction.next_ids(&row_id_counter(target.table().id), 1).await;
                 key = target.layout.row_id_key(id.map_err(store_error)?);
             }
-            new = Some(Image::of_values(target, self.whole_row(after, run)?, &key));
+            new = Some(Image::of_values(target, self.whole_row(after, run)?, &key, run)?);
         }
         editor.commit_row(Change { old: old.as_ref(), new: new.as_ref() }, false, run).await?;
         if let (Some(mut ids), Some(new)) = (Ids::new(target.table()), &new)
@@ -140,8 +140,8 @@ impl TableWriter {
         }
         let readable = (1..layout.indexes.len()).filter(|&at| layout.indexes[at].is_readable);
         let index = readable.min_by_key(|&at| !layout.indexes[at].unique).unwrap_or(PRIMARY);
-        let (range, transaction) =
-            (KeyRange::of_prefix(&layout.parts_key(index, row)), run.transaction);
+        let range = KeyRange::of_prefix(&layout.parts_key(index, &target.indexed(row, run)?));
+        let transaction = run.transaction;
         let mut scan = transaction.scan(range, Direction::Forward, View::Newest);
         while let Some((mut key, mut data)) = scan.next().await.map_err(store_error)? {
             if index != PRIMARY {
@@ -249,8 +249,7 @@ impl TableWriter {
             layout.indexes.iter().position(|known| known.id == index).filter(|&at| at != PRIMARY);
         let index =
             index.ok_or_else(|| Error::internal("the index to build is not in its table"))?;
-        let entries: Vec<_> =
-            rows.iter().map(|row| layout.entry(index, &row.key, &row.values)).collect();
+        let entries = target.entries(index, rows, run)?;
         let unique = entries.iter().filter(|entry| entry.unique).map(|entry| entry.key.clone());
         let (unique, wait) = (unique.collect::<Vec<Bytes>>(), Wait::For(run.settings.lock_wait));
         let stored =
@@ -280,7 +279,7 @@ impl TableWriter {
                 return Err(Error::new(1138, "Invalid use of NULL value"));
             }
             target.check(&mut row.values, run)?;
-            images.push(Image::new(target, row));
+            images.push(Image::new(target, row, run)?);
         }
         if run.settings.foreign_key_checks {
             let changes: Vec<_> =
@@ -313,7 +312,7 @@ impl TableWriter {
             let rows = page.into_iter().map(|(key, data)| target.decode(key, &data, run));
             let rows = rows.collect::<Result<Vec<_>>>()?;
             for &index in &public {
-                let entries = rows.iter().map(|row| layout.entry(index, &row.key, &row.values));
+                let entries = target.entries(index, &rows, run)?.into_iter();
                 let (keys, values): (Vec<_>, Vec<_>) =
                     entries.map(|e| (e.key, Some(e.value))).unzip();
                 let stored =

@@ -79,6 +79,8 @@ struct Target {
     decoder: Decoder,
     generated: Vec<(usize, Expr)>,
     virtuals: Vec<(usize, Expr)>,
+    /// Whether an index has a virtual column.
+    indexes_virtuals: bool,
     /// The defaults that are expressions, by position.
     defaults: Vec<Option<Expr>>,
     /// The enforced checks with their names, in the order of those names.
@@ -159,7 +161,9 @@ impl Target {
         let parents = table.foreign_keys.iter().map(|key| Parent::new(&table, key, session));
         let generated = generated_columns(&table, cx, false)?;
         let virtuals = generated.iter().filter(|(at, _)| table.columns[*at].is_virtual());
+        let mut parts = table.indexes.iter().flat_map(|index| &index.parts);
         Ok(Target {
+            indexes_virtuals: parts.any(|it| table.columns[table.position(it.column)].is_virtual()),
             decoder: Decoder::new(&table, |_| true),
             virtuals: virtuals.cloned().collect(),
             generated,

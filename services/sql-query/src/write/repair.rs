@@ -69,7 +69,7 @@ impl TableWriter {
         let mut stale = Vec::new();
         for ((key, _), (row_key, data)) in entries.into_iter().zip(row_keys.into_iter().zip(rows)) {
             let row = data.map(|data| target.decode(row_key, &data, run)).transpose()?;
-            if row.is_none_or(|row| target.layout.entry(index, &row.key, &row.values).key != key) {
+            if target.entries(index, row.as_slice(), run)?.iter().all(|entry| entry.key != key) {
                 stale.push(key);
             }
         }
@@ -87,8 +87,7 @@ impl TableWriter {
         let (run, target) = (&mut Run::new(environment, &[], 0), self.own());
         let (transaction, index) = (run.transaction, self.position_of(index)?);
         let (mut keys, mut values) = (Vec::new(), Vec::new());
-        for row in rows {
-            let entry = target.layout.entry(index, &row.key, &row.values);
+        for entry in target.entries(index, rows, run)? {
             keys.push(entry.key);
             values.push(Some(entry.value));
         }

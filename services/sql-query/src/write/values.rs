@@ -1,5 +1,7 @@
 //! Makes complete and valid rows: conversions, defaults, generated columns and checks.
 
+use std::borrow::Cow;
+
 use bytes::Bytes;
 use sql_types::{Error, Kind, Level, Result, Value, recode, store};
 
@@ -7,6 +9,8 @@ use super::{Assignment, StoredRow, Target};
 use crate::bind::without_padding;
 use crate::exec::Run;
 use crate::expr::{Expr, Slot};
+use crate::indexed::{entry_context, has_default_settings};
+use crate::layout::Entry;
 use crate::schema::ColumnDefault;
 
 /// The place of a row in its statement.
@@ -25,6 +29,32 @@ impl Target {
         self.decoder.decode(data, &mut values)?;
         run.regenerate(&mut values, &self.virtuals)?;
         Ok(StoredRow { key, values })
+    }
+
+    /// Returns the row with the values that its [index entries](crate::indexed) hold.
+    pub(super) fn indexed<'v>(
+        &self,
+        row: &'v [Value],
+        run: &mut Run<'_>,
+    ) -> Result<Cow<'v, [Value]>> {
+        let mut row = Cow::Borrowed(row);
+        if self.indexes_virtuals && !has_default_settings(run.cx) {
+            run.generate_under(entry_context(run.cx), row.to_mut(), &self.virtuals)?;
+        }
+        Ok(row)
+    }
+
+    /// Returns the entries of rows in one secondary index.
+    pub(super) fn entries(
+        &self,
+        index: usize,
+        rows: &[StoredRow],
+        run: &mut Run<'_>,
+    ) -> Result<Vec<Entry>> {
+        let entry = |row: &StoredRow| {
+            Ok(self.layout.entry(index, &row.key, &self.indexed(&row.values, run)?))
+        };
+        rows.iter().map(entry).collect()
     }
 
     /// Converts a value for a column. NULL passes.

@@ -155,7 +155,7 @@ pub fn recode_literal(
     recode(value, &from, to)
 }
 
-fn latin1_byte(character: char) -> Option<u8> {
+pub(super) fn latin1_byte(character: char) -> Option<u8> {
     match character as u32 {
         0..0x80 | 0xA0..=0xFF => Some(character as u8),
         _ => LATIN1_HIGH.chars().position(|c| c == character).map(|at| 0x80 + at as u8),

@@ -1,8 +1,13 @@
 //! The weights of characters, and the sort keys that are made of them.
 
-use super::{Charset, Collation};
+use super::Collation;
+use super::charset::latin1_byte;
 use std::cmp::Ordering;
 use std::sync::LazyLock;
+
+/// The weight in latin1's collations of a character that latin1 lacks. No column holds one, but the
+/// literals of old definitions may, and they must not match `?`.
+const BEYOND_LATIN1: u16 = 0x100;
 
 /// How a collation weighs characters.
 #[derive(Clone, Copy, PartialEq)]
@@ -96,6 +101,9 @@ impl Scheme {
     fn put(self, weight: u16, out: &mut Vec<u8>) {
         if matches!(self, Scheme::General | Scheme::Uca400 | Scheme::Uca520 | Scheme::Uca900(_)) {
             out.push((weight >> 8) as u8);
+        } else if weight == BEYOND_LATIN1 {
+            // These keys have one byte for each weight, so only a run of the highest sorts last.
+            return out.extend([u8::MAX; 8]);
         }
         out.push(weight as u8);
     }
@@ -104,7 +112,10 @@ impl Scheme {
         let widen = |bytes: &[u8]| bytes.iter().map(|&byte| u16::from(byte)).collect();
         let table: &Table = match self {
             Scheme::Bytes | Scheme::PaddedBytes => return widen(text),
-            Scheme::Latin1Bytes => return widen(&Charset::Latin1.encode(text)),
+            Scheme::Latin1Bytes => {
+                let weight = |it| latin1_byte(it).map_or(BEYOND_LATIN1, u16::from);
+                return String::from_utf8_lossy(text).chars().map(weight).collect();
+            }
             Scheme::General => &GENERAL,
             Scheme::Swedish => &SWEDISH,
             Scheme::Latin1General => &LATIN1_GENERAL,
@@ -126,7 +137,7 @@ impl Scheme {
     fn implicit(self, point: u32, table: &Table, level: usize, out: &mut Vec<u16>) {
         let modern = matches!(self, Scheme::Uca900(_));
         let base = match (self, point) {
-            (Scheme::Swedish | Scheme::Latin1General, _) => return out.push(u16::from(b'?')),
+            (Scheme::Swedish | Scheme::Latin1General, _) => return out.push(BEYOND_LATIN1),
             (Scheme::General, _) | (Scheme::Uca400, 0x10000..) => return out.push(0xFFFD),
             (_, 0xAC00..=0xD7AF) if modern => {
                 let index = point - 0xAC00;

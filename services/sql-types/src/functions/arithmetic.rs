@@ -133,7 +133,7 @@ fn divide(c: &Call) -> Result<Value> {
         return if b == 0.0 { by_zero(c) } else { c.checked_double(a / b) };
     }
     let (a, b) = (c[0].to_decimal(c.cx)?, c[1].to_decimal(c.cx)?);
-    a.divided_by(&b, c.cx.div_precision_increment).map_or_else(|| by_zero(c), |q| checked(c, q))
+    a.divided_by(&b, c.site.div_precision_increment).map_or_else(|| by_zero(c), |q| checked(c, q))
 }
 
 fn divide_whole(c: &Call) -> Result<Value> {

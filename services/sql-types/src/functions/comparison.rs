@@ -142,9 +142,12 @@ fn extreme_type(b: &mut Binding) -> Result<Type> {
 }
 
 fn extreme(c: &Call, wanted: Ordering) -> Result<Value> {
-    let comparator = c.site.comparators[0];
+    let mut comparator = c.site.comparators[0];
     if c.ty.is_string() && matches!(comparator.0, Domain::DateTime { .. }) {
-        return extreme_date(c, wanted);
+        match extreme_date(c, wanted)? {
+            Some(date) => return c.string(date),
+            None => comparator = Comparator(Domain::String(c.ty.collation)),
+        }
     }
     let argument = |at: usize| match &c.site.types[at] {
         ty if c.ty.is_string() && ty.pads_numbers() => c[at].displayed(ty, c.cx),
@@ -160,21 +163,24 @@ fn extreme(c: &Call, wanted: Ordering) -> Result<Value> {
     convert(best, c.ty, c.cx)
 }
 
-/// Among dates, other values count if they are dates too. The result is text in the dates' form.
-fn extreme_date(c: &Call, wanted: Ordering) -> Result<Value> {
-    let (mut best, mut digits) = (None, 0);
+/// Among dates, the result is text in the dates' form. What is not a date is less than every date.
+/// If such a value wins, there is no result, and MySQL compares all values as strings instead.
+fn extreme_date(c: &Call, wanted: Ordering) -> Result<Option<String>> {
+    let (mut dates, mut digits) = (Vec::new(), 0);
     for (value, ty) in c.arguments.iter().zip(&c.site.types) {
+        let date = value.to_datetime(c.cx)?;
         let zero = || value.read_datetime(c.cx).map(|date| date.value).filter(DateTime::is_zero);
-        let Some(date) = value.to_datetime(c.cx)?.or_else(zero) else { continue };
         let varies = ty.is_string() && ty.coercibility != Coercibility::Literal;
-        digits = digits.max(if varies { 6 } else { date.digits });
-        if best.is_none_or(|best: DateTime| date.packed().cmp(&best.packed()) == wanted) {
-            best = Some(date);
-        }
+        let shown = date.or_else(zero).filter(|_| !varies).map(|date| date.digits);
+        digits = digits.max(shown.unwrap_or(ty.as_number().scale.min(6)));
+        dates.push(date);
     }
-    let best = DateTime { digits, ..best.unwrap_or_default() };
-    let has_time = c.site.types.iter().any(|ty| ty.is_temporal() && ty.kind != Kind::Date);
-    c.string(if has_time { best.to_string() } else { best.date_text() })
+    let rank = |date: &Option<DateTime>| date.map(|date| date.packed());
+    let dates = dates.into_iter();
+    let best = if wanted.is_gt() { dates.max_by_key(rank) } else { dates.min_by_key(rank) };
+    let has_time = c.site.types.iter().any(|ty| ty.has_date() && ty.kind != Kind::Date);
+    let text = |date: DateTime| if has_time { date.to_string() } else { date.date_text() };
+    Ok(best.flatten().map(|date| text(DateTime { digits, ..date })))
 }
 
 fn interval(c: &Call) -> Result<Value> {

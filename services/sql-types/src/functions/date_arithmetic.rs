@@ -29,10 +29,7 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     define("timediff", (2, 2), |b| Ok(Type::time(fraction(b))), time_difference),
     define("timestampdiff", (3, 3), nullable_integer, difference),
     define("convert_tz", (3, 3), |b| Ok(Type::datetime(b.fraction(0))), convert_zone),
-    define("period_add", (2, 2), integer, |c| {
-        let months = months(c, 0)? + i128::from(c.integer(1)?);
-        c.checked_integer(Some(months / 12 * 100 + months % 12 + 1))
-    }),
+    define("period_add", (2, 2), integer, add_to_period),
     define("period_diff", (2, 2), integer, |c| {
         c.checked_integer(Some(months(c, 0)? - months(c, 1)?))
     }),
@@ -116,7 +113,8 @@ fn add_time(c: &Call, sign: i64) -> Result<Value> {
     if c.ty.kind == Kind::DateTime || c.ty.kind != Kind::Time && with_date(c, 0).is_some() {
         let interval = Interval::Micros((sign * amount.micros).into());
         let sum = c.calendar_date(0)?.and_then(|date| interval.after(date));
-        return Ok(sum.map(|sum| date_result(c, sum, true)).into());
+        // Unlike DATE_ADD, this has no result in the year 0.
+        return Ok(sum.filter(|sum| sum.year > 0).map(|sum| date_result(c, sum, true)).into());
     }
     let Some(start) = c[0].to_time(c.cx)? else { return Ok(Value::Null) };
     let micros = start.micros + sign * amount.micros;
@@ -180,9 +178,20 @@ fn convert_zone(c: &Call) -> Result<Value> {
     Ok(date_result(c, if in_range { to.to_local(utc) } else { local }, true))
 }
 
+fn add_to_period(c: &Call) -> Result<Value> {
+    let months = months(c, 0)? + c[1].to_i128(c.cx)?.clamp(i64::MIN.into(), u64::MAX.into());
+    let year = if months < 1200 { parse::full_year(months / 12) } else { months / 12 };
+    match months {
+        // MySQL's result overflows here.
+        ..0 => Err(Error::wrong_arguments(c.site.name)),
+        0 => Ok(Value::Int(0)),
+        _ => c.checked_integer(Some(year * 100 + months % 12 + 1)),
+    }
+}
+
 /// A period, `YYMM` or `YYYYMM`, as a number of months.
 fn months(c: &Call, at: usize) -> Result<i128> {
-    let period = i128::from(c.integer(at)?);
+    let period = i128::from(i64::try_from(c[at].to_i128(c.cx)?).unwrap_or(0));
     let (year, month @ 1..=12) = (period / 100, period % 100) else {
         return Err(Error::wrong_arguments(c.site.name));
     };

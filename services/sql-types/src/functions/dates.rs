@@ -6,7 +6,7 @@ use crate::time::interval::{Field, Unit};
 use crate::time::parse::full_year;
 use crate::time::{DAY, HOUR, MINUTE, SECOND, days_in_month, format};
 use crate::types::check_precision;
-use crate::{DateTime, Decimal, Error, Kind, Result, Time, Type, Value};
+use crate::{DateTime, Decimal, Error, Kind, Result, SqlMode, Time, Type, Value};
 
 pub(super) const FUNCTIONS: &[Definition] = &[
     define("now,current_timestamp,localtime,localtimestamp,sysdate", (0, 1), now_type, now)
@@ -298,8 +298,12 @@ fn scanned_type(b: &mut Binding) -> Result<Type> {
 fn str_to_date(c: &Call) -> Result<Value> {
     let scanned = format::scan(&c.text(1), &c.bytes(0));
     let is_time = c.ty.kind == Kind::Time;
-    let Some(parsed) = scanned.filter(|parsed| is_time || parsed.value.is_allowed(c.cx.mode))
-    else {
+    // Only here does NO_ZERO_DATE also refuse a single field that is zero.
+    let has_zero = |date: &DateTime| date.year == 0 || !date.is_complete();
+    let is_allowed = |date: &DateTime| {
+        date.is_allowed(c.cx.mode) && !(c.cx.mode.has(SqlMode::NO_ZERO_DATE) && has_zero(date))
+    };
+    let Some(parsed) = scanned.filter(|parsed| is_time || is_allowed(&parsed.value)) else {
         return c.invalid("datetime", 0);
     };
     if parsed.has_garbage {

@@ -16,6 +16,7 @@ mod math;
 mod network;
 mod operand;
 mod regexp;
+mod regexp_backtrack;
 mod regexp_folding;
 mod regexp_pattern;
 mod regexp_syntax;
@@ -88,6 +89,12 @@ impl Function {
         if self.null_on_error { Ok(cast::or_null(&call)) } else { (site.body)(&call) }
     }
 
+    /// Whether it is one of the date and time functions, which may read any argument as a date.
+    pub fn works_on_dates(&self) -> bool {
+        let definitions = dates::FUNCTIONS.iter().chain(date_arithmetic::FUNCTIONS);
+        definitions.flat_map(|it| it.names.split(',')).any(|name| name == self.site.name)
+    }
+
     fn bind(
         name: &'static str,
         definition: &Definition,
@@ -100,6 +107,7 @@ impl Function {
             takes_null: definition.takes_null,
             types: arguments.iter().map(|argument| argument.ty.clone()).collect(),
             collation: cx.collation,
+            div_precision_increment: cx.div_precision_increment,
             comparators: Vec::new(),
             memory: Mutex::default(),
         };
@@ -123,6 +131,8 @@ struct Site {
     types: Vec<Type>,
     /// The collation in which the function works on strings.
     collation: Collation,
+    /// The setting for which the type of a quotient was computed.
+    div_precision_increment: u8,
     /// For comparing the first argument with each of the others.
     comparators: Vec<Comparator>,
     memory: Mutex<Memory>,

@@ -1,5 +1,5 @@
-//! Regular expressions. Matching takes linear time, so look-around and back-references, which
-//! MySQL's ICU has, are refused.
+//! Regular expressions. The `regex` crate matches most of them in linear time. It lacks look-around
+//! and back-references, which MySQL's ICU has, so those are refused.
 
 use super::call::{Binding, Call, boolean, nullable_integer};
 use super::regexp_pattern::Pattern;
@@ -171,13 +171,25 @@ fn expand(replacement: &str, groups: &[&str], limit: usize, out: &mut String) ->
 /// Reads what follows a backslash in a replacement: `u0041`, `U00000041` or any one character.
 fn unescape(characters: &mut (impl Iterator<Item = char> + Clone)) -> Option<char> {
     let (first, mut ahead) = (characters.next()?, characters.clone());
-    let count = match first {
-        'u' => 4,
-        'U' => 8,
-        _ => return Some(first),
+    let code = match first {
+        'u' => hexadecimal(&mut ahead, 4),
+        'U' => hexadecimal(&mut ahead, 8),
+        _ => None,
     };
-    let code = (0..count).try_fold(0, |code, _| Some(code << 4 | ahead.next()?.to_digit(16)?));
-    let Some(character) = code.and_then(char::from_u32) else { return Some(first) };
-    *characters = ahead;
-    Some(character)
+    let character = code.and_then(|code| {
+        char::from_u32(code).or_else(|| {
+            // Two escapes may be the surrogates of one character.
+            let low =
+                ahead.by_ref().take(2).eq(['\\', 'u']).then(|| hexadecimal(&mut ahead, 4))??;
+            char::decode_utf16([code.try_into().ok()?, low as u16]).next()?.ok()
+        })
+    });
+    if character.is_some() {
+        *characters = ahead;
+    }
+    character.or(Some(first))
+}
+
+fn hexadecimal(characters: &mut impl Iterator<Item = char>, digits: usize) -> Option<u32> {
+    (0..digits).try_fold(0, |code, _| Some(code << 4 | characters.next()?.to_digit(16)?))
 }

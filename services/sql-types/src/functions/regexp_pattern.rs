@@ -1,10 +1,11 @@
 //! A compiled regular expression that finds the matches that ICU finds, or refuses the text.
 
+use super::regexp_backtrack::{Program, Search, Slots, has_empty_loop, has_transparent};
 use super::regexp_folding::expands;
 use super::regexp_syntax::{FINAL_BREAK, Flags, LINE_START, RARE_BREAKS};
 use super::regexp_syntax::{Translation, is_break, translate};
 use crate::{Error, Result};
-use regex::{Regex, RegexBuilder};
+use regex::{CaptureLocations, Regex, RegexBuilder};
 use std::ops::Range;
 use std::sync::OnceLock;
 
@@ -31,6 +32,10 @@ pub(super) struct Compiled {
     groups: Vec<usize>,
     final_breaks: Vec<usize>,
     line_starts: Vec<usize>,
+    has_empty_loop: bool,
+    has_word_boundary: bool,
+    /// Only a pattern that has one of these two needs it.
+    backtracker: Program,
 }
 
 impl Pattern {
@@ -67,11 +72,28 @@ impl Compiled {
                 _ => groups.push(number),
             }
         }
-        Ok(Compiled { regex, translation, groups, final_breaks, line_starts })
+        let tree =
+            regex_syntax::parse(&translation.source).map_err(|it| refusal(&it.to_string()))?;
+        let has_empty_loop = has_empty_loop(&tree);
+        let has_word_boundary = tree.properties().look_set().contains_word();
+        let backtracker = match has_empty_loop || has_word_boundary {
+            true => Program::new(&tree, regex.captures_len()),
+            false => Program::default(),
+        };
+        Ok(Compiled {
+            regex,
+            translation,
+            groups,
+            final_breaks,
+            line_starts,
+            has_empty_loop,
+            has_word_boundary,
+            backtracker,
+        })
     }
 
     pub fn is_match(&self, text: &str) -> Result<bool> {
-        if self.line_starts.is_empty() {
+        if self.line_starts.is_empty() && !self.has_other_boundaries(text) {
             return Ok(self.regex.is_match(text));
         }
         Ok(self.find(text, 0, 0)?.is_some())
@@ -85,25 +107,62 @@ impl Compiled {
     }
 
     /// The matches from the offset `start` on. As in ICU, an empty one may directly follow another.
-    pub fn matches(&self, text: &str, start: usize) -> impl Iterator<Item = Result<Groups>> {
+    pub fn matches<'a>(
+        &'a self,
+        text: &'a str,
+        start: usize,
+    ) -> impl Iterator<Item = Result<Groups>> {
         let (mut next, mut locations) = (Some(start), self.regex.capture_locations());
+        let (mut search, only_backtracks) =
+            (self.backtracker.search(text), self.has_other_boundaries(text));
         std::iter::from_fn(move || {
-            let whole = self.regex.captures_read_at(&mut locations, text, next.take()?)?;
-            let is_at_end = |at: &usize| locations.get(*at).is_some_and(|it| it.0 == text.len());
+            let found = match only_backtracks {
+                true => search.find(next.take()?),
+                false => self.search(text, next.take()?, &mut locations, &mut search),
+            };
+            let slots = match found.transpose()? {
+                Ok(slots) => slots,
+                Err(error) => return Some(Err(error)),
+            };
+            let group = |at: &usize| slots[2 * at].zip(slots[2 * at + 1]);
+            let whole = group(&0)?;
+            let is_at_end = |at: &usize| group(at).is_some_and(|it| it.0 == text.len());
             if !text.is_empty() && self.line_starts.iter().any(is_at_end) {
-                let may_match = self.translation.has_choices || !whole.is_empty();
+                let may_match = self.translation.has_choices || whole.0 < whole.1;
                 let what = "this use of ^ for lines, in a text that ends with a line break";
                 return may_match.then(|| Err(Error::unsupported(what)));
             }
-            let line_break = self.final_breaks.iter().find_map(|at| locations.get(*at));
-            let end = line_break.map_or(whole.end(), |(start, _)| start);
+            let end = self.final_breaks.iter().find_map(group).map_or(whole.1, |(start, _)| start);
             next = match text[end..].chars().next() {
-                _ if whole.start() < end => Some(end),
+                _ if whole.0 < end => Some(end),
                 following => following.map(|character| end + character.len_utf8()),
             };
             let range = |(from, to): (usize, usize)| from.min(end)..to.min(end);
-            Some(Ok(self.groups.iter().map(|at| locations.get(*at).map_or(0..0, range)).collect()))
+            Some(Ok(self.groups.iter().map(|at| group(at).map_or(0..0, range)).collect()))
         })
+    }
+
+    /// Whether ICU finds other word boundaries in the text than the `regex` crate.
+    fn has_other_boundaries(&self, text: &str) -> bool {
+        self.has_word_boundary && has_transparent(text)
+    }
+
+    /// The next match. A loop over an empty text changes its groups and its end, but not its start.
+    fn search(
+        &self,
+        text: &str,
+        start: usize,
+        locations: &mut CaptureLocations,
+        backtracking: &mut Search,
+    ) -> Result<Option<Slots>> {
+        let Some(whole) = self.regex.captures_read_at(locations, text, start) else {
+            return Ok(None);
+        };
+        if self.has_empty_loop {
+            return backtracking.find(whole.start());
+        }
+        let groups = (0..locations.len()).map(|at| locations.get(at).unzip());
+        Ok(Some(groups.flat_map(|(from, to)| [from, to]).collect()))
     }
 }
 

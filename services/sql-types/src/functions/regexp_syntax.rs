@@ -134,7 +134,7 @@ impl<'a> Translator<'a> {
                 self.write("|");
             }
             "^" | "$" if self.flags.multi_line => self.line_anchor(token),
-            "$" | r"\Z" => self.end(),
+            "$" | r"\Z" => self.end(token == "$" && self.flags.unix_lines),
             _ => {
                 self.note_atom(!matches!(token, "^" | r"\A" | r"\d" | r"\w"));
                 match token {
@@ -171,6 +171,10 @@ impl<'a> Translator<'a> {
                 "" => Ok(()),
                 _ => Err(Error::unsupported("possessive quantifiers such as ++ and *+")),
             };
+        }
+        if token.starts_with('{') && !token.bytes().skip(1).all(|it| b"0123456789,}".contains(&it))
+        {
+            return Err(Error::new(3692, "Incorrect description of a {min,max} interval."));
         }
         if let Some(last) = self.literals.pop() {
             self.write_literals()?;
@@ -258,8 +262,8 @@ impl<'a> Translator<'a> {
         });
     }
 
-    fn end(&mut self) {
-        let breaks = match self.flags.unix_lines {
+    fn end(&mut self, knows_only_lf: bool) {
+        let breaks = match knows_only_lf {
             true => r"\n",
             false => r"\r\n|(?mR:$)\n|[\x0B-\r\x{85}\x{2028}\x{2029}]",
         };
@@ -269,23 +273,47 @@ impl<'a> Translator<'a> {
 
     /// Reads a set in brackets that begins with `first`.
     fn set(&mut self, first: &'a str) {
-        let (mut next, mut depth, mut follows_set) = (Some(first), 0_usize, false);
+        // For each open bracket, where its current operand begins in the output, and whether that
+        // has a single sign whose second set is being read.
+        let mut open: Vec<(usize, bool)> = Vec::new();
+        let (mut next, mut previous, mut follows_set) = (Some(first), "", false);
         while let Some(token) = next {
-            let class = class(token);
-            match token {
+            let (class, length) = (class(token), self.out.source.len());
+            match (token, open.last_mut()) {
                 _ if let Some(class) = &class => self.write(class),
-                // Between two sets, a single sign is an operator too.
-                "&" | "-" if follows_set && self.rest.starts_with('[') => {
+                ("&" | "-", Some((start, _))) if token == previous => {
+                    self.write(token);
+                    *start = length + 1;
+                }
+                // Between two sets, a single sign is an operator too. Unlike a double one, it takes
+                // only the next set, so it gets brackets of its own.
+                ("&" | "-", Some((start, is_pending)))
+                    if follows_set && self.rest.starts_with('[') =>
+                {
+                    self.out.source.insert(*start, '[');
                     self.write(&token.repeat(2));
+                    *is_pending = true;
+                }
+                ("^", Some((start, _))) if previous == "[" => {
+                    self.write(token);
+                    *start += 1;
                 }
                 _ => {
-                    depth += usize::from(token.starts_with('['));
-                    depth = depth.saturating_sub(usize::from(token == "]"));
+                    if token.starts_with('[') {
+                        open.push((length + 1 + usize::from(token.contains('^')), false));
+                    } else if token == "]" {
+                        open.pop();
+                    }
                     self.write(escape(token));
                 }
             }
             follows_set = token == "]" || class.is_some();
-            next = if depth > 0 { self.token_in_set() } else { None };
+            if follows_set && open.last_mut().is_some_and(|(_, it)| std::mem::take(it)) {
+                self.write("]");
+            }
+            follows_set |= token.starts_with(r"\p") || token.starts_with(r"\P");
+            previous = token;
+            next = if open.is_empty() { None } else { self.token_in_set() };
         }
     }
 

@@ -130,7 +130,10 @@ impl Interval {
             Interval::Micros(micros) => {
                 let total = i64::try_from(micros + i128::from(date.total_micros())).ok()?;
                 // MySQL has no day arithmetic in the year 0.
-                let found = DateTime::from_micros(total, date.digits)?;
+                let found = match total {
+                    0..DAY => DateTime::default().at(total, date.digits),
+                    _ => DateTime::from_micros(total, date.digits)?,
+                };
                 Some(if found.year == 0 { DateTime { month: 0, day: 0, ..found } } else { found })
             }
             Interval::Months(months) => {

@@ -35,6 +35,15 @@ impl TimeZone {
         jiff::tz::db().available().filter_map(|name| TimeZone::parse(name.as_str()).ok())
     }
 
+    /// Whether its offset is always 0.
+    pub fn is_utc(&self) -> bool {
+        match &self.0 {
+            Rule::System => true,
+            Rule::OffsetMicros(offset) => *offset == 0,
+            Rule::Named(zone) => matches!(zone.iana_name(), Some("UTC" | "Etc/UTC" | "GMT")),
+        }
+    }
+
     /// The local time at the instant `utc`. The zero date stays what it is.
     pub fn to_local(&self, utc: DateTime) -> DateTime {
         shift(utc, self.offset_at(&utc, 0))

@@ -373,7 +373,7 @@ impl Type {
     }
 
     /// DATE, DATETIME or TIMESTAMP.
-    pub(crate) fn has_date(&self) -> bool {
+    pub fn has_date(&self) -> bool {
         matches!(self.kind, Kind::Date | Kind::DateTime | Kind::Timestamp)
     }
 

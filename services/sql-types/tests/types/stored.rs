@@ -105,3 +105,20 @@ fn timestamps_are_stored_in_utc_across_changes_of_the_clocks() {
         assert_eq!(stored.to_text(&Context::default()), utc);
     }
 }
+
+/// Definitions from earlier releases may compare a latin1 column with such a literal.
+#[test]
+fn a_character_that_latin1_lacks_matches_nothing_in_latin1() {
+    for name in ["latin1_swedish_ci", "latin1_general_ci", "latin1_bin"] {
+        let collation = Collation::from_name(name).unwrap();
+        let key = |text: &str| {
+            let mut out = Vec::new();
+            key::encode(&text.into(), &Type::varchar(9, collation), false, None, &mut out);
+            out
+        };
+        for text in ["?", "ÿ", "\0"] {
+            assert!(collation.compare(text.as_bytes(), "ж".as_bytes()).is_lt(), "{name} {text}");
+            assert!(key(text) < key("ж"), "{name} {text}");
+        }
+    }
+}

@@ -1,0 +1,48 @@
+//! Dates that have become text, and are then used as numbers.
+//!
+//! `GREATEST(d, '2020-01-01')` and `IF(c, d, 'none')` are strings. Where a number is needed, MySQL
+//! still gives the number of the date, such as 20200331, and not the 2020 that its text begins with.
+
+use sql_types::{Kind, Type};
+
+use crate::expr::{Expr, Op};
+
+/// The functions that compute with numbers, besides those whose result is a double.
+const NUMERIC: [&str; 8] = ["div", "&", "|", "^", "<<", ">>", "~", "sign"];
+const COMPARING: [&str; 8] = ["=", "<>", "<", "<=", ">", ">=", "<=>", "between"];
+
+/// Makes the arguments of a call deliver dates instead of their text, if it computes with numbers.
+pub(super) fn dates_for_call(name: &str, result: &Type, args: Vec<Expr>) -> Vec<Expr> {
+    let takes_numbers = result.kind == Kind::Double
+        || NUMERIC.contains(&name)
+        || COMPARING.contains(&name) && args.iter().any(|arg| arg.ty.is_numeric());
+    if takes_numbers { args.into_iter().map(date_for_number).collect() } else { args }
+}
+
+/// The same for one operand. Its consumer must already be bound, and read any value as a number.
+pub(super) fn date_for_number(operand: Expr) -> Expr {
+    if !operand.ty.is_text() {
+        return operand;
+    }
+    let dated = match (&operand.op, operand.as_call()) {
+        (_, Some(("greatest" | "least", args))) => args,
+        (_, Some(("nullif", args))) => &args[..1],
+        (Op::Case, _) => {
+            let last = operand.args.len() - 1;
+            let args = operand.args.iter().enumerate().map(|(at, arg)| match &arg.op {
+                _ if at % 2 == 0 && at < last => arg.clone(),
+                Op::Convert if arg.args[0].ty.is_temporal() => arg.args[0].clone(),
+                _ => date_for_number(arg.clone()),
+            });
+            return Expr::new(Op::Case, args.collect(), operand.ty.clone());
+        }
+        _ => return operand,
+    };
+    let kinds = dated.iter().filter(|arg| arg.ty.has_date()).map(|arg| arg.ty.kind);
+    let ty = match kinds.map(|kind| kind != Kind::Date).max() {
+        Some(true) => Type::datetime(6),
+        Some(false) => Type::new(Kind::Date),
+        None => return operand,
+    };
+    Expr::new(Op::Convert, vec![operand], ty)
+}
