@@ -8,6 +8,8 @@
 mod copy;
 mod session;
 
+pub use copy::Lifetime;
+
 use session::Session;
 use std::collections::VecDeque;
 use std::fmt;

@@ -1,7 +1,21 @@
 //! What a copy of a whole tree needs besides: nodes exactly as they are.
 
 use super::{Acl, Stat, TreeClient, TreeError, stat, write_acls};
+use wire::zookeeper::jute::Malformed;
 use wire::zookeeper::op;
+
+/// What ends a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Lifetime {
+    /// Only a client's request.
+    Persistent,
+    /// The end of its session.
+    Ephemeral,
+    /// The loss of its last child.
+    Container,
+    /// This many milliseconds without a change, if it has no children.
+    Ttl(i64),
+}
 
 impl TreeClient {
     /// Waits until the connected server has everything that was acknowledged to anybody before.
@@ -16,6 +30,19 @@ impl TreeClient {
         })
     }
 
+    /// What ends a node. Only Underpin knows this request; others refuse it with
+    /// [`UNIMPLEMENTED`](super::code::UNIMPLEMENTED) and end the connection.
+    pub fn lifetime(&mut self, path: &str) -> Result<Lifetime, TreeError> {
+        let read = |from: &mut super::Reader| match (from.int()?, from.long()?) {
+            (0, _) => Ok(Lifetime::Persistent),
+            (1, _) => Ok(Lifetime::Ephemeral),
+            (4, _) => Ok(Lifetime::Container),
+            (5, ttl_ms) => Ok(Lifetime::Ttl(ttl_ms)),
+            _ => Err(Malformed),
+        };
+        self.ask(op::LIFETIME, |frame| frame.string(path), read)
+    }
+
     /// Creates a node that stays, or sets the data of the one that is there. Whether it was new.
     pub fn write(
         &mut self,
@@ -23,13 +50,31 @@ impl TreeClient {
         data: Option<&[u8]>,
         acls: &[Acl],
     ) -> Result<bool, TreeError> {
+        self.write_as(path, data, acls, Lifetime::Persistent)
+    }
+
+    /// The same for any kind of node. One that is there keeps its kind.
+    pub fn write_as(
+        &mut self,
+        path: &str,
+        data: Option<&[u8]>,
+        acls: &[Acl],
+        lifetime: Lifetime,
+    ) -> Result<bool, TreeError> {
+        let (code, mode, ttl_ms) = match lifetime {
+            Lifetime::Persistent => (op::CREATE, 0, None),
+            Lifetime::Ephemeral => (op::CREATE, 1, None),
+            Lifetime::Container => (op::CREATE_CONTAINER, 4, None),
+            Lifetime::Ttl(ttl_ms) => (op::CREATE_TTL, 5, Some(ttl_ms)),
+        };
         let created = self.ask(
-            op::CREATE,
+            code,
             |frame| {
                 frame.string(path);
                 frame.buffer(data);
                 write_acls(frame, acls);
-                frame.int(0);
+                frame.int(mode);
+                ttl_ms.into_iter().for_each(|ttl_ms| frame.long(ttl_ms));
             },
             |_| Ok(()),
         );

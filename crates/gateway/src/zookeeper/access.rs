@@ -196,6 +196,7 @@ fn question<'a>(query: &'a Query, needs: &mut Vec<(PathAccess, &'a str)>) {
         Query::Exists { path, .. }
         | Query::Data { path, .. }
         | Query::Acls { path }
+        | Query::Owner { path }
         | Query::Children { path, .. }
         | Query::Watch { path, .. } => needs.push((PathAccess::Read, path)),
         Query::Below { path } => needs.push((PathAccess::Below, path)),

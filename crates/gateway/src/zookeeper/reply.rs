@@ -2,7 +2,7 @@
 
 use state::tree::acl::{Acl, Id};
 use state::tree::query::{Found, Notice};
-use state::tree::{Done, Error, Form, Op, Stat};
+use state::tree::{Done, Error, Form, Op, Owner, Stat};
 use wire::zookeeper::jute::Writer;
 use wire::zookeeper::op;
 
@@ -74,6 +74,16 @@ pub fn found(frame: &mut Writer, found: &Found) {
         Found::Acls(acls, at) => {
             frame.list(acls, acl);
             stat(frame, at);
+        }
+        Found::Owner(owner) => {
+            let (mode, ttl_ms) = match *owner {
+                Owner::Nobody => (0, -1),
+                Owner::Session(_) => (1, -1),
+                Owner::Children => (4, -1),
+                Owner::Time(ttl_ms) => (5, ttl_ms as i64),
+            };
+            frame.int(mode);
+            frame.long(ttl_ms);
         }
         Found::Names(names, at) => {
             frame.list(names, |frame, name| frame.string(name));

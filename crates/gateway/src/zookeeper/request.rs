@@ -71,6 +71,7 @@ pub fn read(code: i32, body: Bytes) -> Result<Request, Unread> {
         | op::NUMBER => Request::One(change(code, from).map_err(|_| Unread::MalformedWrite)?),
         op::MULTI => Request::Multi(multi(from, part).map_err(|_| Unread::MalformedWrite)?),
         op::MULTI_READ => Request::Ask(Query::Multi(multi(from, question)?)),
+        op::LIFETIME => Request::Ask(Query::Owner { path: path(from)? }),
         op::SYNC => Request::Sync(path(from)?),
         op::PING => Request::Ping,
         op::AUTH | op::SASL => proof(code, from).map_err(|_| Unread::MalformedProof)?,

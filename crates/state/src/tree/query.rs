@@ -6,7 +6,7 @@
 
 use super::acl::{self, Acl, Acls};
 use super::path::{self, Key};
-use super::{By, Error, Event, Node, Session, Stat, Tree};
+use super::{By, Error, Event, Node, Owner, Session, Stat, Tree};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -29,6 +29,11 @@ pub enum Query {
     },
     /// Its access list.
     Acls {
+        /// Where.
+        path: String,
+    },
+    /// What ends it.
+    Owner {
         /// Where.
         path: String,
     },
@@ -115,6 +120,8 @@ pub enum Found {
     Data(Option<Arc<[u8]>>, Stat),
     /// Its access list, without the hashes of passwords if that is not for everybody.
     Acls(Vec<Acl>, Stat),
+    /// What ends it.
+    Owner(Owner),
     /// Names of children, in order.
     Names(Vec<String>, Option<Stat>),
     /// So many nodes.
@@ -168,6 +175,7 @@ impl Tree {
                 };
                 Ok(Found::Acls(acls, node.stat()))
             }
+            Query::Owner { path } => Ok(Found::Owner(self.readable(by, path)?.life().owner)),
             Query::Children { path, watch, with_stat } => {
                 let node = self.readable(by, path)?;
                 if *watch {

@@ -57,6 +57,9 @@ pub mod op {
     /// Underpin's own: the next child of a node that wants a number gets at least this one. After the path
     /// comes the number. Servers that don't know it end the connection.
     pub const NUMBER: i32 = 0x7570_0001;
+    /// Underpin's own: what ends a node, which no stat shows. The request has the path. The answer
+    /// has the mode that creates such a node (0, 1, 4 or 5), and its TTL in milliseconds or -1.
+    pub const LIFETIME: i32 = 0x7570_0002;
 
     /// What ZooKeeper's documentation calls it.
     pub fn name(code: i32) -> &'static str {
@@ -83,6 +86,7 @@ pub mod op {
             WHO_AM_I => "whoAmI",
             CLOSE => "close",
             NUMBER => "number",
+            LIFETIME => "lifetime",
             _ => "unknown",
         }
     }
