@@ -3,7 +3,8 @@
 //! `/bin/sh` reports only the last exit code of a pipe. Not every shell has the option `pipefail`,
 //! and that would also fail `sort | head`, and `grep x | cut` if nothing matches. Another shell
 //! would read some commands differently. So each earlier stage of the pipe is wrapped, and
-//! `/bin/sh` runs the result: `a | b` becomes `{ _underpin_watch 1 0 && :; (a ); } | b`.
+//! `/bin/sh` runs the result: `a | b` becomes `{ _underpin_watch 1 0 && :; (a ); } | b`. A command
+//! whose pipes cannot be found is refused.
 
 mod syntax;
 #[cfg(test)]
@@ -22,10 +23,18 @@ _underpin_watch() { set -- "$?" "$@"; trap "_underpin_check $2 $3 \"\$?\"" EXIT;
 _underpin_check() { [ "$3" = 0 ] || [ "$3" = "$2" ] || ! (echo) 2>/dev/null || { \
 echo "command $1 of the pipe exited with code $3" >&2; kill -USR1 "$$"; }; }; "#;
 
+/// What runs in place of a command that may have a pipe and cannot be read.
+const REFUSAL: &str = "echo \"the pipes of this command cannot be checked, because it is not in the \
+POSIX shell's syntax or has backslashes between backquotes; correct it, or run it with \
+bash -e -o pipefail -c '...'\" >&2; exit 2";
+
 /// What `/bin/sh -c` is to run for a command.
 pub fn script(command: &str) -> String {
+    let Some(stages) = syntax::early_stages(command) else {
+        return if command.replace("||", "").contains('|') { REFUSAL } else { command }.into();
+    };
     let mut insertions = Vec::new();
-    for Stage { text, position, program } in syntax::early_stages(command).unwrap_or_default() {
+    for Stage { text, position, program } in stages {
         let code = u8::from(is_test(program) && !may_leave_loop(command, &command[text.clone()]));
         insertions.push((text.start, format!(" {{ _underpin_watch {position} {code} && :; ( ")));
         insertions.push((text.end, " ); } ".into()));

@@ -33,7 +33,23 @@ fn a_failure_anywhere_in_a_pipe_whose_code_counts_fails_the_command() {
         ("set -eu; false | cat; echo a", 1, 1),
         ("sh -c 'kill -9 $$' | cat", 1, 137),
         ("for x in done; do case $x in a|b) ;; (*) exit $((1<<2));; esac; done | cat", 1, 4),
-        ("f() { return 5; }; f \"$(echo ')' | cat)\" `echo \\`echo\\` | cat` ${x:-|} | cat", 1, 5),
+        ("f() { return 5; }; f \"$(echo ')' | cat)\" `echo \\`echo\\`` ${x:-|} | cat", 1, 5),
+        ("case a in a) false | cat;; (b|c) :;; esac", 1, 1),
+        ("case b\nin\n a) ;;\n b) echo a; false | cat\nesac", 1, 1),
+        ("f() { false | cat; }; f", 1, 1),
+        ("f()\n( false | cat )\ng() { f && :; }; g | cat", 1, 1),
+        ("f() { false | cat; echo a; }; set -e; f; echo b", 1, 1),
+        ("f() { false | cat; }; x=f; $x", 1, 1),
+        ("x=$(false | cat) && echo a", 1, 1),
+        ("set -o errexit; x=`false | tr '\\t' a`; echo a", 1, 1),
+        ("echo \"$(false | cat)$(echo a)\"", 1, 1),
+        ("for x in $(false | cat); do :; done", 1, 1),
+        ("set -- a; for x do false | cat; done", 1, 1),
+        ("false <<-'END' | cat\n\t' $( |\n\tEND", 1, 1),
+        ("cat <<END\n\" é $(false | cat)\nEND\n", 1, 1),
+        ("false | cat || exit 1; echo a", 1, 1),
+        ("false | cat ||\n { echo failed; exit 3; }", 1, 1),
+        ("die() { exit 1; }; false | cat || die; echo a", 1, 1),
     ] {
         let output = run(&script(command));
         let expected = format!("command {position} of the pipe exited with code {code}\n");
@@ -72,7 +88,6 @@ fn every_other_command_does_what_it_does_in_the_shell() {
         "seq 2 | while read x; do [ $x = 1 ] && echo $x; done | cat",
         "for x in a b; do echo $x | grep -q a &&\n cd . && echo $x\n done | cat",
         "IFS=0; echo a | cat",
-        "echo a | cat |\\\n| echo b | cat",
         "yes | head -n 1",
         "trap '' PIPE; yes | cat | head -n 1",
         "echo -e 'a\\tb' $'c\\td' {e,f} $# $0 ${BASH_VERSION:+bash} | cat",
@@ -81,12 +96,35 @@ fn every_other_command_does_what_it_does_in_the_shell() {
         "echo 'a|b' \"c|d\" e\\|f g#h \"${x:-\"|\"}\" é\\é | awk -F'|' '{print $2}' >| /dev/stdout",
         "echo a \\\n | while read x; do echo $x | cat; done \\\n | cat",
         "cat <<END | cat\na | b\nEND",
-        "echo 'a | b",
+        "cat <<A <<'B' |\na\nA\n$(b | c\nB\ncat | cat",
+        "echo `echo a | cat` $(case a in a) echo b | cat;; esac)",
+        "x=$(false | cat) || x=a; echo $x",
+        "f() { false | cat; }; if f; then echo a; fi",
+        "false | cat || exit 0",
+        "case a in esac | cat",
+        "echo 'a || b",
         "echo a |",
-        "| cat",
         "",
     ] {
         let (checked, plain) = (run(&script(command)), run(command));
         assert_eq!((checked.status, checked.stdout), (plain.status, plain.stdout), "{command}");
+    }
+}
+
+#[test]
+fn a_command_whose_pipes_cannot_be_checked_is_refused() {
+    for command in [
+        "echo 'a | b",
+        "| cat",
+        "echo a | cat |\\\n| echo b | cat",
+        "false | cat &> /dev/null",
+        "echo `echo \\`false\\` | cat`",
+    ] {
+        let output = run(&script(command));
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert!(
+            output.status.code() == Some(2) && stderr.contains("cannot be checked"),
+            "{command}"
+        );
     }
 }
