@@ -282,3 +282,47 @@ fn a_merge_of_a_diverged_topic_keeps_its_settings_and_says_that_records_are_miss
     assert_eq!(topic["config"]["retention.ms"], "-1");
     assert_eq!(other.query(0, "SELECT SUM(cents) FROM shop.pay"), "300\n");
 }
+
+#[test]
+fn a_merge_keeps_what_changes_in_topics_while_it_runs() {
+    let servers = Servers::start(1);
+    let send = |body: &str| {
+        tell(&servers, &format!("message send later {body} --delay-ms 1"));
+        let received = tell(&servers, "message receive later workers --wait-ms 30000");
+        assert_eq!(received.trim(), body);
+    };
+    for line in ["create later --type delay", "create same", "create grown"] {
+        tell(&servers, &format!("topic {line}"));
+    }
+    let early = backup(&servers, "early");
+    tell(&servers, "topic set grown --partitions 2");
+    send("first");
+    // The databases are restored before the topics, so this many keys leave time for the changes.
+    let fill = "for i = 1, 20000 do redis.call('set', i, i) end";
+    resp::ask(servers.address(0), &["EVAL", fill, "0"]).unwrap();
+    let file = backup(&servers, "all");
+    redis(&servers, "FLUSHDB");
+    tell(&servers, "topic delete grown");
+    tell(&servers, &format!("restore {early} --without-tree --merge"));
+
+    let mut restore = Command::new(place::underpin());
+    restore.args(["restore", &file, "--without-tree", "--merge"]).stdout(Stdio::null());
+    let mut restore =
+        restore.env("UNDERPIN_ENDPOINT", servers.address(0).to_string()).spawn().unwrap();
+    let has_keys = || (redis(&servers, "DBSIZE").number() > Some(0)).then_some(());
+    wait::until("the first key", wait::READY, has_keys);
+    let pid = restore.id().to_string();
+    succeed(Command::new("kill").args(["-STOP", &pid]));
+    for topic in ["same", "grown"] {
+        tell(&servers, &format!("topic set {topic} --config retention.ms=-1"));
+    }
+    send("second");
+    succeed(Command::new("kill").args(["-CONT", &pid]));
+    assert!(restore.wait().unwrap().success());
+    for (name, partitions) in [("same", 1), ("grown", 2)] {
+        let topic = call(&servers, "GET", &format!("/v1/topics/{name}"), &json!({}));
+        assert_eq!(topic["config"]["retention.ms"], "-1", "{topic}");
+        assert_eq!(topic["partitions"], partitions, "{topic}");
+    }
+    send("third");
+}

@@ -60,7 +60,7 @@ fn choose_topic(Difference { key, backup, cluster }: &Difference) -> Choice {
                 return Choice::Combine(grown.following(version).encode());
             }
             let is_same = live == Topic { pending: false, ..saved };
-            if is_same { Choice::Replace } else { Choice::Keep }
+            if is_same { Choice::Combine(cluster.clone()) } else { Choice::Keep }
         }
         _ => Choice::Replace,
     }

@@ -2,7 +2,11 @@
 //!
 //! The services' [rules](kit::restore) say what can be mixed. The comparison either refuses the
 //! restore, or finds the rows that the cluster keeps as they are.
+//!
+//! Clients go on working between the comparison and the writes. So a row that was equal is not
+//! written at all, and one that combines both values is computed again in a transaction.
 
+use super::claim::transact;
 use super::file::Key;
 use super::hooks::Hooks;
 use super::rows::{SystemBuckets, any_key, link};
@@ -28,14 +32,18 @@ struct MixedBucket {
     /// The cluster's keys for which the backup has not shown the same value.
     unmatched: BTreeSet<Bytes>,
     kept: BTreeSet<Bytes>,
-    combined: BTreeMap<Bytes, Bytes>,
+    equal: BTreeSet<Bytes>,
+    combined: BTreeSet<Bytes>,
 }
 
 struct KeptRows {
+    client: Client,
     conflicts: Conflicts,
     keys: BTreeSet<Bytes>,
-    /// The values that are stored in place of the backup's.
-    combined: BTreeMap<Bytes, Bytes>,
+    /// The keys to which the backup adds nothing.
+    equal: BTreeSet<Bytes>,
+    /// The keys whose two values are combined.
+    combined: BTreeSet<Bytes>,
     units: BTreeSet<Vec<u8>>,
     has_warned: bool,
 }
@@ -85,10 +93,10 @@ impl Comparison {
 
     /// Ends it, after the last row.
     pub fn finish(self) -> Kept {
-        let finish = |MixedBucket { conflicts, unmatched, kept, combined, .. }| {
+        let finish = |MixedBucket { client, conflicts, unmatched, kept, equal, combined }| {
             let units = unmatched.iter().filter_map(|key| (conflicts.unit)(key));
             let units = units.map(<[u8]>::to_vec).collect();
-            KeptRows { conflicts, keys: kept, combined, units, has_warned: false }
+            KeptRows { client, conflicts, keys: kept, equal, combined, units, has_warned: false }
         };
         Kept(self.mixed.into_iter().map(|(name, bucket)| (name, finish(bucket))).collect())
     }
@@ -107,13 +115,8 @@ impl MixedBucket {
             }
             false
         })?;
-        Ok(MixedBucket {
-            client,
-            conflicts,
-            unmatched,
-            kept: BTreeSet::new(),
-            combined: BTreeMap::new(),
-        })
+        let (kept, equal, combined) = Default::default();
+        Ok(MixedBucket { client, conflicts, unmatched, kept, equal, combined })
     }
 
     fn compare(&mut self, rows: &[Key]) -> Result<(), Failed> {
@@ -124,8 +127,9 @@ impl MixedBucket {
         }
         for (row, answer) in shared.into_iter().zip(self.client.pipeline(&gets)) {
             let found = answer.map_err(Failed::call)?.bytes().map(Bytes::copy_from_slice);
+            let exists = found.is_some();
             let Some(cluster) = found.filter(|value| *value != row.value) else {
-                self.unmatched.remove(&row.key);
+                self.equal.extend(self.unmatched.take(&row.key).filter(|_| exists));
                 continue;
             };
             // The key is a slice of a whole block, which must not stay in memory.
@@ -134,7 +138,10 @@ impl MixedBucket {
             match (self.conflicts.choose)(&difference) {
                 Choice::Replace => {}
                 Choice::Keep => drop(self.kept.insert(difference.key)),
-                Choice::Combine(value) => drop(self.combined.insert(difference.key, value)),
+                Choice::Combine(value) if value == difference.cluster => {
+                    self.equal.insert(difference.key);
+                }
+                Choice::Combine(_) => drop(self.combined.insert(difference.key)),
                 Choice::Refuse(what) => {
                     let failed =
                         Failed::new(Exit::Conflict, what).help("restore into a new cluster");
@@ -147,24 +154,42 @@ impl MixedBucket {
 }
 
 impl Kept {
-    /// Removes or changes those of the backup's rows that must not be stored, and says so once.
-    pub fn remove_from(&mut self, bucket: &str, rows: &mut Vec<Key>) {
-        let Some(kept) = self.0.get_mut(bucket) else { return };
+    /// Removes those of the backup's rows that must not be stored as they are, and says so once. It
+    /// stores the combined ones.
+    pub fn remove_from(&mut self, bucket: &str, rows: &mut Vec<Key>) -> Result<(), Failed> {
+        let Some(kept) = self.0.get_mut(bucket) else { return Ok(()) };
         let before = rows.len();
         rows.retain(|row| {
             let unit = (kept.conflicts.unit)(&row.key);
             !kept.keys.contains(&row.key) && !unit.is_some_and(|unit| kept.units.contains(unit))
         });
-        let mut differs = rows.len() < before;
-        for row in rows {
-            if let Some(value) = kept.combined.remove(&row.key) {
-                (row.value, differs) = (value, true);
-            }
-        }
-        if differs && !std::mem::replace(&mut kept.has_warned, true) {
+        let combined = Vec::from_iter(rows.extract_if(.., |row| kept.combined.contains(&row.key)));
+        if rows.len() < before && !std::mem::replace(&mut kept.has_warned, true) {
             let what = kept.conflicts.what;
             say(&format!("warning: the cluster keeps its own state of {what}, not the backup's"));
         }
+        rows.retain(|row| !kept.equal.contains(&row.key));
+        combined.iter().try_for_each(|row| kept.combine(row))
+    }
+}
+
+impl KeptRows {
+    fn combine(&mut self, Key { key, value: backup, .. }: &Key) -> Result<(), Failed> {
+        let choose = self.conflicts.choose;
+        transact(&mut self.client, |txn| {
+            let differing = txn.get(key)?.filter(|cluster| cluster != backup);
+            let choice = differing.map_or(Choice::Replace, |cluster| {
+                choose(&Difference { key: key.clone(), backup: backup.clone(), cluster })
+            });
+            let value = match choice {
+                Choice::Replace => backup.clone(),
+                Choice::Combine(value) => value,
+                Choice::Keep => return Ok(Ok(())),
+                Choice::Refuse(what) => return Ok(Err(Failed::new(Exit::Conflict, what))),
+            };
+            txn.write(Command::write(["SET"]).word(key).word(value));
+            Ok(Ok(()))
+        })?
     }
 }
 

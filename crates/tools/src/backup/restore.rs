@@ -295,7 +295,7 @@ impl<'a> Target<'a> {
         let Some(name) = self.writing.buckets.get(&database).map(|it| it.name.clone()) else {
             return keys::load(&mut self.writing, database, rows);
         };
-        kept.remove_from(&name, &mut rows);
+        kept.remove_from(&name, &mut rows)?;
         if let Some(whole) = self.hooks.whole(&name) {
             let claim = self.claims.entry(whole.flag);
             let claim = claim.or_insert_with(|| Claim::new(whole, self.backup.clone()));
