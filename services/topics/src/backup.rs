@@ -4,8 +4,9 @@
 //! node's HTTP port, so no offset in a backup lies beyond its records.
 //!
 //! Compaction goes on meanwhile. Where it may have removed a key's record before that was read, the
-//! backup reads on to the record that has superseded it.
+//! backup reads on to the record that has superseded it. If that is not possible, it fails.
 
+mod compacted;
 mod stale_keys;
 #[cfg(test)]
 mod tests;
@@ -13,9 +14,10 @@ mod tests;
 use crate::{catalog, held};
 use base::codec::{DecodeError, Reader, Writer};
 use base::{Bytes, base64};
+use compacted::Compacted;
 use handle::db::log::LogId;
 use kit::backup::{Backup, Blocks, Restorer, Rows, Saver};
-use kit::cli::report::{Exit, Failed};
+use kit::cli::report::{Exit, Failed, say};
 use kit::cli::{Remote, Session, escape};
 use serde_json::{Value, json};
 use stale_keys::StaleKeys;
@@ -32,7 +34,7 @@ pub const BACKUP: Backup = Backup {
     // A delayed message that is due would otherwise be released into the offsets that the records
     // need.
     buckets: &[(held::BUCKET, Rows::AfterBlocks)],
-    begin: |_| Ok(Box::<Export>::default()),
+    begin,
     check_block: |block| {
         Ok(Page::decode(block)?.batches.iter().map(|(_, bytes)| bytes.len() as u64).sum())
     },
@@ -58,6 +60,8 @@ struct Page {
 #[derive(Default)]
 struct Export {
     held: held::Snapshot,
+    /// The topics before the snapshot.
+    before: Vec<Value>,
 }
 
 #[derive(Default)]
@@ -66,34 +70,52 @@ struct Import {
     stale: BTreeMap<(String, u32), StaleKeys>,
 }
 
+fn begin(cluster: &dyn Remote) -> Result<Box<dyn Saver>, Failed> {
+    let is_used = cluster.has_bucket(&catalog::TOPICS)?;
+    let before = if is_used { list(&*cluster.session()?)? } else { Vec::new() };
+    Ok(Box::new(Export { before, ..Export::default() }))
+}
+
 impl Saver for Export {
     fn see_row(&mut self, key: &[u8], value: &Bytes) {
         self.held.add_row(key, value);
     }
 
     fn restart(&mut self) {
-        *self = Export::default();
+        self.held = held::Snapshot::default();
     }
 
     fn save(&mut self, cluster: &dyn Remote, blocks: &mut dyn Blocks) -> Result<(), Failed> {
-        match cluster.has_bucket(&catalog::TOPICS)? {
-            true => self.save_all(&*cluster.session()?, blocks),
-            false => Ok(()),
+        if !cluster.has_bucket(&catalog::TOPICS)? {
+            return Ok(());
         }
+        for name in self.save_all(&*cluster.session()?, blocks)? {
+            say(&format!(
+                "warning: the topic {name} was deleted during the backup, which may have it without \
+                 some or all of its records"
+            ));
+        }
+        Ok(())
     }
 }
 
 impl Export {
-    /// Writes the committed records of all topics.
-    fn save_all(&self, session: &dyn Session, blocks: &mut dyn Blocks) -> Result<(), Failed> {
-        let listed = send(session, "GET", "/v1/topics", None)?.unwrap_or_default();
-        for topic in listed["topics"].as_array().into_iter().flatten() {
+    /// Writes the committed records of all topics. Returns the names of those that were deleted
+    /// meanwhile.
+    fn save_all(
+        &self,
+        session: &dyn Session,
+        blocks: &mut dyn Blocks,
+    ) -> Result<Vec<String>, Failed> {
+        for topic in list(session)? {
             let name = topic["name"].as_str().unwrap_or_default();
             for partition in 0..topic["partitions"].as_u64().unwrap_or(0) as u32 {
                 self.save_partition(session, name, partition, blocks)?;
             }
         }
-        Ok(())
+        let ids = BTreeSet::from_iter(list(session)?.iter().map(|topic| topic["id"].to_string()));
+        let deleted = self.before.iter().filter(|topic| !ids.contains(&topic["id"].to_string()));
+        Ok(deleted.map(|topic| topic["name"].to_string()).collect())
     }
 
     fn save_partition(
@@ -105,6 +127,7 @@ impl Export {
     ) -> Result<(), Failed> {
         // The first answer says how far to read. An open transaction before that is waited for.
         let (mut offset, mut end) = (0, None);
+        let mut compacted = Compacted::new(topic, partition);
         while end.is_none_or(|end| offset < end) {
             let Some((mut page, answer)) = Page::read(session, topic, partition, offset)? else {
                 break;
@@ -112,6 +135,8 @@ impl Export {
             end = end.or(answer["end"].as_u64()).or(Some(0));
             end = end.max(answer["superseded_before"].as_u64());
             let held = self.still_held(&page, &answer["released"]);
+            let is_undecided = page.topic_id().is_some_and(|id| self.held.has_undecided(id));
+            compacted.check(&answer, held.first().copied().filter(|_| is_undecided))?;
             page.batches.retain(|(offset, _)| !held.contains(offset));
             if std::mem::replace(&mut offset, page.next) < page.next {
                 blocks.put(page.encode())?;
@@ -123,7 +148,7 @@ impl Export {
     /// The offsets of the released batches that the snapshot would release again.
     fn still_held(&self, page: &Page, released: &Value) -> BTreeSet<u64> {
         let offset_if_held = |batch: &Value| {
-            let set = u128::from_str_radix(&page.id, 16).ok()?;
+            let set = page.topic_id()?;
             let (producer, sequence) = (batch[1].as_u64()?, batch[2].as_u64()? as u32);
             let log = LogId { set, partition: page.partition };
             batch[0].as_u64().filter(|_| self.held.may_hold(log, producer, sequence))
@@ -182,6 +207,10 @@ fn gap(topic: &str, partition: u32, until: u64) -> Failed {
 }
 
 impl Page {
+    fn topic_id(&self) -> Option<u128> {
+        u128::from_str_radix(&self.id, 16).ok()
+    }
+
     fn encode(&self) -> Bytes {
         let mut out = Writer::new();
         out.blob(self.topic.as_bytes());
@@ -233,6 +262,11 @@ impl Page {
             batches: answer["batches"].as_array()?.iter().map(batch).collect::<Option<_>>()?,
         })
     }
+}
+
+fn list(session: &dyn Session) -> Result<Vec<Value>, Failed> {
+    let listed = send(session, "GET", "/v1/topics", None)?.unwrap_or_default();
+    Ok(listed["topics"].as_array().cloned().unwrap_or_default())
 }
 
 fn path(topic: &str, partition: u32) -> String {

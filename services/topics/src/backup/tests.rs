@@ -1,6 +1,6 @@
 use super::*;
 use crate::compaction::compact;
-use crate::held::{CheckPolicy, Checker, Held, Waiting};
+use crate::held::{CheckPolicy, Checker, Decision, Held, Waiting};
 use crate::tests::{partition, record};
 use crate::{Partition, Record, SERVICE, Topic, Topics};
 use axum::http::{Request, Response};
@@ -53,9 +53,31 @@ impl Node {
 
     /// Saves the records, and runs `meanwhile` after the first block.
     fn save(&self, export: &Export, meanwhile: impl FnOnce()) -> Vec<Bytes> {
+        self.try_save(export, meanwhile).unwrap()
+    }
+
+    fn try_save(&self, export: &Export, meanwhile: impl FnOnce()) -> Result<Vec<Bytes>, Failed> {
         let mut saved = Saved(Vec::new(), Some(meanwhile));
-        export.save_all(self, &mut saved).unwrap();
-        saved.0
+        export.save_all(self, &mut saved).map(|_| saved.0)
+    }
+
+    fn release_held_messages(&self) -> Held {
+        let (db, held) = (self.topics.database(), Held::new(&self.topics));
+        self.runtime.block_on(async {
+            let peers = kit::testing::context(&SERVICE, db.clone()).peers();
+            let policy = CheckPolicy { interval_ms: 1_000, checks_max: 1 };
+            db.spawn(held.clone().run(peers, Arc::new(NoProducers), policy));
+        });
+        held
+    }
+
+    /// The rows of held messages, and a backup whose snapshot has them.
+    fn snapshot(&self) -> (Vec<(Bytes, Bytes)>, Export) {
+        let (db, all) = (self.topics.database(), Range::prefix(""));
+        let rows = self.runtime.block_on(db.range(&held::BUCKET, &all)).unwrap();
+        let mut export = Export::default();
+        rows.iter().for_each(|(key, value)| export.see_row(key, value));
+        (rows, export)
     }
 
     fn empty(&self) {
@@ -171,28 +193,23 @@ fn a_merge_names_the_keys_whose_tombstones_have_expired() {
 
 #[test]
 fn a_message_that_is_released_during_a_backup_is_released_once_after_the_restore() {
-    for (earlier, expected) in [("", "pm"), ("e", "epm")] {
-        let node = Node::new(&[]);
-        let (db, held) = (node.topics.database(), Held::new(&node.topics));
+    for (config, earlier, expected) in
+        [(&[][..], "", "pm"), (&[], "e", "epm"), (COMPACTED, "", "pm"), (COMPACTED, "e", "epm")]
+    {
+        let node = Node::new(config);
+        let (db, held) = (node.topics.database(), node.release_held_messages());
         let delay = |id, key, delay_ms: u64| {
             node.runtime.block_on(async {
                 let due_ms = node.topics.now_ms().await.unwrap() + delay_ms;
                 held.delay(&node.partition, id, &record(key, "v", 0), due_ms).await.unwrap();
             })
         };
-        node.runtime.block_on(async {
-            let peers = kit::testing::context(&SERVICE, db.clone()).peers();
-            let policy = CheckPolicy { interval_ms: 1_000, checks_max: 1 };
-            db.spawn(held.clone().run(peers, Arc::new(NoProducers), policy));
-        });
         if !earlier.is_empty() {
             delay(1, earlier, 0);
         }
         delay(2, "m", 60_000);
         node.wait(30);
-        let rows = node.runtime.block_on(db.range(&held::BUCKET, &Range::prefix(""))).unwrap();
-        let mut export = Export::default();
-        rows.iter().for_each(|(key, value)| export.see_row(key, value));
+        let (rows, export) = node.snapshot();
         node.wait(60);
         node.produce(&[("p", "plain")]);
         assert_eq!(node.keys(), format!("{earlier}mp"));
@@ -208,4 +225,49 @@ fn a_message_that_is_released_during_a_backup_is_released_once_after_the_restore
         node.wait(60);
         assert_eq!(node.keys(), expected);
     }
+}
+
+#[test]
+fn a_backup_fails_if_it_stalls_for_longer_than_tombstones_stay() {
+    for (retention_ms, seconds, fails) in
+        [("1000", 200, false), ("1000", 400, true), ("86400000", 400, false)]
+    {
+        let node = Node::new(&[COMPACTED, &[("delete.retention.ms", retention_ms)]].concat());
+        let large = &"x".repeat(1_200_000)[..];
+        node.produce(&[("k", "old"), ("a", large), ("b", large), ("k", ""), ("c", "last")]);
+        let saved = node.try_save(&Export::default(), || {
+            node.wait(seconds);
+            node.compact();
+        });
+        assert_eq!(node.keys(), if fails { "abc" } else { "abkc" });
+        assert_eq!(saved.is_err_and(|failed| failed.what.contains("held up")), fails);
+    }
+}
+
+#[test]
+fn a_backup_fails_if_a_half_message_of_its_snapshot_has_superseded_a_value() {
+    let node = Node::new(COMPACTED);
+    let held = node.release_held_messages();
+    node.produce(&[("a", "1"), ("a", "2"), ("k", "old")]);
+    node.compact();
+    let (to, half) = (&node.partition, record("k", "new", 0));
+    node.runtime.block_on(held.prepare(to, 1, &half, 3_600_000, "")).unwrap();
+    let (_, export) = node.snapshot();
+    node.runtime.block_on(held.decide(to.topic(), 1, Decision::Commit)).unwrap();
+    node.wait(30);
+    assert_eq!(node.keys(), "akk");
+    node.save(&export, || ());
+    node.compact();
+    assert!(node.try_save(&export, || ()).unwrap_err().what.contains("half message"));
+}
+
+#[test]
+fn a_backup_names_a_topic_that_is_deleted_while_it_runs() {
+    let node = Node::new(&[]);
+    node.produce(&[("a", "1")]);
+    let export = Export { before: list(&node).unwrap(), ..Export::default() };
+    let delete = || drop(node.runtime.block_on(node.topics.catalog().delete("orders", None)));
+    assert!(export.save_all(&node, &mut Saved(Vec::new(), Some(|| ()))).unwrap().is_empty());
+    let deleted = export.save_all(&node, &mut Saved(Vec::new(), Some(delete))).unwrap();
+    assert_eq!(deleted, [r#""orders""#]);
 }

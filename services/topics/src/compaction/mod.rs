@@ -8,7 +8,7 @@
 //! has read the one also reads the other. It is dropped `delete.retention.ms` after the first pass
 //! that covered it. The partition's last record or marker always stays, because consumers wait for
 //! it to know that they have caught up. Producers' state is in the log's rows, not in its batches.
-//! None is dropped while a backup reads the partition, however slowly.
+//! None is dropped for some minutes after a backup has read a page of the partition.
 //!
 //! A pass that is interrupted, paused or run twice at once does no harm: the log refuses a span
 //! that was rewritten since it was read, and the checkpoint is written by a compare-and-set.
@@ -23,6 +23,7 @@ use crate::catalog::{decode_row, encode_row};
 use crate::partition::committed;
 use crate::{Error, Partition, Result, Topics};
 use base::checksum::hash64;
+use base::codec::Reader;
 use handle::db::log::{self, Aborted, Content, LogError, LogId, Rejection};
 use handle::db::{self, Bucket, Version, Write};
 use std::collections::BTreeMap;
@@ -129,8 +130,10 @@ pub async fn compact(topics: &Topics, partition: &Partition) -> Result<()> {
 /// Keeps a partition's tombstones for some minutes. A backup that has saved a key's value must
 /// still find the tombstone that follows.
 pub(crate) async fn keep_tombstones(topics: &Topics, log: LogId) -> Result<()> {
+    let until_ms = topics.now_ms().await? + KEEP_FOR.as_millis() as u64;
     let keep = |txn: db::Transaction| async move {
-        txn.write(&CHECKPOINTS, keep_key(log), Write::set_with_ttl("", KEEP_FOR));
+        let row = encode_row(|row| row.u64(until_ms));
+        txn.write(&CHECKPOINTS, keep_key(log), Write::set_with_ttl(row, KEEP_FOR));
         Ok(())
     };
     match topics.database().with_timeout(KEEP_TIMEOUT).transact(keep).await {
@@ -139,6 +142,22 @@ pub(crate) async fn keep_tombstones(topics: &Topics, log: LogId) -> Result<()> {
             Ok(())
         }
         result => Ok(result?),
+    }
+}
+
+/// Until when [`keep_tombstones`] is in effect, if it is.
+pub(crate) async fn tombstones_kept_until_ms(topics: &Topics, log: LogId) -> Result<Option<u64>> {
+    let row = topics.database().get(&CHECKPOINTS, keep_key(log)).await?;
+    // An earlier version's row is empty.
+    let row = row.filter(|row| !row.value.is_empty());
+    row.map(|row| decode_row("a backup's hold on tombstones", row.value, Reader::u64)).transpose()
+}
+
+/// No record from this offset on has made compaction remove another one so far.
+pub(crate) async fn spared_from(topics: &Topics, partition: &Partition) -> Result<u64> {
+    match partition.topic().has_active_segment {
+        true => segment::stored_start(topics.database(), partition.id()).await,
+        false => Ok(partition.bounds().await?.stable),
     }
 }
 

@@ -55,6 +55,12 @@ pub async fn start(db: &Database, config: &Config, log: Log, now_ms: u64) -> Res
     Ok(segment.start)
 }
 
+/// The offset at which the active segment begins, which no pass has gone beyond.
+pub async fn stored_start(db: &Database, log: LogId) -> Result<u64> {
+    let row = db.get(&CHECKPOINTS, [&log.key()[..], KEY_SUFFIX].concat()).await?;
+    row.map_or(Ok(0), |row| Ok(Segment::decode(row.value)?.start))
+}
+
 /// Whether a key of [`CHECKPOINTS`] is that of an active segment.
 pub fn is_segment_key(key: &[u8]) -> bool {
     key.ends_with(KEY_SUFFIX)

@@ -4,6 +4,7 @@
 //! holds. A restored cluster would release it a second time. A backup therefore leaves out the
 //! batches whose release had not finished in the snapshot.
 
+use super::State;
 use super::release::Release;
 use super::rows::{BODY, RELEASE};
 use bytes::Bytes;
@@ -15,6 +16,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct Snapshot {
     /// The topics that have held messages.
     holding: BTreeSet<u128>,
+    /// The topics that have half or parked messages.
+    undecided: BTreeSet<u128>,
     /// Each partition's release row, unless this version cannot read it.
     releases: BTreeMap<LogId, Option<Release>>,
 }
@@ -26,10 +29,17 @@ impl Snapshot {
         let set = u128::from_be_bytes(*topic);
         if tag == BODY {
             self.holding.insert(set);
+        } else if tag == State::Half.tag() || tag == State::Parked.tag() {
+            self.undecided.insert(set);
         } else if tag == RELEASE {
             let log = LogId { set, partition: u128::from_be_bytes(*second) as u32 };
             self.releases.insert(log, Release::decode(value.clone()).ok());
         }
+    }
+
+    /// Whether a topic has messages that a restored cluster might never release.
+    pub fn has_undecided(&self, topic: u128) -> bool {
+        self.undecided.contains(&topic)
     }
 
     /// Whether a batch may have messages that the snapshot holds. `producer` must be the log's

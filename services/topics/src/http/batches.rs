@@ -17,7 +17,7 @@ use base::base64;
 use bytes::Bytes;
 use handle::db::log::{Append, Bounds, Content, LogError, Read, Records, Rejection};
 use serde::Deserialize;
-use serde_json::json;
+use serde_json::{Value, json};
 use std::collections::VecDeque;
 
 const NOBODY: Producer = Producer { id: -1, epoch: -1, sequence: -1 };
@@ -47,8 +47,9 @@ struct Page {
 ///
 /// - `superseded_before`, if compaction may have removed records from the page. The records that
 ///   have superseded them lie before this offset.
-/// - `released`, with the offset, producer and sequence number of each batch of held messages. It
-///   is empty for a compacted topic, where such a batch may have superseded older records.
+/// - `released`, with the offset, producer and sequence number of each batch of held messages.
+/// - `compaction`, for a compacted topic: when the read began and ended, for how long tombstones
+///   stay, and the offset from which records have superseded nothing yet.
 pub(super) async fn export(
     session: Session,
     Path((name, index)): Path<(String, u32)>,
@@ -58,16 +59,12 @@ pub(super) async fn export(
     let bounds = partition.bounds().await?;
     let offset = from.offset.max(bounds.start);
     let wait_ms = if offset < bounds.end { WAIT_MS } else { 0 };
-    let found =
-        partition.read(Read { offset, bytes_max: 2 << 20, committed: true, wait_ms }).await?;
-    let is_compacted = partition.topic().config.is_compacted();
-    if is_compacted && found.next < found.bounds.end {
-        compaction::keep_tombstones(&session.topics, partition.id()).await?;
-    }
-    let releaser = match is_compacted {
-        true => None,
-        false => Held::new(&session.topics).releasing_producer(&partition).await?,
+    let read = Read { offset, bytes_max: 2 << 20, committed: true, wait_ms };
+    let (found, compaction) = match partition.topic().config.is_compacted() {
+        true => read_compacted(&session.topics, &partition, read, from.offset == 0).await?,
+        false => (partition.read(read).await?, Value::Null),
     };
+    let releaser = Held::new(&session.topics).releasing_producer(&partition).await?;
     let (mut batches, mut released) = (Vec::new(), Vec::new());
     for stored in &found.batches {
         if let Some(batch) = committed(stored, &found.aborted)? {
@@ -81,8 +78,34 @@ pub(super) async fn export(
     let superseded_before = has_empty_offsets(offset, &found)?.then_some(found.bounds.stable);
     Ok(Json(json!({
         "id": id, "batches": batches, "start": start, "next": next, "end": end,
-        "superseded_before": superseded_before, "released": released,
+        "superseded_before": superseded_before, "released": released, "compaction": compaction,
     })))
+}
+
+/// Reads a page, and keeps the tombstones behind it for the next one.
+async fn read_compacted(
+    topics: &Topics,
+    partition: &Partition,
+    read: Read,
+    is_first: bool,
+) -> crate::Result<(Records, Value)> {
+    let began_ms = topics.now_ms().await?;
+    let mut found = partition.read(read).await?;
+    if found.next < found.bounds.end {
+        compaction::keep_tombstones(topics, partition.id()).await?;
+        if is_first {
+            // Nothing has kept the tombstones of the values that were read before that.
+            found = partition.read(read).await?;
+        }
+    }
+    let facts = json!({
+        "began_ms": began_ms,
+        "kept_until_ms": compaction::tombstones_kept_until_ms(topics, partition.id()).await?,
+        "delete_retention_ms": partition.topic().config.number("delete.retention.ms"),
+        "spared_from": compaction::spared_from(topics, partition).await?,
+        "ended_ms": topics.now_ms().await?,
+    });
+    Ok((found, facts))
 }
 
 /// Whether a read from this offset has passed one that has neither a record nor a marker.
