@@ -58,6 +58,11 @@ def metadata_and_filters() -> None:
     assert ids("web", filter_expr='Service.Meta.env == "prod"') == ["w1"]
     assert ids("web", filter_expr="b not in Service.Tags") == ["w2"]
     assert is_refused(lambda: ids("web", filter_expr="Service.Mtea.env == prod"))
+    assert ids("web", dc="dc1") == ["w1", "w2"]
+    try:
+        raise AssertionError(ids("web", dc="dc2"))
+    except consul.ConsulException as error:
+        assert "No path to datacenter" in str(error)
     assert is_refused(lambda: register("job", check=consul.Check.script(["true"], "1s")))
 
 
@@ -109,6 +114,45 @@ def http_checks() -> None:
         server.shutdown()
 
 
+def redirected_checks() -> None:
+    class Handler(BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            """Answers with the status in the path, and names the query as the location."""
+            status, _, location = self.path[1:].partition("?")
+            self.send_response(int(status))
+            self.send_header("Location", location)
+            self.end_headers()
+
+        def log_message(self, *_: object) -> None:
+            pass
+
+    with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        origin = f"http://localhost:{server.server_port}"
+        for number, (path, fields, status, output) in enumerate(
+            [
+                ("/302?/307?200", {}, "passing", "/200: "),
+                (f"/301?{origin}/429", {}, "warning", "/429: "),
+                ("/302?/503", {}, "critical", "/503: "),
+                ("/304", {}, "critical", " 304 "),
+                ("/302?", {}, "critical", "stopped after 10 redirects"),
+                (f"/302?//127.0.0.2:{server.server_port}/200", {}, "critical", "a check stays on"),
+                ("/302?/200", {"DisableRedirects": True}, "critical", " 302 "),
+            ]
+        ):
+            name, check = f"moved{number}", consul.Check.http(origin + path, "200ms") | fields
+            register(name, port=server.server_port, check=check)
+            until(
+                path,
+                lambda name=name, output=output: (
+                    output in client.health.checks(name)[1][0]["Output"]
+                ),
+            )
+            assert statuses(name) == [status], path
+            client.agent.service.deregister(name)
+        server.shutdown()
+
+
 def grpc_checks() -> None:
     server, servicer = grpc.server(ThreadPoolExecutor()), health.HealthServicer()
     health_pb2_grpc.add_HealthServicer_to_server(servicer, server)
@@ -128,4 +172,5 @@ if __name__ == "__main__":
     blocking_queries()
     ttl_checks()
     http_checks()
+    redirected_checks()
     grpc_checks()

@@ -127,7 +127,7 @@ impl Responder {
         let ttl = self.ttl();
         let wanted = query.query_type();
         let any = wanted == RecordType::ANY;
-        let exists = match asked(query.name(), domain) {
+        let exists = match asked(query.name(), domain, &self.registry) {
             Asked::Service { name, tag } => {
                 let selection = self.selection(domain, tag.as_deref());
                 self.service(&name).is_some_and(|service| {
@@ -251,7 +251,7 @@ impl Serve for Responder {
 }
 
 /// What `name` asks for within `domain`.
-fn asked(name: &Name, domain: &Name) -> Asked {
+fn asked(name: &Name, domain: &Name, registry: &Registry) -> Asked {
     let below = usize::from(name.num_labels() - domain.num_labels());
     let labels: Vec<String> = name
         .iter()
@@ -259,10 +259,12 @@ fn asked(name: &Name, domain: &Name) -> Asked {
         .map(|label| String::from_utf8_lossy(label).to_ascii_lowercase())
         .collect();
     let labels: Vec<&str> = labels.iter().map(String::as_str).collect();
-    // A data centre may stand behind the kind; there is only ours.
+    // A datacenter may stand behind the kind; there is only ours.
+    let is_ours = |datacenter| datacenter == registry.datacenter();
     let (labels, kind) = match labels[..] {
-        [ref rest @ .., kind @ ("service" | "addr"), _]
-        | [ref rest @ .., kind @ ("service" | "addr")] => (rest, kind),
+        [ref rest @ .., kind @ ("service" | "addr"), last] if is_ours(last) => (rest, kind),
+        [ref rest @ .., kind @ ("service" | "addr")] => (rest, kind),
+        [last] if is_ours(last) => return Asked::Branch,
         [] => return Asked::Branch,
         _ => return Asked::Unknown,
     };

@@ -168,6 +168,7 @@ impl Balance {
             self.log = log.unwrap_or_default();
         }
         // From here on nothing is expected to fail.
+        self.registry.set_datacenter(config.datacenter.clone());
         self.registry.define_with(&config.service, &dialers);
         let mut serves: BTreeMap<SocketAddr, Arc<dyn Serve>> = BTreeMap::new();
         for http in &config.http {

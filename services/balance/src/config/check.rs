@@ -13,6 +13,12 @@ impl Config {
         self.references()?;
         self.listeners()?;
         self.check_sharing()?;
+        let is_legal = |it: char| it.is_ascii_alphanumeric() || "-_".contains(it);
+        if let Some(name) = &self.datacenter
+            && (name.is_empty() || !name.chars().all(is_legal))
+        {
+            return Err(format!("\"{name}\" is not a datacenter; use letters, digits, - and _"));
+        }
         if let Some(api) = self.api
             && !api.ip().is_loopback()
             && self.api_token_file.is_none()

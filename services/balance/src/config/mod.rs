@@ -43,6 +43,9 @@ pub struct Config {
     /// A file with the token that API requests must send as `Authorization: Bearer TOKEN`. It is
     /// required if `api` is not a loopback address. Default: none.
     pub api_token_file: Option<PathBuf>,
+    /// The name of the datacenter in Consul's API and in DNS names. Queries for another one fail.
+    /// Default: `dc1`.
+    pub datacenter: Option<String>,
     /// A file that gets one line of JSON for each request, or `-` for stdout. SIGHUP reopens it.
     /// Default: none.
     pub access_log: Option<PathBuf>,

@@ -69,6 +69,7 @@ fn what_is_not_there_is_told_apart() {
     let responder = responder(WEB);
     for (name, kind, code, authorities) in [
         ("nobody.service.underpin.", RecordType::A, ResponseCode::NXDomain, 1),
+        ("web.service.dc2.consul.", RecordType::A, ResponseCode::NXDomain, 1),
         ("web.service.underpin.", RecordType::TXT, ResponseCode::NoError, 1),
         ("service.underpin.", RecordType::A, ResponseCode::NoError, 1),
         ("underpin.", RecordType::SOA, ResponseCode::NoError, 0),

@@ -11,6 +11,7 @@ mod health;
 mod instance;
 mod member;
 mod probe;
+mod redirect;
 mod retry;
 mod sharing;
 mod ticket;
@@ -21,6 +22,8 @@ pub use health::micros;
 pub use instance::{CheckSpec, CheckState, Instance, Schedule, Status};
 pub use member::Server;
 pub use probe::{HttpRequest, Probe, Question};
+pub use redirect::Redirects;
+pub(crate) use redirect::is_same_host;
 pub(crate) use sharing::{Record, Topic};
 pub use ticket::{Preference, Ticket};
 
@@ -39,6 +42,8 @@ use tokio::sync::watch;
 #[derive(Debug)]
 pub struct Registry {
     services: RwLock<BTreeMap<String, Arc<Service>>>,
+    /// The configured name of the datacenter.
+    datacenter: RwLock<Option<String>>,
     shared: Arc<Shared>,
 }
 
@@ -133,7 +138,8 @@ impl Default for Registry {
     fn default() -> Registry {
         let (started, version) = (Instant::now(), watch::Sender::new(1));
         let shared = Shared { started, version, touched: Mutex::default() };
-        Registry { services: RwLock::default(), shared: Arc::new(shared) }
+        let (services, datacenter) = Default::default();
+        Registry { services, datacenter, shared: Arc::new(shared) }
     }
 }
 
@@ -146,6 +152,16 @@ impl Registry {
     /// All services by name.
     pub fn services(&self) -> Vec<Arc<Service>> {
         self.read().values().cloned().collect()
+    }
+
+    /// The datacenter that all services are in. Its name is in lower case, as Consul's are.
+    pub(crate) fn datacenter(&self) -> String {
+        let name = self.datacenter.read().unwrap_or_else(PoisonError::into_inner);
+        name.as_deref().unwrap_or("dc1").to_ascii_lowercase()
+    }
+
+    pub(crate) fn set_datacenter(&self, name: Option<String>) {
+        *self.datacenter.write().unwrap_or_else(PoisonError::into_inner) = name;
     }
 
     /// A number that grows with each change, to be waited for.

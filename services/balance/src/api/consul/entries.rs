@@ -7,13 +7,13 @@ use std::sync::Arc;
 
 const NODE: &str = "underpin";
 const NODE_ADDRESS: &str = "127.0.0.1";
-pub const DATACENTER: &str = "dc1";
 
 /// A server with its service.
 #[derive(Clone)]
 pub struct Entry {
     pub owner: Arc<Service>,
     pub view: View,
+    datacenter: Arc<str>,
 }
 
 impl Entry {
@@ -23,8 +23,11 @@ impl Entry {
             Some(name) => registry.service(name).into_iter().collect(),
             None => registry.services(),
         };
+        let datacenter = &Arc::<str>::from(registry.datacenter());
         let entries = services.iter().flat_map(|owner| {
-            owner.view().into_iter().map(|view| Entry { owner: Arc::clone(owner), view })
+            let entry =
+                |view| Entry { owner: Arc::clone(owner), view, datacenter: Arc::clone(datacenter) };
+            owner.view().into_iter().map(entry)
         });
         entries.collect()
     }
@@ -56,7 +59,8 @@ impl Entry {
 
     /// An element of `/v1/health/service/NAME`.
     pub fn health(&self) -> Value {
-        json!({ "Node": node(), "Service": self.service(), "Checks": self.checks() })
+        let node = node(&self.datacenter);
+        json!({ "Node": node, "Service": self.service(), "Checks": self.checks() })
     }
 
     /// An element of `/v1/agent/services`.
@@ -75,14 +79,14 @@ impl Entry {
             "ID": about.id, "Service": self.service_name(), "Kind": "", "Tags": about.tags,
             "Address": host, "Port": port, "TaggedAddresses": tagged, "Meta": meta,
             "Weights": { "Passing": about.weight, "Warning": warning },
-            "EnableTagOverride": instance.enable_tag_override, "Datacenter": DATACENTER,
+            "EnableTagOverride": instance.enable_tag_override, "Datacenter": *self.datacenter,
         })
     }
 
     /// An element of `/v1/catalog/service/NAME`, which has the same fields under other names.
     pub fn catalog(&self) -> Value {
         let mut entry = json!({
-            "Node": NODE, "Address": NODE_ADDRESS, "Datacenter": DATACENTER,
+            "Node": NODE, "Address": NODE_ADDRESS, "Datacenter": *self.datacenter,
             "TaggedAddresses": {}, "NodeMeta": {},
         });
         for (key, value) in self.service().as_object().into_iter().flatten() {
@@ -123,21 +127,21 @@ impl Entry {
     }
 }
 
-pub fn node() -> Value {
+pub fn node(datacenter: &str) -> Value {
     json!({
-        "Node": NODE, "Address": NODE_ADDRESS, "Datacenter": DATACENTER,
+        "Node": NODE, "Address": NODE_ADDRESS, "Datacenter": datacenter,
         "TaggedAddresses": {}, "Meta": {},
     })
 }
 
 /// `/v1/agent/self`, where clients look up the datacenter and the node's name.
-pub fn agent() -> Value {
+pub fn agent(datacenter: &str) -> Value {
     json!({
         "Config": {
-            "Datacenter": DATACENTER, "PrimaryDatacenter": DATACENTER, "NodeName": NODE,
+            "Datacenter": datacenter, "PrimaryDatacenter": datacenter, "NodeName": NODE,
             "Server": true,
         },
-        "Member": { "Name": NODE, "Addr": NODE_ADDRESS, "Status": 1, "Tags": { "dc": DATACENTER } },
+        "Member": { "Name": NODE, "Addr": NODE_ADDRESS, "Status": 1, "Tags": { "dc": datacenter } },
         "Meta": {},
     })
 }

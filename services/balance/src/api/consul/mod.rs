@@ -11,7 +11,7 @@ mod register;
 use super::{Body, Call, Refused, as_json, unknown};
 use crate::config::Span;
 use crate::registry::{Registry, Service, Status};
-use entries::{DATACENTER, Entry};
+use entries::Entry;
 use fields::Fields;
 use filter::Filter;
 use hyper::header::HeaderValue;
@@ -36,6 +36,7 @@ pub(super) async fn answer(
             return Err(bad(format!("the parameter {name} is not supported; remove it")));
         }
     }
+    check_datacenter(registry, call, path)?;
     let (index, value) = match call.method.as_str() {
         "GET" => {
             let query = Query::new(registry, call)?;
@@ -50,6 +51,19 @@ pub(super) async fn answer(
     headers.insert("x-consul-knownleader", HeaderValue::from_static("true"));
     headers.insert("x-consul-lastcontact", HeaderValue::from(0));
     Ok(response)
+}
+
+/// Consul forwards a query to the datacenter that `dc` names, unless the agent answers it itself.
+fn check_datacenter(registry: &Registry, call: &Call, path: &[&str]) -> Result<(), Refused> {
+    let (own, is_local) =
+        (registry.datacenter(), matches!(path, ["agent", ..] | ["catalog", "datacenters"]));
+    match call.query("dc").filter(|name| !name.is_empty() && !name.eq_ignore_ascii_case(&own)) {
+        Some(other) if !is_local => Err((
+            StatusCode::INTERNAL_SERVER_ERROR,
+            format!("No path to datacenter \"{other}\"; the setting datacenter is \"{own}\"\n"),
+        )),
+        _ => Ok(()),
+    }
 }
 
 /// With `index`, waits until something has changed since, or for as long as the client wants.
@@ -107,13 +121,13 @@ impl<'a> Query<'a> {
             }
             ["catalog", "services"] => self.service_tags()?,
             ["catalog", "service", name] => list(self.select(Some(name), |it| vec![it.catalog()])?),
-            ["catalog", "datacenters"] => json!([DATACENTER]),
+            ["catalog", "datacenters"] => json!([self.registry.datacenter()]),
             ["catalog", "nodes"] => {
-                let node = entries::node();
+                let node = entries::node(&self.registry.datacenter());
                 self.check_filter(&node)?;
                 Some(node).into_iter().filter(|it| self.has_node() && self.passes(it)).collect()
             }
-            ["agent", "self"] => entries::agent(),
+            ["agent", "self"] => entries::agent(&self.registry.datacenter()),
             ["agent", "services"] => {
                 let found = self.select(None, |entry| vec![entry.service()])?;
                 by("ID", found.into_iter().map(|(_, service)| service).collect())

@@ -3,7 +3,7 @@
 use super::fields::Fields;
 use crate::config::{self, Check};
 use crate::registry::{CheckSpec, HttpRequest, Instance, Probe, Question};
-use crate::registry::{Registration, Schedule, Status};
+use crate::registry::{Redirects, Registration, Schedule, Status, is_same_host};
 use hyper::header::{HeaderName, HeaderValue};
 use hyper::{Method, Uri};
 use serde_json::Value;
@@ -156,6 +156,8 @@ fn http_request(fields: &mut Fields, path: &str) -> Result<HttpRequest, String> 
         method.parse::<Method>().map_err(|_| format!("{method:?} is not an HTTP method"))?;
         request.method = method;
     }
+    let is_disabled = fields.take("DisableRedirects")?.unwrap_or(false);
+    request.redirects = if is_disabled { Redirects::Fail } else { Redirects::Follow };
     request.body = fields.take("Body")?.unwrap_or_default();
     let headers: BTreeMap<String, Vec<String>> = fields.take("Header")?.unwrap_or_default();
     for (name, values) in headers {
@@ -175,8 +177,7 @@ fn other_port(target: &str, server: &config::Server) -> Result<Option<u16>, Stri
     let checked = config::Server::at(target);
     checked.check()?;
     let ((host, port), (own_host, own_port)) = (checked.host_and_port(), server.host_and_port());
-    let is_local = |host: &str| host.eq_ignore_ascii_case("localhost") || host == "127.0.0.1";
-    if host.eq_ignore_ascii_case(own_host) || (is_local(host) && is_local(own_host)) {
+    if is_same_host(host, own_host) {
         return Ok((port != own_port).then_some(port));
     }
     Err(format!(
@@ -200,7 +201,8 @@ mod tests {
         let Instance { meta, checks, enable_tag_override, .. } = instance.expect("Consul's");
         assert!(meta.contains_key("A_b") && enable_tag_override);
         let Schedule { probe, every, .. } = checks[0].schedule.clone().expect("a probe");
-        let question = Question::Http(HttpRequest::get("/up?x=1"));
+        let request = HttpRequest { redirects: Redirects::Follow, ..HttpRequest::get("/up?x=1") };
+        let question = Question::Http(request);
         assert_eq!(
             (probe, every.as_secs()),
             (Probe { question, port: Some(9002), tls: false }, 60)
