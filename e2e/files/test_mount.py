@@ -246,3 +246,43 @@ def test_an_empty_folder_moves_into_the_place_of_its_parent(s3, bucket):
     move = ["fs", "mv", "-r", f"s3://{bucket}/a", f"s3://{bucket}"]
     subprocess.run([os.environ["UNDERPIN_BIN"], *move], check=True)
     assert list(stored(s3, bucket)) == ["a/", "b/"]
+
+
+@pytest.mark.parametrize("size", [1, 9 * MIB])
+def test_modes_and_times_are_stored(s3, bucket, root, other, tmp_path, size):
+    def seen(path):
+        return path.stat().st_mode & 0o7777, path.stat().st_mtime_ns
+
+    at, source = {"Bucket": bucket, "Key": "in/implicit/k"}, tmp_path / "source"
+    s3.put_object(**at, Body=bytes(size), ContentType="a/b", Metadata={"by": "ada"}, Tagging="a=b")
+    written = seen(root / "implicit/k")[1]
+    (root / "implicit/k").chmod(0o600)
+    (root / "implicit").chmod(0o700)
+    source.mkdir(0o750)
+    (source / "run").write_bytes(b"#!/bin/sh\nexit 7\n".ljust(size))
+    (source / "run").chmod(0o711)
+    os.utime(source / "run", ns=(0, 1_000_000_000_123_456_789))
+    subprocess.run(["cp", "-rp", source, root / "copy"], check=True)
+
+    assert seen(other / "implicit/k") == (0o600, written) and seen(other / "implicit")[0] == 0o700
+    assert [seen(other / "copy"), seen(other / "copy/run")] == [seen(source), seen(source / "run")]
+    assert subprocess.run(other / "copy/run", check=False).returncode == 7
+    found = s3.head_object(**at)
+    assert (found["ContentType"], found["Metadata"]["by"]) == ("a/b", "ada")
+    assert s3.get_object_tagging(**at)["TagSet"] == [{"Key": "a", "Value": "b"}]
+    append(other / "copy/run", b"more")
+    mode, modified = seen(other / "copy/run")
+    assert mode == 0o711 and modified > seen(source / "run")[1]
+    assert s3.head_object(Bucket=bucket, Key="in/copy/run")["Metadata"] == {"underpin-mode": "711"}
+
+
+def test_only_one_of_two_mounts_creates_a_directory(root, other):
+    def creates(path):
+        with contextlib.suppress(FileExistsError):
+            path.mkdir()
+            return True
+        return False
+
+    with ThreadPoolExecutor(2) as threads:
+        for name in map(str, range(20)):
+            assert sum(threads.map(creates, [root / name, other / name])) == 1

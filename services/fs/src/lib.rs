@@ -10,7 +10,7 @@ pub mod client;
 mod commands;
 mod mount;
 
-pub use client::{Client, Object, Reader, Url, Writer};
+pub use client::{Client, Metadata, Object, Reader, Url, Writer};
 
 use kit::Service;
 

@@ -1,14 +1,15 @@
 //! Reads, writes, copies, renames and deletes objects.
 
-use super::rows::Pairs;
+use super::rows::{Attributes, Pairs};
 use super::{Bucket, Content, FILES, Namespace, Object, VersionId, Versions, head_key};
-use crate::error::{Code, Error, Result};
+use crate::error::{Code, Error, Result, ensure};
 use bytes::Bytes;
 use chunks::Written;
 use handle::db::Transaction;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+pub const METADATA_BYTES_MAX: usize = 2 << 10;
 /// The metadata in which rclone, s3fs and s3cmd record the time and the hash of an object's bytes.
 /// If it outlived those bytes, they would skip a changed object or take it for a corrupt one.
 const CONTENT_METADATA: [&str; 3] = ["md5chksum", "mtime", "s3cmd-attrs"];
@@ -20,7 +21,8 @@ pub struct Condition {
     pub matches: Option<String>,
     /// It does not exist.
     pub absent: bool,
-    /// If it exists, an upload takes over its headers, tags and most of its metadata.
+    /// If it exists, an upload takes over its headers, tags and most of its metadata, and adds
+    /// its own metadata.
     pub keeps_attributes: bool,
 }
 
@@ -54,8 +56,9 @@ impl Condition {
     pub fn admit(&self, current: Option<&Object>, mut upload: Object) -> Result<Object> {
         self.check(current)?;
         if let Some(current) = current.filter(|_| self.keeps_attributes) {
-            upload.attributes.clone_from(&current.attributes);
+            let own = std::mem::replace(&mut upload.attributes, current.attributes.clone());
             upload.attributes.metadata.retain(|(name, _)| !CONTENT_METADATA.contains(&&**name));
+            upload.attributes.add_metadata(&own.metadata)?;
         }
         Ok(upload)
     }
@@ -66,6 +69,18 @@ impl Object {
     pub fn matches(&self, list: &str) -> bool {
         let mut etags = list.split(',').map(str::trim);
         etags.any(|etag| etag == "*" || etag.trim_matches('"') == self.etag)
+    }
+}
+
+impl Attributes {
+    /// Sets these names of the metadata, and keeps the others.
+    pub fn add_metadata(&mut self, added: &Pairs) -> Result<()> {
+        self.metadata.retain(|(name, _)| added.iter().all(|(other, _)| other != name));
+        self.metadata.extend_from_slice(added);
+        self.metadata.sort();
+        let bytes: usize = self.metadata.iter().map(|it| it.0.len() + it.1.len()).sum();
+        let why = "An object may have 2 KiB of metadata.";
+        ensure(bytes <= METADATA_BYTES_MAX, Code::MetadataTooLarge, why)
     }
 }
 

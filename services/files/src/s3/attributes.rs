@@ -2,12 +2,11 @@
 
 use super::{header, tags};
 use crate::error::{Code, Error, Result, ensure};
-use crate::namespace::objects::Condition;
+use crate::namespace::objects::{Condition, METADATA_BYTES_MAX};
 use crate::namespace::rows::{Attributes, Pairs};
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use s3s::dto::{AccessControlPolicy, Grant, Grantee, Metadata, Owner, Permission, Type};
 
-const METADATA_BYTES_MAX: usize = 2 << 10;
 const HEADERS_BYTES_MAX: usize = 8 << 10;
 
 /// The [`Attributes`] in one of the S3 library's inputs, which share no trait.

@@ -79,7 +79,9 @@ pub async fn copy_object(
     let replaces_tags = replaces(&headers, "x-amz-tagging-directive")?;
     let algorithm = input.checksum_algorithm.map(|it| Algorithm::parse(it.as_str())).transpose()?;
     let is_same = from_bucket.name == bucket.name && from_key == input.key && version.is_none();
-    let changes = replaces_metadata || algorithm.is_some() || input.storage_class.is_some();
+    let adds_metadata = is_same && condition.keeps_attributes && !replaces_metadata;
+    let changes =
+        replaces_metadata || adds_metadata || algorithm.is_some() || input.storage_class.is_some();
     let why = "A copy onto itself must change something. Set the metadata directive to REPLACE.";
     ensure(!is_same || changes, Code::InvalidRequest, why)?;
     let (namespace, redundancy) = (&api.namespace, api.namespace.redundancy_of(&bucket));
@@ -87,6 +89,9 @@ pub async fn copy_object(
         let original = find_source(api, source, &headers).await?;
         let mut attributes = if replaces_metadata { &given } else { &original.attributes }.clone();
         attributes.tags.clone_from(&if replaces_tags { &given } else { &original.attributes }.tags);
+        if adds_metadata {
+            attributes.add_metadata(&given.metadata)?;
+        }
         let (modified_ms, size) = (namespace.now_ms().await?, original.size());
         let had = original.checksum.as_ref().map(|checksum| checksum.algorithm);
         let algorithm = algorithm.or(had);

@@ -18,6 +18,7 @@ use bytes::Bytes;
 use kit::cli::report::{Exit, Failed};
 use kit::cli::{Session, escape};
 use serde_json::json;
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -30,6 +31,11 @@ pub const RENAMES_MAX: usize = 1_000;
 const RETRY_MAX: Duration = Duration::from_secs(60);
 /// What a request gets beyond `--timeout`, as it may carry many megabytes.
 const TRANSFER_TIME: Duration = Duration::from_secs(60);
+
+const METADATA_PREFIX: &str = "x-amz-meta-";
+const COPY_SOURCE: header::HeaderName = header::HeaderName::from_static("x-amz-copy-source");
+const KEEP_ATTRIBUTES: header::HeaderName =
+    header::HeaderName::from_static("x-underpin-keep-attributes");
 
 /// A connection to the cluster's files. Clones share their connections, also between threads.
 #[derive(Clone)]
@@ -50,7 +56,12 @@ pub struct Object {
     pub etag: String,
     /// When it was written: in ISO 8601 from a listing, as an HTTP date from [`Client::head`].
     pub modified: String,
+    /// Its user-defined metadata, which a listing does not have.
+    pub metadata: Metadata,
 }
+
+/// User-defined metadata, by names without `x-amz-meta-`.
+pub type Metadata = BTreeMap<String, String>;
 
 /// One page of a listing.
 #[derive(Clone, Debug, Default)]
@@ -120,6 +131,7 @@ impl Client {
             size: xml::text(entry, "Size").parse().unwrap_or(0),
             etag: xml::text(entry, "ETag"),
             modified: xml::text(entry, "LastModified"),
+            metadata: Metadata::new(),
         };
         let folder = |entry: &str| url::unescape(&xml::text(entry, "Prefix"));
         Ok(Page {
@@ -161,11 +173,15 @@ impl Client {
             response => response?,
         };
         let value = |name| header_text(&response, name);
+        let entry = |name: &header::HeaderName| {
+            Some((name.as_str().strip_prefix(METADATA_PREFIX)?.to_owned(), value(name.clone())))
+        };
         Ok(Some(Object {
             key: url.key.clone(),
             size: value(header::CONTENT_LENGTH).parse().unwrap_or(0),
             etag: value(header::ETAG),
             modified: value(header::LAST_MODIFIED),
+            metadata: response.headers().keys().filter_map(entry).collect(),
         }))
     }
 
@@ -213,8 +229,17 @@ impl Client {
     /// Copies an object inside the cluster.
     pub fn copy(&self, from: &Url, to: &Url) -> Result<()> {
         let mut request = Request::new(Method::PUT, to);
-        request.headers.push((header::HeaderName::from_static("x-amz-copy-source"), from.path()));
+        request.headers.push((COPY_SOURCE, from.path()));
         self.send(&request).map(drop)
+    }
+
+    /// Adds metadata to an object that has this entity tag, and returns the tag that it has then.
+    pub fn add_metadata(&self, url: &Url, etag: &str, metadata: &Metadata) -> Result<String> {
+        let mut request = Request::new(Method::PUT, url).metadata(metadata)?;
+        request.headers.push((COPY_SOURCE, url.path()));
+        request.headers.push((header::IF_MATCH, etag.to_owned()));
+        request.headers.push((KEEP_ATTRIBUTES, "true".into()));
+        Ok(xml::text(&self.text(&request)?, "ETag"))
     }
 
     /// Deletes an object that has been copied, unless it no longer has this entity tag.
@@ -328,6 +353,15 @@ impl<'a> Request<'a> {
 
     fn query(self, query: impl Into<String>) -> Request<'a> {
         Request { query: query.into(), ..self }
+    }
+
+    fn metadata(mut self, metadata: &Metadata) -> Result<Request<'a>> {
+        for (name, value) in metadata {
+            let wrong = |_| Error::new(Exit::Usage, "", format!("{name:?} cannot name metadata"));
+            let name = format!("{METADATA_PREFIX}{name}").parse().map_err(wrong)?;
+            self.headers.push((name, value.clone()));
+        }
+        Ok(self)
     }
 
     fn body(self, body: impl Into<Bytes>) -> Request<'a> {

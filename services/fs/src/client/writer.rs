@@ -1,6 +1,6 @@
 //! Writing an object of unknown size.
 
-use super::{Client, Request, Result, Url, header_text, xml};
+use super::{Client, KEEP_ATTRIBUTES, Metadata, Request, Result, Url, header_text, xml};
 use axum::http::{HeaderName, Method, header};
 use kit::cli::escape;
 use std::io::{self, Write};
@@ -14,6 +14,7 @@ const PART_BYTES: usize = 8 << 20;
 pub struct Writer {
     client: Client,
     url: Url,
+    metadata: Metadata,
     buffer: Vec<u8>,
     written: u64,
     upload: Option<String>,
@@ -32,8 +33,13 @@ pub enum Expected {
 impl Writer {
     /// A writer that has sent nothing yet.
     pub fn new(client: &Client, url: Url) -> Writer {
+        Writer::with_metadata(client, url, Metadata::new())
+    }
+
+    /// The same for an object with this metadata, which is added to what it [keeps](Expected).
+    pub fn with_metadata(client: &Client, url: Url, metadata: Metadata) -> Writer {
         let (client, buffer, part_etags) = (client.clone(), Vec::new(), Vec::new());
-        Writer { client, url, buffer, written: 0, upload: None, part_etags }
+        Writer { client, url, metadata, buffer, written: 0, upload: None, part_etags }
     }
 
     /// How many bytes it has taken.
@@ -50,16 +56,16 @@ impl Writer {
     pub fn finish_if(mut self, expected: &Expected) -> Result<String> {
         self.publish(match expected {
             Expected::Nothing => vec![(header::IF_NONE_MATCH, "*".into())],
-            Expected::Object(etag) => vec![
-                (header::IF_MATCH, etag.clone()),
-                (HeaderName::from_static("x-underpin-keep-attributes"), "true".into()),
-            ],
+            Expected::Object(etag) => {
+                vec![(header::IF_MATCH, etag.clone()), (KEEP_ATTRIBUTES, "true".into())]
+            }
         })
     }
 
     fn publish(&mut self, headers: Vec<(HeaderName, String)>) -> Result<String> {
         if self.upload.is_none() {
             let request = Request { headers, ..Request::new(Method::PUT, &self.url) };
+            let request = request.metadata(&self.metadata)?;
             let response = self.client.send(&request.body(std::mem::take(&mut self.buffer)))?;
             return Ok(header_text(&response, header::ETAG));
         }
@@ -86,6 +92,7 @@ impl Writer {
             Some(upload) => upload,
             None => {
                 let request = Request::new(Method::POST, &self.url).query("uploads");
+                let request = request.metadata(&self.metadata)?;
                 self.upload.insert(xml::text(&self.client.text(&request)?, "UploadId")).clone()
             }
         };

@@ -1,12 +1,12 @@
 //! Answers the kernel's requests, one at a time.
 
+use super::posix::{Access, Change};
 use super::tree::{Attributes, Result, Tree};
 use fuser::{BsdFileFlags, Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags};
 use fuser::{Generation, INodeNo, InitFlags, KernelConfig, LockOwner, OpenFlags, RenameFlags};
 use fuser::{ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry};
 use fuser::{ReplyOpen, ReplyStatfs, ReplyWrite, Request, TimeOrNow, WriteFlags};
 use rustix::fs::OFlags;
-use rustix::process::{getgid, getuid};
 use std::ffi::OsStr;
 use std::io;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -48,17 +48,16 @@ impl Filesystem for Files {
         attributes(reply, self.tree().attributes(inode.0));
     }
 
-    /// Only the size is stored. Refusing modes, owners and times would stop `cp -p` and `tar`.
     fn setattr(
         &self,
         _: &Request,
         inode: INodeNo,
-        _mode: Option<u32>,
-        _owner: Option<u32>,
-        _group: Option<u32>,
+        mode: Option<u32>,
+        user: Option<u32>,
+        group: Option<u32>,
         size: Option<u64>,
         _accessed: Option<TimeOrNow>,
-        _modified: Option<TimeOrNow>,
+        modified: Option<TimeOrNow>,
         _changed: Option<SystemTime>,
         _: Option<FileHandle>,
         _created: Option<SystemTime>,
@@ -69,11 +68,26 @@ impl Filesystem for Files {
     ) {
         let mut tree = self.tree();
         let resized = size.map_or(Ok(()), |size| tree.resize(inode.0, size));
-        attributes(reply, resized.and_then(|()| tree.attributes(inode.0)));
+        let modified = match modified {
+            Some(TimeOrNow::SpecificTime(time)) => Some(time),
+            // A new size has set the time already.
+            now => now.filter(|_| size.is_none()).map(|_| SystemTime::now()),
+        };
+        let change = Change { mode, user, group, modified };
+        let changed = resized.and_then(|()| tree.change(inode.0, change));
+        attributes(reply, changed.and_then(|()| tree.attributes(inode.0)));
     }
 
-    fn mkdir(&self, _: &Request, parent: INodeNo, name: &OsStr, _: u32, _: u32, reply: ReplyEntry) {
-        entry(reply, self.tree().make_directory(parent.0, name));
+    fn mkdir(
+        &self,
+        by: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        mode: u32,
+        _umask: u32,
+        reply: ReplyEntry,
+    ) {
+        entry(reply, self.tree().make_directory(parent.0, name, access(by, mode)));
     }
 
     fn unlink(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
@@ -104,15 +118,15 @@ impl Filesystem for Files {
 
     fn create(
         &self,
-        _: &Request,
+        by: &Request,
         parent: INodeNo,
         name: &OsStr,
-        _mode: u32,
+        mode: u32,
         _umask: u32,
         _flags: i32,
         reply: ReplyCreate,
     ) {
-        match self.tree().create(parent.0, name) {
+        match self.tree().create(parent.0, name, access(by, mode)) {
             Ok((file, handle)) => {
                 let (handle, flags) = (FileHandle(handle), FopenFlags::empty());
                 reply.created(&TTL, &stat(&file), Generation(0), handle, flags);
@@ -254,7 +268,12 @@ fn opened(reply: ReplyOpen, result: Result<u64>) {
     }
 }
 
-fn stat(&Attributes { inode, is_directory, size, modified }: &Attributes) -> FileAttr {
+/// The access to a new file. The kernel has applied the umask.
+fn access(creator: &Request, mode: u32) -> Access {
+    Access { mode, user: creator.uid(), group: creator.gid() }
+}
+
+fn stat(&Attributes { inode, is_directory, size, modified, access }: &Attributes) -> FileAttr {
     FileAttr {
         ino: INodeNo(inode),
         size,
@@ -264,10 +283,10 @@ fn stat(&Attributes { inode, is_directory, size, modified }: &Attributes) -> Fil
         ctime: modified,
         crtime: modified,
         kind: kind(is_directory),
-        perm: if is_directory { 0o755 } else { 0o644 },
+        perm: access.mode as u16,
         nlink: 1,
-        uid: getuid().as_raw(),
-        gid: getgid().as_raw(),
+        uid: access.user,
+        gid: access.group,
         rdev: 0,
         blksize: 1 << 20,
         flags: 0,

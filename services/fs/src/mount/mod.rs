@@ -8,9 +8,11 @@
 //! | --- | --- |
 //! | `fuse` | turns the kernel's requests into calls of the tree |
 //! | `tree` | inodes, names and open handles |
+//! | `posix` | modes, owners and times as metadata |
 //! | `staged` | the local copy of a file that is being written |
 
 mod fuse;
+mod posix;
 mod staged;
 mod tree;
 
@@ -19,6 +21,8 @@ use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser};
 use fuser::{Config, MountOption, Session, SessionACL, SessionUnmounter};
 use kit::cli::report::{self, Exit, Failed};
 use kit::cli::{Command, Remote};
+use posix::Access;
+use rustix::process::{getgid, getuid};
 use std::io;
 use std::path::PathBuf;
 use tokio::signal::unix::{SignalKind, signal};
@@ -68,9 +72,13 @@ fn run(matches: &ArgMatches, remote: &dyn Remote) -> Result<(), Failed> {
     }
     let mut config = Config::default();
     config.mount_options = vec![MountOption::FSName(FILE_SYSTEM.into()), MountOption::NoAtime];
+    // The kernel enforces modes. Whoever can write to the bucket can set any of them.
+    config.mount_options.extend([MountOption::DefaultPermissions, MountOption::NoSuid]);
     config.mount_options.extend(args.read_only.then_some(MountOption::RO));
     config.acl = if args.allow_other { SessionACL::All } else { SessionACL::Owner };
-    let files = fuse::Files::new(tree::Tree::new(client, root));
+    let mode = if args.allow_other { 0o666 } else { 0o644 };
+    let defaults = Access { mode, user: getuid().as_raw(), group: getgid().as_raw() };
+    let files = fuse::Files::new(tree::Tree::new(client, root, defaults));
     let needs = |error| failed(error).help("mounting needs /dev/fuse and the package fuse3");
     let mut session = Session::new(files, &args.directory, &config).map_err(needs)?;
     unmount_on_signal(session.unmount_callable()).map_err(failed)?;

@@ -4,7 +4,7 @@
 //! client has written meanwhile, bytes that were appended with `O_APPEND` go to the end of that
 //! client's object, and any other change is a conflict.
 
-use crate::client::{self, Expected};
+use crate::client::{self, Expected, Metadata};
 use crate::{Client, Object, Reader, Url, Writer};
 use std::fs::File;
 use std::io::{self, BufRead, Seek, SeekFrom};
@@ -20,6 +20,8 @@ pub struct Staged {
     /// What the key held when the file was last downloaded or uploaded.
     base: Expected,
     change: Change,
+    /// What the next upload adds to the object's metadata.
+    pub metadata: Metadata,
     /// Whether an upload that failed may have stored these changes all the same.
     is_in_doubt: bool,
 }
@@ -47,9 +49,9 @@ pub enum Uploaded {
 
 impl Staged {
     /// A file that has no object yet.
-    pub fn create() -> io::Result<Staged> {
+    pub fn create(metadata: Metadata) -> io::Result<Staged> {
         let (base, change) = (Expected::Nothing, Change::Appended(0));
-        Ok(Staged { file: tempfile::tempfile()?, base, change, is_in_doubt: false })
+        Ok(Staged { file: tempfile::tempfile()?, base, change, metadata, is_in_doubt: false })
     }
 
     /// A copy of the first `size` bytes of an object.
@@ -58,7 +60,8 @@ impl Staged {
         let range = 0..size.min(object.size);
         io::copy(&mut Reader::new(client, url, range, Some(object.etag.clone())), &mut file)?;
         let base = Expected::Object(object.etag.clone());
-        Ok(Staged { file, base, change: Change::None, is_in_doubt: false })
+        let (change, metadata) = (Change::None, Metadata::new());
+        Ok(Staged { file, base, change, metadata, is_in_doubt: false })
     }
 
     pub fn is_dirty(&self) -> bool {
@@ -94,7 +97,7 @@ impl Staged {
         if !self.is_dirty() {
             return Ok(Uploaded::Unchanged);
         }
-        let mut writer = Writer::new(client, url.clone());
+        let mut writer = Writer::with_metadata(client, url.clone(), self.metadata.clone());
         self.copy_from(0, &mut writer)?;
         let uploaded = match (self.publish(writer, &self.base.clone()), self.change) {
             (Ok(etag), _) => Uploaded::Stored(etag),
@@ -132,7 +135,7 @@ impl Staged {
     ) -> io::Result<Uploaded> {
         for _ in 0..APPENDS_MAX {
             let Some(current) = client.head(url)? else { break };
-            let mut writer = Writer::new(client, url.clone());
+            let mut writer = Writer::with_metadata(client, url.clone(), self.metadata.clone());
             let copied = io::copy(&mut whole(client, url, &current), &mut writer);
             match copied.map_err(io::Error::downcast::<client::Error>) {
                 Ok(_) => self.copy_from(offset, &mut writer)?,

@@ -1,8 +1,9 @@
 //! The inodes that the kernel knows, and what each operation does to the objects.
 
+use super::posix::{self, Access, Change};
 use super::staged::{Staged, Uploaded};
-use crate::client::{self, RENAMES_MAX};
-use crate::{Client, Object, Url};
+use crate::client::{self, Expected, Metadata, RENAMES_MAX};
+use crate::{Client, Object, Url, Writer};
 use bytes::Bytes;
 use fuser::Errno;
 use kit::cli::report::{self, Exit};
@@ -23,6 +24,8 @@ pub struct Tree {
     client: Client,
     /// The prefix of all keys. It is empty or ends in `/`.
     root: Url,
+    /// The access to a file that has stored none.
+    defaults: Access,
     inodes: BTreeMap<u64, Inode>,
     /// The inode of each key. The key of a directory ends in `/`.
     names: BTreeMap<String, u64>,
@@ -44,7 +47,8 @@ struct Inode {
     /// For a directory that lost an entry through this mount. It stays although no key has its
     /// prefix, so that `rm -r` and `rmdir` find it.
     is_kept: bool,
-    /// The object as it was last seen. It is fixed while the file is open.
+    /// The object as it was last seen, or a directory's marker. Its bytes are fixed while the file
+    /// is open.
     object: Object,
     staged: Option<Staged>,
     /// When this mount last changed it. Programs would take the time of the upload for a change.
@@ -61,14 +65,15 @@ pub struct Attributes {
     pub is_directory: bool,
     pub size: u64,
     pub modified: SystemTime,
+    pub access: Access,
 }
 
 impl Tree {
-    pub fn new(client: Client, root: Url) -> Tree {
+    pub fn new(client: Client, root: Url, defaults: Access) -> Tree {
         let top = Inode { key: Some(root.key.clone()), is_directory: true, ..Inode::default() };
         let (inodes, names) = ([(ROOT, top)].into(), [(root.key.clone(), ROOT)].into());
         let (buffers, listings) = (BTreeMap::new(), BTreeMap::new());
-        Tree { client, root, inodes, names, buffers, listings, last_number: ROOT }
+        Tree { client, root, defaults, inodes, names, buffers, listings, last_number: ROOT }
     }
 
     /// If an object and a prefix have the same name, this finds the object.
@@ -87,10 +92,12 @@ impl Tree {
         self.outdate(&key);
         let key = key + "/";
         let is_kept = self.known(&key).is_some_and(|inode| inode.is_kept);
-        if is_kept || !self.first_keys(&key)?.is_empty() {
-            return self.remember(key, None);
-        }
-        Err(Errno::ENOENT)
+        let marker = match self.first_keys(&key)?.first() {
+            Some(first) if *first == key => self.client.head(&self.url(&key)).map_err(errno)?,
+            None if !is_kept => return Err(Errno::ENOENT),
+            _ => None,
+        };
+        self.remember(key, Some(marker.unwrap_or_default()))
     }
 
     pub fn forget(&mut self, number: u64, lookups: u64) {
@@ -104,16 +111,50 @@ impl Tree {
     }
 
     pub fn attributes(&mut self, number: u64) -> Result<Attributes> {
+        let defaults = self.defaults;
         let Inode { is_directory, object, staged, written, .. } = self.inode(number)?;
         let size = staged.as_ref().map_or(Ok(object.size), Staged::size)?;
-        let modified = written.or_else(|| httpdate::parse_http_date(&object.modified).ok());
+        let mut metadata = object.metadata.clone();
+        metadata.extend(staged.iter().flat_map(|staged| staged.metadata.clone()));
+        let modified = posix::modified(&metadata).or(*written);
+        let modified = modified.or_else(|| httpdate::parse_http_date(&object.modified).ok());
         let modified = modified.unwrap_or(SystemTime::UNIX_EPOCH);
-        Ok(Attributes { inode: number, is_directory: *is_directory, size, modified })
+        let access = if *is_directory { defaults.of_directory() } else { defaults }.with(&metadata);
+        Ok(Attributes { inode: number, is_directory: *is_directory, size, modified, access })
+    }
+
+    /// Sets a mode, an owner or a time. A file that has changed stores them with its next upload.
+    /// Those of the mount point last until it is unmounted, because a bucket has no marker.
+    pub fn change(&mut self, number: u64, change: Change) -> Result<()> {
+        let now = self.attributes(number)?;
+        let mut added = change.metadata(now.access);
+        let inode = self.inode(number)?;
+        if added.is_empty() {
+            return Ok(());
+        } else if inode.is_stale {
+            return Err(Errno::ESTALE);
+        } else if let Some(staged) = inode.staged.as_mut().filter(|staged| staged.is_dirty()) {
+            staged.metadata.append(&mut added);
+            return Ok(());
+        }
+        // The object gets a new time of its own, which the file must not show.
+        added.entry(posix::MODIFIED.into()).or_insert_with(|| posix::seconds(now.modified));
+        if let Some(key) = inode.key.clone().filter(|_| number != ROOT) {
+            self.store_metadata(number, &key, &added)?;
+        }
+        self.inode(number)?.object.metadata.append(&mut added);
+        Ok(())
     }
 
     /// Creates and opens a file. Other clients see it once it is closed.
-    pub fn create(&mut self, parent: u64, name: &OsStr) -> Result<(Attributes, u64)> {
-        let (key, staged) = (self.child(parent, name)?, Staged::create()?);
+    pub fn create(
+        &mut self,
+        parent: u64,
+        name: &OsStr,
+        access: Access,
+    ) -> Result<(Attributes, u64)> {
+        let key = self.child(parent, name)?;
+        let staged = Staged::create(Change::from(access).metadata(self.defaults))?;
         self.unname(&key);
         let number = self.remember(key, None)?.inode;
         let inode = self.inode(number)?;
@@ -191,7 +232,9 @@ impl Tree {
             Uploaded::Unchanged => {}
             Uploaded::Stored(etag) => {
                 let modified = httpdate::fmt_http_date(SystemTime::now());
-                *object = Object { key, size: staged.size()?, etag, modified };
+                let mut metadata = std::mem::take(&mut object.metadata);
+                metadata.append(&mut staged.metadata);
+                *object = Object { key, size: staged.size()?, etag, modified, metadata };
             }
             Uploaded::Merged => self.outdate(&key),
             Uploaded::Conflict => {
@@ -226,10 +269,16 @@ impl Tree {
         self.delete(parent, &key)
     }
 
-    pub fn make_directory(&mut self, parent: u64, name: &OsStr) -> Result<Attributes> {
+    pub fn make_directory(
+        &mut self,
+        parent: u64,
+        name: &OsStr,
+        access: Access,
+    ) -> Result<Attributes> {
         let key = self.child(parent, name)? + "/";
-        self.client.put(&self.url(&key), Bytes::new()).map_err(errno)?;
-        self.remember(key, None)
+        let metadata = Change::from(access).metadata(self.defaults.of_directory());
+        let marker = self.create_marker(&key, metadata)?;
+        self.remember(key, Some(marker))
     }
 
     pub fn remove_directory(&mut self, parent: u64, name: &OsStr) -> Result<()> {
@@ -297,8 +346,15 @@ impl Tree {
         for rest in keys.iter().map(|key| &key[prefix.len()..]) {
             let (name, is_directory) =
                 rest.split_once('/').map_or((rest, false), |it| (it.0, true));
-            if !matches!(name, "" | "." | "..") {
-                *entries.entry(name.to_owned()).or_insert(true) &= is_directory;
+            let is_hidden = matches!(name, "" | "." | "..") || {
+                let shown = entries.entry(name.to_owned()).or_insert(is_directory);
+                let is_both = *shown != is_directory;
+                *shown &= is_directory;
+                is_both
+            };
+            if is_hidden && !rest.is_empty() {
+                let url = self.url(&format!("{prefix}{rest}"));
+                report::say(&format!("warning: {url} cannot be shown in a directory"));
             }
         }
         let (dots, handle) = ([".", ".."].map(|name| (name.to_owned(), true)), self.next_number());
@@ -328,6 +384,32 @@ impl Tree {
         self.attributes(number)
     }
 
+    /// Fails with `EEXIST` if the marker exists, so only one of two mounts creates a directory.
+    fn create_marker(&self, key: &str, metadata: Metadata) -> Result<Object> {
+        let url = self.url(key);
+        let writer = Writer::with_metadata(&self.client, url.clone(), metadata);
+        writer.finish_if(&Expected::Nothing).map_err(errno)?;
+        self.client.head(&url).map_err(errno)?.ok_or(Errno::ENOENT)
+    }
+
+    fn store_metadata(&mut self, number: u64, key: &str, added: &Metadata) -> Result<()> {
+        let Inode { is_directory, object, .. } = &self.inodes[&number];
+        let stored = match *is_directory && object.etag.is_empty() {
+            true => self.create_marker(key, added.clone()).map(|marker| marker.etag),
+            false => self.client.add_metadata(&self.url(key), &object.etag, added).map_err(errno),
+        };
+        match stored {
+            Ok(etag) if *is_directory => self.inode(number)?.object.etag = etag,
+            // A copy that converts the redundancy of a multipart object has another tag.
+            Ok(etag) if etag != object.etag => self.outdate(key),
+            Ok(_) => {}
+            // The kernel looks the name up again and retries.
+            Err(Errno::EEXIST | Errno::ENOENT) => return Err(Errno::ESTALE),
+            Err(errno) => return Err(errno),
+        }
+        Ok(())
+    }
+
     /// The local copy of a file. If it is new, it has the object's first `size` bytes.
     fn stage(&mut self, number: u64, size: u64) -> Result<&mut Staged> {
         let (client, url) = (self.client.clone(), self.key(number).map(|key| self.url(&key)));
@@ -335,11 +417,14 @@ impl Tree {
             return Err(Errno::ESTALE);
         };
         *written = Some(SystemTime::now());
-        Ok(match staged {
+        let staged = match staged {
             Some(staged) => staged,
             None => staged
                 .insert(Staged::download(&client, url?, object, size).map_err(transfer_errno)?),
-        })
+        };
+        object.metadata.remove(posix::MODIFIED);
+        staged.metadata.remove(posix::MODIFIED);
+        Ok(staged)
     }
 
     fn unstage(&mut self, number: u64) -> Result<()> {
