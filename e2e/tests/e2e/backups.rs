@@ -1,7 +1,7 @@
 //! Backups of all buckets while clients write over their shards and a leader dies: each, restored, has every
 //! transaction whole and no effect without its cause.
 
-use client::tree::{Acl, Mode, TreeClient};
+use client::tree::{Acl, Lifetime, Mode, TreeClient};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
@@ -278,6 +278,33 @@ fn the_tree_comes_back_with_its_numbers_and_lists_however_long_the_keys_take() {
     assert_eq!(open().acls("/zookeepers").unwrap(), acls);
     let next = open().create("/zookeepers/", b"", &acls, Mode::EphemeralSequential);
     assert_eq!(next.unwrap(), "/zookeepers/0000050000");
+}
+
+#[test]
+fn container_and_ttl_nodes_come_back_as_what_they_were() {
+    let (old, new) = (Servers::start(1), Servers::start(1));
+    let [from, to] = [&old, &new].map(|servers| servers.zookeeper(0).to_string());
+    let open = |address| TreeClient::open(std::slice::from_ref(address), wait::READY).unwrap();
+    let nodes = [
+        ("/locks", Lifetime::Container),
+        ("/locks/kept", Lifetime::Persistent),
+        ("/lease", Lifetime::Ttl(3_600_000)),
+    ];
+    let mut tree = open(&from);
+    for (path, lifetime) in nodes {
+        tree.write_as(path, Some(b"x"), &[Acl::open()], lifetime).unwrap();
+    }
+    let file = old.home(0).join("tree.backup");
+    old.tell(0, &["backup", file.to_str().unwrap(), "--zookeeper", &from]);
+    new.tell(0, &["restore", file.to_str().unwrap(), "--zookeeper", &to]);
+
+    let mut tree = open(&to);
+    for (path, lifetime) in nodes {
+        assert_eq!(tree.lifetime(path), Ok(lifetime), "{path}");
+    }
+    tree.delete("/locks/kept", -1).unwrap();
+    let is_gone = || tree.exists("/locks").unwrap().is_none().then_some(());
+    wait::until("the end of the container", wait::READY, is_gone);
 }
 
 /// Runs `underpin` against the first node, and returns its exit code and messages.

@@ -16,7 +16,7 @@
 use base::Bytes;
 use base::checksum::{crc32c, crc32c_append};
 use base::codec::{DecodeError, Reader, Writer};
-use client::tree::Acl;
+use client::tree::{Acl, Lifetime};
 use kit::backup::BLOCK_KINDS;
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
@@ -149,6 +149,8 @@ pub struct Node {
     pub acls: Vec<Acl>,
     /// The number that its next numbered child gets.
     pub number: i32,
+    /// What ends it. The backups of earlier versions have only persistent nodes.
+    pub lifetime: Lifetime,
 }
 
 /// How much there is of everything.
@@ -241,6 +243,10 @@ impl Part {
                 out.u8(3);
                 out.varint(nodes.len() as u64);
                 nodes.iter().for_each(|node| node.encode(&mut out));
+                // Without these, earlier versions can read the block too.
+                if nodes.iter().any(|node| node.lifetime != Lifetime::Persistent) {
+                    nodes.iter().for_each(|node| write_lifetime(&mut out, node.lifetime));
+                }
             }
             Part::Library(source) => {
                 out.u8(6);
@@ -301,7 +307,15 @@ impl Part {
                 };
                 Part::Namespace(Namespace { name, ids })
             }
-            3 => Part::Nodes(many(&mut from, Node::decode)?),
+            3 => {
+                let mut nodes = many(&mut from, Node::decode)?;
+                if from.left() > 0 {
+                    for node in &mut nodes {
+                        node.lifetime = read_lifetime(&mut from)?;
+                    }
+                }
+                Part::Nodes(nodes)
+            }
             4 => {
                 let (keys, namespaces, nodes) = (from.u64()?, from.u64()?, from.u64()?);
                 // The first format knows of none.
@@ -343,7 +357,28 @@ impl Node {
             let perms = from.u32()? as i32;
             Ok(Acl { perms, scheme: read_text(from)?, id: read_text(from)? })
         })?;
-        Ok(Node { path, data, acls, number: from.u32()? as i32 })
+        Ok(Node { path, data, acls, number: from.u32()? as i32, lifetime: Lifetime::Persistent })
+    }
+}
+
+fn write_lifetime(out: &mut Writer, lifetime: Lifetime) {
+    match lifetime {
+        Lifetime::Persistent => out.u8(0),
+        Lifetime::Container => out.u8(1),
+        Lifetime::Ttl(ttl_ms) => {
+            out.u8(2);
+            out.zigzag(ttl_ms);
+        }
+        Lifetime::Ephemeral => unreachable!("a backup leaves ephemeral nodes out"),
+    }
+}
+
+fn read_lifetime(from: &mut Reader) -> Result<Lifetime, DecodeError> {
+    match from.u8()? {
+        0 => Ok(Lifetime::Persistent),
+        1 => Ok(Lifetime::Container),
+        2 => Ok(Lifetime::Ttl(from.zigzag()?)),
+        seen => Err(DecodeError::unknown("lifetime of a node", seen)),
     }
 }
 

@@ -286,7 +286,8 @@ impl<'a> Target<'a> {
     fn make_nodes(&mut self, rest: &mut tree::Rest, nodes: Vec<Node>) -> Done {
         // The first session may have ended while the keys were stored.
         if let Some(tree_access) = self.tree_access.take() {
-            self.tree = Some(tree_access.open()?);
+            let (tree, sees_lifetimes) = tree_access.open_and_probe()?;
+            (self.tree, rest.sees_lifetimes) = (Some(tree), sees_lifetimes);
         }
         self.tree.as_mut().map_or(Ok(()), |tree| rest.load(tree, nodes))
     }

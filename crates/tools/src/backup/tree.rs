@@ -9,7 +9,7 @@
 
 use super::file::{Node, Output, Part};
 use super::written;
-use client::tree::{Acl, TreeClient, TreeError, code, four_letters};
+use client::tree::{Acl, Lifetime, TreeClient, TreeError, code, four_letters};
 use cmdline::progress::Progress;
 use kit::cli::report::{Exit, Failed, say};
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,6 +30,8 @@ pub struct Access {
 const BLOCK_NODES: usize = 1_000;
 /// Bytes after which a block ends.
 const BLOCK_BYTES: usize = 1 << 20;
+/// How often the expired nodes above a node are created again.
+const RECREATIONS_MAX: usize = 10;
 /// Once it was read whole, so long a tree may change faster than it can be read.
 const RESTLESS_MAX: Duration = Duration::from_secs(60);
 
@@ -74,6 +76,17 @@ impl Access {
         }
         Ok(client)
     }
+
+    /// The same, with whether the server tells container and TTL nodes from persistent ones.
+    pub fn open_and_probe(&self) -> Result<(TreeClient, bool), Failed> {
+        let mut client = self.open()?;
+        match client.lifetime("/") {
+            Ok(_) | Err(TreeError::Refused(code::NO_AUTH)) => Ok((client, true)),
+            // An earlier version ends the connection.
+            Err(TreeError::Refused(code::UNIMPLEMENTED)) => Ok((self.open()?, false)),
+            Err(error) => Err(failed("/", error)),
+        }
+    }
 }
 
 /// What a request about a node came to.
@@ -98,14 +111,21 @@ struct Copy {
     left: BTreeSet<String>,
     /// Of these only the number of children has changed.
     numbers: BTreeSet<String>,
+    sees_lifetimes: bool,
 }
 
 /// Copies the tree.
 pub fn save(tree_access: &Access, output: &mut Output) -> Result<(), Failed> {
     let mut progress = Progress::new("saved", None).of("node");
-    let mut client = tree_access.open()?;
+    let (mut client, sees_lifetimes) = tree_access.open_and_probe()?;
+    if !sees_lifetimes {
+        say(
+            "warning: this server is too old to show container and TTL znodes, so any that it has \
+             are saved as persistent ones",
+        );
+    }
     client.watch("/", true).and_then(|()| client.sync()).map_err(|error| failed("/", error))?;
-    let mut copy = Copy::default();
+    let mut copy = Copy { sees_lifetimes, ..Copy::default() };
     copy.left.insert("/".to_owned());
     let mut whole_at = None;
     loop {
@@ -156,7 +176,14 @@ impl Copy {
 
     fn look(&mut self, client: &mut TreeClient, path: &str) -> Result<(), TreeError> {
         let (data, stat) = client.read(path)?;
-        if stat.ephemeral_owner != 0 {
+        let lifetime = match stat.ephemeral_owner {
+            0 if self.sees_lifetimes => client.lifetime(path)?,
+            0 => Lifetime::Persistent,
+            _ => Lifetime::Ephemeral,
+        };
+        if lifetime == Lifetime::Ephemeral {
+            // It may have taken the place of another node.
+            self.nodes.remove(path);
             return Ok(());
         }
         let acls = client.acls(path)?;
@@ -167,7 +194,7 @@ impl Copy {
             }
         }
         let (path, data, number) = (path.to_owned(), data.map(Into::into), number(&stat));
-        self.nodes.insert(path.clone(), Node { path, data, acls, number });
+        self.nodes.insert(path.clone(), Node { path, data, acls, number, lifetime });
         Ok(())
     }
 
@@ -213,6 +240,10 @@ pub struct Rest {
     /// The children that are made count too.
     numbers: Vec<(String, i32)>,
     acls: Vec<(String, Vec<Acl>)>,
+    /// The container and TTL nodes, which can expire during the restore.
+    expiring: BTreeMap<String, Node>,
+    /// See [`Access::open_and_probe`].
+    pub sees_lifetimes: bool,
 }
 
 impl Rest {
@@ -228,10 +259,10 @@ impl Rest {
     }
 
     fn make(&mut self, client: &mut TreeClient, node: Node) -> Result<(), Failed> {
-        let (path, open) = (node.path, [Acl::open()]);
+        let (path, open) = (node.path.clone(), [Acl::open()]);
         let about = |error| failed(&path, error);
         if !ALWAYS.contains(&path.as_str()) {
-            client.write(&path, node.data.as_deref(), &open).map_err(about)?;
+            self.write(client, &node).map_err(about)?;
         } else if path == "/" && node.data.as_ref().is_some_and(|data| !data.is_empty()) {
             client.set(&path, node.data.as_deref().unwrap_or_default(), -1).map_err(about)?;
         }
@@ -244,18 +275,65 @@ impl Rest {
         Ok(())
     }
 
+    /// Creates a node, and again those above it that have expired before they had a child.
+    fn write(&mut self, client: &mut TreeClient, node: &Node) -> Result<(), TreeError> {
+        let Node { path, lifetime, .. } = node;
+        let above = path.match_indices('/').filter_map(|(at, _)| self.expiring.get(&path[..at]));
+        let mut write =
+            |it: &Node| client.write_as(&it.path, it.data.as_deref(), &[Acl::open()], it.lifetime);
+        let mut is_new = write(node);
+        for _ in 0..RECREATIONS_MAX {
+            if is_new != Err(TreeError::Refused(code::NO_NODE)) {
+                break;
+            }
+            is_new = above.clone().chain([node]).try_fold(false, |_, it| write(it));
+        }
+        if !is_new? && self.sees_lifetimes {
+            match client.lifetime(path) {
+                Ok(own) if own != *lifetime => say(&format!(
+                    "warning: {path} stays {}, although it is {} in the backup",
+                    describe(own),
+                    describe(*lifetime)
+                )),
+                Ok(_) | Err(TreeError::Refused(_)) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        if *lifetime != Lifetime::Persistent {
+            self.expiring.insert(path.clone(), node.clone());
+        }
+        Ok(())
+    }
+
+    /// It is no failure that a container or TTL node is gone.
+    fn unless_expired(&self, path: &str, result: Result<(), TreeError>) -> Result<(), Failed> {
+        match result {
+            Err(TreeError::Refused(code::NO_NODE)) if self.expiring.contains_key(path) => Ok(()),
+            result => result.map_err(|error| failed(path, error)),
+        }
+    }
+
     /// Numbers, quotas and, last, access lists.
     pub fn finish(mut self, client: &mut TreeClient) -> Result<(), Failed> {
         for (path, next) in std::mem::take(&mut self.numbers) {
-            number_from(client, &path, next).map_err(|error| failed(&path, error))?;
+            self.unless_expired(&path, number_from(client, &path, next))?;
         }
         for node in std::mem::take(&mut self.quotas) {
             self.make(client, node)?;
         }
-        for (path, acls) in self.acls {
-            client.set_acls(&path, &acls).map_err(|error| failed(&path, error))?;
+        for (path, acls) in &self.acls {
+            self.unless_expired(path, client.set_acls(path, acls))?;
         }
         Ok(())
+    }
+}
+
+fn describe(lifetime: Lifetime) -> String {
+    match lifetime {
+        Lifetime::Persistent => "persistent".into(),
+        Lifetime::Ephemeral => "ephemeral".into(),
+        Lifetime::Container => "a container".into(),
+        Lifetime::Ttl(ttl_ms) => format!("a node with a TTL of {ttl_ms} ms"),
     }
 }
 

@@ -15,6 +15,7 @@ fn parts() -> Vec<Part> {
         data: data.map(Into::into),
         acls,
         number,
+        lifetime: Lifetime::Persistent,
     };
     vec![
         Part::Head {
