@@ -92,6 +92,7 @@ fn a_transaction_says_what_it_publishes_once_and_only_if_it_takes_place() {
     let mut cluster = Cluster::new(3, &Options::default());
     (1..=3).for_each(|node| cluster.subscribe(node, Kind::Channel, "c"));
     cluster.publish(1, "c", "warm");
+    cluster.run_until(cluster.now + 500 * MILLISECOND);
     cluster.hears();
     let command = |line: &str| (Bucket(0), Op::Command(line.split(' ').map(text).collect()));
     let batch = |version| Batch {

@@ -286,7 +286,8 @@ impl<'a> Target<'a> {
     fn make_nodes(&mut self, rest: &mut tree::Rest, nodes: Vec<Node>) -> Done {
         // The first session may have ended while the keys were stored.
         if let Some(tree_access) = self.tree_access.take() {
-            self.tree = Some(tree_access.open()?);
+            let (tree, sees_lifetimes) = tree_access.open_and_probe()?;
+            (self.tree, rest.sees_lifetimes) = (Some(tree), sees_lifetimes);
         }
         self.tree.as_mut().map_or(Ok(()), |tree| rest.load(tree, nodes))
     }
@@ -295,7 +296,7 @@ impl<'a> Target<'a> {
         let Some(name) = self.writing.buckets.get(&database).map(|it| it.name.clone()) else {
             return keys::load(&mut self.writing, database, rows);
         };
-        kept.remove_from(&name, &mut rows);
+        kept.remove_from(&name, &mut rows)?;
         if let Some(whole) = self.hooks.whole(&name) {
             let claim = self.claims.entry(whole.flag);
             let claim = claim.or_insert_with(|| Claim::new(whole, self.backup.clone()));
