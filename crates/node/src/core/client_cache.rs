@@ -68,10 +68,7 @@ impl Cached {
         let Some(cacher) = self.conns.get_mut(&conn) else { return };
         let kept = cacher.next.take().unwrap_or(cacher.wants.all);
         for (_, op) in batch.ops.iter().filter(|(_, op)| kept && may_be_kept(op)) {
-            // Invalidations of other keys must not wait for the answer to a blocked read.
-            if !matches!(op, Op::Command(args) if state::redis::patience_ms(args).is_some()) {
-                cacher.read = seq;
-            }
+            cacher.read = seq;
             for key in op.keys().filter(|_| cacher.wants.prefixes.is_empty()) {
                 let readers = self.keys.entry(Key::copy_from_slice(key)).or_default();
                 if readers.insert(conn, seq).is_none() {

@@ -41,7 +41,7 @@ pub fn writes(args: &[Bytes]) -> bool {
 pub fn may_be_kept(args: &[Bytes]) -> bool {
     let (_, args) = as_user::split(args);
     let reads = ["eval", "evalsha", "fcall", "xread"];
-    table::find(args).is_some_and(|spec| reads.contains(&spec.name))
+    table::find(args).is_some_and(|spec| reads.contains(&spec.name)) && patience_ms(args).is_none()
 }
 
 /// Whether a request may look at keys or change some that it does not name, in its own database or others.
