@@ -136,7 +136,7 @@ impl Node {
                 }
                 self.core.subscribers.update(from, &counts);
             }
-            Message::Unblock { conn, seq } => self.store.time_out(|origin| {
+            Message::Unblock { conn, seq } => self.store.time_out(&self.core, |origin| {
                 matches!(origin, Origin::Peer(node, of, it) if (node, of, Attempt::seq_of(it)) == (from, conn, seq))
             }),
             Message::Forget { conn, seq } => {

@@ -49,7 +49,7 @@ impl Node {
                 self.core.traces.answered(Origin::Client(conn, seq), true);
             }
             FromConn::Unblock(conn, seq) => {
-                self.router.unblocking.insert((conn, seq));
+                self.router.unblocking.insert(conn, seq);
                 self.unblock();
             }
             FromConn::Close(conn) => {
@@ -68,24 +68,26 @@ impl Node {
     }
 
     /// Times out the requests that were unblocked. This is repeated until they are answered, since
-    /// they may be on their way to a leader.
+    /// they may still be queued, or on their way to a leader.
     pub(super) fn unblock(&mut self) {
         let Router { unblocking, clients, .. } = &mut self.router;
-        unblocking.retain(|(conn, seq)| clients.wants(*conn, *seq));
+        unblocking.retain(|conn, _| clients.has_unanswered(*conn));
         for (conn, seq) in unblocking.clone() {
-            let origin = Origin::Client(conn, seq);
-            self.store.time_out(|it| it == origin);
+            let Some(may_write) = self.router.clients.may_write(conn, seq) else { continue };
+            let (origin, leaders) =
+                (Origin::Client(conn, seq), self.router.clients.asleep(conn, Some(seq)));
+            // A leader of an earlier version can only drop the request.
+            if !may_write || !leaders.is_empty() && self.cluster.map.apply_level < UNBLOCK_LEVEL {
+                self.with_router(|router, cx| router.cancel(cx, conn, Some(seq)));
+                let nothing = state::kv::Outcome::Answers(vec![state::kv::Answer::NilList]);
+                self.answer(origin, Ok(Reply::Kv(nothing)));
+                continue;
+            }
+            self.store.time_out(&self.core, |it| it == origin);
             self.with_tasks(|tasks, cx| tasks.transactions.time_out(origin, cx.core.now.mono));
-            for node in self.router.clients.asleep(conn, Some(seq)) {
-                if self.cluster.map.apply_level >= UNBLOCK_LEVEL {
-                    let conn = self.core.aliased(conn);
-                    self.core.send(node, &Message::Unblock { conn, seq });
-                } else {
-                    // A leader of an earlier version can only drop the request.
-                    self.with_router(|router, cx| router.cancel(cx, conn, Some(seq)));
-                    let nothing = state::kv::Outcome::Answers(vec![state::kv::Answer::NilList]);
-                    self.answer(origin, Ok(Reply::Kv(nothing)));
-                }
+            for node in leaders {
+                let conn = self.core.aliased(conn);
+                self.core.send(node, &Message::Unblock { conn, seq });
             }
         }
     }

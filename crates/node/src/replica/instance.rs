@@ -206,8 +206,10 @@ impl Replica {
     }
 
     /// Times out the blocked commands of these requests.
-    pub fn time_out(&mut self, which: impl Fn(Origin) -> bool) {
+    pub fn time_out(&mut self, core: &Core, which: impl Fn(Origin) -> bool) {
         self.writer.queue.blocked.time_out(which);
+        // At once, so that they run before any write that arrives later.
+        self.writer.queue.wake_overdue(core);
     }
 
     /// Calls the driver of the shard's kind.

@@ -86,10 +86,10 @@ impl Store {
     }
 
     /// Times out the blocked commands of these requests.
-    pub fn time_out(&mut self, which: impl Fn(Origin) -> bool) {
+    pub fn time_out(&mut self, core: &Core, which: impl Fn(Origin) -> bool) {
         let ids = self.replicas.values().filter(|it| it.has_blocked()).map(|it| it.id);
         for id in ids.collect::<Vec<_>>() {
-            self.replicas.get_mut(&id).expect("just listed").time_out(&which);
+            self.replicas.get_mut(&id).expect("just listed").time_out(core, &which);
         }
     }
 

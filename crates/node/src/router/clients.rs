@@ -498,6 +498,13 @@ impl Clients {
         nodes.collect()
     }
 
+    /// Whether a request in flight is where it may change something. `None` if it is not in flight.
+    pub fn may_write(&self, conn: ConnId, seq: u64) -> Option<bool> {
+        let client = self.clients.get(&conn)?;
+        let flight = &client.in_flight[client.place_of(seq)?];
+        Some(flight.place.writes() || flight.in_doubt)
+    }
+
     /// Whether a connection has a request that is queued or in flight.
     pub fn has_unanswered(&self, conn: ConnId) -> bool {
         let client = self.clients.get(&conn);

@@ -64,7 +64,7 @@ impl Context<'_> {
 pub(crate) struct Router {
     pub clients: Clients,
     /// The blocking requests that are to time out, until they are answered.
-    pub unblocking: BTreeSet<(ConnId, u64)>,
+    pub unblocking: BTreeMap<ConnId, u64>,
     pub routes: Routes,
     pub levels: Levels,
     pub parked: Parked,

@@ -148,3 +148,25 @@ fn an_unblocked_pop_times_out_or_gets_its_element_but_never_loses_it() {
         assert_eq!(outcomes.len(), 2, "the push came both before and after the UNBLOCK");
     }
 }
+
+#[test]
+fn a_pop_is_unblocked_while_it_is_queued_and_takes_nothing_that_is_pushed_later() {
+    let mut cluster = started();
+    let send =
+        |cluster: &mut Cluster, from| cluster.send(cluster.now, NodeId(1), Input::Client(from));
+    let request = |conn, line| {
+        let (deadline, consistency) = (Mono(u64::MAX / 2), Consistency::Strong);
+        let call = Call::Kv(Batch::one(Bucket(0), op(line)));
+        FromConn::Request(Request { conn: ConnId(conn), seq: 1, deadline, consistency, call })
+    };
+    send(&mut cluster, request(100, "BLPOP k 0"));
+    send(&mut cluster, FromConn::Unblock(ConnId(100), 1));
+    cluster.run_until(cluster.now + 500 * MILLISECOND);
+    assert_eq!(answered(&mut cluster), [(100, Value::NilList)]);
+
+    block(&mut cluster, 101, "BLPOP k 0");
+    send(&mut cluster, FromConn::Unblock(ConnId(101), 1));
+    send(&mut cluster, request(102, "LPUSH k a"));
+    assert!(answered(&mut cluster).contains(&(101, Value::NilList)));
+    assert_eq!(cluster.does(1, "LLEN k"), Value::Integer(1));
+}
