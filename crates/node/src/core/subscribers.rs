@@ -6,18 +6,24 @@
 use api::channel::Kind;
 use base::{Bytes, NodeId};
 use state::keyspace::glob;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 
 /// A channel or a pattern, and how many connections of one node subscribe to it.
 pub(crate) type Count = (Kind, Bytes, u64);
 
 #[derive(Debug, Default)]
-pub(crate) struct Subscribers(BTreeMap<NodeId, BTreeMap<(Kind, Bytes), u64>>);
+pub(crate) struct Subscribers {
+    by_node: BTreeMap<NodeId, BTreeMap<(Kind, Bytes), u64>>,
+    /// The nodes that no message reaches now. Their numbers are kept, since the links of the two
+    /// directions break independently.
+    unreachable: BTreeSet<NodeId>,
+}
 
 impl Subscribers {
     /// Stores new numbers of a node.
     pub fn update(&mut self, node: NodeId, counts: &[Count]) {
-        let known = self.0.entry(node).or_default();
+        let known = self.by_node.entry(node).or_default();
         for (kind, name, count) in counts {
             // A copy, since a short name must not keep a whole message alive.
             let key = (*kind, Bytes::copy_from_slice(name));
@@ -30,13 +36,21 @@ impl Subscribers {
 
     /// Forgets the subscribers of a node.
     pub fn forget(&mut self, node: NodeId) {
-        self.0.remove(&node);
+        self.by_node.remove(&node);
     }
 
-    /// All numbers of a node.
-    pub fn of_node(&self, node: NodeId) -> Vec<Count> {
-        let known = self.0.get(&node).into_iter().flatten();
-        known.map(|((kind, name), count)| (*kind, name.clone(), *count)).collect()
+    /// Notes whether this node's link to another one is up.
+    pub fn set_reachable(&mut self, node: NodeId, is_reachable: bool) {
+        match is_reachable {
+            true => self.unreachable.remove(&node),
+            false => self.unreachable.insert(node),
+        };
+    }
+
+    /// The numbers of a node in their order, from a name on.
+    pub fn of_node(&self, node: NodeId, from: Bound<(Kind, Bytes)>) -> impl Iterator<Item = Count> {
+        let known = self.by_node.get(&node).map(|known| known.range((from, Bound::Unbounded)));
+        known.into_iter().flatten().map(|((kind, name), count)| (*kind, name.clone(), *count))
     }
 
     /// How many subscribers a message to this channel has.
@@ -48,6 +62,7 @@ impl Subscribers {
             let matching = patterns.filter(|((_, pattern), _)| glob::matches(pattern, channel));
             matching.map(|(_, count)| count).chain(known.get(&key)).sum::<u64>()
         };
-        self.0.values().map(of_node).sum()
+        let reachable = self.by_node.iter().filter(|(node, _)| !self.unreachable.contains(node));
+        reachable.map(|(_, known)| of_node(known)).sum()
     }
 }

@@ -186,6 +186,7 @@ impl Node {
     /// Tells a peer what it may have missed.
     pub(super) fn link_up(&mut self, node: NodeId) {
         self.core.roster.link_up(node);
+        self.core.subscribers.set_reachable(node, true);
         self.router.parked.stir();
         self.store.link_up(&mut self.core, node);
         self.tell_map(node);

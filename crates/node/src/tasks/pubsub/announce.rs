@@ -4,65 +4,73 @@ use crate::core::Core;
 use crate::core::levels::SUBSCRIBERS_LEVEL;
 use crate::core::peer::Message;
 use crate::core::subscribers::Count;
-use base::NodeId;
-use std::collections::BTreeSet;
+use api::channel::Kind;
+use base::{Bytes, NodeId};
+use std::collections::BTreeMap;
+use std::ops::Bound;
 
 /// A message ends once its names have this many bytes.
 const MESSAGE_BYTES: usize = 256 << 10;
 
 #[derive(Debug, Default)]
 pub(super) struct Announcer {
-    /// The peers that know all numbers, and need only the changes.
-    informed: BTreeSet<NodeId>,
+    /// The peers that get every change. Each gets the whole list once, a message at a time, and
+    /// has here the last name that it was sent until that is done.
+    peers: BTreeMap<NodeId, Option<(Kind, Bytes)>>,
 }
 
 impl Announcer {
-    /// Stores changes of this node's numbers, and brings every connected peer up to date.
+    /// Stores changes of this node's numbers, and sends every connected peer what it lacks.
     pub fn announce(&mut self, core: &mut Core, changes: &[Count]) {
         core.subscribers.update(core.me, changes);
         if core.apply_level < SUBSCRIBERS_LEVEL {
             return;
         }
         for node in core.roster.linked().collect::<Vec<_>>() {
-            let is_informed = self.informed.contains(&node);
-            if is_informed && changes.is_empty() {
-                continue;
+            if self.peers.contains_key(&node) && !send_changes(core, node, changes) {
+                // It has missed a change, so it gets the whole list again.
+                self.peers.remove(&node);
             }
-            // A peer that misses a change gets all numbers again, once its link has room.
-            self.informed.remove(&node);
-            let is_sent = core.outbox.has_room(node, false)
-                && match is_informed {
-                    true => send(core, node, false, changes),
-                    false => send(core, node, true, &core.subscribers.of_node(core.me)),
-                };
-            if is_sent {
-                self.informed.insert(node);
+            let from = match self.peers.get(&node) {
+                Some(None) => continue,
+                Some(Some(last)) => Bound::Excluded(last.clone()),
+                None => Bound::Unbounded,
+            };
+            if core.outbox.has_room(node, false) {
+                let reset = from == Bound::Unbounded;
+                let mut left = core.subscribers.of_node(core.me, from).peekable();
+                let counts = one_message(&mut left);
+                let last = counts.last().filter(|_| left.peek().is_some());
+                self.peers.insert(node, last.map(|(kind, name, _)| (*kind, name.clone())));
+                drop(left);
+                core.send(node, &Message::Subscribers { reset, counts });
             }
         }
     }
 
-    /// The link to a peer is down, so each side forgets the other's subscribers.
+    /// The link to a peer is down, so it may have missed changes.
     pub fn link_down(&mut self, core: &mut Core, node: NodeId) {
-        self.informed.remove(&node);
-        core.subscribers.forget(node);
+        self.peers.remove(&node);
+        core.subscribers.set_reachable(node, false);
     }
 }
 
 /// Returns whether the link had room for all of them.
-fn send(core: &mut Core, to: NodeId, mut reset: bool, mut left: &[Count]) -> bool {
-    while core.outbox.has_room(to, false) {
-        let mut bytes = 0;
-        let fits = |(_, name, _): &&Count| {
-            let has_room = bytes < MESSAGE_BYTES;
-            bytes += 16 + name.len();
-            has_room
-        };
-        let (counts, rest) = left.split_at(left.iter().take_while(fits).count());
-        core.send(to, &Message::Subscribers { reset, counts: counts.to_vec() });
-        if rest.is_empty() {
-            return true;
-        }
-        (reset, left) = (false, rest);
+fn send_changes(core: &mut Core, to: NodeId, changes: &[Count]) -> bool {
+    let mut left = changes.iter().cloned();
+    while left.len() > 0 && core.outbox.has_room(to, false) {
+        core.send(to, &Message::Subscribers { reset: false, counts: one_message(&mut left) });
     }
-    false
+    left.len() == 0
+}
+
+fn one_message(left: &mut impl Iterator<Item = Count>) -> Vec<Count> {
+    let (mut counts, mut bytes) = (Vec::new(), 0);
+    while bytes < MESSAGE_BYTES
+        && let Some(count) = left.next()
+    {
+        bytes += 16 + count.1.len();
+        counts.push(count);
+    }
+    counts
 }
