@@ -211,8 +211,10 @@ impl Store {
     pub fn scan_keys(&mut self, core: &mut Core, scan: Postponed) {
         let replica = &self.replicas[&scan.shard];
         let now = replica.member.raft.shard_time(core);
-        if let Some(scan) = self.scans.postpone(core, &replica.data.descriptor, now, scan) {
-            self.resume_scan(core, scan, false);
+        if let Some((scan, needs_stamp)) =
+            self.scans.postpone(core, &replica.data.descriptor, now, scan)
+        {
+            self.resume_scan(core, scan, needs_stamp);
         }
     }
 
@@ -221,7 +223,7 @@ impl Store {
         let Some(replica) = self.replicas.get_mut(&shard) else {
             return core.reply(origin, Err(Failure::NotDone(NotDone::LeaderChanged)));
         };
-        if needs_stamp && replica.leads() {
+        if needs_stamp && replica.leads() && core.now.mono < until {
             // As a write of the same connection, it is applied before the scan begins.
             replica.propose(origin.beside(), Command::Stamp);
         }

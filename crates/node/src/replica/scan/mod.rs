@@ -55,6 +55,8 @@ pub(crate) struct Scans {
     asked: BTreeMap<u64, ViewId>,
     /// Clients' walks among the scans.
     walks: usize,
+    /// The scans that look for expired keys, of which there are at most as many.
+    postponed: usize,
     views: Views,
 }
 
@@ -348,20 +350,23 @@ impl Scans {
         self.start(core.engine.open_view(), left, Purpose::List(descriptor.shard, listing));
     }
 
-    /// Finds out whether a key has expired between the last applied entry and `now`. Returns the
-    /// scan if it need not wait for that, because no key can have.
+    /// Finds out whether a key has expired between the last applied entry and `now`. Returns the scan
+    /// if it does not wait for that, and whether a key may have.
     pub fn postpone(
         &mut self,
         core: &mut Core,
         descriptor: &Descriptor,
         now: Stamp,
         scan: Postponed,
-    ) -> Option<Postponed> {
-        let (applied, has_index) =
-            (descriptor.applied.stamp, descriptor.spaces.contains_key(&Space::SHARD));
-        if !has_index || now.millis() <= applied.millis() {
-            return Some(scan);
+    ) -> Option<(Postponed, bool)> {
+        let applied = descriptor.applied.stamp;
+        if !descriptor.spaces.contains_key(&Space::SHARD) || now.millis() <= applied.millis() {
+            return Some((scan, false));
         }
+        if self.postponed >= core.options.walks_max {
+            return Some((scan, true));
+        }
+        self.postponed += 1;
         let left = placed(descriptor, vec![row::expiring_between(applied, now)]);
         let id = self.start(core.engine.open_view(), left, Purpose::Expired(Box::new(scan), false));
         self.scans.get_mut(&id).expect("just started").slice_rows = 1;
@@ -473,6 +478,7 @@ impl Scans {
                             | Purpose::Value(_)
                     );
                     self.walks -= usize::from(of_client);
+                    self.postponed -= usize::from(matches!(scan.purpose, Purpose::Expired(..)));
                     scan.purpose.finish(id, out);
                 }
             }
