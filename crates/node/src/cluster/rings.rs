@@ -25,7 +25,7 @@ pub(super) struct Rings {
 }
 
 impl Cluster {
-    /// The nodes of a part's keys: first its homes, then those that stand in for them.
+    /// The nodes of a part's keys: first its owners, then those that stand in for them.
     pub fn preference_list(&mut self, core: &Core, part: u16) -> Vec<NodeId> {
         if self.rings.all.as_ref().is_none_or(|(at, _)| *at != self.map_at) {
             let nodes: Vec<NodeId> = self.map.active().map(|record| record.node).collect();
@@ -37,7 +37,7 @@ impl Cluster {
     }
 
     /// The reachable nodes to ask for a part's keys, best first. This node comes before the other
-    /// homes.
+    /// owners.
     pub fn candidates(&mut self, core: &Core, part: u16, copies: usize) -> Vec<NodeId> {
         let mut nodes = self.preference_list(core, part);
         let homes = nodes[..copies.min(nodes.len())].to_vec();
@@ -47,7 +47,7 @@ impl Cluster {
         nodes
     }
 
-    /// The reachable nodes that may hold keys of these parts which their homes lack.
+    /// The reachable nodes that may hold keys of these parts which their owners lack.
     pub fn former_holders(
         &self,
         core: &Core,

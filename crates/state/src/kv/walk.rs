@@ -13,7 +13,7 @@
 //! Between two slices the range begins where the last one stopped. All slices come from one read
 //! view, so the walk is of one moment; keys that ended by that moment's stamp are passed over.
 //!
-//! A page stops between two steps (see [`scan`](super::scan)), never within one: the cursor can only
+//! A page stops between two steps (see [`cursor`](crate::keyspace::cursor)), never within one: the cursor can only
 //! name those. A page that holds many bytes stops at the next step too, though it looked at fewer keys
 //! than was asked.
 

@@ -5,7 +5,7 @@
 //! has a row in this index, with the time from which it may be collected.
 //!
 //! Anti-entropy collects tombstones (`node/tasks/leaderless/anti_entropy.rs`). It scans this index, and
-//! once a tombstone [`is_over`] and every node has confirmed it, the replicas delete it with
+//! once a tombstone has had its grace period of a minute ([`is_over`]) and every node has confirmed it, the replicas delete it with
 //! [`Step::Forget`](super::Step::Forget).
 
 use super::value;
@@ -20,7 +20,7 @@ use protocols::versions::Versions;
 /// The bucket that these rows lie in.
 pub const BUCKET: Bucket = Bucket(LEADERLESS_END + 1);
 /// How long what is on its way to some replica may take, in milliseconds: far longer than anybody waits.
-const WAY_MS: u64 = 60_000;
+const GRACE_MS: u64 = 60_000;
 
 /// Where the row of a key lies.
 pub(super) fn place(bucket: Bucket, key: &[u8]) -> RowKey {
@@ -40,7 +40,7 @@ pub fn read(name: &Bytes, value: Bytes) -> Result<(Bucket, Key, u64), DecodeErro
 
 /// Whether nothing is left at this time but the memory of what was.
 pub fn is_over(versions: &Versions, now_ms: u64) -> bool {
-    value::ends_ms(versions).is_some_and(|end| end.saturating_add(WAY_MS) <= now_ms)
+    value::ends_ms(versions).is_some_and(|end| end.saturating_add(GRACE_MS) <= now_ms)
 }
 
 /// A replica was one thing and is another.
@@ -53,7 +53,7 @@ pub(super) fn change(
     match value::ends_ms(after) {
         Some(end) => {
             let mut out = Writer::with_capacity(8);
-            out.u64(end.max(stamp.millis()).saturating_add(WAY_MS));
+            out.u64(end.max(stamp.millis()).saturating_add(GRACE_MS));
             let (expires_at_ms, kind, value) = (None, Kind::String, out.finish());
             let row = Row { stamp, expires_at_ms, kind, value };
             changes.push(Change::Put(place(bucket, key), row.encode()));

@@ -20,6 +20,8 @@
 //! }
 //! ```
 //!
+//! A command that blocks also tells `request.rs` where its timeout is.
+//!
 //! The arity has been checked when the function runs. It returns an [`Answer`](crate::keyspace::Answer),
 //! which the gateway encodes for RESP2 or RESP3, or a [`CommandError`] with Redis' text. A command that
 //! fails must not have changed anything. It must be deterministic, so it takes the time and random numbers

@@ -1,8 +1,7 @@
 //! The commands that work on keys: their names, arities, flags, keys, and functions.
 //!
 //! One table serves clients (the gateway adds the commands about connections and servers to it),
-//! scripts, and COMMAND. A new command is one row here, one function, and its ACL categories in
-//! [`Category`](crate::users::Category).
+//! scripts, and COMMAND. [The module](super) says how to add a command.
 
 use super::call::Run;
 use super::{

@@ -2,7 +2,8 @@
 //!
 //! `Prepare` writes a prepare record, and `Commit` writes the coordinator shard's own changes with the
 //! commit record. `Resolve` is where a prepare record is resolved: its changes are applied if the
-//! transaction committed, and the record is deleted either way. The node has checked the transaction's
+//! transaction committed, and the record is deleted either way. A transaction without a commit
+//! record has aborted (presumed abort). The node has checked the transaction's
 //! key locks before it calls this (`node/replica/kv/participant.rs`).
 
 use super::bounds::Bounds;

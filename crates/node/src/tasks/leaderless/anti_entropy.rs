@@ -4,8 +4,8 @@
 //!
 //! - It compares its replicas with those of one other node, by checksums over ever smaller parts
 //!   ([`state::leaderless::merkle`]), and each gets what it lacks.
-//! - It hands the replicas that it holds for other nodes to their homes, and then deletes them. While
-//!   a home is away it keeps them, and compares them with the other homes.
+//! - It hands the replicas that it holds for other nodes to their owners, and then deletes them. While
+//!   an owner is away it keeps them, and compares them with the other owners.
 //! - It purges a tombstone once every node has confirmed it. A node that is away prevents that, since
 //!   it may hold an old value.
 
@@ -103,7 +103,7 @@ struct Purge {
     homes: Vec<NodeId>,
     /// Who was asked and did not answer yet.
     waits: BTreeSet<NodeId>,
-    /// What the first home holds.
+    /// What the first owner holds.
     held: Option<Bytes>,
 }
 

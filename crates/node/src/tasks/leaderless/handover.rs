@@ -1,8 +1,8 @@
 //! Nodes have come or gone, and replicas are not all where the ring has them yet.
 //!
 //! The ring changes at once, and anti-entropy takes a while to follow. Meanwhile R of a key's new
-//! homes may know nothing of it. So each node counts who holds how many keys of each part. Until a part's homes
-//! hold alike and nobody else holds any, whoever holds some is asked before the homes are, and is not removed.
+//! owners may know nothing of it. So each node counts who holds how many keys of each part. Until a part's owners
+//! hold alike and nobody else holds any, whoever holds some is asked before the owners are, and is not removed.
 
 use super::{Context, Heard, NodePurpose, TIMEOUT, anti_entropy};
 use api::Call;

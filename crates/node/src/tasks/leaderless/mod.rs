@@ -10,7 +10,7 @@
 //! | `paxos` | buckets whose replicas agree on every change |
 //! | `scan` | `SCAN`, `KEYS`, `DBSIZE` and `RANDOMKEY` |
 //! | `joins` | one answer for a request about several keys |
-//! | `anti_entropy` | makes replicas equal, moves them to their homes and deletes tombstones |
+//! | `anti_entropy` | makes replicas equal, moves them to their owners and deletes tombstones |
 //! | `handover` | which nodes may still hold keys after the ring has changed |
 //! | `cleanup` | deletes what a dropped bucket has left |
 

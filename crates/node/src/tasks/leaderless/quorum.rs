@@ -48,7 +48,7 @@ struct Work {
     /// Nodes that could do nothing yet, such as those that have just heard of their first bucket. They are told
     /// what was written in a moment.
     refused: Vec<NodeId>,
-    /// Those who may have held it before its homes, and have not said what.
+    /// Those who may have held it before its owners, and have not said what.
     former: Vec<NodeId>,
     /// What the others of them hold.
     inherited: Versions,
@@ -143,7 +143,7 @@ impl Quorums {
         let Some(work) = self.works.get(&id) else { return };
         let (reads, quorum) = (work.reads, work.quorum);
         match work.stage {
-            // First, since they forget a replica only when the homes have it.
+            // First, since they forget a replica only when the owners have it.
             _ if !work.former.is_empty() => {
                 let call = Call::Kv(Batch::one(work.bucket, Op::Get(work.key.clone())));
                 let until = work.since + FORMER;

@@ -122,7 +122,7 @@ impl Scans {
             false => {
                 let read = usize::from(record.read).min(copies);
                 let place = cx.cluster.candidates(cx.core, part, copies);
-                // A backup wants the newest versions, so it asks every reachable home.
+                // A backup wants the newest versions, so it asks every reachable owner.
                 let count = if copies_keys { copies.min(place.len()).max(read) } else { read };
                 let former = cx.cluster.former_holders(cx.core, Bucket(record.number), part..);
                 let (all, count) =
