@@ -45,6 +45,8 @@ const FOLDERS: [Layered; 4] = [
             "timed",
             "member",
             "scan",
+            "history",
+            "listings",
             "fetches",
             "rows",
             "data",

@@ -1,7 +1,7 @@
 //! The applied state of a replica: its rows, its state machine and its key bounds.
 
 use super::fetches::Fetches;
-use super::kv::history::{self, History};
+use super::history::{self, History};
 use super::rows::{LeaderState, Loaded, View};
 use crate::core::Core;
 use crate::core::descriptor::{Descriptor, write_engine_key};

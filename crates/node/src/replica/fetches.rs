@@ -3,7 +3,7 @@
 //! Only this shard waits for a fetch. The engine keeps the fetched rows in memory, with all later writes
 //! to them, until the fetch is released here.
 
-use super::kv::listings::Listings;
+use super::listings::Listings;
 use crate::core::effect::Fetch;
 use crate::core::{Core, FetchPurpose, Origin};
 use base::{Bytes, ShardId};

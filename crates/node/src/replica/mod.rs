@@ -6,9 +6,9 @@
 //! | part | files | responsibility |
 //! | --- | --- | --- |
 //! | `Member` | `member`, `timed` | Raft: the role, the leader and the commit index |
-//! | `Data` | `data`, `rows`, `fetches`, `kv/` | the applied rows and the state machine |
+//! | `Data` | `data`, `rows`, `fetches`, `history`, `listings` | the applied rows, their newest changes and the state machine |
 //! | `Inbox` | `waiters` | the reads that have just arrived |
-//! | `Writer` | `write/` | commands on their way into the log |
+//! | `Writer` | `write/`, `kv/` | commands on their way into the log, and key locks |
 //! | `Applier` | `apply/`, `multipart` | committed entries become rows and answers |
 //! | `Reader` | `read`, `cold_reads`, `inquiry` | reads and scans, and what they wait for |
 //!
@@ -27,10 +27,12 @@ mod data;
 pub mod disk_space;
 mod fetches;
 mod flush;
+mod history;
 mod inquiry;
 mod instance;
 mod journal;
 mod kv;
+mod listings;
 mod member;
 mod multipart;
 mod open;

@@ -4,9 +4,9 @@
 //! command that the leader executes, looks its rows up in a [`View`] as it goes, and runs again if one was
 //! not in memory.
 
-use super::kv::history::History;
-use super::kv::listings;
-use super::kv::listings::Listings;
+use super::history::History;
+use super::listings;
+use super::listings::Listings;
 use crate::core::descriptor::Descriptor;
 use crate::core::subscribers::Subscribers;
 use crate::machine::Proposal;

@@ -16,7 +16,7 @@ const LISTINGS_MAX: usize = 256;
 
 /// The listings of a shard. They are kept current until nobody waits for rows any more.
 #[derive(Debug, Default)]
-pub(in crate::replica) struct Listings(BTreeMap<ListRequest, Entry>);
+pub(super) struct Listings(BTreeMap<ListRequest, Entry>);
 
 #[derive(Debug)]
 struct Entry {
@@ -70,7 +70,7 @@ impl Listings {
 }
 
 /// The key under which a listing is waited for.
-pub(in crate::replica) fn key_of(request: &ListRequest) -> Bytes {
+pub(super) fn key_of(request: &ListRequest) -> Bytes {
     let mut out = Writer::new();
     out.raw(&PREFIX);
     request.encode(&mut out);

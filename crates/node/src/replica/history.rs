@@ -24,7 +24,7 @@ const CHANGE_BYTES: usize = 96;
 const ANSWER_BYTES_MAX: usize = BYTES_IN_FLIGHT_MAX / 16;
 
 /// Bytes that a shard may remember, on a node with so many.
-pub(in crate::replica) fn share(shard: ShardId, shards: usize) -> usize {
+pub(super) fn share(shard: ShardId, shards: usize) -> usize {
     match crate::core::shard_ids::is_dynamic(shard) {
         true => (SHARED_BYTES / shards.max(1)).min(HISTORY_BYTES_MAX),
         false => HISTORY_BYTES_MAX,
@@ -48,7 +48,7 @@ impl Changed {
 
 /// What changed lately.
 #[derive(Debug, Default)]
-pub(in crate::replica) struct History {
+pub(super) struct History {
     changes: VecDeque<Changed>,
     bytes: usize,
     /// Changes up to here may be forgotten.
