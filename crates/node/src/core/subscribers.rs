@@ -39,6 +39,11 @@ impl Subscribers {
         self.by_node.remove(&node);
     }
 
+    /// Whether a node is known to have subscribers.
+    pub fn has_any(&self, node: NodeId) -> bool {
+        self.by_node.get(&node).is_some_and(|known| !known.is_empty())
+    }
+
     /// Notes whether this node's link to another one is up.
     pub fn set_reachable(&mut self, node: NodeId, is_reachable: bool) {
         match is_reachable {

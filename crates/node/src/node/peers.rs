@@ -130,6 +130,7 @@ impl Node {
                 }
             }
             Message::Load(load) => drop(self.cluster.loads.insert(from, load)),
+            Message::AskSubscribers => self.with_tasks(|tasks, _| tasks.pubsub.announce_all(from)),
             Message::Subscribers { reset, counts } => {
                 if reset {
                     self.core.subscribers.forget(from);
@@ -187,6 +188,10 @@ impl Node {
     pub(super) fn link_up(&mut self, node: NodeId) {
         self.core.roster.link_up(node);
         self.core.subscribers.set_reachable(node, true);
+        if self.core.subscribers.has_any(node) {
+            // It may have restarted, and a node without subscribers announces nothing.
+            self.core.send(node, &Message::AskSubscribers);
+        }
         self.router.parked.stir();
         self.store.link_up(&mut self.core, node);
         self.tell_map(node);

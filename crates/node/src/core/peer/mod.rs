@@ -91,6 +91,8 @@ pub(crate) enum Message {
     /// New numbers of subscribers at the sender. With `reset`, its earlier ones no longer count. Only
     /// said to nodes that know it: apply level 15.
     Subscribers { reset: bool, counts: Vec<Count> },
+    /// Asks for all of those again. Only said to nodes that have sent some.
+    AskSubscribers,
 }
 
 /// Answers larger than this travel in parts of this size, in bytes: votes never wait behind them,
@@ -304,6 +306,7 @@ impl Message {
                 out.bool(*reset);
                 channels::encode_counts(counts, out);
             }
+            Message::AskSubscribers => out.u8(25),
             Message::Load(load) => {
                 out.u8(21);
                 load.encode(out);
@@ -414,6 +417,7 @@ impl Message {
             24 => {
                 Message::Subscribers { reset: r.bool()?, counts: channels::decode_counts(&mut r)? }
             }
+            25 => Message::AskSubscribers,
             BATCH => Message::Batch(decode_batch(&mut r)?),
             seen => return Err(DecodeError::unknown("peer message", seen)),
         };

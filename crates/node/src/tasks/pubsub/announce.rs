@@ -17,13 +17,16 @@ pub(super) struct Announcer {
     /// The peers that get every change. Each gets the whole list once, a message at a time, and
     /// has here the last name that it was sent until that is done.
     peers: BTreeMap<NodeId, Option<(Kind, Bytes)>>,
+    /// Nothing is sent until this node has had a subscriber, or is asked.
+    is_active: bool,
 }
 
 impl Announcer {
     /// Stores changes of this node's numbers, and sends every connected peer what it lacks.
     pub fn announce(&mut self, core: &mut Core, changes: &[Count]) {
         core.subscribers.update(core.me, changes);
-        if core.apply_level < SUBSCRIBERS_LEVEL {
+        self.is_active |= !changes.is_empty();
+        if !self.is_active || core.apply_level < SUBSCRIBERS_LEVEL {
             return;
         }
         for node in core.roster.linked().collect::<Vec<_>>() {
@@ -46,6 +49,12 @@ impl Announcer {
                 core.send(node, &Message::Subscribers { reset, counts });
             }
         }
+    }
+
+    /// Has the whole list sent to a peer again.
+    pub fn announce_all(&mut self, to: NodeId) {
+        self.peers.remove(&to);
+        self.is_active = true;
     }
 
     /// The link to a peer is down, so it may have missed changes.

@@ -97,6 +97,11 @@ impl PubSub {
         self.announcer.announce(core, &self.channels.take_changes());
     }
 
+    /// A peer asks for all numbers of subscribers.
+    pub fn announce_all(&mut self, to: NodeId) {
+        self.announcer.announce_all(to);
+    }
+
     fn number(&mut self) -> u64 {
         self.next = self.next.wrapping_add(1).max(NOBODYS + 1);
         self.next
