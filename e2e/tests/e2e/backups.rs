@@ -296,6 +296,7 @@ fn container_and_ttl_nodes_come_back_as_what_they_were() {
     }
     let file = old.home(0).join("tree.backup");
     old.tell(0, &["backup", file.to_str().unwrap(), "--zookeeper", &from]);
+    Conn::open(new.address(0), wait::READY).unwrap().accepted(&["FLUSHALL"]);
     new.tell(0, &["restore", file.to_str().unwrap(), "--zookeeper", &to]);
 
     let mut tree = open(&to);
