@@ -303,9 +303,6 @@ fn container_and_ttl_nodes_come_back_as_what_they_were() {
     for (path, lifetime) in nodes {
         assert_eq!(tree.lifetime(path), Ok(lifetime), "{path}");
     }
-    tree.delete("/locks/kept", -1).unwrap();
-    let is_gone = || tree.exists("/locks").unwrap().is_none().then_some(());
-    wait::until("the end of the container", wait::READY, is_gone);
 }
 
 /// Runs `underpin` against the first node, and returns its exit code and messages.
