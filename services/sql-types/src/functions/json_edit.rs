@@ -103,7 +103,8 @@ fn remove(c: &Call) -> Result<Value> {
 
 fn merge(c: &Call, combine: fn(Json, Json) -> Json) -> Result<Value> {
     let document = |at| c.document(at).map(Arc::unwrap_or_clone);
-    (1..c.count()).try_fold(document(0)?, |json, at| Ok(combine(json, document(at)?)))?.checked()
+    let next = |json, at| document(at).map(|next| combine(json, next));
+    (1..c.count()).try_fold(document(0)?, next)?.checked()
 }
 
 fn preserve(a: Json, b: Json) -> Json {
