@@ -14,16 +14,16 @@ use crate::{compute, locked};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// What a request may hold without asking the ledger. The limit on connections bounds the sum.
 const FREE_BYTES: usize = 16 << 10;
 /// The ledger counts in these steps, so that many small charges rarely take its lock.
 const STEP_BYTES: usize = 16 << 10;
 /// The least that anonymous clients may hold. An S3 form is checked only when all of it is there.
-const ANONYMOUS_BYTES_MIN: usize = 80 << 20;
+const ANONYMOUS_BYTES_MIN: usize = 128 << 20;
 const WAIT_STEP: Duration = Duration::from_millis(10);
-const WAIT_STEPS: usize = 100;
+const WAIT_STEPS: u32 = 100;
 /// A client without a login has this long for its request, and more for what it has sent.
 const ANONYMOUS_TIME: Duration = Duration::from_secs(10);
 const ANONYMOUS_BYTES_PER_SECOND: usize = 16 << 10;
@@ -67,6 +67,16 @@ enum Shortage {
 pub fn charge(bytes: usize) -> Result<Charge, Interrupt> {
     let mut charge = Charge::of(request::current());
     charge.grow(bytes).map(|()| charge)
+}
+
+/// Charges the current request from async code, until it ends.
+///
+/// # Errors
+///
+/// If the bytes do not fit after a brief wait.
+pub async fn hold(bytes: usize) -> Result<(), Interrupt> {
+    let mut charge = Charge::default();
+    charge.grow_async(bytes).await.map(|()| charge.keep())
 }
 
 impl Charge {
@@ -124,11 +134,20 @@ impl Charge {
         }
     }
 
-    /// How much longer a client without a login may take to send the rest of its request.
+    /// How much longer its client may take to send the rest of the request, unless it has logged in.
     pub fn anonymous_time_left(&self, received_bytes: usize) -> Option<Duration> {
         let request = self.request.as_ref().filter(|request| request.user.get().is_none())?;
         let earned = Duration::from_secs((received_bytes / ANONYMOUS_BYTES_PER_SECOND) as u64);
         Some((ANONYMOUS_TIME + earned).saturating_sub(request.began.elapsed()))
+    }
+
+    /// Lets it last until its request ends.
+    pub fn keep(self) {
+        if let Some(request) = self.request.clone().filter(|_| self.bytes > 0)
+            && let Some(kept) = &mut *locked(&request.kept)
+        {
+            kept.push(self);
+        }
     }
 
     fn try_grow(&mut self, bytes: usize) -> Result<(), Shortage> {
@@ -219,23 +238,31 @@ impl Ledger {
         }
         let more = wanted.saturating_sub(self.holders.get(&request.id).map_or(0, |it| it.bytes));
         if is_anonymous && self.anonymous + more > self.anonymous_max {
-            return Err(self.make_room(wanted, true));
+            return Err(self.make_room(request.id, wanted, true));
         }
         let own = *self.by_listener.entry(listener).or_default() + more;
         let others = self.by_listener.iter().filter(|(name, _)| **name != listener);
         let others: usize = others.map(|(_, held)| held.saturating_sub(self.floor)).sum();
         if own > self.floor && others + (own - self.floor) > self.shared {
-            return Err(self.make_room(wanted, is_anonymous));
+            return Err(self.make_room(request.id, wanted, is_anonymous));
         }
         request.charged_bytes.fetch_add(bytes, Relaxed);
         self.settle(request);
         Ok(())
     }
 
-    /// Interrupts the largest request, if that is much larger. Anonymous clients end only each other.
-    fn make_room(&mut self, wanted: usize, is_anonymous: bool) -> Shortage {
+    /// Interrupts a request that is much larger, or anonymous and slow. Anonymous clients end only
+    /// each other.
+    fn make_room(&mut self, asker: u64, wanted: usize, is_anonymous: bool) -> Shortage {
         let candidates = self.holders.values().filter(|it| it.is_anonymous || !is_anonymous);
-        let largest = candidates.max_by_key(|it| it.bytes).filter(|it| it.bytes > 2 * wanted);
+        // One that is slow to end must not protect the others.
+        let is_slow = |at: Instant| at.elapsed() > WAIT_STEP * (WAIT_STEPS / 2);
+        let candidates = candidates.filter(|it| !it.request.interrupted_at().is_some_and(is_slow));
+        let gives_way = |it: &&Holder| {
+            it.bytes > 2 * wanted || it.is_anonymous && it.request.began.elapsed() > ANONYMOUS_TIME
+        };
+        let candidates = candidates.filter(|it| it.request.id != asker).filter(gives_way);
+        let largest = candidates.max_by_key(|it| it.bytes);
         if let Some(largest) = largest.filter(|it| it.request.interruption().is_none()) {
             largest.request.interrupt(Interrupt::OutOfMemory);
             self.out_of_memory += 1;

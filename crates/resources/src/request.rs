@@ -48,10 +48,13 @@ pub(crate) struct State {
     /// The name of the user, once the client has logged in.
     pub user: OnceLock<Vec<u8>>,
     pub began: Instant,
+    /// The charges that last as long as the request, or `None` when that has ended.
+    pub kept: Mutex<Option<Vec<Charge>>>,
     text: Mutex<Option<String>>,
     deadline: Mutex<Option<Instant>>,
     ends_with_client: AtomicBool,
-    interrupt: OnceLock<Interrupt>,
+    is_killed: OnceLock<Box<dyn Fn() -> bool + Send + Sync>>,
+    interrupt: OnceLock<(Interrupt, Instant)>,
     interrupted: Notify,
 }
 
@@ -91,9 +94,11 @@ impl Request {
             charged_bytes: AtomicUsize::new(0),
             user: OnceLock::new(),
             began: Instant::now(),
+            kept: Mutex::new(Some(Vec::new())),
             text: Mutex::default(),
             deadline: Mutex::default(),
             ends_with_client: AtomicBool::new(false),
+            is_killed: OnceLock::new(),
             interrupt: OnceLock::new(),
             interrupted: Notify::new(),
         }))))
@@ -145,6 +150,20 @@ impl Request {
         self.state().ends_with_client.store(true, Relaxed);
     }
 
+    /// Lets its long work fail once a service's own way of killing requests says so.
+    pub fn end_when(&self, is_killed: impl Fn() -> bool + Send + Sync + 'static) {
+        self.state().is_killed.get_or_init(|| Box::new(is_killed));
+    }
+
+    /// Makes a call as a part of this request, as [`compute::run_regardless`] does.
+    pub fn compute<T>(&self, work: usize, call: impl FnOnce() -> T) -> T {
+        let (mut call, mut result) = (Some(call), None);
+        enter(self.state(), &mut || {
+            result = call.take().map(|it| compute::run_regardless(work, it))
+        });
+        result.expect("the call was made")
+    }
+
     /// Has it run on the compute pool from now on, because it is about to do long work.
     pub fn expect_long_work(&self) {
         self.state().pace.expect_long_work();
@@ -183,19 +202,25 @@ impl Request {
 
 impl State {
     pub fn interrupt(&self, why: Interrupt) {
-        if self.interrupt.set(why).is_ok() {
+        if self.interrupt.set((why, Instant::now())).is_ok() {
             self.interrupted.notify_waiters();
         }
     }
 
     pub fn interruption(&self) -> Option<Interrupt> {
-        self.interrupt.get().copied()
+        self.interrupt.get().map(|(why, _)| *why)
+    }
+
+    pub fn interrupted_at(&self) -> Option<Instant> {
+        self.interrupt.get().map(|(_, at)| *at)
     }
 
     /// Fails if the request must end. It may ask the system about the client's socket.
     pub fn check(&self) -> Result<(), Interrupt> {
         let has_hung_up = || self.client.has_hung_up.as_ref().is_some_and(|ask| ask());
-        if locked(&self.deadline).is_some_and(|deadline| deadline <= Instant::now()) {
+        if self.is_killed.get().is_some_and(|ask| ask()) {
+            self.interrupt(Interrupt::Killed);
+        } else if locked(&self.deadline).is_some_and(|deadline| deadline <= Instant::now()) {
             self.interrupt(Interrupt::TimedOut);
         } else if self.ends_with_client.load(Relaxed) && has_hung_up() {
             self.interrupt(Interrupt::Disconnected);
@@ -225,6 +250,8 @@ impl State {
 
 impl Drop for Listing {
     fn drop(&mut self) {
+        let kept = locked(&self.0.kept).take();
+        drop(kept);
         if locked(&self.0.text).is_some() {
             locked(&self.0.client.resources.0.running).remove(&self.0.id);
         }

@@ -94,16 +94,16 @@ async fn a_large_request_gives_way_to_a_small_one() {
 }
 
 #[tokio::test]
-async fn anonymous_clients_share_an_eighth_until_they_log_in() {
+async fn anonymous_clients_share_a_small_budget_until_they_log_in() {
     let node = Resources::new(800 * MIB, 1);
     let (first, second) = (request(&node, "s3", None), request(&node, "s3", None));
     let mut charge = first.charge();
-    charge.grow(60 * MIB).unwrap();
-    let more = || async { second.scope(pin!(async { memory::charge(60 * MIB) })).await.map(drop) };
+    charge.grow(70 * MIB).unwrap();
+    let more = || async { second.scope(pin!(async { memory::charge(70 * MIB) })).await.map(drop) };
     assert_eq!(more().await, Err(Interrupt::OutOfMemory));
     first.set_user(b"app");
     assert_eq!(more().await, Ok(()));
-    assert_eq!(node.running()[0].memory_bytes, 60 * MIB);
+    assert_eq!(node.running()[0].memory_bytes, 70 * MIB);
 }
 
 #[test]

@@ -96,6 +96,21 @@ pub fn run<T>(work: usize, call: impl FnOnce() -> T) -> Result<T, Interrupt> {
     Ok(result.expect("the call was made"))
 }
 
+/// The same for bounded work that must be done even if its request has been told to end.
+pub fn run_regardless<T>(work: usize, call: impl FnOnce() -> T) -> T {
+    let mut call = Some(call);
+    let mut once = || call.take().expect("the call is made once")();
+    run(work, &mut once).unwrap_or_else(|_| once())
+}
+
+/// Moves the current request to the pool if the work that follows, up to its next wait, is large.
+pub async fn expect(work: usize) {
+    if let Some(request) = request::current().filter(|_| work >= SLICE.as_nanos() as usize) {
+        request.pace.expect_long_work();
+        tokio::task::yield_now().await;
+    }
+}
+
 /// The work that this thread has reported so far. Tests count it instead of time.
 pub fn spent() -> u64 {
     SPENT.get().saturating_add((WORK_BETWEEN_LOOKS - WORK_LEFT.get()) as u64)
