@@ -7,7 +7,7 @@ use std::fmt;
 use std::net::SocketAddr;
 
 /// What is known of a client before it logs in. Every HTTP and gRPC request has it as an extension.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct Connection {
     /// The client's address.
     pub address: SocketAddr,
@@ -17,6 +17,8 @@ pub struct Connection {
     pub exposed: bool,
     /// Whether it came to a listener with TLS.
     pub tls: bool,
+    /// Its share of the node, with which a service begins each of its requests.
+    pub client: resources::Client,
 }
 
 /// What a client presents to log in.

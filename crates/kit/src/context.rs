@@ -8,6 +8,7 @@ use axum::http::{Extensions, HeaderMap};
 use handle::db::Database;
 use handle::peers::{Node, Peers, Transport};
 use handle::{Later, World};
+use resources::{Request, Resources};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -31,6 +32,8 @@ pub trait Host: Send + Sync + 'static {
     fn users(&self) -> &dyn Users;
     /// Where the services' metrics are registered.
     fn metrics(&self) -> &Registry;
+    /// The node's requests and their memory.
+    fn resources(&self) -> &Resources;
     /// Finds out which user a client is.
     fn login(&self, connection: &Connection, with: Credentials) -> Later<Result<Caller, Denied>>;
     /// Whether the user's rules match `SERVICE:ACTION:RESOURCE`.
@@ -132,6 +135,11 @@ impl Context {
         self.host.metrics()
     }
 
+    /// The node's requests and their memory.
+    pub fn resources(&self) -> &Resources {
+        self.host.resources()
+    }
+
     /// The declarations of all services.
     pub fn services(&self) -> &'static [Service] {
         self.host.services()
@@ -144,7 +152,9 @@ impl Context {
         connection: &Connection,
         with: Credentials,
     ) -> Result<Caller, Denied> {
-        self.host.login(connection, with).await
+        let caller = self.host.login(connection, with).await?;
+        Request::set_current_user(&caller.user);
+        Ok(caller)
     }
 
     /// Logs the client of an HTTP or gRPC request in.

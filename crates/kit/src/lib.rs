@@ -14,6 +14,8 @@
 //! | `caller` | who is at the other end of a connection |
 //! | `users` | logins by a challenge or an access key, and changes of users |
 //! | `verifier` | the checks of SCRAM and of MySQL's two password methods |
+//! | [`resources`] | the compute pool, the memory budget and supervised tasks |
+//! | [`http`] | runs HTTP requests within those limits |
 //! | [`metrics`] | counters, gauges and histograms for `/metrics` |
 //! | [`backup`] | what a service adds to backups besides its system buckets |
 //! | [`restore`] | how a restore treats its rows in a cluster that has some already |
@@ -26,6 +28,7 @@ pub mod backup;
 mod caller;
 pub mod cli;
 mod context;
+pub mod http;
 pub mod metrics;
 pub mod restore;
 mod service;
@@ -36,6 +39,7 @@ mod verifier;
 pub use ::handle::peers::{Address, CallError, Node, Peers};
 pub use caller::{Caller, Connection, Credentials, Denied};
 pub use context::{Context, Host, Settings};
+pub use resources;
 pub use service::{
     Action, Drain, GRPC, Listener, Preamble, Service, Setting, SettingKind, Started, Stream,
     StreamHandler, Tab,

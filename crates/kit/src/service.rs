@@ -108,10 +108,22 @@ pub struct Listener {
     pub protocol: &'static str,
     /// The port that `underpin dev` gives its first node.
     pub default_port: u16,
+    /// What a client is sent if the listener is full, before its connection is closed.
+    pub refusal: &'static [u8],
+    /// Whether the handler gets a few clients [beyond the limit](resources::Client::is_over_limit),
+    /// to serve administrators and to refuse the others itself.
+    pub serves_over_limit: bool,
 }
 
 /// The listener that all gRPC services share.
-pub const GRPC: Listener = Listener { name: "grpc", protocol: "gRPC", default_port: 8081 };
+pub const GRPC: Listener = Listener {
+    name: "grpc",
+    protocol: "gRPC",
+    default_port: 8081,
+    // HTTP/2: an empty SETTINGS frame, and GOAWAY with the code REFUSED_STREAM.
+    refusal: b"\0\0\0\x04\0\0\0\0\0\0\0\x1c\x07\0\0\0\0\0\0\0\0\0\0\0\0\x07too many connections",
+    serves_over_limit: false,
+};
 
 /// A setting in the service's section of the configuration file.
 #[derive(Clone, Copy, Debug)]

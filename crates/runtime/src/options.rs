@@ -65,10 +65,12 @@ pub struct ServerOptions {
 ///
 /// With the defaults, three nodes and 10,000 clients that is 2.3 GiB, and without clients that mean
 /// harm a small part of it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct Limits {
     /// Client connections. Default 10,000, as Redis has it; further ones are closed at once.
     pub connections_max: usize,
+    /// Each gateway's share of the process's connections, which then counts instead. Default: none.
+    pub connection_shares: Vec<resources::connections::Share>,
     /// What the gateway may hold for all clients together: requests that are not whole or not
     /// answered, and answers that are not taken. Default 1 GiB, of which one client may have half:
     /// many write a long pipeline before they read its first answer. Those that hold most give way.
@@ -115,6 +117,7 @@ impl Default for Limits {
     fn default() -> Limits {
         Limits {
             connections_max: 10_000,
+            connection_shares: Vec::new(),
             client_bytes_max: 1 << 30,
             input_bytes: 64 << 10,
             frame_bytes_max: 20 << 20,

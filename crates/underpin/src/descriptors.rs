@@ -1,35 +1,50 @@
 //! File descriptors: each connection takes one, and systems start programs with few.
 //!
 //! The usual soft limit is 1,024, so that ancient programs which can't count further don't break; the
-//! hard limit is what the administrator allows. A server raises the one to the other. If even that
-//! is too little for the connections it may have, it takes fewer: a client that is told so is better
-//! off than one that waits in the system's queue, and files and peers need descriptors too.
+//! hard limit is what the administrator allows. A server raises the one to the other. All listeners
+//! of the process take their connections from what is left after the nodes' files and peers.
 
 pub use cmdline::descriptors::raise;
 
-/// What each node keeps for its files, its peers and HTTP.
+use resources::connections::Pool;
+
+/// What each node keeps for its files and its peers.
 const KEPT: u64 = 512;
 
-/// How many of `wanted` client connections a node can have, if `nodes` of them share `descriptors`.
-pub fn connections(wanted: usize, descriptors: u64, nodes: u64) -> usize {
-    let share = descriptors / nodes.max(1);
-    let room = share - KEPT.min(share / 2);
-    let granted = wanted.min(usize::try_from(room).unwrap_or(usize::MAX));
-    if granted < wanted {
-        tracing::warn!(
-            descriptors,
-            "room for {granted} client connections of {wanted}: raise the limit on open files \
-             (ulimit -Hn, or LimitNOFILE of the service)"
-        );
-    }
-    granted
+/// The client connections of a process.
+#[derive(Clone, Debug)]
+pub struct Connections {
+    /// What the listeners share.
+    pub pool: Pool,
+    /// How many there can be.
+    pub capacity: usize,
 }
 
-/// How many connections HTTP and the services can have: `wanted` too, as far as descriptors are left
-/// after the Redis and ZooKeeper clients', and at least half of what each node keeps.
-pub fn service_connections(wanted: usize, descriptors: u64, nodes: u64) -> usize {
-    let left = (descriptors / nodes.max(1)).saturating_sub(wanted as u64 + KEPT / 2);
-    left.min(wanted as u64).max(KEPT / 2) as usize
+impl Connections {
+    /// For a process with so many nodes.
+    pub fn of_process(nodes: u64) -> Connections {
+        let capacity = capacity(raise(), nodes);
+        // HTTP, Redis and ZooKeeper have listeners too.
+        let listeners = (crate::services::listeners().len() + 3) * nodes as usize;
+        Connections { pool: Pool::new(capacity, listeners), capacity }
+    }
+
+    /// How many of `wanted` connections one listener can have.
+    pub fn grant(&self, wanted: usize) -> usize {
+        if self.capacity < wanted {
+            tracing::warn!(
+                "room for {} client connections of {wanted}: raise the limit on open files \
+                 (ulimit -Hn, or LimitNOFILE of the service)",
+                self.capacity
+            );
+        }
+        wanted.min(self.capacity)
+    }
+}
+
+fn capacity(descriptors: u64, nodes: u64) -> usize {
+    let room = descriptors - (KEPT * nodes).min(descriptors / 2);
+    usize::try_from(room).unwrap_or(usize::MAX)
 }
 
 #[cfg(test)]
@@ -38,12 +53,8 @@ mod tests {
 
     #[test]
     fn files_and_peers_keep_their_share() {
-        assert_eq!(connections(10_000, 1 << 20, 1), 10_000);
-        assert_eq!(connections(10_000, 1_024, 1), 512);
-        assert_eq!(connections(10_000, 20_000, 3), 6_154);
-        assert_eq!(service_connections(10_000, 1 << 20, 1), 10_000);
-        assert_eq!(service_connections(10_000, 1_024, 1), 256);
-        assert_eq!(connections(100, 60, 1), 30);
-        assert_eq!(connections(10_000, u64::MAX, 3), 10_000);
+        assert_eq!(capacity(1_024, 1), 512);
+        assert_eq!(capacity(20_000, 3), 18_464);
+        assert_eq!(capacity(60, 1), 30);
     }
 }

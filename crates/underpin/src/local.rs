@@ -1,7 +1,7 @@
 //! A node in this process: the one place where storage, node, gateway and runtime are put together.
 
 use crate::config::Config;
-use crate::descriptors;
+use crate::descriptors::Connections;
 use crate::memory;
 use crate::report::{Exit, Failed};
 use crate::services::{self, Access, Running, Sockets, Threads};
@@ -65,6 +65,8 @@ pub struct Setup {
     pub tree: zookeeper::Options,
     /// Everything else that can be set.
     pub tuning: Tuning,
+    /// The connections of its process.
+    pub connections: Connections,
     /// The threads that run its services.
     pub threads: Threads,
     /// How a test bends the clock.
@@ -84,8 +86,8 @@ pub struct Tuning {
     pub timeout: Duration,
     /// One request in so many is traced; 0: none that does not ask for it.
     pub traced_one_in: u64,
-    /// How many clients HTTP and the services take together.
-    pub service_connections_max: usize,
+    /// The memory budget of the services' requests.
+    pub request_memory_bytes: usize,
 }
 
 /// A running node with its services.
@@ -103,15 +105,17 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
     let plain = sockets.iter().filter_map(|(name, it)| Some((*name, it.local_addr().ok()?)));
     let plain: BTreeMap<&str, SocketAddr> = plain.collect();
     let https = setup.tls.as_ref().and_then(|tls| tls.listeners.get("http")).copied();
-    let Tuning { node, limits, disk, timeout, traced_one_in, service_connections_max } =
-        setup.tuning;
-    let (value_bytes_max, connections_max) = (node.limits.value_bytes_max, limits.connections_max);
+    let Tuning { node, limits, disk, timeout, traced_one_in, request_memory_bytes } = setup.tuning;
+    let value_bytes_max = node.limits.value_bytes_max;
+    let connections_max = setup.connections.grant(limits.connections_max);
+    let pool = setup.connections.pool;
     let client_bytes_max = limits.client_bytes_max;
     let keepalive = Duration::from_secs(limits.keepalive_s);
     let directory = setup.data.join("services");
     let whole_process = Sharing { on_machine: 1, in_process: 1 };
     let limits = runtime::Limits {
         memory_bytes: Some(crate::sizing::available_bytes(whole_process)),
+        connection_shares: vec![pool.share(connections_max), pool.share(connections_max)],
         ..limits
     };
     let options = ServerOptions {
@@ -203,7 +207,9 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
         dev: setup.dev,
         settings: setup.services,
         web: web_options,
-        connections_max: service_connections_max,
+        connections: pool,
+        connections_max,
+        request_memory_bytes,
         keepalive_s: keepalive.as_secs(),
     })?;
     Ok(Local { server, _services: services, _user_sync: user_sync })
@@ -264,6 +270,7 @@ impl Tuning {
     /// This, with caches and memtables of these sizes.
     pub fn sized(mut self, sizes: Sizes) -> Tuning {
         let size = |bytes| usize::try_from(bytes).unwrap_or(usize::MAX);
+        self.request_memory_bytes = size(sizes.requests);
         let Tuning { node, disk, .. } = &mut self;
         node.engine.cache_bytes = size(sizes.row_cache);
         node.engine.memtable_bytes = size(sizes.memtable);
@@ -273,14 +280,6 @@ impl Tuning {
         // What a full disk must still take: the memtable that frees the log, and a segment if the
         // log can't go on before that.
         disk.tables.reserve_bytes = sizes.memtable.saturating_add(disk.wal.segment_bytes);
-        self
-    }
-
-    /// This, as far as the file descriptors reach that `nodes` nodes share.
-    pub fn within(mut self, descriptors: u64, nodes: u64) -> Tuning {
-        let wanted = self.limits.connections_max;
-        self.limits.connections_max = descriptors::connections(wanted, descriptors, nodes);
-        self.service_connections_max = descriptors::service_connections(wanted, descriptors, nodes);
         self
     }
 }

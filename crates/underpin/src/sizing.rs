@@ -1,4 +1,4 @@
-//! The sizes of a node's caches, derived from the memory that it may use.
+//! The sizes of a node's caches and of its budget for requests, derived from the memory that it may use.
 
 use crate::config::Address;
 use base::NodeId;
@@ -22,6 +22,8 @@ pub struct Sizes {
     pub block_cache: u64,
     /// Of a memtable.
     pub memtable: u64,
+    /// Of the budget for the services' requests.
+    pub requests: u64,
 }
 
 impl Sizes {
@@ -33,23 +35,26 @@ impl Sizes {
             block_cache: (memory / 16).min(512 * MIB),
             // The disk keeps as much in reserve.
             memtable: (memory / 128).clamp(32 * MIB, 128 * MIB),
+            // The largest packet of MySQL must fit a few times.
+            requests: (memory / 3).max(256 * MIB),
         }
     }
 
     /// The sizes that hold when `set` returns the settings that are configured.
     pub fn configured(set: impl Fn(&str) -> Option<u64>, sharing: Sharing) -> Sizes {
         let usual = Sizes::of(set(MEMORY).unwrap_or_else(|| available_bytes(sharing)));
-        let [row_cache, block_cache, memtable] =
+        let [row_cache, block_cache, memtable, requests] =
             usual.settings().map(|(name, usual)| set(name).unwrap_or(usual));
-        Sizes { row_cache, block_cache, memtable }
+        Sizes { row_cache, block_cache, memtable, requests }
     }
 
     /// Each size with the name of its setting.
-    pub fn settings(self) -> [(&'static str, u64); 3] {
+    pub fn settings(self) -> [(&'static str, u64); 4] {
         [
             ("storage.row_cache_bytes", self.row_cache),
             ("storage.block_cache_bytes", self.block_cache),
             ("storage.memtable_bytes", self.memtable),
+            ("limits.request_memory_bytes", self.requests),
         ]
     }
 }

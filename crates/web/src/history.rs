@@ -5,6 +5,7 @@ use crate::status::now_ms;
 use runtime::Cluster;
 use serde_json::{Value, json};
 use std::collections::VecDeque;
+use std::sync::PoisonError;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -52,7 +53,7 @@ impl Sample {
 impl History {
     /// What came after this time.
     pub(crate) fn after(&self, after_ms: u64) -> Vec<Value> {
-        let samples = self.0.lock().expect("nobody panics with it");
+        let samples = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let new = samples.iter().filter(|sample| sample.at_ms > after_ms);
         new.map(|sample| {
             json!({
@@ -75,7 +76,7 @@ impl History {
 pub(crate) async fn keep(site: Arc<Site>) {
     loop {
         {
-            let mut samples = site.history.0.lock().expect("nobody panics with it");
+            let mut samples = site.history.0.lock().unwrap_or_else(PoisonError::into_inner);
             samples.push_back(Sample::of(&site.nodes));
             if samples.len() > SAMPLES {
                 samples.pop_front();

@@ -59,6 +59,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use base::Bytes;
 use kit::Connection;
+use kit::resources::tasks::supervise;
 use runtime::Cluster;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -145,7 +146,8 @@ pub fn site(node: Cluster, options: Options, services: Services) -> Router {
         files: page::Files::new(services.all),
         service_metrics: services.metrics,
     });
-    tokio::spawn(history::keep(Arc::clone(&site)));
+    let sampled = Arc::clone(&site);
+    tokio::spawn(supervise("history", move || history::keep(Arc::clone(&sampled))));
     Router::new()
         .route("/v1/status", get(status::status))
         .route("/v1/overview", get(overview::overview))

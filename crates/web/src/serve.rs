@@ -3,6 +3,7 @@
 //! A connection lives for as long as its client uses it. One that sends no request is closed.
 
 use axum::Router;
+use axum::body::Body;
 use axum::extract::Request;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::middleware::{Next, from_fn};
@@ -12,7 +13,9 @@ use hyper::server::conn::{http1, http2};
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
+use kit::handle::Later;
 use kit::{Connection, Stream, StreamHandler};
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -70,6 +73,13 @@ async fn unknown_method() -> Response {
     [("content-type", "application/grpc"), ("grpc-status", UNIMPLEMENTED)].into_response()
 }
 
+/// Whether a request is served although the listener is full.
+fn is_for_operators(request: &Request<Incoming>) -> bool {
+    let path = request.uri().path();
+    ["/livez", "/startupz", "/readyz", "/metrics", "/v1/status"].contains(&path)
+        || path.starts_with("/v1/requests")
+}
+
 async fn serve(stream: Box<dyn Stream>, connection: Connection, router: Router) {
     let mut stream = BufReader::with_capacity(HTTP2_PREFACE.len(), stream);
     let Ok(Ok(first)) = timeout(HEAD_MAX, stream.fill_buf()).await else { return };
@@ -84,19 +94,33 @@ async fn serve(stream: Box<dyn Stream>, connection: Connection, router: Router) 
             request.headers_mut().entry(header::HOST).or_insert(host);
         }
         request.extensions_mut().insert(connection.clone());
-        router.call(request)
+        let (router, client) = (router.clone(), connection.client.clone());
+        let route = move |request| -> Later<Response> {
+            let answer = router.call(request);
+            Box::pin(async move { answer.await.into_response() })
+        };
+        async move {
+            Ok::<_, Infallible>(match client.is_over_limit() && !is_for_operators(&request) {
+                true => kit::http::failure(false, true, "the node has too many connections"),
+                false => kit::http::serve(&client, request.map(Body::new), route).await,
+            })
+        }
     });
     // An error here is the client's: it broke off, or does not speak HTTP.
     if !is_http2 {
         let mut builder = http1::Builder::new();
         builder.timer(TokioTimer::new()).header_read_timeout(HEAD_MAX);
         builder.max_header_size(HEAD_BYTES_MAX as usize);
+        builder.keep_alive(!connection.client.is_over_limit());
         return drop(builder.serve_connection(TokioIo::new(stream), service).await);
     }
     let mut builder = http2::Builder::new(TokioExecutor::new());
     builder.timer(TokioTimer::new()).keep_alive_interval(PING_AFTER).keep_alive_timeout(PING_AFTER);
     builder.max_concurrent_streams(STREAMS_MAX).max_header_list_size(HEAD_BYTES_MAX);
     let unused = async {
+        if connection.client.is_over_limit() {
+            return sleep(HEAD_MAX).await;
+        }
         sleep(FIRST_REQUEST_MAX).await;
         if used.load(Ordering::Relaxed) {
             std::future::pending().await

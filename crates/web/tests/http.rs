@@ -30,8 +30,13 @@ impl Web {
             let (listener, handler) =
                 (tokio::net::TcpListener::from_std(listener).unwrap(), serve::handler(site));
             while let Ok((stream, address)) = listener.accept().await {
-                let connection =
-                    kit::Connection { address, certified_user: None, exposed, tls: false };
+                let connection = kit::Connection {
+                    address,
+                    certified_user: None,
+                    exposed,
+                    tls: false,
+                    client: Default::default(),
+                };
                 tokio::spawn(handler(Box::new(stream), connection));
             }
         });

@@ -35,7 +35,8 @@ fn a_client_too_many_is_told_so_and_the_others_go_on() {
     let log = servers.process(0).unwrap().log();
     assert!(log.contains("room for 50 client connections of 10000"), "{log}");
 
-    let mut inside: Vec<Conn> = (0..50).map(|_| open(address)).collect();
+    // Each of the seven other listeners has one in reserve.
+    let mut inside: Vec<Conn> = (0..43).map(|_| open(address)).collect();
     for _ in 0..100 {
         assert_eq!(last_words(address), "-ERR max number of clients reached\r\n");
     }

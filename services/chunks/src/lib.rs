@@ -52,13 +52,13 @@ mod volume;
 mod volumes;
 mod writer;
 
-pub use blob::{BlobId, Extent, Redundancy};
+pub use blob::{BlobId, Extent, FRAGMENT_BYTES, Redundancy};
 pub use catalog::{BlobInfo, CHUNKS};
 pub use cluster::{Cluster, Member};
 pub use disk::{Directory, Disk};
 pub use locations::bytes_by_node;
 pub use message::{Health, NodeStatus};
-pub use reader::Reader;
+pub use reader::{READ_AHEAD, Reader};
 pub use store::{Options, Store};
 pub use writer::{Writer, Written};
 

@@ -25,12 +25,19 @@ const PRESENCE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Starts all tasks.
 pub fn spawn(store: &Store) {
-    let db = &store.0.db;
-    db.spawn(poll(store.clone()));
-    db.spawn(collect(store.clone()));
-    db.spawn(repair(store.clone()));
-    db.spawn(reclaim(store.clone()));
-    db.spawn(scrub(store.clone()));
+    keep_running(store, "files-polling", poll);
+    keep_running(store, "files-collection", collect);
+    keep_running(store, "files-repair", repair);
+    keep_running(store, "files-reclaiming", reclaim);
+    keep_running(store, "files-scrubbing", scrub);
+}
+
+fn keep_running<F>(store: &Store, name: &'static str, task: fn(Store) -> F)
+where
+    F: Future<Output = ()> + Send + 'static,
+{
+    let own = store.clone();
+    store.0.db.spawn(resources::tasks::supervise(name, move || task(own.clone())));
 }
 
 async fn poll(store: Store) {

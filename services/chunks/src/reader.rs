@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// How many fragments are fetched ahead of the caller.
-const READ_AHEAD: usize = 3;
+pub const READ_AHEAD: usize = 3;
 /// After this time without an answer, one more node is asked.
 const HEDGE_AFTER: Duration = Duration::from_secs(1);
 

@@ -11,6 +11,7 @@ use crate::transaction::{Mode, Protocol, Status, Transaction};
 use crate::{scanner, store};
 use handle::Task;
 use handle::db::Database;
+use kit::resources::tasks::supervise;
 use std::sync::Arc;
 
 /// The coordinator on one node. It is cheap to clone.
@@ -28,7 +29,8 @@ impl Coordinator {
 
     /// Starts to look for due transactions in the background.
     pub fn scan(&self) {
-        self.db().spawn(scanner::run(Arc::clone(&self.driver)));
+        let driver = Arc::clone(&self.driver);
+        self.db().spawn(supervise("coordinator", move || scanner::run(Arc::clone(&driver))));
     }
 
     pub fn db(&self) -> &Database {

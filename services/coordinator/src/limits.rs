@@ -37,7 +37,7 @@ impl RetryBudgets {
 
     /// Notes how a call ended.
     pub fn observe(&self, url: &str, error: bool) {
-        let mut failing = self.failing.lock().expect("nothing panics under the lock");
+        let mut failing = handle::locked(&self.failing);
         if !error {
             failing.remove(destination(url));
             return;
@@ -50,7 +50,7 @@ impl RetryBudgets {
 
     /// Whether one more retry may go to this address now.
     pub fn admit(&self, url: &str, now: Duration) -> bool {
-        let mut failing = self.failing.lock().expect("nothing panics under the lock");
+        let mut failing = handle::locked(&self.failing);
         let Some((second, used)) = failing.get_mut(destination(url)) else { return true };
         if *second != now.as_secs() {
             (*second, *used) = (now.as_secs(), 0);

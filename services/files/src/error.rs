@@ -4,6 +4,7 @@ use axum::http::StatusCode;
 use base::codec::DecodeError;
 use handle::db;
 use kit::Denied;
+use kit::resources::Interrupt;
 use s3s::S3Error;
 pub use s3s::S3ErrorCode as Code;
 use std::borrow::Cow;
@@ -72,6 +73,18 @@ impl From<chunks::Error> for Error {
             chunks::Error::Database(error) => error.into(),
             chunks::Error::Format(error) => error.into(),
         }
+    }
+}
+
+impl From<Interrupt> for Error {
+    fn from(why: Interrupt) -> Error {
+        let code = match why {
+            Interrupt::OutOfMemory | Interrupt::Overloaded => Code::SlowDown,
+            Interrupt::TimedOut | Interrupt::Disconnected => Code::RequestTimeout,
+            // Clients retry most codes, but not this one.
+            Interrupt::Killed => Code::InvalidRequest,
+        };
+        Error::new(code, format!("The node has ended the request: {why}."))
     }
 }
 

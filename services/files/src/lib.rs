@@ -30,7 +30,14 @@ mod settings;
 use kit::{Context, Listener, Service, Started, Tab};
 use namespace::Namespace;
 
-const S3: Listener = Listener { name: "s3", protocol: "S3", default_port: 9000 };
+const S3: Listener = Listener {
+    name: "s3",
+    protocol: "S3",
+    default_port: 9000,
+    refusal: b"HTTP/1.1 503 Service Unavailable\r\nConnection: close\r\nContent-Length: 89\r\n\r\n\
+        <Error><Code>SlowDown</Code><Message>The node has too many connections.</Message></Error>",
+    serves_over_limit: false,
+};
 
 /// What this service adds to the binary.
 pub const SERVICE: Service = Service {

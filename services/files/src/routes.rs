@@ -42,6 +42,7 @@ pub fn routes(front: Front) -> Router {
 async fn s3(State(front): State<Front>, request: Request) -> Result<Response, Denied> {
     let (mut head, body) = request.into_parts();
     let caller = front.api.context.login_request(&head.headers, &head.extensions).await?;
+    kit::http::stream_body(&head.extensions);
     let connection = head.extensions.remove::<Connection>().ok_or(Denied::Login)?;
     let rest = head.uri.path_and_query().and_then(|all| all.as_str().strip_prefix(S3_PATH));
     head.uri = rest.and_then(|rest| Uri::try_from(rest).ok()).unwrap_or_default();

@@ -8,13 +8,9 @@ use crate::stored::{self, KAFKA};
 use crate::transactions::Transactions;
 use handle::db::Database;
 use kit::Context;
-use std::sync::Arc;
-use tokio::sync::{Notify, OnceCell, Semaphore};
+use tokio::sync::{Notify, OnceCell};
 use topics::Topics;
 use topics::queue::Queues;
-
-/// How many bytes of large requests a node holds at once. Further ones wait in their sockets.
-const REQUEST_MEMORY_BYTES: usize = 256 << 20;
 
 /// One node's part in the service.
 pub struct Broker {
@@ -28,7 +24,6 @@ pub struct Broker {
     pub transactions: Transactions,
     pub outages: Outages,
     pub metrics: Metrics,
-    pub request_memory: Arc<Semaphore>,
     /// Wakes the sweeper when a client connects.
     pub first_client: Notify,
     cluster_id: OnceCell<String>,
@@ -44,7 +39,6 @@ impl Broker {
             groups: Coordinator::new(topics.clone(), context.peers(), options.session_timeout),
             transactions: Transactions::new(topics.clone(), metrics.transactions.clone()),
             outages: Outages::default(),
-            request_memory: Arc::new(Semaphore::new(REQUEST_MEMORY_BYTES)),
             first_client: Notify::new(),
             cluster_id: OnceCell::new(),
             db,

@@ -6,15 +6,17 @@
 
 use crate::api::{self, Call, Reading, produce::Order};
 use crate::broker::Broker;
-use crate::frames::{FRAME_BYTES_MAX, Frame, Frames, SMALL_FRAME_BYTES};
+use crate::frames::{Frame, Frames};
 use crate::sasl::Login;
 use crate::transactions::channel::Origin;
 use crate::wire::codec::Malformed;
 use crate::wire::{Api, Request};
 use handle::Task;
+use kit::resources::{self, Interrupt};
 use kit::{Connection, Stream};
 use std::collections::VecDeque;
 use std::future::pending;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::AsyncWriteExt;
@@ -33,6 +35,14 @@ pub enum Close {
     Quietly,
     /// The client has broken the protocol, which has no answer for that.
     Malformed(Malformed),
+    /// The node has ended a request. The protocol has no answer for that either.
+    Interrupted(Interrupt),
+}
+
+impl From<Interrupt> for Close {
+    fn from(why: Interrupt) -> Close {
+        Close::Interrupted(why)
+    }
 }
 
 impl From<Malformed> for Close {
@@ -62,7 +72,7 @@ pub async fn serve(broker: Arc<Broker>, stream: Box<dyn Stream>, connection: Con
     let mut session = Session {
         origin: Origin::new(&broker.db).await,
         login: Login::default(),
-        frames: Frames::new(broker.request_memory.clone()),
+        frames: Frames::new(connection.client.clone()),
         producing: VecDeque::new(),
         order: Order::default(),
         reading: Reading::default(),
@@ -73,10 +83,15 @@ pub async fn serve(broker: Arc<Broker>, stream: Box<dyn Stream>, connection: Con
     // Some clients begin with a request that is larger than one before a login may be.
     session.login.try_without_credentials(&session.broker.context, &session.connection).await;
     let Err(close) = session.run().await;
-    if let Close::Malformed(Malformed(why)) = close {
-        session.broker.metrics.malformed.add(1);
-        tracing::debug!(client = %session.connection.address, why, "closed a Kafka connection");
-    }
+    let why = match close {
+        Close::Quietly => return,
+        Close::Interrupted(why) => why.to_string(),
+        Close::Malformed(Malformed(why)) => {
+            session.broker.metrics.malformed.add(1);
+            why.to_owned()
+        }
+    };
+    tracing::debug!(client = %session.connection.address, why, "closed a Kafka connection");
 }
 
 impl Session {
@@ -85,7 +100,7 @@ impl Session {
         let mut active_at = db.now();
         loop {
             let is_known = self.login.is_done();
-            let bytes_max = if is_known { FRAME_BYTES_MAX } else { SMALL_FRAME_BYTES };
+            let user = self.login.caller().map(|caller| caller.user);
             let was_holding = self.frames.is_holding_memory();
             let patience = if is_known && !was_holding { IDLE } else { STALLED };
             let has_room = self.producing.len() < PRODUCING_MAX;
@@ -101,9 +116,12 @@ impl Session {
                     self.producing.pop_front();
                     self.send(answer?).await?;
                 }
-                frame = self.frames.advance(&mut self.stream, bytes_max), if has_room => {
+                frame = self.frames.advance(&mut self.stream, user.as_deref()), if has_room => {
                     match frame? {
-                        Some(frame) => Box::pin(self.handle(frame)).await?,
+                        Some(Frame { bytes, request }) => {
+                            request.scope(Box::pin(self.handle(bytes, &request))).await?;
+                            request.interruption().map_or(Ok(()), Err)?;
+                        }
                         None if was_holding == self.frames.is_holding_memory() => continue,
                         None => {}
                     }
@@ -116,7 +134,11 @@ impl Session {
         }
     }
 
-    async fn handle(&mut self, Frame { bytes, permit }: Frame) -> Result<(), Close> {
+    async fn handle(
+        &mut self,
+        bytes: bytes::Bytes,
+        running: &resources::Request,
+    ) -> Result<(), Close> {
         let (broker, connection) = (self.broker.clone(), self.connection.clone());
         broker.metrics.requests.add(1);
         if self.login.expects_bare_token() {
@@ -125,6 +147,8 @@ impl Session {
         }
         let mut request = Request::parse(bytes)?;
         let header = request.header;
+        let client_id = &request.client_id[..request.client_id.floor_char_boundary(100)];
+        running.list(format!("{:?} from {client_id}", header.api));
         if header.api != Api::Produce {
             while let Some(task) = self.producing.pop_front() {
                 self.send(task.await?).await?;
@@ -154,11 +178,17 @@ impl Session {
                 };
                 if header.api == Api::Produce {
                     let produce = api::produce::begin(call, request.body()?, &mut self.order);
-                    self.producing
-                        .push_back(self.broker.db.spawn(async { (produce.await, permit).0 }));
+                    let running = running.clone();
+                    let produce = async move { running.scope(pin!(produce)).await };
+                    self.producing.push_back(self.broker.db.spawn(produce));
                     return Ok(());
                 }
-                let answer = api::answer(&call, request, &mut self.reading).await?;
+                // Only a fetch can be given up at any point.
+                let answer = tokio::select! {
+                    biased;
+                    answer = api::answer(&call, request, &mut self.reading) => answer?,
+                    why = running.interrupted(), if header.api == Api::Fetch => Err(why)?,
+                };
                 if call.is_late.into_inner() {
                     return self.send(answer).await.and(Err(Close::Quietly));
                 }

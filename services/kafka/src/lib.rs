@@ -35,10 +35,18 @@ mod transactions;
 mod wire;
 
 use broker::Broker;
+use kit::resources::tasks::supervise;
 use kit::{Context, Listener, Service, Started, StreamHandler};
 use std::sync::Arc;
 
-const LISTENER: Listener = Listener { name: "kafka", protocol: "Kafka", default_port: 9092 };
+const LISTENER: Listener = Listener {
+    name: "kafka",
+    protocol: "Kafka",
+    default_port: 9092,
+    // The protocol has no answer without a request.
+    refusal: b"",
+    serves_over_limit: false,
+};
 
 /// What this service adds to the binary.
 pub const SERVICE: Service = Service {
@@ -52,8 +60,9 @@ pub const SERVICE: Service = Service {
 
 fn start(context: &Context) -> Result<Started, String> {
     let broker = Arc::new(Broker::new(context));
-    broker.db.spawn(sweeper::transactions(broker.clone()));
-    broker.db.spawn(sweeper::groups(broker.clone()));
+    let (db, one, other) = (context.database(), broker.clone(), broker.clone());
+    db.spawn(supervise("kafka-transactions", move || sweeper::transactions(one.clone())));
+    db.spawn(supervise("kafka-groups", move || sweeper::groups(other.clone())));
     let serve: StreamHandler =
         Arc::new(move |stream, client| Box::pin(connection::serve(broker.clone(), stream, client)));
     Ok(Started { streams: vec![(LISTENER.name, serve)], ..Started::default() })

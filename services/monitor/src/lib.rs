@@ -1,4 +1,4 @@
-//! Availability, as the cluster measures it itself.
+//! Availability, as the cluster measures it itself, and the requests that it is running.
 //!
 //! Every node probes a read and a write, and notes when its probes succeeded. The cluster was
 //! available whenever any node's did. The nodes therefore merge what they have noted, and the gaps
@@ -10,10 +10,13 @@
 //! | `file` | keeping them on the node's disk, since an outage cannot be stored in the cluster |
 //! | `prober` | the probes, and the exchange with other nodes |
 //! | `report` | the metrics and the HTTP route |
+//! | `requests`, `top` | list and end the running requests, over HTTP and as `underpin top` |
 
 mod file;
 mod prober;
 mod report;
+mod requests;
+mod top;
 mod uptime;
 
 use kit::{Context, Service, Setting, SettingKind, Started, Tab};
@@ -31,6 +34,8 @@ pub const SERVICE: Service = Service {
             "With 0 it sends none.",
         ],
     }],
+    actions: &[requests::TOP, requests::KILL],
+    commands: &[top::TOP],
     tab: Some(Tab {
         id: "availability",
         title: "Availability",
@@ -43,5 +48,6 @@ pub const SERVICE: Service = Service {
 
 fn start(context: &Context) -> Result<Started, String> {
     let prober = prober::start(context);
-    Ok(Started { http: report::routes(context, prober), ..Started::default() })
+    let http = report::routes(context, prober).merge(requests::routes(context));
+    Ok(Started { http, ..Started::default() })
 }

@@ -7,6 +7,7 @@ use futures_util::future::join_all;
 use handle::db::{Bucket, Database, Error, Version, Write};
 use handle::peers::Peers;
 use kit::Context;
+use kit::resources::tasks::supervise;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -43,7 +44,9 @@ pub fn start(context: &Context) -> Arc<Prober> {
     });
     let metrics = Metrics::new(context.metrics());
     if !prober.is_off() {
-        prober.db.spawn(Arc::clone(&prober).run(file, metrics));
+        let (this, context) = (Arc::clone(&prober), context.clone());
+        let run = move || Arc::clone(&this).run(UptimeFile::new(&context), metrics.clone());
+        prober.db.spawn(supervise("monitor", run));
     }
     prober
 }

@@ -15,6 +15,7 @@ use std::sync::Arc;
 const WINDOWS: [(&str, u64); 3] = [("hour", 3_600_000), ("day", 86_400_000), ("month", MONTH_MS)];
 const OUTAGES_MAX: usize = 100;
 
+#[derive(Clone)]
 pub struct Metrics {
     succeeded: Counter,
     failed: Counter,

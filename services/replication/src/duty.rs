@@ -8,6 +8,7 @@ use futures_util::future::{join_all, select};
 use handle::db::election::Election;
 use handle::db::{Database, Error};
 use handle::peers::Peers;
+use kit::resources::tasks::supervise;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -50,6 +51,15 @@ impl Duty {
 
     /// Runs `work` whenever this node is elected and `has_work` is true, and drops it afterwards.
     pub async fn run<H, W>(&self, has_work: impl Fn() -> H, work: impl Fn() -> W)
+    where
+        H: Future<Output = Result<bool, Error>>,
+        W: Future<Output = ()>,
+    {
+        // A panic drops the election too, so that its lease runs out.
+        supervise(self.name, || self.campaign(&has_work, &work)).await;
+    }
+
+    async fn campaign<H, W>(&self, has_work: &impl Fn() -> H, work: &impl Fn() -> W)
     where
         H: Future<Output = Result<bool, Error>>,
         W: Future<Output = ()>,

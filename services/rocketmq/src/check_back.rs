@@ -12,6 +12,7 @@ use crate::proto::{Code, RecoverOrphanedTransactionCommand, Resource, Status, Te
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use kit::Caller;
+use kit::resources::tasks::supervise;
 use prost::Message;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -82,7 +83,9 @@ pub fn start(broker: &Arc<Broker>) {
             vec![broker.ask_here(check).await.into()].into()
         }
     });
-    broker.db().spawn(broker.held.clone().run(peers, broker.clone(), broker.options.checks));
+    let this = broker.clone();
+    let timers = move || this.held.clone().run(peers.clone(), this.clone(), this.options.checks);
+    broker.db().spawn(supervise("topics-timers", timers));
 }
 
 impl Checker for Broker {

@@ -5,6 +5,7 @@
 
 use crate::broker::Broker;
 use crate::check_back::ClientId;
+use kit::resources::tasks::supervise;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -102,7 +103,10 @@ pub fn start(
 ) {
     let (mut all, at) = (broker.renewals.all(), broker.db().now());
     let consumer = all.entry(client.clone()).or_insert_with(|| {
-        broker.db().spawn(renew(broker.clone(), client.clone()));
+        let (this, client) = (broker.clone(), client.clone());
+        broker
+            .db()
+            .spawn(supervise("rocketmq-renewals", move || renew(this.clone(), client.clone())));
         Consumer::default()
     });
     consumer.seen = at;

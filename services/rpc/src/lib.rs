@@ -54,7 +54,13 @@ pub const SERVICE: Service = Service {
     ..Service::EMPTY
 };
 
-const THRIFT: Listener = Listener { name: "thrift", protocol: "Thrift", default_port: 9190 };
+const THRIFT: Listener = Listener {
+    name: "thrift",
+    protocol: "Thrift",
+    default_port: 9190,
+    refusal: b"",
+    serves_over_limit: true,
+};
 
 /// What all calls on one node share.
 struct Server {

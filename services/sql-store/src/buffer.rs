@@ -48,6 +48,10 @@ impl Buffer {
         Ok(())
     }
 
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     pub fn is_empty(&self) -> bool {
         self.log.is_empty() && self.events.is_empty() && self.destroys.is_empty()
     }

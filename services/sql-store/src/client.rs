@@ -11,6 +11,7 @@ use crate::snapshots::{Snapshots, Taken};
 use crate::{Error, Options, Result, Snapshot, locked};
 use bytes::Bytes;
 use handle::db::Database;
+use kit::resources::tasks::supervise;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -140,7 +141,9 @@ impl Client {
         if !std::mem::replace(&mut state.is_beating, true) {
             drop(state);
             let client = Arc::clone(self);
-            self.db.spawn(async move { client.route.stop.or(client.beat()).await });
+            self.db.spawn(async move {
+                client.route.stop.or(supervise("sql-heartbeat", || client.beat())).await
+            });
         }
     }
 

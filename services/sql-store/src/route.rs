@@ -9,6 +9,8 @@ use bytes::Bytes;
 use handle::db::Database;
 use handle::db::election::Election;
 use handle::peers::{CallError, Peers};
+use kit::resources::tasks::contain;
+use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use tokio::sync::Notify;
 
@@ -169,7 +171,9 @@ impl Route {
         self.db.spawn(async move {
             let Route { db, options, metrics, .. } = &*route;
             let start = Manager::start(db.clone(), options.clone(), metrics.clone(), stop.clone());
-            let Some(started) = stop.or(start).await else { return };
+            let Some(started) = stop.or(contain("sql-manager", pin!(start))).await else { return };
+            let failed = || Error::Unavailable("the transaction manager failed to start".into());
+            let started = started.unwrap_or_else(|| Err(failed()));
             *locked(&route.role) = started.map_or_else(|it| Role::Idle(Some(it)), Role::Managing);
             route.role_changed.notify_waiters();
         });

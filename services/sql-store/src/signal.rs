@@ -10,7 +10,22 @@ use tokio::sync::Notify;
 #[derive(Clone, Default)]
 pub struct Stop(Arc<(AtomicBool, Notify)>);
 
+/// Sets a flag if it is dropped by a panic.
+pub struct StopOnPanic<'a>(&'a Stop);
+
+impl Drop for StopOnPanic<'_> {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            self.0.set();
+        }
+    }
+}
+
 impl Stop {
+    pub fn on_panic(&self) -> StopOnPanic<'_> {
+        StopOnPanic(self)
+    }
+
     pub fn set(&self) {
         self.0.0.store(true, SeqCst);
         self.0.1.notify_waiters();

@@ -308,6 +308,11 @@ impl Transaction {
         !self.state().buffer.is_empty()
     }
 
+    /// The size of what it has to commit.
+    pub fn written_bytes(&self) -> usize {
+        self.state().buffer.bytes()
+    }
+
     /// Whether it has set or deleted a key.
     pub fn has_written(&self, key: &[u8]) -> bool {
         self.state().buffer.get(key).is_some()

@@ -7,6 +7,7 @@
 use crate::engine::Engine;
 use crate::maintenance;
 use crate::session::Session;
+use kit::resources::tasks::supervise;
 use sql_query::schema::Table;
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +21,8 @@ const REST_FACTOR: u32 = 20;
 pub fn note_changes(session: &Session, table: &Table, rows: u64) {
     let engine = &session.engine;
     if engine.write_counts.add(&session.catalog, table, rows) {
-        engine.store.database().spawn(run(Arc::clone(engine)));
+        let own = Arc::clone(engine);
+        engine.store.database().spawn(supervise("sql-analyzer", move || run(Arc::clone(&own))));
     }
 }
 

@@ -11,12 +11,13 @@ use crate::syntax::script::Script;
 use crate::util::locked;
 use crate::{access, execution};
 use axum::body::Body;
-use axum::extract::{Query, State};
+use axum::extract::{FromRequest, Query, State};
 use axum::http::{StatusCode, request::Parts};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
 use bytes::Bytes;
+use kit::resources::{Client, Interrupt};
 use kit::{Caller, Denied};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -32,6 +33,12 @@ const KEPT_FOR: Duration = Duration::from_secs(600);
 const KEPT_MAX: usize = 256;
 /// The most that the rows of one answer may take together.
 const ANSWER_BYTES_MAX: usize = 32 << 20;
+/// How much memory an answer takes for each byte of its rows, and for each statement.
+const COPIES_OF_ROWS: usize = 4;
+const RESULT_BYTES: usize = 1 << 10;
+
+/// Who has sent a request, and over which connection.
+type Visitor = (Caller, Client);
 
 #[derive(Clone)]
 struct Api {
@@ -87,11 +94,17 @@ pub fn is_binary(type_name: &str) -> bool {
 
 async fn run_text(
     State(api): State<Api>,
-    head: Parts,
-    Json(Request { sql, database, session, keep }): Json<Request>,
+    request: axum::extract::Request,
 ) -> Result<Response, Denied> {
-    let caller = api.engine.context.login_request(&head.headers, &head.extensions).await?;
-    Ok(run(api, caller, Place { database, session }, Statements::Text(sql), keep).await)
+    let (head, body) = request.into_parts();
+    let visitor = api.log_in(&head).await?;
+    let body = Json::from_request(axum::extract::Request::from_parts(head, body), &()).await;
+    Ok(match body {
+        Ok(Json(Request { sql, database, session, keep })) => {
+            run(api, visitor, Place { database, session }, Statements::Text(sql), keep).await
+        }
+        Err(rejection) => rejection.into_response(),
+    })
 }
 
 async fn run_bytes(
@@ -100,19 +113,19 @@ async fn run_bytes(
     head: Parts,
     body: Body,
 ) -> Result<Response, Denied> {
-    let caller = api.engine.context.login_request(&head.headers, &head.extensions).await?;
+    let visitor = api.log_in(&head).await?;
     let Ok(bytes) = axum::body::to_bytes(body, STATEMENT_BYTES_MAX).await else {
         let message = format!("The body is cut short or has more than {STATEMENT_BYTES_MAX} bytes");
         let error = Json(error_json(&Error::new(1153, message)));
         return Ok((StatusCode::PAYLOAD_TOO_LARGE, error).into_response());
     };
-    Ok(run(api, caller, place, Statements::Bytes(bytes), true).await)
+    Ok(run(api, visitor, place, Statements::Bytes(bytes), true).await)
 }
 
-async fn run(api: Api, caller: Caller, place: Place, sql: Statements, keep: bool) -> Response {
+async fn run(api: Api, visitor: Visitor, place: Place, sql: Statements, keep: bool) -> Response {
     // A statement must not be dropped when its client goes away, so it runs as a task.
     let database = api.engine.store.database().clone();
-    match database.spawn(async move { api.answer(caller, place, sql, keep).await }).await {
+    match database.spawn(async move { api.answer(visitor, place, sql, keep).await }).await {
         Ok(answer) => Json(answer).into_response(),
         Err(error) => {
             let unavailable = error.code == 1297;
@@ -131,14 +144,22 @@ async fn slow(State(api): State<Api>, head: Parts) -> Result<Json<Value>, Denied
 }
 
 impl Api {
+    async fn log_in(&self, head: &Parts) -> Result<Visitor, Denied> {
+        let caller = self.engine.context.login_request(&head.headers, &head.extensions).await?;
+        let connection = head.extensions.get::<kit::Connection>().ok_or(Denied::Login)?;
+        Ok((caller, connection.client.clone()))
+    }
+
     async fn answer(
         &self,
-        caller: Caller,
+        (caller, client): Visitor,
         place: Place,
         sql: Statements,
         keep: bool,
     ) -> Result<Value> {
-        let mut session = self.session(caller, place.session.as_deref()).await?;
+        let mut session = self.session(caller, client.clone(), place.session.as_deref()).await?;
+        session.memory.move_to(client);
+        let mut answer_charge = session.memory.account.charge();
         if let Some(database) = &place.database {
             session.use_database(database).await?;
         }
@@ -153,7 +174,14 @@ impl Api {
             let text = if is_encoded { session.variables.decode(text) } else { text.into() };
             let mut result = Collected::with_limit(room);
             match execution::collect(&mut session, &text, &mut result).await {
-                Ok(()) => results.push(result_json(&session, &result)),
+                Ok(()) => {
+                    let cost = COPIES_OF_ROWS * (room - result.room()) + RESULT_BYTES;
+                    let json = || result_json(&session, &result);
+                    match answer_charge.grow_async(cost).await {
+                        Ok(()) => results.push(session.memory.account.compute(cost, json)),
+                        Err(why) => error = Some(error_json(&not_shown(why))),
+                    }
+                }
                 Err(failure) => error = Some(error_json(&failure)),
             }
             room = result.room();
@@ -176,11 +204,11 @@ impl Api {
         Ok(answer)
     }
 
-    async fn session(&self, caller: Caller, name: Option<&str>) -> Result<Session> {
+    async fn session(&self, caller: Caller, client: Client, name: Option<&str>) -> Result<Session> {
         let Some(name) = name else {
             let (id, user) =
                 (self.engine.processes.new_id(), String::from_utf8_lossy(&caller.user).into());
-            return Session::open(Arc::clone(&self.engine), id, Some(caller), user).await;
+            return Session::open(Arc::clone(&self.engine), id, Some(caller), user, client).await;
         };
         let is_own = |kept: &IdleSession| {
             kept.session.access.caller().is_some_and(|it| it.user == caller.user)
@@ -195,6 +223,7 @@ impl Api {
     /// Returns the name under which the next request finds the session, if there is room for it.
     async fn keep(&self, session: Session) -> Option<String> {
         let (database, process) = (self.engine.store.database(), Arc::clone(&session.process));
+        let account = session.memory.account.clone();
         let (name, kept) =
             (format!("{}-{:x}", process.id, database.random()), Arc::clone(&self.kept));
         if locked(&kept).len() >= KEPT_MAX {
@@ -207,12 +236,17 @@ impl Api {
         database.spawn(async move {
             tokio::select! {
                 _ = tokio::time::timeout(KEPT_FOR, process.killed()) => {}
+                _ = account.interrupted() => {}
                 _ = taken => {}
             }
             locked(&kept).remove(&key);
         });
         Some(name)
     }
+}
+
+fn not_shown(why: Interrupt) -> Error {
+    Error::new(1041, format!("The statement has run, but its result is not shown: {why}"))
 }
 
 fn result_json(session: &Session, result: &Collected) -> Value {

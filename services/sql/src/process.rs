@@ -5,6 +5,7 @@
 use crate::util::locked;
 use bytes::Bytes;
 use handle::peers::Peers;
+use kit::resources;
 use serde::{Deserialize, Serialize};
 use sql_query::revision::REVISION;
 use sql_types::{Error, Result};
@@ -20,6 +21,8 @@ const COUNTER_BITS: u32 = 20;
 const NODES: u64 = 1 << 11;
 /// How much of a statement's text is kept for others to see.
 pub const TEXT_MAX: usize = 4096;
+/// How much of it `underpin top` gets.
+const LISTED_MAX: usize = 256;
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 /// Asks a node for the revision of its evaluator. Earlier releases answer `null`.
 const REVISION_REQUEST: Bytes = Bytes::from_static(b"revision");
@@ -46,6 +49,8 @@ struct Activity {
     row: ProcessRow,
     since: Instant,
     deadline: Option<Instant>,
+    /// The running statement, as the node knows it.
+    request: Option<resources::Request>,
 }
 
 /// A line of the process list.
@@ -62,10 +67,28 @@ pub struct ProcessRow {
 }
 
 impl Process {
+    /// Lets KILL end the long work of a request, and an interrupt of the request end the statement.
+    pub fn attach(&self, request: &resources::Request) {
+        self.forget_interruption();
+        let interruption = self.interruption.subscribe();
+        request.end_when(move || *interruption.borrow() >= Interruption::Query);
+        locked(&self.activity).request = Some(request.clone());
+    }
+
+    /// The request of the running statement.
+    pub fn request(&self) -> Option<resources::Request> {
+        locked(&self.activity).request.clone()
+    }
+
     /// Notes the beginning of a statement, or with no text the end of one.
     pub fn begin(&self, text: Option<&[u8]>, database: Option<&str>) {
-        self.forget_interruption();
+        if text.is_none() {
+            self.forget_interruption();
+        }
         let mut activity = locked(&self.activity);
+        if let Some((request, text)) = activity.request.as_ref().zip(text) {
+            request.list(String::from_utf8_lossy(&text[..text.len().min(LISTED_MAX)]));
+        }
         activity.since = Instant::now();
         activity.deadline = None;
         activity.row.state = if text.is_some() { "executing" } else { "" }.into();
@@ -79,8 +102,9 @@ impl Process {
         locked(&self.activity).row.state = state.into();
     }
 
-    /// Takes back a KILL QUERY.
+    /// Takes back a KILL QUERY, and no longer heeds the statement's request.
     pub fn forget_interruption(&self) {
+        locked(&self.activity).request = None;
         self.interruption.send_if_modified(|interruption| {
             if *interruption == Interruption::Query {
                 *interruption = Interruption::None;
@@ -100,6 +124,7 @@ impl Process {
 
     /// Runs `work` unless the client goes away first.
     pub async fn while_connected<T>(&self, work: impl Future<Output = T>) -> Result<T> {
+        self.request().iter().for_each(resources::Request::end_with_client);
         tokio::select! {
             biased;
             done = work => Ok(done),
@@ -111,6 +136,9 @@ impl Process {
     pub fn limit(&self, time: Duration) {
         let mut activity = locked(&self.activity);
         activity.deadline = activity.since.checked_add(time);
+        if let Some((request, deadline)) = activity.request.as_ref().zip(activity.deadline) {
+            request.set_deadline(deadline.into_std());
+        }
     }
 
     pub fn is_killed(&self) -> bool {
@@ -127,7 +155,11 @@ impl Process {
         if *self.interruption.borrow() >= Interruption::Query {
             return Err(Error::interrupted());
         }
-        match locked(&self.activity).deadline {
+        let activity = locked(&self.activity);
+        if let Some(why) = activity.request.as_ref().and_then(resources::Request::interruption) {
+            return Err(why.into());
+        }
+        match activity.deadline {
             Some(deadline) if deadline <= Instant::now() => Err(timed_out()),
             _ => Ok(()),
         }
@@ -142,9 +174,16 @@ impl Process {
                 None => std::future::pending().await,
             }
         };
+        let interrupted = async {
+            match self.request() {
+                Some(request) => request.interrupted().await,
+                None => std::future::pending().await,
+            }
+        };
         tokio::select! {
             biased;
             done = work => Ok(done),
+            why = interrupted => Err(why.into()),
             () = self.reaches(Interruption::Query) => Err(Error::interrupted()),
             () = expired => Err(timed_out()),
         }
@@ -204,7 +243,8 @@ impl Processes {
 
     pub fn add(&self, id: u32, owner: Bytes, user: String, host: String) -> Arc<Process> {
         let row = ProcessRow { id, user, host, ..ProcessRow::default() };
-        let activity = Mutex::new(Activity { row, since: Instant::now(), deadline: None });
+        let activity =
+            Mutex::new(Activity { row, since: Instant::now(), deadline: None, request: None });
         let interruption = watch::Sender::new(Interruption::None);
         let process = Arc::new(Process { id, owner, activity, interruption });
         locked(&self.table).by_id.insert(id, Arc::clone(&process));

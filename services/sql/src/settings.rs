@@ -7,4 +7,10 @@ pub const VERSION: &str = "8.4.0-Underpin";
 
 pub const BINLOG_RETENTION: &str = "binlog_retention_hours";
 
-pub const MYSQL: Listener = Listener { name: "mysql", protocol: "MySQL", default_port: 3306 };
+pub const MYSQL: Listener = Listener {
+    name: "mysql",
+    protocol: "MySQL",
+    default_port: 3306,
+    refusal: b"\x17\0\0\0\xff\x10\x04Too many connections",
+    serves_over_limit: true,
+};

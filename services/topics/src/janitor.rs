@@ -10,6 +10,7 @@ use crate::{Result, Topics};
 use handle::db::Range;
 use kit::Context;
 use kit::metrics::{Gauge, GaugeSet, Registry};
+use kit::resources::tasks::supervise;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -23,6 +24,7 @@ const DELETION_SETTLES_MS: u64 = 120_000;
 const LAG_SERIES_MAX: usize = 1_000;
 
 /// The metrics of lag. Only the node that tidies reports any.
+#[derive(Clone)]
 pub struct LagMetrics {
     by_group: GaugeSet,
     largest: Gauge,
@@ -30,8 +32,12 @@ pub struct LagMetrics {
 
 pub fn start(context: &Context, topics: &Topics) {
     let db = context.database();
-    db.spawn(keep_tidy(context.clone(), topics.clone(), LagMetrics::new(context.metrics())));
-    db.spawn(keep_compact(context.node(), topics.clone()));
+    let (node, compacted) = (context.node(), topics.clone());
+    let (metrics, context, topics) =
+        (LagMetrics::new(context.metrics()), context.clone(), topics.clone());
+    let tidy = move || keep_tidy(context.clone(), topics.clone(), metrics.clone());
+    db.spawn(supervise("topics-tidying", tidy));
+    db.spawn(supervise("topics-compaction", move || keep_compact(node, compacted.clone())));
 }
 
 async fn keep_tidy(context: Context, topics: Topics, metrics: LagMetrics) {

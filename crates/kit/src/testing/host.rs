@@ -6,6 +6,7 @@ use crate::{Action, Caller, Connection, Credentials, Denied, Host, Service, User
 use handle::db::Database;
 use handle::peers::Transport;
 use handle::{Later, World};
+use resources::Resources;
 use std::future::ready;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -18,6 +19,7 @@ pub struct TestHost {
     users: TestUsers,
     disk: Arc<Disk>,
     metrics: Registry,
+    resources: Resources,
 }
 
 /// The name of a temporary directory, which is removed when this is dropped.
@@ -30,7 +32,8 @@ impl TestHost {
         users: TestUsers,
         disk: Arc<Disk>,
     ) -> TestHost {
-        TestHost { database, transport, users, disk, metrics: Registry::default() }
+        let (metrics, resources) = Default::default();
+        TestHost { database, transport, users, disk, metrics, resources }
     }
 }
 
@@ -57,6 +60,10 @@ impl Host for TestHost {
 
     fn is_dev(&self) -> bool {
         true
+    }
+
+    fn resources(&self) -> &Resources {
+        &self.resources
     }
 
     fn metrics(&self) -> &Registry {

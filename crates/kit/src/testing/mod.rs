@@ -54,7 +54,13 @@ pub fn settings(service: &Service) -> Settings {
 /// A connection from this machine. Add it to a test's requests as an extension.
 pub fn connection() -> Connection {
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
-    Connection { address, certified_user: None, exposed: false, tls: false }
+    Connection {
+        address,
+        certified_user: None,
+        exposed: false,
+        tls: false,
+        client: Default::default(),
+    }
 }
 
 fn locked<T>(shared: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {

@@ -14,6 +14,7 @@ use crate::streams::Accepted;
 use api::{Answer, FromConn, Reply};
 use base::{ConnId, Mono, Time};
 use bytes::{Buf, BytesMut};
+use resources::connections::Slot;
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -111,13 +112,13 @@ impl Shared {
     fn connected(self: &Rc<Self>, stream: TcpStream, address: SocketAddr, gateway: usize) {
         let metrics = &self.world.metrics;
         let core = &mut *self.core.borrow_mut();
-        if core.conns.len() >= self.world.limits.connections_max {
+        let Ok(slot) = self.admit(core, gateway) else {
             metrics.connections_refused.one();
             if let Err(error) = turn_away(stream, core.gateways[gateway].full()) {
                 tracing::trace!(%address, %error, "a client's connection was refused");
             }
             return;
-        }
+        };
         let local = match prepare_socket(&stream, self.world.limits.keepalive_s) {
             Ok(local) => local,
             Err(error) => {
@@ -127,7 +128,14 @@ impl Shared {
         };
         let (read, write) = stream.into_split();
         let halves = (ReadHalf::Socket(read), WriteHalf::Socket(write));
-        self.open_conn(core, gateway, Visitor { address, ..Visitor::at(address) }, local, halves);
+        self.open_conn(
+            core,
+            gateway,
+            Visitor { address, ..Visitor::at(address) },
+            local,
+            halves,
+            slot,
+        );
     }
 
     /// Takes a connection that another thread has accepted. Without such a gateway it is closed.
@@ -135,15 +143,24 @@ impl Shared {
         let Accepted { gateway, visitor, local, read, write, open } = accepted;
         let core = &mut *self.core.borrow_mut();
         let Some(refusal) = core.gateways.get(gateway).map(|it| it.full()) else { return };
-        if core.conns.len() >= self.world.limits.connections_max {
+        let Ok(slot) = self.admit(core, gateway) else {
             self.world.metrics.connections_refused.one();
             // An empty pipe has room for it, so this fails only if the client has left.
             let _ = write.try_write(refusal);
             return;
-        }
+        };
         let halves = (ReadHalf::Pipe { reader: read, _open: open }, WriteHalf::Pipe(write));
-        self.open_conn(core, gateway, visitor, local, halves);
+        self.open_conn(core, gateway, visitor, local, halves, slot);
         self.wake.notify_one(); // The gateway may have refused the client.
+    }
+
+    /// Fails if the gateway has no room for another connection.
+    fn admit(&self, core: &Core, gateway: usize) -> Result<Option<Slot>, ()> {
+        let limits = &self.world.limits;
+        match limits.connection_shares.get(gateway) {
+            Some(share) => share.admit().map(Some).ok_or(()),
+            None => (core.conns.len() < limits.connections_max).then_some(None).ok_or(()),
+        }
     }
 
     fn open_conn(
@@ -153,6 +170,7 @@ impl Shared {
         visitor: Visitor,
         local: SocketAddr,
         (read, write): (ReadHalf, WriteHalf),
+        slot: Option<Slot>,
     ) {
         let (now, id, metrics) = (self.now(), core.conn_id(gateway), &self.world.metrics);
         let conn = Rc::new(Conn::new(id, write, now));
@@ -162,11 +180,11 @@ impl Shared {
         core.gateways[gateway].introduce(now, id, visitor);
         metrics.connections_accepted.one();
         metrics.connections.set(core.conns.len() as u64);
-        tokio::task::spawn_local(Rc::clone(self).attend(conn, read));
+        tokio::task::spawn_local(Rc::clone(self).attend(conn, read, slot));
     }
 
     /// Moves a connection's bytes until it is over.
-    async fn attend(self: Rc<Self>, conn: Rc<Conn>, mut read: ReadHalf) {
+    async fn attend(self: Rc<Self>, conn: Rc<Conn>, mut read: ReadHalf, _slot: Option<Slot>) {
         poll_fn(|cx| self.poll_conn(cx, &conn, &mut read)).await;
         let core = &mut *self.core.borrow_mut();
         self.change_kept(core, &conn, |_, kept| *kept = BytesMut::new());

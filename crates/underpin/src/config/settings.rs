@@ -483,7 +483,8 @@ const BUILT_IN: &[Setting] = &[
         kind: Kind::Number(1, 1_000_000),
         default: "10000",
         about: &[
-            "The maximum number of client connections. Further ones get an error and are closed.",
+            "The maximum number of client connections of each protocol. Further ones get an error",
+            "and are closed.",
         ],
     },
     Setting {
@@ -496,6 +497,17 @@ const BUILT_IN: &[Setting] = &[
             "The memory that all clients together may occupy with incomplete or unanswered",
             "requests and unread replies. One client may use half of it. Beyond that, the clients",
             "that use the most get TRYAGAIN.",
+        ],
+    },
+    Setting {
+        full_name: "limits.request_memory_bytes",
+        section: "limits",
+        key: "request_memory_bytes",
+        kind: Kind::Bytes(32 * MIB, 1 << 40),
+        default: "",
+        about: &[
+            "The memory that the requests of SQL, Kafka, S3, HTTP, gRPC and Thrift clients may hold",
+            "together. If unset, it is 1/3 of `storage.memory_bytes`, and at least 256 MiB.",
         ],
     },
     Setting {

@@ -5,7 +5,7 @@ use super::card::{Addresses, Card};
 use super::events::{Lead, Watch};
 use super::place::{NODES, Place};
 use super::ports::{self, Bound};
-use crate::descriptors;
+use crate::descriptors::Connections;
 use crate::local::{self, Local, Setup, Tuning};
 use crate::report::{Exit, Failed};
 use crate::services::Threads;
@@ -37,6 +37,7 @@ pub struct Cluster {
     notes: Vec<String>,
     watch: Watch,
     tuning: Tuning,
+    connections: Connections,
     /// Last, so that the data goes after the nodes.
     place: Place,
 }
@@ -60,7 +61,8 @@ impl Cluster {
             password: args.password.clone(),
             notes: Vec::new(),
             watch: Watch::default(),
-            tuning: Tuning::default().sized(sizes).within(descriptors::raise(), nodes),
+            tuning: Tuning::default().sized(sizes),
+            connections: Connections::of_process(nodes),
             place,
         };
         let mut listeners = Vec::new();
@@ -149,6 +151,7 @@ impl Cluster {
             },
             tuning: self.tuning.clone(),
             // Its own, so that killing the node also ends its services.
+            connections: self.connections.clone(),
             threads: Threads::start()?,
             clock: ClockTest::default(),
         };

@@ -76,6 +76,7 @@ pub fn run(args: &Args) -> Done {
     let tape = Tape::new(!keys_wanted && !args.json);
     tape.install(args.log);
     memory::look_after()?;
+    resources::tasks::catch_panics();
     let (events_in, events) = channel();
     // Without a terminal whoever started this may want it to stay when they leave (nohup).
     let hangups = if keys_wanted { Hangups::Stop } else { Hangups::AsInherited };

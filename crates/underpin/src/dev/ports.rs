@@ -15,7 +15,7 @@ pub struct ServicePorts(pub Vec<(Listener, u16)>);
 
 impl clap::Args for ServicePorts {
     fn augment_args(command: Command) -> Command {
-        let flag = |Listener { name, protocol, default_port }| {
+        let flag = |Listener { name, protocol, default_port, .. }| {
             Arg::new(name)
                 .long(format!("{name}-port"))
                 .value_name("PORT")

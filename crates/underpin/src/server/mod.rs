@@ -6,7 +6,7 @@ mod zones;
 use crate::cli::Done;
 use crate::config::{Address, Config, Tls};
 use crate::config_command::Files;
-use crate::descriptors;
+use crate::descriptors::Connections;
 use crate::local::{Setup, Tuning};
 use crate::logs::Tape;
 use crate::memory;
@@ -17,6 +17,7 @@ use crate::tls::{self, peers};
 use crate::traces;
 use gateway::zookeeper;
 use group::{Event, Group};
+use resources::tasks;
 use runtime::{Bind, ClockTest};
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::sync::mpsc::channel;
@@ -43,6 +44,9 @@ pub struct Args {
     /// For tests: the monotonic clock runs too fast by so many parts per million
     #[arg(long, hide = true, default_value_t = 0, allow_negative_numbers = true)]
     test_clock_mono_ppm: i64,
+    /// For tests: a file in this directory makes the task or the listener with its name panic
+    #[arg(long, hide = true)]
+    test_panics: Option<std::path::PathBuf>,
 }
 
 /// Runs it.
@@ -59,10 +63,14 @@ pub fn run(args: &Args) -> Done {
         mono_ppm: args.test_clock_mono_ppm,
     };
     memory::look_after()?;
+    tasks::catch_panics();
+    args.test_panics.clone().into_iter().for_each(tasks::inject_panics_from);
     let (events_in, events) = channel();
     signals::watch(events_in.clone(), Hangups::AsInherited, || Event::Signal)?;
     let threads = Threads::start()?;
-    let setups = configs.iter().map(|config| setup(config, configs.len() as u64, &threads, clock));
+    let nodes = configs.len() as u64;
+    let connections = Connections::of_process(nodes);
+    let setups = configs.iter().map(|config| setup(config, nodes, &threads, &connections, clock));
     let group = Group::start(setups.collect::<Result<_, Failed>>()?, &events_in)?;
     for (config, cluster) in configs.iter().zip(group.clusters()) {
         crate::lockout::warn_if_locked_out(config, cluster);
@@ -86,7 +94,6 @@ fn tls_setup(tls: &Tls, config: &Config) -> Result<tls::Setup, Failed> {
     // Unusable files should stop the server before it joins its cluster.
     tls.files.acceptors().map_err(no_tls)?;
     let options = tls::Options {
-        connections_max: config.number("limits.connections_max").min(1 << 20) as usize,
         keepalive_s: config.number("limits.keepalive_s"),
         names_users: tls.names_users,
     };
@@ -104,6 +111,7 @@ fn setup(
     config: &Config,
     nodes: u64,
     threads: &Threads,
+    connections: &Connections,
     clock: ClockTest,
 ) -> Result<Setup, Failed> {
     let peer_tls = config.peer_tls.as_ref().map(|tls| peers::start(&tls.files, tls.required));
@@ -132,7 +140,8 @@ fn setup(
         audit: config.audit.clone(),
         traces,
         tree: zookeeper(config),
-        tuning: Tuning::among(config, nodes).within(descriptors::raise(), nodes),
+        tuning: Tuning::among(config, nodes),
+        connections: connections.clone(),
         threads: threads.clone(),
         clock,
     })

@@ -11,6 +11,7 @@ use handle::peers::Transport;
 use handle::{Later, World};
 use kit::metrics::Registry;
 use kit::{Action, Caller, Connection, Credentials, Denied, Service};
+use resources::Resources;
 use state::users::DEFAULT;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -44,6 +45,7 @@ pub struct NodeHost {
     node: runtime::Cluster,
     database: Database,
     metrics: Registry,
+    resources: Resources,
     accounts: SharedAccounts,
     access: Access,
     users: NodeUsers,
@@ -63,6 +65,7 @@ impl NodeHost {
         listeners: &Listeners,
         directory: PathBuf,
         dev: bool,
+        resources: Resources,
     ) -> NodeHost {
         let node = server.cluster();
         let world = node.world(REDIS_GATEWAY, None);
@@ -75,6 +78,7 @@ impl NodeHost {
             nodes: Nodes::start(node.clone(), listeners),
             node,
             metrics: Registry::default(),
+            resources,
             accounts,
             access,
             directory,
@@ -140,6 +144,10 @@ impl kit::Host for NodeHost {
 
     fn users(&self) -> &dyn kit::Users {
         &self.users
+    }
+
+    fn resources(&self) -> &Resources {
+        &self.resources
     }
 
     fn metrics(&self) -> &Registry {

@@ -6,6 +6,8 @@
 //! | `nodes` | the other nodes with their listeners, and calls to them |
 //! | `users` | verifiers, access keys and changes of users |
 //! | `running`, `threads` | the listeners, and the threads that serve them |
+//! | `port`, `socket` | admit a listener's clients, and watch their streams |
+//! | `usage` | the metrics of memory, connections and panics |
 //! | `commands` | their commands on the command line |
 //! | `hooks` | their parts of `backup`, `restore` and `node remove` |
 
@@ -13,12 +15,16 @@ pub mod commands;
 pub mod hooks;
 mod host;
 mod nodes;
+mod port;
 mod running;
+mod socket;
 mod threads;
+mod usage;
 mod users;
 
 pub use host::Access;
 pub use nodes::Advertised;
+pub use port::{Arrival, Port};
 pub use running::{Running, Sockets, Start};
 pub use threads::Threads;
 pub use users::DEV_KEY;

@@ -2,21 +2,27 @@
 
 use super::host::{Access, NodeHost};
 use super::nodes::{Advertised, Listeners};
-use super::{ALL, Threads};
+use super::{ALL, Port, Threads, usage};
 use crate::report::{Exit, Failed};
 use crate::tls::{self, Handler, ListenerConfig, Protocol};
 use axum::Router;
-use kit::{Connection, Context, GRPC, Host, Peers, Settings, StreamHandler};
+use kit::{Context, GRPC, Host, Listener, Peers, Settings};
+use resources::Resources;
+use resources::connections::Pool;
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, TcpListener};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
-use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
-/// The name of the HTTP listener.
-const HTTP: &str = "http";
+/// The listener of the web page and the HTTP API.
+const HTTP: Listener = Listener {
+    name: "http",
+    protocol: "HTTP",
+    default_port: 8080,
+    refusal: b"HTTP/1.1 503 Service Unavailable\r\nConnection: close\r\nContent-Length: 0\r\n\r\n",
+    serves_over_limit: true,
+};
 
 /// The bound ports without TLS, by the name of their listener. `http` is among them.
 pub type Sockets = BTreeMap<&'static str, TcpListener>;
@@ -43,8 +49,12 @@ pub struct Start<'a> {
     pub settings: BTreeMap<&'static str, Settings>,
     /// How HTTP is served.
     pub web: web::Options,
-    /// How many clients all ports without TLS take, in equal shares. Further ones wait to be accepted.
+    /// The connections of the process.
+    pub connections: Pool,
+    /// How many of them one listener may have.
     pub connections_max: usize,
+    /// The memory budget of the services' requests.
+    pub request_memory_bytes: usize,
     /// Seconds of silence after which TCP asks whether a client is still there; 0 means never.
     pub keepalive_s: u64,
 }
@@ -70,7 +80,7 @@ impl Running {
 
 fn serve(start: Start, tasks: &mut JoinSet<()>) -> Result<(), Failed> {
     let Start { server, access, sockets, tls, advertised, directory, dev, .. } = start;
-    let Start { mut settings, web, connections_max, keepalive_s, .. } = start;
+    let Start { mut settings, web, connections, connections_max, keepalive_s, .. } = start;
     let gateways = ["resp", "zookeeper"].into_iter().zip(server.client_addresses().iter().copied());
     let bound = sockets.iter().filter_map(|(name, it)| Some((*name, it.local_addr().ok()?)));
     let listeners = Listeners {
@@ -78,7 +88,16 @@ fn serve(start: Start, tasks: &mut JoinSet<()>) -> Result<(), Failed> {
         tls: tls.as_ref().map(|tls| tls.listeners.clone()).unwrap_or_default(),
         advertised,
     };
-    let host = Arc::new(NodeHost::new(server, access, &listeners, directory, dev));
+    let declared = Vec::from_iter(super::listeners().into_iter().chain([HTTP]));
+    let resources = Resources::new(start.request_memory_bytes, declared.len());
+    let port = |listener: Listener| {
+        let (share, resources) = (connections.share(connections_max), resources.clone());
+        (listener.name, Port { listener, share, resources })
+    };
+    let ports: BTreeMap<_, _> = declared.into_iter().map(port).collect();
+    let host = NodeHost::new(server, access, &listeners, directory, dev, resources.clone());
+    let host = Arc::new(host);
+    tasks.spawn(usage::watch(host.metrics(), resources, ports.values()));
 
     let (mut http, mut grpc, mut handlers) = (Router::new(), Router::new(), BTreeMap::new());
     let mut preambles = BTreeMap::new();
@@ -94,28 +113,26 @@ fn serve(start: Start, tasks: &mut JoinSet<()>) -> Result<(), Failed> {
     }
     let (metrics, peers) = (host.metrics().clone(), Some(Peers::new(host.transport(), "web")));
     let services = web::Services { all: ALL, routes: http, metrics, peers };
-    handlers.insert(HTTP, web::serve::handler(web::site(server.cluster(), web, services)));
+    handlers.insert(HTTP.name, web::serve::handler(web::site(server.cluster(), web, services)));
     handlers.insert(GRPC.name, web::serve::grpc_handler(grpc));
 
-    // Each port has a share of its own, so that RPC clients cannot crowd out health checks.
-    let share = (connections_max / sockets.len()).max(1);
     for (name, socket) in sockets {
         let listener = socket.set_nonblocking(true).and_then(|()| socket.try_into());
         let listener = listener.map_err(|error| failed(&format!("cannot serve {name}"), error))?;
         let handler = Arc::clone(&handlers[name]);
-        tasks.spawn(accept(listener, handler, Arc::new(Semaphore::new(share)), keepalive_s));
+        tasks.spawn(ports[name].clone().accept(listener, handler, keepalive_s));
     }
     let Some(tls) = tls else { return Ok(()) };
     let config = |(name, listen): (&&str, &SocketAddr)| {
         let gateway = |place: usize| Handler::Gateway(server.cluster(), place);
         let service = || match preambles.get(name) {
-            Some(preamble) => Handler::Preamble(Arc::clone(preamble)),
-            None => Handler::Service(Arc::clone(&handlers[name])),
+            Some(preamble) => Handler::Preamble(ports[name].clone(), Arc::clone(preamble)),
+            None => Handler::Service(ports[name].clone(), Arc::clone(&handlers[name])),
         };
         let (protocol, handler) = match *name {
             "resp" => (Protocol::Redis, gateway(0)),
             "zookeeper" => (Protocol::ZooKeeper, gateway(1)),
-            name if name == HTTP || name == GRPC.name => (Protocol::Http, service()),
+            name if name == HTTP.name || name == GRPC.name => (Protocol::Http, service()),
             _ => (Protocol::Other, service()),
         };
         ListenerConfig { protocol, listen: *listen, handler }
@@ -123,37 +140,6 @@ fn serve(start: Start, tasks: &mut JoinSet<()>) -> Result<(), Failed> {
     let configs = tls.listeners.iter().map(config).collect();
     tls::start(tls.files, configs, tls.options, tasks)
         .map_err(|why| Failed::new(Exit::Usage, format!("TLS: {why}")))
-}
-
-/// Accepts the clients of a port without TLS.
-async fn accept(
-    listener: tokio::net::TcpListener,
-    handler: StreamHandler,
-    room: Arc<Semaphore>,
-    keepalive_s: u64,
-) {
-    let exposed = !listener.local_addr().is_ok_and(|address| address.ip().is_loopback());
-    loop {
-        let (stream, address) = match listener.accept().await {
-            Ok(accepted) => accepted,
-            Err(error) => {
-                tracing::warn!(%error, "a client could not be accepted");
-                tokio::time::sleep(Duration::from_millis(100)).await;
-                continue;
-            }
-        };
-        let Ok(place) = Arc::clone(&room).acquire_owned().await else { return };
-        if runtime::prepare_socket(&stream, keepalive_s).is_err() {
-            continue; // The client has already gone.
-        }
-        let address = SocketAddr::new(address.ip().to_canonical(), address.port());
-        let connection = Connection { address, certified_user: None, exposed, tls: false };
-        let served = handler(Box::new(stream), connection);
-        tokio::spawn(async move {
-            served.await;
-            drop(place);
-        });
-    }
 }
 
 fn failed(what: &str, why: impl std::fmt::Display) -> Failed {

@@ -8,6 +8,9 @@ use tokio::runtime::{Builder, Handle, Runtime};
 /// How long a process that stops waits for these threads, and so for their ports to close.
 const STOP_MAX: Duration = Duration::from_secs(2);
 
+/// How many threads may wait for the disk. The compute pool's come on top.
+const BLOCKING_THREADS_MAX: usize = 512;
+
 /// A pool with one thread for each core, which the nodes of a process share. Dropping the last clone
 /// ends all of its tasks.
 #[derive(Clone, Debug)]
@@ -25,6 +28,7 @@ impl Threads {
         let runtime = Builder::new_multi_thread()
             .thread_name("services")
             .on_thread_start(crate::memory::reuse_on_this_thread)
+            .max_blocking_threads(BLOCKING_THREADS_MAX + resources::compute::THREADS_MAX)
             .enable_all()
             .build();
         let runtime = runtime.map_err(|error| {

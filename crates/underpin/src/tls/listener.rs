@@ -4,15 +4,15 @@ use super::files::Acceptors;
 use super::name::common_name;
 use super::pending::{PendingHandshakes, Slot};
 use super::{HANDSHAKE_MAX, HANDSHAKES_MAX, Handler, ListenerConfig, Options, Protocol};
+use crate::services::{Arrival, Port};
 use base::Bytes;
-use kit::{Connection, StreamHandler};
+use kit::StreamHandler;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::io::{AsyncWriteExt, copy, sink};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::server::TlsStream;
 use wire::visitor::{AnonymousAccess, Visitor};
@@ -28,14 +28,12 @@ pub(super) struct TlsListener {
     pub(super) config: ListenerConfig,
     pub(super) options: Options,
     pub(super) acceptors: Arc<Mutex<Acceptors>>,
-    /// For those who have shaken hands.
-    pub(super) room: Arc<Semaphore>,
 }
 
 /// Who serves one client after its handshake.
 enum Next {
     Gateway(runtime::Cluster, usize),
-    Service(StreamHandler),
+    Service(Port, StreamHandler),
 }
 
 impl TlsListener {
@@ -61,23 +59,20 @@ impl TlsListener {
 
     async fn attend(&self, stream: TcpStream, from: SocketAddr, slot: Slot) -> io::Result<()> {
         let local = runtime::prepare_socket(&stream, self.options.keepalive_s)?;
-        let (mut outside, handler) = tokio::select! {
+        let (outside, handler) = tokio::select! {
             greeted = timeout(HANDSHAKE_MAX, self.greet(stream)) => greeted??,
             () = slot.lost() => return Err(io::Error::other("too many TLS handshakes are in progress")),
-        };
-        let Ok(_inside) = self.room.try_acquire() else {
-            return timeout(LINGER, outside.write_all(self.config.protocol.full())).await?;
         };
         let visitor = self.visitor(&outside, from);
         match handler {
             Next::Gateway(node, gateway) => {
                 node.serve_stream(gateway, visitor, local, outside).await
             }
-            Next::Service(handler) => {
+            Next::Service(port, handler) => {
                 let exposed = !self.config.listen.ip().is_loopback();
                 let Visitor { address, user: certified_user, .. } = visitor;
-                let connection = Connection { address, certified_user, exposed, tls: true };
-                handler(Box::new(outside), connection).await;
+                let arrival = Arrival { address, certified_user, exposed, tls: true };
+                port.serve(outside, |stream| stream.get_ref().0, arrival, handler).await;
                 Ok(())
             }
         }
@@ -87,8 +82,10 @@ impl TlsListener {
     async fn greet(&self, mut stream: TcpStream) -> io::Result<(TlsStream<TcpStream>, Next)> {
         let next = match &self.config.handler {
             Handler::Gateway(node, gateway) => Next::Gateway(node.clone(), *gateway),
-            Handler::Service(handler) => Next::Service(Arc::clone(handler)),
-            Handler::Preamble(preamble) => Next::Service(preamble.exchange(&mut stream).await?),
+            Handler::Service(port, handler) => Next::Service(port.clone(), Arc::clone(handler)),
+            Handler::Preamble(port, preamble) => {
+                Next::Service(port.clone(), preamble.exchange(&mut stream).await?)
+            }
         };
         let mut first = [0];
         stream.peek(&mut first).await?;

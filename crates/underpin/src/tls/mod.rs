@@ -23,6 +23,7 @@ mod pending;
 
 pub use files::Files;
 
+use crate::services::Port;
 use kit::{Preamble, StreamHandler};
 use listener::TlsListener;
 use std::collections::BTreeMap;
@@ -30,7 +31,6 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpSocket};
-use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
@@ -57,8 +57,6 @@ pub struct Setup {
 /// What all listeners share.
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
-    /// Clients at a time.
-    pub connections_max: usize,
     /// Seconds of silence after which a client's machine is asked whether it is there; 0: never.
     pub keepalive_s: u64,
     /// Whether a client is the user that its certificate names.
@@ -80,9 +78,9 @@ pub enum Handler {
     /// The node's gateway with this number.
     Gateway(runtime::Cluster, usize),
     /// HTTP or a service.
-    Service(StreamHandler),
+    Service(Port, StreamHandler),
     /// A service that talks to its client before the handshake, and then names the handler.
-    Preamble(Arc<dyn Preamble>),
+    Preamble(Port, Arc<dyn Preamble>),
 }
 
 /// A protocol, for those who come without TLS.
@@ -99,15 +97,6 @@ pub enum Protocol {
 }
 
 impl Protocol {
-    /// What a client is told that is one too many.
-    fn full(self) -> &'static [u8] {
-        match self {
-            Protocol::Redis => b"-ERR max number of clients reached\r\n",
-            Protocol::Http => b"HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\n\r\n",
-            Protocol::ZooKeeper | Protocol::Other => b"",
-        }
-    }
-
     /// What a client is told that does not speak TLS, in words that it can read.
     fn refusal(self) -> &'static [u8] {
         match self {
@@ -131,17 +120,11 @@ pub fn start(
     tasks: &mut JoinSet<()>,
 ) -> Result<(), String> {
     let acceptors = Arc::new(Mutex::new(files.acceptors()?));
-    let room = Arc::new(Semaphore::new(options.connections_max));
     for config in configs {
         let listener = listen(config.listen);
         let listener =
             listener.map_err(|error| format!("listening on {}: {error}", config.listen))?;
-        let tls_listener = TlsListener {
-            config,
-            acceptors: Arc::clone(&acceptors),
-            room: Arc::clone(&room),
-            options,
-        };
+        let tls_listener = TlsListener { config, acceptors: Arc::clone(&acceptors), options };
         tasks.spawn(Arc::new(tls_listener).serve(listener));
     }
     tasks.spawn(renew(files, acceptors, Files::acceptors));

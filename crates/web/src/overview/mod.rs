@@ -20,6 +20,7 @@ use axum::extract::{Extension, Query, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use kit::Peers;
+use kit::resources::tasks::supervise;
 use runtime::usage;
 use serde_json::{Value, json};
 use series::{Point, STEP_MS};
@@ -34,7 +35,8 @@ const HOT_SHARDS: usize = 8;
 
 /// Samples this node's load, and answers the other nodes' requests for it.
 pub(crate) fn start(reporter: &Arc<Reporter>, peers: Option<&Peers>) {
-    tokio::spawn(Arc::clone(reporter).sample());
+    let sampler = Arc::clone(reporter);
+    tokio::spawn(supervise("overview", move || Arc::clone(&sampler).sample()));
     let reporter = Arc::clone(reporter);
     let answer = move |_, request: base::Bytes| {
         let reporter = Arc::clone(&reporter);

@@ -95,7 +95,7 @@ impl Network {
     }
 
     fn permits(&self, destination: String) -> Arc<Semaphore> {
-        let mut destinations = self.destinations.lock().expect("nothing panics under the lock");
+        let mut destinations = handle::locked(&self.destinations);
         destinations.get(&destination).and_then(Weak::upgrade).unwrap_or_else(|| {
             if destinations.len().is_multiple_of(1024) {
                 destinations.retain(|_, permits| permits.strong_count() > 0);

@@ -12,6 +12,7 @@ use crate::namespace::{Bucket, Namespace, Object, Upload, Versions};
 use crate::s3::time;
 use handle::db::Transaction;
 use kit::Context;
+use kit::resources::tasks::supervise;
 use s3s::dto::{BucketLifecycleConfiguration, LifecycleRule, Tag};
 use std::time::Duration;
 
@@ -68,26 +69,27 @@ pub fn check_new(rule: &LifecycleRule) -> Result<()> {
 
 /// Starts the task that applies all buckets' rules.
 pub fn spawn(context: &Context, namespace: &Namespace) {
+    let (db, context, namespace) = (&namespace.db, context.clone(), namespace.clone());
+    db.spawn(supervise("files-lifecycle", move || run(context.clone(), namespace.clone())));
+}
+
+async fn run(context: Context, namespace: Namespace) {
     let interval = Duration::from_millis(context.settings().number("lifecycle_interval_ms"));
     let abandoned_ms = context.settings().number("abandoned_upload_ms");
-    let (context, namespace) = (context.clone(), namespace.clone());
-    namespace.db.clone().spawn(async move {
-        loop {
-            namespace.db.sleep(interval).await;
-            let first = context.nodes().await.iter().find(|node| node.alive).map(|node| node.id);
-            if first != Some(context.node()) {
-                continue;
-            }
-            for bucket in namespace.buckets().await.unwrap_or_default() {
-                let applied = async {
-                    apply(&namespace, &bucket, namespace.now_ms().await?, abandoned_ms).await
-                };
-                if let Err(Error(error)) = applied.await {
-                    tracing::debug!(bucket = bucket.name, %error, "expiry was interrupted");
-                }
+    loop {
+        namespace.db.sleep(interval).await;
+        let first = context.nodes().await.iter().find(|node| node.alive).map(|node| node.id);
+        if first != Some(context.node()) {
+            continue;
+        }
+        for bucket in namespace.buckets().await.unwrap_or_default() {
+            let applied =
+                async { apply(&namespace, &bucket, namespace.now_ms().await?, abandoned_ms).await };
+            if let Err(Error(error)) = applied.await {
+                tracing::debug!(bucket = bucket.name, %error, "expiry was interrupted");
             }
         }
-    });
+    }
 }
 
 /// Applies a bucket's rules as of `now_ms`.

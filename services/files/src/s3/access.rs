@@ -90,7 +90,9 @@ impl Api {
     pub(super) async fn caller(&self, who: &Credentials) -> Result<Option<Caller>> {
         let Some(id) = &who.access_key else { return Ok(who.arrival.caller.clone()) };
         let user = self.access_key(id).await?.user;
-        Ok(Some(self.context.users().finish_login(&who.arrival.connection, &user, true)?))
+        let caller = self.context.users().finish_login(&who.arrival.connection, &user, true)?;
+        kit::resources::Request::set_current_user(&caller.user);
+        Ok(Some(caller))
     }
 
     async fn access_key(&self, id: &str) -> Result<AccessKey> {

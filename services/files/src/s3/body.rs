@@ -12,6 +12,8 @@ use base::base64;
 use bytes::Bytes;
 use chunks::{Redundancy, Writer, Written};
 use futures_util::{Stream, StreamExt};
+use kit::resources::memory::{self, Charge};
+use kit::resources::{Interrupt, compute};
 use md5::{Digest, Md5};
 use s3s::dto::StreamingBlob;
 use s3s::{Body, S3Request, StdError, TrailingHeaders};
@@ -23,6 +25,11 @@ pub const INLINE_BYTES_MAX: u64 = 16 << 10;
 pub const DOCUMENT_BYTES_MAX: usize = 4 << 20;
 pub const FORM_FIELDS_BYTES_MAX: usize = 64 << 10;
 const UPLOAD_BYTES_MAX: u64 = 5 << 30;
+/// How much memory a parsed document takes for each of its bytes, and about how much work.
+const COPIES_OF_DOCUMENTS: usize = 12;
+const WORK_PER_BYTE: usize = 10;
+/// The most that an upload holds while its stripes are being written.
+const BUFFERED_BYTES_MAX: usize = 12 << 20;
 /// How long a client may pause within a body.
 const PAUSE_MAX: Duration = Duration::from_secs(60);
 
@@ -46,6 +53,7 @@ pub struct Sink {
     redundancy: Redundancy,
     inline: Vec<u8>,
     writer: Option<Writer>,
+    charge: Charge,
 }
 
 /// Bytes that are durable or inline, and that no row names yet.
@@ -141,7 +149,14 @@ impl Sink {
             false => Some(chunks.writer(redundancy).await?),
         };
         let checksum = algorithm.map(Algorithm::hasher);
-        Ok(Sink { md5: Md5::new(), checksum, redundancy, inline: Vec::new(), writer })
+        Ok(Sink {
+            md5: Md5::new(),
+            checksum,
+            redundancy,
+            inline: Vec::new(),
+            writer,
+            charge: Charge::default(),
+        })
     }
 
     /// Takes its bytes from another object.
@@ -153,6 +168,7 @@ impl Sink {
     }
 
     async fn write(&mut self, bytes: &[u8]) -> Result<()> {
+        self.charge.grow_async(bytes.len().min(BUFFERED_BYTES_MAX - self.charge.bytes())).await?;
         self.md5.update(bytes);
         self.checksum.iter_mut().for_each(|hasher| hasher.update(bytes));
         match &mut self.writer {
@@ -203,6 +219,7 @@ pub async fn read_document(head: &Parts, body: Body) -> Result<Bytes> {
         return Err(Error::not_implemented("aws-chunked framing for bodies other than objects"));
     }
     let bytes = read_all(body, DOCUMENT_BYTES_MAX).await?;
+    memory::hold(COPIES_OF_DOCUMENTS * bytes.len()).await?;
     let hash = |algorithm: Algorithm| {
         let mut hasher = algorithm.hasher();
         hasher.update(&bytes);
@@ -242,11 +259,20 @@ pub async fn read_form(body: Body, length: usize) -> Result<(Body, Option<String
 
 async fn read_all(mut body: Body, limit: usize) -> Result<Bytes> {
     let mut all = Vec::new();
-    while let Some(bytes) = next(&mut body).await? {
+    let mut charge = Charge::default();
+    loop {
+        let time = charge.anonymous_time_left(all.len()).unwrap_or(PAUSE_MAX);
+        let late = |_| Error::from(Interrupt::TimedOut);
+        let next = tokio::time::timeout(time, next(&mut body)).await.map_err(late)?;
+        let Some(bytes) = next? else { break };
         let why = "The request's body is longer than 4 MiB.";
         ensure(all.len() + bytes.len() <= limit, Code::MaxMessageLengthExceeded, why)?;
+        charge.grow_async(bytes.len()).await?;
         all.extend_from_slice(&bytes);
     }
+    charge.keep();
+    // Hashing and parsing follow.
+    compute::expect(WORK_PER_BYTE * all.len()).await;
     Ok(all.into())
 }
 

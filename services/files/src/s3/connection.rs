@@ -1,6 +1,10 @@
 //! Serves HTTP/1.1 on the listener `s3`.
 
+use super::front::failed;
 use super::{Front, header};
+use crate::error::Error;
+use axum::http::header::{CONNECTION, HeaderValue};
+use axum::response::Response;
 use hyper::Request;
 use hyper::body::{Body, Incoming};
 use hyper::server::conn::http1;
@@ -9,7 +13,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use kit::{Connection, Stream, StreamHandler};
 use std::convert::Infallible;
 use std::io::{self, IoSlice};
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::task::{Context, Poll, ready};
@@ -37,8 +41,7 @@ async fn serve(mut stream: Box<dyn Stream>, connection: Connection, front: Front
             owed.store(CONTINUE.len(), SeqCst);
         }
         let (front, connection) = (front.clone(), connection.clone());
-        let request = request.map(s3s::Body::from);
-        Box::pin(async move { Ok::<_, Infallible>(front.call(request, connection, None).await) })
+        Box::pin(async move { Ok::<_, Infallible>(answer(&front, request, connection).await) })
     });
     let mut builder = http1::Builder::new();
     builder.timer(TokioTimer::new()).header_read_timeout(IDLE_MAX).max_header_size(HEAD_BYTES_MAX);
@@ -52,6 +55,23 @@ async fn serve(mut stream: Box<dyn Stream>, connection: Connection, front: Front
         tokio::io::copy(&mut stream, &mut tokio::io::sink()).await
     };
     drop(timeout(LINGER, linger).await);
+}
+
+async fn answer(front: &Front, request: Request<Incoming>, connection: Connection) -> Response {
+    let running = kit::http::begin(&connection.client, &request);
+    let answer =
+        running.run(pin!(front.call(request.map(s3s::Body::from), connection, None))).await;
+    let answer = answer.unwrap_or_else(|why| {
+        let mut answer = Error::from(why).0.to_http_response().unwrap_or_else(failed);
+        // The body may be unread.
+        answer.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+        answer
+    });
+    let body = |body| match running.interruption() {
+        Some(_) => axum::body::Body::new(body),
+        None => kit::http::outgoing(axum::body::Body::new(body), running),
+    };
+    answer.map(body)
 }
 
 /// Sends `100 Continue` before the answer to a request that expects it and has an empty body. hyper

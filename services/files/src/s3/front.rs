@@ -20,11 +20,9 @@ use s3s::host::{S3Host, VirtualHost};
 use s3s::service::{S3Service, S3ServiceBuilder};
 use s3s::{Body, HttpRequest, HttpResponse, S3Result};
 use std::sync::Arc;
-use tokio::sync::Semaphore;
 
-/// The library holds a form's file in memory, so its size and their sum are limited.
+/// The library holds a form's file in memory, so its size is limited.
 const FORM_BYTES_MAX: u32 = 64 << 20;
-const ALL_FORMS_BYTES_MAX: usize = 128 << 20;
 
 /// How far the time of a signed request may be from this node's clock.
 pub const SKEW_SECONDS_MAX: u32 = 900;
@@ -38,7 +36,6 @@ pub struct Front {
     /// how long they last, so they go to an instance without that limit.
     lasting_service: S3Service,
     domains: Domains,
-    form_memory: Arc<Semaphore>,
 }
 
 /// What operations know of a request besides its input. It is an extension of every request.
@@ -86,8 +83,7 @@ impl Front {
             builder.build()
         };
         let (service, lasting_service) = (build(SKEW_SECONDS_MAX), build(u32::MAX));
-        let form_memory = Arc::new(Semaphore::new(ALL_FORMS_BYTES_MAX));
-        Front { api: operations.0, service, lasting_service, domains, form_memory }
+        Front { api: operations.0, service, lasting_service, domains }
     }
 
     /// Answers a request. With a `caller`, it needs no signature.
@@ -199,7 +195,6 @@ impl Front {
         let length = body::declared_length(&head.headers)?;
         let why = "A form may have 64 MiB. Upload larger files with a presigned PUT.";
         ensure(length <= FORM_BYTES_MAX.into(), Code::EntityTooLarge, why)?;
-        let _memory = self.form_memory.acquire_many(length as u32).await;
         let (body, filename) = body::read_form(body, length as usize).await?;
         arrival.filename = filename;
         head.extensions.insert(arrival);

@@ -10,6 +10,7 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream, StreamExt};
 use kit::metrics::Counter;
+use kit::resources::memory;
 use s3s::dto::{self, GetObjectAclInput, GetObjectAclOutput, StreamingBlob};
 use s3s::dto::{GetObjectAttributesInput, GetObjectAttributesOutput};
 use s3s::dto::{GetObjectInput, GetObjectOutput, HeadObjectInput, HeadObjectOutput};
@@ -170,6 +171,10 @@ pub fn check_conditions(object: &Object, headers: &HeaderMap, prefix: &str) -> R
 /// A download as a body. Its first bytes are read now, so that a failure still has a status.
 pub async fn stream(mut download: Download, sent: Counter) -> Result<StreamingBlob> {
     let first = download.next().await?;
+    let piece_bytes = first.as_ref().map_or(0, Bytes::len);
+    if piece_bytes >= chunks::FRAGMENT_BYTES {
+        memory::hold(chunks::READ_AHEAD * piece_bytes).await?;
+    }
     let rest = stream::try_unfold(download, |mut download| async move {
         Ok(download.next().await?.map(|bytes| (bytes, download)))
     });

@@ -21,8 +21,10 @@ use super::{Effects, Group, Reply, Ticket};
 use crate::brokers;
 use crate::transactions::channel;
 use crate::wire::Code;
+use futures_util::future::{FutureExt, OptionFuture};
 use handle::db::{Database, Version};
 use kit::Peers;
+use kit::resources::tasks::supervise;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -252,7 +254,11 @@ impl Coordinator {
             return slot.clone();
         }
         let slot = slots.entry(name.into()).or_default().clone();
-        self.db().spawn(self.clone().keep_time(name.into(), slot.clone()));
+        let (this, name, weak) = (self.clone(), name.to_owned(), Arc::downgrade(&slot));
+        self.db().spawn(supervise("kafka-group", move || {
+            let timer = weak.upgrade().map(|slot| this.clone().keep_time(name.clone(), slot));
+            OptionFuture::from(timer).map(drop)
+        }));
         slot
     }
 

@@ -10,9 +10,13 @@
 //! may have only [`ELEMENTS_MAX`] elements in all of its arrays.
 
 use bytes::{Buf, BufMut, Bytes};
+use kit::resources::{compute, memory};
 
 /// The most array elements in one message. An element of one byte can take a hundred in memory.
 pub const ELEMENTS_MAX: usize = 200_000;
+/// What an element may take in a request and in its answer. They are charged in steps.
+const ELEMENT_BYTES: usize = 400;
+const ELEMENTS_STEP: usize = 1_000;
 /// The longest string, as in Kafka.
 const STRING_BYTES_MAX: usize = i16::MAX as usize;
 
@@ -213,7 +217,15 @@ impl Codec {
                 return Err(TRUNCATED);
             }
             let too_many = Malformed("the request has too many array elements");
-            *elements_left = elements_left.checked_sub(count).ok_or(too_many)?;
+            let left = elements_left.checked_sub(count).ok_or(too_many)?;
+            let steps = elements_left.div_ceil(ELEMENTS_STEP) - left.div_ceil(ELEMENTS_STEP);
+            // What we stored ourselves has no limit, and must never fail to be read.
+            if steps > 0 && *elements_left <= ELEMENTS_MAX {
+                let bytes = steps * ELEMENTS_STEP * ELEMENT_BYTES;
+                let charged = compute::spend(bytes).and_then(|()| memory::charge(bytes));
+                charged.map_err(|_| Malformed("the node has no memory for the request"))?.keep();
+            }
+            *elements_left = left;
         }
         Ok(count)
     }

@@ -2,6 +2,7 @@
 
 mod codec;
 mod consumer;
+mod decode;
 mod login;
 mod producer;
 mod telemetry;
@@ -62,6 +63,7 @@ async fn dispatch(
 ) -> Result<Responses> {
     // The login comes first, so that an unauthenticated client's message is never buffered.
     let caller = login::login(&broker.context, head).await?;
+    kit::resources::Request::set_current_user(&caller.user);
     let client = (caller.user.clone(), login::header(head, "x-mq-client-id").to_owned());
     if client.1.is_empty() {
         return Err(Code::ClientIdRequired.because("the metadata x-mq-client-id is missing"));
@@ -82,15 +84,17 @@ async fn dispatch(
     let bytes = bytes.unwrap_or_default();
     let done = |()| one(&status_only(Status::ok()));
     Ok(match method {
-        "QueryRoute" => one(&producer::route(&call, decode(bytes)?).await?),
-        "SendMessage" => one(&producer::send(&call, decode(bytes)?).await?),
-        "EndTransaction" => done(producer::end_transaction(&call, decode(bytes)?).await?),
-        "RecallMessage" => one(&producer::recall(&call, decode(bytes)?).await?),
-        "QueryAssignment" => one(&consumer::assignment(&call, decode(bytes)?).await?),
-        "ReceiveMessage" => consumer::receive(&call, decode(bytes)?).await?,
-        "AckMessage" => one(&consumer::acknowledge(&call, decode(bytes)?).await?),
-        "ChangeInvisibleDuration" => one(&consumer::hide(&call, decode(bytes)?).await?),
-        "ForwardMessageToDeadLetterQueue" => done(consumer::reject(&call, decode(bytes)?).await?),
+        "QueryRoute" => one(&producer::route(&call, decode::request(bytes)?).await?),
+        "SendMessage" => one(&producer::send(&call, decode::messages(bytes)?).await?),
+        "EndTransaction" => done(producer::end_transaction(&call, decode::request(bytes)?).await?),
+        "RecallMessage" => one(&producer::recall(&call, decode::request(bytes)?).await?),
+        "QueryAssignment" => one(&consumer::assignment(&call, decode::request(bytes)?).await?),
+        "ReceiveMessage" => consumer::receive(&call, decode::request(bytes)?).await?,
+        "AckMessage" => one(&consumer::acknowledge(&call, decode::request(bytes)?).await?),
+        "ChangeInvisibleDuration" => one(&consumer::hide(&call, decode::request(bytes)?).await?),
+        "ForwardMessageToDeadLetterQueue" => {
+            done(consumer::reject(&call, decode::request(bytes)?).await?)
+        }
         "Heartbeat" => done(()),
         "NotifyClientTermination" => {
             broker.renewals.release_all(&call.client);
@@ -124,8 +128,4 @@ fn status_only(status: Option<Status>) -> HeartbeatResponse {
 
 fn one(response: &impl Message) -> Responses {
     stream::iter([Bytes::from(response.encode_to_vec())]).boxed()
-}
-
-fn decode<T: Message + Default>(bytes: Bytes) -> Result<T> {
-    T::decode(bytes).map_err(|why| Code::BadRequest.because(why.to_string()))
 }

@@ -20,6 +20,8 @@ use topics::permissions::READ;
 
 /// How many commands wait for a client that reads slowly. Each may hold a body of 4 MiB.
 const QUEUED_MAX: usize = 4;
+/// The largest command from a client. Its settings name its topics and their filters.
+const COMMAND_BYTES_MAX: usize = 256 << 10;
 /// Node's client loses settings that come before it has all its routes, and then never starts. So
 /// it gets them again after each of these pauses.
 const RESEND_MS: [u64; 7] = [250, 500, 1_000, 2_000, 4_000, 8_000, 16_000];
@@ -54,7 +56,8 @@ async fn converse(
         match next {
             None => drop(pauses.next()),
             Some(received) => {
-                let command = TelemetryCommand::decode(received.ok()??).ok()?.command;
+                let bytes = received.ok()?.filter(|bytes| bytes.len() <= COMMAND_BYTES_MAX)?;
+                let command = TelemetryCommand::decode(bytes).ok()?.command;
                 let Some(Command::Settings(settings)) = command else { continue };
                 resends = is_node(&settings);
                 let command = Some(Command::Settings(answer(call, settings).await?));

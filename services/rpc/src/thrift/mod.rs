@@ -18,10 +18,13 @@ mod writer;
 
 use crate::Server;
 use bytes::BytesMut;
+use kit::resources::Client;
+use kit::resources::memory::Charge;
 use kit::{Stream, StreamHandler};
 use parser::Parser;
 use session::Session;
 use std::io;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -33,11 +36,23 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long the input is read and dropped after a malformed message.
 const LINGER: Duration = Duration::from_secs(2);
 const READ_BYTES: usize = 16 << 10;
+/// How much memory a message takes for each of its bytes, and for each of its values.
+const COPIES: usize = 4;
+const VALUE_BYTES: usize = 256;
+/// Before a message takes more, the connection's login is checked.
+const ANONYMOUS_BYTES: usize = 256 << 10;
+
+/// Why no message was read.
+enum Unread {
+    Closed(io::Error),
+    Refused(String),
+}
 
 pub fn handler(server: Arc<Server>) -> StreamHandler {
     Arc::new(move |stream, client| {
+        let (input, parser) = Default::default();
+        let connection = Connection { stream, input, parser, client: client.client.clone() };
         let session = Session::new(Arc::clone(&server), client);
-        let connection = Connection { stream, input: BytesMut::new(), parser: Parser::default() };
         Box::pin(async move {
             // A connection that breaks concerns only its client.
             let _ = connection.serve(session).await;
@@ -49,35 +64,71 @@ struct Connection {
     stream: Box<dyn Stream>,
     input: BytesMut,
     parser: Parser,
+    client: Client,
 }
 
 impl Connection {
     async fn serve(mut self, mut session: Session) -> io::Result<()> {
         loop {
-            let call = match self.parser.parse(&mut self.input) {
-                Ok(Some(call)) => call,
-                Ok(None) if self.input.is_empty() && !self.parser.is_partial() => {
-                    // An idle connection does not keep the buffer of a large message.
-                    self.input = BytesMut::new();
-                    self.read().await?;
-                    continue;
-                }
-                Ok(None) => {
-                    timeout(STALL_TIMEOUT, self.read()).await??;
-                    continue;
-                }
-                Err(why) => return self.refuse(why).await,
+            if self.input.is_empty() {
+                // An idle connection does not keep the buffer of a large message.
+                self.input = BytesMut::new();
+                let idle = if self.client.is_over_limit() { LINGER } else { Duration::MAX };
+                timeout(idle, self.read()).await??;
+            }
+            let request = self.client.begin("(arriving)");
+            let received = request.run(pin!(self.receive(session.identify()))).await;
+            let call = match received {
+                Ok(Ok(call)) => call,
+                Ok(Err(Unread::Closed(error))) => return Err(error),
+                Ok(Err(Unread::Refused(why))) => return self.refuse(why).await,
+                Err(why) => return self.refuse(why.to_string()).await,
             };
+            if self.client.is_over_limit() {
+                let why = "the node has too many connections".into();
+                let error =
+                    session::application_exception(call.header, session::INTERNAL_ERROR, why);
+                return self.write(&error).await;
+            }
             if call.header.kind != MessageKind::Call {
                 return self.refuse("the API has only calls that get a reply".into()).await;
             }
+            request.list(&call.header.name[..call.header.name.floor_char_boundary(100)]);
             // A client that goes away must lose its place in line for a lock.
+            let answer = pin!(session.answer(call));
             let reply = tokio::select! {
                 biased;
-                reply = session.answer(call) => reply,
+                reply = request.run(answer) => reply.map_err(io::Error::other)?,
                 error = self.closed() => return Err(error),
             };
+            drop(request);
             self.write(&reply).await?;
+        }
+    }
+
+    /// Reads a message, and charges the current request for it. `identify` checks the login.
+    async fn receive(&mut self, identify: impl Future<Output = ()>) -> Result<Message, Unread> {
+        let (mut charge, mut received) = (Charge::default(), self.input.len());
+        let mut identify = Some(identify);
+        loop {
+            let values = self.parser.values();
+            let parsed = self.parser.parse(&mut self.input).map_err(Unread::Refused)?;
+            let cost = COPIES * received + VALUE_BYTES * values;
+            if let Some(identify) = identify.take_if(|_| cost > ANONYMOUS_BYTES) {
+                identify.await;
+            }
+            let charged = charge.grow_async(cost.saturating_sub(charge.bytes())).await;
+            charged.map_err(|why| Unread::Refused(why.to_string()))?;
+            if let Some(message) = parsed {
+                charge.keep();
+                return Ok(message);
+            }
+            let left = charge.anonymous_time_left(received).filter(|_| cost > ANONYMOUS_BYTES);
+            let (time, before) =
+                (left.unwrap_or(STALL_TIMEOUT).min(STALL_TIMEOUT), self.input.len());
+            let read = timeout(time, self.read()).await.map_err(io::Error::from);
+            read.flatten().map_err(Unread::Closed)?;
+            received += self.input.len() - before;
         }
     }
 
@@ -100,7 +151,7 @@ impl Connection {
     }
 
     async fn write(&mut self, message: &Message) -> io::Result<()> {
-        let dialect = self.parser.dialect().expect("the client has sent something");
+        let dialect = self.parser.dialect().ok_or(io::ErrorKind::InvalidData)?;
         self.stream.write_all(&writer::write(dialect, message)).await?;
         self.stream.flush().await
     }

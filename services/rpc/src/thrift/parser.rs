@@ -66,9 +66,9 @@ impl Parser {
         self.message.header.as_ref()
     }
 
-    /// Whether a part of a message has been taken from the input.
-    pub fn is_partial(&self) -> bool {
-        self.message.bytes > 0 || self.message.frame_bytes.is_some()
+    /// How many values of the message that is being read are in memory.
+    pub fn values(&self) -> usize {
+        self.message.values
     }
 
     /// Takes bytes from `input`, and returns a message once all of it has arrived.

@@ -21,6 +21,7 @@ use tonic::Code;
 
 /// Kinds of Thrift's `TApplicationException`.
 const UNKNOWN_METHOD: i32 = 1;
+pub const INTERNAL_ERROR: i32 = 6;
 pub const PROTOCOL_ERROR: i32 = 7;
 
 pub struct Session {
@@ -60,6 +61,11 @@ impl Session {
             }
         };
         Message { header: Header { kind: MessageKind::Reply, ..header }, fields }
+    }
+
+    /// Tells the current request its user, if the connection's login holds.
+    pub fn identify(&self) -> impl Future<Output = ()> + use<> {
+        futures_util::FutureExt::map(self.call(String::new(), String::new()), drop)
     }
 
     /// Returns the result, or nothing for a method of the type `void`.

@@ -123,6 +123,10 @@ impl FromRequest<Node> for Call {
             let why = format!("The request is incomplete or has over {BODY_BYTES_MAX} bytes.");
             Code::InvalidSchema.because(why)
         })?;
+        if !body.is_empty() {
+            // Even a short schema can be costly to compile and to compare.
+            kit::resources::compute::expect(usize::MAX).await;
+        }
         let body = if body.is_empty() { Ok(Value::Null) } else { serde_json::from_slice(&body) };
         let body =
             body.map_err(|why| Code::BadRequest.because(format!("This is not JSON: {why}")))?;

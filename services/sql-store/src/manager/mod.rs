@@ -25,9 +25,11 @@ use bytes::Bytes;
 use handle::db::Database;
 use holders::Holders;
 use kit::metrics::{Counter, Gauge, Registry};
+use kit::resources::tasks::contain;
 use kit::restore::UNFINISHED;
 use rows::Rows;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::sync::{Notify, oneshot};
@@ -135,13 +137,15 @@ impl Manager {
             }
             db.sleep(predecessor_ends.saturating_sub(db.now())).await;
         }
-        manager.spawn(writer.run());
-        manager.spawn(collector::run(Arc::clone(&manager)));
-        manager.spawn(Arc::clone(&manager).expire_clients());
+        manager.spawn("sql-writer", writer.run());
+        manager.spawn("sql-collector", collector::run(Arc::clone(&manager)));
+        manager.spawn("sql-expiry", Arc::clone(&manager).expire_clients());
         Ok(manager)
     }
 
     pub async fn handle(&self, request: Request) -> Reply {
+        // The state may be half changed after a panic, so a new manager must take over.
+        let _guard = self.stop.on_panic();
         if self.confirm().await.is_err() {
             return Reply::NotManager;
         }
@@ -338,11 +342,11 @@ impl Manager {
         }
     }
 
-    /// Runs a task until the manager stops, and stops the manager if the task ends.
-    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+    /// Runs a task until the manager stops, and stops the manager if the task ends or panics.
+    fn spawn(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
         let (stop, waiting) = (self.stop.clone(), self.metrics.waiting.clone());
         self.db.spawn(async move {
-            stop.or(task).await;
+            stop.or(contain(name, pin!(task))).await;
             stop.set();
             waiting.set(0);
         });

@@ -22,6 +22,7 @@ use crate::schema::draft::Draft;
 use crate::schema::{columns, indexes};
 use crate::session::Session;
 use crate::util::locked;
+use kit::resources::tasks::supervise;
 use serde::{Deserialize, Serialize};
 use sql_query::schema::{Index, IndexId, IndexState, Table, TableId};
 use sql_query::{TableWriter, layout, store_error};
@@ -83,10 +84,13 @@ pub fn watch(engine: &Arc<Engine>, catalog: &Catalog) {
         }
         let (engine, stored) = (Arc::clone(engine), Arc::clone(stored));
         engine.store.database().clone().spawn(async move {
-            while let Err(error) = take_over(&engine, &stored).await {
-                tracing::debug!(%error, "an index build could not be taken over yet");
-                tokio::time::sleep(5 * RETRY_PAUSE).await;
-            }
+            let finish = || async {
+                while let Err(error) = take_over(&engine, &stored).await {
+                    tracing::debug!(%error, "an index build could not be taken over yet");
+                    tokio::time::sleep(5 * RETRY_PAUSE).await;
+                }
+            };
+            supervise("sql-build", finish).await;
             locked(&engine.watched_builds).remove(&identity(&stored.table));
         });
     }

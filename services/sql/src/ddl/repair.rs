@@ -15,6 +15,7 @@ use crate::catalog::{Catalog, Edit, StoredTable, metadata_lock};
 use crate::engine::Engine;
 use crate::session::Session;
 use bytes::Bytes;
+use kit::resources::tasks::supervise;
 use sql_query::revision::{REVISION, is_outdated, is_readable};
 use sql_query::schema::{Index, IndexId, IndexState, Table, TableId, TableName};
 use sql_query::{Environment, TableWriter, store_error};
@@ -77,10 +78,13 @@ pub fn watch(engine: &Arc<Engine>, catalog: &Catalog) {
     }
     let engine = Arc::clone(engine);
     engine.store.database().clone().spawn(async move {
-        while let Err(error) = repair_all(&engine).await {
-            tracing::debug!(%error, "the repair of indexes has to begin again");
-            sleep(POLL).await;
-        }
+        let repair = || async {
+            while let Err(error) = repair_all(&engine).await {
+                tracing::debug!(%error, "the repair of indexes has to begin again");
+                sleep(POLL).await;
+            }
+        };
+        supervise("sql-repair", repair).await;
         engine.is_repairing.store(false, SeqCst);
         watch(&engine, &engine.catalog.current());
     });

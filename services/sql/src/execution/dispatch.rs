@@ -129,7 +129,8 @@ async fn execute(
     variables: &[String],
     sink: &mut dyn ResultSink,
 ) -> Result<Done> {
-    let value = |name| session.user_variables.get(name).map_or(Value::Null, |it| it.0.clone());
+    let value =
+        |name: &String| session.user_variables.get(name).map_or(Value::Null, |it| it.0.clone());
     let values: Vec<Value> = variables.iter().map(value).collect();
     let prepared = session.prepared.remove(name);
     let mut prepared = prepared.ok_or_else(|| Prepared::unknown(name, "EXECUTE"))?;

@@ -1,6 +1,6 @@
 //! Takes a statement from its text to its result.
 //!
-//! [`execute`] parses the statement, shows it in the process list, checks that the session still
+//! [`execute`] makes the statement a request of its node, parses it, shows it in the process list, checks that the session still
 //! has its locks, runs it, and records its warnings and its duration.
 //!
 //! | module | what it does |
@@ -22,6 +22,7 @@ use crate::session::{Prepared, Session};
 use crate::syntax::replication::Command;
 use crate::syntax::{self, Statement};
 use sql_types::{Result, Value};
+use std::pin::pin;
 use tokio::time::Instant;
 
 /// A statement to run.
@@ -39,6 +40,29 @@ pub enum Response {
 
 /// Runs one statement. The future must not be dropped; killing the session's process ends it early.
 pub async fn execute(
+    session: &mut Session,
+    request: Request<'_>,
+    sink: &mut dyn ResultSink,
+) -> Result<Response> {
+    // A script of statements that never wait must still let other tasks run.
+    tokio::task::coop::consume_budget().await;
+    let running = session.memory.request();
+    session.process.attach(&running);
+    let result = running.scope(pin!(run(session, request, sink))).await;
+    if matches!(result, Ok(Response::NeedsFile(_))) {
+        return result;
+    }
+    drop(running);
+    let has_committed = session.transactions.open().is_none()
+        && matches!(&result, Ok(Response::Done(Done::Ok(outcome))) if outcome.affected_rows > 0);
+    // A write that has happened is reported as such, even if its session is closed.
+    match session.keep_memory().await {
+        Err(error) if !has_committed => Err(error),
+        _ => result,
+    }
+}
+
+async fn run(
     session: &mut Session,
     request: Request<'_>,
     sink: &mut dyn ResultSink,

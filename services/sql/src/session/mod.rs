@@ -12,6 +12,7 @@
 //! | `source_link` | the connection over which a replica forwards writes |
 
 pub mod locks;
+pub mod memory;
 mod prepared;
 mod replication;
 pub mod source_link;
@@ -33,9 +34,10 @@ use crate::statistics::SlowStatement;
 use crate::syntax::cursor::Name;
 use crate::variables::Variables;
 use kit::Caller;
+use kit::resources::Client;
 use sql_query::Privilege;
 use sql_query::schema::{Table, TableId, TableName};
-use sql_types::{Context, Error, Result, Type, Value};
+use sql_types::{Context, Error, Result, Value};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -49,7 +51,8 @@ pub struct Session {
     pub catalog: Arc<Catalog>,
     pub database: Option<String>,
     pub variables: Variables,
-    pub user_variables: BTreeMap<String, (Value, Type)>,
+    pub user_variables: memory::UserVariables,
+    pub memory: memory::Memory,
     pub transactions: transactions::Transactions,
     pub locks: locks::Locks,
     pub diagnostics: Diagnostics,
@@ -84,12 +87,14 @@ impl Session {
         id: u32,
         caller: Option<Caller>,
         user: String,
+        client: Client,
     ) -> Result<Session> {
         let catalog = engine.newest_catalog().await?;
         engine.learn_port().await;
         let variables = Variables::new(&engine.context, &catalog)?;
         let owner = caller.as_ref().map(|caller| caller.user.clone()).unwrap_or_default();
         let address = caller.as_ref().map(|caller| caller.address.to_string()).unwrap_or_default();
+        let memory = memory::Memory::new(client, &owner);
         let process = engine.processes.add(id, owner, user.clone(), address);
         engine.statistics.sessions.set(engine.processes.count() as u64);
         let store = engine.store.session().with_label(id.into());
@@ -102,7 +107,8 @@ impl Session {
             catalog,
             variables,
             database: None,
-            user_variables: BTreeMap::new(),
+            user_variables: memory::UserVariables::default(),
+            memory,
             locks: locks::Locks::default(),
             diagnostics: Diagnostics::default(),
             temporary: BTreeMap::new(),
@@ -119,14 +125,20 @@ impl Session {
     /// A session for the node's own work, which may do everything.
     pub async fn internal(engine: Arc<Engine>) -> Result<Session> {
         let id = engine.processes.new_id();
-        Session::open(engine, id, None, "system user".into()).await
+        Session::open(engine, id, None, "system user".into(), Client::default()).await
     }
 
     /// A new session of the same connection, user and database.
     pub async fn successor(&self) -> Result<Session> {
         let (caller, user) = (self.access.caller().cloned(), self.access.user().to_owned());
-        let mut next =
-            Session::open(Arc::clone(&self.engine), self.process.id, caller, user).await?;
+        let mut next = Session::open(
+            Arc::clone(&self.engine),
+            self.process.id,
+            caller,
+            user,
+            self.memory.client().clone(),
+        )
+        .await?;
         next.database.clone_from(&self.database);
         next.variables.settings.found_rows = self.variables.settings.found_rows;
         Ok(next)
@@ -171,6 +183,15 @@ impl Session {
             });
         }
         self.process.begin(None, self.database.as_deref());
+    }
+
+    /// Charges for what the session keeps until its next statement, and closes it if that is too much.
+    pub async fn keep_memory(&mut self) -> Result<()> {
+        let written_bytes = self.transactions.open().map_or(0, |txn| txn.written_bytes());
+        self.memory.keep(&self.user_variables, written_bytes).await.map_err(|why| {
+            self.process.kill(false);
+            memory::connection_closed(why)
+        })
     }
 
     /// Answers a ping. Programs use it to make sure that they still have their session's locks.

@@ -2,7 +2,10 @@
 
 use super::connection;
 use super::handshake::{Capabilities, Response};
-use super::login::{Greeting, LOGIN_PACKET_MAX, LOGIN_TIMEOUT, bad_handshake, open_session};
+use super::login::{
+    Greeting, LOGIN_PACKET_MAX, LOGIN_TIMEOUT, OVER_LIMIT_LOGIN_TIMEOUT, bad_handshake,
+    open_session,
+};
 use super::packet::Packets;
 use super::reply;
 use crate::engine::Engine;
@@ -63,6 +66,7 @@ async fn serve_greeted(
     peer: Connection,
     greeting: Greeting,
 ) {
+    packets.input.charge_to(&peer.client.unlisted());
     let log_in = async {
         let payload = packets.read(LOGIN_PACKET_MAX).await.map_err(|_| bad_handshake())?;
         let Ok(Response::Login(agreed, login)) = Response::parse(payload) else {
@@ -71,7 +75,8 @@ async fn serve_greeted(
         Ok((open_session(&engine, &mut packets, (&peer, greeting, agreed), login).await?, agreed))
     };
     let late = |_| Error::new(1159, "Got timeout reading communication packets");
-    match tokio::time::timeout(LOGIN_TIMEOUT, log_in).await.map_err(late).flatten() {
+    let time = if peer.client.is_over_limit() { OVER_LIMIT_LOGIN_TIMEOUT } else { LOGIN_TIMEOUT };
+    match tokio::time::timeout(time, log_in).await.map_err(late).flatten() {
         Ok((session, agreed)) => connection::run(packets, session, peer, greeting, agreed).await,
         Err(error) => {
             reply::error(&mut packets.output, &error);

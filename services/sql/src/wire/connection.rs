@@ -11,6 +11,7 @@ use crate::execution;
 use crate::execution::{Request, Response};
 use crate::load::Load;
 use crate::results::Done;
+use crate::session::memory::connection_closed;
 use crate::session::{PREPARED_MAX, Prepared, Session};
 use crate::syntax::script::Script;
 use bytes::{BufMut, Bytes};
@@ -18,7 +19,9 @@ use replication::source::{COM_BINLOG_DUMP, COM_BINLOG_DUMP_GTID};
 use sql_query::{Outcome, ResultColumn};
 use sql_types::{Error, Result, SqlMode, Type};
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::time::timeout;
 
 const QUIT: u8 = 0x01;
@@ -38,6 +41,12 @@ const STMT_RESET: u8 = 0x1a;
 const SET_OPTION: u8 = 0x1b;
 const STMT_FETCH: u8 = 0x1c;
 const RESET_CONNECTION: u8 = 0x1f;
+
+/// How long the rest of a refused command is read. Closing at once would reset the connection.
+const LINGER: Duration = Duration::from_secs(2);
+/// A longer script is split and converted on the compute pool, with this estimate of the work.
+const SHORT_SCRIPT_BYTES: usize = 1 << 20;
+const LONG_SCRIPT_WORK: usize = 4 << 20;
 
 struct Connection {
     packets: Packets,
@@ -60,12 +69,17 @@ pub async fn run(
     let (statements, last_statement_id) = Default::default();
     let mut connection =
         Connection { packets, session, peer, greeting, agreed, statements, last_statement_id };
+    connection.packets.input.charge_to(&connection.session.memory.account);
     connection.ok();
+    let mut is_sending = false;
     while connection.flush().await && !connection.session.process.is_killed() {
         let result = match connection.next_command().await {
             Ok(payload) => connection.dispatch(Reader(payload)).await,
             Err(None) => break,
-            Err(Some(error)) => Err(connection.fatal(error)),
+            Err(Some(error)) => {
+                is_sending = true;
+                Err(connection.fatal(error))
+            }
         };
         if let Err(error) = result {
             reply::error(&mut connection.packets.output, &error);
@@ -74,6 +88,12 @@ pub async fn run(
     // Dropping the session would leave the marks of LOCK TABLES behind.
     if connection.session.locks.has_tables() {
         Box::pin(connection.session.release()).await;
+    } else {
+        drop(connection.session);
+    }
+    if is_sending {
+        drop(connection.statements);
+        let _ = timeout(LINGER, connection.packets.input.discard()).await;
     }
 }
 
@@ -93,6 +113,7 @@ impl Connection {
             biased;
             read = read => read.map_err(|_| None)?.map_err(read_error),
             () = self.session.process.killed() => Err(None),
+            why = self.session.memory.account.interrupted() => Err(Some(connection_closed(why))),
         }
     }
 
@@ -111,7 +132,7 @@ impl Connection {
                 self.statements.remove(&fields.u32().unwrap_or_default());
                 return Ok(());
             }
-            STMT_SEND_LONG_DATA => return self.send_long_data(fields).or(Ok(())),
+            STMT_SEND_LONG_DATA => return self.send_long_data(fields).await.or(Ok(())),
             STATISTICS => {
                 let text = self.statistics();
                 self.packets.output.write(|out| out.extend(text.bytes()));
@@ -145,9 +166,13 @@ impl Connection {
 
     async fn query(&mut self, text: &[u8]) -> Result<()> {
         let mut script = Script::new(text, self.agreed.has(Capabilities::MULTI_STATEMENTS));
-        while let Some(statement) = script.next(self.session.variables.mode) {
+        let is_long = text.len() > SHORT_SCRIPT_BYTES;
+        loop {
+            let (variables, account) = (&self.session.variables, &self.session.memory.account);
             // The statement before it may have been SET NAMES.
-            let statement = self.session.variables.decode(statement);
+            let mut next = || script.next(variables.mode).map(|it| variables.decode(it));
+            let next = if is_long { account.compute(LONG_SCRIPT_WORK, next) } else { next() };
+            let Some(statement) = next else { break };
             let (session, packets) = (&mut self.session, &mut self.packets);
             answer(session, packets, self.agreed, Request::Text(&statement), !script.is_done())
                 .await?;
@@ -191,13 +216,18 @@ impl Connection {
             return Err(Prepared::too_many());
         }
         let text = self.session.variables.decode(text);
-        let (prepared, columns) = execution::prepare(&mut self.session, &text).await?;
+        let request = self.session.memory.request();
+        let (prepared, columns) =
+            request.scope(pin!(execution::prepare(&mut self.session, &text))).await?;
         let count = u16::try_from(prepared.parameter_count())
             .map_err(|_| Error::new(1390, "Prepared statement contains too many placeholders"))?;
         let column_count =
             u16::try_from(columns.len()).map_err(|_| Error::new(1117, "Too many columns"))?;
         self.last_statement_id = self.last_statement_id.wrapping_add(1);
-        self.statements.insert(self.last_statement_id, (prepared, Parameters::default()));
+        self.statements.insert(
+            self.last_statement_id,
+            (prepared, Parameters::new(self.session.memory.account.charge())),
+        );
         self.packets.output.write(|out| {
             out.push(0);
             out.put_u32_le(self.last_statement_id);
@@ -220,20 +250,20 @@ impl Connection {
         let (prepared, parameters) = self.statements.get_mut(&id).ok_or_else(unknown)?;
         let variables = &self.session.variables;
         let (count, limit) = (prepared.parameter_count(), variables.packet_max());
+        parameters.check()?;
         let values = parameters.read(fields, count, variables.parameter_charset(), limit);
         let values = values.map_err(|_| Error::wrong_arguments("mysqld_stmt_execute"))?;
         let request = Request::Prepared(prepared, &values);
         answer(&mut self.session, &mut self.packets, self.agreed, request, false).await
     }
 
-    fn send_long_data(&mut self, mut fields: Reader) -> Result<()> {
+    async fn send_long_data(&mut self, mut fields: Reader) -> Result<()> {
         let (id, position, limit) =
             (fields.u32()?, fields.u16()?, self.session.variables.packet_max());
-        self.statement(id, "mysqld_stmt_send_long_data")?.1.append(
-            position.into(),
-            &fields.0,
-            limit,
-        );
+        self.statement(id, "mysqld_stmt_send_long_data")?
+            .1
+            .append(position.into(), &fields.0, limit)
+            .await;
         Ok(())
     }
 
@@ -287,6 +317,7 @@ impl Connection {
 
     async fn replace_session(&mut self, session: Session) {
         self.statements.clear();
+        self.packets.input.charge_to(&session.memory.account);
         std::mem::replace(&mut self.session, session).release().await;
     }
 
@@ -358,7 +389,13 @@ async fn answer(
             return Ok(());
         }
         Response::Done(Done::Ok(outcome)) => outcome,
-        Response::NeedsFile(load) => receive_file(session, packets, agreed, load).await?,
+        Response::NeedsFile(load) => {
+            let request = process.request().unwrap_or_else(|| session.memory.request());
+            let loaded =
+                request.scope(Box::pin(receive_file(session, packets, agreed, load))).await;
+            drop(request);
+            session.keep_memory().await.and(loaded)?
+        }
     };
     reply::ok(&mut packets.output, &outcome, status(session));
     Ok(())
@@ -407,6 +444,7 @@ fn read_error(error: ReadError) -> Option<Error> {
         ReadError::TooLarge => {
             Some(Error::new(1153, "Got a packet bigger than 'max_allowed_packet' bytes"))
         }
+        ReadError::Refused(why) => Some(connection_closed(why)),
         ReadError::OutOfOrder => Some(Error::new(1156, "Got packets out of order")),
     }
 }

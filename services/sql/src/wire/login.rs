@@ -16,6 +16,8 @@ use std::time::Duration;
 
 /// MySQL's `connect_timeout`, and some time for a node that has just started.
 pub const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
+/// The same for one of the few connections that a full listener keeps for administrators.
+pub const OVER_LIMIT_LOGIN_TIMEOUT: Duration = Duration::from_secs(2);
 /// The most that a client may send in one packet before it has logged in.
 pub const LOGIN_PACKET_MAX: usize = 128 << 10;
 /// What the server has told a client in its greeting.
@@ -49,7 +51,12 @@ pub async fn open_session(
         engine.statistics.refused_logins.add(1);
         denial(&denied, &user, peer, has_proof)
     })?;
-    let mut session = Session::open(Arc::clone(engine), greeting.id, Some(caller), user).await?;
+    let mut session =
+        Session::open(Arc::clone(engine), greeting.id, Some(caller), user, peer.client.clone())
+            .await?;
+    if peer.client.is_over_limit() && !session.access.may_on_server(&crate::access::ADMIN) {
+        return Err(Error::new(1040, "Too many connections"));
+    }
     session.variables.settings.found_rows = agreed.has(Capabilities::FOUND_ROWS);
     session.variables.set_names(client_collation(login.collation_id));
     if !login.database.is_empty() {

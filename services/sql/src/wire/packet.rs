@@ -5,6 +5,8 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kit::Stream;
+use kit::resources::memory::Charge;
+use kit::resources::{Interrupt, Request};
 use std::io;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 
@@ -12,6 +14,9 @@ const HEADER: usize = 4;
 const PAYLOAD_MAX: usize = 0xff_ffff;
 /// How much is read at a time. Memory grows with the bytes that arrive, not with a claimed length.
 const READ_CHUNK: usize = 16 * 1024;
+/// A payload is charged whenever so much more of it has arrived, for itself and for one copy.
+const CHARGE_STEP: usize = 32 * 1024;
+const COPIES: usize = 2;
 /// Output is sent once this much is waiting, so that a large result is never held whole.
 const FLUSH_AT: usize = 64 * 1024;
 
@@ -24,6 +29,8 @@ pub enum ReadError {
     TooLarge,
     /// A packet has the wrong sequence number.
     OutOfOrder,
+    /// The node has no memory for the payload.
+    Refused(Interrupt),
 }
 
 /// A connection that carries packets. Its halves are apart, so that it can be watched for its end
@@ -36,6 +43,8 @@ pub struct Packets {
 pub struct Input {
     stream: ReadHalf<Box<dyn Stream>>,
     buffer: BytesMut,
+    /// For the payload that is arriving, or that was read last.
+    charge: Charge,
 }
 
 pub struct Output {
@@ -51,7 +60,7 @@ impl Packets {
     pub fn new(stream: Box<dyn Stream>) -> Packets {
         let (reader, writer) = tokio::io::split(stream);
         Packets {
-            input: Input { stream: reader, buffer: BytesMut::new() },
+            input: Input { stream: reader, buffer: BytesMut::new(), charge: Charge::default() },
             output: Output { stream: writer, buffer: Vec::new(), sent: 0, sequence: 0 },
         }
     }
@@ -59,6 +68,11 @@ impl Packets {
     /// Reads the next payload, which may have up to `limit` bytes.
     pub async fn read(&mut self, limit: usize) -> Result<Bytes, ReadError> {
         let (input, mut whole) = (&mut self.input, BytesMut::new());
+        if input.charge.bytes() > 0 {
+            input.charge.shrink(usize::MAX);
+            // An idle connection must not keep the large allocation.
+            input.buffer = BytesMut::from(&input.buffer[..]);
+        }
         loop {
             input.fill(HEADER).await?;
             let length = input.buffer.get_uint_le(3) as usize;
@@ -68,6 +82,10 @@ impl Packets {
             }
             if whole.len() + length > limit {
                 return Err(ReadError::TooLarge);
+            }
+            for arrived in (CHARGE_STEP..length).step_by(CHARGE_STEP) {
+                input.fill(arrived).await?;
+                input.charge.grow_async(COPIES * CHARGE_STEP).await.map_err(ReadError::Refused)?;
             }
             input.fill(length).await?;
             whole.unsplit(input.buffer.split_to(length));
@@ -79,6 +97,18 @@ impl Packets {
 }
 
 impl Input {
+    /// Charges payloads to this account from now on.
+    pub fn charge_to(&mut self, account: &Request) {
+        self.charge = account.charge();
+    }
+
+    /// Reads and drops what the client still sends, so that it gets to read an error.
+    pub async fn discard(&mut self) {
+        self.buffer = BytesMut::new();
+        self.charge.shrink(usize::MAX);
+        let _ = tokio::io::copy(&mut self.stream, &mut tokio::io::sink()).await;
+    }
+
     /// Returns when the client has gone. It reads a little ahead, and loses nothing if dropped.
     pub async fn closed(&mut self) {
         if self.fill(READ_CHUNK).await.is_ok() {

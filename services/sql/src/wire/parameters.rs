@@ -3,10 +3,14 @@
 
 use super::fields::{Malformed, Reader};
 use bytes::Bytes;
+use kit::resources::Interrupt;
+use kit::resources::memory::Charge;
 use sql_types::{Charset, DateTime, Time, Value};
 use std::collections::BTreeMap;
 
 const UNSIGNED: u16 = 0x8000;
+/// What a piece may take besides its bytes.
+const PIECE_BYTES: usize = 64;
 
 /// What a statement remembers between commands.
 #[derive(Default)]
@@ -16,19 +20,35 @@ pub struct Parameters {
     /// The values that were sent ahead in pieces, by position.
     long_data: BTreeMap<usize, Vec<u8>>,
     long_bytes: usize,
+    charge: Charge,
+    /// Why a piece was dropped. The command that brings one has no answer.
+    refusal: Option<Interrupt>,
 }
 
 impl Parameters {
+    pub fn new(charge: Charge) -> Parameters {
+        Parameters { charge, ..Parameters::default() }
+    }
+
     /// Appends a piece to a value. Beyond `limit` in all, pieces are only counted.
-    pub fn append(&mut self, position: usize, piece: &[u8], limit: usize) {
+    pub async fn append(&mut self, position: usize, piece: &[u8], limit: usize) {
         self.long_bytes = self.long_bytes.saturating_add(piece.len());
-        if self.long_bytes <= limit {
-            self.long_data.entry(position).or_default().extend_from_slice(piece);
+        if self.long_bytes <= limit && self.refusal.is_none() {
+            match self.charge.grow_async(piece.len() + PIECE_BYTES).await {
+                Ok(()) => self.long_data.entry(position).or_default().extend_from_slice(piece),
+                Err(why) => self.refusal = Some(why),
+            }
         }
     }
 
+    /// Fails, and forgets all pieces, if there was no memory for one.
+    pub fn check(&mut self) -> Result<(), Interrupt> {
+        self.refusal.map_or(Ok(()), Err).inspect_err(|_| self.reset())
+    }
+
     pub fn reset(&mut self) {
-        (self.long_data, self.long_bytes) = Default::default();
+        (self.long_data, self.long_bytes, self.refusal) = Default::default();
+        self.charge.shrink(usize::MAX);
     }
 
     /// Reads `count` values from the end of an execute command.

@@ -3,6 +3,7 @@
 use super::{Queue, Queues};
 use crate::{Partition, Topic};
 use handle::db::log::Read;
+use kit::resources::tasks::supervise;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
@@ -76,7 +77,9 @@ impl Queues {
         tails.retain(|_, tail| tail.strong_count() > 0);
         tails.insert(topic.id, Arc::downgrade(&tail));
         for partition in self.topics.partitions(topic) {
-            db.spawn(self.clone().follow(tail.clone(), partition));
+            let (this, tail) = (self.clone(), tail.clone());
+            let follow = move || this.clone().follow(tail.clone(), partition.clone());
+            db.spawn(supervise("topics-tail", follow));
         }
         tail
     }

@@ -3,10 +3,15 @@
 
 use super::BatchError;
 use bytes::Bytes;
+use kit::resources::compute;
 use std::io::{self, Read, Write};
 
 /// The most bytes that the records of one batch may take when they are decompressed.
 pub const DECOMPRESSED_BYTES_MAX: usize = 32 << 20;
+
+/// A batch that decompresses to more is finished on the compute pool, with this estimate of its work.
+const SMALL_BYTES: usize = 1 << 20;
+const LARGE_WORK: usize = 4 * DECOMPRESSED_BYTES_MAX;
 
 /// How Java's snappy library begins a stream. Two version numbers and the blocks follow.
 const SNAPPY_JAVA_MAGIC: &[u8] = b"\x82SNAPPY\0";
@@ -70,7 +75,14 @@ impl Compression {
 
 fn read_bounded(decoder: &mut dyn Read) -> io::Result<Vec<u8>> {
     let mut plain = Vec::new();
-    (&mut *decoder).take(DECOMPRESSED_BYTES_MAX as u64).read_to_end(&mut plain)?;
+    let mut decoder = decoder.take(SMALL_BYTES as u64);
+    if decoder.read_to_end(&mut plain)? == SMALL_BYTES {
+        decoder.set_limit((DECOMPRESSED_BYTES_MAX - SMALL_BYTES) as u64);
+        compute::run_regardless(LARGE_WORK, || decoder.read_to_end(&mut plain))?;
+    }
+    // Its records are read next. A reader must not take an interrupt for a damaged batch.
+    let _ = compute::spend(plain.len());
+    let decoder = decoder.into_inner();
     match decoder.read(&mut [0])? {
         0 => Ok(plain),
         _ => Err(io::ErrorKind::FileTooLarge.into()),
@@ -98,7 +110,9 @@ fn snappy_block(block: &[u8], plain: &mut Vec<u8>) -> io::Result<()> {
     if length > DECOMPRESSED_BYTES_MAX - start {
         return Err(io::ErrorKind::FileTooLarge.into());
     }
-    plain.resize(start + length, 0);
-    snap::raw::Decoder::new().decompress(block, &mut plain[start..])?;
+    compute::run_regardless(4 * length, || {
+        plain.resize(start + length, 0);
+        snap::raw::Decoder::new().decompress(block, &mut plain[start..])
+    })?;
     Ok(())
 }

@@ -1,0 +1,91 @@
+//! Admits the clients of one listener, with or without TLS, and hands them to its service.
+
+use super::socket::Socket;
+use base::Bytes;
+use kit::{Connection, Listener, Stream, StreamHandler};
+use resources::connections::Share;
+use resources::{Resources, tasks};
+use std::net::SocketAddr;
+use std::time::Duration;
+use tokio::io::{AsyncWriteExt, copy, sink};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::{sleep, timeout};
+
+/// How long a refused client has to take its refusal. A socket that closes with bytes unread is
+/// reset, and its client may never see the last answer.
+const LINGER: Duration = Duration::from_millis(200);
+
+/// A listener with its share of the node.
+#[derive(Clone)]
+pub struct Port {
+    /// Its declaration.
+    pub listener: Listener,
+    /// Its connections.
+    pub share: Share,
+    /// The node's memory and requests.
+    pub resources: Resources,
+}
+
+/// What is known of a client when its connection is ready.
+pub struct Arrival {
+    /// Its address.
+    pub address: SocketAddr,
+    /// See [`Connection::certified_user`].
+    pub certified_user: Option<Bytes>,
+    /// See [`Connection::exposed`].
+    pub exposed: bool,
+    /// Whether it speaks TLS.
+    pub tls: bool,
+}
+
+impl Port {
+    /// Accepts clients without TLS.
+    pub async fn accept(self, listener: TcpListener, handler: StreamHandler, keepalive_s: u64) {
+        let exposed = !listener.local_addr().is_ok_and(|address| address.ip().is_loopback());
+        loop {
+            let (stream, address) = match listener.accept().await {
+                Ok(accepted) => accepted,
+                Err(error) => {
+                    tracing::warn!(%error, "a client could not be accepted");
+                    sleep(Duration::from_millis(100)).await;
+                    continue;
+                }
+            };
+            if runtime::prepare_socket(&stream, keepalive_s).is_err() {
+                continue; // The client has already gone.
+            }
+            let address = SocketAddr::new(address.ip().to_canonical(), address.port());
+            let arrival = Arrival { address, certified_user: None, exposed, tls: false };
+            let (port, handler) = (self.clone(), handler.clone());
+            tokio::spawn(async move { port.serve(stream, |it| it, arrival, handler).await });
+        }
+    }
+
+    /// Serves one client, or tells it that the listener is full. `tcp` finds the stream's socket.
+    pub async fn serve<S: Stream + 'static>(
+        &self,
+        mut stream: S,
+        tcp: fn(&S) -> &TcpStream,
+        arrival: Arrival,
+        handler: StreamHandler,
+    ) {
+        let Arrival { address, certified_user, exposed, tls } = arrival;
+        let mut client = self.resources.client(self.listener.name, address);
+        let slot = self.share.admit().or_else(|| {
+            client = client.clone().over_limit();
+            self.listener.serves_over_limit.then(|| self.share.admit_extra())?
+        });
+        let Some(_slot) = slot else {
+            let refuse = async {
+                stream.write_all(self.listener.refusal).await?;
+                stream.shutdown().await?;
+                copy(&mut stream, &mut sink()).await
+            };
+            return drop(timeout(LINGER, Box::pin(refuse)).await);
+        };
+        let socket = Socket::new(stream, client.clone());
+        let client = client.watched_by(socket.hang_up_probe(tcp));
+        let connection = Connection { address, certified_user, exposed, tls, client };
+        tasks::contain("a connection", handler(Box::new(socket), connection)).await;
+    }
+}
