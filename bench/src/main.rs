@@ -24,6 +24,7 @@
 //! | [`scale`] | the cost of a request on 3, 5 and 9 nodes, and latency during rebalancing |
 //! | [`topics`], [`sagas`] | services beside NATS and PostgreSQL, under the load of [`closed_loop`] |
 //! | [`messages`] | half messages beside plain ones |
+//! | [`neighbours`] | quiet clients beside heavy requests |
 //! | [`recipes`] | sessions, watches and locks beside ZooKeeper |
 //!
 //! CPU of servers and generator is counted apart, since on a small machine they take it from each
@@ -48,6 +49,7 @@ mod load;
 mod locks;
 mod machine;
 mod messages;
+mod neighbours;
 mod op;
 mod options;
 mod pace;
@@ -113,6 +115,7 @@ fn main() -> ExitCode {
             "tls" => Timed::parse("tls", 3, rest).map(|options| tls::run(&options)),
             "topics" => Timed::parse("topics", 3, rest).map(|options| topics::run(&options)),
             "messages" => Timed::parse("messages", 3, rest).map(|options| messages::run(&options)),
+            "neighbours" => Timed::parse("neighbours", 1, rest).map(|it| neighbours::run(&it)),
             "sagas" => Timed::parse("sagas", 3, rest).map(|options| sagas::run(&options)),
             "redis" => options::Redis::parse(rest).map(|options| redis::run(&options)),
             "shards" => options::Shards::parse(rest).map(|options| shards::run(&options)),

@@ -26,6 +26,7 @@ cargo xtask bench redis [OPTIONS]     one node beside Redis and Valkey: redis-be
 cargo xtask bench scale [OPTIONS]     3, 5 and 9 nodes, and latency during rebalancing; options as ids
 cargo xtask bench cold [OPTIONS]      a node with ten times as much data as cache; options as ids
 cargo xtask bench topics [OPTIONS]    producing to a topic beside NATS JetStream, both syncing; options as ids
+cargo xtask bench neighbours [--seconds N]  quiet clients of every service beside heavy requests
 cargo xtask bench messages [OPTIONS]  a half message with its commit beside a plain one; options as ids
 cargo xtask bench sagas [OPTIONS]     two-step sagas beside the same commits in PostgreSQL; options as ids
 cargo xtask bench sql [OPTIONS]       sysbench beside three Galera nodes and one MySQL; options as ids

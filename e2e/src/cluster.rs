@@ -155,6 +155,8 @@ pub struct Servers {
     processes: Vec<Option<Process>>,
     /// `section.key=value`, beyond the configurations' files.
     settings: Vec<String>,
+    /// More flags of the servers that are started from now on.
+    pub flags: Vec<String>,
     /// More variables of the servers that are started from now on.
     pub environment: BTreeMap<String, PathBuf>,
     /// By how many milliseconds the wall clocks of nodes are off that are started from now on.
@@ -190,11 +192,19 @@ impl Servers {
         let processes = (0..count).map(|_| None).collect();
         let variables = setup.environment.iter();
         let environment = variables.map(|(name, path)| ((*name).into(), (*path).into())).collect();
-        let (settings, clocks) = (Vec::new(), BTreeMap::new());
+        let (settings, flags, clocks) = Default::default();
         let binary = |node| Some((node, setup.binary?.to_owned()));
         let binaries = (0..usize::from(count)).filter_map(binary).collect();
-        let servers =
-            Servers { folder, first_port, processes, settings, environment, clocks, binaries };
+        let servers = Servers {
+            folder,
+            first_port,
+            processes,
+            settings,
+            flags,
+            environment,
+            clocks,
+            binaries,
+        };
         servers.configure(count, setup.settings);
         for node in 0..usize::from(count) {
             (setup.prepare)(&servers.home(node));
@@ -212,6 +222,7 @@ impl Servers {
             first_port,
             processes: (0..count).map(|_| None).collect(),
             settings: Vec::new(),
+            flags: Vec::new(),
             environment: BTreeMap::new(),
             clocks: BTreeMap::new(),
             binaries: BTreeMap::new(),
@@ -443,7 +454,7 @@ impl Cluster for Servers {
         assert!(self.processes[node].is_none(), "node {} runs already", node + 1);
         let log = self.home(node).join("log");
         let mut command = self.command(node, "server");
-        command.envs(&self.environment);
+        command.args(&self.flags).envs(&self.environment);
         if let Some(off_ms) = self.clocks.get(&node) {
             command.args(["--test-clock-offset-ms", &off_ms.to_string()]);
         }

@@ -27,6 +27,7 @@
 //! | [`control`] | what the machine adds to a thread's processor time |
 //! | [`ids`] | ids of servers that are killed again and again: none twice |
 //! | [`zookeeper`] | a real ZooKeeper |
+//! | [`isolation`] | one node with all listeners |
 //! | [`jobs`] | Celery, RQ, BullMQ and Sidekiq |
 //! | [`million`] | a million keys: what they take, and how long turns are meanwhile |
 
@@ -40,6 +41,7 @@ pub mod database;
 pub mod files;
 pub mod http;
 pub mod ids;
+pub mod isolation;
 pub mod jobs;
 pub mod metrics;
 pub mod million;

@@ -20,7 +20,7 @@ pub fn run(words: &[&str]) -> ExitCode {
     }
     let binaries = target().join("release");
     let mut bench = Command::new(binaries.join("underpin-bench"));
-    if matches!(words.first(), Some(&("tree" | "recipes" | "locks" | "jobs"))) {
+    if matches!(words.first(), Some(&("tree" | "recipes" | "locks" | "jobs" | "neighbours"))) {
         match e2e::python() {
             Ok(python) => drop(bench.env("UNDERPIN_PYTHON", python)),
             Err(reason) => {

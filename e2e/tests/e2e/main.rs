@@ -26,6 +26,7 @@ mod hell;
 mod ids;
 mod importing;
 mod index;
+mod isolation;
 mod jobs;
 mod k2v;
 mod kafka;

@@ -1,0 +1,115 @@
+"""The node's budget for requests is 256 MiB, and its caches take about as much again."""
+
+import contextlib
+import struct
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import heavy
+import node
+import pytest
+import requests
+from node import MIB
+
+PEAK_MAX = 1200 * MIB
+
+
+def http_head(path, kind, length):
+    lines = [f"POST {path} HTTP/1.1", "Host: localhost", f"Content-Type: {kind}"]
+    return "\r\n".join([*lines, f"Content-Length: {length}", "", ""]).encode()
+
+
+FORM = http_head("/quiet", "multipart/form-data; boundary=b", 64 * MIB)
+# A call of Put whose first argument is a string of 8 MiB.
+THRIFT = struct.pack(">Ii3siBhi", 0x80010001, 3, b"Put", 1, 11, 1, 8 * MIB)
+# The listener, the beginning of a request, and how much of its rest is sent.
+UNFINISHED = {
+    "an S3 form": ("s3", FORM, 60),
+    "an S3 document": ("s3", http_head("/quiet?delete", "text/xml", 4 * MIB), 3),
+    "a Kafka request": ("kafka", struct.pack(">i", 32 * MIB), 31),
+    "a Thrift call": ("thrift", THRIFT, 7),
+    "SQL over HTTP": ("http", http_head("/v1/sql/bytes", "text/plain", 64 * MIB), 60),
+}
+
+
+@pytest.fixture(autouse=True)
+def within_the_budget():
+    yield
+    node.until("all memory to be free", lambda: node.metric("underpin_request_memory_bytes") == 0)
+    assert node.peak_memory() < PEAK_MAX
+    assert node.metric("underpin_panics_total") == 0
+
+
+def begin(listener, head, mebibytes):
+    stream = node.connect(listener)
+    with contextlib.suppress(ConnectionError):
+        stream.sendall(head)
+        for _ in range(mebibytes):
+            stream.sendall(bytes(MIB))
+    return stream
+
+
+def upload_form(size):
+    form = node.s3().generate_presigned_post("quiet", "form")
+    return requests.post(form["url"], form["fields"], files={"file": bytes(size)}).status_code
+
+
+def test_announced_sizes_hold_no_memory(quiet):
+    with contextlib.ExitStack() as streams:
+        for listener, head, _ in list(UNFINISHED.values()) * 20:
+            streams.enter_context(begin(listener, head, 0))
+        assert upload_form(1000) == 204
+        assert heavy.attempt(heavy.LOADS["Kafka: large batches"]) is None
+        node.ask_all(quiet)
+
+
+def send_unfinished(name, total_mebibytes, quiet):
+    listener, head, mebibytes = UNFINISHED[name]
+    refusals = node.metric("underpin_request_memory_refusals_total")
+    with ThreadPoolExecutor(100) as pool, contextlib.ExitStack() as streams:
+        count = min(total_mebibytes // mebibytes, 300)
+        for stream in pool.map(lambda _: begin(listener, head, mebibytes), range(count)):
+            streams.enter_context(stream)
+        node.until(
+            "a refusal", lambda: node.metric("underpin_request_memory_refusals_total") > refusals
+        )
+        node.ask_all(quiet)
+
+
+@pytest.mark.parametrize("name", ["an S3 form", "a Kafka request"])
+def test_unfinished_requests_are_refused_beyond_the_budget(name, quiet):
+    send_unfinished(name, 400, quiet)
+
+
+def test_a_session_that_keeps_too_much_is_closed(quiet):
+    assert heavy.attempt(heavy.sql_variables).args[0] in (1041, 4081)
+    node.ask_all(quiet)
+
+
+@pytest.mark.parametrize("name", UNFINISHED)
+def test_heavy_unfinished(name, quiet):
+    send_unfinished(name, 2000, quiet)
+
+
+def test_heavy_anonymous_clients_have_a_deadline():
+    assert b"RequestTimeout" in node.exchange("s3", FORM + b"--b")
+
+
+def test_heavy_answers_that_nobody_reads(quiet):
+    connections = [node.sql().connection for _ in range(60)]
+    for connection in connections:
+        connection._execute_command(3, "SELECT REPEAT('a', 40000000)")
+        node.ask_all(quiet)
+    for connection in connections:
+        connection._force_close()
+
+
+@pytest.mark.parametrize("name", heavy.LOADS)
+def test_heavy(name, quiet):
+    with ThreadPoolExecutor(8) as pool:
+        ends = [pool.submit(heavy.attempt, heavy.LOADS[name]) for _ in range(8)]
+        while not all(end.done() for end in ends):
+            node.ask_all(quiet)
+            time.sleep(0.1)
+    print({str(end.result())[:100] for end in ends})
+    node.ask_all(quiet)
