@@ -86,11 +86,32 @@ groups:
           summary: "The clocks of {{ $labels.node }} and {{ $labels.peer }} differ by {{ $value | humanizeDuration }}"
           description: "Nothing is lost by that, but ids and ends of keys follow the clocks of most nodes. Look after NTP."
       - alert: UnderpinConnectionsRefused
-        expr: increase(underpin_client_connections_refused_total[5m]) > 0
+        expr: >
+          increase(underpin_client_connections_refused_total[5m]) > 0
+          or increase(underpin_listener_over_limit_total[5m]) > 0
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.node }} turns clients away"
           description: "It has as many connections as [limits] connections_max and its open files allow."
+      - alert: UnderpinRequestMemory
+        expr: increase(underpin_request_memory_refusals_total[5m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.node }} has no memory for some requests"
+          description: "Find the large ones with `underpin top`, or raise [limits] request_memory_bytes."
+      - alert: UnderpinComputeBacklog
+        expr: underpin_compute_threads > 100
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.node }} has more long requests than its cores can finish"
+          description: "Find them with `underpin top`."
+      - alert: UnderpinPanics
+        expr: increase(underpin_panics_total[15m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.node }} has hit a bug"
+          description: "The node goes on. Please report the panic in its log."
       - alert: UnderpinFilesDegraded
         expr: max(underpin_files_degraded_blobs) > 0
         for: 30m
