@@ -8,6 +8,8 @@ use std::path::Path;
 const MIB: u64 = 1 << 20;
 /// The setting from which the others are derived.
 pub const MEMORY: &str = "storage.memory_bytes";
+/// The derived setting that is not in the section of the others.
+pub const REQUESTS: &str = "limits.request_memory_bytes";
 /// The least that `storage.memory_bytes` may be set to.
 const MEMORY_MIN: u64 = 64 * MIB;
 /// What is assumed where the system does not tell.
@@ -54,7 +56,7 @@ impl Sizes {
             ("storage.row_cache_bytes", self.row_cache),
             ("storage.block_cache_bytes", self.block_cache),
             ("storage.memtable_bytes", self.memtable),
-            ("limits.request_memory_bytes", self.requests),
+            (REQUESTS, self.requests),
         ]
     }
 }

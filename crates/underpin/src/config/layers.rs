@@ -266,6 +266,7 @@ impl Loaded {
             let optional =
                 matches!(setting.section, "auth" | "tls" | "peer_tls" | "audit" | "traces")
                     || matches!(setting.section, "listen" | "storage")
+                    || setting.full_name == sizing::REQUESTS
                     || matches!(setting.kind, Kind::List(_));
             if value.is_none() && !optional {
                 problems.push(self.missing(setting));

@@ -70,7 +70,10 @@ fn the_defaults_of_the_table_are_those_of_the_parts() {
     let toml = format!("{MINIMAL}[storage]\nmemory_bytes = \"512 MiB\"\n");
     let config = Folder::new("defaults", &toml).load().ok().unwrap();
     let said = |tuning: &Tuning| format!("{tuning:#?}");
-    assert_eq!(said(&Tuning::of(&config)), said(&Tuning::default()));
+    assert_eq!(
+        said(&Tuning::of(&config)),
+        said(&Tuning { request_memory_bytes: 256 << 20, ..Tuning::default() })
+    );
 }
 
 #[test]
