@@ -55,7 +55,7 @@ def test_full():
     assert greeted(node.address("kafka"), "kafka") is None
     assert heavy.attempt(files.list_buckets).response["Error"]["Code"] == "SlowDown"
     for client in [clients.Grpc(node.endpoint("grpc")), clients.Thrift(node.endpoint("thrift"))]:
-        with pytest.raises(Exception, match="too many connections|UNAVAILABLE"):
+        with pytest.raises(Exception, match="too many connections"):
             client.call("Get", key=b"k")
     assert heavy.attempt(lambda: node.sql("app", "secret")).args[0] == 1040
     assert node.sql().execute("SELECT 1") == 1

@@ -1,6 +1,6 @@
 """A file in the node's folder `panics` makes the listener or the task with its name panic once."""
 
-import contextlib
+import time
 
 import heavy
 import node
@@ -45,11 +45,14 @@ def test_roles_go_on_after_a_panic():
 
     node.until("the first change", work)
     # The second panic of a task shows that it was restarted after the first.
-    for _ in range(2):
-        paths = [inject(role) for role in ROLES]
-        with contextlib.suppress(AssertionError):
-            node.until("the panics", lambda p=paths: (work(), not any(it.exists() for it in p))[1])
-        assert [path.name for path in paths if path.exists()] == []
+    left = dict.fromkeys(ROLES, 2)
+    deadline = time.monotonic() + node.PATIENCE
+    while left:
+        assert time.monotonic() < deadline, f"these tasks do not run: {list(left)}"
+        for role in [role for role in left if not (node.HOME / "panics" / role).exists()]:
+            left[role] -= 1
+            inject(role) if left[role] >= 0 else left.pop(role)
+        work()
 
     cursor = node.sql()
     cursor.execute("SELECT n FROM d.t")

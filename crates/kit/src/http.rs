@@ -83,8 +83,7 @@ pub async fn serve(
     handler: impl FnOnce(http::Request<Body>) -> Later<Response>,
 ) -> Response {
     let (running, progress) = (begin(client, &request), Progress::default());
-    let kind = request.headers().get(header::CONTENT_TYPE);
-    let is_grpc = kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"));
+    let is_grpc = is_grpc(request.headers());
     request.extensions_mut().insert(progress.clone());
     if !request.body().is_end_stream() {
         request = request.map(|body| Body::new(Incoming::new(body, &running, &progress, is_grpc)));
@@ -99,6 +98,12 @@ pub async fn serve(
         (None, Some(Err(why))) => failure(is_grpc, false, &why.to_string()),
         (None, None) => failure(is_grpc, false, "the request has hit a bug; see the node's log"),
     }
+}
+
+/// Whether a request with these headers is a gRPC call.
+pub fn is_grpc(headers: &http::HeaderMap) -> bool {
+    let kind = headers.get(header::CONTENT_TYPE);
+    kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"))
 }
 
 /// Lists a request by its method and path. The query may hold secrets, so it is left out.

@@ -120,9 +120,9 @@ pub const GRPC: Listener = Listener {
     name: "grpc",
     protocol: "gRPC",
     default_port: 8081,
-    // HTTP/2: an empty SETTINGS frame, and GOAWAY with the code REFUSED_STREAM.
-    refusal: b"\0\0\0\x04\0\0\0\0\0\0\0\x1c\x07\0\0\0\0\0\0\0\0\0\0\0\0\x07too many connections",
-    serves_over_limit: false,
+    // After a GOAWAY frame, gRPC's clients would connect again without a pause.
+    refusal: b"",
+    serves_over_limit: true,
 };
 
 /// A setting in the service's section of the configuration file.

@@ -14,6 +14,7 @@ use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use kit::handle::Later;
+use kit::http::is_grpc;
 use kit::{Connection, Stream, StreamHandler};
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -36,6 +37,7 @@ const STREAMS_MAX: u32 = 1_024;
 const HTTP2_PREFACE: &[u8] = b"PRI";
 /// gRPC's status for a method that the server does not have.
 const UNIMPLEMENTED: &str = "12";
+const TOO_MANY: &str = "the node has too many connections";
 
 /// Serves each connection with `router`. Every request has the [`Connection`] as an extension.
 pub fn handler(router: Router) -> StreamHandler {
@@ -60,9 +62,7 @@ async fn refuse_own_calls(request: Request, next: Next) -> Response {
 
 /// Refuses whatever a web page can make a browser send: it names its origin for every POST.
 async fn only_grpc(request: Request, next: Next) -> Response {
-    let kind = request.headers().get(header::CONTENT_TYPE);
-    let is_grpc = kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"));
-    if !is_grpc || request.headers().contains_key(header::ORIGIN) {
+    if !is_grpc(request.headers()) || request.headers().contains_key(header::ORIGIN) {
         let text = "this port speaks gRPC; the web page and the HTTP API have another port\n";
         return (StatusCode::UNSUPPORTED_MEDIA_TYPE, text).into_response();
     }
@@ -101,7 +101,7 @@ async fn serve(stream: Box<dyn Stream>, connection: Connection, router: Router) 
         };
         async move {
             Ok::<_, Infallible>(match client.is_over_limit() && !is_for_operators(&request) {
-                true => kit::http::failure(false, true, "the node has too many connections"),
+                true => kit::http::failure(is_grpc(request.headers()), true, TOO_MANY),
                 false => kit::http::serve(&client, request.map(Body::new), route).await,
             })
         }
