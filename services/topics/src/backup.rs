@@ -17,7 +17,7 @@ use base::{Bytes, base64};
 use compacted::Compacted;
 use handle::db::log::LogId;
 use kit::backup::{Backup, Blocks, Restorer, Rows, Saver};
-use kit::cli::report::{Exit, Failed, say};
+use kit::cli::report::{Exit, Failed};
 use kit::cli::{Remote, Session, escape};
 use serde_json::{Value, json};
 use stale_keys::StaleKeys;
@@ -89,48 +89,41 @@ impl Saver for Export {
         if !cluster.has_bucket(&catalog::TOPICS)? {
             return Ok(());
         }
-        for name in self.save_all(&*cluster.session()?, blocks)? {
-            say(&format!(
-                "warning: the topic {name} was deleted during the backup, which may have it without \
-                 some or all of its records"
-            ));
-        }
-        Ok(())
+        self.save_all(&*cluster.session()?, blocks)
     }
 }
 
 impl Export {
-    /// Writes the committed records of all topics. Returns the names of those that were deleted
-    /// meanwhile.
-    fn save_all(
-        &self,
-        session: &dyn Session,
-        blocks: &mut dyn Blocks,
-    ) -> Result<Vec<String>, Failed> {
+    /// Writes the committed records of all topics. It fails if one was deleted before it was read.
+    fn save_all(&self, session: &dyn Session, blocks: &mut dyn Blocks) -> Result<(), Failed> {
+        let mut saved = BTreeSet::new();
         for topic in list(session)? {
-            let name = topic["name"].as_str().unwrap_or_default();
+            let mut is_whole = true;
             for partition in 0..topic["partitions"].as_u64().unwrap_or(0) as u32 {
-                self.save_partition(session, name, partition, blocks)?;
+                is_whole &= self.save_partition(session, &topic, partition, blocks)?;
             }
+            saved.extend(is_whole.then(|| topic["id"].to_string()));
         }
-        let ids = BTreeSet::from_iter(list(session)?.iter().map(|topic| topic["id"].to_string()));
-        let deleted = self.before.iter().filter(|topic| !ids.contains(&topic["id"].to_string()));
-        Ok(deleted.map(|topic| topic["name"].to_string()).collect())
+        let missing = self.before.iter().find(|topic| !saved.contains(&topic["id"].to_string()));
+        missing.map_or(Ok(()), |topic| Err(deleted(&topic["name"])))
     }
 
+    /// Returns `false` if the topic was deleted before the partition's end was reached.
     fn save_partition(
         &self,
         session: &dyn Session,
-        topic: &str,
+        listed: &Value,
         partition: u32,
         blocks: &mut dyn Blocks,
-    ) -> Result<(), Failed> {
+    ) -> Result<bool, Failed> {
+        let topic = listed["name"].as_str().unwrap_or_default();
         // The first answer says how far to read. An open transaction before that is waited for.
         let (mut offset, mut end) = (0, None);
         let mut compacted = Compacted::new(topic, partition);
         while end.is_none_or(|end| offset < end) {
-            let Some((mut page, answer)) = Page::read(session, topic, partition, offset)? else {
-                break;
+            let found = Page::read(session, topic, partition, offset)?;
+            let Some((mut page, answer)) = found.filter(|(page, _)| listed["id"] == page.id) else {
+                return Ok(false);
             };
             end = end.or(answer["end"].as_u64()).or(Some(0));
             end = end.max(answer["superseded_before"].as_u64());
@@ -142,7 +135,7 @@ impl Export {
                 blocks.put(page.encode())?;
             }
         }
-        Ok(())
+        Ok(true)
     }
 
     /// The offsets of the released batches that the snapshot would release again.
@@ -184,6 +177,11 @@ impl Restorer for Import {
 
 fn malformed(why: impl std::fmt::Display) -> Failed {
     Failed::new(Exit::No, format!("a block of records is malformed: {why}"))
+}
+
+fn deleted(name: &Value) -> Failed {
+    let what = format!("the topic {name} was deleted before its records were saved");
+    Failed::new(Exit::Unavailable, what).help("start the backup again")
 }
 
 fn conflict(topic: &str, partition: u32, offset: u64) -> Failed {

@@ -58,7 +58,7 @@ impl Node {
 
     fn try_save(&self, export: &Export, meanwhile: impl FnOnce()) -> Result<Vec<Bytes>, Failed> {
         let mut saved = Saved(Vec::new(), Some(meanwhile));
-        export.save_all(self, &mut saved).map(|_| saved.0)
+        export.save_all(self, &mut saved).map(|()| saved.0)
     }
 
     fn release_held_messages(&self) -> Held {
@@ -262,12 +262,20 @@ fn a_backup_fails_if_a_half_message_of_its_snapshot_has_superseded_a_value() {
 }
 
 #[test]
-fn a_backup_names_a_topic_that_is_deleted_while_it_runs() {
-    let node = Node::new(&[]);
-    node.produce(&[("a", "1")]);
-    let export = Export { before: list(&node).unwrap(), ..Export::default() };
-    let delete = || drop(node.runtime.block_on(node.topics.catalog().delete("orders", None)));
-    assert!(export.save_all(&node, &mut Saved(Vec::new(), Some(|| ()))).unwrap().is_empty());
-    let deleted = export.save_all(&node, &mut Saved(Vec::new(), Some(delete))).unwrap();
-    assert_eq!(deleted, [r#""orders""#]);
+fn a_backup_fails_if_a_topic_is_deleted_before_its_records_are_saved() {
+    let large = &"x".repeat(1_200_000)[..];
+    for (count, is_replaced, succeeds) in [(1, false, true), (3, false, false), (3, true, false)] {
+        let node = Node::new(&[]);
+        node.produce(&[("a", large)].repeat(count));
+        let export = Export { before: list(&node).unwrap(), ..Export::default() };
+        let catalog = node.topics.catalog();
+        let saved = node.try_save(&export, || {
+            node.runtime.block_on(catalog.delete("orders", None)).unwrap();
+            if is_replaced {
+                node.runtime.block_on(catalog.create("orders", 1, Default::default())).unwrap();
+            }
+        });
+        assert_eq!(saved.is_ok(), succeeds, "{count} records");
+        assert!(saved.err().is_none_or(|failed| failed.what.contains("was deleted")));
+    }
 }
