@@ -326,3 +326,36 @@ fn a_merge_keeps_what_changes_in_topics_while_it_runs() {
     }
     send("third");
 }
+
+#[test]
+fn a_merge_does_not_overwrite_a_queue_that_is_begun_while_it_runs() {
+    let servers = Servers::start(1);
+    let receive = || tell(&servers, "message receive work workers --wait-ms 1000");
+    for line in ["create work", "produce work first", "produce work second", "produce work third"] {
+        tell(&servers, &format!("topic {line}"));
+    }
+    let early = backup(&servers, "early");
+    wait::until("the last message", wait::READY, || receive().contains("third").then_some(()));
+    // The databases are restored before the queues, so this many keys leave time for the consumer.
+    let fill = "for i = 1, 20000 do redis.call('set', i, i) end";
+    resp::ask(servers.address(0), &["EVAL", fill, "0"]).unwrap();
+    let file = backup(&servers, "all");
+
+    let servers = Servers::start(1);
+    redis(&servers, "FLUSHALL");
+    tell(&servers, &format!("restore {early} --without-tree"));
+    let mut restore = Command::new(place::underpin());
+    restore.args(["restore", &file, "--without-tree", "--merge"]).stderr(Stdio::piped());
+    let restore = restore.env("UNDERPIN_ENDPOINT", servers.address(0).to_string()).spawn().unwrap();
+    let has_keys = || (redis(&servers, "DBSIZE").number() > Some(0)).then_some(());
+    wait::until("the first key", wait::READY, has_keys);
+    let pid = restore.id().to_string();
+    succeed(Command::new("kill").args(["-STOP", &pid]));
+    let receive = || tell(&servers, "message receive work workers --wait-ms 30000");
+    assert_eq!(receive(), "first\n");
+    succeed(Command::new("kill").args(["-CONT", &pid]));
+    let output = restore.wait_with_output().unwrap();
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.code() == Some(5) && said.contains("some queues"), "{said}");
+    assert_eq!(receive(), "second\n");
+}

@@ -7,7 +7,7 @@ use kit::backup::{BLOCK_KINDS, Backup, Restorer, Rows};
 use kit::cli::Session;
 use kit::cli::report::Failed;
 use kit::handle::db::Bucket;
-use kit::restore::{Mixed, Role, Rule, Whole};
+use kit::restore::{Conflicts, Mixed, Role, Rule, Whole};
 use std::collections::BTreeMap;
 
 /// The leases of all services' elections. Replacing one would end it while its holder relies on it.
@@ -67,6 +67,14 @@ impl Hooks {
     pub(super) fn role(&self, bucket: &str) -> Option<fn(&[u8]) -> Role> {
         self.rules().find_map(|rule| match rule {
             Rule::Mixed(mixed) if mixed.bucket.name() == bucket => Some(mixed.role),
+            _ => None,
+        })
+    }
+
+    /// What decides about this bucket's rows if the cluster has them in another state.
+    pub(super) fn conflicts(&self, bucket: &str) -> Option<Conflicts> {
+        self.rules().find_map(|rule| match rule {
+            Rule::Mixed(mixed) if mixed.bucket.name() == bucket => mixed.conflicts,
             _ => None,
         })
     }

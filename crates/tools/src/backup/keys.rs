@@ -146,7 +146,7 @@ pub fn any(options: &Options) -> Result<bool, Failed> {
 }
 
 /// The client of a database or bucket.
-fn client_of(writing: &mut Writing, database: u32) -> Result<&mut Client, Failed> {
+pub(super) fn client_of(writing: &mut Writing, database: u32) -> Result<&mut Client, Failed> {
     if writing.client.as_ref().is_none_or(|(open, _)| *open != database) {
         let options = match u8::try_from(database).ok().filter(|database| *database < DATABASES) {
             Some(bucket) => Options { bucket, ..writing.options.clone() },
@@ -233,7 +233,7 @@ fn load_large(ordered: &mut Ordered, bucket: u8, key: Key) -> Result<(), Failed>
 }
 
 /// A key that has ended since the backup ends at once.
-fn store(key: Key) -> Result<Command, Failed> {
+pub(super) fn store(key: Key) -> Result<Command, Failed> {
     let end = key.ends_at_ms.map(|end| end.to_string());
     match key.kind {
         STRING => {

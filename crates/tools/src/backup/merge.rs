@@ -4,7 +4,8 @@
 //! restore, or finds the rows that the cluster keeps as they are.
 //!
 //! Clients go on working between the comparison and the writes. So a row that was equal is not
-//! written at all, and one that combines both values is computed again in a transaction.
+//! written at all, and one that combines both values is computed again in a transaction. Rows
+//! that they create are [not overwritten](super::concurrent).
 
 use super::claim::transact;
 use super::file::Key;
@@ -44,6 +45,8 @@ struct KeptRows {
     equal: BTreeSet<Bytes>,
     /// The keys whose two values are combined.
     combined: BTreeSet<Bytes>,
+    /// The cluster's keys for which the backup has not shown the same value.
+    unmatched: BTreeSet<Bytes>,
     units: BTreeSet<Vec<u8>>,
     has_warned: bool,
 }
@@ -96,7 +99,16 @@ impl Comparison {
         let finish = |MixedBucket { client, conflicts, unmatched, kept, equal, combined }| {
             let units = unmatched.iter().filter_map(|key| (conflicts.unit)(key));
             let units = units.map(<[u8]>::to_vec).collect();
-            KeptRows { client, conflicts, keys: kept, equal, combined, units, has_warned: false }
+            KeptRows {
+                client,
+                conflicts,
+                keys: kept,
+                equal,
+                combined,
+                unmatched,
+                units,
+                has_warned: false,
+            }
         };
         Kept(self.mixed.into_iter().map(|(name, bucket)| (name, finish(bucket))).collect())
     }
@@ -169,28 +181,32 @@ impl Kept {
             say(&format!("warning: the cluster keeps its own state of {what}, not the backup's"));
         }
         rows.retain(|row| !kept.equal.contains(&row.key));
-        combined.iter().try_for_each(|row| kept.combine(row))
+        combined.iter().try_for_each(|row| combine(&mut kept.client, kept.conflicts, row))
+    }
+
+    /// Whether the comparison has found this key with another value, and so has decided about it.
+    pub fn has_compared(&self, bucket: &str, key: &[u8]) -> bool {
+        self.0.get(bucket).is_some_and(|kept| kept.unmatched.contains(key))
     }
 }
 
-impl KeptRows {
-    fn combine(&mut self, Key { key, value: backup, .. }: &Key) -> Result<(), Failed> {
-        let choose = self.conflicts.choose;
-        transact(&mut self.client, |txn| {
-            let differing = txn.get(key)?.filter(|cluster| cluster != backup);
-            let choice = differing.map_or(Choice::Replace, |cluster| {
-                choose(&Difference { key: key.clone(), backup: backup.clone(), cluster })
-            });
-            let value = match choice {
-                Choice::Replace => backup.clone(),
-                Choice::Combine(value) => value,
-                Choice::Keep => return Ok(Ok(())),
-                Choice::Refuse(what) => return Ok(Err(Failed::new(Exit::Conflict, what))),
-            };
-            txn.write(Command::write(["SET"]).word(key).word(value));
-            Ok(Ok(()))
-        })?
-    }
+/// Decides about a row by the value that the cluster has now, and stores the result.
+pub fn combine(client: &mut Client, conflicts: Conflicts, row: &Key) -> Result<(), Failed> {
+    let (Key { key, value: backup, .. }, choose) = (row, conflicts.choose);
+    transact(client, |txn| {
+        let differing = txn.get(key)?.filter(|cluster| cluster != backup);
+        let choice = differing.map_or(Choice::Replace, |cluster| {
+            choose(&Difference { key: key.clone(), backup: backup.clone(), cluster })
+        });
+        let value = match choice {
+            Choice::Replace => backup.clone(),
+            Choice::Combine(value) => value,
+            Choice::Keep => return Ok(Ok(())),
+            Choice::Refuse(what) => return Ok(Err(Failed::new(Exit::Conflict, what))),
+        };
+        txn.write(Command::write(["SET"]).word(key).word(value));
+        Ok(Ok(()))
+    })?
 }
 
 const NOTHING_CHANGED: &str = "nothing was changed";

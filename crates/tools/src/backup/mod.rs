@@ -7,6 +7,7 @@
 
 mod buckets;
 mod claim;
+mod concurrent;
 mod file;
 mod functions;
 mod hooks;

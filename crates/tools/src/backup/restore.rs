@@ -1,6 +1,7 @@
 //! `underpin restore`: verifies a backup, compares it with the cluster, and stores it.
 
 use super::claim::Claim;
+use super::concurrent::Begun;
 use super::file::{Bucket, Input, Key, Node, Part, Totals};
 use super::merge::{Comparison, Kept, check_finished};
 use super::{Hooks, Restore, Writing, buckets, functions, ids, keys, told, tree, users};
@@ -191,7 +192,8 @@ struct Target<'a> {
     /// By the flags of their services.
     claims: BTreeMap<&'static str, Claim>,
     /// The rows that must follow the services' blocks.
-    deferred: Vec<(u32, Vec<Key>)>,
+    deferred: BTreeMap<u32, Vec<Key>>,
+    begun: Begun,
 }
 
 impl<'a> Target<'a> {
@@ -205,7 +207,7 @@ impl<'a> Target<'a> {
         let comparison = Comparison::begin(&options, hooks)?;
         let (client, session) = (Client::new(options.clone()), Session::new(options.clone()));
         let writing = Writing { options, buckets: BTreeMap::new(), client: None };
-        let (backup, claims, deferred) = Default::default();
+        let (backup, claims, deferred, begun) = Default::default();
         let target = Target {
             args,
             hooks,
@@ -217,6 +219,7 @@ impl<'a> Target<'a> {
             backup,
             claims,
             deferred,
+            begun,
         };
         Ok((target, comparison))
     }
@@ -268,6 +271,10 @@ impl<'a> Target<'a> {
             read = input.bytes();
         }
         refused.0.extend(restorers.values().flat_map(|restorer| restorer.conflicts()));
+        for (database, rows) in std::mem::take(&mut self.deferred) {
+            self.write(database, rows, &kept)?;
+        }
+        refused.0.extend(self.begun.failures());
         self.finish(rest, &users)?;
         progress.finish();
         refused.report()
@@ -309,16 +316,24 @@ impl<'a> Target<'a> {
         }
         let rows = self.hooks.restore_keys(&self.session, &name, rows)?;
         match self.hooks.rows(&name) {
-            Some(Rows::AfterBlocks) => self.deferred.push((database, rows)),
-            _ => keys::load(&mut self.writing, database, rows)?,
+            Some(Rows::AfterBlocks) => self.deferred.entry(database).or_default().extend(rows),
+            _ => self.write(database, rows, kept)?,
         }
         Ok(())
     }
 
-    fn finish(mut self, rest: tree::Rest, users: &[Bytes]) -> Done {
-        for (database, rows) in self.deferred {
-            keys::load(&mut self.writing, database, rows)?;
+    /// Writes rows of a bucket that was made.
+    fn write(&mut self, database: u32, mut rows: Vec<Key>, kept: &Kept) -> Done {
+        let name = &self.writing.buckets[&database].name;
+        if let Some(conflicts) = self.hooks.conflicts(name) {
+            let new = rows.extract_if(.., |row| !kept.has_compared(name, &row.key)).collect();
+            let client = keys::client_of(&mut self.writing, database)?;
+            rows.extend(self.begun.store(client, conflicts, new)?);
         }
+        keys::load(&mut self.writing, database, rows)
+    }
+
+    fn finish(mut self, rest: tree::Rest, users: &[Bytes]) -> Done {
         if let Some(tree) = &mut self.tree {
             rest.finish(tree)?;
         }
