@@ -12,10 +12,12 @@
 //! /app            done: has its own access list now, which may let nobody create anything
 //! ```
 //!
+//! Containers and TTL nodes keep their kind if the source shows it, which ZooKeeper does not.
+//!
 //! What can't be copied is named at the end, and keeps nothing else from being copied. Copying again does
 //! no harm.
 
-use client::tree::{Acl, Mode, Stat, TreeClient, TreeError, code};
+use client::tree::{Acl, Lifetime, Mode, Stat, TreeClient, TreeError, code};
 use cmdline::Done;
 use cmdline::progress::Progress;
 use cmdline::tree::{Connect, below, failed, proofs};
@@ -85,6 +87,12 @@ fn copy(doing: &'static str, from: &[String], to: &[String], what: &What) -> Don
     if let Ok(None) = copy.from.ask(|from| from.exists(path)) {
         return Err(failed(path, TreeError::Refused(code::NO_NODE)));
     }
+    if !copy.from.sees_lifetimes {
+        say(
+            "warning: the source does not show which znodes are containers or have a TTL, so those \
+             are copied as persistent ones and no longer expire",
+        );
+    }
     copy.below(path)?;
     if !is_own(path) {
         // Only now, or they might keep from being copied what they allow.
@@ -112,6 +120,8 @@ struct Side {
     proofs: Vec<(String, String)>,
     timeout: Duration,
     client: TreeClient,
+    /// Whether it tells container and TTL nodes from persistent ones.
+    sees_lifetimes: bool,
 }
 
 impl Side {
@@ -120,8 +130,23 @@ impl Side {
         proofs: Vec<(String, String)>,
         timeout: Duration,
     ) -> Result<Side, Failed> {
-        let client = connect(endpoints, &proofs, timeout).map_err(|error| failed("/", error))?;
-        Ok(Side { endpoints: endpoints.to_vec(), proofs, timeout, client })
+        let open = || connect(endpoints, &proofs, timeout).map_err(|error| failed("/", error));
+        let mut client = open()?;
+        let sees_lifetimes = match client.lifetime("/") {
+            Ok(_) | Err(TreeError::Refused(code::NO_AUTH)) => true,
+            // ZooKeeper and earlier versions end the connection.
+            Err(_) => false,
+        };
+        let client = if sees_lifetimes { client } else { open()? };
+        Ok(Side { endpoints: endpoints.to_vec(), proofs, timeout, client, sees_lifetimes })
+    }
+
+    /// What ends a node with this stat, as far as the server shows it.
+    fn lifetime(&mut self, path: &str, stat: &Stat) -> Result<Lifetime, TreeError> {
+        match shown_lifetime(stat.ephemeral_owner) {
+            Lifetime::Persistent if self.sees_lifetimes => self.ask(|side| side.lifetime(path)),
+            lifetime => Ok(lifetime),
+        }
     }
 
     fn again(&mut self) -> Result<(), TreeError> {
@@ -242,7 +267,12 @@ impl Copy {
             }
             Err(error) => return Err(failed(path, error)),
         };
-        if is_sessions(stat.ephemeral_owner) {
+        let lifetime = match self.from.lifetime(path, &stat) {
+            Ok(lifetime) => lifetime,
+            Err(TreeError::Refused(code::NO_NODE)) => return Ok(Came::Not),
+            Err(error) => return Err(failed(path, error)),
+        };
+        if lifetime == Lifetime::Ephemeral {
             self.left.ephemeral.push(path.to_owned());
             return Ok(Came::Not);
         }
@@ -263,7 +293,20 @@ impl Copy {
         let own = Acl { perms: 31, scheme: "auth".into(), id: String::new() };
         let first = if waits { [&acls[..], &[own]].concat() } else { acls.clone() };
         let data = data.as_deref();
-        match self.create(path, data, &first) {
+        let created = self.create(path, data, &first, lifetime);
+        if created == Err(TreeError::Refused(code::NODE_EXISTS))
+            && self.overwrite
+            && self.from.sees_lifetimes
+            && self.to.sees_lifetimes
+            && self.to.ask(|to| to.lifetime(path)).is_ok_and(|own| own != lifetime)
+        {
+            self.left.other_kind.push(path.to_owned());
+        }
+        match created {
+            Err(TreeError::Refused(code::UNIMPLEMENTED)) if lifetime != Lifetime::Persistent => {
+                self.left.expiring.push(path.to_owned());
+                self.to.again().map(|()| Came::Not).map_err(|error| failed(path, error))
+            }
             Ok(()) => {
                 self.progress.add(1, 0);
                 Ok(Came::There(waits.then_some(acls)))
@@ -316,9 +359,14 @@ impl Copy {
     }
 
     /// Creates a node. If the connection is lost it is there, or it is tried once more.
-    fn create(&mut self, path: &str, data: Option<&[u8]>, acls: &[Acl]) -> Result<(), TreeError> {
-        let create =
-            |to: &mut TreeClient| to.create_with(path, data, acls, Mode::Persistent).map(|_| ());
+    fn create(
+        &mut self,
+        path: &str,
+        data: Option<&[u8]>,
+        acls: &[Acl],
+        lifetime: Lifetime,
+    ) -> Result<(), TreeError> {
+        let create = |to: &mut TreeClient| to.create_as(path, data, acls, lifetime);
         match create(&mut self.to.client) {
             Err(TreeError::Lost(_)) => {}
             // The node above it is looked at first, and may have its own list since it was copied before.
@@ -405,12 +453,15 @@ fn next_number(stat: &Stat) -> i32 {
     (stat.cversion.wrapping_add(stat.num_children) as u32 / 2) as i32
 }
 
-/// Whether a node with this owner is a session's. Of containers and nodes with a time to live some
-/// versions show a mark there.
-fn is_sessions(owner: i64) -> bool {
-    const CONTAINER: i64 = i64::MIN;
-    const TIME_TO_LIVE: i64 = -1;
-    owner != 0 && owner != CONTAINER && owner >> 56 != TIME_TO_LIVE
+/// What a node's owner says about its kind. Only some versions mark containers and TTL nodes there.
+fn shown_lifetime(owner: i64) -> Lifetime {
+    const TTL_MASK: i64 = (1 << 40) - 1;
+    match owner {
+        0 => Lifetime::Persistent,
+        i64::MIN => Lifetime::Container,
+        _ if owner >> 56 == -1 => Lifetime::Ttl(owner & TTL_MASK),
+        _ => Lifetime::Ephemeral,
+    }
 }
 
 /// Whether the hash of a password was kept from us, as it is from those who may not change the list. With
@@ -438,6 +489,10 @@ struct Left {
     numbered: Vec<String>,
     /// Nodes at which the other side ended the connection.
     large: Vec<String>,
+    /// Containers and TTL nodes that the other side does not support.
+    expiring: Vec<String>,
+    /// Nodes that were overwritten, and are of another kind there.
+    other_kind: Vec<String>,
     /// Nodes that the other side refused, with its words.
     refused: Vec<String>,
 }
@@ -459,7 +514,7 @@ impl Left {
     }
 
     fn missing(&self) -> usize {
-        self.unreadable.len() + self.large.len() + self.refused.len()
+        self.unreadable.len() + self.large.len() + self.expiring.len() + self.refused.len()
     }
 
     /// Says what was left out. It is a failure if that was to be copied.
@@ -479,6 +534,12 @@ impl Left {
                 "are larger than the server takes and were not copied, with all below them; \
                  zookeeper.frame_bytes_max (ZooKeeper's jute.maxbuffer) says how much that is",
             ),
+            (
+                &self.expiring,
+                "are containers or have a TTL, which the server does not support, and were not \
+                 copied, with all below them; ZooKeeper needs zookeeper.extendedTypesEnabled=true",
+            ),
+            (&self.other_kind, "keep their own kind or TTL there; delete them and copy again"),
             (&self.refused, "were refused and not copied, with all below them"),
         ] {
             if paths.is_empty() {

@@ -300,8 +300,19 @@ fn container_and_ttl_nodes_come_back_as_what_they_were() {
     new.tell(0, &["restore", file.to_str().unwrap(), "--zookeeper", &to]);
 
     let mut tree = open(&to);
-    for (path, lifetime) in nodes {
-        assert_eq!(tree.lifetime(path), Ok(lifetime), "{path}");
+    for copy in [
+        &["tree", "export", "--zookeeper", &from, "--to-zookeeper", &to][..],
+        &["tree", "import", "--zookeeper", &to, "--from-zookeeper", &from],
+        &[],
+    ] {
+        for (path, lifetime) in nodes {
+            assert_eq!(tree.lifetime(path), Ok(lifetime), "{path} before {copy:?}");
+        }
+        if !copy.is_empty() {
+            // The container may end by itself once it is empty.
+            nodes.iter().rev().for_each(|(path, _)| drop(tree.delete(path, -1)));
+            old.tell(0, copy);
+        }
     }
 }
 

@@ -43,6 +43,33 @@ impl TreeClient {
         self.ask(op::LIFETIME, |frame| frame.string(path), read)
     }
 
+    /// Creates a node of any kind.
+    pub fn create_as(
+        &mut self,
+        path: &str,
+        data: Option<&[u8]>,
+        acls: &[Acl],
+        lifetime: Lifetime,
+    ) -> Result<(), TreeError> {
+        let (code, mode, ttl_ms) = match lifetime {
+            Lifetime::Persistent => (op::CREATE, 0, None),
+            Lifetime::Ephemeral => (op::CREATE, 1, None),
+            Lifetime::Container => (op::CREATE_CONTAINER, 4, None),
+            Lifetime::Ttl(ttl_ms) => (op::CREATE_TTL, 5, Some(ttl_ms)),
+        };
+        self.ask(
+            code,
+            |frame| {
+                frame.string(path);
+                frame.buffer(data);
+                write_acls(frame, acls);
+                frame.int(mode);
+                ttl_ms.into_iter().for_each(|ttl_ms| frame.long(ttl_ms));
+            },
+            |_| Ok(()),
+        )
+    }
+
     /// Creates a node that stays, or sets the data of the one that is there. Whether it was new.
     pub fn write(
         &mut self,
@@ -61,24 +88,7 @@ impl TreeClient {
         acls: &[Acl],
         lifetime: Lifetime,
     ) -> Result<bool, TreeError> {
-        let (code, mode, ttl_ms) = match lifetime {
-            Lifetime::Persistent => (op::CREATE, 0, None),
-            Lifetime::Ephemeral => (op::CREATE, 1, None),
-            Lifetime::Container => (op::CREATE_CONTAINER, 4, None),
-            Lifetime::Ttl(ttl_ms) => (op::CREATE_TTL, 5, Some(ttl_ms)),
-        };
-        let created = self.ask(
-            code,
-            |frame| {
-                frame.string(path);
-                frame.buffer(data);
-                write_acls(frame, acls);
-                frame.int(mode);
-                ttl_ms.into_iter().for_each(|ttl_ms| frame.long(ttl_ms));
-            },
-            |_| Ok(()),
-        );
-        match created {
+        match self.create_as(path, data, acls, lifetime) {
             Ok(()) => Ok(true),
             Err(TreeError::Refused(super::code::NODE_EXISTS)) => {
                 let set = |frame: &mut super::Writer| {
