@@ -91,13 +91,13 @@ class Sagas(unittest.TestCase):
             ends(gid, "failed")
             self.assertEqual(service.paths(gid), ["/broken", "/undo0"])
 
-    def test_force_stop_compensates(self):
+    def test_force_stop_ends_a_transaction_without_compensations(self):
         made, gid = new_saga("/out", "/broken")
         made.submit()
         until("the second step", lambda: "/broken" in service.paths(gid))
         self.assertEqual(post("forceStop", gid=gid).status_code, 200)
         ends(gid, "failed")
-        self.assertEqual(service.paths(gid)[-2:], ["/undo1", "/undo0"])
+        self.assertEqual(set(service.paths(gid)), {"/out", "/broken"})
 
 
 class TwoPhases(unittest.TestCase):

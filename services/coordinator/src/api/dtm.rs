@@ -5,6 +5,7 @@ use super::{Node, READ, RETRY, RUN, Session, TOPICS, read_body, views};
 use crate::error::{Error, Result};
 use crate::listing::{self, Filter, LIMIT_MAX};
 use crate::topics::{self, Subscriber};
+use crate::transaction::Status;
 use crate::transaction::plan::{self, Request};
 use crate::transaction::requests::Intervention;
 use crate::transaction::{Mode, Protocol, Transaction};
@@ -106,10 +107,11 @@ async fn all(session: Session) -> Reply {
     Ok(Json(json!({"transactions": page.items, "next_position": page.next_position})))
 }
 
-/// DTM marks the transaction as failed and leaves its steps as they are. This compensates them.
+/// Marks the transaction as failed and makes no more calls. The operator repairs the data, so a
+/// compensation would undo the steps twice.
 async fn force_stop(session: Session, body: Body) -> Reply {
     let gid = request(body).await?.gid;
-    success(session.intervene(&gid, Intervention::Abort, "forceStop").await)
+    success(session.intervene(&gid, Intervention::Close(Status::Failed), "forceStop").await)
 }
 
 async fn retry_one(session: Session, body: Body) -> Reply {
