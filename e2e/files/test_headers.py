@@ -97,3 +97,17 @@ def test_like_minio_settings_that_were_never_made(s3, bucket):
     missing = request(s3, "GET", f"/{bucket}/none")
     request_id = ElementTree.fromstring(missing.content).findtext("RequestId")
     assert request_id == missing.headers["x-amz-request-id"]
+
+
+def test_a_request_that_expects_another_owner_is_denied(s3, bucket):
+    owner, other = s3.get_bucket_acl(Bucket=bucket)["Owner"]["ID"], "111122223333"
+    s3.put_object(Bucket=bucket, Key="k", Body=b"kept", ExpectedBucketOwner=owner)
+    copy = {"Key": "copy", "CopySource": f"{bucket}/k", "ExpectedSourceBucketOwner": other}
+    for call, fields in [
+        (s3.put_object, {"Key": "k", "Body": b"other", "ExpectedBucketOwner": other}),
+        (s3.delete_object, {"Key": "k", "ExpectedBucketOwner": other}),
+        (s3.copy_object, copy),
+    ]:
+        with pytest.raises(s3.exceptions.ClientError, match="AccessDenied"):
+            call(Bucket=bucket, **fields)
+    assert s3.get_object(Bucket=bucket, Key="k")["Body"].read() == b"kept"

@@ -7,6 +7,9 @@ use crate::namespace::rows::{Attributes, Pairs};
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use s3s::dto::{AccessControlPolicy, Grant, Grantee, Metadata, Owner, Permission, Type};
 
+/// The ID of the owner of all buckets and objects. There are no accounts.
+pub const OWNER: &str = "underpin";
+
 const HEADERS_BYTES_MAX: usize = 8 << 10;
 
 /// The [`Attributes`] in one of the S3 library's inputs, which share no trait.
@@ -100,7 +103,7 @@ pub fn check_storage_class(class: Option<&str>) -> Result<()> {
 
 /// The cluster owns every bucket and object.
 pub fn owner() -> Owner {
-    Owner { display_name: Some("underpin".into()), id: Some("underpin".into()) }
+    Owner { display_name: Some(OWNER.into()), id: Some(OWNER.into()) }
 }
 
 pub fn private_grants() -> Vec<Grant> {

@@ -4,6 +4,7 @@
 //! the deletion of the bucket. It also accepts headers that the signature does not cover, with
 //! which the holder of an upload link could copy any object that its signer may read.
 
+use super::attributes::OWNER;
 use super::front::Arrival;
 use super::{attributes, header};
 use crate::checksum::Algorithm;
@@ -192,6 +193,10 @@ fn check_headers(head: &Parts) -> Result<()> {
         }
         match name.strip_prefix("x-amz-").unwrap_or_default() {
             "acl" => attributes::check_acl(Some(value))?,
+            "expected-bucket-owner" | "source-expected-bucket-owner" => {
+                let why = "The bucket has another owner than expected. GetBucketAcl shows its ID.";
+                ensure(value == OWNER, Code::AccessDenied, why)?;
+            }
             "storage-class" => attributes::check_storage_class(Some(value))?,
             "content-sha256" => {
                 let is_hash = value.len() == 64 && value.bytes().all(|it| it.is_ascii_hexdigit());
