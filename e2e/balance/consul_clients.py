@@ -89,6 +89,8 @@ def ttl_checks() -> None:
         assert report("service:t1")
         assert (statuses("ttl"), ids("ttl", passing=True)) == ([status], passing)
         assert dig("ttl.service.consul") == dig("ttl.service.underpin") == addresses
+    register("ttl", "t1", "192.0.2.3", 80, tags=["again"])
+    assert statuses("ttl") == ["critical"] and check.ttl_pass("service:t1")
 
 
 def http_checks() -> None:
@@ -109,8 +111,11 @@ def http_checks() -> None:
         register("http", port=port, check=good, extra_checks=extra)
         until("each result", lambda: statuses("http") == ["passing", "passing", "critical"])
         assert ids("http", passing=True) == []
-        register("http", port=port, check=consul.Check.http(url, "200ms", deregister="300ms"))
-        until("the deregistration", lambda: ids("http") == [])
+        register("http", port=1, check=consul.Check.ttl("1h"))
+        assert statuses("http") == ["critical", "passing", "passing", "critical"]
+        assert is_refused(lambda: register("http", address="192.0.2.4", port=port))
+        register("http", port=port, check=good, replace_existing_checks=True)
+        until("the only check", lambda: statuses("http") == ["passing"])
         server.shutdown()
 
 

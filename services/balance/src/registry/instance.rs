@@ -50,6 +50,9 @@ pub struct CheckSpec {
     pub initial: Status,
     /// The server is deregistered when the check has been critical for so long.
     pub deregister_after: Option<Duration>,
+    /// Whether it stays from an earlier registration, so that the latest one has not renewed its TTL.
+    #[serde(default)]
+    pub is_inherited: bool,
     /// How the balancer probes the server; `None` for a TTL check, where the server reports.
     pub schedule: Option<Schedule>,
 }
@@ -151,5 +154,27 @@ impl CheckState {
     pub(super) fn is_expired(&self, now: Micros) -> bool {
         let is_over = |after| now.saturating_sub(self.since) > micros(after);
         self.status == Status::Critical && self.spec.deregister_after.is_some_and(is_over)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_check_expires_only_after_it_has_been_critical_for_the_whole_time() {
+        let spec = CheckSpec {
+            id: "ttl".into(),
+            name: String::new(),
+            notes: String::new(),
+            initial: Status::Passing,
+            deregister_after: Some(Duration::from_secs(60)),
+            is_inherited: false,
+            schedule: None,
+        };
+        let mut check = CheckState::new(&spec, &[], 0);
+        assert!(!check.is_expired(100_000_000));
+        check.record(100_000_000, Status::Critical, "");
+        assert!(!check.is_expired(159_000_000) && check.is_expired(161_000_000));
     }
 }

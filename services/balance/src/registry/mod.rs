@@ -112,6 +112,8 @@ pub struct View {
     pub instance: Option<Arc<Instance>>,
     /// Its own checks.
     pub checks: Arc<Vec<CheckState>>,
+    /// The time within which it must report or register again.
+    pub lease: Option<Duration>,
 }
 
 impl View {
@@ -297,6 +299,7 @@ impl Service {
             remark: member.remark.clone(),
             instance: member.instance.clone(),
             checks: Arc::clone(&member.checks),
+            lease: member.lease.map(|lease| Duration::from_micros(lease.time)),
         });
         views.collect()
     }
@@ -361,7 +364,10 @@ impl Service {
         match known {
             Some(member) => {
                 member.describe(member.server.renewed(&server, &dialer), instance, now);
-                member.lease = lease;
+                let is_kept = member.checks.iter().any(|it| it.is_ttl() && it.spec.is_inherited);
+                if !is_kept || member.lease.is_none() {
+                    member.lease = lease;
+                }
             }
             None => {
                 let health =

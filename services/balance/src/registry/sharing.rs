@@ -67,6 +67,7 @@ fn from_simple(id: &str, (path, every, timeout): &SimpleCheck) -> Instance {
         notes: String::new(),
         initial: Status::Passing,
         deregister_after: None,
+        is_inherited: false,
         schedule: Some(Schedule { probe: Probe::new(question), every, timeout, rise, fall }),
     };
     Instance { checks: vec![check], ..Instance::default() }

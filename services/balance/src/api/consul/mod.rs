@@ -198,10 +198,15 @@ impl<'a> Query<'a> {
 fn write(registry: &Registry, call: &Call, path: &[&str]) -> Result<(), Refused> {
     match path {
         ["agent", "service", "register"] => {
-            let (name, registration) = register::parse(&call.body).map_err(bad)?;
+            let (name, mut registration) = register::parse(&call.body).map_err(bad)?;
+            let replaces =
+                matches!(call.query("replace-existing-checks"), Some("" | "true" | "True"));
             // An ID names one instance of the agent, so an instance that changes its name moves.
             for entry in Entry::all(registry, None) {
                 let is_it = entry.id() == registration.server.id && entry.view.instance.is_some();
+                if is_it && !replaces {
+                    register::inherit_checks(&mut registration, &entry.view).map_err(bad)?;
+                }
                 if is_it && entry.service_name() != name {
                     entry.owner.remove(entry.id());
                 }

@@ -2,7 +2,7 @@
 
 use super::fields::Fields;
 use crate::config::{self, Check};
-use crate::registry::{CheckSpec, HttpRequest, Instance, Probe, Question};
+use crate::registry::{CheckSpec, CheckState, HttpRequest, Instance, Probe, Question, View};
 use crate::registry::{Redirects, Registration, Schedule, Status, is_same_host};
 use hyper::header::{HeaderName, HeaderValue};
 use hyper::{Method, Uri};
@@ -14,6 +14,8 @@ use std::time::Duration;
 const CHECKS_MAX: usize = 16;
 /// Consul's default time for a probe.
 const TIMEOUT: Duration = Duration::from_secs(10);
+/// Consul raises a shorter `DeregisterCriticalServiceAfter` to this.
+const DEREGISTER_MIN: Duration = Duration::from_secs(60);
 
 /// The name of the service, and its instance.
 pub fn parse(body: &[u8]) -> Result<(String, Registration), String> {
@@ -55,6 +57,37 @@ pub fn parse(body: &[u8]) -> Result<(String, Registration), String> {
     }
     fields.finish("a service")?;
     Ok((name, Registration { server, lease: None, ttl, instance: Some(instance) }))
+}
+
+/// Adds the checks of the instance's earlier registration that the new one does not replace.
+pub fn inherit_checks(new: &mut Registration, earlier: &View) -> Result<(), String> {
+    let Some(Instance { checks, .. }) = &mut new.instance else { return Ok(()) };
+    let refusal = |id: &str, why: &str| {
+        format!(
+            "the earlier check \"{id}\" cannot stay, because {why}; add ?replace-existing-checks"
+        )
+    };
+    let (old_host, old_port) = earlier.server.about.host_and_port();
+    let (host, port) = new.server.host_and_port();
+    for CheckState { spec, .. } in earlier.checks.iter() {
+        if checks.iter().any(|check| check.id == spec.id) {
+            continue;
+        }
+        let mut check = CheckSpec { is_inherited: true, ..spec.clone() };
+        match &mut check.schedule {
+            _ if checks.len() == CHECKS_MAX => return Err(refusal(&spec.id, "there are too many")),
+            None if new.ttl.is_some() => return Err(refusal(&spec.id, "both have a TTL")),
+            None => new.ttl = earlier.lease,
+            Some(_) if !is_same_host(host, old_host) => {
+                return Err(refusal(&spec.id, "it is on another host"));
+            }
+            Some(Schedule { probe, .. }) => {
+                probe.port = Some(probe.port.unwrap_or(old_port)).filter(|own| *own != port);
+            }
+        }
+        checks.push(check);
+    }
+    Ok(())
 }
 
 fn tagged_addresses(fields: &mut Fields) -> Result<BTreeMap<String, (String, u16)>, String> {
@@ -106,7 +139,10 @@ fn checks(
             name: fields.take("Name")?.unwrap_or_else(|| format!("Service '{service}' check")),
             notes: fields.take("Notes")?.unwrap_or_default(),
             initial: fields.status()?.unwrap_or(Status::Critical),
-            deregister_after: fields.duration("DeregisterCriticalServiceAfter")?,
+            deregister_after: fields
+                .duration("DeregisterCriticalServiceAfter")?
+                .map(|time| time.max(DEREGISTER_MIN)),
+            is_inherited: false,
             schedule,
         });
         fields.finish("this check")?;
@@ -209,6 +245,14 @@ mod tests {
         );
         assert_eq!((&*checks[1].id, ttl), ("service:w1:2", Some(Duration::from_secs(5))));
         assert_eq!(checks[1].deregister_after, Some(Duration::from_secs(5_400)));
+    }
+
+    #[test]
+    fn an_instance_is_deregistered_after_a_minute_at_the_earliest() {
+        let body =
+            br#"{"Name": "web", "Check": {"TTL": "1s", "DeregisterCriticalServiceAfter": "5s"}}"#;
+        let instance = parse(body).expect("valid").1.instance.expect("Consul's");
+        assert_eq!(instance.checks[0].deregister_after, Some(Duration::from_secs(60)));
     }
 
     #[test]
