@@ -276,6 +276,15 @@ def test_modes_and_times_are_stored(s3, bucket, root, other, tmp_path, size):
     assert s3.head_object(Bucket=bucket, Key="in/copy/run")["Metadata"] == {"underpin-mode": "711"}
 
 
+def test_a_mode_is_stored_although_the_mount_remembers_the_same(s3, bucket, root, other):
+    (root / "k").write_bytes(b"secret")
+    (root / "k").chmod(0o600)
+    with open(root / "k", "rb") as file:
+        (other / "k").chmod(0o666)
+        os.fchmod(file.fileno(), 0o600)
+    assert s3.head_object(Bucket=bucket, Key="in/k")["Metadata"]["underpin-mode"] == "600"
+
+
 def test_only_one_of_two_mounts_creates_a_directory(root, other):
     def creates(path):
         with contextlib.suppress(FileExistsError):

@@ -48,6 +48,13 @@ impl Access {
 }
 
 impl Change {
+    /// Whether it sets a mode or an owner that a file with this access has already.
+    pub fn repeats(self, now: Access) -> bool {
+        self.mode.map(|mode| mode & MODE_BITS) == Some(now.mode)
+            || self.user == Some(now.user)
+            || self.group == Some(now.group)
+    }
+
     /// The metadata that makes this change to a file with the access `now`.
     pub fn metadata(self, now: Access) -> Metadata {
         let other = |wanted: Option<u32>, now| wanted.filter(|wanted| *wanted != now);

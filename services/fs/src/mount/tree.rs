@@ -128,6 +128,10 @@ impl Tree {
     pub fn change(&mut self, number: u64, change: Change) -> Result<()> {
         let now = self.attributes(number)?;
         let mut added = change.metadata(now.access);
+        if change.repeats(now.access) {
+            // Another client may have changed it since this mount has looked.
+            added.append(&mut change.metadata(self.stored_access(number)?.unwrap_or(now.access)));
+        }
         let inode = self.inode(number)?;
         if added.is_empty() {
             return Ok(());
@@ -390,6 +394,16 @@ impl Tree {
         let writer = Writer::with_metadata(&self.client, url.clone(), metadata);
         writer.finish_if(&Expected::Nothing).map_err(errno)?;
         self.client.head(&url).map_err(errno)?.ok_or(Errno::ENOENT)
+    }
+
+    /// The access that an inode's object has in the cluster now, if it has an object.
+    fn stored_access(&self, number: u64) -> Result<Option<Access>> {
+        let Inode { key, is_directory, object, .. } = &self.inodes[&number];
+        let may_exist = number != ROOT && (*is_directory || !object.etag.is_empty());
+        let Some(key) = key.as_ref().filter(|_| may_exist) else { return Ok(None) };
+        let defaults = if *is_directory { self.defaults.of_directory() } else { self.defaults };
+        let found = self.client.head(&self.url(key)).map_err(errno)?;
+        Ok(found.map(|object| defaults.with(&object.metadata)))
     }
 
     fn store_metadata(&mut self, number: u64, key: &str, added: &Metadata) -> Result<()> {
