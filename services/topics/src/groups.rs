@@ -5,6 +5,7 @@
 //! | `group/NAME` | the group |
 //! | `offset/` length, name, topic's id, partition | a committed offset |
 //! | `staged/` length, name, topic's id, partition | the producers whose staged offsets are newer |
+//! | `start/NAME` | where a share group [begins](crate::queue) |
 //!
 //! A protocol's coordinator keeps its own state in the group's row, and uses the row's version as a
 //! fence. Offsets belong to a topic's id, so a topic that is created again starts without any.

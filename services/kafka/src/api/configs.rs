@@ -1,10 +1,13 @@
-//! Reading and changing configurations. Those of topics can be changed, and a broker's only read.
+//! Reading and changing configurations. Those of topics and share groups can be changed, and a
+//! broker's only read.
 
 use super::Call;
 use super::admin::update;
+use super::shares::check_group;
 use crate::errors::Refusal;
 use crate::wire::*;
 use std::collections::BTreeSet;
+use topics::queue::Queues;
 use topics::{CONFIG_KEYS, Config, ConfigKey, ConfigKind, Error, Topic};
 
 // Kinds of resources.
@@ -16,6 +19,10 @@ const GROUP: i8 = 32;
 const SET_FOR_TOPIC: i8 = 1;
 const SET_FOR_BROKER: i8 = 4;
 const DEFAULT: i8 = 5;
+const SET_FOR_GROUP: i8 = 8;
+
+/// The only key of a group.
+const START: &str = "share.auto.offset.reset";
 
 // Types of values.
 const STRING: i8 = 2;
@@ -38,10 +45,11 @@ pub async fn describe(call: &Call, request: DescribeConfigsRequest) -> DescribeC
         let is_own = |name: &str| name.is_empty() || name.parse::<u16>().is_ok();
         let mut found = match kind {
             TOPIC => topic_configs(call, &name, request.with_documentation).await,
+            GROUP => group_configs(call, &name).await,
             BROKER if is_own(&name) => Ok(broker_configs(call)),
             _ => Err(Refusal::new(
                 Code::INVALID_REQUEST,
-                "only topics and brokers have configurations",
+                "only topics, groups and brokers have configurations",
             )),
         };
         let mut configs = found.as_mut().map(std::mem::take).unwrap_or_default();
@@ -68,12 +76,10 @@ pub async fn replace(call: &Call, request: AlterConfigsRequest) -> AlterConfigsR
 pub async fn change(call: &Call, request: IncrementalAlterConfigsRequest) -> AlterConfigsResponse {
     let mut resources = Vec::new();
     for ResourceChanges { kind, name, changes } in request.resources {
-        // Share consumers often ask for this, and it is what every share group does here.
-        let is_as_always = |one: &ConfigChange| {
-            one.name == "share.auto.offset.reset" && one.value.as_deref() == Some("earliest")
-        };
-        if kind == GROUP && changes.iter().all(is_as_always) {
-            resources.push(AlteredResource { kind, name, ..default() });
+        if kind == GROUP {
+            let changed = change_group(call, &name, &changes, request.validate_only).await;
+            let Refusal { error, message } = Refusal::of(changed);
+            resources.push(AlteredResource { error, message, kind, name });
             continue;
         }
         let change =
@@ -108,6 +114,42 @@ async fn alter(
         ),
     };
     AlteredResource { error, message, kind, name }
+}
+
+async fn change_group(
+    call: &Call,
+    group: &str,
+    changes: &[ConfigChange],
+    validate_only: bool,
+) -> Result<(), Refusal> {
+    check_group(call, group)?;
+    let mut last = None;
+    for ConfigChange { name, operation, value } in changes {
+        last = Some(match (name.as_str(), *operation, value) {
+            (START, SET, Some(value)) => Queues::check_start(value).map(|()| Some(&value[..]))?,
+            (START, DELETE, _) => None,
+            _ => {
+                let why = format!("of a group's configuration, only {START} can be set or deleted");
+                return Err(Refusal::new(Code::INVALID_CONFIG, why));
+            }
+        });
+    }
+    match last.filter(|_| !validate_only) {
+        Some(start) => Ok(call.broker.queues.set_start(group, start).await?),
+        None => Ok(()),
+    }
+}
+
+async fn group_configs(call: &Call, group: &str) -> Result<Vec<DescribedConfig>, Refusal> {
+    check_group(call, group)?;
+    let start = call.broker.queues.start(group).await?;
+    Ok(vec![DescribedConfig {
+        name: START.into(),
+        source: if start.is_some() { SET_FOR_GROUP } else { DEFAULT },
+        value: start.unwrap_or_else(|| "earliest".into()),
+        kind: STRING,
+        ..default()
+    }])
 }
 
 fn apply(

@@ -15,6 +15,7 @@
 //! | module | its job |
 //! | --- | --- |
 //! | `rows` | the layout of the bucket `_queues` |
+//! | `start` | where a share group begins |
 //! | `receive` | hands out messages that are due again, and new ones |
 //! | `tail` | follows the ends of a topic's partitions, to wake waiting consumers |
 //! | `filter` | keeps a group's consumers to one filter |
@@ -24,6 +25,7 @@ mod dead;
 mod filter;
 mod receive;
 mod rows;
+mod start;
 mod tail;
 #[cfg(test)]
 mod tests;

@@ -156,7 +156,7 @@ fn enter<'a>(
     Ok(session)
 }
 
-fn check_group(call: &Call, group: &str) -> Result<(), Refusal> {
+pub(super) fn check_group(call: &Call, group: &str) -> Result<(), Refusal> {
     call.authorize(&GROUP, group)?;
     topics::queue::check_group(group).map_err(|why| Refusal::new(Code::INVALID_GROUP_ID, why))
 }
