@@ -157,6 +157,8 @@ def test_administration():
     for new, code in [
         (NewTopic(orders, 1), KafkaError.TOPIC_ALREADY_EXISTS),
         (NewTopic("a/b", 1), KafkaError.TOPIC_EXCEPTION),
+        (NewTopic("five", 1, 5), KafkaError.INVALID_REPLICATION_FACTOR),
+        (NewTopic("all", 1, 3, config={"min.insync.replicas": "3"}), KafkaError.INVALID_CONFIG),
         (NewTopic("many", 50_000), KafkaError.INVALID_PARTITIONS),
         (NewTopic("odd", 1, config={"retention.ms": "soon"}), KafkaError.INVALID_CONFIG),
     ]:
@@ -260,6 +262,35 @@ def test_a_share_group_gives_each_record_to_one_consumer_and_a_released_one_agai
     for worker in consumers:
         worker.close()
     assert values(read_all(f"%DLQ%{group}")) == [b"1-4"]
+
+
+def test_a_share_group_begins_where_its_setting_says_and_keeps_that_place():
+    orders, key, hour = topic(), "share.auto.offset.reset", 3_600_000
+    now = int(time.time() * 1000)
+    produce(orders, [b"old"], timestamp=now - 3 * hour)
+    produce(orders, [b"recent"], timestamp=now - hour)
+
+    def configure(group, value):
+        change = ConfigEntry(key, value, incremental_operation=AlterConfigOpType.SET)
+        resource = ConfigResource("group", group, incremental_configs=[change])
+        one(ADMIN.incremental_alter_configs([resource]))
+        assert one(ADMIN.describe_configs([ConfigResource("group", group)]))[key].value == value
+
+    def first(group):
+        worker = ck.ShareConsumer(settings(group_id=group))
+        worker.subscribe([orders])
+        found = until("a record", lambda: list(worker.poll(0.2)) or produce(orders, [b"new"]))
+        worker.commit_sync()
+        worker.close()
+        return found[0].value()
+
+    starts = {"earliest": b"old", "by_duration:PT2H": b"recent", "latest": b"new"}
+    for start, expected in starts.items():
+        configure(group := name("group"), start)
+        assert first(group) == expected
+    configure(group, "earliest")
+    assert first(group) == b"new"
+    assert error_of(lambda: configure(group, "newest")) == KafkaError.INVALID_CONFIG
 
 
 def test_a_delay_topic_holds_a_record_until_it_is_due():

@@ -33,6 +33,13 @@ fn deep_compaction_keeps_the_last_tombstone_or_marker() {
 }
 
 #[test]
+fn two_nodes_do_not_acknowledge_a_record_that_must_be_on_two_replicas() {
+    for nodes in 1..=3 {
+        succeed(Brokers::start(nodes).python("in_sync.py").arg(nodes.to_string()));
+    }
+}
+
+#[test]
 fn committed_offsets_do_not_go_back() {
     let brokers = Brokers::start(3);
     let pids = Vec::from_iter(brokers.servers.ids().iter().map(u32::to_string));

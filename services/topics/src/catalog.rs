@@ -158,6 +158,7 @@ impl Topic {
             while row.left() > 0 {
                 config.0.insert(text(row)?, text(row)?);
             }
+            config.cap_replicas_min();
             let has_active_segment = config.0.remove(ACTIVE_SEGMENT_KEY).is_some();
             let [ahead_ms, config_version] = [AHEAD_KEY, CONFIG_VERSION_KEY]
                 .map(|key| config.0.remove(key).and_then(|it| it.parse().ok()).unwrap_or(0));

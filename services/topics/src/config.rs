@@ -52,6 +52,11 @@ use ConfigKind::{Choice, List, Number, Ratio};
 const BOOLEAN: ConfigKind = Choice(&["true", "false"]);
 const FOREVER: &str = "9223372036854775807";
 const CODECS: &[&str] = &["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"];
+const MIN_INSYNC: &str = "min.insync.replicas";
+/// How many replicas a partition has in a cluster of at least as many nodes.
+pub const REPLICAS: u64 = 3;
+/// How many of them a batch waits for.
+const MAJORITY: u64 = REPLICAS / 2 + 1;
 
 /// All keys.
 pub const CONFIG_KEYS: &[ConfigKey] = &[
@@ -94,6 +99,7 @@ pub const CONFIG_KEYS: &[ConfigKey] = &[
         FOREVER,
         "The default of the limits for the future and the past.",
     ),
+    key(MIN_INSYNC, Number(1), "1", "How many replicas must have a batch for acks=all: 1 or 2."),
     key(
         "message.type",
         Choice(&["normal", "fifo", "delay", "transaction"]),
@@ -118,7 +124,6 @@ pub const CONFIG_KEYS: &[ConfigKey] = &[
     ignored("flush.ms", Number(0), "0"),
     ignored("index.interval.bytes", Number(0), "4096"),
     ignored("message.downconversion.enable", BOOLEAN, "false"),
-    ignored("min.insync.replicas", Number(1), "1"),
     ignored("preallocate", BOOLEAN, "false"),
     ignored("segment.index.bytes", Number(4), "10485760"),
     ignored("segment.jitter.ms", Number(0), "0"),
@@ -180,6 +185,18 @@ impl Config {
         }
     }
 
+    /// The value of `min.insync.replicas`.
+    pub fn replicas_min(&self) -> u64 {
+        self.explicit(MIN_INSYNC).and_then(|it| it.parse().ok()).unwrap_or(1)
+    }
+
+    /// Lowers a `min.insync.replicas` that an earlier version has accepted to what is guaranteed.
+    pub(crate) fn cap_replicas_min(&mut self) {
+        if self.replicas_min() > MAJORITY {
+            self.0.insert(MIN_INSYNC.into(), MAJORITY.to_string());
+        }
+    }
+
     /// Whether only the last record of each key is kept.
     pub fn is_compacted(&self) -> bool {
         self.get("cleanup.policy").contains("compact")
@@ -213,6 +230,11 @@ impl ConfigKey {
             words.iter().copied().find(|word| word.eq_ignore_ascii_case(text.trim()))
         };
         let (valid, expected) = match self.kind {
+            Number(_) if self.name == MIN_INSYNC => {
+                let number = value.trim().parse().ok().filter(|it| (1..=MAJORITY).contains(it));
+                let why = format!("a batch waits for {MAJORITY} of {REPLICAS} replicas");
+                (number.map(|number| number.to_string()), format!("1 or 2, because {why}"))
+            }
             Number(least) => {
                 let number = value.trim().parse::<i64>().ok().filter(|number| *number >= least);
                 (number.map(|number| number.to_string()), format!("a whole number from {least}"))

@@ -44,7 +44,7 @@ mod topics;
 mod validation;
 
 pub use catalog::{Catalog, Topic};
-pub use config::{CONFIG_KEYS, Config, ConfigKey, ConfigKind, TopicType};
+pub use config::{CONFIG_KEYS, Config, ConfigKey, ConfigKind, REPLICAS, TopicType};
 pub use error::{Error, Result};
 pub use groups::{Group, Groups, Offset, Offsets, Owner};
 pub use partition::{Fetched, Partition};

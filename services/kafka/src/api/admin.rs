@@ -6,7 +6,7 @@ use crate::errors::Refusal;
 use crate::wire::*;
 use futures_util::FutureExt;
 use topics::permissions::MANAGE;
-use topics::{CONFIG_KEYS, ConfigKey, Error, Topic};
+use topics::{CONFIG_KEYS, ConfigKey, Error, REPLICAS, Topic};
 
 /// The most topics that one request creates. Each is answered with its whole configuration.
 const TOPICS_MAX: usize = 1_000;
@@ -36,7 +36,7 @@ pub async fn create_topics(call: &Call, request: CreateTopicsRequest) -> CreateT
 }
 
 /// The cluster places and counts replicas itself, so the replication factor is only checked, and of
-/// an assignment only the length counts.
+/// an assignment only the lengths count.
 async fn create(call: &Call, new: &NewTopic, validate_only: bool) -> Result<CreatedTopic, Refusal> {
     call.authorize(&MANAGE, &new.name)?;
     Topic::check_name(&new.name)?;
@@ -45,11 +45,10 @@ async fn create(call: &Call, new: &NewTopic, validate_only: bool) -> Result<Crea
         (-1, assigned) => assigned as i64,
         (count, _) => count.into(),
     })?;
-    if new.replication_factor < 1 && new.replication_factor != -1 {
-        let why = format!(
-            "got the replication factor {}, expected -1 or at least 1",
-            new.replication_factor
-        );
+    let assigned = new.assignments.iter().map(|one| one.brokers.len() as i64).max();
+    let factor = assigned.unwrap_or(new.replication_factor.into());
+    if factor != -1 && !(1..=REPLICAS as i64).contains(&factor) {
+        let why = format!("got the replication factor {factor}, expected -1 or 1 to {REPLICAS}");
         return Err(Refusal::new(Code::INVALID_REPLICATION_FACTOR, why));
     }
     let (config, catalog) = (config_of(&new.configs)?, call.broker.topics.catalog());

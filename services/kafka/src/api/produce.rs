@@ -113,6 +113,16 @@ impl Producing<'_> {
             return Err(Code::INVALID_REQUIRED_ACKS.into());
         }
         let partition = self.call.partition(topic, asked.index).await?;
+        // The second of two nodes is an asynchronous replica. As in Kafka, a partition with a single
+        // replica needs no other.
+        if self.request.acks == -1
+            && partition.topic().config.replicas_min() > 1
+            && self.call.broker.context.nodes().await.len() == 2
+        {
+            let why = "two nodes keep only one replica in sync; add a third, or set the topic's \
+                       min.insync.replicas to 1";
+            return Err(Refusal::new(Code::NOT_ENOUGH_REPLICAS, why));
+        }
         let batch = Batch::parse(asked.records.clone()).map_err(topics::Error::from)?;
         let (broker, count) = (&self.call.broker, batch.record_count());
         let count_it = || {

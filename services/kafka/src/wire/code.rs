@@ -20,6 +20,7 @@ impl Code {
     pub const COORDINATOR_NOT_AVAILABLE: Code = Code(15);
     pub const NOT_COORDINATOR: Code = Code(16);
     pub const INVALID_TOPIC: Code = Code(17);
+    pub const NOT_ENOUGH_REPLICAS: Code = Code(19);
     pub const INVALID_REQUIRED_ACKS: Code = Code(21);
     pub const ILLEGAL_GENERATION: Code = Code(22);
     pub const INCONSISTENT_GROUP_PROTOCOL: Code = Code(23);
