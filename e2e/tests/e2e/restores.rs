@@ -53,6 +53,15 @@ fn register(servers: &Servers, avro_type: &str) -> Value {
     call(servers, "POST", &path, &json!({"schema": format!("{avro_type:?}")}))
 }
 
+/// The databases are restored first, so this many keys leave time to act during a restore.
+fn fill(servers: &Servers) {
+    let mut conn = Conn::open(servers.address(0), wait::READY).unwrap();
+    for thousand in 0..20 {
+        let script = "for i = 1, 1000 do redis.call('set', ARGV[1] .. '-' .. i, i) end";
+        conn.accepted(&["EVAL", script, "0", &thousand.to_string()]);
+    }
+}
+
 /// Submits a job that no worker runs.
 fn submit_job(servers: &Servers) {
     fs::write(servers.home(0).join("words"), "a b\n").unwrap();
@@ -297,9 +306,7 @@ fn a_merge_keeps_what_changes_in_topics_while_it_runs() {
     let early = backup(&servers, "early");
     tell(&servers, "topic set grown --partitions 2");
     send("first");
-    // The databases are restored before the topics, so this many keys leave time for the changes.
-    let fill = "for i = 1, 20000 do redis.call('set', i, i) end";
-    resp::ask(servers.address(0), &["EVAL", fill, "0"]).unwrap();
+    fill(&servers);
     let file = backup(&servers, "all");
     redis(&servers, "FLUSHDB");
     tell(&servers, "topic delete grown");
@@ -336,9 +343,7 @@ fn a_merge_does_not_overwrite_a_queue_that_is_begun_while_it_runs() {
     }
     let early = backup(&servers, "early");
     wait::until("the last message", wait::READY, || receive().contains("third").then_some(()));
-    // The databases are restored before the queues, so this many keys leave time for the consumer.
-    let fill = "for i = 1, 20000 do redis.call('set', i, i) end";
-    resp::ask(servers.address(0), &["EVAL", fill, "0"]).unwrap();
+    fill(&servers);
     let file = backup(&servers, "all");
 
     let servers = Servers::start(1);
