@@ -233,6 +233,13 @@ def check_back_url():
     assert answer.status_code == 403 and "allowed_hosts" in answer.text, answer.text
 
 
+def quota():
+    for kind, fields in [("normal", {}), ("delay", {"delivery_timestamp": int(time.time()) + 900})]:
+        topic = f"quota-{kind}"
+        underpin("topic", "create", topic, "--type", kind, "--config", "quota.bytes=100")
+        assert "quota" in refused(40300, producer(topic).send, message(topic, "x" * 99, **fields))
+
+
 run(
     [
         normal,
@@ -245,5 +252,6 @@ run(
         from_kafka,
         access_keys,
         check_back_url,
+        quota,
     ]
 )

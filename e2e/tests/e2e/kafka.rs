@@ -40,6 +40,14 @@ fn two_nodes_do_not_acknowledge_a_record_that_must_be_on_two_replicas() {
 }
 
 #[test]
+fn a_topic_keeps_its_quota() {
+    let brokers = Brokers::start(1);
+    let rules = ["ACL", "SETUSER", "tenant", "on", ">secret", "%S~topics:*:topic-*"];
+    wait::until("the user", wait::READY, || resp::ask(brokers.servers.address(0), &rules).ok());
+    succeed(&mut brokers.python("quotas.py"));
+}
+
+#[test]
 fn committed_offsets_do_not_go_back() {
     let brokers = Brokers::start(3);
     let pids = Vec::from_iter(brokers.servers.ids().iter().map(u32::to_string));

@@ -55,7 +55,8 @@ fn code(error: &Error) -> Code {
         Error::Batch(BatchError::Corrupt(_)) => Code::CORRUPT_MESSAGE,
         Error::Batch(BatchError::Invalid(_)) => Code::INVALID_RECORD,
         Error::Batch(BatchError::Timestamp(_)) => Code::INVALID_TIMESTAMP,
-        Error::OnlyCompacted(_) => Code::POLICY_VIOLATION,
+        Error::OnlyCompacted(_) | Error::QuotaExceeded { .. } => Code::POLICY_VIOLATION,
+        Error::Denied(_) => Code::TOPIC_AUTHORIZATION_FAILED,
         Error::FilterInUse(_) => Code::INVALID_REQUEST,
         Error::Rejected(rejection) => match rejection {
             Rejection::NoSuchLog => Code::NOT_LEADER_OR_FOLLOWER,

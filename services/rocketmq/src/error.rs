@@ -40,6 +40,7 @@ impl From<Error> for Status {
                 return Code::TopicNotFound.because(format!("{error}; see underpin topic create"));
             }
             Error::Rejected(Rejection::NoSuchLog) => Code::TopicNotFound,
+            Error::QuotaExceeded { .. } | Error::Denied(_) => Code::Forbidden,
             Error::FilterInUse(_) => Code::IllegalFilterExpression,
             Error::InvalidName(_) => Code::IllegalConsumerGroup,
             Error::TooLarge(..) | Error::Rejected(Rejection::TooLarge) => Code::MessageBodyTooLarge,

@@ -52,6 +52,7 @@ use ConfigKind::{Choice, List, Number, Ratio};
 const BOOLEAN: ConfigKind = Choice(&["true", "false"]);
 const FOREVER: &str = "9223372036854775807";
 const CODECS: &[&str] = &["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"];
+const QUOTA: &str = "quota.bytes";
 const MIN_INSYNC: &str = "min.insync.replicas";
 /// How many replicas a partition has in a cluster of at least as many nodes.
 pub const REPLICAS: u64 = 3;
@@ -63,6 +64,7 @@ pub const CONFIG_KEYS: &[ConfigKey] = &[
     key("cleanup.policy", List(&["delete", "compact"]), "delete", "How old records are removed."),
     key("retention.ms", Number(-1), "604800000", "How long records are kept. -1 is for ever."),
     key("retention.bytes", Number(-1), "-1", "How many bytes a partition keeps. -1 is all."),
+    key(QUOTA, Number(-1), "-1", "The size at which the topic refuses records. -1 is no limit."),
     key("segment.bytes", Number(14), "67108864", "The size of segment files, from 1 MiB to 1 GiB."),
     key("segment.ms", Number(1), "604800000", "How long compaction may spare the newest records."),
     key("delete.retention.ms", Number(0), "86400000", "How long compaction keeps a tombstone."),
@@ -183,6 +185,11 @@ impl Config {
             "transaction" => TopicType::Transaction,
             _ => TopicType::Normal,
         }
+    }
+
+    /// The value of `quota.bytes`, if there is a limit.
+    pub fn quota_bytes(&self) -> Option<u64> {
+        self.explicit(QUOTA)?.parse().ok()
     }
 
     /// The value of `min.insync.replicas`.

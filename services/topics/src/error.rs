@@ -24,6 +24,17 @@ pub enum Error {
     InvalidConfig(String),
     /// A batch has the first size, and its topic allows the second.
     TooLarge(usize, usize),
+    /// A topic has no room for a batch or a message.
+    QuotaExceeded {
+        /// Its name.
+        topic: String,
+        /// The bytes that it has.
+        used: u64,
+        /// Its `quota.bytes`.
+        quota: u64,
+    },
+    /// The user may not make this change.
+    Denied(kit::Denied),
     /// A batch is malformed, or its topic does not take one of its records.
     Batch(BatchError),
     /// This topic's `cleanup.policy` lacks `delete`, so its records cannot be deleted by offset.
@@ -57,6 +68,12 @@ impl fmt::Display for Error {
                 f,
                 "the batch has {size} bytes, and the topic's max.message.bytes is {limit}"
             ),
+            Error::QuotaExceeded { topic, used, quota } => write!(
+                f,
+                "the topic {topic:?} has {used} bytes, and this would exceed its quota of {quota}; \
+                 delete records, or ask an administrator to raise quota.bytes"
+            ),
+            Error::Denied(denied) => denied.fmt(f),
             Error::Batch(error) => error.fmt(f),
             Error::OnlyCompacted(name) => write!(
                 f,

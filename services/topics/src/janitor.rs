@@ -6,7 +6,7 @@ use crate::compaction::{self, CHECKPOINTS};
 use crate::held::Held;
 use crate::lag::Survey;
 use crate::queue::Queues;
-use crate::{Result, Topics};
+use crate::{Result, Topics, quota};
 use handle::db::Range;
 use kit::Context;
 use kit::metrics::{Gauge, GaugeSet, Registry};
@@ -28,6 +28,9 @@ pub struct LagMetrics {
     largest: Gauge,
 }
 
+/// The quotas, and the bytes that count towards them. Only the node that tidies reports any.
+struct QuotaMetrics([GaugeSet; 2]);
+
 pub fn start(context: &Context, topics: &Topics) {
     let db = context.database();
     db.spawn(keep_tidy(context.clone(), topics.clone(), LagMetrics::new(context.metrics())));
@@ -35,19 +38,22 @@ pub fn start(context: &Context, topics: &Topics) {
 }
 
 async fn keep_tidy(context: Context, topics: Topics, metrics: LagMetrics) {
+    let quotas = QuotaMetrics::new(context.metrics());
     for round in 1_u64.. {
         context.database().sleep(PAUSE).await;
         let has_logs = context.database().list_logs(None).await.is_ok_and(|logs| !logs.is_empty());
         let first = context.nodes().await.iter().find(|node| node.alive).map(|node| node.id);
         if first != Some(context.node()) || !(has_logs || round.is_multiple_of(IDLE_ROUNDS)) {
             metrics.report(Vec::new());
+            quotas.report(Default::default());
             continue;
         }
-        for error in [tidy(&topics).await, metrics.measure(&topics).await]
-            .into_iter()
-            .filter_map(Result::err)
+        for error in
+            [tidy(&topics).await, quotas.measure(&topics).await, metrics.measure(&topics).await]
+                .into_iter()
+                .filter_map(Result::err)
         {
-            tracing::debug!(%error, "could not tidy the topics or measure their lag");
+            tracing::debug!(%error, "could not tidy the topics or measure them");
         }
     }
 }
@@ -135,6 +141,34 @@ impl LagMetrics {
     }
 }
 
+impl QuotaMetrics {
+    fn new(registry: &Registry) -> QuotaMetrics {
+        QuotaMetrics([
+            registry
+                .gauge_set("underpin_topics_quota_bytes", "A topic's quota. One node reports it."),
+            registry.gauge_set(
+                "underpin_topics_quota_used_bytes",
+                "The bytes that count towards a topic's quota. One node reports it.",
+            ),
+        ])
+    }
+
+    async fn measure(&self, topics: &Topics) -> Result<()> {
+        let (mut limits, mut used) = (Vec::new(), Vec::new());
+        for topic in topics.catalog().list_cached().await?.iter() {
+            let named = |bytes| ([topic.name.clone()], bytes);
+            limits.extend(topic.config.quota_bytes().map(named));
+            used.extend(quota::used_bytes(topics, topic).await.map(named));
+        }
+        self.report([limits, used]);
+        Ok(())
+    }
+
+    fn report(&self, values: [Vec<([String; 1], u64)>; 2]) {
+        self.0.iter().zip(values).for_each(|(gauges, values)| gauges.replace(["topic"], &values));
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use crate::tests::{partition, record};
@@ -142,8 +176,8 @@ mod tests {
     use std::time::Duration;
 
     #[tokio::test(start_paused = true)]
-    async fn lag_is_reported_and_the_offsets_of_a_deleted_topic_go() {
-        let (topics, partition) = partition(&[]).await;
+    async fn lag_and_quotas_are_reported_and_the_offsets_of_a_deleted_topic_go() {
+        let (topics, partition) = partition(&[("quota.bytes", "9000")]).await;
         let context = kit::testing::context(&SERVICE, topics.database().clone());
         super::start(&context, &topics);
         partition.produce(&vec![record("k", "v", 0); 10]).await.unwrap();
@@ -155,6 +189,8 @@ mod tests {
             text.contains(r#"consumer_lag{group="a\"b\n",topic="orders",node="1"} 7"#),
             "{text}"
         );
+        assert!(text.contains(r#"quota_bytes{topic="orders",node="1"} 9000"#), "{text}");
+        assert!(text.contains(r#"quota_used_bytes{topic="orders",node="1"}"#), "{text}");
         assert!(text.contains(r#"consumer_lag_max{node="1"} 7"#), "{text}");
 
         topics.catalog().delete("orders", None).await.unwrap();

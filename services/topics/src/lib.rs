@@ -12,6 +12,7 @@
 //! | `groups` | consumer groups and their offsets |
 //! | [`held`] | delayed messages and half messages |
 //! | [`queue`] | consuming single messages: invisibility, retries and dead letters |
+//! | `quota` | keeping a topic within its `quota.bytes` |
 //! | `validation` | checking records against the schema registry |
 //! | `timestamps` | which timestamps a topic takes, and how they extend its retention |
 //! | `compaction` | keeping only the last record of each key |
@@ -35,6 +36,7 @@ mod lag;
 mod partition;
 pub mod permissions;
 pub mod queue;
+mod quota;
 pub mod records;
 mod restore;
 #[cfg(test)]

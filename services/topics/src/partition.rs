@@ -1,5 +1,6 @@
 //! Writing and reading one partition.
 
+use crate::quota::{self, Stored};
 use crate::records::{Batch, BatchError, Compression, DECOMPRESSED_BYTES_MAX, Record};
 use crate::{Error, Result, Topic, Topics, timestamps, validation};
 use handle::db::log::{
@@ -62,8 +63,21 @@ impl Partition {
     /// number.
     pub async fn append(&self, batch: Batch, transaction: Option<u64>) -> Result<Appended> {
         let latest_ms = self.admit(&batch).await?;
+        if self.topic.config.quota_bytes().is_some() {
+            let only_deletes = self.topic.config.is_compacted()
+                && batch.records(0)?.all(|record| record.is_ok_and(|it| it.value.is_none()));
+            let what = if only_deletes { Stored::Tombstones } else { Stored::Records };
+            Box::pin(quota::charge(&self.topics, self, what, batch.bytes().len() as u64)).await?;
+        }
         // Some clients leave the header's largest timestamp unset, and lookups by time need it.
         self.append_checked(batch.with_timestamp(latest_ms, false), transaction).await
+    }
+
+    /// Appends a record whatever the quota says, because the cluster would lose it otherwise.
+    pub(crate) async fn produce_beyond_quota(&self, record: Record) -> Result<Appended> {
+        let batch = Batch::encode(&[record], Compression::None);
+        self.admit(&batch).await?;
+        self.append_checked(batch, None).await
     }
 
     /// Appends a batch that was checked earlier, whatever the configuration has become since.

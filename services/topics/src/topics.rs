@@ -1,6 +1,7 @@
 //! The entry to the library.
 
 use crate::queue::Queues;
+use crate::quota::Meters;
 use crate::{Catalog, Groups, Partition, Result, Topic, TopicType};
 use handle::db::Database;
 use std::sync::Arc;
@@ -12,6 +13,7 @@ pub struct Topics {
     catalog: Catalog,
     groups: Groups,
     pub(crate) decoder: schemas::Decoder,
+    pub(crate) meters: Meters,
     /// Held while a partition creates or configures its topic's logs, so that the other partitions
     /// don't all do the same.
     pub(crate) provisioning: Arc<tokio::sync::Mutex<()>>,
@@ -22,7 +24,8 @@ impl Topics {
     pub fn new(db: &Database) -> Topics {
         let (catalog, groups) = (Catalog::new(db.clone()), Groups::new(db.clone()));
         let decoder = schemas::Decoder::new(db.clone());
-        Topics { db: db.clone(), catalog, groups, decoder, provisioning: Arc::default() }
+        let (meters, provisioning) = Default::default();
+        Topics { db: db.clone(), catalog, groups, decoder, meters, provisioning }
     }
 
     /// The database.

@@ -5,7 +5,7 @@ use super::{Call, all};
 use crate::errors::Refusal;
 use crate::wire::*;
 use futures_util::FutureExt;
-use topics::permissions::MANAGE;
+use topics::permissions::{self, MANAGE};
 use topics::{CONFIG_KEYS, ConfigKey, Error, REPLICAS, Topic};
 
 /// The most topics that one request creates. Each is answered with its whole configuration.
@@ -52,6 +52,7 @@ async fn create(call: &Call, new: &NewTopic, validate_only: bool) -> Result<Crea
         return Err(Refusal::new(Code::INVALID_REPLICATION_FACTOR, why));
     }
     let (config, catalog) = (config_of(&new.configs)?, call.broker.topics.catalog());
+    permissions::check_new_quota(&call.broker.context, &call.caller, &config)?;
     let describe = |key: &ConfigKey| CreatedConfig {
         name: key.name.into(),
         value: config.get(key.name).into(),
@@ -122,6 +123,7 @@ pub(super) async fn update(
     change: &(dyn Fn(&mut Topic) -> topics::Result<()> + Sync),
 ) -> Result<(), Refusal> {
     call.authorize(&MANAGE, name)?;
+    let change = &permissions::guard_quota(&call.broker.context, &call.caller, change);
     match validate_only {
         true => call.broker.topics.check_update(name, change).await?,
         false => drop(call.broker.topics.update(name, change).await?),

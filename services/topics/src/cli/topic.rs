@@ -3,9 +3,9 @@
 use super::stream::{self, Consume, Produce};
 use super::{cell, items, pair, usage};
 use clap::{ArgMatches, FromArgMatches, Parser, Subcommand};
-use kit::cli::report::{self, Failed};
+use kit::cli::report::{self, Exit, Failed};
 use kit::cli::table::Table;
-use kit::cli::{Remote, escape};
+use kit::cli::{Remote, escape, units};
 use serde_json::{Map, Value, json};
 
 /// Create topics, and produce and consume their records
@@ -59,6 +59,16 @@ enum Verb {
         #[arg(long, value_name = "KEY=VALUE", value_parser = pair)]
         config: Vec<(String, String)>,
     },
+    /// Show, set or remove the limit on a topic's stored bytes
+    Quota {
+        /// The topic's name
+        name: String,
+        /// The new limit, such as 10GiB, or `none`
+        size: Option<String>,
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
+    },
     Produce(Produce),
     Consume(Consume),
     /// Delete a topic with all its records
@@ -87,6 +97,17 @@ pub fn run(matches: &ArgMatches, remote: &dyn Remote) -> Result<(), Failed> {
         Verb::Set { name, partitions, config } => {
             let body = json!({"partitions": partitions, "config": changes(config)});
             report::put(&headline(&remote.http("PATCH", &path(&name), Some(&body))?.json()?))
+        }
+        Verb::Quota { name, size, json } => {
+            if let Some(size) = size {
+                let wrong = format!("got {size:?}, expected a size such as 10GiB, or none");
+                let parse = || units::parse_size(&size).ok_or(Failed::new(Exit::Usage, wrong));
+                let bytes = (size != "none").then(parse).transpose()?;
+                let body = json!({"config": {"quota.bytes": bytes.map(|it| it.to_string())}});
+                remote.http("PATCH", &path(&name), Some(&body))?.json()?;
+            }
+            let quota = &remote.http("GET", &path(&name), None)?.json()?["quota"];
+            report::put(&if json { quota.to_string() } else { quota_text(&name, quota) })
         }
         Verb::Produce(args) => stream::produce(&args, remote),
         Verb::Consume(args) => stream::consume(&args, remote),
@@ -121,6 +142,13 @@ fn headline(topic: &Value) -> String {
 fn config(topic: &Value) -> String {
     let entries = topic["config"].as_object().into_iter().flatten();
     Vec::from_iter(entries.map(|(key, value)| format!("{key}={}", cell(value)))).join(" ")
+}
+
+fn quota_text(name: &str, quota: &Value) -> String {
+    match ["used_bytes", "bytes"].map(|key| quota[key].as_u64().map(units::size)) {
+        [Some(used), Some(limit)] => format!("{name} uses {used} of {limit}"),
+        _ => format!("{name} has no quota"),
+    }
 }
 
 fn list_text(topics: &[Value]) -> String {

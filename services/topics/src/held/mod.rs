@@ -37,6 +37,7 @@ pub use checks::{CheckPolicy, Checker};
 pub(crate) use rows::BUCKET;
 pub(crate) use snapshot::Snapshot;
 
+use crate::quota::{self, Stored};
 use crate::records::{Batch, BatchError, Compression, Record};
 use crate::{Error, Partition, Result, Topic, Topics};
 use handle::db::{self, Database, Range, Transaction, Version};
@@ -143,6 +144,7 @@ impl Held {
     ) -> Result<()> {
         let stored_ms = self.topics.now_ms().await?;
         let waiting = waiting(to, id, State::Delayed, stored_ms, due_ms.max(stored_ms));
+        self.charge(to, || Ok(stored_size(record))).await?;
         self.store(to, vec![(waiting, record)]).await.map(drop)
     }
 
@@ -180,6 +182,7 @@ impl Held {
         for record in batch.records(0)? {
             due_ms(&record?, now_ms)?;
         }
+        self.charge(to, || batch.records(0)?.map(|record| Ok(stored_size(&record?))).sum()).await?;
         let mut records = batch.records(0)?;
         loop {
             let some = records.by_ref().take(MESSAGES_PER_COMMIT);
@@ -209,6 +212,7 @@ impl Held {
     ) -> Result<Outcome> {
         let now_ms = self.topics.now_ms().await?;
         let half = waiting(to, id, State::Half, now_ms, now_ms.saturating_add(wait_ms));
+        self.charge(to, || Ok(stored_size(record))).await?;
         self.store(to, vec![(Waiting { check_url: check_url.into(), ..half }, record)]).await
     }
 
@@ -290,6 +294,32 @@ impl Held {
         Ok(())
     }
 
+    /// The bytes of all records that wait in a topic.
+    pub(crate) async fn stored_bytes(&self, topic: u128) -> Result<u64> {
+        const PAGE_ROWS: usize = 1_000;
+        let mut bytes = 0;
+        for state in rows::STATES {
+            let mut range = Range::prefix(rows::prefix(state.tag(), topic)).limit(PAGE_ROWS);
+            loop {
+                let page = self.db().range(&BUCKET, &range).await?;
+                for (_, row) in &page {
+                    bytes += u64::from(Waiting::decode(state, row.clone())?.bytes);
+                }
+                let Some((last, _)) = page.get(PAGE_ROWS - 1) else { break };
+                range = range.after(last);
+            }
+        }
+        Ok(bytes)
+    }
+
+    /// Counts messages towards their topic's quota. `bytes` runs only if it has one.
+    async fn charge(&self, to: &Partition, bytes: impl FnOnce() -> Result<u64>) -> Result<()> {
+        if to.topic().config.quota_bytes().is_none() {
+            return Ok(());
+        }
+        Box::pin(quota::charge(&self.topics, to, Stored::Held, bytes()?)).await
+    }
+
     async fn store(&self, to: &Partition, messages: Vec<(Waiting, &Record)>) -> Result<Outcome> {
         let mut encoded = Vec::new();
         for (waiting, record) in messages {
@@ -337,6 +367,10 @@ impl Held {
     fn db(&self) -> &Database {
         self.topics.database()
     }
+}
+
+fn stored_size(record: &Record) -> u64 {
+    Batch::encode(std::slice::from_ref(record), Compression::None).bytes().len() as u64
 }
 
 fn waiting(to: &Partition, id: u128, state: State, stored_ms: u64, due_ms: u64) -> Waiting {

@@ -23,7 +23,7 @@ pub const RELEASE: u8 = b'r';
 const DECIDED: u8 = b'd';
 pub const BODY: u8 = b'b';
 pub const TAGS_BY_TOPIC: [u8; 5] = [b'w', b'h', b'p', BODY, RELEASE];
-const STATES: [State; 3] = [State::Delayed, State::Half, State::Parked];
+pub const STATES: [State; 3] = [State::Delayed, State::Half, State::Parked];
 /// A record can be larger than a value.
 const PIECE_BYTES: usize = 1 << 20;
 const HALF_REMEMBERED: Duration = Duration::from_secs(24 * 3_600);

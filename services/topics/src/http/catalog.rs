@@ -1,8 +1,8 @@
 //! Listing, creating, changing and deleting topics.
 
 use super::{Answer, Session, parse};
-use crate::permissions::{MANAGE, READ};
-use crate::{Config, Topic, lag};
+use crate::permissions::{self, MANAGE, READ};
+use crate::{Config, Topic, lag, quota};
 use axum::Json;
 use axum::body::Body;
 use axum::extract::Path;
@@ -33,6 +33,7 @@ pub(super) async fn create(session: Session, body: Body) -> Answer {
     let (partitions, mut config) =
         (Topic::check_partitions(wanted.partitions.unwrap_or(1))?, Config::default());
     wanted.configure(&mut config)?;
+    permissions::check_new_quota(&session.context, &session.caller, &config)?;
     Ok(Json(summary(&*session.topics.catalog().create(&wanted.name, partitions, config).await?)))
 }
 
@@ -58,6 +59,9 @@ pub(super) async fn show(session: Session, Path(name): Path<String>) -> Answer {
     };
     let mut answer = summary(&topic);
     answer["logs"] = bounds.iter().enumerate().map(describe).collect();
+    if let Some(used) = quota::used_bytes(&session.topics, &topic).await {
+        answer["quota"] = json!({"bytes": topic.config.quota_bytes(), "used_bytes": used});
+    }
     Ok(Json(answer))
 }
 
@@ -69,6 +73,7 @@ pub(super) async fn change(session: Session, Path(name): Path<String>, body: Bod
             wanted.partitions.map_or(Ok(topic.partitions), Topic::check_partitions)?;
         wanted.configure(&mut topic.config)
     };
+    let change = permissions::guard_quota(&session.context, &session.caller, change);
     Ok(Json(summary(&*session.topics.update(&name, &change).await?)))
 }
 

@@ -133,6 +133,8 @@ impl<E: Into<Error>> From<E> for Failure {
             | Error::InvalidConfig(_)
             | Error::Batch(_)
             | Error::Rejected(_) => StatusCode::BAD_REQUEST,
+            Error::Denied(denied) => return Failure::Denied(denied.clone()),
+            Error::QuotaExceeded { .. } => StatusCode::FORBIDDEN,
             Error::TooLarge(..) => StatusCode::PAYLOAD_TOO_LARGE,
             Error::Unreadable(_) => StatusCode::INTERNAL_SERVER_ERROR,
             Error::Failed(db::Error::Unknown(_)) => StatusCode::GATEWAY_TIMEOUT,

@@ -98,7 +98,7 @@ impl Queue {
         if let Some(mut record) = self.record(entry.position, entry.copy).await? {
             record.headers.retain(|(name, _)| name != ORIGIN_HEADER);
             record.headers.push((ORIGIN_HEADER.into(), Some(self.topic.name.clone().into())));
-            copy = match topics.partition(&topic, 0)?.produce(&[record]).await {
+            copy = match topics.partition(&topic, 0)?.produce_beyond_quota(record).await {
                 Ok(appended) => Some(appended.offset),
                 Err(Error::TooLarge(..) | Error::Batch(_)) => None,
                 Err(error) => return Err(error),
