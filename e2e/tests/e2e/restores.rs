@@ -364,3 +364,22 @@ fn a_merge_does_not_overwrite_a_queue_that_is_begun_while_it_runs() {
     assert!(output.status.code() == Some(5) && said.contains("some queues"), "{said}");
     assert_eq!(receive(), "second\n");
 }
+
+#[test]
+fn quotas_are_restored_and_count_what_a_merge_adds() {
+    let (old, new) = (Servers::start(1), Servers::start(1));
+    for (servers, name) in [(&old, "old"), (&new, "new")] {
+        tell(servers, "fs mb s3://data");
+        assert_eq!(run(servers, &format!("fs cp - s3://data/{name}"), &[0; 40]).0, 0);
+        tell(servers, "fs quota s3://data 100");
+    }
+    tell(&old, "topic create orders --config quota.bytes=150");
+    tell(&old, "topic produce orders one");
+    tell(&new, &format!("restore {} --without-tree --merge", backup(&old, "all")));
+    let is_counted = || tell(&new, "fs quota s3://data --json").contains(r#""used_bytes":80"#);
+    wait::until("the recount", wait::READY, || is_counted().then_some(()));
+    for line in ["fs cp - s3://data/more", "topic produce orders two"] {
+        let (code, said) = run(&new, line, &[0; 40]);
+        assert!(code != 0 && said.contains("quota"), "{line}: {said}");
+    }
+}

@@ -11,7 +11,7 @@
 //! | `namespace` | buckets, objects, versions and multipart uploads as rows and transactions |
 //! | `rules` | what users configure on a bucket: policy, CORS and lifecycle |
 //! | `checksum` | S3's checksum algorithms |
-//! | `routes` | the HTTP port: S3 with the cluster's login, the status, and blobs for backups |
+//! | `routes` | the HTTP port: S3 with the cluster's login, the status, quotas, and blobs for backups |
 //! | `peers` | connects the chunk store to the other nodes |
 //! | `backup`, `drain` | its parts of `underpin backup` and `underpin node remove` |
 
@@ -45,6 +45,7 @@ pub const SERVICE: Service = Service {
     }),
     openapi: include_str!("openapi.json"),
     backup: Some(&backup::BACKUP),
+    restore: namespace::quota::RESTORE,
     drain: Some(drain::wait_until_moved),
     start,
     ..Service::EMPTY
@@ -58,6 +59,7 @@ fn start(context: &Context) -> Result<Started, String> {
         redundancy: settings.choice("redundancy").parse()?,
     };
     let metrics = metrics::Metrics::start(context, &namespace.chunks);
+    metrics::follow_quotas(context, &namespace);
     rules::lifecycle::spawn(context, &namespace);
     let front = s3::Front::new(s3::Api { context: context.clone(), namespace, metrics });
     Ok(Started {

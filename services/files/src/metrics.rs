@@ -1,5 +1,6 @@
 //! The metrics of files on one node.
 
+use crate::namespace::Namespace;
 use axum::http::{Method, StatusCode};
 use chunks::Store;
 use kit::Context;
@@ -8,6 +9,8 @@ use std::time::Duration;
 
 /// How often the chunk store's numbers are copied into the gauges. This sends no request.
 const REFRESH: Duration = Duration::from_secs(2);
+/// How often one node reads the quotas.
+const QUOTAS_REFRESH: Duration = Duration::from_secs(15);
 
 /// The series that requests update.
 pub struct Metrics {
@@ -49,6 +52,34 @@ impl Metrics {
         self.requests[usize::from(!method.is_safe())][outcome].add(1);
         self.duration.observe(took);
     }
+}
+
+/// Lets the live node with the lowest number report the quotas.
+pub fn follow_quotas(context: &Context, namespace: &Namespace) {
+    let [limits, used] = [
+        ("underpin_files_quota_bytes", "A bucket's quota. One node reports it."),
+        (
+            "underpin_files_quota_used_bytes",
+            "The bytes that count towards a bucket's quota. One node reports it.",
+        ),
+    ]
+    .map(|(name, help)| context.metrics().gauge_set(name, help));
+    let (context, namespace) = (context.clone(), namespace.clone());
+    namespace.db.clone().spawn(async move {
+        loop {
+            namespace.db.sleep(QUOTAS_REFRESH).await;
+            let first = context.nodes().await.iter().find(|node| node.alive).map(|node| node.id);
+            let all = match first == Some(context.node()) {
+                true => namespace.quotas().await.unwrap_or_default(),
+                false => Vec::new(),
+            };
+            let named =
+                |(name, quota, bytes): (String, _, _)| (([name.clone()], quota), ([name], bytes));
+            let (quotas, bytes): (Vec<_>, Vec<_>) = all.into_iter().map(named).unzip();
+            limits.replace(["bucket"], &quotas);
+            used.replace(["bucket"], &bytes);
+        }
+    });
 }
 
 fn follow_store(context: &Context, store: Store) {

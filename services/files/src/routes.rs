@@ -1,9 +1,10 @@
 //! The routes on the HTTP port.
 
 use crate::error::{Code, Error, Result};
+use crate::namespace::Bucket;
 use crate::namespace::objects::Download;
 use crate::namespace::restore::Restored;
-use crate::s3::access::{BACKUP, STATUS};
+use crate::s3::access::{BACKUP, LIST, MANAGE, QUOTA, STATUS};
 use crate::s3::{self, Front};
 use axum::body::Body;
 use axum::extract::{Path, Query, Request, State};
@@ -32,6 +33,7 @@ pub fn routes(front: Front) -> Router {
         .route("/v1/files/s3/", any(s3))
         .route("/v1/files/s3/{*path}", any(s3))
         .route("/v1/files/status", get(status))
+        .route("/v1/files/quotas/{bucket}", get(show_quota).put(set_quota))
         .route("/v1/files/holds/{number}", put(hold).delete(hold))
         .route("/v1/files/rows", put(restore_rows))
         .route("/v1/files/blobs/{id}", get(export).put(import))
@@ -87,6 +89,55 @@ async fn status(State(front): State<Front>, head: Parts) -> Result<Json<Value>, 
         "draining_blobs": health.draining,
         "nodes": Vec::from_iter(nodes.iter().map(show)),
     })))
+}
+
+async fn show_quota(
+    State(front): State<Front>,
+    Path(name): Path<String>,
+    head: Parts,
+) -> Result<Json<Value>> {
+    let (context, resource) = (&front.api.context, format!("{name}/"));
+    let caller = context.login_request(&head.headers, &head.extensions).await?;
+    if !context.may(&caller, &MANAGE, &resource) {
+        context.authorize(&caller, &LIST, &resource)?;
+    }
+    describe_quota(&front, &name).await
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct NewQuota {
+    /// It must be given, so that only `null` removes a quota.
+    #[serde(deserialize_with = "Option::deserialize")]
+    bytes: Option<u64>,
+}
+
+async fn set_quota(
+    State(front): State<Front>,
+    Path(name): Path<String>,
+    request: Request,
+) -> Result<Json<Value>> {
+    let ((head, body), context) = (request.into_parts(), &front.api.context);
+    let caller = context.login_request(&head.headers, &head.extensions).await?;
+    context.authorize(&caller, &MANAGE, &format!("{name}/"))?;
+    context.authorize(&caller, &QUOTA, "*")?;
+    let NewQuota { bytes } =
+        serde_json::from_slice(&read_body(body, 1 << 10).await?).map_err(|why| {
+            let why =
+                format!("The body must be a JSON object with a number or null as bytes: {why}.");
+            Error::new(Code::InvalidArgument, why)
+        })?;
+    front.api.namespace.set_quota(&name, bytes).await?;
+    describe_quota(&front, &name).await
+}
+
+async fn describe_quota(front: &Front, name: &str) -> Result<Json<Value>> {
+    let namespace = &front.api.namespace;
+    let Some(bytes) = namespace.bucket(name).await?.ok_or_else(Bucket::missing)?.quota else {
+        return Ok(Json(Value::Null));
+    };
+    let usage = namespace.usage(name).await?;
+    Ok(Json(json!({"bytes": bytes, "used_bytes": usage.bytes, "counting": usage.is_counting})))
 }
 
 async fn hold(State(front): State<Front>, Path(number): Path<u64>, head: Parts) -> Result<()> {

@@ -61,6 +61,15 @@ fn versions_keep_their_order_and_no_part_of_a_request_is_dropped() {
 }
 
 #[test]
+fn a_quota_holds_on_every_route_that_writes() {
+    let nodes = FileServers::start(3, "");
+    let rules = ["ACL", "SETUSER", "tenant", "on", ">secret", "+info", "%S~files:*:test-*"];
+    underpin_e2e::resp::ask(nodes.servers.address(0), &rules).unwrap();
+    let (id, secret) = nodes.create_key("tenant");
+    succeed(nodes.pytest("test_quotas.py").env("TENANT_KEY", format!("{id}:{secret}")));
+}
+
+#[test]
 fn rclone_synchronizes_a_tree() {
     succeed(&mut FileServers::start(1, "").pytest("test_tools.py::test_rclone"));
 }

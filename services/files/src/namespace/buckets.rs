@@ -1,5 +1,6 @@
 //! Creates, changes and deletes buckets.
 
+use super::quota::{self, Tally};
 use super::rows::Row;
 use super::{Bucket, FILES, Namespace, Versions, bucket_key, head_key};
 use crate::error::{Code, Error, Result, ensure};
@@ -43,16 +44,19 @@ impl Namespace {
     /// Deletes a bucket that has no versions and no delete markers, and aborts its uploads.
     pub async fn delete_bucket(&self, name: &str) -> Result<()> {
         let delete = |txn: Transaction| async move {
-            read(&txn, name).await?;
+            let has_quota = read(&txn, name).await?.quota.is_some();
             let objects = txn.range(&FILES, &Range::prefix(head_key(name, "")).limit(1)).await?;
             let why = "The bucket is not empty. Delete all objects and their versions first.";
             ensure(objects.is_empty(), Code::BucketNotEmpty, why)?;
             let uploads = Range::prefix(format!("u{name}\0")).limit(1);
             let Some((key, value)) = txn.range(&FILES, &uploads).await?.pop() else {
                 txn.delete(&FILES, bucket_key(name));
+                if has_quota {
+                    quota::forget(&txn, name);
+                }
                 return Ok::<_, Error>(true);
             };
-            self.discard_upload(&txn, key, &Row::decode(value)?).await?;
+            self.discard_upload(&txn, &Tally::default(), key, &Row::decode(value)?).await?;
             Ok(false)
         };
         while !self.db.transact(delete).await? {}

@@ -7,6 +7,7 @@
 //! | `v` bucket 0 key 0 sequence | an older [`Object`]; the sequence is inverted, so newest first |
 //! | `u` bucket 0 key 0 upload | an [`Upload`] |
 //! | `p` upload number | a [`Part`] |
+//! | `n` kind bucket | the counters of its [`quota`] |
 //!
 //! Neither names nor keys contain a zero byte, so rows are in the order that listings need, and the
 //! history of a key does not slow down a listing of objects. Each row that names a blob owns one
@@ -16,6 +17,7 @@ mod buckets;
 pub mod listing;
 pub mod multipart;
 pub mod objects;
+pub mod quota;
 pub mod restore;
 pub mod rows;
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! Multipart uploads. Each part is one blob, and completing an upload copies no bytes.
 
 use super::objects::Condition;
+use super::quota::Tally;
 use super::rows::Row;
 use super::{Bucket, Content, FILES, Namespace, Object, Part, Upload, Versions, buckets};
 use super::{part_key, parts_prefix, upload_key};
@@ -55,19 +56,22 @@ impl Namespace {
 
     /// Adds a part, or replaces the one with its number.
     pub async fn put_part(&self, name: UploadName<'_>, part: &Part, blob: &Written) -> Result<()> {
-        let put = |txn: Transaction| async move {
+        let put = |txn: Transaction, tally: Tally| async move {
             let key = part_key(name.id, part.number);
             let mut found = txn.get_many(&FILES, vec![name.row(), key.clone()]).await?;
             let replaced = found.pop().flatten();
             found.pop().flatten().ok_or_else(no_such_upload)?;
             if let Some(replaced) = replaced {
-                self.chunks.release(&txn, &[Part::decode(replaced)?.extent]).await?;
+                let extent = Part::decode(replaced)?.extent;
+                self.chunks.release(&txn, &[extent]).await?;
+                tally.replace(extent.size, 0);
             }
+            tally.replace(0, part.extent.size);
             blob.publish(&txn).await?;
             txn.set(&FILES, key, part.encode());
             Ok(())
         };
-        self.db.transact(put).await
+        self.transact_in(name.bucket, put).await
     }
 
     /// The first `limit` parts whose numbers are greater than `after`.
@@ -78,11 +82,11 @@ impl Namespace {
     }
 
     pub async fn abort_upload(&self, name: UploadName<'_>) -> Result<()> {
-        let abort = |txn: Transaction| async move {
+        let abort = |txn: Transaction, tally: Tally| async move {
             let upload = txn.get(&FILES, name.row()).await?.ok_or_else(no_such_upload)?;
-            self.discard_upload(&txn, name.row(), &Upload::decode(upload)?).await
+            self.discard_upload(&txn, &tally, name.row(), &Upload::decode(upload)?).await
         };
-        self.db.transact(abort).await
+        self.transact_in(name.bucket, abort).await
     }
 
     /// Turns an upload into an object. Repeating that succeeds while the object is current.
@@ -91,39 +95,44 @@ impl Namespace {
         name: UploadName<'_>,
         asked: &Completion,
     ) -> Result<Object> {
-        let complete = |txn: Transaction| async move {
-            let mut versions = Versions::load(self, &txn, name.bucket, name.key).await?;
+        let complete = |txn: Transaction, tally: Tally| async move {
+            let mut versions =
+                Versions::load(self, &txn, name.bucket, name.key).await?.counted_by(&tally);
             let Some(upload) = txn.get(&FILES, name.row()).await? else {
                 let done = versions.current().filter(|it| it.upload.as_deref() == Some(name.id));
                 return done.cloned().ok_or_else(no_such_upload);
             };
             let upload = Upload::decode(upload)?;
-            let (used, unused) = select(take_parts(&txn, &upload).await?, asked)?;
+            let (used, unused) = select(take_parts(&txn, &tally, &upload).await?, asked)?;
             let object = assemble(upload, &used, asked, self.now_ms().await?)?;
             let object = asked.condition.admit(versions.current(), object)?;
             txn.delete(&FILES, name.row());
             self.chunks.release(&txn, &extents(&unused)).await?;
             versions.push(object).await
         };
-        self.db.transact(complete).await
+        self.transact_in(name.bucket, complete).await
     }
 
     pub(super) async fn discard_upload(
         &self,
         txn: &Transaction,
+        tally: &Tally,
         row: Bytes,
         upload: &Upload,
     ) -> Result<()> {
         txn.delete(&FILES, row);
-        Ok(self.chunks.release(txn, &extents(&take_parts(txn, upload).await?)).await?)
+        Ok(self.chunks.release(txn, &extents(&take_parts(txn, tally, upload).await?)).await?)
     }
 }
 
 /// Deletes the rows of all parts, and gives their references to the caller.
-async fn take_parts(txn: &Transaction, upload: &Upload) -> Result<Vec<Part>> {
+async fn take_parts(txn: &Transaction, tally: &Tally, upload: &Upload) -> Result<Vec<Part>> {
     let rows = txn.range(&FILES, &Range::prefix(parts_prefix(&upload.id))).await?;
     rows.iter().for_each(|(key, _)| txn.delete(&FILES, key));
-    rows.into_iter().map(|(_, value)| Ok(Part::decode(value)?)).collect()
+    let parts = rows.into_iter().map(|(_, value)| Part::decode(value));
+    let parts: Vec<Part> = parts.collect::<Result<_, _>>()?;
+    tally.replace(parts.iter().map(|part| part.extent.size).sum(), 0);
+    Ok(parts)
 }
 
 /// Divides the stored parts into those that the client listed and the others.

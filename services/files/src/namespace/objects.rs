@@ -1,5 +1,6 @@
 //! Reads, writes, copies, renames and deletes objects.
 
+use super::quota::Tally;
 use super::rows::{Attributes, Pairs};
 use super::{Bucket, Content, FILES, Namespace, Object, VersionId, Versions, head_key};
 use crate::error::{Code, Error, Result, ensure};
@@ -134,15 +135,15 @@ impl Namespace {
         blob: Option<&Written>,
         condition: &Condition,
     ) -> Result<Object> {
-        let put = |txn: Transaction| async move {
-            let mut versions = Versions::load(self, &txn, bucket, key).await?;
+        let put = |txn: Transaction, tally: Tally| async move {
+            let mut versions = Versions::load(self, &txn, bucket, key).await?.counted_by(&tally);
             let object = condition.admit(versions.current(), object.clone())?;
             if let Some(blob) = blob {
                 blob.publish(&txn).await?;
             }
             versions.push(object).await
         };
-        let stored = self.db.transact(put).await?;
+        let stored = self.transact_in(bucket, put).await?;
         self.confirm_bucket(bucket, key).await.map(|()| stored)
     }
 
@@ -156,17 +157,17 @@ impl Namespace {
         copy: &Object,
         condition: &Condition,
     ) -> Result<Option<Object>> {
-        let put = |txn: Transaction| async move {
+        let put = |txn: Transaction, tally: Tally| async move {
             let sources = Versions::load(self, &txn, source.bucket, source.key).await?;
             if sources.get(source.version).await?.is_none_or(|now| now.sequence != copy.sequence) {
                 return Ok(None);
             }
-            let mut versions = Versions::load(self, &txn, bucket, key).await?;
+            let mut versions = Versions::load(self, &txn, bucket, key).await?.counted_by(&tally);
             condition.check(versions.current())?;
             self.chunks.share(&txn, copy.extents()).await?;
             versions.push(copy.clone()).await.map(Some)
         };
-        let stored = self.db.transact(put).await?;
+        let stored = self.transact_in(bucket, put).await?;
         self.confirm_bucket(bucket, key).await.map(|()| stored)
     }
 
@@ -178,16 +179,20 @@ impl Namespace {
         renames: &[(String, String)],
         condition: &Condition,
     ) -> Result<()> {
-        let rename = |txn: Transaction| async move {
+        let rename = |txn: Transaction, tally: Tally| async move {
             let keys = renames.iter().flat_map(|(from, to)| [from, to]);
             txn.get_many(&FILES, keys.map(|key| head_key(&bucket.name, key)).collect()).await?;
             let involved = renames.iter().map(|(from, _)| from);
             let mut involved: BTreeSet<&String> = involved.collect();
             for (from, to) in renames {
-                let object = Versions::load(self, &txn, bucket, from).await?.take().await?;
+                let object = Versions::load(self, &txn, bucket, from)
+                    .await?
+                    .counted_by(&tally)
+                    .take()
+                    .await?;
                 let missing = || Error::new(Code::NoSuchKey, format!("{from:?} does not exist."));
                 let object = object.ok_or_else(missing)?;
-                let mut target = Versions::load(self, &txn, bucket, to).await?;
+                let mut target = Versions::load(self, &txn, bucket, to).await?.counted_by(&tally);
                 condition.check(if from == to { Some(&object) } else { target.current() })?;
                 if !involved.insert(to) && target.current().is_some() {
                     return Err(overwrites_moved(from, to));
@@ -196,7 +201,7 @@ impl Namespace {
             }
             Ok(())
         };
-        self.db.transact(rename).await
+        self.transact_in(bucket, rename).await
     }
 
     /// Deletes keys or versions in one transaction, each only if its ETag matches where one is
@@ -206,12 +211,13 @@ impl Namespace {
         bucket: &Bucket,
         targets: &[(Source<'_>, Option<&str>)],
     ) -> Result<Vec<Result<Option<Object>>>> {
-        let delete = |txn: Transaction| async move {
+        let delete = |txn: Transaction, tally: Tally| async move {
             let keys = targets.iter().map(|(target, _)| head_key(&bucket.name, target.key));
             txn.get_many(&FILES, Vec::from_iter(keys)).await?;
             let mut results = Vec::new();
             for (target, etag) in targets {
-                let mut versions = Versions::load(self, &txn, bucket, target.key).await?;
+                let mut versions =
+                    Versions::load(self, &txn, bucket, target.key).await?.counted_by(&tally);
                 let found = versions.get(target.version).await?.filter(|it| !it.is_delete_marker());
                 let condition =
                     Condition { matches: etag.map(str::to_owned), ..Condition::default() };
@@ -223,7 +229,7 @@ impl Namespace {
             }
             Ok::<_, Error>(results)
         };
-        let results = self.db.transact(delete).await?;
+        let results = self.transact_in(bucket, delete).await?;
         for ((target, _), result) in targets.iter().zip(&results) {
             if target.version.is_none() && matches!(result, Ok(Some(_))) {
                 self.confirm_bucket(bucket, target.key).await?;

@@ -11,6 +11,7 @@ use base::codec::DecodeError;
 use bytes::Bytes;
 use chunks::Extent;
 use handle::db::Transaction;
+use std::collections::BTreeSet;
 
 /// A transaction takes rows until they have this many keys and blobs together.
 const WEIGHT_MAX: usize = 500;
@@ -62,6 +63,10 @@ impl Restored {
 impl Namespace {
     /// Stores rows. Each replaces the version with its ID, or the part with its number.
     pub async fn restore(&self, mut rows: &[Restored]) -> Result<()> {
+        let buckets = BTreeSet::from_iter(rows.iter().filter_map(|row| match row {
+            Restored::Version { bucket, .. } => Some(&bucket.name),
+            Restored::Part { .. } => None,
+        }));
         while !rows.is_empty() {
             let mut weight = 0;
             let fitting = rows.iter().take_while(|row| {
@@ -71,6 +76,9 @@ impl Namespace {
             let (now, later) = rows.split_at(fitting.count().max(1));
             self.db.transact(|txn| async move { self.restore_in(&txn, now).await }).await?;
             rows = later;
+        }
+        for name in buckets {
+            self.distrust_usage(name).await?;
         }
         Ok(())
     }

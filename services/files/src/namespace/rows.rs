@@ -7,6 +7,9 @@ use chunks::{BlobId, Extent, Redundancy};
 use std::fmt;
 
 const FORMAT: u8 = 1;
+/// A bucket's quota is stored as a tag with this key, which no client can set, so that earlier
+/// versions can read the row.
+const QUOTA_TAG: &str = "";
 
 type Decoded<T> = Result<T, DecodeError>;
 
@@ -26,6 +29,8 @@ pub struct Bucket {
     pub cors: Option<String>,
     /// S3's XML.
     pub lifecycle: Option<String>,
+    /// The most bytes of all its versions and parts.
+    pub quota: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -183,14 +188,15 @@ impl Row for Bucket {
         out.varint(self.created_ms);
         out.u8(self.versioning as u8);
         out.option(self.redundancy, |out, redundancy| redundancy.encode(out));
-        write_pairs(out, &self.tags);
+        let quota = self.quota.map(|bytes| (QUOTA_TAG.to_owned(), bytes.to_string()));
+        write_pairs(out, &self.tags.iter().cloned().chain(quota).collect());
         for document in [&self.policy, &self.cors, &self.lifecycle] {
             out.option(document.as_deref(), write_text);
         }
     }
 
     fn read(from: &mut Reader) -> Decoded<Bucket> {
-        Ok(Bucket {
+        let mut bucket = Bucket {
             name: read_text(from)?,
             created_ms: from.varint()?,
             versioning: match from.u8()? {
@@ -204,7 +210,10 @@ impl Row for Bucket {
             policy: from.option(read_text)?,
             cors: from.option(read_text)?,
             lifecycle: from.option(read_text)?,
-        })
+            quota: None,
+        };
+        let quota = bucket.tags.pop_if(|(key, _)| key == QUOTA_TAG);
+        Ok(Bucket { quota: quota.and_then(|(_, bytes)| bytes.parse().ok()), ..bucket })
     }
 }
 

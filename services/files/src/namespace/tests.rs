@@ -187,3 +187,79 @@ async fn random_operations_count_references_exactly() {
     assert_eq!(cluster.disk(1).used(), 0);
     namespace.delete_bucket("b").await.unwrap();
 }
+
+/// The used bytes, once no recount is due.
+async fn used(namespace: &Namespace) -> u64 {
+    loop {
+        match namespace.usage("b").await.unwrap() {
+            quota::Usage { bytes, is_counting: false } => return bytes,
+            quota::Usage { .. } => tokio::time::sleep(Duration::from_millis(10)).await,
+        }
+    }
+}
+
+async fn limit(namespace: &Namespace, quota: u64) -> Bucket {
+    namespace.set_quota("b", Some(quota)).await.unwrap();
+    used(namespace).await;
+    namespace.bucket("b").await.unwrap().unwrap()
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_used_bytes_follow_all_changes_and_never_exceed_the_quota() {
+    let (namespace, bucket, _cluster) = start(Versioning::NeverEnabled).await;
+    put(&namespace, &bucket, "a", "before").await.unwrap();
+    let (mut bucket, mut refusals) = (limit(&namespace, 60).await, 0);
+    let (pick, condition) = (|count: u64| namespace.db.random() % count, Condition::default());
+    for step in 0..400 {
+        if step >= 100 && step % 50 == 0 {
+            let versioning = [Versioning::Enabled, Versioning::Suspended][step / 50 % 2];
+            bucket = configure(&namespace, &|bucket| bucket.versioning = versioning).await;
+        }
+        let [key, other] = [(); 2].map(|()| ["a", "b", "c", "d"][pick(4) as usize]);
+        let source = Source { bucket: &bucket, key, version: None };
+        let all = versions(&namespace).await;
+        let result = match (pick(6), namespace.find(source).await.unwrap()) {
+            (0, Some(found)) if !found.is_delete_marker() => {
+                namespace.copy(source, &bucket, other, &found, &condition).await.map(drop)
+            }
+            (1, _) => namespace.rename(&bucket, &[(key.into(), other.into())], &condition).await,
+            (2, _) => Ok(drop(namespace.delete(&bucket, &[(source, None)]).await.unwrap())),
+            (3, _) if !all.is_empty() => {
+                let (key, object) = &all[pick(all.len() as u64) as usize];
+                let target = Source { key, version: Some(object.version()), ..source };
+                Ok(drop(namespace.delete(&bucket, &[(target, None)]).await.unwrap()))
+            }
+            _ => put(&namespace, &bucket, key, &"x".repeat(1 + pick(30) as usize)).await.map(drop),
+        };
+        refusals += usize::from(result.is_err_and(|it| it.0.code().as_str() == "QuotaExceeded"));
+        let stored: u64 = versions(&namespace).await.iter().map(|(_, it)| it.size()).sum();
+        assert!(stored <= 60 && used(&namespace).await == stored, "step {step}");
+    }
+    assert!(refusals > 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_recount_finds_what_a_writer_without_the_quota_has_stored() {
+    let (namespace, unaware, _cluster) = start(Versioning::Enabled).await;
+    let bucket = limit(&namespace, 10).await;
+    put(&namespace, &bucket, "a", "four").await.unwrap();
+    put(&namespace, &unaware, "a", "four").await.unwrap();
+    assert_eq!(used(&namespace).await, 4);
+    tokio::time::sleep(Duration::from_secs(601)).await;
+    assert_eq!(used(&namespace).await, 8);
+    assert_eq!(namespace.quotas().await.unwrap(), [("b".into(), 10, 8)]);
+
+    namespace.set_quota("b", None).await.unwrap();
+    put(&namespace, &unaware, "a", "four").await.unwrap();
+    assert!(namespace.db.range(&FILES, &db::Range::prefix("n")).await.unwrap().is_empty());
+}
+
+#[test]
+fn a_quota_is_stored_in_the_format_of_earlier_versions() {
+    use rows::Row;
+    let tag = |key: &str, value: &str| (key.to_owned(), value.to_owned());
+    let bucket = Bucket { tags: vec![tag("a", "b")], quota: Some(7), ..Bucket::default() };
+    let earlier = Bucket { tags: vec![tag("a", "b"), tag("", "7")], ..Bucket::default() };
+    assert_eq!(Bucket::decode(earlier.encode()).unwrap(), bucket);
+    assert_eq!(bucket.encode(), earlier.encode());
+}

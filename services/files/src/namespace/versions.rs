@@ -1,5 +1,6 @@
 //! The versions of one key, within a transaction.
 
+use super::quota::Tally;
 use super::rows::Row;
 use super::{Bucket, FILES, Head, Namespace, Object, VersionId, Versioning};
 use super::{head_key, history_prefix, version_key};
@@ -14,6 +15,9 @@ pub struct Versions<'a> {
     bucket: &'a Bucket,
     key: &'a str,
     head: Option<Head>,
+    /// The size of the latest version in the head's row.
+    head_bytes: u64,
+    tally: Tally,
 }
 
 impl<'a> Versions<'a> {
@@ -24,7 +28,14 @@ impl<'a> Versions<'a> {
         key: &'a str,
     ) -> Result<Versions<'a>> {
         let head = txn.get(&FILES, head_key(&bucket.name, key)).await?;
-        Ok(Versions { namespace, txn, bucket, key, head: head.map(Head::decode).transpose()? })
+        let head = head.map(Head::decode).transpose()?;
+        let head_bytes = head.as_ref().map_or(0, |head| head.latest.size());
+        Ok(Versions { namespace, txn, bucket, key, head, head_bytes, tally: Tally::default() })
+    }
+
+    /// The same versions, whose changes count towards the bucket's quota.
+    pub fn counted_by(self, tally: &Tally) -> Versions<'a> {
+        Versions { tally: tally.clone(), ..self }
     }
 
     /// The latest version, which may be a delete marker.
@@ -77,6 +88,7 @@ impl<'a> Versions<'a> {
             } else {
                 previous.superseded_ms = now.as_millis() as u64;
                 self.write_older(&previous);
+                self.tally.replace(0, previous.size());
                 head.older += 1;
                 head.null_sequence =
                     null_sequence.or(previous.is_null.then_some(previous.sequence));
@@ -102,6 +114,7 @@ impl<'a> Versions<'a> {
             object.superseded_ms = self.namespace.now_ms().await?;
         }
         self.write_older(&object);
+        self.tally.replace(0, object.size());
         head.older += 1;
         head.null_sequence = head.null_sequence.or(object.is_null.then_some(object.sequence));
         self.write_head(Some(head));
@@ -138,13 +151,14 @@ impl<'a> Versions<'a> {
             self.write_head(None);
             return Ok(Some(object));
         }
-        let mut leaves_history = object.sequence;
+        let (mut leaves_history, mut size) = (object.sequence, object.size());
         if object.sequence == head.latest.sequence {
             let newest = Range::prefix(history_prefix(&self.bucket.name, self.key)).limit(1);
             let newest = self.txn.range(&FILES, &newest).await?.pop();
             head.latest = Object::decode(newest.ok_or(DecodeError::Invalid("history"))?.1)?;
-            leaves_history = head.latest.sequence;
+            (leaves_history, size) = (head.latest.sequence, head.latest.size());
         }
+        self.tally.replace(size, 0);
         self.txn.delete(&FILES, version_key(&self.bucket.name, self.key, leaves_history));
         head.older -= 1;
         head.null_sequence.take_if(|sequence| *sequence == leaves_history);
@@ -177,6 +191,8 @@ impl<'a> Versions<'a> {
             Some(head) => self.txn.set(&FILES, key, head.encode()),
             None => self.txn.delete(&FILES, key),
         }
+        let size = head.as_ref().map_or(0, |head| head.latest.size());
+        self.tally.replace(std::mem::replace(&mut self.head_bytes, size), size);
         self.head = head;
     }
 }

@@ -7,6 +7,7 @@ use super::from_xml;
 use crate::error::{Code, Error, Result, ensure};
 use crate::namespace::listing::Query;
 use crate::namespace::multipart::UploadName;
+use crate::namespace::quota::Tally;
 use crate::namespace::rows::Pairs;
 use crate::namespace::{Bucket, Namespace, Object, Upload, Versions};
 use crate::s3::time;
@@ -175,8 +176,8 @@ async fn expire(
     is_expired: &(dyn Fn(&Object) -> bool + Sync),
     noncurrent_rank: Option<i32>,
 ) -> Result<()> {
-    let expire = |txn: Transaction| async move {
-        let mut versions = Versions::load(namespace, &txn, bucket, key).await?;
+    let expire = |txn: Transaction, tally: Tally| async move {
+        let mut versions = Versions::load(namespace, &txn, bucket, key).await?.counted_by(&tally);
         let now = versions.get(Some(listed.version())).await?;
         let is_latest = versions.latest().is_some_and(|it| it.sequence == listed.sequence);
         let is_unchanged =
@@ -190,7 +191,7 @@ async fn expire(
             _ => versions.remove(listed.version()).await,
         }
     };
-    namespace.db.transact(expire).await.map(drop)
+    namespace.transact_in(bucket, expire).await.map(drop)
 }
 
 impl Rule {

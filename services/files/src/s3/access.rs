@@ -23,9 +23,11 @@ pub const DELETE: Action = action("delete", "Delete objects and versions (BUCKET
 pub const LIST: Action = action("list", "List the keys with a prefix (BUCKET/PREFIX)", false);
 pub const MANAGE: Action =
     action("manage", "Create, configure and delete a bucket (BUCKET/)", true);
+/// Its resource is always `*`, so no rule for a tenant's own buckets grants it.
+pub const QUOTA: Action = action("quota", "Set and remove the quotas of buckets (*)", true);
 pub const STATUS: Action = action("status", "See capacity and repair (cluster)", false);
 pub const BACKUP: Action = action("backup", "Save and restore all files' bytes (cluster)", false);
-pub const ACTIONS: &[Action] = &[READ, WRITE, DELETE, LIST, MANAGE, STATUS, BACKUP];
+pub const ACTIONS: &[Action] = &[READ, WRITE, DELETE, LIST, MANAGE, QUOTA, STATUS, BACKUP];
 
 /// An action of the cluster's rules, with the operation's name in bucket policies.
 pub type Permission = (Action, &'static str);

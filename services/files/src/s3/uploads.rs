@@ -10,6 +10,7 @@ use crate::checksum::{Algorithm, Checksum, checksum_fields, hex};
 use crate::error::{Code, Error, Result, ensure};
 use crate::namespace::multipart::{Completion, UploadName};
 use crate::namespace::objects::Source;
+use crate::namespace::quota::Target;
 use crate::namespace::{Part, Upload};
 use s3s::S3Request;
 use s3s::dto::{self, AbortMultipartUploadInput, AbortMultipartUploadOutput, CopyPartResult, ETag};
@@ -70,6 +71,7 @@ pub async fn upload_part(
     let algorithm = upload.algorithm.or(promise.algorithm);
     let why = "The part's checksum has another algorithm than the upload.";
     ensure(promise.algorithm.is_none_or(|it| Some(it) == algorithm), Code::InvalidRequest, why)?;
+    api.namespace.check_quota(&bucket, Target::Part(name.id, number), promise.length).await?;
     let sink = Sink::new(api, upload.redundancy, false, algorithm).await?;
     let part = store(api, name, number, promise.receive(api, input.body, sink).await?).await?;
     let mut output = UploadPartOutput { e_tag: etag(&part), ..Default::default() };
@@ -90,7 +92,9 @@ pub async fn upload_part_copy(
     let (original, download) = loop {
         let original = writes::find_source(api, source, &request.headers).await?;
         let range = copied_range(input.copy_source_range.as_deref(), original.size())?;
-        body::ensure_size(range.end - range.start)?;
+        let size = range.end - range.start;
+        body::ensure_size(size)?;
+        api.namespace.check_quota(&bucket, Target::Part(name.id, number), size).await?;
         if let Some(download) = api.namespace.open(source, &original, range).await? {
             break (original, download);
         }

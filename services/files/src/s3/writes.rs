@@ -8,6 +8,7 @@ use super::{Answer, Api, answer, header, time};
 use crate::checksum::{Algorithm, Checksum, checksum_fields};
 use crate::error::{Code, Error, Result, ensure};
 use crate::namespace::objects::Source;
+use crate::namespace::quota::Target;
 use crate::namespace::{Bucket, Content, Object, VersionId};
 use axum::http::{HeaderMap, Method};
 use s3s::S3Request;
@@ -33,6 +34,9 @@ pub async fn put_object(
         (attributes_of!(input, who)?, attributes::condition(&request.headers)?);
     let (redundancy, is_inline) =
         (api.namespace.redundancy_of(&bucket), promise.length <= INLINE_BYTES_MAX);
+    if !is_inline {
+        api.namespace.check_quota(&bucket, Target::Object(&input.key), promise.length).await?;
+    }
     let sink = Sink::new(api, redundancy, is_inline, promise.algorithm).await?;
     let received = promise.receive(api, input.body, sink).await?;
     if !is_inline {
@@ -104,6 +108,7 @@ pub async fn copy_object(
                 None => continue,
             }
         }
+        namespace.check_quota(&bucket, Target::Object(&input.key), size).await?;
         let Some(download) = namespace.open(source, &original, 0..size).await? else { continue };
         let sink = Sink::new(api, redundancy, size <= INLINE_BYTES_MAX, algorithm).await?;
         let received = sink.copy(download).await?;

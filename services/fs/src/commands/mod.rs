@@ -1,6 +1,7 @@
 //! `underpin fs`.
 
 mod local;
+mod quota;
 mod transfer;
 
 use crate::{Client, Object, Reader, Url};
@@ -58,6 +59,15 @@ enum Verb {
         #[arg(long)]
         json: bool,
     },
+    /// Show, set or remove the limit on a bucket's stored bytes
+    Quota {
+        url: Url,
+        /// The new limit, such as 10GiB, or `none`
+        size: Option<String>,
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
+    },
     /// Create a bucket
     Mb { url: Url },
     /// Delete an empty bucket
@@ -86,6 +96,9 @@ fn run(matches: &ArgMatches, remote: &dyn Remote) -> Done {
         Verb::Du { url: Some(url), json } => usage(client, &url, json),
         Verb::Du { url: None, json } => (client.buckets()?.into_iter())
             .try_for_each(|bucket| usage(client, &Url { bucket, key: String::new() }, json)),
+        Verb::Quota { url, size, json } => {
+            quota::run(remote, only_bucket(&url)?, size.as_deref(), json)
+        }
         Verb::Mb { url } => Ok(client.create_bucket(only_bucket(&url)?)?),
         Verb::Rb { url } => Ok(client.delete_bucket(only_bucket(&url)?)?),
     }

@@ -536,6 +536,7 @@ fn errno(error: client::Error) -> Errno {
     match error.exit {
         _ if error.is_not_found() => Errno::ENOENT,
         _ if error.code == "StorageFull" => Errno::ENOSPC,
+        _ if error.code == "QuotaExceeded" => Errno::EDQUOT,
         Exit::Denied => Errno::EACCES,
         Exit::Conflict => Errno::EEXIST,
         _ => {
