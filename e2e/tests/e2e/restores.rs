@@ -53,6 +53,15 @@ fn register(servers: &Servers, avro_type: &str) -> Value {
     call(servers, "POST", &path, &json!({"schema": format!("{avro_type:?}")}))
 }
 
+/// The databases are restored first, so this many keys leave time to act during a restore.
+fn fill(servers: &Servers) {
+    let mut conn = Conn::open(servers.address(0), wait::READY).unwrap();
+    for thousand in 0..20 {
+        let script = "for i = 1, 1000 do redis.call('set', ARGV[1] .. '-' .. i, i) end";
+        conn.accepted(&["EVAL", script, "0", &thousand.to_string()]);
+    }
+}
+
 /// Submits a job that no worker runs.
 fn submit_job(servers: &Servers) {
     fs::write(servers.home(0).join("words"), "a b\n").unwrap();
@@ -297,9 +306,7 @@ fn a_merge_keeps_what_changes_in_topics_while_it_runs() {
     let early = backup(&servers, "early");
     tell(&servers, "topic set grown --partitions 2");
     send("first");
-    // The databases are restored before the topics, so this many keys leave time for the changes.
-    let fill = "for i = 1, 20000 do redis.call('set', i, i) end";
-    resp::ask(servers.address(0), &["EVAL", fill, "0"]).unwrap();
+    fill(&servers);
     let file = backup(&servers, "all");
     redis(&servers, "FLUSHDB");
     tell(&servers, "topic delete grown");
@@ -325,4 +332,54 @@ fn a_merge_keeps_what_changes_in_topics_while_it_runs() {
         assert_eq!(topic["partitions"], partitions, "{topic}");
     }
     send("third");
+}
+
+#[test]
+fn a_merge_does_not_overwrite_a_queue_that_is_begun_while_it_runs() {
+    let servers = Servers::start(1);
+    let receive = || tell(&servers, "message receive work workers --wait-ms 1000");
+    for line in ["create work", "produce work first", "produce work second", "produce work third"] {
+        tell(&servers, &format!("topic {line}"));
+    }
+    let early = backup(&servers, "early");
+    wait::until("the last message", wait::READY, || receive().contains("third").then_some(()));
+    fill(&servers);
+    let file = backup(&servers, "all");
+
+    let servers = Servers::start(1);
+    redis(&servers, "FLUSHALL");
+    tell(&servers, &format!("restore {early} --without-tree"));
+    let mut restore = Command::new(place::underpin());
+    restore.args(["restore", &file, "--without-tree", "--merge"]).stderr(Stdio::piped());
+    let restore = restore.env("UNDERPIN_ENDPOINT", servers.address(0).to_string()).spawn().unwrap();
+    let has_keys = || (redis(&servers, "DBSIZE").number() > Some(0)).then_some(());
+    wait::until("the first key", wait::READY, has_keys);
+    let pid = restore.id().to_string();
+    succeed(Command::new("kill").args(["-STOP", &pid]));
+    let receive = || tell(&servers, "message receive work workers --wait-ms 30000");
+    assert_eq!(receive(), "first\n");
+    succeed(Command::new("kill").args(["-CONT", &pid]));
+    let output = restore.wait_with_output().unwrap();
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.code() == Some(5) && said.contains("some queues"), "{said}");
+    assert_eq!(receive(), "second\n");
+}
+
+#[test]
+fn quotas_are_restored_and_count_what_a_merge_adds() {
+    let (old, new) = (Servers::start(1), Servers::start(1));
+    for (servers, name) in [(&old, "old"), (&new, "new")] {
+        tell(servers, "fs mb s3://data");
+        assert_eq!(run(servers, &format!("fs cp - s3://data/{name}"), &[0; 40]).0, 0);
+        tell(servers, "fs quota s3://data 100");
+    }
+    tell(&old, "topic create orders --config quota.bytes=150");
+    tell(&old, "topic produce orders one");
+    tell(&new, &format!("restore {} --without-tree --merge", backup(&old, "all")));
+    let is_counted = || tell(&new, "fs quota s3://data --json").contains(r#""used_bytes":80"#);
+    wait::until("the recount", wait::READY, || is_counted().then_some(()));
+    for line in ["fs cp - s3://data/more", "topic produce orders two"] {
+        let (code, said) = run(&new, line, &[0; 40]);
+        assert!(code != 0 && said.contains("quota"), "{line}: {said}");
+    }
 }
