@@ -34,7 +34,8 @@ fn a_full_listener_says_so_and_still_serves_administrators() {
 
 #[test]
 fn a_panic_in_any_listener_or_role_leaves_the_node_serving() {
-    pytest(&Node::start(&["files.lifecycle_interval_ms=1000"], true), &["test_panics.py"]);
+    let settings = ["files.lifecycle_interval_ms=1000", "coordinator.allowed_hosts=127.0.0.1"];
+    pytest(&Node::start(&settings, true), &["test_panics.py"]);
 }
 
 #[test]

@@ -31,20 +31,20 @@ pub struct LagMetrics {
 }
 
 /// The quotas, and the bytes that count towards them. Only the node that tidies reports any.
+#[derive(Clone)]
 struct QuotaMetrics([GaugeSet; 2]);
 
 pub fn start(context: &Context, topics: &Topics) {
     let db = context.database();
     let (node, compacted) = (context.node(), topics.clone());
-    let (metrics, context, topics) =
-        (LagMetrics::new(context.metrics()), context.clone(), topics.clone());
+    let metrics = (LagMetrics::new(context.metrics()), QuotaMetrics::new(context.metrics()));
+    let (context, topics) = (context.clone(), topics.clone());
     let tidy = move || keep_tidy(context.clone(), topics.clone(), metrics.clone());
     db.spawn(supervise("topics-tidying", tidy));
     db.spawn(supervise("topics-compaction", move || keep_compact(node, compacted.clone())));
 }
 
-async fn keep_tidy(context: Context, topics: Topics, metrics: LagMetrics) {
-    let quotas = QuotaMetrics::new(context.metrics());
+async fn keep_tidy(context: Context, topics: Topics, (metrics, quotas): (LagMetrics, QuotaMetrics)) {
     for round in 1_u64.. {
         context.database().sleep(PAUSE).await;
         let has_logs = context.database().list_logs(None).await.is_ok_and(|logs| !logs.is_empty());
