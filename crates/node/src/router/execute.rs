@@ -225,10 +225,14 @@ fn transfer(cx: &mut Context, id: ShardId, origin: Origin, to: Option<NodeId>) {
     cx.core.reply(origin, result.map(|()| Reply::Done));
 }
 
-/// Whether a scan shows a client which keys exist. The scans of backups carry each key's expiry.
+/// Whether a scan shows a client which keys exist. The scans of backups carry each key's expiry,
+/// and services read ranges of their system buckets, in which a TTL only collects garbage.
 fn lists_keys(request: &WalkRequest) -> bool {
     use Sought::{Any, Count, Keys, Page, Range};
-    use kv::BucketKind::{Database, Hashed, Ordered};
-    matches!(request.bucket.kind(), Database | Hashed | Ordered)
-        && matches!(request.walk, Page { .. } | Keys { .. } | Count | Range { .. } | Any { .. })
+    use kv::BucketKind::{Database, Hashed, Ordered, System};
+    matches!(
+        (request.bucket.kind(), &request.walk),
+        (Database | Hashed | Ordered | System, Page { .. } | Keys { .. } | Count | Any { .. })
+            | (Database | Hashed | Ordered, Range { .. })
+    )
 }
