@@ -289,7 +289,8 @@ pub enum FromConn {
     Request(Request),
     /// Nobody waits for this request's answer any more.
     Cancel(ConnId, u64),
-    /// A blocking request is to time out now. It is still answered, with an element if it has taken one.
+    /// A blocking request is to time out now. It is still answered, with an element if it has taken one,
+    /// and with [`Reply::Done`] if the node has dropped it.
     Unblock(ConnId, u64),
     /// The connection is gone.
     Close(ConnId),

@@ -76,11 +76,13 @@ impl Node {
             let Some(may_write) = self.router.clients.may_write(conn, seq) else { continue };
             let (origin, leaders) =
                 (Origin::Client(conn, seq), self.router.clients.asleep(conn, Some(seq)));
-            // A leader of an earlier version can only drop the request.
+            // A leader of an earlier version can only drop the request, which may have taken an element.
             if !may_write || !leaders.is_empty() && self.cluster.map.apply_level < UNBLOCK_LEVEL {
                 self.with_router(|router, cx| router.cancel(cx, conn, Some(seq)));
-                let nothing = state::kv::Outcome::Answers(vec![state::kv::Answer::NilList]);
-                self.answer(origin, Ok(Reply::Kv(nothing)));
+                self.answer(
+                    origin,
+                    if may_write { Err(Failure::Unknown) } else { Ok(Reply::Done) },
+                );
                 continue;
             }
             self.store.time_out(&self.core, |it| it == origin);

@@ -28,6 +28,8 @@ fn answered(cluster: &mut Cluster) -> Vec<(u64, Value)> {
     cluster.run_until(cluster.now + 20 * MILLISECOND);
     let answers = cluster.answers.drain(..).map(|(_, answer)| match answer.result {
         Ok(Reply::Kv(Outcome::Answers(mut values))) => (answer.conn.0, values.remove(0)),
+        // It was unblocked before it could take anything.
+        Ok(Reply::Done) => (answer.conn.0, Value::NilList),
         other => panic!("{other:?}"),
     });
     answers.collect()

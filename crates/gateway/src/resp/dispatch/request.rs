@@ -189,13 +189,11 @@ pub fn answer(
     out: &mut Vec<FromConn>,
 ) {
     conn.watch.missing.answered(answer.seq, &mut answer.result);
-    if let Some((_, true)) =
+    if let Some((_, error)) =
         conn.pipeline.unblocked.take_if(|(seq, _)| *seq == answer.seq && !answer.more)
-        && let Ok(Reply::Kv(Outcome::Answers(answers))) = &mut answer.result
-        && let Some(timeout @ (kv::Answer::NilList | kv::Answer::Nil)) = answers.first_mut()
+        && let Ok(reply) = &mut answer.result
     {
-        let text = Bytes::from_static(b"UNBLOCKED client unblocked via CLIENT UNBLOCK");
-        *timeout = kv::Answer::Error(text);
+        reply_to_unblocked(reply, error);
     }
     let Some(at) = conn.pipeline.slot_of(answer.seq) else { return };
     let Answer { conn: id, seq, more, .. } = answer;
@@ -264,6 +262,20 @@ fn unblock(conn: &mut Conn, error: bool, out: &mut Vec<FromConn>) -> bool {
     pipeline.unblocked = Some((seq, error));
     out.push(FromConn::Unblock(conn.id, seq));
     true
+}
+
+/// An unblocked command that has taken nothing gets null, or an error if that was asked for.
+fn reply_to_unblocked(reply: &mut Reply, error: bool) {
+    if *reply == Reply::Done {
+        *reply = Reply::Kv(Outcome::Answers(vec![kv::Answer::NilList]));
+    }
+    if error
+        && let Reply::Kv(Outcome::Answers(answers)) = reply
+        && let Some(timeout @ (kv::Answer::NilList | kv::Answer::Nil)) = answers.first_mut()
+    {
+        let text = Bytes::from_static(b"UNBLOCKED client unblocked via CLIENT UNBLOCK");
+        *timeout = kv::Answer::Error(text);
+    }
 }
 
 /// Reviews the connections whose users have changed. `answered` names a request whose answer has
