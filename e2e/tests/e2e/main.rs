@@ -51,6 +51,7 @@ mod overview;
 mod page;
 mod peer_tls;
 mod placement;
+mod pushes;
 mod recover;
 mod redis_py;
 mod reference;

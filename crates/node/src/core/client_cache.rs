@@ -4,13 +4,16 @@
 //! be on its way to the leader and back meanwhile, so a key is noted before it is read, and what is told
 //! of it comes after the answer to the newest read of it. So whoever keeps an old value is always told
 //! later; at worst somebody is told who has the new value already, and reads it once more.
+//!
+//! The keys that a script does not declare are known only from its answer, when they may already have
+//! changed. They are invalidated right after that answer.
 
 use crate::core::effect::Effect;
 use api::channel::Caching;
-use api::{Push, Told};
+use api::{Answer, Push, Reply, Told};
 use base::{ConnId, Key};
-use state::keyspace::row;
-use state::kv::{BUCKETS, Batch, Op};
+use state::keyspace::{row, undeclared};
+use state::kv::{BUCKETS, Batch, Op, Outcome};
 use state::{Change, Changes, Space};
 use std::collections::BTreeMap;
 
@@ -33,8 +36,10 @@ struct Cacher {
     wants: Caching,
     /// What was said about the next request alone.
     next: Option<bool>,
-    /// Its newest request that reads something to keep.
+    /// Its newest request that reads something to keep, and does not block.
     read: u64,
+    /// Its newest read that may block. Only that read's own keys wait for its answer.
+    blocking_read: u64,
 }
 
 impl Cached {
@@ -45,9 +50,12 @@ impl Cached {
 
     /// A connection begins to keep keys, or ends.
     pub fn set(&mut self, conn: ConnId, wants: Option<Caching>) {
-        let read = self.conns.get(&conn).map_or(0, |cacher| cacher.read);
+        let (read, blocking_read) =
+            self.conns.get(&conn).map_or((0, 0), |cacher| (cacher.read, cacher.blocking_read));
         match wants {
-            Some(wants) => drop(self.conns.insert(conn, Cacher { wants, next: None, read })),
+            Some(wants) => {
+                self.conns.insert(conn, Cacher { wants, next: None, read, blocking_read });
+            }
             None => drop(self.conns.remove(&conn)),
         }
         if self.conns.is_empty() {
@@ -64,23 +72,50 @@ impl Cached {
     }
 
     /// A connection is about to read what is in this batch.
-    pub fn reads(&mut self, conn: ConnId, seq: u64, batch: &Batch, effects: &mut Vec<Effect>) {
+    pub fn reads(&mut self, conn: ConnId, seq: u64, batch: &mut Batch, effects: &mut Vec<Effect>) {
         let Some(cacher) = self.conns.get_mut(&conn) else { return };
         let kept = cacher.next.take().unwrap_or(cacher.wants.all);
+        let (prefixes, mut has_script) = (&cacher.wants.prefixes, false);
         for (_, op) in batch.ops.iter().filter(|(_, op)| kept && may_be_kept(op)) {
-            cacher.read = seq;
-            for key in op.keys().filter(|_| cacher.wants.prefixes.is_empty()) {
+            let args = if let Op::Command(args) = op { &args[..] } else { &[] };
+            let blocks = !args.is_empty() && state::redis::patience_ms(args).is_some();
+            has_script |= !args.is_empty() && state::redis::is_script(args);
+            *(if blocks { &mut cacher.blocking_read } else { &mut cacher.read }) = seq;
+            let is_noted = |key: &[u8]| {
+                prefixes.is_empty() || blocks && prefixes.iter().any(|it| key.starts_with(it))
+            };
+            for key in op.keys().filter(|key| is_noted(key)) {
                 let readers = self.keys.entry(Key::copy_from_slice(key)).or_default();
                 if readers.insert(conn, seq).is_none() {
                     self.bytes += READ_BYTES + key.len();
                 }
             }
         }
+        if has_script && prefixes.is_empty() {
+            undeclared::ask(batch);
+        }
         while self.bytes > BYTES_MAX
             && let Some(key) = self.keys.keys().next().cloned()
         {
             let conns = self.take_readers(&key);
             self.tell(conns, &key, effects);
+        }
+    }
+
+    /// Invalidates the keys that a script has read without declaring them.
+    pub fn answered(&self, answer: &Answer, effects: &mut Vec<Effect>) {
+        if let Some(cacher) = self.conns.get(&answer.conn)
+            && let Ok(Reply::Kv(Outcome::Answers(answers))) = &answer.result
+        {
+            let (conn, position) =
+                cacher.wants.tell.map_or((answer.conn, answer.seq), |other| (other, 0));
+            for key in undeclared::reported(answers) {
+                effects.push(Effect::Push(Push {
+                    conn,
+                    position,
+                    told: Told::Changed(key.cloned()),
+                }));
+            }
         }
     }
 
@@ -113,7 +148,8 @@ impl Cached {
         let mut conns = self.take_readers(key);
         for (conn, cacher) in &self.conns {
             if cacher.wants.prefixes.iter().any(|prefix| key.starts_with(prefix)) {
-                conns.insert(*conn, cacher.read);
+                let seq = conns.entry(*conn).or_default();
+                *seq = cacher.read.max(*seq);
             }
         }
         self.tell(conns, key, effects);
@@ -133,7 +169,8 @@ impl Cached {
         self.keys.clear();
         self.bytes = 0;
         for (conn, cacher) in &self.conns {
-            let (conn, position) = cacher.wants.tell.map_or((*conn, cacher.read), |it| (it, 0));
+            let read = cacher.read.max(cacher.blocking_read);
+            let (conn, position) = cacher.wants.tell.map_or((*conn, read), |it| (it, 0));
             let told = Told::Changed(None);
             effects.push(Effect::Push(Push { conn, position, told }));
         }
@@ -186,8 +223,8 @@ mod tests {
     fn who_read_a_key_is_told_once_and_after_the_answer() {
         let mut cached = Cached::default();
         cached.set(A, Some(Caching { all: true, ..Caching::default() }));
-        cached.reads(A, 7, &get("k"), &mut Vec::new());
-        cached.reads(B, 9, &get("k"), &mut Vec::new());
+        cached.reads(A, 7, &mut get("k"), &mut Vec::new());
+        cached.reads(B, 9, &mut get("k"), &mut Vec::new());
         assert_eq!(told(&mut cached, Change::Delete(place("other"))), []);
         assert_eq!(told(&mut cached, Change::Delete(place("k"))), [(A, 7, Some(key("k")))]);
         assert_eq!(told(&mut cached, Change::Delete(place("k"))), []);
@@ -202,8 +239,8 @@ mod tests {
         cached.set(A, Some(Caching { all: true, ..Caching::default() }));
         cached.set(B, Some(Caching { all: true, prefixes: vec![key("k")], tell: None }));
         let script = Op::Command(["EVAL", "return 1", "1", "k"].map(key).into());
-        cached.reads(A, 7, &Batch::one(Bucket(0), script), &mut Vec::new());
-        cached.reads(B, 9, &get("k"), &mut Vec::new());
+        cached.reads(A, 7, &mut Batch::one(Bucket(0), script), &mut Vec::new());
+        cached.reads(B, 9, &mut get("k"), &mut Vec::new());
         let expected = [(A, 7, Some(key("k"))), (B, 9, Some(key("k")))];
         assert_eq!(told(&mut cached, Change::Delete(place("k"))), expected);
     }
@@ -212,10 +249,10 @@ mod tests {
     fn connections_that_have_left_are_not_remembered_for_ever() {
         let mut cached = Cached::default();
         cached.set(A, Some(Caching::default()));
-        let long = Batch::one(Bucket(0), Op::Get(vec![0; 16 << 10].into()));
+        let mut long = Batch::one(Bucket(0), Op::Get(vec![0; 16 << 10].into()));
         for conn in (2..10_000).map(ConnId) {
             cached.set(conn, Some(Caching { all: true, ..Caching::default() }));
-            cached.reads(conn, 1, &long, &mut Vec::new());
+            cached.reads(conn, 1, &mut long, &mut Vec::new());
             cached.set(conn, None);
         }
         assert!(cached.keys.values().all(|readers| readers.len() < 8_200));
@@ -226,8 +263,8 @@ mod tests {
         let mut cached = Cached::default();
         cached.set(A, Some(Caching::default()));
         cached.next(A, true);
-        cached.reads(A, 1, &get("a"), &mut Vec::new());
-        cached.reads(A, 2, &get("b"), &mut Vec::new());
+        cached.reads(A, 1, &mut get("a"), &mut Vec::new());
+        cached.reads(A, 2, &mut get("b"), &mut Vec::new());
         assert_eq!(told(&mut cached, Change::Delete(place("a"))).len(), 1);
         assert_eq!(told(&mut cached, Change::Delete(place("b"))), []);
     }

@@ -419,6 +419,9 @@ impl Core {
             let origin = Origin::Client(answer.conn, answer.seq);
             self.traces.answered(origin, answer.result.is_err());
         }
+        if self.cached.any() {
+            self.cached.answered(&answer, &mut self.effects);
+        }
         self.effects.push(Effect::Answer(answer));
     }
 

@@ -226,7 +226,7 @@ impl Node {
     fn dispatch_to_shards(&mut self, mut request: Request) {
         let origin = Origin::Client(request.conn, request.seq);
         if self.core.cached.any()
-            && let Call::Kv(batch) = &request.call
+            && let Call::Kv(batch) = &mut request.call
         {
             let Core { cached, effects, .. } = &mut self.core;
             cached.reads(request.conn, request.seq, batch, effects);

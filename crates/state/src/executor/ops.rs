@@ -9,6 +9,7 @@ use super::{Executor, collection};
 use crate::keyspace::limits::{APPLY_BYTES_MAX, LCS_CELLS_MAX, READ_BYTES_MAX, fits};
 use crate::keyspace::number::{add_decimal, parse_integer};
 use crate::keyspace::row::{self, Kind, LargeValue, Row};
+use crate::keyspace::undeclared::behind_marker;
 use crate::keyspace::{
     Answer, BUCKETS, Batch, Bucket, Condition, Expiry, ExpiryWhen, LcsWant, Op, Outcome, When, lock,
 };
@@ -176,7 +177,10 @@ impl Executor<'_> {
                 (0..BUCKETS).for_each(|bucket| self.reset(row::space(Bucket(bucket))));
                 Ok(Answer::Done)
             }
-            Op::Say(answer) => Ok((**answer).clone()),
+            Op::Say(answer) => Ok(match &self.undeclared {
+                Some(keys) if behind_marker(answer).is_some() => keys.answer(),
+                _ => (**answer).clone(),
+            }),
             Op::Command(args) => Ok(self.command(bucket, args)),
         }
     }

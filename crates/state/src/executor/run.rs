@@ -13,6 +13,7 @@ use crate::keyspace::lock::{self, Lock};
 use crate::keyspace::row::trailer::Trailer;
 use crate::keyspace::row::{self, Kind, LargeValue, Row};
 use crate::keyspace::spec::Group;
+use crate::keyspace::undeclared::Undeclared;
 use crate::keyspace::{Answer, Batch, Bucket, Expiry, Op, Rows, Wait, channel};
 use base::{Bytes, Key, Refusal, Stamp};
 use std::collections::{BTreeMap, BTreeSet};
@@ -67,6 +68,8 @@ pub(crate) struct Executor<'a> {
     seeds: u64,
     /// See [`Batch::add_salt`].
     salt: u64,
+    /// What scripts have read without declaring it, if the batch asks for that.
+    pub(crate) undeclared: Option<Undeclared>,
     /// Which keyspace notifications to publish.
     events: Events,
     /// Keys that were written or deleted, if events are said, and whether they are there now.
@@ -107,6 +110,7 @@ impl<'a> Executor<'a> {
             open: OpenCollections::default(),
             seeds: 0,
             salt: batch.salt(),
+            undeclared: Undeclared::of(batch),
             events: rows.events(),
             touched: Vec::new(),
             event_names: None,

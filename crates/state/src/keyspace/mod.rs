@@ -5,7 +5,7 @@
 //! | buckets, and the order of their keys | `bucket.rs`, `sharded.rs`, `cursor.rs` |
 //! | the rows of keys, locks and sessions | `row/`, `lock.rs`, `session.rs` |
 //! | operations, their conditions and their limits | `op.rs`, `guarded.rs`, `limits.rs`, `spec.rs` |
-//! | what a command reads | `rows.rs`, `listing.rs` |
+//! | what a command reads | `rows.rs`, `listing.rs`, `undeclared.rs` |
 //! | what a command produces | `computed.rs`, `events.rs`, `channel.rs` |
 //! | Redis' globs and numbers | `glob.rs`, `number.rs` |
 
@@ -26,6 +26,7 @@ pub(crate) mod rows;
 pub mod session;
 pub mod sharded;
 pub mod spec;
+pub mod undeclared;
 
 pub use bucket::{BUCKETS, Bucket, BucketKind};
 pub use op::{

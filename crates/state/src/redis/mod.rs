@@ -69,8 +69,8 @@ pub use call::{Call, CommandResult};
 pub use call::{Plan, Run};
 pub use hash::FIELD_EXPIRY_MS_MAX;
 pub use request::{
-    blocks, changes_elements, draws, grows, keys, may_be_kept, only_waits, patience_ms, roams,
-    wait_line, writes,
+    blocks, changes_elements, draws, grows, is_script, keys, may_be_kept, only_waits, patience_ms,
+    roams, wait_line, writes,
 };
 pub(crate) use request::{dump, run};
 pub use script::time_scripts_by;

@@ -41,7 +41,13 @@ pub fn writes(args: &[Bytes]) -> bool {
 pub fn may_be_kept(args: &[Bytes]) -> bool {
     let (_, args) = as_user::split(args);
     let reads = ["eval", "evalsha", "fcall", "xread"];
-    table::find(args).is_some_and(|spec| reads.contains(&spec.name)) && patience_ms(args).is_none()
+    table::find(args).is_some_and(|spec| reads.contains(&spec.name))
+}
+
+/// Whether a request runs a script or a function.
+pub fn is_script(args: &[Bytes]) -> bool {
+    let spec = table::find(as_user::split(args).1);
+    spec.is_some_and(|spec| spec.group == Group::Scripting && spec.has(MOVABLE))
 }
 
 /// Whether a request may look at keys or change some that it does not name, in its own database or others.

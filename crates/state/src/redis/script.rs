@@ -16,7 +16,7 @@ use super::script_keys::Scanner;
 use super::{Call, CommandResult, as_user};
 use crate::executor::CommandError;
 use crate::keyspace::row::Kind;
-use crate::keyspace::spec::{NO_SCRIPT, PUBSUB, WRITE};
+use crate::keyspace::spec::{NO_SCRIPT, PUBSUB, READ, WRITE};
 use crate::keyspace::{Answer, Bucket, lock};
 use base::Bytes;
 use lua::{Abort, Engine, Host, Limits, Mode, Value, refusal};
@@ -100,6 +100,13 @@ impl Host for World<'_, '_, '_> {
         }
         if let Some(Err(denied)) = self.on.user.as_ref().map(|user| user.may(spec, args, bucket)) {
             return refused(as_user::denied(&denied));
+        }
+        if let Some(undeclared) = &mut self.on.executor.undeclared
+            && spec.has(READ)
+        {
+            let declared = keys_and_args(self.on.args).map_or(&[][..], |(keys, _)| keys);
+            let others = spec.keys_of(args).filter(|key| !declared.contains(key));
+            others.for_each(|key| undeclared.note(key));
         }
         let answer = self.on.call(args);
         self.prefetcher.called(self.on, args, &answer);

@@ -288,7 +288,12 @@ impl Conn {
         if let Some(message) =
             tracking::message(key, self.state.resp3, self.subscriber.is_subscribed())
         {
-            self.push_bytes(now, after, message);
+            if self.pipeline.barrier != Some(after) || !self.pipeline.is_blocked() {
+                return self.push_bytes(now, after, message);
+            }
+            // The blocked read may wait for ever, and the client may have cached the key before it.
+            self.subscriber.defer(after, message.clone());
+            self.push_bytes(now, after - 1, message);
         }
     }
 

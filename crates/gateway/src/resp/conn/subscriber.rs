@@ -28,6 +28,8 @@ pub struct Subscriber {
     pub counts: Counts,
     /// Messages that come after replies that are not written yet: each with the last of those.
     waiting: VecDeque<(u64, BytesMut)>,
+    /// Invalidations that come after the reply to a blocked read. Other messages pass them.
+    deferred: VecDeque<(u64, BytesMut)>,
     waiting_bytes: usize,
     /// Since when it has left much unread.
     slow_since: Option<Mono>,
@@ -50,10 +52,17 @@ impl Subscriber {
         self.waiting.push_back((after, message));
     }
 
+    /// Keeps a message until a blocked request is answered, and lets later messages pass it.
+    pub fn defer(&mut self, after: u64, message: BytesMut) {
+        self.waiting_bytes += message.len();
+        self.deferred.push_back((after, message));
+    }
+
     /// The next message, if all that it comes after is written; `next` is the first reply that is not.
     pub fn next(&mut self, next: Option<u64>) -> Option<BytesMut> {
         let written = |(after, _): &mut (u64, BytesMut)| next.is_none_or(|next| *after < next);
-        let (_, message) = self.waiting.pop_front_if(written)?;
+        let (_, message) =
+            self.waiting.pop_front_if(written).or_else(|| self.deferred.pop_front_if(written))?;
         self.waiting_bytes -= message.len();
         Some(message)
     }
