@@ -71,7 +71,11 @@ impl TestUsers {
 
     pub(super) fn may(&self, caller: &Caller, permission: &str) -> bool {
         self.enabled(&caller.user).is_some_and(|(user, _)| {
-            let allows = |grant: &String| matches(grant.as_bytes(), permission.as_bytes());
+            let allows = |grant: &String| {
+                let mut parts = grant.splitn(3, ':').zip(permission.splitn(3, ':'));
+                parts.all(|(pattern, part)| matches(pattern.as_bytes(), part.as_bytes()))
+                    && (grant.ends_with('*') || grant.matches(':').count() >= 2)
+            };
             user.administrator || user.grants.iter().any(allows)
         })
     }

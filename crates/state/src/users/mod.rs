@@ -17,7 +17,7 @@
 //! **Buckets.** With `%B~pattern` the rules about keys hold only in buckets whose names match; a database's
 //! name is its number. `allbuckets` takes that back. Selectors in brackets have buckets of their own.
 //!
-//! **Services.** `%S~pattern` allows the actions whose `SERVICE:ACTION:RESOURCE` matches, and
+//! **Services.** `%S~pattern` allows the actions whose `SERVICE:ACTION:RESOURCE` matches part by part, and
 //! `resetservices` takes these rules back; `%S!pattern` removes one of them. Without such a rule
 //! only `+@all ~*` opens a service.
 //!
@@ -29,6 +29,7 @@ mod check;
 mod credentials;
 mod keyless;
 mod rule;
+mod service;
 
 pub use category::Category;
 pub use check::{Denied, PathAccess};

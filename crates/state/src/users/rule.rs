@@ -1,7 +1,6 @@
 //! Rules: which commands, on which keys and channels.
 
-use super::Category;
-use crate::keyspace::glob;
+use super::{Category, service};
 use base::Bytes;
 
 /// Reading keys.
@@ -111,7 +110,7 @@ impl Rules {
     /// Whether an action in a service is allowed: by a `%S~` rule, or by `+@all ~*`.
     pub(super) fn allows_in_service(&self, permission: &str) -> bool {
         self.has_all_commands_and_keys()
-            || self.services.iter().any(|pattern| glob::matches(pattern, permission.as_bytes()))
+            || self.services.iter().any(|pattern| service::allows(pattern, permission))
     }
 
     fn has_all_keys(&self) -> bool {
