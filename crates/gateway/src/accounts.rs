@@ -31,8 +31,8 @@ pub enum Proof {
 /// The state of a login.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Login {
-    /// The client is that user.
-    Accepted,
+    /// The client is that user, which has this [life](User::life).
+    Accepted(u64),
     /// It is not.
     Refused,
     /// The users are still being read, or the password is being hashed. Ask again in a moment.
@@ -85,7 +85,24 @@ impl Accounts {
             }
             Proof::Password(_) => return Login::Pending,
         };
-        if accepted { Login::Accepted } else { Login::Refused }
+        if accepted { Login::Accepted(guard.life(user)) } else { Login::Refused }
+    }
+
+    /// The life of a user who has a quota, if the proof is known to be right. It hashes nothing.
+    pub fn recognize(
+        &mut self,
+        user: &[u8],
+        proof: &Proof,
+        anonymous: AnonymousAccess,
+    ) -> Option<u64> {
+        let guard = self.current();
+        let life = guard.user(user).filter(|user| user.quota.is_set())?.life;
+        let is_right = match proof {
+            Proof::None => guard.is_open(user, anonymous),
+            Proof::Certificate => guard.is_on(user),
+            Proof::Password(password) => guard.is_right(user, password, anonymous),
+        };
+        is_right.then_some(life)
     }
 
     /// Drops what is left of a login that was pending.
@@ -94,8 +111,10 @@ impl Accounts {
     }
 
     /// Whether a user has a permission of the form `SERVICE:ACTION:RESOURCE`.
-    pub fn may(&mut self, user: &[u8], permission: &str) -> bool {
-        self.current().user(user).is_some_and(|user| user.on && user.may_in_service(permission))
+    pub fn may(&mut self, user: &[u8], life: u64, permission: &str) -> bool {
+        self.current()
+            .living(user, life)
+            .is_some_and(|user| user.on && user.may_in_service(permission))
     }
 
     /// Whether the users have been read since the node started.
@@ -119,10 +138,10 @@ impl Accounts {
     }
 
     /// The user and the secret of an access key.
-    pub fn access_key(&mut self, id: &str) -> Option<(Bytes, String)> {
+    pub fn access_key(&mut self, id: &str) -> Option<(Arc<User>, String)> {
         self.current();
         let owner = self.key_owners.get(id)?;
-        Some((owner.name.clone(), owner.access_keys.get(id)?.clone()))
+        Some((Arc::clone(owner), owner.access_keys.get(id)?.clone()))
     }
 
     /// Writes a line to the audit log, if there is one.

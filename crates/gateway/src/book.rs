@@ -11,8 +11,9 @@
 //!
 //! A password that was right is remembered as a digest under a key that this process alone has.
 
+use crate::quota::{Exceeded, Meter, Seat};
 use base::{Bytes, ConnId};
-use state::users::Users;
+use state::users::{DEFAULT, Lives, Users};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -58,6 +59,7 @@ pub struct Book {
     secret: [u8; 32],
     generation: AtomicU64,
     blank: Arc<AtomicBool>,
+    has_quotas: AtomicBool,
     state: Mutex<State>,
     changed: Condvar,
 }
@@ -65,6 +67,12 @@ pub struct Book {
 #[derive(Debug, Default)]
 struct State {
     users: Arc<Users>,
+    /// The stored numbers of their creations, as they were last read.
+    lives: Lives,
+    /// The last [`User::life`](state::users::User::life) that was given out.
+    last_life: u64,
+    /// What each user uses, by its life.
+    meters: BTreeMap<u64, Arc<Meter>>,
     /// How often somebody wanted the users to be read again, and the last of these that was.
     wanted: u64,
     read: u64,
@@ -85,7 +93,8 @@ impl Book {
     pub fn new(secret: [u8; 32]) -> Book {
         let state = State { wanted: 1, ..State::default() };
         let (generation, changed) = (AtomicU64::new(0), Condvar::new());
-        Book { secret, generation, blank: Arc::default(), state: Mutex::new(state), changed }
+        let (blank, has_quotas) = Default::default();
+        Book { secret, generation, blank, has_quotas, state: Mutex::new(state), changed }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -107,6 +116,22 @@ impl Book {
     /// The users.
     pub fn users(&self) -> Arc<Users> {
         Arc::clone(&self.state().users)
+    }
+
+    /// Whether any user has a quota.
+    pub fn has_quotas(&self) -> bool {
+        self.has_quotas.load(Ordering::Relaxed)
+    }
+
+    /// What the user with this life uses.
+    pub fn meter(&self, life: u64) -> Arc<Meter> {
+        // That of a deleted user is dropped when the users are next read.
+        Arc::clone(self.state().meters.entry(life).or_default())
+    }
+
+    /// Counts a connection of the user with this life, if its quota has room for it.
+    pub fn connect(&self, life: u64) -> Result<Seat, Exceeded> {
+        self.meter(life).connect(life)
     }
 
     /// Has the users read again; [`Book::has_read`] says when what was written until now is known.
@@ -200,10 +225,14 @@ impl Book {
         (!state.over).then_some(state.wanted)
     }
 
-    /// These are the users, as they were after `ticket` was given.
-    pub fn publish(&self, ticket: u64, users: Users) {
+    /// These are the users, as they were after `ticket` was given. A leader of an earlier version
+    /// reports no `lives`; a user is then new only if the last reading did not have it.
+    pub fn publish(&self, ticket: u64, mut users: Users, lives: Option<Lives>) {
         let mut state = self.state();
+        state.assign_lives(&mut users, lives);
         if *state.users != users || self.generation() == 0 {
+            state.set_quotas(&users);
+            self.has_quotas.store(users.values().any(|it| it.quota.is_set()), Ordering::Relaxed);
             self.blank.store(users.is_empty(), Ordering::Release);
             state.users = Arc::new(users);
             self.generation.fetch_add(1, Ordering::Release);
@@ -262,9 +291,56 @@ impl Book {
     }
 }
 
+impl State {
+    fn assign_lives(&mut self, users: &mut Users, lives: Option<Lives>) {
+        for (name, user) in users.iter_mut().filter(|(name, _)| *name != DEFAULT) {
+            let is_same = lives.as_ref().is_none_or(|now| now.of(name) == self.lives.of(name));
+            user.life = match self.users.get(name) {
+                Some(known) if is_same => known.life,
+                _ => {
+                    self.last_life += 1;
+                    self.last_life
+                }
+            };
+        }
+        if let Some(lives) = lives {
+            self.lives = lives;
+        }
+    }
+
+    fn set_quotas(&mut self, users: &Users) {
+        let mut before = std::mem::take(&mut self.meters);
+        // `default` exists whether it is stored or not.
+        let of_default = before.get(&0).filter(|_| !users.contains_key(DEFAULT));
+        self.meters.extend(of_default.map(|meter| (0, Arc::clone(meter))));
+        for user in users.values() {
+            let meter = before.remove(&user.life).unwrap_or_default();
+            meter.set(user.quota);
+            self.meters.insert(user.life, meter);
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_user_keeps_its_life_until_it_is_deleted_whichever_version_leads() {
+        let book = Book::new([7; 32]);
+        let life = |users: &str, lives: Option<&str>| {
+            let lives = lives.map(|row| Lives::decode(row.as_bytes()));
+            book.publish(1, state::users::decode(users.as_bytes()), lives);
+            book.users().values().next().map(|user| user.life)
+        };
+        assert_eq!(life("user a on", None), Some(1));
+        assert_eq!(life("user a off", Some("")), Some(1));
+        assert_eq!(life("user a off", Some("1\na 1")), Some(2), "deleted and created unseen");
+        assert_eq!(life("user a on", None), Some(2));
+        assert_eq!(life("", None), None);
+        assert_eq!(life("user a on", None), Some(3));
+        assert_eq!(life("user a on", Some("1\na 1")), Some(3));
+    }
 
     #[test]
     fn a_password_is_proven_once_and_only_with_its_seal() {

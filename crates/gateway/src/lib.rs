@@ -22,6 +22,7 @@
 //! | slow commands | `resp/server/slowlog.rs`, `resp/server/latency.rs` |
 //! | snapshots for backups | `resp/commands/snapshot.rs` |
 //! | ZooKeeper connections and four-letter words | `zookeeper/conn.rs`, `zookeeper/words.rs` |
+//! | the quotas of users | `quota.rs`, `resp/server/quota.rs` |
 //! | permission checks | `resp/server/access.rs`, `zookeeper/access.rs` |
 //! | passwords, users and the audit log | `guard.rs`, `book.rs`, `audit.rs` |
 
@@ -29,6 +30,7 @@ pub mod accounts;
 mod audit;
 pub mod book;
 pub mod guard;
+pub mod quota;
 pub mod resp;
 mod sampler;
 pub mod zookeeper;

@@ -12,6 +12,10 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
+
+/// How often a long stream looks whether its user has lost a right.
+const RECHECK: Duration = Duration::from_millis(500);
 
 /// The node as the kit sees it. The binary implements it, and so does [`testing`](crate::testing).
 pub trait Host: Send + Sync + 'static {
@@ -50,6 +54,10 @@ pub trait Host: Send + Sync + 'static {
     fn listeners(&self) -> &[SocketAddr];
     /// See [`Context::node_addresses`].
     fn node_addresses(&self) -> Later<Vec<String>>;
+    /// The user of these credentials, if it has a quota and they are known to be right.
+    fn caller_with_quota(&self, _connection: &Connection, _with: Credentials) -> Option<Caller> {
+        None
+    }
 }
 
 /// One service's view of its node. It is cheap to clone.
@@ -71,6 +79,11 @@ impl Context {
             authority: service.name,
             settings: Arc::new(settings),
         }
+    }
+
+    /// The context of a part of the node that is no service.
+    pub fn of_node(host: Arc<dyn Host>, name: &'static str) -> Context {
+        Context { host, service: name, authority: name, settings: Arc::default() }
     }
 
     /// The node's number.
@@ -204,8 +217,41 @@ impl Context {
         self.host.node_addresses().await
     }
 
+    /// Returns soon after the caller's user is deleted. End a long stream then.
+    pub async fn until_deleted(&self, caller: &Caller) {
+        self.until(|| self.users().is_deleted(caller)).await;
+    }
+
+    /// Returns soon after the caller has lost a permission, or its user is deleted.
+    pub async fn until_denied(&self, caller: &Caller, action: &Action, resource: &str) {
+        self.until(|| !self.may(caller, action, resource)).await;
+    }
+
+    async fn until(&self, holds: impl Fn() -> bool) {
+        while !holds() {
+            self.database().sleep(RECHECK).await;
+        }
+    }
+
+    pub(crate) fn caller_with_quota(
+        &self,
+        headers: &HeaderMap,
+        extensions: &Extensions,
+    ) -> Option<Caller> {
+        let connection = self.users().has_quotas().then(|| extensions.get::<Connection>())??;
+        // Some routes take a header that they cannot read for none.
+        let credentials = Credentials::of_headers(headers).unwrap_or(Credentials::None);
+        self.host.caller_with_quota(connection, credentials)
+    }
+
     fn permission(&self, action: &Action, resource: &str) -> String {
         format!("{}:{}:{resource}", self.authority, action.name)
+    }
+}
+
+impl std::fmt::Debug for Context {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Context").field("service", &self.service).finish_non_exhaustive()
     }
 }
 

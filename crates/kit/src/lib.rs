@@ -15,6 +15,7 @@
 //! | `users` | logins by a challenge or an access key, and changes of users |
 //! | `verifier` | the checks of SCRAM and of MySQL's two password methods |
 //! | [`metrics`] | counters, gauges and histograms for `/metrics` |
+//! | [`quota`] | a user's limits on connections, requests and bytes |
 //! | [`backup`] | what a service adds to backups besides its system buckets |
 //! | [`restore`] | how a restore treats its rows in a cluster that has some already |
 //! | [`cli`] | commands of the `underpin` binary: errors, exit codes, tables, HTTP requests |
@@ -27,6 +28,7 @@ mod caller;
 pub mod cli;
 mod context;
 pub mod metrics;
+pub mod quota;
 pub mod restore;
 mod service;
 pub mod testing;

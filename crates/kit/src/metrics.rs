@@ -33,6 +33,7 @@ enum Series {
     Gauge(Gauge),
     Histogram(Histogram),
     GaugeSet(GaugeSet),
+    CounterSet(GaugeSet),
 }
 
 /// A number that only grows.
@@ -115,6 +116,11 @@ impl Registry {
         self.register(name, help, &[], Series::GaugeSet)
     }
 
+    /// Registers such a set for numbers that only grow. Its name ends in `_total`.
+    pub fn counter_set(&self, name: &'static str, help: &'static str) -> GaugeSet {
+        self.register(name, help, &[], Series::CounterSet)
+    }
+
     /// Registers a histogram. Its name ends in `_seconds`.
     pub fn histogram(&self, name: &'static str, help: &'static str, labels: Labels) -> Histogram {
         self.register(name, help, labels, Series::Histogram)
@@ -125,7 +131,7 @@ impl Registry {
         let mut text = String::new();
         for (name, family) in self.0.lock().unwrap_or_else(PoisonError::into_inner).iter() {
             let kind = match family.series[0].1 {
-                Series::Counter(_) => "counter",
+                Series::Counter(_) | Series::CounterSet(_) => "counter",
                 Series::Gauge(_) | Series::GaugeSet(_) => "gauge",
                 Series::Histogram(_) => "histogram",
             };
@@ -159,7 +165,7 @@ impl Series {
             Series::Counter(Counter(value)) | Series::Gauge(Gauge(value)) => {
                 return format!("{name}{{{labels}}} {}\n", value.load(Relaxed));
             }
-            Series::GaugeSet(GaugeSet(gauges)) => {
+            Series::GaugeSet(GaugeSet(gauges)) | Series::CounterSet(GaugeSet(gauges)) => {
                 let line =
                     |(own, value): &(String, u64)| format!("{name}{{{own}{labels}}} {value}\n");
                 return gauges

@@ -1,5 +1,6 @@
 //! The cluster's users, for services that check proofs themselves or manage accounts.
 
+use crate::quota::{Exceeded, Seat};
 use crate::{Caller, Connection, Denied, Verifiers};
 use base::Bytes;
 use handle::Later;
@@ -31,6 +32,24 @@ pub trait Users: Send + Sync + 'static {
         valid: bool,
     ) -> Result<Caller, Denied>;
 
+    /// The [life](Caller::life) of the user who has this name now.
+    fn life(&self, user: &[u8]) -> Option<u64>;
+
+    /// Whether the caller's user has been deleted.
+    fn is_deleted(&self, caller: &Caller) -> bool {
+        self.life(&caller.user) != Some(caller.life)
+    }
+
+    /// Whether any user has a quota.
+    fn has_quotas(&self) -> bool {
+        false
+    }
+
+    /// Counts a connection of the caller. Services use [`Usage`](crate::quota::Usage) for that.
+    fn connect(&self, _caller: &Caller) -> Result<Option<Box<dyn Seat>>, Exceeded> {
+        Ok(None)
+    }
+
     /// All users. This checks no permission: show others' entries only to administrators.
     fn list(&self) -> Vec<User>;
 
@@ -51,6 +70,8 @@ pub struct AccessKey {
     pub secret: String,
     /// The user whose permissions apply.
     pub user: Bytes,
+    /// Its life, for [`Caller::of_life`].
+    pub life: u64,
 }
 
 /// A user, without its credentials.
@@ -58,6 +79,8 @@ pub struct AccessKey {
 pub struct User {
     /// Its name.
     pub name: String,
+    /// See [`Caller::life`].
+    pub life: u64,
     /// Whether it may log in.
     pub enabled: bool,
     /// Whether it has `+@all ~*`, which allows everything in every service.
@@ -75,10 +98,12 @@ pub struct UserChange {
     pub password: Option<Bytes>,
     /// Gives it `+@all ~*`, or takes away all its commands and keys.
     pub administrator: Option<bool>,
+    /// Its quota of connections on each node. 0 means no limit.
+    pub max_connections: Option<u64>,
     /// Patterns of `%S~` rules to remove.
     pub revoke: Vec<String>,
-    /// Patterns of `%S~` rules to add. They are globs over `SERVICE:ACTION:RESOURCE` without white
-    /// space, in which `\` escapes the next character.
+    /// Patterns of `%S~` rules to add. They are globs for the parts of `SERVICE:ACTION:RESOURCE`,
+    /// without white space, in which `\` escapes the next character.
     pub grant: Vec<String>,
 }
 

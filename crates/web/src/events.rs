@@ -14,8 +14,17 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 type Asked = Pin<Box<dyn Future<Output = Option<Seen>> + Send>>;
-/// Who watches, and the command that it must still be allowed whenever there is something to tell.
-pub(crate) type Watcher = (Exchange, Words);
+
+/// Who watches. It is checked again whenever there is something to tell.
+#[derive(Clone)]
+pub(crate) struct Watcher {
+    pub exchange: Exchange,
+    /// The command that it must be allowed.
+    pub command: Words,
+    pub user: Bytes,
+    /// The life of that user when the watch began.
+    pub life: Option<u64>,
+}
 
 /// Asks again and again; ends when no node answers, and the client comes again.
 pub(crate) struct Events {

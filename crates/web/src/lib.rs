@@ -93,6 +93,8 @@ pub struct Services {
     pub metrics: kit::metrics::Registry,
     /// Calls to the other nodes. Without them, the overview covers only this node.
     pub peers: Option<kit::Peers>,
+    /// The users. Without them, no quota applies.
+    pub context: Option<kit::Context>,
 }
 
 /// What every request handler has.
@@ -113,6 +115,7 @@ pub(crate) struct Site {
     since_ms: u64,
     files: page::Files,
     service_metrics: kit::metrics::Registry,
+    context: Option<kit::Context>,
 }
 
 /// Where a request comes from.
@@ -144,6 +147,7 @@ pub fn site(node: Cluster, options: Options, services: Services) -> Router {
         since_ms: status::now_ms(),
         files: page::Files::new(services.all),
         service_metrics: services.metrics,
+        context: services.context,
     });
     tokio::spawn(history::keep(Arc::clone(&site)));
     Router::new()
@@ -187,5 +191,15 @@ async fn guard(State(site): State<Arc<Site>>, mut request: Request, next: Next) 
                     add the name to the hosts of the HTTP options\n";
         return (StatusCode::MISDIRECTED_REQUEST, text).into_response();
     }
-    next.run(request).await
+    match site.context.as_ref().filter(|_| counts_for_quota(request.uri().path())) {
+        Some(context) => kit::quota::serve_http(context, request, next).await,
+        None => next.run(request).await,
+    }
+}
+
+/// Monitoring and the page's own files work whatever the quota of `default` is.
+fn counts_for_quota(path: &str) -> bool {
+    let first = path.split('/').nth(1).unwrap_or_default();
+    !matches!(first, "" | "livez" | "readyz" | "startupz" | "metrics" | "commands" | "page")
+        && !matches!(path, "/v1/status" | "/v1/overview" | "/favicon.ico")
 }

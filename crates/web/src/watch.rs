@@ -114,9 +114,11 @@ async fn watch(
         StatusCode::UNAUTHORIZED => Denied.into_response(),
         _ => refused.into_response(),
     })?;
+    let user = login.user();
+    let watcher = Watcher { exchange, command: like_it, life: life_of(&site, &user), user };
     let said = |name: header::HeaderName| headers.get(name).and_then(|value| value.to_str().ok());
     if !said(header::ACCEPT).is_some_and(|kinds| kinds.contains("text/event-stream")) {
-        let seen = ask_while_allowed(&site, watch, (exchange, like_it)).await?;
+        let seen = ask_while_allowed(&site, watch, watcher).await?;
         let kind = [(header::CONTENT_TYPE, "application/json")];
         return Ok((kind, format!("{}\n", json_of(&seen))).into_response());
     }
@@ -125,15 +127,14 @@ async fn watch(
     }
     watch.wait_ms = SILENCE_S * 1_000;
     let kinds = [(header::CONTENT_TYPE, "text/event-stream"), (header::CACHE_CONTROL, "no-store")];
-    Ok((kinds, Body::new(crate::events::Events::new(site, watch, (exchange, like_it))))
-        .into_response())
+    Ok((kinds, Body::new(crate::events::Events::new(site, watch, watcher))).into_response())
 }
 
 /// Waits for changes for as long as the watcher is allowed to see them.
 pub(crate) async fn ask_while_allowed(
     site: &Site,
     watch: Watch,
-    (exchange, command): Watcher,
+    Watcher { exchange, command, user, life }: Watcher,
 ) -> Result<Seen, Response> {
     let mut asked = std::pin::pin!(ask(site, watch));
     loop {
@@ -143,10 +144,18 @@ pub(crate) async fn ask_while_allowed(
             .rehearse(site, command.clone())
             .await
             .map_err(IntoResponse::into_response)?;
+        // A new user of that name may have the same password.
+        if life_of(site, &user) != life {
+            return Err(Denied.into_response());
+        }
         if let Ok(seen) = seen {
             return seen.map_err(IntoResponse::into_response);
         }
     }
+}
+
+fn life_of(site: &Site, user: &[u8]) -> Option<u64> {
+    site.context.as_ref()?.users().life(user)
 }
 
 /// Asks the first node of this process that answers.

@@ -26,6 +26,8 @@ pub struct Visitor {
     pub address: SocketAddr,
     /// Who it has proven to be.
     pub user: Option<Bytes>,
+    /// If it has logged in to a service: the life of that user. The service counts its quota.
+    pub life: Option<u64>,
     /// How it is treated without credentials.
     pub anonymous: AnonymousAccess,
     /// It came by HTTP.
@@ -52,6 +54,7 @@ impl Visitor {
         Visitor {
             address,
             user: None,
+            life: None,
             anonymous,
             http: false,
             preface: 0,

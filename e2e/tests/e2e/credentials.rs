@@ -15,11 +15,13 @@ fn redis(servers: &Servers, login: &str, commands: &str) -> String {
 fn only_those_who_manage_users_see_secrets_and_a_restore_keeps_them() {
     let (servers, folder) = (Servers::start(1), Folder::new("credentials"));
     servers.tell(0, &["user", "set", "watcher", "on", ">pw", "+@all", "-acl|setuser", "~*"]);
+    servers.tell(0, &["user", "quota", "watcher", "--connections", "50"]);
     let created = servers.tell(0, &["user", "key", "create", "watcher"]);
     let value = |name| created.lines().find_map(|line| line.strip_prefix(name)).unwrap();
     let (id, secret) = (value("AWS_ACCESS_KEY_ID="), value("AWS_SECRET_ACCESS_KEY="));
     let stored = redis(&servers, "", "UNDERPIN.USERS");
     assert!(stored.contains(secret) && stored.contains(":v1="), "{stored}");
+    assert!(stored.contains(" maxconnections:50 "), "{stored}");
 
     let commands = "ACL LIST\\nACL GETUSER watcher\\nUNDERPIN.USERS\\nSLOWLOG GET\\n\
                     UNDERPIN.ONCE 1 1 UNDERPIN.USERS\\nMULTI\\nUNDERPIN.USERS\\nEXEC";

@@ -12,6 +12,7 @@ use underpin_e2e::{place, wait};
 fn run(script: &str, words: &[String]) {
     let mut python = Command::new(place::python());
     python.arg("-B").arg(format!("{}/users/{script}", env!("CARGO_MANIFEST_DIR")));
+    python.env("AWS_EC2_METADATA_DISABLED", "true");
     let output = python.args(words).output().expect("python runs");
     let said = String::from_utf8_lossy(&output.stdout);
     let wrong = String::from_utf8_lossy(&output.stderr);
@@ -114,4 +115,20 @@ fn redis_py_knows_users_and_all_nodes_know_the_same() {
     let dev = Dev::start();
     let words = |at: &SocketAddr| [at.ip().to_string(), at.port().to_string()];
     run("doors.py", &dev.addresses().iter().take(2).flat_map(words).collect::<Vec<_>>());
+}
+
+/// Runs a script on all protocols of the second node of a new cluster.
+fn run_on_every_protocol(script: &str) {
+    let dev = Dev::start();
+    run(script, &[dev.card()["nodes"][1].to_string(), place::underpin().display().to_string()]);
+}
+
+#[test]
+fn no_login_of_a_deleted_user_gets_the_rights_of_its_successor() {
+    run_on_every_protocol("lives.py");
+}
+
+#[test]
+fn a_quota_holds_over_all_protocols_together() {
+    run_on_every_protocol("quotas.py");
 }

@@ -92,3 +92,9 @@ impl From<Denied> for Error {
         Error::new(code, denied.to_string())
     }
 }
+
+impl From<kit::quota::Exceeded> for Error {
+    fn from(exceeded: kit::quota::Exceeded) -> Error {
+        Error::new(Code::SlowDown, exceeded.to_string())
+    }
+}

@@ -3,6 +3,9 @@
 //! Answers leave in the order of the requests. Produce requests run side by side, so that a
 //! producer's partitions share one sync; only the batches of one partition wait for each other. Any
 //! other request waits for those before it, and runs alone.
+//!
+//! A request beyond its user's quota is served, as in Kafka. Its answer has a throttle time, during
+//! which nothing more is read.
 
 use crate::api::{self, Call, Reading, produce::Order};
 use crate::broker::Broker;
@@ -12,7 +15,8 @@ use crate::transactions::channel::Origin;
 use crate::wire::codec::Malformed;
 use crate::wire::{Api, Request};
 use handle::Task;
-use kit::{Connection, Stream};
+use kit::quota::{Limit, Usage};
+use kit::{Caller, Connection, Stream};
 use std::collections::VecDeque;
 use std::future::pending;
 use std::sync::Arc;
@@ -25,6 +29,8 @@ const PRODUCING_MAX: usize = 64;
 const IDLE: Duration = Duration::from_secs(600);
 /// How long a client may take to log in, to send one large request, or to take one answer.
 const STALLED: Duration = Duration::from_secs(60);
+/// The longest throttle time. Clients give up on a request after 30 seconds.
+const THROTTLE_MAX: Duration = Duration::from_secs(20);
 
 /// Why a connection ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,6 +56,9 @@ struct Session {
     connection: Connection,
     origin: Origin,
     login: Login,
+    usage: Usage,
+    /// How long nothing is read after the request at hand.
+    throttle: Duration,
     frames: Frames,
     producing: VecDeque<Task<Answer>>,
     order: Order,
@@ -62,6 +71,8 @@ pub async fn serve(broker: Arc<Broker>, stream: Box<dyn Stream>, connection: Con
     let mut session = Session {
         origin: Origin::new(&broker.db).await,
         login: Login::default(),
+        usage: Usage::default(),
+        throttle: Duration::ZERO,
         frames: Frames::new(broker.request_memory.clone()),
         producing: VecDeque::new(),
         order: Order::default(),
@@ -112,8 +123,37 @@ impl Session {
                     return Err(Close::Quietly);
                 }
             }
+            if !self.throttle.is_zero() {
+                Box::pin(self.pause()).await?;
+            }
             active_at = db.now();
         }
+    }
+
+    /// Counts a request of `bytes`, and returns its throttle time in milliseconds.
+    fn count(&mut self, caller: &Caller, api: Api, bytes: usize) -> Result<i32, Close> {
+        let users = self.broker.context.users();
+        // Kafka has no error for too many connections, and closes them too.
+        if users.is_deleted(caller) || self.usage.connect(users, caller).is_err() {
+            return Err(Close::Quietly);
+        }
+        let for_bytes = self.usage.charge(Limit::Bytes, bytes);
+        self.throttle = self.usage.charge(Limit::Requests, 1);
+        // A group's heartbeats must not wait for its records.
+        if matches!(api, Api::Produce | Api::Fetch | Api::ShareFetch) {
+            self.throttle = self.throttle.max(for_bytes);
+        }
+        self.throttle = self.throttle.min(THROTTLE_MAX);
+        Ok(self.throttle.as_millis() as i32)
+    }
+
+    /// Sends the outstanding answers, and waits for the throttle time.
+    async fn pause(&mut self) -> Result<(), Close> {
+        while let Some(task) = self.producing.pop_front() {
+            self.send(task.await?).await?;
+        }
+        self.broker.db.sleep(std::mem::take(&mut self.throttle)).await;
+        Ok(())
     }
 
     async fn handle(&mut self, Frame { bytes, permit }: Frame) -> Result<(), Close> {
@@ -123,8 +163,9 @@ impl Session {
             let answer = self.login.bare_token(&broker.context, &connection, &bytes).await;
             return self.send(answer?).await;
         }
+        let length = bytes.len();
         let mut request = Request::parse(bytes)?;
-        let header = request.header;
+        let mut header = request.header;
         if header.api != Api::Produce {
             while let Some(task) = self.producing.pop_front() {
                 self.send(task.await?).await?;
@@ -143,8 +184,10 @@ impl Session {
             ),
             _ => {
                 self.login.try_without_credentials(&broker.context, &connection).await;
+                let caller = self.login.caller().ok_or(Close::Quietly)?;
+                header.throttle_ms = self.count(&caller, header.api, length)?;
                 let call = Call {
-                    caller: self.login.caller().ok_or(Close::Quietly)?,
+                    caller,
                     client_id: std::mem::take(&mut request.client_id),
                     origin: self.origin,
                     tls: connection.tls,
@@ -170,6 +213,7 @@ impl Session {
     }
 
     async fn send(&mut self, frame: Vec<u8>) -> Result<(), Close> {
+        self.usage.charge(Limit::Bytes, frame.len());
         let write = async {
             self.stream.write_all(&frame).await?;
             self.stream.flush().await

@@ -145,6 +145,10 @@ impl Login {
                 let is_incomplete = signature.is_none() && challenge.verifiers.incomplete;
                 self.step =
                     Step::Done(if is_incomplete { Err(Denied::NoVerifier) } else { caller }?);
+                if self.caller().is_some_and(|caller| caller.life != challenge.verifiers.life) {
+                    self.step = Step::Failed;
+                    return Err(Denied::Login);
+                }
                 Ok(format!("v={}", base64::encode(&signature.unwrap_or_default())))
             }
             Step::Start | Step::Done(_) | Step::Failed => Err(Denied::Login),

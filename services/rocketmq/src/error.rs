@@ -64,3 +64,9 @@ impl From<Denied> for Status {
         .because(denied.to_string())
     }
 }
+
+impl From<kit::quota::Exceeded> for Status {
+    fn from(exceeded: kit::quota::Exceeded) -> Status {
+        Code::TooManyRequests.because(exceeded.to_string())
+    }
+}

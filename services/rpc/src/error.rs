@@ -128,6 +128,12 @@ impl From<Denied> for Error {
     }
 }
 
+impl From<kit::quota::Exceeded> for Error {
+    fn from(exceeded: kit::quota::Exceeded) -> Error {
+        Error::not_done(Code::ResourceExhausted, exceeded.to_string())
+    }
+}
+
 /// Turns an error reply into an error.
 pub fn check(reply: Value) -> Result<Value> {
     match reply {

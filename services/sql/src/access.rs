@@ -73,9 +73,17 @@ impl Access {
     /// What another user may do. Returns `None` if that is this user, or if there is no such user.
     pub fn of_user(&self, name: &str) -> Option<Access> {
         let own = self.caller.as_ref().filter(|own| own.user != name)?;
-        let exists = self.context.users().list().iter().any(|user| user.name == name);
-        let caller = Caller { user: name.to_owned().into(), address: own.address };
-        exists.then(|| Access::new(self.context.clone(), Some(caller), name.to_owned()))
+        let life = self.context.users().life(name.as_bytes())?;
+        let caller = Caller { user: name.to_owned().into(), life, address: own.address };
+        Some(Access::new(self.context.clone(), Some(caller), name.to_owned()))
+    }
+
+    /// Returns soon after the user has lost a privilege on the server.
+    pub async fn until_denied_on_server(&self, action: &Action) {
+        match &self.caller {
+            Some(caller) => self.context.until_denied(caller, action, SERVER).await,
+            None => std::future::pending().await,
+        }
     }
 
     pub fn host(&self) -> String {

@@ -22,6 +22,8 @@ pub(super) struct Identity {
     pub(super) address: String,
     /// The user that it has proven to be.
     name: Option<Bytes>,
+    /// Which of the users that have had this name it is.
+    life: u64,
     /// Whom its introduction names, until the users are known.
     vouched: Option<Bytes>,
     /// It knows the password of `super`, for whom no rule holds.
@@ -33,7 +35,15 @@ pub(super) struct Identity {
 
 impl Identity {
     pub(super) fn at(address: String) -> Identity {
-        Identity { address, name: None, vouched: None, above: false, barred: false, http: false }
+        Identity {
+            address,
+            name: None,
+            life: 0,
+            vouched: None,
+            above: false,
+            barred: false,
+            http: false,
+        }
     }
 
     pub(super) fn of(visitor: Visitor) -> Identity {
@@ -74,6 +84,7 @@ impl Identity {
 
     fn enter(&mut self, shared: &Shared, user: &[u8], right: bool) -> bool {
         if right {
+            self.life = shared.guard.life(user);
             self.name = Some(Bytes::copy_from_slice(user));
         }
         // HTTP's logins were noted where they were judged.
@@ -89,12 +100,19 @@ impl Identity {
 
     /// Whether its user has been deleted.
     pub(super) fn is_gone(&self, guard: &Guard) -> bool {
-        self.name.as_ref().is_some_and(|name| guard.user(name).is_none())
+        self.name.as_ref().is_some_and(|name| guard.living(name, self.life).is_none())
+    }
+
+    /// The life of the user whose quota it uses, if that is known.
+    pub(super) fn counted_life(&self, guard: &Guard) -> Option<u64> {
+        // HTTP has counted its own requests.
+        let is_counted = !self.above && !self.http && self.vouched.is_none();
+        self.user(guard).filter(|_| is_counted).map(|user| user.life)
     }
 
     fn user<'a>(&self, guard: &'a Guard) -> Option<&'a Arc<User>> {
         match &self.name {
-            Some(name) => guard.user(name),
+            Some(name) => guard.living(name, self.life),
             None if !self.barred && guard.is_open(DEFAULT, AnonymousAccess::Welcome) => {
                 guard.user(DEFAULT)
             }

@@ -1,6 +1,7 @@
 //! One client's connection.
 
 use super::access::Identity;
+use super::quota::Usage;
 use super::reply;
 use super::request::{self, Unread};
 use super::words::WORDS;
@@ -30,6 +31,7 @@ const JOIN_MS: u32 = 10_000;
 pub(super) struct Conn {
     id: ConnId,
     pub(super) who: Identity,
+    pub(super) usage: Usage,
     opened: Mono,
     by: By,
     stage: Stage,
@@ -105,6 +107,7 @@ impl Conn {
         Conn {
             id,
             who: Identity::at(address),
+            usage: Usage::default(),
             opened,
             by: By { ids, ..By::default() },
             stage: Stage::New,
@@ -197,6 +200,9 @@ impl Conn {
                 break;
             }
             let Some((frame, after)) = rest.split_at_checked(length) else { break };
+            if self.stage == Stage::Open && !self.is_within_quota(shared, now, frame, out) {
+                break;
+            }
             let frame = Reader::new(Bytes::copy_from_slice(frame));
             let read = match self.stage {
                 Stage::New => self.join(shared, now, frame, out),
@@ -218,6 +224,26 @@ impl Conn {
         self.write(shared, now);
         // Who is told nothing more says nothing more.
         if self.stage == Stage::Ending { bytes.len() } else { bytes.len() - left.len() }
+    }
+
+    /// Whether a request may run now. If not, the connection waits or ends.
+    fn is_within_quota(
+        &mut self,
+        shared: &Shared,
+        now: Mono,
+        frame: &[u8],
+        out: &mut Vec<FromConn>,
+    ) -> bool {
+        let Some(life) = self.who.counted_life(&shared.guard) else { return true };
+        match self.usage.delay_ms(shared, now, (life, self.timeout_ms), frame) {
+            Ok(None) => return true,
+            Ok(Some(ms)) => {
+                self.stage = Stage::Waiting;
+                self.send(now, Format::Silent, crate::guard::sleep(ms), out);
+            }
+            Err(_) => self.end(),
+        }
+        false
     }
 
     fn is_full(&self) -> bool {

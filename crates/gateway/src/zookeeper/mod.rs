@@ -16,6 +16,7 @@
 
 mod access;
 mod conn;
+mod quota;
 mod reply;
 mod request;
 mod sasl;
@@ -245,7 +246,12 @@ impl Gateway for ZooKeeper {
                 self.with(id, |conn, shared| conn.write_word(shared, now.mono, seq, text));
             }
             (_, result) => {
-                self.with(id, |conn, shared| conn.answer(shared, now.mono, seq, result));
+                self.with(id, |conn, shared| {
+                    let before = conn.output().len();
+                    conn.answer(shared, now.mono, seq, result);
+                    let bytes = conn.output().len().saturating_sub(before);
+                    conn.usage.count_output(now.wall, bytes);
+                });
             }
         }
     }

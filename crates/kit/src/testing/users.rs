@@ -24,14 +24,15 @@ struct State {
     /// Each with its password. An empty one means that it needs none.
     users: BTreeMap<String, (User, Option<Bytes>)>,
     keys: BTreeMap<String, AccessKey>,
+    last_life: u64,
 }
 
 impl Default for TestUsers {
     fn default() -> TestUsers {
         let user =
-            User { name: DEFAULT.into(), enabled: true, administrator: true, grants: vec![] };
+            User { name: DEFAULT.into(), enabled: true, administrator: true, ..User::default() };
         let users = [(DEFAULT.into(), (user, Some(Bytes::new())))].into();
-        TestUsers(Arc::new(Mutex::new(State { users, keys: BTreeMap::new() })))
+        TestUsers(Arc::new(Mutex::new(State { users, keys: BTreeMap::new(), last_life: 0 })))
     }
 }
 
@@ -46,7 +47,8 @@ impl TestUsers {
     /// Gives a user an access key.
     pub fn add_access_key(&self, user: &str, id: &str, secret: &str) {
         let user = Bytes::copy_from_slice(user.as_bytes());
-        let key = AccessKey { id: id.to_owned(), secret: secret.to_owned(), user };
+        let life = self.life(&user).unwrap_or_default();
+        let key = AccessKey { id: id.to_owned(), secret: secret.to_owned(), user, life };
         locked(&self.0).keys.insert(id.to_owned(), key);
     }
 
@@ -76,7 +78,7 @@ impl TestUsers {
                 parts.all(|(pattern, part)| matches(pattern.as_bytes(), part.as_bytes()))
                     && (grant.ends_with('*') || grant.matches(':').count() >= 2)
             };
-            user.administrator || user.grants.iter().any(allows)
+            user.life == caller.life && (user.administrator || user.grants.iter().any(allows))
         })
     }
 
@@ -91,7 +93,9 @@ impl TestUsers {
 
     fn apply(&self, name: &str, change: UserChange) {
         let mut state = locked(&self.0);
-        let (user, password) = state.users.entry(name.to_owned()).or_default();
+        state.last_life += 1;
+        let new = (User { life: state.last_life, ..User::default() }, None);
+        let (user, password) = state.users.entry(name.to_owned()).or_insert(new);
         name.clone_into(&mut user.name);
         user.enabled = change.enabled.unwrap_or(user.enabled);
         user.administrator = change.administrator.unwrap_or(user.administrator);
@@ -101,7 +105,9 @@ impl TestUsers {
     }
 
     fn check_administrator(&self, caller: &Caller) -> Result<(), UserError> {
-        let found = self.enabled(&caller.user).filter(|(user, _)| user.administrator);
+        let found = self
+            .enabled(&caller.user)
+            .filter(|(user, _)| user.administrator && user.life == caller.life);
         found.map(drop).ok_or(UserError::Denied)
     }
 }
@@ -116,19 +122,24 @@ impl Users for TestUsers {
         let open = password.as_ref().is_some_and(Bytes::is_empty);
         let passwords = password.iter().filter(|_| !open).map(|it| Verifier::new(it, SALT));
         let passwords = passwords.collect();
-        Box::pin(ready(Ok(Verifiers { salt: SALT, passwords, open, incomplete: false })))
+        let life = self.life(user).unwrap_or_default();
+        Box::pin(ready(Ok(Verifiers { salt: SALT, passwords, open, incomplete: false, life })))
     }
 
     fn access_key(&self, id: &str) -> Later<Result<Option<AccessKey>, Denied>> {
         let open = id == "underpin" && self.password(DEFAULT.as_bytes()) == Some(Bytes::new());
         let (secret, user) = ("underpin-secret".into(), DEFAULT.into());
-        let of_dev = open.then(|| AccessKey { id: id.into(), secret, user });
+        let of_dev = open.then(|| AccessKey { id: id.into(), secret, user, life: 0 });
         Box::pin(ready(Ok(locked(&self.0).keys.get(id).cloned().or(of_dev))))
     }
 
     fn finish_login(&self, from: &Connection, user: &[u8], valid: bool) -> Result<Caller, Denied> {
-        let caller = Caller { user: Bytes::copy_from_slice(user), address: from.address };
-        if valid && self.enabled(user).is_some() { Ok(caller) } else { Err(Denied::Login) }
+        let life = self.enabled(user).filter(|_| valid).ok_or(Denied::Login)?.0.life;
+        Ok(Caller { user: Bytes::copy_from_slice(user), life, address: from.address })
+    }
+
+    fn life(&self, user: &[u8]) -> Option<u64> {
+        locked(&self.0).users.get(str::from_utf8(user).ok()?).map(|(user, _)| user.life)
     }
 
     fn list(&self) -> Vec<User> {

@@ -99,7 +99,7 @@ pub static COMMANDS: &[Spec<Run>] = &[
     // Users
     row(Server, "acl|deluser", -3, WRITE | ADMIN | NO_SCRIPT | LOADING | STALE, NO_KEYS, "6.0.0", Data(users::delete), "Deletes users."),
     row(Server, "acl|setuser", -3, WRITE | ADMIN | NO_SCRIPT | LOADING | STALE, NO_KEYS, "6.0.0", Data(users::set), "Creates a user or changes its rules."),
-    row(Underpin, "underpin.users", 1, READ | ADMIN | NO_SCRIPT, NO_KEYS, "0.2.0", Data(users::all), "Returns all users in their stored form."),
+    row(Underpin, "underpin.users", -1, READ | ADMIN | NO_SCRIPT, NO_KEYS, "0.2.0", Data(users::all), "Returns all users in their stored form."),
     // What Redis does not have
     row(Underpin, "underpin.cas", -4, WRITE | DENY_OOM | FAST, KEY, "0.1.0", Plain(plain::compare_and_set), "Stores or deletes if the key's version is this one."),
     row(Underpin, "underpin.put", 4, WRITE | DENY_OOM | FAST, KEY, "0.2.0", Data(keys::leaderless), "Replaces the versions that a context covers, in a leaderless bucket."),

@@ -3,15 +3,24 @@
 //! Passwords come sealed from the node that was asked (`#seal`, `!seal`), and commands and categories
 //! exist: it has looked. So nothing here takes long, and no log has a password in it.
 
+use super::args::is;
+use super::errors::arity;
 use super::{Call, CommandResult};
 use crate::executor::CommandError;
 use crate::keyspace::Answer;
 use crate::keyspace::row::Kind;
-use crate::users::{self, ACCESS_KEYS_LEVEL, BUCKET, DEFAULT, KEY, RuleError, User, Users};
+use crate::users::{
+    self, ACCESS_KEYS_LEVEL, BUCKET, DEFAULT, KEY, LIVES_KEY, Lives, QUOTAS_LEVEL, RuleError, User,
+    Users,
+};
 use base::Bytes;
 
+fn row(on: &mut Call, key: &[u8]) -> Bytes {
+    on.executor.find(BUCKET, key).map_or(Bytes::new(), |row| row.value)
+}
+
 fn known(on: &mut Call) -> Users {
-    on.executor.find(BUCKET, KEY).map(|row| users::decode(&row.value)).unwrap_or_default()
+    users::decode(&row(on, KEY))
 }
 
 fn keep(on: &mut Call, users: &Users) {
@@ -33,6 +42,7 @@ pub(super) fn set(on: &mut Call) -> CommandResult {
         return Err("ERR Usernames can't contain spaces or null characters".into());
     }
     let mut users = known(on);
+    let is_new = name != DEFAULT && !users.contains_key(&name);
     let new = || if name == DEFAULT { User::anybody() } else { User::new(&name) };
     let mut user = users.remove(&name).unwrap_or_else(new);
     for word in &on.args[3..] {
@@ -48,6 +58,9 @@ pub(super) fn set(on: &mut Call) -> CommandResult {
     if !user.access_keys.is_empty() && on.executor.apply_level() < ACCESS_KEYS_LEVEL {
         return Err("ERR access keys need a newer version on every node; finish the upgrade".into());
     }
+    if user.quota.is_set() && on.executor.apply_level() < QUOTAS_LEVEL {
+        return Err("ERR quotas need a newer version on every node; finish the upgrade".into());
+    }
     let is_taken = |id: &&String| users.values().any(|other| other.access_keys.contains_key(*id));
     if let Some(id) = user.access_keys.keys().find(is_taken) {
         return Err(CommandError::quoting(
@@ -55,6 +68,11 @@ pub(super) fn set(on: &mut Call) -> CommandResult {
             id.as_bytes(),
             "'",
         ));
+    }
+    if is_new {
+        let mut lives = Lives::decode(&row(on, LIVES_KEY));
+        lives.begin(name.clone(), &users);
+        on.executor.put_value(BUCKET, LIVES_KEY, (Kind::String, lives.encode()), None);
     }
     users.insert(name, user);
     keep(on, &users);
@@ -77,7 +95,11 @@ pub(super) fn delete(on: &mut Call) -> CommandResult {
     Ok(super::integer(gone))
 }
 
-/// UNDERPIN.USERS
+/// UNDERPIN.USERS [LIVES]
 pub(super) fn all(on: &mut Call) -> CommandResult {
-    Ok(Answer::Bytes(on.executor.find(BUCKET, KEY).map_or(Bytes::new(), |row| row.value)))
+    match &on.args[1..] {
+        [] => Ok(Answer::Bytes(row(on, KEY))),
+        [word] if is(word, "lives") => Ok(Answer::Bytes(row(on, LIVES_KEY))),
+        _ => Err(arity("underpin.users")),
+    }
 }

@@ -28,12 +28,16 @@ mod category;
 mod check;
 mod credentials;
 mod keyless;
+mod lives;
+mod quota;
 mod rule;
 mod service;
 
 pub use category::Category;
 pub use check::{Denied, PathAccess};
 pub use credentials::{ACCESS_KEYS_LEVEL, split_verifiers};
+pub use lives::{LIVES_KEY, Lives};
+pub use quota::{QUOTAS_LEVEL, Quota};
 pub use rule::{Permission, RuleError, Rules};
 
 use crate::keyspace::{BUCKETS, Bucket, lock};
@@ -71,6 +75,11 @@ pub struct User {
     pub root: Rules,
     /// What it may do besides.
     pub selectors: Vec<Rules>,
+    /// How much it may use.
+    pub quota: Quota,
+    /// Tells it from all other users that this node has known, also those of the same name. It is
+    /// not stored: the node sets it when it reads the users. That of `default` is 0.
+    pub life: u64,
 }
 
 /// All users by name.
@@ -124,6 +133,9 @@ impl User {
         let is = |name: &str| word.eq_ignore_ascii_case(name.as_bytes());
         if word.iter().any(|byte| *byte == 0 || byte.is_ascii_whitespace()) && word[0] != b'(' {
             return Err(RuleError::Syntax);
+        }
+        if let Some(taken) = self.quota.take(word) {
+            return taken;
         }
         match word {
             [] => return Err(RuleError::Syntax),
@@ -180,6 +192,9 @@ impl User {
         }
         for (id, secret) in &self.access_keys {
             line.extend_from_slice(format!(" accesskey:{id}:{secret}").as_bytes());
+        }
+        for (name, value) in self.quota.rules() {
+            line.extend_from_slice(format!(" {name}:{value}").as_bytes());
         }
         self.root.write(&mut line);
         for selector in &self.selectors {
@@ -256,6 +271,10 @@ mod tests {
             ("%RW~a %R~b %LI~c", "user x off ~a %R~b %LI~c resetchannels -@all"),
             ("~a resetkeys %rw~*", "user x off %RW~* resetchannels -@all"),
             ("%B~a* %V~/x %b~3", "user x off %V~/x %B~a* %B~3 resetchannels -@all"),
+            (
+                "maxbytes:9 MAXREQUESTS:5 maxconnections:2 maxconnections:0",
+                "user x off maxrequests:5 maxbytes:9 resetchannels -@all",
+            ),
             ("+@all -get +get", "user x off resetchannels +@all +get"),
             (
                 "(+get ~q*) (%R~z +@all)",
@@ -311,6 +330,7 @@ mod tests {
             ("foo", RuleError::Syntax),
             ("%X~a", RuleError::Syntax),
             ("%R", RuleError::Syntax),
+            ("maxbytes:-1", RuleError::Syntax),
             ("!seal", RuleError::NoSuchPassword),
             ("~a", RuleError::KeyAfterAll),
             ("&a", RuleError::ChannelAfterAll),

@@ -151,13 +151,13 @@ impl kit::Host for NodeHost {
         let anonymous = anonymous(connection);
         let id = ConnId(self.next_attempt.fetch_sub(1, Ordering::Relaxed));
         let mut attempt = Attempt { accounts: self.accounts.clone(), id, waited: false };
-        let caller = Caller { user, address: connection.address };
+        let caller = Caller { user, life: u64::MAX, address: connection.address };
         Box::pin(async move {
             let began = tokio::time::Instant::now();
             loop {
                 let login = attempt.accounts.locked().login(id, &caller.user, &proof, anonymous);
                 match login {
-                    Login::Accepted => return Ok(caller),
+                    Login::Accepted(life) => return Ok(Caller { life, ..caller }),
                     Login::Refused => {
                         attempt.accounts.audit(&caller, "service", "auth", "", false);
                         return Err(Denied::Login);
@@ -172,7 +172,19 @@ impl kit::Host for NodeHost {
     }
 
     fn may(&self, caller: &Caller, permission: &str) -> bool {
-        self.accounts.locked().may(&caller.user, permission)
+        self.accounts.locked().may(&caller.user, caller.life, permission)
+    }
+
+    fn caller_with_quota(&self, connection: &Connection, with: Credentials) -> Option<Caller> {
+        let (user, proof) = match self.claim(connection, with) {
+            // The HTTP API takes the cluster's password with any name.
+            (_, Proof::Password(password)) if self.is_cluster_password(&password) => {
+                (Bytes::from_static(DEFAULT), Proof::Password(password))
+            }
+            claim => claim,
+        };
+        let life = self.accounts.locked().recognize(&user, &proof, anonymous(connection))?;
+        Some(Caller { user, life, address: connection.address })
     }
 
     fn audit(
@@ -214,9 +226,9 @@ pub(super) fn anonymous(connection: &Connection) -> AnonymousAccess {
 
 /// Connections to the Redis gateway that are logged in as the caller.
 pub(super) fn redis_world(node: &runtime::Cluster, caller: &Caller) -> Arc<dyn World> {
-    let user = Some(caller.user.clone());
+    let (user, life) = (Some(caller.user.clone()), Some(caller.life));
     let visitor =
-        Visitor { user, anonymous: AnonymousAccess::Barred, ..Visitor::at(caller.address) };
+        Visitor { user, life, anonymous: AnonymousAccess::Barred, ..Visitor::at(caller.address) };
     node.world(REDIS_GATEWAY, Some(visitor))
 }
 

@@ -78,7 +78,9 @@ fn serve(start: Start, tasks: &mut JoinSet<()>) -> Result<(), Failed> {
         tls: tls.as_ref().map(|tls| tls.listeners.clone()).unwrap_or_default(),
         advertised,
     };
+    let book = access.policy.book.clone();
     let host = Arc::new(NodeHost::new(server, access, &listeners, directory, dev));
+    book.into_iter().for_each(|book| crate::users::usage::report(book, host.metrics()));
 
     let (mut http, mut grpc, mut handlers) = (Router::new(), Router::new(), BTreeMap::new());
     let mut preambles = BTreeMap::new();
@@ -93,7 +95,8 @@ fn serve(start: Start, tasks: &mut JoinSet<()>) -> Result<(), Failed> {
         preambles.extend(started.preambles);
     }
     let (metrics, peers) = (host.metrics().clone(), Some(Peers::new(host.transport(), "web")));
-    let services = web::Services { all: ALL, routes: http, metrics, peers };
+    let context = Some(Context::of_node(Arc::clone(&host) as Arc<dyn Host>, "web"));
+    let services = web::Services { all: ALL, routes: http, metrics, peers, context };
     handlers.insert(HTTP, web::serve::handler(web::site(server.cluster(), web, services)));
     handlers.insert(GRPC.name, web::serve::grpc_handler(grpc));
 

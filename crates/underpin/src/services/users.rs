@@ -1,9 +1,10 @@
 //! The users as services see them: verifiers, access keys, and changes through the Redis gateway.
 
 use super::host::{Access, LOGIN_MAX, LOGIN_POLL, SharedAccounts, anonymous, redis_world};
-use crate::users::seal;
+use crate::users::{seal, usage};
 use base::Bytes;
 use handle::Later;
+use kit::quota::{Exceeded, Seat};
 use kit::{
     AccessKey, Caller, Connection, Denied, User, UserChange, UserError, Verifier, Verifiers,
 };
@@ -100,7 +101,7 @@ impl Shared {
             let known = self.configured.get_or_init(derive);
             passwords.push(if known.salt() == salt { known.clone() } else { derive() });
         }
-        Verifiers { salt, passwords, open, incomplete }
+        Verifiers { salt, passwords, open, incomplete, life: user.map_or(0, |user| user.life) }
     }
 
     /// A salt for a user who has none. It is the same on every node, as a stored one is.
@@ -114,9 +115,9 @@ impl Shared {
         let (user, secret) = accounts.access_key(&id).or_else(|| {
             let open =
                 self.dev && id == DEV_KEY.0 && accounts.is_open(DEFAULT, AnonymousAccess::Usual);
-            open.then(|| (Bytes::from_static(DEFAULT), DEV_KEY.1.to_owned()))
+            Some((accounts.user(DEFAULT).filter(|_| open)?, DEV_KEY.1.to_owned()))
         })?;
-        Some(AccessKey { id, secret, user })
+        Some(AccessKey { id, secret, user: user.name.clone(), life: user.life })
     }
 }
 
@@ -143,12 +144,26 @@ impl kit::Users for NodeUsers {
     }
 
     fn finish_login(&self, from: &Connection, user: &[u8], valid: bool) -> Result<Caller, Denied> {
-        let caller = Caller { user: Bytes::copy_from_slice(user), address: from.address };
-        if valid && self.0.accounts.locked().user(user).is_some_and(|user| user.on) {
+        let found = self.0.accounts.locked().user(user).filter(|user| user.on);
+        let life = found.as_ref().map_or(u64::MAX, |user| user.life);
+        let caller = Caller { user: Bytes::copy_from_slice(user), life, address: from.address };
+        if valid && found.is_some() {
             return Ok(caller);
         }
         self.0.accounts.audit(&caller, "service", "auth", "", false);
         Err(Denied::Login)
+    }
+
+    fn life(&self, user: &[u8]) -> Option<u64> {
+        self.0.accounts.locked().user(user).map(|user| user.life)
+    }
+
+    fn has_quotas(&self) -> bool {
+        self.0.access.policy.book.as_ref().is_some_and(|book| book.has_quotas())
+    }
+
+    fn connect(&self, caller: &Caller) -> Result<Option<Box<dyn Seat>>, Exceeded> {
+        self.0.access.policy.book.as_ref().map(|book| usage::connect(book, caller.life)).transpose()
     }
 
     fn list(&self) -> Vec<User> {
@@ -156,6 +171,7 @@ impl kit::Users for NodeUsers {
         let users = self.0.accounts.locked().users();
         let describe = |user: &Arc<state::users::User>| User {
             name: text(&user.name),
+            life: user.life,
             enabled: user.on,
             administrator: user.is_administrator(),
             grants: user.service_patterns().map(text).collect(),
@@ -190,6 +206,7 @@ fn rules(change: UserChange) -> Vec<Bytes> {
         None => &[],
     };
     rules.extend(words.iter().map(|word| Bytes::from(*word)));
+    rules.extend(change.max_connections.map(|most| Bytes::from(format!("maxconnections:{most}"))));
     rules.extend(change.revoke.iter().map(|pattern| Bytes::from(format!("%S!{pattern}"))));
     rules.extend(change.grant.iter().map(|pattern| Bytes::from(format!("%S~{pattern}"))));
     rules

@@ -1,8 +1,10 @@
 //! Users: what serves them in a node, and `underpin user`.
 
 mod access_keys;
+mod quota;
 pub mod seal;
 pub mod sync;
+pub mod usage;
 
 use crate::cli::Done;
 use crate::connect::Connect;
@@ -55,6 +57,7 @@ pub enum Verb {
     Token(Show),
     #[command(subcommand)]
     Key(access_keys::Verb),
+    Quota(quota::Quota),
     /// Delete users; their connections end
     Delete(Delete),
 }
@@ -113,6 +116,7 @@ pub fn run(verb: &Verb) -> Done {
         Verb::Show(args) => put(&line(&mut args.connect.client(0)?, &args.name)?),
         Verb::Token(args) => token(args),
         Verb::Key(verb) => access_keys::run(verb),
+        Verb::Quota(args) => quota::run(args),
         Verb::Set(args) => set(args),
         Verb::Delete(args) => {
             let mut client = args.connect.client(0)?;

@@ -8,7 +8,7 @@ use base::{Bytes, Failure};
 use gateway::book::{Book, Done, Task};
 use runtime::Cluster;
 use state::kv::{Answer, Batch, Bucket, Op, Outcome};
-use state::users::{BUCKET, KEY, Users};
+use state::users::{BUCKET, KEY, Lives, Users};
 use std::fs::File;
 use std::io::{self, Write};
 use std::sync::Arc;
@@ -62,8 +62,8 @@ fn read(book: &Book, cluster: &Cluster, runtime: &Runtime) {
             false => Consistency::Strong,
         };
         match runtime.block_on(users(cluster, level)) {
-            Some(users) => {
-                book.publish(ticket, users);
+            Some((users, lives)) => {
+                book.publish(ticket, users, lives);
                 cluster.review_rights();
             }
             None => std::thread::sleep(PAUSE),
@@ -71,12 +71,16 @@ fn read(book: &Book, cluster: &Cluster, runtime: &Runtime) {
     }
 }
 
-async fn users(cluster: &Cluster, level: Consistency) -> Option<Users> {
-    let ask = Op::Command(vec![Bytes::from_static(b"UNDERPIN.USERS")]);
-    let batch = Batch::one(Bucket(0), ask);
+async fn users(cluster: &Cluster, level: Consistency) -> Option<(Users, Option<Lives>)> {
+    let mut batch = Batch::one(Bucket(0), Op::Command(vec!["UNDERPIN.USERS".into()]));
+    batch.ops.push((Bucket(0), Op::Command(vec!["UNDERPIN.USERS".into(), "LIVES".into()])));
     match cluster.call(Call::Kv(batch), level, PATIENCE).await {
-        Ok(Reply::Kv(Outcome::Answers(answers))) => match answers.first() {
-            Some(Answer::Bytes(row)) => Some(state::users::decode(row)),
+        Ok(Reply::Kv(Outcome::Answers(answers))) => match &answers[..] {
+            [Answer::Bytes(row), Answer::Bytes(lives)] => {
+                Some((state::users::decode(row), Some(Lives::decode(lives))))
+            }
+            // A leader of an earlier version does not know the second command.
+            [Answer::Bytes(row), Answer::Error(_)] => Some((state::users::decode(row), None)),
             _ => None,
         },
         _ => None,

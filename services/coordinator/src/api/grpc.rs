@@ -115,7 +115,8 @@ struct DtmProgress {
 
 /// The routes on the gRPC listener.
 pub fn routes(node: Node) -> Router {
-    Router::new().route("/dtmgimp.Dtm/{method}", post(serve)).with_state(node)
+    let routes = Router::new().route("/dtmgimp.Dtm/{method}", post(serve));
+    kit::quota::limit_grpc(routes.with_state(node.clone()), &node.context)
 }
 
 async fn serve(session: Result<Session>, Path(method): Path<String>, body: Body) -> Response {

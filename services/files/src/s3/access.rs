@@ -89,8 +89,11 @@ impl Api {
 
     pub(super) async fn caller(&self, who: &Credentials) -> Result<Option<Caller>> {
         let Some(id) = &who.access_key else { return Ok(who.arrival.caller.clone()) };
-        let user = self.access_key(id).await?.user;
-        Ok(Some(self.context.users().finish_login(&who.arrival.connection, &user, true)?))
+        let (AccessKey { user, life, .. }, users) =
+            (self.access_key(id).await?, self.context.users());
+        let caller = users.finish_login(&who.arrival.connection, &user, true)?.of_life(life)?;
+        who.arrival.usage.begin_request(users, &caller)?;
+        Ok(Some(caller))
     }
 
     async fn access_key(&self, id: &str) -> Result<AccessKey> {

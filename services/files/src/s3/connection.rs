@@ -6,6 +6,7 @@ use hyper::body::{Body, Incoming};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use kit::quota::Usage;
 use kit::{Connection, Stream, StreamHandler};
 use std::convert::Infallible;
 use std::io::{self, IoSlice};
@@ -37,8 +38,16 @@ async fn serve(mut stream: Box<dyn Stream>, connection: Connection, front: Front
             owed.store(CONTINUE.len(), SeqCst);
         }
         let (front, connection) = (front.clone(), connection.clone());
-        let request = request.map(s3s::Body::from);
-        Box::pin(async move { Ok::<_, Infallible>(front.call(request, connection, None).await) })
+        let usage = Usage::default();
+        let mut request = request.map(|body| match front.api.context.users().has_quotas() {
+            true => s3s::Body::http_body(usage.pace(body)),
+            false => body.into(),
+        });
+        request.extensions_mut().insert(usage.clone());
+        Box::pin(async move {
+            let response = front.call(request, connection, None).await;
+            Ok::<_, Infallible>(response.map(|body| usage.pace(body)))
+        })
     });
     let mut builder = http1::Builder::new();
     builder.timer(TokioTimer::new()).header_read_timeout(IDLE_MAX).max_header_size(HEAD_BYTES_MAX);

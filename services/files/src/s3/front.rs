@@ -13,6 +13,7 @@ use axum::http::header::{
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use hyper::body::Body as _;
+use kit::quota::Usage;
 use kit::{Caller, Connection};
 use percent_encoding::percent_decode_str;
 use s3s::config::{S3Config, StaticConfigProvider};
@@ -47,6 +48,8 @@ pub struct Arrival {
     pub connection: Connection,
     /// Who logged in on the HTTP port.
     pub caller: Option<Caller>,
+    /// What it uses of its signer's quota.
+    pub usage: Usage,
     /// What the signature said, if this is the corrected copy of a request.
     pub verified: Option<Verified>,
     /// Headers to store with an object, which were taken out because the library refuses them.
@@ -104,6 +107,7 @@ impl Front {
         let arrival = Arrival {
             connection,
             caller,
+            usage: head.extensions.get().cloned().unwrap_or_default(),
             verified: None,
             verbatim: Vec::new(),
             bucket,

@@ -29,6 +29,8 @@ pub struct Codec {
     pub version: i16,
     /// Whether that version is flexible.
     pub flexible: bool,
+    /// What it writes for a field `throttle_ms`, unless that is 0.
+    pub throttle_ms: i32,
     direction: Direction,
 }
 
@@ -68,7 +70,10 @@ macro_rules! message {
                 codec: &mut $crate::wire::codec::Codec,
             ) -> Result<(), $crate::wire::codec::Malformed> {
                 $(if true $(&& ($versions).contains(&codec.version))? {
-                    self.$field.code(codec)?;
+                    match codec.throttle_ms {
+                        mut ms @ 1.. if stringify!($field) == "throttle_ms" => codec.write(&mut ms),
+                        _ => self.$field.code(codec)?,
+                    }
                 })*
                 codec.tagged_fields()
             }
@@ -83,18 +88,18 @@ impl Codec {
     /// A codec that reads `input`.
     pub fn reader(input: Bytes, version: i16, flexible: bool) -> Codec {
         let direction = Direction::Read { input, elements_left: ELEMENTS_MAX };
-        Codec { version, flexible, direction }
+        Codec { version, flexible, throttle_ms: 0, direction }
     }
 
     /// A codec that reads what we stored ourselves, in the flexible encoding.
     pub fn stored_reader(input: Bytes, version: i16) -> Codec {
         let direction = Direction::Read { input, elements_left: usize::MAX };
-        Codec { version, flexible: true, direction }
+        Codec { version, flexible: true, throttle_ms: 0, direction }
     }
 
     /// A codec that writes.
     pub fn writer(version: i16, flexible: bool) -> Codec {
-        Codec { version, flexible, direction: Direction::Write(Vec::new()) }
+        Codec { version, flexible, throttle_ms: 0, direction: Direction::Write(Vec::new()) }
     }
 
     /// Reads the next value.

@@ -99,6 +99,8 @@ pub struct Header {
     pub version: i16,
     /// Whether the version is one that we serve. Only ApiVersions is answered otherwise.
     pub is_supported: bool,
+    /// How long the client is told to pause, because its user's quota is used up.
+    pub throttle_ms: i32,
     flexible: bool,
     correlation: i32,
 }
@@ -125,6 +127,7 @@ impl Request {
             api,
             version: body.version,
             is_supported,
+            throttle_ms: 0,
             flexible: body.flexible,
             correlation,
         };
@@ -147,6 +150,7 @@ impl Header {
 
     fn begin(&self) -> Codec {
         let mut out = Codec::writer(self.version, self.flexible);
+        out.throttle_ms = self.throttle_ms;
         out.write(&mut 0_i32);
         out.write(&mut { self.correlation });
         // The client reads ApiVersions' header before it knows which version answers.

@@ -17,7 +17,7 @@ pub async fn login(context: &Context, head: &Parts) -> Result<Caller> {
         Some(key) => {
             // The time is not compared with ours: Python's client sends its local time as UTC.
             let valid = is_signed(&key.secret, header(head, "x-mq-date-time"), field("Signature="));
-            users.finish_login(connection, &key.user, valid)
+            users.finish_login(connection, &key.user, valid).and_then(|it| it.of_life(key.life))
         }
         // Python's client signs even without credentials, and any key will do for an open cluster.
         None => context.login(connection, Credentials::None).await,

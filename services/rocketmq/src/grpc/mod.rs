@@ -19,6 +19,7 @@ use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::{self, BoxStream};
 use kit::Caller;
+use kit::quota::Usage;
 use prost::Message;
 use std::sync::Arc;
 use tonic::Streaming;
@@ -42,26 +43,29 @@ pub fn routes(broker: &Arc<Broker>) -> Router {
 
 async fn serve(State(broker): State<Arc<Broker>>, request: Request) -> Response<tonic::body::Body> {
     let (head, body) = request.into_parts();
-    let request = Request::from_parts(head.clone(), body);
+    let usage = &Usage::default();
+    let request = Request::from_parts(head.clone(), usage.pace(body));
     // On the wire, a unary call is two streams of one message each.
     let (broker, head) = (&broker, &head);
     let service = tower::service_fn(|request: tonic::Request<Streaming<Bytes>>| async move {
-        let responses = dispatch(broker, head, request.into_inner()).await;
+        let responses = dispatch(broker, head, usage, request.into_inner()).await;
         let responses = responses.unwrap_or_else(|error| one(&status_only(Some(error))));
         Ok(tonic::Response::new(responses.map(Ok)))
     });
     let mut grpc =
         tonic::server::Grpc::new(codec::Raw).max_decoding_message_size(REQUEST_BYTES_MAX);
-    grpc.streaming(service, request).await
+    grpc.streaming(service, request).await.map(|body| tonic::body::Body::new(usage.pace(body)))
 }
 
 async fn dispatch(
     broker: &Arc<Broker>,
     head: &Parts,
+    usage: &Usage,
     mut input: Streaming<Bytes>,
 ) -> Result<Responses> {
     // The login comes first, so that an unauthenticated client's message is never buffered.
     let caller = login::login(&broker.context, head).await?;
+    usage.begin_request(broker.context.users(), &caller)?;
     let client = (caller.user.clone(), login::header(head, "x-mq-client-id").to_owned());
     if client.1.is_empty() {
         return Err(Code::ClientIdRequired.because("the metadata x-mq-client-id is missing"));

@@ -32,7 +32,8 @@ pub fn routes(server: &Arc<Server>) -> std::result::Result<Router, String> {
     let api = Router::new().route(&format!("/{SERVICE_NAME}/{{method}}"), post(serve));
     let (reflection, services) = reflection::routes(&server.context)?;
     let health = health::routes(server.context.database().clone(), services);
-    Ok(api.with_state(Arc::clone(server)).merge(reflection).merge(health))
+    let api = kit::quota::limit_grpc(api.with_state(Arc::clone(server)), &server.context);
+    Ok(api.merge(reflection).merge(health))
 }
 
 async fn serve(State(server): State<Arc<Server>>, request: Request) -> Response<Body> {

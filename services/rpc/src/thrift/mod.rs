@@ -37,6 +37,7 @@ const READ_BYTES: usize = 16 << 10;
 pub fn handler(server: Arc<Server>) -> StreamHandler {
     Arc::new(move |stream, client| {
         let session = Session::new(Arc::clone(&server), client);
+        let stream = Box::new(session.usage.pace(stream));
         let connection = Connection { stream, input: BytesMut::new(), parser: Parser::default() };
         Box::pin(async move {
             // A connection that breaks concerns only its client.

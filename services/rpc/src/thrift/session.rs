@@ -13,7 +13,8 @@ use crate::proto::Method;
 use crate::{Server, limits};
 use bytes::Bytes;
 use futures_util::StreamExt;
-use kit::Credentials;
+use kit::quota::Usage;
+use kit::{Caller, Credentials};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,6 +29,9 @@ pub struct Session {
     client: kit::Connection,
     /// They are checked at each call, so that disabling a user takes effect at once.
     credentials: Credentials,
+    /// The life of the user that they first belonged to. A later one may have the same password.
+    life: Option<u64>,
+    pub usage: Usage,
     consistency: String,
     token: String,
     timeout: Option<Duration>,
@@ -41,6 +45,8 @@ impl Session {
             server,
             client,
             credentials: Credentials::None,
+            life: None,
+            usage: Usage::default(),
             consistency: String::new(),
             token: String::new(),
             timeout: None,
@@ -80,6 +86,7 @@ impl Session {
 
     async fn invoke(&mut self, method: &'static Method, mut arguments: Arguments) -> Result<Value> {
         let call = self.call(self.consistency.clone(), self.token.clone()).await?;
+        self.admit(&call.caller)?;
         let request = to_protobuf(method.descriptor.input(), arguments.structure(1)?)?;
         let metrics = &self.server.metrics.thrift;
         let invoked = methods::invoke(&call, metrics, method, request, self.timeout).await;
@@ -92,6 +99,7 @@ impl Session {
     async fn next(&mut self, method: &'static Method, mut arguments: Arguments) -> Result<Value> {
         let wait = Duration::from_millis(limits::wait_ms(arguments.number(1)?)?);
         let name = method.name();
+        self.usage.admit()?;
         let not_open = || {
             let message = format!("this connection has no open stream; call {name} first");
             Error::not_done(Code::FailedPrecondition, message)
@@ -111,8 +119,9 @@ impl Session {
     async fn login(&mut self, mut arguments: Arguments) -> Result<()> {
         let (user, password) = (arguments.bytes(1)?, arguments.bytes(2)?);
         let credentials = Credentials::Password { user, password };
-        self.server.context.login(&self.client, credentials.clone()).await?;
-        self.credentials = credentials;
+        let caller = self.server.context.login(&self.client, credentials.clone()).await?;
+        self.usage.connect(self.server.context.users(), &caller)?;
+        (self.credentials, self.life) = (credentials, Some(caller.life));
         self.streams.clear();
         Ok(())
     }
@@ -123,6 +132,7 @@ impl Session {
         let (consistency, token) = (text(options.bytes(1)?), text(options.bytes(2)?));
         let timeout_ms = limits::natural("timeout_ms", options.number(3)?)?;
         let call = self.call(consistency.clone(), self.token.clone()).await?;
+        self.admit(&call.caller)?;
         if !consistency.is_empty() || !token.is_empty() {
             // This checks both, and merges the token with what the connection has seen.
             let given = Some(token).filter(|token| !token.is_empty());
@@ -133,6 +143,13 @@ impl Session {
         self.consistency = consistency;
         self.timeout = (timeout_ms > 0).then(|| Duration::from_millis(timeout_ms));
         Ok(())
+    }
+
+    /// Refuses a call if the connection's user has been deleted or has used up its quota.
+    fn admit(&mut self, caller: &Caller) -> Result<()> {
+        let caller = caller.clone().of_life(*self.life.get_or_insert(caller.life))?;
+        self.usage.connect(self.server.context.users(), &caller)?;
+        Ok(self.usage.admit()?)
     }
 
     fn call(

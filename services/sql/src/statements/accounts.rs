@@ -48,22 +48,31 @@ const EMPTY_PRIVILEGES: &[&str] = &[
 pub async fn execute(session: &Session, cx: &Context, statement: &Account) -> Result<()> {
     let accounts = Accounts { access: &session.access, context: &session.engine.context, cx };
     match statement {
-        Account::Create { users, if_not_exists } => {
+        Account::Create { users, if_not_exists, max_connections } => {
             for (user, password) in users {
                 if accounts.expect(user, false, *if_not_exists, "CREATE USER")? {
                     let password = Some(password.clone().unwrap_or_default().into());
-                    let change =
-                        UserChange { enabled: Some(true), password, ..UserChange::default() };
+                    let change = UserChange {
+                        enabled: Some(true),
+                        password,
+                        max_connections: *max_connections,
+                        ..UserChange::default()
+                    };
                     accounts.warn_of_host(user);
                     accounts.change(user, change).await?;
                 }
             }
         }
-        Account::SetPasswords { users, if_exists } => {
+        Account::SetPasswords { users, if_exists, max_connections } => {
             for (user, password) in users {
                 if accounts.expect(user, true, *if_exists, "ALTER USER")? {
                     let password = password.clone().map(Into::into);
-                    accounts.change(user, UserChange { password, ..UserChange::default() }).await?;
+                    let change = UserChange {
+                        password,
+                        max_connections: *max_connections,
+                        ..UserChange::default()
+                    };
+                    accounts.change(user, change).await?;
                 }
             }
         }

@@ -5,9 +5,20 @@ use sql_types::{Error, Result};
 use sqlparser::tokenizer::Token;
 
 pub enum Account {
-    Create { users: Vec<(User, Option<Vec<u8>>)>, if_not_exists: bool },
-    SetPasswords { users: Vec<(User, Option<Vec<u8>>)>, if_exists: bool },
-    Drop { users: Vec<User>, if_exists: bool },
+    Create {
+        users: Vec<(User, Option<Vec<u8>>)>,
+        if_not_exists: bool,
+        max_connections: Option<u64>,
+    },
+    SetPasswords {
+        users: Vec<(User, Option<Vec<u8>>)>,
+        if_exists: bool,
+        max_connections: Option<u64>,
+    },
+    Drop {
+        users: Vec<User>,
+        if_exists: bool,
+    },
     Grant(Grant),
     Revoke(Grant),
 }
@@ -47,13 +58,15 @@ pub fn user(cursor: &mut Cursor) -> Result<User> {
 /// Reads what follows CREATE USER.
 pub fn create(cursor: &mut Cursor) -> Result<Account> {
     let if_not_exists = cursor.take("IF NOT EXISTS");
-    Ok(Account::Create { users: identified_users(cursor)?, if_not_exists })
+    let users = identified_users(cursor)?;
+    Ok(Account::Create { users, if_not_exists, max_connections: options(cursor)? })
 }
 
 /// Reads what follows ALTER USER.
 pub fn alter(cursor: &mut Cursor) -> Result<Account> {
     let if_exists = cursor.take("IF EXISTS");
-    Ok(Account::SetPasswords { users: identified_users(cursor)?, if_exists })
+    let users = identified_users(cursor)?;
+    Ok(Account::SetPasswords { users, if_exists, max_connections: options(cursor)? })
 }
 
 /// Reads what follows DROP USER.
@@ -66,7 +79,11 @@ pub fn drop(cursor: &mut Cursor) -> Result<Account> {
 pub fn set_password(cursor: &mut Cursor) -> Result<Account> {
     let user = if cursor.take("FOR") { user(cursor)? } else { User { name: None, host: None } };
     cursor.expect_token(&Token::Eq)?;
-    Ok(Account::SetPasswords { users: vec![(user, Some(cursor.bytes()?))], if_exists: false })
+    Ok(Account::SetPasswords {
+        users: vec![(user, Some(cursor.bytes()?))],
+        if_exists: false,
+        max_connections: None,
+    })
 }
 
 /// Reads what follows GRANT, whose `preposition` is TO, or REVOKE, whose is FROM.
@@ -89,11 +106,17 @@ pub fn grant(cursor: &mut Cursor, preposition: &str) -> Result<Grant> {
 }
 
 fn identified_users(cursor: &mut Cursor) -> Result<Vec<(User, Option<Vec<u8>>)>> {
-    let users = cursor.list(|cursor| Ok((user(cursor)?, password(cursor)?)))?;
+    cursor.list(|cursor| Ok((user(cursor)?, password(cursor)?)))
+}
+
+/// Reads the options of accounts, and returns the value of MAX_USER_CONNECTIONS.
+fn options(cursor: &mut Cursor) -> Result<Option<u64>> {
     let defaults = ["REQUIRE NONE", "PASSWORD EXPIRE NEVER", "PASSWORD EXPIRE DEFAULT"];
     while cursor.take_any(&defaults).is_some() {}
+    let most = cursor.take("WITH MAX_USER_CONNECTIONS").then(|| cursor.number()).transpose()?;
+    while cursor.take_any(&defaults).is_some() {}
     match cursor.keyword() {
-        option if option.is_empty() => Ok(users),
+        option if option.is_empty() => Ok(most),
         option => Err(Error::unsupported(format!("the account option {option}"))),
     }
 }

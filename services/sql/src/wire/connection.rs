@@ -7,6 +7,7 @@ use super::packet::{Packets, ReadError};
 use super::parameters::Parameters;
 use super::reply::{self, Status};
 use super::rows::{self, Encoding, RowWriter};
+use crate::access::REPLICATE;
 use crate::execution;
 use crate::execution::{Request, Response};
 use crate::load::Load;
@@ -159,7 +160,7 @@ impl Connection {
         Ok(())
     }
 
-    /// Sends the binlog until its end, or until the client leaves.
+    /// Sends the binlog until its end, or until the client leaves or loses the privilege.
     async fn dump(&mut self, command: u8, payload: Bytes) -> Result<()> {
         let mut dump = crate::binlog::dump(&mut self.session, command, payload).await?;
         let process = Arc::clone(&self.session.process);
@@ -167,7 +168,11 @@ impl Connection {
             let events = tokio::select! {
                 events = process.interruptible(dump.next()) => Some(events??),
                 () = self.packets.input.closed() => None,
+                () = self.session.access.until_denied_on_server(&REPLICATE) => None,
             };
+            if !self.session.access.may_on_server(&REPLICATE) {
+                self.session.access.require_on_server(&REPLICATE).map_err(|it| self.fatal(it))?;
+            }
             let Some(events) = events.ok_or_else(|| self.fatal(Error::interrupted()))? else {
                 reply::end_of_rows(&mut self.packets.output, self.agreed, status(&self.session));
                 return Ok(());
@@ -329,6 +334,7 @@ async fn answer(
     request: Request<'_>,
     more_results: bool,
 ) -> Result<()> {
+    packets.usage.admit().map_err(|it| login::over_quota(session.access.user(), it))?;
     let status = |session: &Session| {
         let status = status(session);
         Status {

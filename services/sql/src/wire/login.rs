@@ -8,6 +8,7 @@ use super::packet::Packets;
 use super::reply;
 use crate::engine::Engine;
 use crate::session::Session;
+use kit::quota::{Exceeded, Limit};
 use kit::{Caller, Connection, Credentials, Denied};
 use ring::rand::{SecureRandom, SystemRandom};
 use sql_types::{Collation, Error, Result};
@@ -49,6 +50,7 @@ pub async fn open_session(
         engine.statistics.refused_logins.add(1);
         denial(&denied, &user, peer, has_proof)
     })?;
+    packets.usage.connect(engine.context.users(), &caller).map_err(|it| over_quota(&user, it))?;
     let mut session = Session::open(Arc::clone(engine), greeting.id, Some(caller), user).await?;
     session.variables.settings.found_rows = agreed.has(Capabilities::FOUND_ROWS);
     session.variables.set_names(client_collation(login.collation_id));
@@ -104,7 +106,8 @@ async fn authenticate(
         false => verifiers.check_mysql_native(nonce, &login.proof),
     };
     let result = users.finish_login(peer, user, valid);
-    result.map_err(|denied| if verifiers.incomplete { Denied::NoVerifier } else { denied })
+    let denial = |denied| if verifiers.incomplete { Denied::NoVerifier } else { denied };
+    result.map_err(denial)?.of_life(verifiers.life)
 }
 
 fn denial(denied: &Denied, user: &str, peer: &Connection, has_proof: bool) -> Error {
@@ -115,6 +118,17 @@ fn denial(denied: &Denied, user: &str, peer: &Connection, has_proof: bool) -> Er
         Denied::NoVerifier => Error::new(1045, format!("{message}: {denied}")),
         Denied::Login | Denied::Permission { .. } => Error::new(1045, message),
     }
+}
+
+pub fn over_quota(user: &str, Exceeded { limit, value, .. }: Exceeded) -> Error {
+    let resource = match limit {
+        Limit::Connections => "max_user_connections",
+        Limit::Requests => "max_requests_per_second",
+        Limit::Bytes => "max_bytes_per_second",
+    };
+    let message =
+        format!("User '{user}' has exceeded the '{resource}' resource (current value: {value})");
+    Error::new(1226, message)
 }
 
 pub fn bad_handshake() -> Error {

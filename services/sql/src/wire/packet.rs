@@ -5,6 +5,7 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kit::Stream;
+use kit::quota::{Paced, Usage};
 use std::io;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 
@@ -31,15 +32,16 @@ pub enum ReadError {
 pub struct Packets {
     pub input: Input,
     pub output: Output,
+    pub usage: Usage,
 }
 
 pub struct Input {
-    stream: ReadHalf<Box<dyn Stream>>,
+    stream: ReadHalf<Paced<Box<dyn Stream>>>,
     buffer: BytesMut,
 }
 
 pub struct Output {
-    stream: WriteHalf<Box<dyn Stream>>,
+    stream: WriteHalf<Paced<Box<dyn Stream>>>,
     buffer: Vec<u8>,
     /// How much of the buffer has been sent.
     sent: usize,
@@ -49,8 +51,10 @@ pub struct Output {
 
 impl Packets {
     pub fn new(stream: Box<dyn Stream>) -> Packets {
-        let (reader, writer) = tokio::io::split(stream);
+        let usage = Usage::default();
+        let (reader, writer) = tokio::io::split(usage.pace(stream));
         Packets {
+            usage,
             input: Input { stream: reader, buffer: BytesMut::new() },
             output: Output { stream: writer, buffer: Vec::new(), sent: 0, sequence: 0 },
         }

@@ -77,7 +77,7 @@ pub fn genpass(options: &Options, args: &[Bytes], out: &mut Out) {
 pub fn getuser(options: &Options, guard: &Guard, args: &[Bytes], out: &mut Out) {
     let Some(user) = guard.user(&args[2]) else { return out.null() };
     let closed = options.password.is_some() && user.name == state::users::DEFAULT;
-    out.map(6);
+    out.map(6 + user.quota.rules().count());
     out.bulk(b"flags");
     let open = user.open && !closed;
     let flags = [Some(if user.on { "on" } else { "off" }), open.then_some("nopass")];
@@ -92,6 +92,10 @@ pub fn getuser(options: &Options, guard: &Guard, args: &[Bytes], out: &mut Out) 
     for selector in &user.selectors {
         out.map(3);
         write_rules(selector, out);
+    }
+    for (name, value) in user.quota.rules() {
+        out.bulk(name.as_bytes());
+        out.integer(value as i64);
     }
 }
 

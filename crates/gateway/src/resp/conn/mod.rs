@@ -16,6 +16,7 @@ pub mod subscriber;
 pub mod trace;
 pub mod tracking;
 pub mod transaction;
+pub mod usage;
 
 use crate::resp::reply::errors::{self, CommandError};
 use crate::resp::reply::format::Format;
@@ -40,6 +41,7 @@ use subscriber::Subscriber;
 use trace::TraceRequest;
 use tracking::Tracking;
 use transaction::{Multi, Watch};
+use usage::Usage;
 use wire::resp::{Out, Parser};
 
 /// Replies that are written in one go, so that a client that did not read for long costs no turn of
@@ -61,6 +63,7 @@ pub struct Conn {
     /// What a transaction may change, and change back.
     pub state: State,
     pub origin: Origin,
+    pub usage: Usage,
     /// What the SCAN that is stalled has found so far.
     pub partial_scan: Option<Box<PartialScan>>,
     pub multi: Option<Multi>,
@@ -108,6 +111,7 @@ impl Conn {
             last: "NULL",
             state: State::new(),
             origin: Origin::default(),
+            usage: Usage::default(),
             partial_scan: None,
             multi: None,
             watch: Watch::default(),

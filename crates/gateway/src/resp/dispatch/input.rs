@@ -42,6 +42,7 @@ pub fn receive(
             Step::More => limit_partial_requests(conn, server, now),
             Step::Request(cost) => {
                 server.stats.commands += 1;
+                conn.usage.is_charged = false;
                 let mut args = std::mem::take(conn.parser.args());
                 if !server.monitors.is_empty() {
                     monitor::broadcast(conn, server, now, &args);

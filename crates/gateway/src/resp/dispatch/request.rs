@@ -20,8 +20,8 @@ use crate::resp::reply::errors;
 use crate::resp::reply::format::Format;
 use crate::resp::reply::slot::{Body, Slot};
 use crate::resp::server::access::{self, Ready};
-use crate::resp::server::revocation;
 use crate::resp::server::shared::Server;
+use crate::resp::server::{quota, revocation};
 use crate::resp::table::{self, Context, Run, Spec};
 use api::{Answer, FromConn, Reply};
 use base::key::KEY_BYTES_MAX;
@@ -149,6 +149,14 @@ fn request(
         }
         Err(wrong) => return refuse(conn, server, wrong),
     };
+    match quota::delay_ms(conn, server, now, spec, args, cost) {
+        Ok(None) => {}
+        Ok(Some(ms)) => {
+            let context = Context { now, db: conn.state.db, spec };
+            return send_and_retry(conn, server, &context, sleep(ms), args, cost, out);
+        }
+        Err(wrong) => return refuse(conn, server, wrong),
+    }
     conn.accepted = Some(spec);
     let hides_secrets = access::hides_secrets(conn, server, spec);
     match &conn.multi {
@@ -221,7 +229,11 @@ fn answer_command(
         let found = !matches!(answers.first(), Some(kv::Answer::Nil));
         *(if found { &mut server.stats.hits } else { &mut server.stats.misses }) += 1;
     }
-    let full = server.conns.is_full(conn, api::weight(&answer.result));
+    let bytes = api::weight(&answer.result);
+    if !conn.pipeline.slots[at].silent {
+        quota::count_output(conn, now, bytes);
+    }
+    let full = server.conns.is_full(conn, bytes);
     let (seq, keys_bytes_max) = (answer.seq, server.options.keys_bytes_max);
     let Some(done) = conn.store_answer(at, answer, full, keys_bytes_max, out) else { return };
     if let Some(timed) = done.timed {

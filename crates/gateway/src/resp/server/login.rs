@@ -16,10 +16,12 @@ pub fn introduce(conn: &mut Conn, server: &Server, now: Time, visitor: Visitor) 
         return conn.pipeline.kill();
     }
     conn.address = visitor.address.to_string();
+    conn.usage.is_counted_elsewhere = visitor.http || visitor.life.is_some();
     conn.origin = Origin {
         anonymous: visitor.anonymous,
         http: visitor.http,
         certified: visitor.user,
+        life: visitor.life,
         preface: visitor.preface,
         awaited: false,
         rehearsal: visitor.rehearsal,
@@ -33,8 +35,9 @@ pub fn introduce(conn: &mut Conn, server: &Server, now: Time, visitor: Visitor) 
 
 /// Sets the user that a connection has before it logs in.
 pub fn set_initial_user(conn: &mut Conn, server: &Server) {
-    match &conn.origin.certified {
-        Some(name) if server.guard.is_on(name) => conn.state.log_in(name),
+    let user = conn.origin.certified.as_ref().and_then(|name| server.guard.user(name));
+    match user.filter(|user| conn.origin.life.is_none_or(|life| life == user.life)) {
+        Some(user) if user.on => conn.state.log_in(&user.name, user.life),
         _ => conn.state.admitted = server.guard.is_open(DEFAULT, conn.origin.anonymous),
     }
 }

@@ -11,6 +11,7 @@ pub mod latency;
 pub mod login;
 pub mod monitor;
 pub mod pause;
+pub mod quota;
 pub mod revocation;
 pub mod shared;
 pub mod slowlog;

@@ -109,9 +109,15 @@ impl Server {
                     false => self.guard.is_open(DEFAULT, conn.origin.anonymous),
                 };
             }
-            match (before.get(&conn.state.user), self.guard.user(&conn.state.user)) {
+            match (
+                before.get(&conn.state.user),
+                self.guard.living(&conn.state.user, conn.state.life),
+            ) {
                 (_, None) => gone.push(conn.id),
                 (Some(before), Some(user)) if before != user => {
+                    if before.quota != user.quota {
+                        conn.usage.due = Mono(0);
+                    }
                     self.unreviewed.entry(conn.id).or_insert_with(|| Arc::clone(before));
                 }
                 _ => {}
@@ -127,7 +133,7 @@ impl Server {
 
     /// A connection's user, unless everybody may do everything.
     pub fn user(&self, state: &State) -> Option<&Arc<User>> {
-        if self.guard.is_ruled() { self.guard.user(&state.user) } else { None }
+        if self.guard.is_ruled() { self.guard.living(&state.user, state.life) } else { None }
     }
 
     /// A client of this node has changed the users, and the next request must see the change.

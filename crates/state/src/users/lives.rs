@@ -1,0 +1,60 @@
+//! Tells a user from an earlier one of the same name.
+//!
+//! A node may learn of a deletion and of a new user in one reading, so every creation gets a number.
+//! The numbers have a row of their own, which earlier versions neither read nor write. A user that
+//! such a version has created has the number of its predecessor, or none.
+//!
+//! ```text
+//! 7           the last number that was given out
+//! alice 7
+//! bob 2
+//! ```
+
+use super::Users;
+use base::Bytes;
+use std::collections::BTreeMap;
+
+/// The key of their row, in the users' bucket.
+pub const LIVES_KEY: &[u8] = b"lives";
+
+/// The number of each user's creation.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Lives {
+    last: u64,
+    by_name: BTreeMap<Bytes, u64>,
+}
+
+impl Lives {
+    /// The number of a user's creation, if it has one.
+    pub fn of(&self, name: &[u8]) -> Option<u64> {
+        self.by_name.get(name).copied()
+    }
+
+    /// Numbers a new user, and forgets those who are not among the `others`.
+    pub fn begin(&mut self, name: Bytes, others: &Users) {
+        self.by_name.retain(|known, _| others.contains_key(known));
+        self.last += 1;
+        self.by_name.insert(name, self.last);
+    }
+
+    /// Their row.
+    pub fn encode(&self) -> Bytes {
+        let mut row = self.last.to_string().into_bytes();
+        for (name, number) in &self.by_name {
+            row.extend([b"\n", &name[..], b" ", number.to_string().as_bytes()].concat());
+        }
+        row.into()
+    }
+
+    /// Reads their row, which may be empty.
+    pub fn decode(row: &[u8]) -> Lives {
+        let number = |digits: &[u8]| str::from_utf8(digits).ok()?.parse().ok();
+        let mut lines = row.split(|byte| *byte == b'\n');
+        let last = lines.next().and_then(number).unwrap_or(0);
+        let entry = |line: &[u8]| {
+            let space = line.iter().position(|byte| *byte == b' ')?;
+            Some((Bytes::copy_from_slice(&line[..space]), number(&line[space + 1..])?))
+        };
+        Lives { last, by_name: lines.filter_map(entry).collect() }
+    }
+}

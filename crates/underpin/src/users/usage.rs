@@ -1,0 +1,99 @@
+//! Connects the node's meters of quotas to the services and to `/metrics`.
+
+use base::Wall;
+use gateway::book::Book;
+use gateway::quota as meter;
+use kit::metrics::Registry;
+use kit::quota::{Exceeded, Limit, Seat};
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+/// How often the metrics are brought up to date.
+const REFRESH: Duration = Duration::from_secs(1);
+
+struct NodeSeat(meter::Seat);
+
+/// Counts a connection of the user with this life.
+pub fn connect(book: &Book, life: u64) -> Result<Box<dyn Seat>, Exceeded> {
+    Ok(Box::new(NodeSeat(book.connect(life).map_err(exceeded)?)))
+}
+
+impl Seat for NodeSeat {
+    fn charge(&self, limit: Limit, amount: u64) -> Duration {
+        match self.0.is_limited() {
+            true => self.0.charge(now(), metered(limit), amount),
+            false => Duration::ZERO,
+        }
+    }
+
+    fn admit(&self, limit: Limit, amount: u64, patience: Duration) -> Result<(), Exceeded> {
+        match self.0.is_limited() {
+            true => self.0.admit(now(), metered(limit), amount, patience).map_err(exceeded),
+            false => Ok(()),
+        }
+    }
+}
+
+/// Registers the metrics of the users who have a quota, and keeps them current until the node stops.
+pub fn report(book: Arc<Book>, metrics: &Registry) {
+    let limits =
+        metrics.gauge_set("underpin_quota_limit", "The limits of the users who have a quota.");
+    let connections = metrics
+        .gauge_set("underpin_quota_connections", "Open connections of the users who have a quota.");
+    let used = metrics.counter_set(
+        "underpin_quota_used_total",
+        "Requests and bytes of the users who have a quota.",
+    );
+    let exceeded = metrics.counter_set(
+        "underpin_quota_exceeded_total",
+        "How often a quota has refused or delayed a connection, a request or bytes.",
+    );
+    tokio::spawn(async move {
+        while !book.is_closed() {
+            let (mut values, mut open, mut totals, mut excesses) = (vec![], vec![], vec![], vec![]);
+            for user in book.users().values().filter(|user| user.quota.is_set()) {
+                let name = String::from_utf8_lossy(&user.name).into_owned();
+                let readings = book.meter(user.life).readings();
+                for (quota, reading) in
+                    ["connections", "requests", "bytes"].into_iter().zip(readings)
+                {
+                    let labels = [name.clone(), quota.to_owned()];
+                    match quota {
+                        "connections" => open.push(([name.clone()], reading.used)),
+                        _ => totals.push((labels.clone(), reading.used)),
+                    }
+                    if reading.value > 0 {
+                        values.push((labels.clone(), reading.value));
+                        excesses.push((labels, reading.exceeded));
+                    }
+                }
+            }
+            limits.replace(["user", "quota"], &values);
+            connections.replace(["user"], &open);
+            used.replace(["user", "quota"], &totals);
+            exceeded.replace(["user", "quota"], &excesses);
+            tokio::time::sleep(REFRESH).await;
+        }
+    });
+}
+
+fn metered(limit: Limit) -> meter::Limit {
+    match limit {
+        Limit::Connections => meter::Limit::Connections,
+        Limit::Requests => meter::Limit::Requests,
+        Limit::Bytes => meter::Limit::Bytes,
+    }
+}
+
+fn exceeded(meter::Exceeded { limit, value, retry_after }: meter::Exceeded) -> Exceeded {
+    let limit = match limit {
+        meter::Limit::Connections => Limit::Connections,
+        meter::Limit::Requests => Limit::Requests,
+        meter::Limit::Bytes => Limit::Bytes,
+    };
+    Exceeded { limit, value, retry_after }
+}
+
+fn now() -> Wall {
+    Wall(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos() as u64)
+}
