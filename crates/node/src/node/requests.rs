@@ -6,7 +6,7 @@ use crate::core::levels::{
     RANGES_LEVEL, SHARDS_LEVEL, UNBLOCK_LEVEL, ZONES_LEVEL,
 };
 use crate::core::peer::Message;
-use crate::core::shard_ids::{KV, is_dynamic};
+use crate::core::shard_ids::{KV, META, is_dynamic};
 use crate::core::{BUSY, Caller, Core, Origin, TRY_AGAIN};
 use crate::router::streams::bulky_bytes;
 use crate::router::{Route, Router};
@@ -143,7 +143,11 @@ impl Node {
                 self.core.reply(origin, Err(Failure::NotDone(NotDone::Stopping)));
             }
             Call::Watch(watch) if !is_sharded(watch.bucket) => {
-                match self.store.replicas.get_mut(&KV) {
+                // A gateway's delay watches no key, so it needs no replica of the keys.
+                let is_delay = watch.bucket == state::keyspace::channel::BUCKET;
+                let shard =
+                    if is_delay && !self.store.replicas.contains_key(&KV) { META } else { KV };
+                match self.store.replicas.get_mut(&shard) {
                     Some(replica) => replica.watch(&mut self.core, origin, *watch),
                     None => self.send_to(KV, Request { call: Call::Watch(watch), ..request }),
                 }

@@ -166,7 +166,7 @@ impl Conn {
         out: &mut Vec<FromConn>,
     ) -> Option<Completed> {
         let slot = &self.pipeline.slots[at];
-        // A node without a replica of the keys refuses the delay, so the retries would never end.
+        // A node without any replica refuses the delay, so the retries would never end.
         let stalled_error = match (&slot.body, &answer.result) {
             (Body::Waiting(Format::Done), Err(failure))
                 if self.pipeline.stalled.is_some() && self.pipeline.barrier == Some(answer.seq) =>
