@@ -17,6 +17,7 @@
 //! | [`resources`] | the compute pool, the memory budget and supervised tasks |
 //! | [`http`] | runs HTTP requests within those limits |
 //! | [`metrics`] | counters, gauges and histograms for `/metrics` |
+//! | [`quota`] | a user's limits on connections, requests and bytes |
 //! | [`backup`] | what a service adds to backups besides its system buckets |
 //! | [`restore`] | how a restore treats its rows in a cluster that has some already |
 //! | [`cli`] | commands of the `underpin` binary: errors, exit codes, tables, HTTP requests |
@@ -30,6 +31,7 @@ pub mod cli;
 mod context;
 pub mod http;
 pub mod metrics;
+pub mod quota;
 pub mod restore;
 mod service;
 pub mod testing;

@@ -52,6 +52,7 @@ mod overview;
 mod page;
 mod peer_tls;
 mod placement;
+mod pushes;
 mod recover;
 mod redis_py;
 mod reference;

@@ -6,7 +6,7 @@ use crate::core::levels::{
     RANGES_LEVEL, SHARDS_LEVEL, UNBLOCK_LEVEL, ZONES_LEVEL,
 };
 use crate::core::peer::Message;
-use crate::core::shard_ids::{KV, is_dynamic};
+use crate::core::shard_ids::{KV, META, is_dynamic};
 use crate::core::{BUSY, Caller, Core, Origin, TRY_AGAIN};
 use crate::router::streams::bulky_bytes;
 use crate::router::{Route, Router};
@@ -76,11 +76,13 @@ impl Node {
             let Some(may_write) = self.router.clients.may_write(conn, seq) else { continue };
             let (origin, leaders) =
                 (Origin::Client(conn, seq), self.router.clients.asleep(conn, Some(seq)));
-            // A leader of an earlier version can only drop the request.
+            // A leader of an earlier version can only drop the request, which may have taken an element.
             if !may_write || !leaders.is_empty() && self.cluster.map.apply_level < UNBLOCK_LEVEL {
                 self.with_router(|router, cx| router.cancel(cx, conn, Some(seq)));
-                let nothing = state::kv::Outcome::Answers(vec![state::kv::Answer::NilList]);
-                self.answer(origin, Ok(Reply::Kv(nothing)));
+                self.answer(
+                    origin,
+                    if may_write { Err(Failure::Unknown) } else { Ok(Reply::Done) },
+                );
                 continue;
             }
             self.store.time_out(&self.core, |it| it == origin);
@@ -141,7 +143,11 @@ impl Node {
                 self.core.reply(origin, Err(Failure::NotDone(NotDone::Stopping)));
             }
             Call::Watch(watch) if !is_sharded(watch.bucket) => {
-                match self.store.replicas.get_mut(&KV) {
+                // A gateway's delay watches no key, so it needs no replica of the keys.
+                let is_delay = watch.bucket == state::keyspace::channel::BUCKET;
+                let shard =
+                    if is_delay && !self.store.replicas.contains_key(&KV) { META } else { KV };
+                match self.store.replicas.get_mut(&shard) {
                     Some(replica) => replica.watch(&mut self.core, origin, *watch),
                     None => self.send_to(KV, Request { call: Call::Watch(watch), ..request }),
                 }
@@ -224,7 +230,7 @@ impl Node {
     fn dispatch_to_shards(&mut self, mut request: Request) {
         let origin = Origin::Client(request.conn, request.seq);
         if self.core.cached.any()
-            && let Call::Kv(batch) = &request.call
+            && let Call::Kv(batch) = &mut request.call
         {
             let Core { cached, effects, .. } = &mut self.core;
             cached.reads(request.conn, request.seq, batch, effects);

@@ -88,6 +88,7 @@ fn serve(start: Start, tasks: &mut JoinSet<()>) -> Result<(), Failed> {
         tls: tls.as_ref().map(|tls| tls.listeners.clone()).unwrap_or_default(),
         advertised,
     };
+    let book = access.policy.book.clone();
     let declared = Vec::from_iter(super::listeners().into_iter().chain([HTTP]));
     let resources = Resources::new(start.request_memory_bytes, declared.len());
     let port = |listener: Listener| {
@@ -98,6 +99,7 @@ fn serve(start: Start, tasks: &mut JoinSet<()>) -> Result<(), Failed> {
     let host = NodeHost::new(server, access, &listeners, directory, dev, resources.clone());
     let host = Arc::new(host);
     tasks.spawn(usage::watch(host.metrics(), resources, ports.values()));
+    book.into_iter().for_each(|book| crate::users::usage::report(book, host.metrics()));
 
     let (mut http, mut grpc, mut handlers) = (Router::new(), Router::new(), BTreeMap::new());
     let mut preambles = BTreeMap::new();
@@ -112,7 +114,8 @@ fn serve(start: Start, tasks: &mut JoinSet<()>) -> Result<(), Failed> {
         preambles.extend(started.preambles);
     }
     let (metrics, peers) = (host.metrics().clone(), Some(Peers::new(host.transport(), "web")));
-    let services = web::Services { all: ALL, routes: http, metrics, peers };
+    let context = Some(Context::of_node(Arc::clone(&host) as Arc<dyn Host>, "web"));
+    let services = web::Services { all: ALL, routes: http, metrics, peers, context };
     handlers.insert(HTTP.name, web::serve::handler(web::site(server.cluster(), web, services)));
     handlers.insert(GRPC.name, web::serve::grpc_handler(grpc));
 

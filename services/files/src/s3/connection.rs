@@ -10,6 +10,7 @@ use hyper::body::{Body, Incoming};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use kit::quota::Usage;
 use kit::{Connection, Stream, StreamHandler};
 use std::convert::Infallible;
 use std::io::{self, IoSlice};
@@ -41,7 +42,16 @@ async fn serve(mut stream: Box<dyn Stream>, connection: Connection, front: Front
             owed.store(CONTINUE.len(), SeqCst);
         }
         let (front, connection) = (front.clone(), connection.clone());
-        Box::pin(async move { Ok::<_, Infallible>(answer(&front, request, connection).await) })
+        let usage = Usage::default();
+        let mut request = request.map(|body| match front.api.context.users().has_quotas() {
+            true => s3s::Body::http_body(usage.pace(body)),
+            false => body.into(),
+        });
+        request.extensions_mut().insert(usage.clone());
+        Box::pin(async move {
+            let response = answer(&front, request, connection).await;
+            Ok::<_, Infallible>(response.map(|body| usage.pace(body)))
+        })
     });
     let mut builder = http1::Builder::new();
     builder.timer(TokioTimer::new()).header_read_timeout(IDLE_MAX).max_header_size(HEAD_BYTES_MAX);
@@ -57,10 +67,10 @@ async fn serve(mut stream: Box<dyn Stream>, connection: Connection, front: Front
     drop(timeout(LINGER, linger).await);
 }
 
-async fn answer(front: &Front, request: Request<Incoming>, connection: Connection) -> Response {
+async fn answer(front: &Front, request: Request<s3s::Body>, connection: Connection) -> Response {
     let running = kit::http::begin(&connection.client, &request);
     let answer =
-        running.run(pin!(front.call(request.map(s3s::Body::from), connection, None))).await;
+        running.run(pin!(front.call(request, connection, None))).await;
     let answer = answer.unwrap_or_else(|why| {
         let mut answer = Error::from(why).0.to_http_response().unwrap_or_else(failed);
         // The body may be unread.

@@ -49,10 +49,12 @@ enum Unread {
 }
 
 pub fn handler(server: Arc<Server>) -> StreamHandler {
-    Arc::new(move |stream, client| {
+    Arc::new(move |stream, peer| {
         let (input, parser) = Default::default();
-        let connection = Connection { stream, input, parser, client: client.client.clone() };
-        let session = Session::new(Arc::clone(&server), client);
+        let client = peer.client.clone();
+        let session = Session::new(Arc::clone(&server), peer);
+        let stream = Box::new(session.usage.pace(stream));
+        let connection = Connection { stream, input, parser, client };
         Box::pin(async move {
             // A connection that breaks concerns only its client.
             let _ = connection.serve(session).await;

@@ -5,6 +5,7 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kit::Stream;
+use kit::quota::{Paced, Usage};
 use kit::resources::memory::Charge;
 use kit::resources::{Interrupt, Request};
 use std::io;
@@ -38,17 +39,18 @@ pub enum ReadError {
 pub struct Packets {
     pub input: Input,
     pub output: Output,
+    pub usage: Usage,
 }
 
 pub struct Input {
-    stream: ReadHalf<Box<dyn Stream>>,
+    stream: ReadHalf<Paced<Box<dyn Stream>>>,
     buffer: BytesMut,
     /// For the payload that is arriving, or that was read last.
     charge: Charge,
 }
 
 pub struct Output {
-    stream: WriteHalf<Box<dyn Stream>>,
+    stream: WriteHalf<Paced<Box<dyn Stream>>>,
     buffer: Vec<u8>,
     /// How much of the buffer has been sent.
     sent: usize,
@@ -58,8 +60,10 @@ pub struct Output {
 
 impl Packets {
     pub fn new(stream: Box<dyn Stream>) -> Packets {
-        let (reader, writer) = tokio::io::split(stream);
+        let usage = Usage::default();
+        let (reader, writer) = tokio::io::split(usage.pace(stream));
         Packets {
+            usage,
             input: Input { stream: reader, buffer: BytesMut::new(), charge: Charge::default() },
             output: Output { stream: writer, buffer: Vec::new(), sent: 0, sequence: 0 },
         }

@@ -16,6 +16,7 @@ pub mod subscriber;
 pub mod trace;
 pub mod tracking;
 pub mod transaction;
+pub mod usage;
 
 use crate::resp::reply::errors::{self, CommandError};
 use crate::resp::reply::format::Format;
@@ -40,6 +41,7 @@ use subscriber::Subscriber;
 use trace::TraceRequest;
 use tracking::Tracking;
 use transaction::{Multi, Watch};
+use usage::Usage;
 use wire::resp::{Out, Parser};
 
 /// Replies that are written in one go, so that a client that did not read for long costs no turn of
@@ -61,6 +63,7 @@ pub struct Conn {
     /// What a transaction may change, and change back.
     pub state: State,
     pub origin: Origin,
+    pub usage: Usage,
     /// What the SCAN that is stalled has found so far.
     pub partial_scan: Option<Box<PartialScan>>,
     pub multi: Option<Multi>,
@@ -108,6 +111,7 @@ impl Conn {
             last: "NULL",
             state: State::new(),
             origin: Origin::default(),
+            usage: Usage::default(),
             partial_scan: None,
             multi: None,
             watch: Watch::default(),
@@ -162,7 +166,7 @@ impl Conn {
         out: &mut Vec<FromConn>,
     ) -> Option<Completed> {
         let slot = &self.pipeline.slots[at];
-        // A node without a replica of the keys refuses the delay, so the retries would never end.
+        // A node without any replica refuses the delay, so the retries would never end.
         let stalled_error = match (&slot.body, &answer.result) {
             (Body::Waiting(Format::Done), Err(failure))
                 if self.pipeline.stalled.is_some() && self.pipeline.barrier == Some(answer.seq) =>
@@ -288,7 +292,12 @@ impl Conn {
         if let Some(message) =
             tracking::message(key, self.state.resp3, self.subscriber.is_subscribed())
         {
-            self.push_bytes(now, after, message);
+            if self.pipeline.barrier != Some(after) || !self.pipeline.is_blocked() {
+                return self.push_bytes(now, after, message);
+            }
+            // The blocked read may wait for ever, and the client may have cached the key before it.
+            self.subscriber.defer(after, message.clone());
+            self.push_bytes(now, after - 1, message);
         }
     }
 
